@@ -1,5 +1,5 @@
-//! Damaged databases in a real mount: what can be read is served, what cannot is an error and is
-//! told once, and edits beside it take nothing away.
+//! Corrupted databases in a real mount. Readable content is served, the rest gives EIO and is
+//! reported once, and edits next to the corruption lose nothing.
 
 mod edits;
 mod failing_disk;
@@ -13,35 +13,43 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use rustix::io::Errno;
+
 use crate::common::case::Case;
 use crate::common::process::{PATIENCE, wait_until};
 use crate::common::{Node, Tree};
 
-/// Mounts `db` on `mnt` in the foreground, where nothing that is said gets lost: it is in the file
-/// `said`.
+/// Mounts `db` on `mnt` with a foreground daemon, whose standard error goes to the file `stderr`.
 #[track_caller]
 pub fn mount(case: &Case, options: &str) {
-    case.sh(&format!("boltfs -f {options} db mnt > /dev/null 2> said &"))
-        .expect_success();
+    case.sh(&format!(
+        "boltfs -f {options} db mnt > /dev/null 2> stderr &"
+    ))
+    .expect_success();
     case.await_mounted();
-    // It is mounted a moment before anybody answers.
-    wait_until("it answers", PATIENCE, || {
+    // The mount appears shortly before the daemon answers commands.
+    wait_until("the daemon answers", PATIENCE, || {
         case.boltfs(&["status", "mnt"]).is_success()
     });
 }
 
-/// What it has said so far.
+/// Returns what the daemon has written to standard error so far.
 #[track_caller]
-pub fn said(case: &Case) -> String {
-    fs::read_to_string(case.join("said")).unwrap()
+pub fn daemon_stderr(case: &Case) -> String {
+    fs::read_to_string(case.join("stderr")).unwrap()
 }
 
-/// What can be read below `directory`, by path, and how many places cannot: each of those must be
-/// EIO.
+/// Reads all files below `directory`. Returns their content by path, and the number of errors, each
+/// of which must be EIO.
 pub fn read(directory: &Path) -> (BTreeMap<String, Vec<u8>>, usize) {
     let (mut found, mut failed) = (BTreeMap::new(), 0);
-    let mut is_there = |e: &std::io::Error, path: &Path| {
-        assert_eq!(e.raw_os_error(), Some(libc::EIO), "{}: {e}", path.display());
+    let mut count_error = |e: &std::io::Error, path: &Path| {
+        assert_eq!(
+            Errno::from_io_error(e),
+            Some(Errno::IO),
+            "{}: {e}",
+            path.display()
+        );
         failed += 1;
     };
     let mut directories = vec![directory.to_path_buf()];
@@ -49,7 +57,7 @@ pub fn read(directory: &Path) -> (BTreeMap<String, Vec<u8>>, usize) {
         let entries = match fs::read_dir(&at) {
             Ok(entries) => entries,
             Err(e) => {
-                is_there(&e, &at);
+                count_error(&e, &at);
                 continue;
             }
         };
@@ -57,7 +65,7 @@ pub fn read(directory: &Path) -> (BTreeMap<String, Vec<u8>>, usize) {
             let path = match entry {
                 Ok(entry) => entry.path(),
                 Err(e) => {
-                    is_there(&e, &at);
+                    count_error(&e, &at);
                     continue;
                 }
             };
@@ -70,20 +78,22 @@ pub fn read(directory: &Path) -> (BTreeMap<String, Vec<u8>>, usize) {
                     let name = path.strip_prefix(directory).unwrap().to_str().unwrap();
                     found.insert(name.to_owned(), bytes);
                 }
-                Err(e) => is_there(&e, &path),
+                Err(e) => count_error(&e, &path),
             }
         }
     }
     (found, failed)
 }
 
-/// All values of `tree` by path, where the keys are names as they are.
+/// Returns all values of `tree` by path. The keys must be valid file names.
 pub fn values(tree: &Tree) -> BTreeMap<String, Vec<u8>> {
     let mut all = BTreeMap::new();
     for (key, node) in &tree.nodes {
-        let key = String::from_utf8(key.clone()).expect("a key that is a name");
+        let key = String::from_utf8(key.clone()).expect("keys are UTF-8");
         match node {
-            Node::Value(value) => drop(all.insert(key, value.clone())),
+            Node::Value(value) => {
+                all.insert(key, value.clone());
+            }
             Node::Bucket(bucket) => {
                 let below = values(bucket).into_iter();
                 all.extend(below.map(|(path, value)| (format!("{key}/{path}"), value)));

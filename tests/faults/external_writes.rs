@@ -1,4 +1,4 @@
-//! A database that another program cuts or writes to while `boltfs` mounts or checks it.
+//! Another program truncates or modifies a database while `boltfs` mounts or checks it.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use boltfs::bolt::check;
 use boltfs::bolt::{CommitOptions, commit, empty_database};
+use rustix::io::Errno;
 
 use super::truncation::open;
 use crate::common::commits::findings;
@@ -16,9 +17,9 @@ use crate::common::process::PATIENCE;
 use crate::common::staged::{Item, Staged};
 use crate::common::{Mount, Node, TempDir, Tree};
 
-/// A database of some megabytes whose values tell where they belong, bucket behind bucket, with the
-/// root at the start.
-fn large(file: &Path, buckets: usize, keys: usize) -> Tree {
+/// Creates a database of several megabytes, in which each value names its bucket and key. The
+/// buckets are stored one after the other, and the root page is near the start.
+fn create_large(file: &Path, buckets: usize, keys: usize) -> Tree {
     fs::write(file, empty_database(4096)).unwrap();
     let mut tree = Tree::default();
     let mut commit_to = |change: &dyn Fn(&mut Staged)| {
@@ -65,9 +66,10 @@ fn large(file: &Path, buckets: usize, keys: usize) -> Tree {
     tree
 }
 
-/// Reads every file of the tree through the mount: right, or an error of the kind EIO.
+/// Reads every value of `tree` through the mount, and asserts that it is correct or gives EIO.
+/// Returns the numbers of correct and of failed reads.
 fn read_through(point: &Path, tree: &Tree) -> (usize, usize) {
-    let (mut right, mut failed) = (0, 0);
+    let (mut correct, mut failed) = (0, 0);
     for (name, node) in &tree.nodes {
         let Node::Bucket(bucket) = node else { continue };
         let directory = point.join(String::from_utf8_lossy(name).as_ref());
@@ -76,25 +78,27 @@ fn read_through(point: &Path, tree: &Tree) -> (usize, usize) {
             match fs::read(directory.join(String::from_utf8_lossy(key).as_ref())) {
                 Ok(found) => {
                     assert!(found == *value, "{}", key.escape_ascii());
-                    right += 1;
+                    correct += 1;
                 }
                 Err(e) => {
-                    assert_eq!(e.raw_os_error(), Some(libc::EIO), "{e}");
+                    assert_eq!(Errno::from_io_error(&e), Some(Errno::IO), "{e}");
                     failed += 1;
                 }
             }
         }
     }
-    (right, failed)
+    (correct, failed)
 }
 
 // Proves D12.
 #[test]
 fn a_mount_outlives_the_truncation_of_its_database() {
     let dir = TempDir::new("truncated");
-    for (round, part) in [95, 60, 30, 2].into_iter().enumerate() {
+    let original = dir.join("original");
+    let tree = create_large(&original, 4, 1500);
+    for (round, kept_percent) in [95, 60, 30, 2].into_iter().enumerate() {
         let file = dir.join(&format!("{round}.db"));
-        let tree = large(&file, 4, 1500);
+        fs::copy(&original, &file).unwrap();
         let len = fs::metadata(&file).unwrap().len();
         let mount = Mount::new(&file, &[]);
         fs::write(mount.join("b0/new"), "an edit that is to be kept").unwrap();
@@ -102,7 +106,7 @@ fn a_mount_outlives_the_truncation_of_its_database() {
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 while !end.load(Ordering::Relaxed) {
-                    // Whatever it says of files that are gone, it must not hang.
+                    // Reads of lost files may fail, but must not hang.
                     crate::common::process::sh(
                         mount.path(),
                         "grep -r nothing . >/dev/null 2>&1 || true",
@@ -111,26 +115,25 @@ fn a_mount_outlives_the_truncation_of_its_database() {
                 }
             });
             let other = File::options().write(true).open(&file).unwrap();
-            for percent in (part..100).rev() {
+            for percent in (kept_percent..100).rev() {
                 other.set_len(len * percent / 100 - percent).unwrap();
                 std::thread::sleep(Duration::from_millis(10));
             }
             end.store(true, Ordering::Relaxed);
         });
         let started = Instant::now();
-        let (right, failed) = read_through(mount.path(), &tree);
-        println!("cut to {part} %: {right} files can be read, {failed} cannot");
+        let (correct, failed) = read_through(mount.path(), &tree);
+        println!("cut to {kept_percent} %: {correct} files can be read, {failed} cannot");
         assert!(started.elapsed() < PATIENCE);
-        // What the kernel has read it still knows; the commit was written last to first.
-        // Each fourth of the file has one bucket.
-        assert!(right + failed == 6000 && right >= 1500 * (part as usize / 25));
+        // Each quarter of the file holds one bucket. The kernel may also have cached lost values.
+        assert!(correct + failed == 6000 && correct >= 1500 * (kept_percent as usize / 25));
         assert!(
-            failed > 0 || part > 90,
+            failed > 0 || kept_percent > 90,
             "the kernel may know the rest of the last bucket"
         );
-        // So do the tree as it was, and whatever asks for what is pending.
-        let (right, failed) = read_through(&mount.join(".boltfs/base"), &tree);
-        assert!(right + failed == 6000 && failed > 0, "{right} {failed}");
+        // The base view and the control files also give correct content or EIO.
+        let (correct, failed) = read_through(&mount.join(".boltfs/base"), &tree);
+        assert!(correct + failed == 6000 && failed > 0, "{correct} {failed}");
         for command in ["diff", "status"] {
             let output = boltfs().arg(command).arg(mount.path()).run();
             assert!(matches!(output.code(), Some(0..=2)), "{output}");
@@ -138,12 +141,12 @@ fn a_mount_outlives_the_truncation_of_its_database() {
         for read in ["pending", "info", "control"] {
             match fs::read(mount.join(".boltfs").join(read)) {
                 Ok(_) => {}
-                Err(e) => assert_eq!(e.raw_os_error(), Some(libc::EIO), "{read}: {e}"),
+                Err(e) => assert_eq!(Errno::from_io_error(&e), Some(Errno::IO), "{read}: {e}"),
             }
         }
         let commit = fs::write(mount.join(".boltfs/control"), "commit");
-        assert_eq!(commit.unwrap_err().raw_os_error(), Some(libc::EIO));
-        assert_eq!(mount.processes().len(), 1, "it is served all the while");
+        assert_eq!(Errno::from_io_error(&commit.unwrap_err()), Some(Errno::IO));
+        assert_eq!(mount.processes().len(), 1, "the daemon has died");
         let output = mount.umount_with(&[]).expect_failure();
         assert_eq!(output.code(), Some(1), "{output}");
         assert!(output.stderr.contains("NOT COMMITTED"), "{output}");
@@ -154,16 +157,16 @@ fn a_mount_outlives_the_truncation_of_its_database() {
 }
 
 #[test]
-fn a_check_of_a_file_that_shrinks_ends() {
+fn a_check_terminates_while_the_file_shrinks() {
     let dir = TempDir::new("check-shrinks");
     let file = dir.join("db");
-    large(&file, 4, 6000);
+    create_large(&file, 4, 6000);
     let whole = fs::read(&file).unwrap();
     let len = whole.len() as u64;
     for (threads, percent) in [(1, 90), (1, 50), (1, 1), (2, 90), (2, 50), (2, 1)] {
         fs::write(&file, &whole).unwrap();
         let (_file, snapshot) = open(&file);
-        let cut = || {
+        let truncate = || {
             let other = File::options().write(true).open(&file).unwrap();
             other.set_len(len * percent / 100).unwrap();
         };
@@ -172,24 +175,26 @@ fn a_check_of_a_file_that_shrinks_ends() {
             ..check::Options::default()
         };
         if threads == 1 {
-            // In the middle of it.
-            let mut once = Some(cut);
+            // Truncate from the progress callback, in the middle of the check.
+            let mut once = Some(truncate);
             let report = check::check(&snapshot, options, &mut |_| {
-                once.take().into_iter().for_each(|cut| cut());
+                if let Some(truncate) = once.take() {
+                    truncate();
+                }
             });
-            assert!(once.is_none(), "the check was over before");
+            assert!(once.is_none(), "the check reported no progress");
             assert!(!report.is_sound(), "{percent}");
         } else {
-            // At any moment.
+            // Truncate concurrently.
             std::thread::scope(|scope| {
-                scope.spawn(cut);
+                scope.spawn(truncate);
                 check::check(&snapshot, options, &mut |_| {});
             });
         }
         assert!(snapshot.map().has_lost_since(0));
         assert_eq!(snapshot.map().cut(), Some(len * percent / 100));
     }
-    // The command, whenever it comes.
+    // Race the truncation against the command, with varying delays.
     for round in 0..8 {
         fs::write(&file, &whole).unwrap();
         let output = std::thread::scope(|scope| {
@@ -203,12 +208,12 @@ fn a_check_of_a_file_that_shrinks_ends() {
     }
 }
 
-type Foreign = fn(&Path);
+type Modify = fn(&Path);
 
-/// What another program does to the file, how, and what a commit says then.
-const FOREIGN: [(&str, Foreign, &str); 5] = [
+/// Modifications by another program: a name, the action, and a part of the commit's error.
+const MODIFICATIONS: [(&str, Modify, &str); 5] = [
     (
-        // Cannot be told from a write to the middle.
+        // A new modification time cannot be distinguished from a write in place.
         "touched",
         |file| {
             let other = File::options().write(true).open(file).unwrap();
@@ -250,15 +255,14 @@ const FOREIGN: [(&str, Foreign, &str); 5] = [
     ),
 ];
 
-/// Written to by something that takes no lock, in place: the commit is refused, and the edits wait
-/// in the journal.
+/// After a write that ignores the lock, the commit is refused and the journal keeps the edits.
 // Proves D12.
 #[test]
-fn a_commit_is_refused_after_a_foreign_write() {
+fn a_commit_is_refused_after_an_external_write() {
     let dir = TempDir::new("foreign");
     let file = dir.join("db");
-    large(&file, 1, 100);
-    for (what, write, said) in FOREIGN {
+    create_large(&file, 1, 100);
+    for (what, write, expected) in MODIFICATIONS {
         let mount = Mount::new(&file, &[]);
         fs::write(mount.join("b0/000001"), "changed").unwrap();
         std::thread::sleep(Duration::from_millis(20));
@@ -267,7 +271,7 @@ fn a_commit_is_refused_after_a_foreign_write() {
         let output = mount.umount_with(&[]).expect_failure();
         assert_eq!(output.code(), Some(1), "{what}: {output}");
         assert!(output.stderr.contains("NOT COMMITTED"), "{what}: {output}");
-        assert!(output.stderr.contains(said), "{what}: {output}");
+        assert!(output.stderr.contains(expected), "{what}: {output}");
         assert!(
             output.stderr.contains("Your edits are safe"),
             "{what}: {output}"

@@ -1,4 +1,4 @@
-//! The journal cannot be written, is damaged or changed, or is recovered after a commit.
+//! Faults of the journal: write errors, corruption, external changes, and recovery.
 
 mod compatibility;
 mod corruption;

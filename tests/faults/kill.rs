@@ -1,4 +1,4 @@
-//! The process dies at any moment: what had returned to its caller is there after recovery.
+//! The mount daemon is killed at a random time. Recovery must restore every acknowledged operation.
 
 mod operation;
 
@@ -8,37 +8,68 @@ use std::process::Command;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use rustix::io::Errno;
+
 use crate::common::mount::boltfs;
 use crate::common::process::{needs_root, run};
 use crate::common::rng::seeded;
 use crate::common::{Mount, Node, Options, Oracle, Rng, TempDir, Tree};
 use operation::{Op, choose};
 
-/// What was done before the process died.
+/// The operations that ran before the daemon died.
 struct Script {
-    /// The tree after each operation that returned, the first before any.
+    /// The initial tree, and then the tree after each completed operation.
     states: Vec<Tree>,
-    /// The one that was under way.
+    /// The operation that was in progress.
     interrupted: Option<Op>,
-    /// Index of the state at the last fsync that returned, and the journal's length then.
-    synced: (usize, u64),
+    /// The index in `states` at the last successful fsync.
+    synced_state: usize,
+    /// The length of the journal at that fsync.
+    synced_len: u64,
+}
+
+impl Script {
+    fn last_state(&self) -> &Tree {
+        self.states
+            .last()
+            .expect("`states` starts with the initial tree")
+    }
+
+    /// Returns the tree that the interrupted operation would have produced.
+    fn state_after_interrupted(&self) -> Tree {
+        let mut tree = self.last_state().clone();
+        let op = self
+            .interrupted
+            .as_ref()
+            .expect("the script was interrupted");
+        op.apply(&mut tree);
+        tree
+    }
+}
+
+/// The script's use of fsync.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fsync {
+    Never,
+    Sometimes,
 }
 
 /// Runs random operations below `root` until the file system is gone.
-fn busy(seed: u64, start: Tree, root: &Path, journal: &Path, sync: bool) -> Script {
+fn run_script(seed: u64, start: Tree, root: &Path, journal: &Path, fsync: Fsync) -> Script {
     let mut rng = Rng::new(seed);
     let mut serial = 0;
     let mut script = Script {
         states: vec![start],
         interrupted: None,
-        synced: (0, 0),
+        synced_state: 0,
+        synced_len: 0,
     };
     loop {
-        let tree = script.states.last().expect("there is always one");
+        let tree = script.last_state();
         let op = choose(&mut rng, tree, &mut serial);
         if let Err(e) = op.run(root) {
-            let gone = [libc::ENOTCONN, libc::ECONNABORTED, libc::EINTR, libc::EIO];
-            let gone = e.raw_os_error().is_some_and(|errno| gone.contains(&errno));
+            let disconnects = [Errno::NOTCONN, Errno::CONNABORTED, Errno::INTR, Errno::IO];
+            let gone = Errno::from_io_error(&e).is_some_and(|errno| disconnects.contains(&errno));
             assert!(gone, "{op:?} failed while the file system was there: {e}");
             script.interrupted = Some(op);
             return script;
@@ -46,9 +77,10 @@ fn busy(seed: u64, start: Tree, root: &Path, journal: &Path, sync: bool) -> Scri
         let mut tree = tree.clone();
         op.apply(&mut tree);
         script.states.push(tree);
-        if sync && rng.one_in(20) && File::open(root).and_then(|dir| dir.sync_all()).is_ok() {
-            let len = fs::metadata(journal).map_or(0, |m| m.len());
-            script.synced = (script.states.len() - 1, len);
+        let should_sync = fsync == Fsync::Sometimes && rng.one_in(20);
+        if should_sync && File::open(root).and_then(|dir| dir.sync_all()).is_ok() {
+            script.synced_state = script.states.len() - 1;
+            script.synced_len = fs::metadata(journal).map_or(0, |m| m.len());
         }
     }
 }
@@ -77,7 +109,7 @@ struct Killed {
     script: Script,
 }
 
-fn killed(seed: u64, rng: &mut Rng, sync: bool) -> Killed {
+fn killed(seed: u64, rng: &mut Rng, fsync: Fsync) -> Killed {
     let dir = TempDir::new("kill");
     let database = dir.join("db");
     let journal = dir.join("db.boltfs-journal");
@@ -90,7 +122,7 @@ fn killed(seed: u64, rng: &mut Rng, sync: bool) -> Killed {
     let root = mount.path().to_owned();
     let (done, script) = mpsc::channel();
     let path = journal.clone();
-    std::thread::spawn(move || done.send(busy(seed, tree, &root, &path, sync)));
+    std::thread::spawn(move || done.send(run_script(seed, tree, &root, &path, fsync)));
     std::thread::sleep(Duration::from_micros(rng.below(60_000) as u64));
     for pid in mount.processes() {
         run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
@@ -106,12 +138,12 @@ fn killed(seed: u64, rng: &mut Rng, sync: bool) -> Killed {
     }
 }
 
-/// As [`killed`], but the journal has edits: on a busy machine the kill may come before the first
-/// one.
+/// Like [`killed`], but retries until the journal has edits: on a busy machine the kill may come
+/// before the first one.
 fn killed_with_edits(seed: u64) -> Killed {
     const HEADER: u64 = 48;
     (seed..seed + 1000)
-        .map(|seed| killed(seed, &mut Rng::new(seed), false))
+        .map(|seed| killed(seed, &mut Rng::new(seed), Fsync::Never))
         .find(|killed| fs::metadata(&killed.journal).is_ok_and(|m| m.len() > HEADER))
         .expect("one mount is killed after an edit")
 }
@@ -119,7 +151,7 @@ fn killed_with_edits(seed: u64) -> Killed {
 impl Killed {
     /// Recovers, commits, and reads the result with bbolt.
     fn recovered(&self) -> Tree {
-        // The killed process may still be on its way out, with the lock: boltfs waits for that.
+        // The killed daemon may still hold the lock. boltfs waits for it.
         let mount = Mount::new(&self.database, &["--raw", "--recover"]);
         mount.umount();
         assert!(
@@ -137,17 +169,10 @@ impl Killed {
 fn acknowledged_edits_survive_a_kill() {
     let (mut kills, mut operations) = (0, 0);
     seeded(200, |seed, rng| {
-        let killed = killed(seed, rng, false);
+        let killed = killed(seed, rng, Fsync::Never);
         let found = killed.recovered();
-        let last = killed.script.states.last().expect("there is always one");
-        if found != *last {
-            let op = killed
-                .script
-                .interrupted
-                .as_ref()
-                .expect("the script was interrupted");
-            let mut after = last.clone();
-            op.apply(&mut after);
+        if found != *killed.script.last_state() {
+            let after = killed.script.state_after_interrupted();
             after.assert_same(&found, "neither before nor after the interrupted operation");
         }
         kills += 1;
@@ -161,11 +186,11 @@ fn acknowledged_edits_survive_a_kill() {
 fn edits_before_fsync_survive_a_power_cut() {
     let (mut cuts, mut lost) = (0, 0);
     seeded(40, |seed, rng| {
-        let killed = killed(seed, rng, true);
-        let (state, len) = killed.script.synced;
+        let killed = killed(seed, rng, Fsync::Sometimes);
+        let state = killed.script.synced_state;
         let journal = fs::read(&killed.journal).unwrap_or_default();
         if journal.len() < 48 {
-            // Killed before the first operation was answered.
+            // The daemon was killed before it acknowledged the first operation.
             assert_eq!(
                 killed.script.states.len(),
                 1,
@@ -173,37 +198,26 @@ fn edits_before_fsync_survive_a_power_cut() {
             );
             return;
         }
-        // What was not synced may have reached the disk in any part: kept up to some point, and
-        // behind it zeros or rubbish, up to some length. The header is durable before the first
-        // operation is answered.
-        let (len, whole) = (len.max(48) as usize, journal.len());
+        // Any prefix of the unsynced bytes may have reached the disk, followed by zeros or garbage.
+        // The header is durable before the first operation is acknowledged.
+        let len = killed.script.synced_len.max(48) as usize;
+        let whole = journal.len();
         let kept = rng.range(len, whole);
         let mut torn = journal[..kept].to_vec();
         if rng.one_in(2) {
             torn.resize(rng.range(kept, whole), 0);
         } else {
-            let rubbish = rng.range(0, 600).min(whole - kept);
-            torn.extend(rng.bytes(rubbish));
+            let garbage_len = rng.range(0, 600).min(whole - kept);
+            torn.extend(rng.bytes(garbage_len));
         }
         fs::write(&killed.journal, torn).expect("the journal can be replaced");
         let found = killed.recovered();
         let after = killed.script.states[state..]
             .iter()
             .position(|tree| *tree == found);
-        let mut last = killed
-            .script
-            .states
-            .last()
-            .expect("there is always one")
-            .clone();
         if after.is_none() {
             // The interrupted operation was in the journal too.
-            killed
-                .script
-                .interrupted
-                .as_ref()
-                .expect("it was interrupted")
-                .apply(&mut last);
+            let last = killed.script.state_after_interrupted();
             last.assert_same(&found, "no state since the last fsync");
         }
         cuts += 1;
@@ -245,7 +259,7 @@ fn the_edits_of_a_killed_mount_wait_for_a_decision() {
         .expect_success();
     assert!(shown.text().lines().count() > 1, "{shown}");
 
-    // Looking without changing is always possible, and says what it does not show.
+    // A read-only mount is always possible, and warns about the uncommitted edits.
     let mount = Mount::new(&killed.database, &["--raw", "-r"]);
     assert!(mount.stderr.contains("never committed"), "{}", mount.stderr);
     mount.umount();
@@ -273,7 +287,7 @@ fn edits_are_not_mixed_with_a_database_that_was_changed_since() {
     let again = crate::common::Edit::CreateBucket {
         path: vec![b"again".to_vec()],
     };
-    // Two transactions: after one, the state that the edits start from would still be there.
+    // Use two transactions: after one, the older meta page would still have the journal's base.
     Oracle::shared()
         .edit(
             &killed.database,
@@ -311,7 +325,7 @@ fn a_journal_of_committed_edits_is_removed() {
         .expect("bbolt makes a database");
     let mount = Mount::new(&database, &["--raw"]);
     fs::write(mount.join("b0/new"), "x").expect("a key can be made");
-    // A second name keeps the journal, as it is after the commit's note and before its removal.
+    // A hard link preserves the journal with its commit record, as it is just before its removal.
     fs::hard_link(&journal, dir.join("kept")).expect("the journal can be linked");
     mount.umount();
     assert!(!journal.exists());
@@ -332,9 +346,9 @@ fn a_journal_of_committed_edits_is_removed() {
 }
 
 #[test]
-fn a_folder_that_cannot_be_written_is_a_warning_as_root() {
+fn a_read_only_directory_is_a_warning_as_root() {
     needs_root!();
-    // A read-only bind mount of the folder, but for the database: only root can make one.
+    // Only the database is writable in a read-only bind mount of its directory. That needs root.
     let dir = TempDir::new("readonly");
     let database = dir.join("db");
     let tree = first_tree(&mut Rng::new(10));

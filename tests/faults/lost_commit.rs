@@ -22,9 +22,16 @@ const WRITERS: [&str; 8] = [
     "etcd compact db",
 ];
 
+/// One of the two meta pages.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MetaPage {
+    Newer,
+    Older,
+}
+
 /// Makes an etcd database with an export that has an edit, and flips a bit in the checksum of the
 /// newer or of the older meta page.
-fn with_damaged_meta(is_newer: bool) -> Case {
+fn with_damaged_meta(damaged: MetaPage) -> Case {
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
     let case = Case::with(|db| {
         // Without the hash at its end, so that commands write in place.
@@ -37,7 +44,7 @@ fn with_damaged_meta(is_newer: bool) -> Case {
     .expect_success();
     let mut bytes = fs::read(case.db()).unwrap();
     let metas = Metas::find(&bytes).unwrap();
-    let slot = metas.current().unwrap() ^ u8::from(!is_newer);
+    let slot = metas.current().unwrap() ^ u8::from(damaged == MetaPage::Older);
     bytes[usize::from(slot) * metas.page_size as usize + HEADER + 56] ^= 1;
     fs::write(case.db(), bytes).unwrap();
     case.sh("boltfs export db out notes; echo new > out/notes/new")
@@ -54,7 +61,7 @@ fn assert_salvaged(case: &Case, file: &str) {
 #[test]
 fn every_writer_refuses_until_it_is_forced() {
     for writer in WRITERS {
-        let case = with_damaged_meta(true);
+        let case = with_damaged_meta(MetaPage::Newer);
         let before = fs::read(case.db()).unwrap();
         assert_failed(&case.sh(&format!("boltfs {writer}")), 1, "boltfs salvage");
         assert!(fs::read(case.db()).unwrap() == before, "{writer}");
@@ -70,7 +77,7 @@ fn every_writer_refuses_until_it_is_forced() {
 #[test]
 fn a_damaged_older_meta_stops_no_writer() {
     for writer in WRITERS {
-        let case = with_damaged_meta(false);
+        let case = with_damaged_meta(MetaPage::Older);
         case.sh(&format!("boltfs {writer}")).expect_success();
         assert_eq!(case.value("notes", "last").as_deref(), Some(LAST_WRITE));
     }
@@ -81,7 +88,7 @@ fn a_damaged_older_meta_stops_no_writer() {
 fn a_backup_or_an_output_keeps_the_commit() {
     for writer in ["put db notes/new /dev/null", "repair db"] {
         for (option, kept) in [("--backup", "copy"), ("--output", "db")] {
-            let case = with_damaged_meta(true);
+            let case = with_damaged_meta(MetaPage::Newer);
             case.sh(&format!("boltfs {writer} {option} copy"))
                 .expect_success();
             assert_salvaged(&case, kept);
@@ -92,14 +99,17 @@ fn a_backup_or_an_output_keeps_the_commit() {
 // Proves D20.
 #[test]
 fn a_mount_warns_at_once_and_keeps_its_edits() {
-    let case = with_damaged_meta(true);
-    let said = case.boltfs(&["db", "mnt"]).expect_success().stderr;
-    assert!(said.contains("a commit will be refused"), "{said}");
+    let case = with_damaged_meta(MetaPage::Newer);
+    let stderr = case.boltfs(&["db", "mnt"]).expect_success().stderr;
+    assert!(stderr.contains("a commit will be refused"), "{stderr}");
     case.sh("printf new > mnt/notes/new").expect_success();
     case.refuses(&["commit", "mnt"]);
     case.refuses(&["umount", "mnt"]);
     // The advice must work while the mount holds the lock.
-    assert!(said.contains(" COPY; boltfs salvage COPY OUT"), "{said}");
+    assert!(
+        stderr.contains(" COPY; boltfs salvage COPY OUT"),
+        "{stderr}"
+    );
     case.sh("cp db copy").expect_success();
     assert_salvaged(&case, "copy");
     case.boltfs(&["umount", "--force", "mnt"]).expect_success();
@@ -108,7 +118,9 @@ fn a_mount_warns_at_once_and_keeps_its_edits() {
 
 #[test]
 fn a_check_advises_salvage_before_repair() {
-    let text = with_damaged_meta(true).boltfs(&["check", "db"]).text();
+    let text = with_damaged_meta(MetaPage::Newer)
+        .boltfs(&["check", "db"])
+        .text();
     let (salvage, repair) = (text.find("boltfs salvage"), text.find("boltfs repair"));
     assert!(salvage.is_some() && salvage < repair, "{text}");
 }
@@ -123,20 +135,21 @@ fn a_copy_warns_that_it_may_lack_the_last_commit() {
         "repair db --output copy",
         "put db notes/new /dev/null --output copy",
     ];
-    for is_newer in [true, false] {
-        let case = with_damaged_meta(is_newer);
+    for damaged in [MetaPage::Newer, MetaPage::Older] {
+        let case = with_damaged_meta(damaged);
         for copier in copiers {
             let output = case.sh(&format!("rm -f copy; boltfs {copier}"));
-            let said = output.expect_success().stderr;
-            let warns = said.contains("the last commit may be missing") && said.contains("salvage");
-            assert_eq!(warns, is_newer, "{copier}: {said}");
+            let stderr = output.expect_success().stderr;
+            let warns =
+                stderr.contains("the last commit may be missing") && stderr.contains("salvage");
+            assert_eq!(warns, damaged == MetaPage::Newer, "{copier}: {stderr}");
         }
     }
 }
 
 #[test]
 fn a_dry_run_reports_the_refusal() {
-    let case = with_damaged_meta(true);
+    let case = with_damaged_meta(MetaPage::Newer);
     for writer in ["repair", "wipe"] {
         for (option, is_refused) in [("", true), ("--force", false)] {
             let output = case.sh(&format!("boltfs {writer} db --dry-run {option}"));
@@ -148,7 +161,7 @@ fn a_dry_run_reports_the_refusal() {
 
 #[test]
 fn a_check_does_not_call_pages_of_a_lost_commit_harmless() {
-    let case = with_damaged_meta(true);
+    let case = with_damaged_meta(MetaPage::Newer);
     let text = case.sh("printf %4096s x >> db; boltfs check db").text();
     assert!(text.contains("commit of the damaged meta page"), "{text}");
     assert!(!text.contains("harmless"), "{text}");

@@ -1,4 +1,4 @@
-//! Damaged files, failing and full disks, power cuts and kills: nothing is lost.
+//! Corrupted files, failing and full disks, power failures and kills: no data may be lost.
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -19,8 +19,8 @@ mod writer_corruption;
 use crate::common::{Node, Options, Oracle, Tree};
 use std::path::Path;
 
-/// Bucket `b` with `k`, `l` and a hundred keys more, of which bbolt has rewritten some: there are
-/// free pages.
+/// Creates a database with a bucket `b` that holds `k`, `l` and 100 more keys. Two later commits
+/// leave some free pages.
 fn database(db: &Path) {
     let mut bucket = Tree::default();
     for n in 0..100 {

@@ -1,4 +1,4 @@
-//! Sound files that were called damaged, and outcomes that were reported wrongly.
+//! Commands report the true outcome in cases that resemble corruption, or a commit.
 
 use std::fs;
 
@@ -18,7 +18,7 @@ fn append_hash(case: &Case) {
     fs::write(case.db(), bytes).unwrap();
 }
 
-/// A large value is written on its own, and then starts like a meta page.
+/// A large value gets a write of its own, and this one starts like a meta page.
 #[test]
 fn a_value_that_is_a_database_is_stored_like_any_other() {
     let case = Case::new();
@@ -36,7 +36,7 @@ fn a_value_that_is_a_database_is_stored_like_any_other() {
     }
 }
 
-/// The second sync is that of the meta page, in a copy that never gets a name.
+/// The second sync is that of the meta page, in a copy that is then discarded.
 #[test]
 fn a_failed_sync_of_a_copy_is_no_commit() {
     for command in ["put db b/k /dev/null", "put --output out db b/k /dev/null"] {
@@ -67,10 +67,16 @@ fn messages_name_lost_content_before_a_wrong_freelist() {
     fs::write(case.db(), bytes).unwrap();
     let mount = "-r db mnt -- true";
     for command in [mount, "compact db out", "repair db", "wipe db"] {
-        let said = case.sh(&format!("boltfs {command}")).stderr;
-        assert!(said.contains("root bucket: page"), "{command}: {said}");
-        assert!(!said.contains("No content is lost"), "{command}: {said}");
-        assert!(command != mount || said.contains("No bucket can"), "{said}");
+        let stderr = case.sh(&format!("boltfs {command}")).stderr;
+        assert!(stderr.contains("root bucket: page"), "{command}: {stderr}");
+        assert!(
+            !stderr.contains("No content is lost"),
+            "{command}: {stderr}"
+        );
+        assert!(
+            command != mount || stderr.contains("No bucket can"),
+            "{stderr}"
+        );
     }
 }
 

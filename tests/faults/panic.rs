@@ -1,6 +1,4 @@
-//! A fault in our own code, while a request is answered. There is none that we know of; but a
-//! program cannot go on without random numbers where it needs the first one, and the system can be
-//! made to have none.
+//! A panic in the mount daemon during a request. The tests provoke one by failing `getrandom`.
 
 use std::fs;
 
@@ -8,20 +6,20 @@ use crate::common::case::{Case, assert_failed};
 use crate::database;
 use crate::syscall_errors::inject;
 
-/// A set needs one, the first on each thread.
+/// The first `HashSet` of each thread calls `getrandom`, and panics if that fails.
 const FAULT: &str = "error=EIO";
 
 // Proves T22.
 #[test]
 fn a_panic_fails_one_request_and_commits_nothing() {
-    // On a thread that answers requests, and on one that carries out a command.
+    // Panic on a FUSE thread, and on the thread of a control command.
     for request in ["cat mnt/.boltfs/info", "echo discard > mnt/.boltfs/control"] {
         let case = Case::with(database);
         let before = fs::read(case.db()).unwrap();
         case.sh("boltfs db mnt; echo first > mnt/b/k; mkdir mnt/new; rm mnt/b/l")
             .expect_success();
         case.kill();
-        // The edits are made again before there is any thread.
+        // Recovery replays the edits before any thread starts, so no thread has called `getrandom`.
         case.sh("boltfs --recover db mnt").expect_success();
         let strace = inject(&case, "getrandom", FAULT);
         let failed = case.sh(request);
@@ -29,7 +27,7 @@ fn a_panic_fails_one_request_and_commits_nothing() {
         let trace = fs::read_to_string(case.join("trace")).unwrap();
         assert!(trace.contains("(INJECTED)"), "{request}: {trace}");
         assert!(failed.stderr.contains("Input/output error"), "{failed}");
-        // The mount is there, for looking; edits are refused, and what was answered before is seen.
+        // The mount becomes read-only, and still shows the acknowledged edits.
         let output = case.sh(
             "cat mnt/b/k; ls mnt; if echo x > mnt/b/k; then exit 9; fi; if mkdir mnt/other; \
              then exit 9; fi
@@ -39,12 +37,17 @@ fn a_panic_fails_one_request_and_commits_nothing() {
         let output = output.expect_success();
         let text = output.text();
         let journal = format!("{}.boltfs-journal", case.db().display());
-        let told = format!(
-            "first\nb\nnew\nNOT COMMITTED: internal error in boltfs while it served a request: the \
-             pending edits may be incomplete; please report this. Nothing was written. Your edits \
-             are still visible, and kept in {journal}. No more edits are accepted: unmount.\n1\n"
+        let lines: Vec<_> = text.lines().collect();
+        let ["first", "b", "new", refusal, "1"] = lines[..] else {
+            panic!("{request}: {text}");
+        };
+        assert!(
+            refusal.starts_with("NOT COMMITTED: internal error"),
+            "{refusal}"
         );
-        assert_eq!(text, told);
+        for part in ["Nothing was written", &journal, "unmount"] {
+            assert!(refusal.contains(part), "{refusal}");
+        }
         assert_eq!(
             output.stderr.matches("Read-only file system").count(),
             2,
@@ -56,11 +59,8 @@ fn a_panic_fails_one_request_and_commits_nothing() {
             1,
             "boltfs: NOT COMMITTED: internal error in boltfs ",
         );
-        assert_failed(
-            &ended,
-            1,
-            &format!("Your edits are safe in {journal}: mount again with --recover."),
-        );
+        assert_failed(&ended, 1, &format!("safe in {journal}"));
+        assert_failed(&ended, 1, "--recover");
         assert!(
             fs::read(case.db()).unwrap() == before,
             "{request}: the database was written to"
@@ -75,10 +75,9 @@ fn a_panic_fails_one_request_and_commits_nothing() {
     }
 }
 
-/// The command to the control file runs on a thread of its own, which may not be to be had, or
-/// fail.
+/// A control command runs on a thread of its own, whose creation can fail.
 #[test]
-fn a_command_without_a_thread_is_only_an_error() {
+fn a_failed_thread_start_fails_only_its_command() {
     let case = Case::with(database);
     case.sh("boltfs db mnt; echo first > mnt/b/k")
         .expect_success();

@@ -1,6 +1,5 @@
-//! The power goes, at any moment of a commit: the file then holds exactly the old content or
-//! exactly the new, passes the check, opens in the real bbolt too, and takes the next commit.
-//! Writes and syncs that fail leave the old content.
+//! A power failure at any point of a commit. The file then holds exactly the old or the new
+//! content, passes the check, opens in the real bbolt, and accepts the next commit.
 
 mod compaction;
 mod io_errors;
@@ -18,26 +17,31 @@ use boltfs::bolt::{
 
 use crate::common::commits::{findings, pages};
 use crate::common::disk::{MemDisk, Op};
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Rng, seeded, seeded_from};
 use crate::common::staged::{Item, Staged};
 use crate::common::{Options, Oracle, TempDir, Tree};
 use states::State;
 
 const PAGE_SIZES: [usize; 7] = [512, 512, 1024, 1024, 4096, 4096, 16384];
 
-/// What the file may hold.
+/// The content that the file is allowed to have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum May {
+enum Allowed {
     Old,
     Either,
     New,
 }
 
-/// Opens `bytes` and holds it against the two contents. Answers the one it has.
+/// Opens and checks `bytes`, and returns whichever of `old` and `new` it holds.
 ///
 /// # Errors
-/// In words, why a power cut must not leave this.
-fn verdict<'t>(bytes: &[u8], old: &'t Tree, new: &'t Tree, may: May) -> Result<&'t Tree, String> {
+/// Describes why a power failure must not leave this file.
+fn verify_content<'t>(
+    bytes: &[u8],
+    old: &'t Tree,
+    new: &'t Tree,
+    allowed: Allowed,
+) -> Result<&'t Tree, String> {
     let snapshot = open(bytes)?;
     let reading = crate::common::read::read(&snapshot);
     if let Some((path, e)) = reading.errors.first() {
@@ -46,14 +50,16 @@ fn verdict<'t>(bytes: &[u8], old: &'t Tree, new: &'t Tree, may: May) -> Result<&
     if let Some(path) = reading.lost.iter().chain(&reading.doubled).next() {
         return Err(format!("{path:?} is listed, and not found"));
     }
-    let content = match (reading.tree == *new, reading.tree == *old) {
-        (true, _) if may != May::Old => new,
-        (_, true) if may != May::New => old,
-        _ => {
-            let difference = |tree: &Tree| tree.difference(&reading.tree).unwrap_or_default();
-            let (old, new) = (difference(old), difference(new));
-            return Err(format!("{may:?} content expected; old: {old}; new: {new}"));
-        }
+    let content = if allowed != Allowed::Old && reading.tree == *new {
+        new
+    } else if allowed != Allowed::New && reading.tree == *old {
+        old
+    } else {
+        let difference = |tree: &Tree| tree.difference(&reading.tree).unwrap_or_default();
+        let (old, new) = (difference(old), difference(new));
+        return Err(format!(
+            "{allowed:?} content expected; old: {old}; new: {new}"
+        ));
     };
     let (report, texts) = findings(&snapshot);
     if report.findings.count(Severity::Error) > 0 {
@@ -66,8 +72,8 @@ fn open(bytes: &[u8]) -> Result<Snapshot, String> {
     Snapshot::open(Map::from(bytes.to_vec()), OpenOptions::default()).map_err(|e| e.to_string())
 }
 
-/// Commits something more to the file, which holds `content`.
-fn goes_on(rng: &mut Rng, bytes: &[u8], content: &Tree) -> Result<(), String> {
+/// Verifies that the file, which holds `content`, accepts another commit.
+fn verify_next_commit(rng: &mut Rng, bytes: &[u8], content: &Tree) -> Result<(), String> {
     let disk = MemDisk::new(bytes.to_vec());
     let base = open(bytes)?;
     let (report, _) = findings(&base);
@@ -87,7 +93,7 @@ fn goes_on(rng: &mut Rng, bytes: &[u8], content: &Tree) -> Result<(), String> {
     let done = commit(&disk, &base, None, staged.changes(&base, content), &options);
     done.map_err(|e| format!("the next commit: {e}"))?;
     let next = staged.tree();
-    verdict(&disk.bytes(), &next, &next, May::New)
+    verify_content(&disk.bytes(), &next, &next, Allowed::New)
         .map_err(|e| format!("after the next commit: {e}"))?;
     Ok(())
 }
@@ -100,7 +106,7 @@ struct Case {
 }
 
 impl Case {
-    /// A database with a history: free pages, buckets in buckets, long values.
+    /// Creates a database with free pages, nested buckets and long values.
     fn random(rng: &mut Rng) -> Case {
         let page_size = *rng.pick(&PAGE_SIZES);
         let mut case = Case {
@@ -109,36 +115,37 @@ impl Case {
             page_size,
         };
         for _ in 0..rng.range(1, 4) {
-            let (proof, mut staged) = (case.proof(), Staged::new(&case.tree, vec![]));
+            let (free_pages, mut staged) = (case.free_pages(), Staged::new(&case.tree, vec![]));
             staged.mutate(rng, page_size.min(1024));
             case.only_buckets_in_root(&mut staged);
             let options = CommitOptions {
-                free: proof.as_ref(),
+                free: free_pages.as_ref(),
                 abandon_freelist: rng.one_in(6),
                 ..CommitOptions::default()
             };
             let base = case.disk.snapshot();
             let changes = staged.changes(&base, &case.tree);
-            commit(&case.disk, &base, None, changes, &options).expect("the disk is healthy");
+            commit(&case.disk, &base, None, changes, &options)
+                .expect("the in-memory disk does not fail");
             case.tree = staged.tree();
         }
         if rng.one_in(3) {
-            case.as_written_to_a_backup(rng);
+            case.rewrite_metas_as_backup(rng);
         }
         case.disk.reset();
         case
     }
 
-    /// bbolt can make no keys in the root.
+    /// Removes plain keys from the root bucket, which bbolt cannot create.
     fn only_buckets_in_root(&self, staged: &mut Staged) {
         staged
             .nodes
             .retain(|_, item| matches!(item, Item::Bucket(_)));
     }
 
-    /// As `Tx.WriteTo` leaves it, for backups and etcd's snapshots: the current state in slot 0
-    /// whatever its number, and the same state as the transaction before it in slot 1.
-    fn as_written_to_a_backup(&mut self, rng: &mut Rng) {
+    /// Rewrites the meta pages as `Tx.WriteTo` does for backups and etcd snapshots: slot 0 has the
+    /// current state, and slot 1 the same state with the previous transaction ID.
+    fn rewrite_metas_as_backup(&mut self, rng: &mut Rng) {
         let meta = *self.disk.snapshot().meta();
         let mut bytes = self.disk.bytes();
         bytes.truncate((meta.hwm as usize * self.page_size).max(4096));
@@ -150,27 +157,27 @@ impl Case {
         self.disk = MemDisk::new(bytes);
     }
 
-    fn proof(&self) -> Option<FreePages> {
+    fn free_pages(&self) -> Option<FreePages> {
         findings(&self.disk.snapshot()).0.free
     }
 }
 
-/// Figures for the end of the test.
+/// Counters that show how much a test has covered.
 #[derive(Default, Debug)]
-struct Counted {
+struct Counters {
     commits: usize,
     states: usize,
     old: usize,
     new: usize,
-    went_on: usize,
+    next_commits: usize,
     by_bbolt: usize,
     written_by_bbolt: usize,
     failures: usize,
 }
 
-/// One commit in all its power cuts. `ops` turned `before`, which held `old`, into a file with
-/// `new`.
-struct Cuts<'a> {
+/// All power failures during one commit. `ops` turned the file `before`, which held `old`, into one
+/// that holds `new`.
+struct PowerCuts<'a> {
     before: &'a [u8],
     ops: &'a [Op],
     old: &'a Tree,
@@ -178,19 +185,19 @@ struct Cuts<'a> {
     page_size: usize,
 }
 
-impl Cuts<'_> {
-    /// What the file may hold when the power goes after the `done` first calls.
-    fn may(&self, done: usize) -> May {
+impl PowerCuts<'_> {
+    /// Returns the allowed content after a power failure that follows the first `done` calls.
+    fn allowed(&self, done: usize) -> Allowed {
         let is_meta =
             |op: &Op| matches!(op, Op::Write { offset, .. } if *offset < 2 * self.page_size as u64);
         match self.ops[..done].iter().rposition(is_meta) {
-            None => May::Old,
-            Some(meta) if self.ops[meta..done].contains(&Op::Sync) => May::New,
-            Some(_) => May::Either,
+            None => Allowed::Old,
+            Some(meta) if self.ops[meta..done].contains(&Op::Sync) => Allowed::New,
+            Some(_) => Allowed::Either,
         }
     }
 
-    fn each(&self, rng: &mut Rng, judge: &mut dyn FnMut(&mut Rng, State, May)) {
+    fn each(&self, rng: &mut Rng, verify: &mut dyn FnMut(&mut Rng, State, Allowed)) {
         let mut seen = HashSet::new();
         for done in 0..=self.ops.len() {
             let mut states = Vec::new();
@@ -198,48 +205,50 @@ impl Cuts<'_> {
                 states.push(state);
             });
             for state in states {
-                judge(rng, state, self.may(done));
+                verify(rng, state, self.allowed(done));
             }
         }
     }
 
-    /// Builds and judges all of them.
-    fn judge(&self, rng: &mut Rng, real: &mut Real<'_>, counted: &mut Counted) {
-        self.each(rng, &mut |rng, state, may| {
+    /// Builds and verifies each state that a power failure can leave.
+    fn verify(&self, rng: &mut Rng, bbolt: &mut Bbolt<'_>, counters: &mut Counters) {
+        self.each(rng, &mut |rng, state, allowed| {
             let fails = |why: String| -> ! { panic!("{}: {why}", state.how) };
-            let content =
-                verdict(&state.bytes, self.old, self.new, may).unwrap_or_else(|e| fails(e));
-            counted.states += 1;
-            counted.old += usize::from(content == self.old);
-            counted.new += usize::from(content == self.new);
-            goes_on(rng, &state.bytes, content).unwrap_or_else(|e| fails(e));
-            counted.went_on += 1;
-            real.judge(&state, content, counted)
+            let content = verify_content(&state.bytes, self.old, self.new, allowed)
+                .unwrap_or_else(|e| fails(e));
+            counters.states += 1;
+            counters.old += usize::from(content == self.old);
+            counters.new += usize::from(content == self.new);
+            verify_next_commit(rng, &state.bytes, content).unwrap_or_else(|e| fails(e));
+            counters.next_commits += 1;
+            bbolt
+                .verify(&state, content, counters)
                 .unwrap_or_else(|e| fails(e));
         });
     }
 }
 
-/// The real bbolt, which sees one state in many.
-struct Real<'d> {
+/// The real bbolt, which verifies a sample of the states.
+struct Bbolt<'d> {
     oracle: &'static Oracle,
     directory: &'d Path,
 }
 
-impl Real<'_> {
-    /// One state in so many is read and checked by bbolt, and one of so many of those written to.
-    const ASKED: usize = 25;
-    const WRITTEN: usize = 5;
+impl Bbolt<'_> {
+    /// bbolt reads and checks one state in this many.
+    const CHECK_INTERVAL: usize = 25;
+    /// bbolt writes to one in this many of those.
+    const WRITE_INTERVAL: usize = 5;
 
-    fn judge(
+    fn verify(
         &mut self,
         state: &State,
         content: &Tree,
-        counted: &mut Counted,
+        counters: &mut Counters,
     ) -> Result<(), String> {
-        // bbolt 1.3 finds the page size in the first meta alone, so half a sector there is too much
-        // for it.
-        if !counted.states.is_multiple_of(Self::ASKED) || state.torn_within_sector {
+        // bbolt 1.3 reads the page size only from the first meta page, so it cannot open a file in
+        // which that sector is torn.
+        if !counters.states.is_multiple_of(Self::CHECK_INTERVAL) || state.torn_within_sector {
             return Ok(());
         }
         let file = self.directory.join("db");
@@ -252,8 +261,8 @@ impl Real<'_> {
         if !errors.is_empty() {
             return Err(format!("bbolt's check finds {errors:?}"));
         }
-        counted.by_bbolt += 1;
-        if counted.by_bbolt.is_multiple_of(Self::WRITTEN) {
+        counters.by_bbolt += 1;
+        if counters.by_bbolt.is_multiple_of(Self::WRITE_INTERVAL) {
             let options = Options {
                 no_sync: true,
                 ..Options::default()
@@ -265,7 +274,7 @@ impl Real<'_> {
             if probe.write.is_err() || !probe.after.is_empty() {
                 return Err(format!("bbolt writes to it, and then: {probe:?}"));
             }
-            counted.written_by_bbolt += 1;
+            counters.written_by_bbolt += 1;
         }
         Ok(())
     }
@@ -274,21 +283,21 @@ impl Real<'_> {
 #[test]
 fn every_power_cut_leaves_the_old_content_or_the_new() {
     let directory = TempDir::new("power-cut");
-    let mut real = Real {
+    let mut bbolt = Bbolt {
         oracle: Oracle::shared(),
         directory: directory.path(),
     };
-    let mut counted = Counted::default();
-    // So many that chance does not bring the counts below what is asked of them at the end.
+    let mut counters = Counters::default();
+    // With this many cases, the thresholds at the end hold for any seed.
     seeded(900, |_, rng| {
         let mut case = Case::random(rng);
-        let (base, proof) = (case.disk.snapshot(), case.proof());
+        let (base, free_pages) = (case.disk.snapshot(), case.free_pages());
         let options = CommitOptions {
-            free: proof.as_ref().filter(|_| !rng.one_in(3)),
+            free: free_pages.as_ref().filter(|_| !rng.one_in(3)),
             abandon_freelist: rng.one_in(10),
             ..CommitOptions::default()
         };
-        // One mount: the second commit is made over the same base, beside what the first one wrote.
+        // As in one mount, later commits have the same base as the first.
         let mut staged = Staged::new(&case.tree, vec![]);
         let (mut prior, mut old): (Option<Committed>, Tree) = (None, case.tree.clone());
         for _ in 0..rng.range(1, 3) {
@@ -298,38 +307,37 @@ fn every_power_cut_leaves_the_old_content_or_the_new() {
             case.disk.reset();
             let changes = staged.changes(&base, &case.tree);
             let done = commit(&case.disk, &base, prior.as_ref(), changes, &options);
-            prior = Some(done.expect("the disk is healthy"));
+            prior = Some(done.expect("the in-memory disk does not fail"));
             let (new, ops) = (staged.tree(), case.disk.ops());
-            let cuts = Cuts {
+            let cuts = PowerCuts {
                 before: &before,
                 ops: &ops,
                 old: &old,
                 new: &new,
                 page_size: case.page_size,
             };
-            cuts.judge(rng, &mut real, &mut counted);
-            counted.commits += 1;
+            cuts.verify(rng, &mut bbolt, &mut counters);
+            counters.commits += 1;
             old = new;
         }
         case.tree = old;
     });
-    println!("{counted:?}");
-    if counted.commits > 500 {
-        assert!(counted.states >= 20_000, "{counted:?}");
-        assert!(counted.old > 1000 && counted.new > 1000, "{counted:?}");
+    println!("{counters:?}");
+    if counters.commits > 500 {
+        assert!(counters.states >= 20_000, "{counters:?}");
+        assert!(counters.old > 1000 && counters.new > 1000, "{counters:?}");
         assert!(
-            counted.by_bbolt > 400 && counted.written_by_bbolt > 50,
-            "{counted:?}"
+            counters.by_bbolt > 400 && counters.written_by_bbolt > 50,
+            "{counters:?}"
         );
     }
 }
 
-/// The judge above is no rubber stamp: of a writer that does not sync, that overwrites what is in
-/// use, or that writes the meta first, it finds bad states.
+/// Tests the test: a writer that omits a sync, or writes the meta page first, must fail it.
 #[test]
 fn a_writer_without_syncs_is_detected() {
-    type Spoil = fn(Vec<Op>) -> Vec<Op>;
-    let spoilt: [(&str, Spoil); 3] = [
+    type Sabotage = fn(Vec<Op>) -> Vec<Op>;
+    let writers: [(&str, Sabotage); 3] = [
         ("no sync before the meta", |mut ops| {
             let sync = ops.iter().position(|op| *op == Op::Sync);
             ops.remove(sync.expect("there is a sync"));
@@ -344,11 +352,11 @@ fn a_writer_without_syncs_is_detected() {
         }),
         ("no sync after the meta", |mut ops| {
             ops.pop();
-            ops.push(Op::SetLen(u64::MAX)); // never reached, stands for the return to the caller
+            ops.push(Op::SetLen(u64::MAX)); // Marks the return to the caller.
             ops
         }),
     ];
-    for (what, spoil) in spoilt {
+    for (what, sabotage) in writers {
         let (mut found, mut commits) = (0, 0);
         seeded(12, |_, rng| {
             let case = Case::random(rng);
@@ -359,10 +367,10 @@ fn a_writer_without_syncs_is_detected() {
                 .insert(b"one more".to_vec(), Item::Value(rng.bytes(900)));
             let changes = staged.changes(&base, &case.tree);
             commit(&case.disk, &base, None, changes, &CommitOptions::default()).unwrap();
-            let mut ops = spoil(case.disk.ops());
+            let mut ops = sabotage(case.disk.ops());
             let returned = ops.pop_if(|op| *op == Op::SetLen(u64::MAX)).is_some();
             let new = staged.tree();
-            let cuts = Cuts {
+            let cuts = PowerCuts {
                 before: &before,
                 ops: &ops,
                 old: &case.tree,
@@ -370,9 +378,9 @@ fn a_writer_without_syncs_is_detected() {
                 page_size: case.page_size,
             };
             let mut bad = false;
-            cuts.each(rng, &mut |_, state, may| {
-                let may = if returned { May::New } else { may };
-                bad |= verdict(&state.bytes, &case.tree, &new, may).is_err();
+            cuts.each(rng, &mut |_, state, allowed| {
+                let allowed = if returned { Allowed::New } else { allowed };
+                bad |= verify_content(&state.bytes, &case.tree, &new, allowed).is_err();
             });
             found += usize::from(bad);
             commits += 1;
@@ -388,21 +396,21 @@ fn reusing(free: Option<&FreePages>) -> CommitOptions<'_> {
     }
 }
 
-/// A commit over the older state: before it the newest one is there, after it the new one, and if
-/// its meta is torn the older one. No page of the newest is written to, by a second commit neither.
+/// A commit based on the older state leaves the newest state, the new one, or, if its meta page is
+/// torn, the older one. Neither it nor a second commit overwrites a page of the newest state.
 #[test]
-fn an_older_state_as_the_base() {
+fn a_commit_on_the_older_state_survives_power_cuts() {
     let (mut states, mut commits) = (0, 0);
-    seeded(150, |_, rng| {
+    seeded_from(0xf024_ad69_0a5d, 150, |_, rng| {
         let case = Case::random(rng);
         let older = case.disk.snapshot();
         let mut staged = Staged::new(&case.tree, vec![]);
         staged.mutate(rng, case.page_size.min(1024));
-        let proof = case.proof();
-        let options = reusing(proof.as_ref());
+        let free_pages = case.free_pages();
+        let options = reusing(free_pages.as_ref());
         let changes = staged.changes(&older, &case.tree);
         let newest = commit(&case.disk, &older, None, changes, &options);
-        let newest = newest.expect("the disk is healthy");
+        let newest = newest.expect("the in-memory disk does not fail");
         let newest_tree = staged.tree();
         let before = case.disk.bytes();
         let open = OpenOptions {
@@ -428,25 +436,25 @@ fn an_older_state_as_the_base() {
             let options = reusing(report.free.as_ref());
             let changes = staged.changes(&base, &case.tree);
             let done = commit(&case.disk, &base, prior.as_ref(), changes, &options);
-            let done = done.expect("the disk is healthy");
+            let done = done.expect("the in-memory disk does not fail");
             assert!(done.meta.txid > newest.meta.txid);
-            // A list is stored where there was one.
+            // A freelist is stored if the base has one.
             let has_list = |meta: &Meta| meta.freelist != u64::MAX;
             assert_eq!(has_list(&done.meta), has_list(base.meta()));
             let (new, ops) = (staged.tree(), case.disk.ops());
-            let cuts = Cuts {
+            let cuts = PowerCuts {
                 before: &before,
                 ops: &ops,
                 old: &old,
                 new: &new,
                 page_size: case.page_size,
             };
-            cuts.each(rng, &mut |_, state, may| {
-                let as_is = verdict(&state.bytes, &old, &new, may);
+            cuts.each(rng, &mut |_, state, allowed| {
+                let as_is = verify_content(&state.bytes, &old, &new, allowed);
                 let torn = state.torn_within_sector && round == 0;
                 let chosen = as_is.is_err()
                     && torn
-                    && verdict(&state.bytes, &case.tree, &case.tree, may).is_ok();
+                    && verify_content(&state.bytes, &case.tree, &case.tree, allowed).is_ok();
                 assert!(as_is.is_ok() || chosen, "{}: {as_is:?}", state.how);
                 states += 1;
             });

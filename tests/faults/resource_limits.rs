@@ -1,4 +1,4 @@
-//! No room: on the disk, or in what a process may take of it.
+//! Full disks, and limits on the file size and on open files.
 
 use std::fs;
 use std::path::Path;
@@ -12,17 +12,17 @@ fn dump(file: &Path) -> Tree {
     Oracle::shared().dump(file).expect("bbolt reads it")
 }
 
-/// Fills the rest of a file system, to the last byte.
+/// A shell function that fills the file system `full` to the last byte.
 const FILL: &str = "fill() { for size in 64K 4K 512 1; \
                     do dd if=/dev/zero bs=$size of=full/filler-$size 2> /dev/null || true; done; }";
 
 // Proves T7.
 #[test]
-fn a_limit_to_the_size_of_files_is_only_an_error() {
+fn a_file_size_limit_gives_an_error_and_no_signal() {
     let case = Case::with(database);
     let before = dump(&case.db());
     let blocks = fs::metadata(case.db()).unwrap().len() / 1024 + 8;
-    // The journal reaches it first: what does not fit is refused whole.
+    // The journal reaches the limit first. The write that does not fit is refused atomically.
     let output = case.sh(&format!(
         "(ulimit -f {blocks}; boltfs db mnt); echo new > mnt/b/k; cp mnt/.boltfs/pending was
          if head -c 100K /dev/zero > mnt/b/large; then exit 9; fi
@@ -32,7 +32,7 @@ fn a_limit_to_the_size_of_files_is_only_an_error() {
     assert!(output.stderr.contains("File too large"), "{output}");
     assert!(output.stderr.contains(": 1 key changed\n"), "{output}");
 
-    // A commit reaches it.
+    // Now the commit reaches the limit.
     let grown = dump(&case.db());
     let output = case.sh(&format!(
         "for n in $(seq 30); do head -c 1000 /dev/zero | tr '\\0' x > n$n; done; cp db was.db
@@ -51,16 +51,16 @@ fn a_limit_to_the_size_of_files_is_only_an_error() {
         .sh("boltfs --recover db mnt; boltfs umount mnt")
         .expect_success();
     assert!(output.stderr.contains("30 keys added"), "{output}");
-    let (before, after) = (before.count(), dump(&case.db()).count());
-    assert_eq!((after.0, after.1), (before.0 + 30, before.1));
+    let (keys, buckets) = before.count();
+    assert_eq!(dump(&case.db()).count(), (keys + 30, buckets));
 
-    // Nothing is left of a database that could not be made.
+    // A failed `--create` leaves no file.
     let output = case.sh("ulimit -f 1; boltfs --create new mnt");
     assert_failed(&output, 1, "cannot create new: File too large");
     assert_eq!(case.sh("ls -A | grep new || true").text(), "");
 }
 
-/// Where the journal cannot even be begun, the first edit is refused, as any other one.
+/// If the journal cannot even be created, the first edit is refused like any later one.
 // Proves T7.
 #[test]
 fn the_first_edit_on_a_full_disk_is_refused_as_root() {
@@ -68,7 +68,7 @@ fn the_first_edit_on_a_full_disk_is_refused_as_root() {
     let output = case.sh(&format!(
         "{FILL}; mkdir full; $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full; \
          cp db full/db; boltfs full/db mnt; fill
-         if touch mnt/b/new 2> said; then exit 9; fi; cat said
+         if touch mnt/b/new 2> error; then exit 9; fi; cat error
          if echo x > mnt/b/k; then exit 9; fi; if mkdir mnt/new 2> /dev/null; then exit 9; fi
          cat mnt/b/k; echo; cat mnt/.boltfs/pending; ls -A full | grep -v filler; cmp db full/db
          rm full/filler*; echo later > mnt/b/k; [ -s full/db.boltfs-journal ]; boltfs umount mnt; \
@@ -81,11 +81,11 @@ fn the_first_edit_on_a_full_disk_is_refused_as_root() {
     assert_eq!(case.value("b", "k").as_deref(), Some("later"));
 }
 
-/// What is removed can make room. So a full disk takes it, and the commit, which uses free pages:
-/// where a journal has begun, in there, and otherwise in memory.
+/// Removals can free space, so a full disk accepts them and their commit, which uses free pages.
+/// They go to the journal if it exists, and otherwise stay in memory.
 // Proves T7.
 #[test]
-fn a_full_disk_takes_removals_as_root() {
+fn a_full_disk_accepts_removals_as_root() {
     let case = Case::with(database);
     let output = case.sh(&format!(
         "{FILL}; refused() {{ if cat db > mnt/b/$1; then exit 9; fi 2> /dev/null; }}
@@ -109,9 +109,9 @@ fn a_full_disk_takes_removals_as_root() {
         "value",
     ];
     assert_eq!(text, expected.join("\n"), "{output}");
-    let server = case.daemon();
+    let daemon = case.daemon();
     let output = case.sh(&format!(
-        "kill -9 {server}; $as_root umount -l mnt; boltfs --recover full/db mnt; boltfs umount mnt
+        "kill -9 {daemon}; $as_root umount -l mnt; boltfs --recover full/db mnt; boltfs umount mnt
          cp full/db db; ls -A full | grep -v filler; $as_root umount -l full"
     ));
     let output = output.expect_success();
@@ -125,10 +125,10 @@ fn a_full_disk_takes_removals_as_root() {
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
 }
 
-/// Removals cannot use up the room that the commit needs in the journal.
+/// Removals cannot use up the journal's reserve for the commit record.
 // Proves T7.
 #[test]
-fn removals_that_a_full_disk_has_taken_are_committed_as_root() {
+fn removals_accepted_on_a_full_disk_are_committed_as_root() {
     let case = Case::with(database);
     let output = case.sh(&format!(
         "{FILL}; head -c 2M /dev/zero | boltfs put db b/big
@@ -165,7 +165,7 @@ fn holes_are_read_on_a_full_tmpfs_as_root() {
     assert_eq!(case.value("b", "k"), None);
 }
 
-/// Every kind of edit, tried where there is no room for it: it has not happened, and nothing of it.
+/// Each kind of edit fails atomically on a full disk.
 // Proves T7.
 #[test]
 fn an_edit_that_does_not_fit_changes_nothing_as_root() {
@@ -175,7 +175,7 @@ fn an_edit_that_does_not_fit_changes_nothing_as_root() {
         "{FILL}; mkdir full; $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full; \
          cp db full/db; boltfs full/db mnt
          echo first > mnt/b/k; mkdir mnt/b/sub mnt/b/d{long}; touch mnt/b/f{long}; fill
-         # What is left of the journal's last page.
+         # Fill the rest of the journal's last page.
          for n in $(seq 400); do printf x >> mnt/b/l || break; done 2> /dev/null
          [ $n -lt 400 ]"
     ))
@@ -207,7 +207,7 @@ fn an_edit_that_does_not_fit_changes_nothing_as_root() {
         let after = case.sh(state).expect_success().text();
         assert_eq!(after, before, "{edit}");
     }
-    // And nothing else is the matter: with room, all of it works, and is committed.
+    // With free space again, edits work and are committed.
     case.sh(
         "rm full/filler*; echo end > mnt/b/sub/new; boltfs umount mnt; cp full/db db; \
          ls -A full; $as_root umount -l full",
@@ -216,10 +216,10 @@ fn an_edit_that_does_not_fit_changes_nothing_as_root() {
     assert_eq!(case.value("b", "k").as_deref(), Some("first"));
 }
 
-/// A snapshot is replaced by a new file, for which there must be room.
+/// An etcd snapshot is replaced by a new file, which needs disk space.
 // Proves T5.
 #[test]
-fn a_snapshot_stays_if_there_is_no_room_as_root() {
+fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
     let case = Case::with(|db| {
         let fixtures = concat!(
             env!("CARGO_MANIFEST_DIR"),
@@ -247,9 +247,8 @@ fn a_snapshot_stays_if_there_is_no_room_as_root() {
     assert!(output.stderr.contains("1 bucket added"), "{output}");
 }
 
-/// Each commit in mid-mount takes a journal away that what was written is still read from: that
-/// costs no open file, of which there are few here. In the end there is a journal as ever, and a
-/// command to unmount is heard.
+/// Each intermediate commit unlinks a journal from which written content is still read. That must
+/// not keep a file descriptor open: the last journal and the unmount command both need one.
 // Proves T23.
 #[test]
 fn many_commits_with_few_open_files_lose_nothing_as_root() {
@@ -276,8 +275,7 @@ fn many_commits_with_few_open_files_lose_nothing_as_root() {
     assert_eq!(content.value(&b, b"k"), Some(&b"last"[..]));
 }
 
-/// A limit that was only meant for who asks for no more is raised, and put back for the command
-/// that is run.
+/// The daemon raises the soft limit to the hard one, and restores it for a command that it runs.
 // Proves T23.
 #[test]
 fn the_limit_of_open_files_is_raised() {

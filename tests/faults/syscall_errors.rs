@@ -1,5 +1,4 @@
-//! A system call of the commit fails, or the process is killed at it: each call, of each kind that
-//! a commit makes.
+//! Uses strace to fail, delay or kill the mount daemon at each system call of a commit.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -9,7 +8,7 @@ use crate::common::process::{needs_root, processes_with};
 use crate::common::{Oracle, Tree};
 use crate::database;
 
-/// The calls by which a commit changes something on disk.
+/// The system calls with which a commit changes the disk.
 const CALLS: [&str; 6] = [
     "pwrite64",
     "ftruncate",
@@ -19,10 +18,10 @@ const CALLS: [&str; 6] = [
     "unlink",
 ];
 
-/// How a commit comes about.
+/// The two ways to commit: while the mount continues, and at the unmount.
 const COMMITS: [&str; 2] = ["echo commit > mnt/.boltfs/control", "boltfs umount mnt"];
 
-/// An edit that takes pages from the list and adds some.
+/// Edits whose commit reuses free pages and also grows the file.
 const EDIT: &str =
     "echo hello > mnt/b/k; rm mnt/b/key01?; head -c 20000 /dev/zero > mnt/b/large; mkdir mnt/n";
 
@@ -31,44 +30,66 @@ fn content(file: &Path) -> Tree {
     Oracle::shared().dump(file).expect("bbolt reads it")
 }
 
-/// Traces the process that serves the mount, and has its calls end as `how` says.
+/// Attaches strace to the mount daemon, and injects the fault `how` into the system calls `call`.
 ///
 /// A set-user-id program that a traced process starts does not become root. So `fusermount3` cannot
 /// unmount a traced mount of an ordinary user, and a test that unmounts one needs root.
 pub fn inject(case: &Case, call: &str, how: &str) -> Running {
-    let server = case.daemon();
+    let daemon = case.daemon();
     let strace = case.start(&format!(
-        "strace -f -p {server} -o trace -e trace={call} -e inject={call}:{how}"
+        "strace -f -p {daemon} -o trace -e trace={call} -e inject={call}:{how}"
     ));
     case.sh(&format!(
-        "for task in /proc/{server}/task/*; do \
+        "for task in /proc/{daemon}/task/*; do \
          while grep -q 'TracerPid:[^0-9]*0' $task/status; do sleep 0.01; done; done 2>&-"
     ))
     .expect_success();
     strace
 }
 
-/// The state without the edit, and with it.
-fn old_and_new() -> (Tree, Tree) {
-    let case = Case::with(database);
-    let old = content(&case.db());
-    case.sh(&format!("boltfs db mnt; {EDIT}; boltfs umount mnt"))
-        .expect_success();
-    (old, content(&case.db()))
+/// The content of the database before and after [`EDIT`].
+struct States {
+    old: Tree,
+    new: Tree,
+}
+
+impl States {
+    fn record() -> States {
+        let case = Case::with(database);
+        let old = content(&case.db());
+        case.sh(&format!("boltfs db mnt; {EDIT}; boltfs umount mnt"))
+            .expect_success();
+        let new = content(&case.db());
+        States { old, new }
+    }
+
+    /// Asserts that a failed commit has left the state that its `message` claims. The new state is
+    /// only possible if the message says that the outcome is unknown.
+    #[track_caller]
+    fn assert_old_unless_unknown(&self, found: &Tree, message: &str, what: &str) {
+        if !message.contains("it is not known whether the commit of transaction ") {
+            assert!(message.contains(" is as it was."), "{what}: {message}");
+            self.old.assert_same(found, what);
+        } else if message.contains("The file shows transaction 4;") {
+            self.old.assert_same(found, what);
+        } else {
+            self.new.assert_same(found, what);
+        }
+    }
 }
 
 // Proves T20.
 #[test]
 fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
     needs_root!();
-    let (old, new) = old_and_new();
+    let States { old, new } = States::record();
     let case = Case::with(database);
     let original = std::fs::read(case.db()).unwrap();
-    let (mut olds, mut news) = (0, 0);
+    let (mut old_count, mut new_count) = (0, 0);
     for commit in COMMITS {
         for call in CALLS {
             for number in 1.. {
-                assert!(number < 100, "it never ends");
+                assert!(number < 100, "too many system calls");
                 std::fs::write(case.db(), &original).unwrap();
                 case.sh(&format!("boltfs db mnt; {EDIT}")).expect_success();
                 let strace = inject(&case, call, &format!("signal=KILL:when={number}"));
@@ -81,7 +102,7 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
                 case.await_unlocked();
                 drop(strace);
                 let what = format!("{commit}, {call} {number}");
-                let is = content(&case.db());
+                let found = content(&case.db());
                 if commit == COMMITS[0] {
                     let dead = case.sh("ls mnt");
                     assert!(
@@ -92,15 +113,15 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
                 }
                 assert!(case.mount_entry().is_none(), "{what}");
                 let journal = case.join("db.boltfs-journal").exists();
-                if is.difference(&old).is_none() {
-                    olds += 1;
+                if found.difference(&old).is_none() {
+                    old_count += 1;
                     assert!(journal, "{what}: the edits are lost");
                     case.sh("boltfs --recover db mnt; boltfs umount mnt")
                         .expect_success();
                 } else {
-                    news += 1;
-                    new.assert_same(&is, &what);
-                    // Nothing is asked: it is known to be committed. The journal goes.
+                    new_count += 1;
+                    new.assert_same(&found, &what);
+                    // The journal is recognized as committed, and is removed without `--recover`.
                     case.sh("boltfs db mnt; [ -z \"$(cat mnt/.boltfs/pending)\" ]; \
                              boltfs umount mnt; [ \"$(echo db*)\" = db ]")
                         .expect_success();
@@ -110,17 +131,17 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
         }
     }
     println!(
-        "killed at {} steps: {olds} times the old state, {news} times the new one",
-        olds + news
+        "killed at {} steps: {old_count} times the old state, {new_count} times the new one",
+        old_count + new_count
     );
-    assert!(olds > 8 && news > 2);
+    assert!(old_count > 8 && new_count > 2);
 }
 
-/// Two histories from one backup can have the same meta: the journal of a mount that died after its
-/// commit is not taken for done by that alone.
+/// Two histories from one backup can have identical meta pages. The meta alone must therefore not
+/// mark the journal of a daemon that died after its commit as committed.
 // Proves T38.
 #[test]
-fn a_restored_database_with_the_same_meta_has_not_the_edits_as_root() {
+fn a_restored_database_with_the_same_meta_keeps_the_journal_as_root() {
     needs_root!();
     let case = Case::with(database);
     case.sh(
@@ -159,12 +180,13 @@ fn is_harmless(call: &str, number: usize, error: &str) -> bool {
 #[test]
 fn an_error_at_any_step_keeps_the_edits_as_root() {
     needs_root!();
-    let (old, new) = old_and_new();
+    let states = States::record();
+    let new = &states.new;
     let case = Case::with(database);
     let original = std::fs::read(case.db()).unwrap();
     let (mut failed, mut unknown) = (0, 0);
     for commit in COMMITS {
-        for (call, error, said) in [
+        for (call, error, reason) in [
             ("pwrite64", "EIO", "Input/output error"),
             ("pwrite64", "ENOSPC", "Make room on its disk."),
             ("pwrite64", "EDQUOT", "Make room on its disk."),
@@ -173,7 +195,7 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
             ("fsync", "EIO", "Input/output error"),
         ] {
             for number in 1.. {
-                assert!(number < 100, "it never ends");
+                assert!(number < 100, "too many system calls");
                 std::fs::write(case.db(), &original).unwrap();
                 case.sh(&format!("boltfs db mnt; {EDIT}")).expect_success();
                 let strace = inject(&case, call, &format!("error={error}:when={number}"));
@@ -197,20 +219,20 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
                 failed += 1;
                 assert!(case.join("db.boltfs-journal").exists(), "{what}");
                 case.sh("cp db copy").expect_success();
-                let is = content(&case.join("copy"));
+                let found = content(&case.join("copy"));
                 if commit == COMMITS[0] {
                     assert_eq!(output.code(), Some(1), "{what}: {output}");
-                    let told = fails_while_mounted(&case, said, (&is, &old, &new), &what);
-                    unknown += u32::from(told.contains("it is not known whether"));
+                    let message = verify_failed_commit(&case, reason, &states, &found, &what);
+                    unknown += u32::from(message.contains("it is not known whether"));
                 } else {
                     assert_failed(&output, 1, "boltfs: NOT COMMITTED: ");
-                    assert_failed(&output, 1, said);
+                    assert_failed(&output, 1, reason);
                     assert_failed(
                         &output,
                         1,
                         "/db.boltfs-journal: mount again with --recover.",
                     );
-                    assert_old_unless_unknown(&is, &old, &new, &output.stderr, &what);
+                    states.assert_old_unless_unknown(&found, &output.stderr, &what);
                     case.sh("boltfs --recover db mnt; boltfs umount mnt")
                         .expect_success();
                 }
@@ -225,28 +247,30 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
     assert!(failed > 30 && unknown > 0);
 }
 
-/// What a commit says that fails while the database stays mounted. Then the next one takes it all,
-/// or no more edits are taken. `is`: the content of the file after it.
-fn fails_while_mounted(
+/// Verifies a mount after a failed commit that left the content `found`: either a retry commits all
+/// edits, or the mount is read-only. Returns the message of the commit.
+fn verify_failed_commit(
     case: &Case,
-    said: &str,
-    (is, old, new): (&Tree, &Tree, &Tree),
+    reason: &str,
+    states: &States,
+    found: &Tree,
     what: &str,
 ) -> String {
-    let told = case.sh("cat mnt/.boltfs/control; wc -l < mnt/.boltfs/pending");
-    let text = told.expect_success().text();
+    let output = case.sh("cat mnt/.boltfs/control; wc -l < mnt/.boltfs/pending");
+    let text = output.expect_success().text();
     assert!(text.starts_with("NOT COMMITTED: "), "{what}: {text}");
-    assert!(text.contains(said), "{what}: {text}");
-    // The last step of all: what has been done cannot be taken back, nor built on.
-    let made = text.contains("The file shows transaction 5;");
-    let kept = match made {
-        true => " Your edits are still visible, and kept in ",
-        false => " Your edits are still pending, and kept in ",
+    assert!(text.contains(reason), "{what}: {text}");
+    // If the last step failed, the commit can neither be undone nor serve as a base.
+    let is_visible = text.contains("The file shows transaction 5;");
+    let kept = if is_visible {
+        " Your edits are still visible, and kept in "
+    } else {
+        " Your edits are still pending, and kept in "
     };
     assert!(text.contains(kept), "{what}: {text}");
     assert!(text.ends_with("\n13\n"), "{what}: {text}");
-    assert_old_unless_unknown(is, old, new, &text, what);
-    if made {
+    states.assert_old_unless_unknown(found, &text, what);
+    if is_visible {
         let refused = case.sh("not sh -c 'echo x > mnt/b/k'; \
                                not sh -c 'echo commit > mnt/.boltfs/control'; \
                                cat mnt/.boltfs/control");
@@ -264,7 +288,7 @@ fn fails_while_mounted(
             .expect_success();
         return text;
     }
-    // What was in the way is gone: the next try takes it all.
+    // The fault is gone, so a retry commits all edits.
     case.sh(
         "echo commit > mnt/.boltfs/control || { cat mnt/.boltfs/control; exit 1; }; \
          boltfs umount mnt",
@@ -273,24 +297,9 @@ fn fails_while_mounted(
     text
 }
 
-/// Only where the last step failed, and that is told, it may be that the commit was made.
-#[track_caller]
-fn assert_old_unless_unknown(is: &Tree, old: &Tree, new: &Tree, told: &str, what: &str) {
-    if told.contains("it is not known whether the commit of transaction ") {
-        let shown = match told.contains("The file shows transaction 4;") {
-            true => old,
-            false => new,
-        };
-        shown.assert_same(is, what);
-    } else {
-        assert!(told.contains(" is as it was."), "{what}: {told}");
-        old.assert_same(is, what);
-    }
-}
-
 // Proves T2.
 #[test]
-fn a_commit_that_takes_long_says_so_as_root() {
+fn a_slow_commit_prints_a_notice_as_root() {
     needs_root!();
     let case = Case::with(database);
     case.sh("boltfs db mnt; printf hello > mnt/b/k")
@@ -301,7 +310,7 @@ fn a_commit_that_takes_long_says_so_as_root() {
     let lines: Vec<_> = output.stderr.lines().collect();
     assert_eq!(lines.len(), 2, "{output}");
     assert!(
-        // A small database is read in no time: that is not the reason.
+        // A small database is checked at once, so the message must not blame the check.
         lines[0].starts_with("boltfs: still at work on ") && lines[0].ends_with("/db"),
         "{output}"
     );
@@ -311,10 +320,10 @@ fn a_commit_that_takes_long_says_so_as_root() {
     );
 }
 
-/// Who drops the edits waits for no commit, and is told of none.
+/// A discard involves no commit, so it prints no progress message about one.
 // Proves T4.
 #[test]
-fn a_slow_discard_does_not_speak_of_a_commit_as_root() {
+fn a_slow_discard_prints_no_commit_notice_as_root() {
     needs_root!();
     let case = Case::with(database);
     case.sh("boltfs db mnt; echo hello > mnt/b/k")
@@ -330,8 +339,7 @@ fn a_slow_discard_does_not_speak_of_a_commit_as_root() {
     assert!(!output.stderr.contains("at work"), "{output}");
 }
 
-/// The disk takes six seconds for each sync, from before the first edit on. Whoever reads goes on,
-/// whatever is being synced or committed: all of it is done before the first sync is.
+/// Each sync takes six seconds. All reads must finish before the first sync or commit does.
 // Proves T6.
 #[test]
 fn readers_do_not_wait_for_a_slow_disk() {
@@ -340,8 +348,8 @@ fn readers_do_not_wait_for_a_slow_disk() {
         "boltfs db mnt; mkdir mnt/c mnt/d; echo x > mnt/c/k; echo commit > mnt/.boltfs/control",
     )
     .expect_success();
-    // The first edit, for which a journal is begun, and two more; syncs, and an edit beside them; a
-    // commit, and edits that wait for it.
+    // The rounds block on the creation of the journal, on an fsync, and on a commit. Other edits
+    // wait behind each of them.
     for (waits, others) in [
         (
             "echo 1 > mnt/c/one",
@@ -357,7 +365,7 @@ fn readers_do_not_wait_for_a_slow_disk() {
         ),
     ] {
         let slow = inject(&case, "fdatasync,fsync", "delay_enter=6000000");
-        let said = case.sh(&format!(
+        let output = case.sh(&format!(
             "exec 3>&1 > /dev/null 2>&1
              {{ ( {waits}; echo over > over ) & {others}
              }} 3>&-
@@ -366,7 +374,7 @@ fn readers_do_not_wait_for_a_slow_disk() {
              cat mnt/.boltfs/pending; stat mnt/b/key030
              [ -e over ] && echo waited >&3; true"
         ));
-        assert_eq!(said.expect_success().text(), "");
+        assert_eq!(output.expect_success().text(), "");
         drop(slow);
         case.sh("until [ -e over ]; do sleep 0.05; done; rm over")
             .expect_success();
@@ -380,10 +388,10 @@ fn readers_do_not_wait_for_a_slow_disk() {
     assert_eq!(case.value("d", "three"), None);
 }
 
-/// A disk that fails can take half a minute for each read. Here it is a value in another database,
-/// whose process is stopped: more programs wait for it than threads answer requests.
+/// A failing disk can take half a minute for each read. Here the database is a value in a second
+/// mount, whose daemon is stopped. More readers block on it than there are FUSE threads.
 #[test]
-fn who_needs_no_disk_does_not_wait_for_those_who_do() {
+fn cached_reads_do_not_wait_for_blocked_ones() {
     let case = Case::with(database);
     case.sh(
         "for n in 1 2 3 4 5 6 7 8; do head -c 5000000 /dev/urandom > large$n
@@ -410,18 +418,18 @@ fn who_needs_no_disk_does_not_wait_for_those_who_do() {
 }
 
 #[test]
-fn a_commit_that_takes_long_says_how_far_it_has_come() {
+fn a_slow_commit_shows_progress_on_a_terminal() {
     let case = Case::with(database);
     case.sh("boltfs db mnt; for n in $(seq 9); do head -c 1M /dev/zero > mnt/b/large$n; done")
         .expect_success();
     let _strace = inject(&case, "pwrite64", "delay_enter=200000");
-    let output = case.sh("script -qec 'boltfs commit mnt' said; tr '\\r' '\\n' < said");
-    let said = output.expect_success().text();
-    assert!(said.contains("writing db: "), "{said}");
-    assert!(said.contains("committed transaction"), "{said}");
+    let output = case.sh("script -qec 'boltfs commit mnt' typescript; tr '\\r' '\\n' < typescript");
+    let text = output.expect_success().text();
+    assert!(text.contains("writing db: "), "{text}");
+    assert!(text.contains("committed transaction"), "{text}");
 }
 
-/// As by a copy that is renamed over the database while a commit writes.
+/// Another file is renamed over the database while a commit writes.
 #[test]
 fn a_database_that_is_replaced_during_a_commit_is_left_alone_as_root() {
     needs_root!();
@@ -434,9 +442,9 @@ fn a_database_that_is_replaced_during_a_commit_is_left_alone_as_root() {
     assert_failed(&output, 1, "Your edits are safe");
 }
 
-/// As before Linux 4.5.
+/// Before Linux 4.5, /dev/fuse cannot be cloned.
 #[test]
-fn a_kernel_with_one_queue_of_requests_is_served_as_root() {
+fn a_kernel_without_fuse_device_cloning_works_as_root() {
     needs_root!();
     let case = Case::with(database);
     let output = case.sh(

@@ -1,5 +1,5 @@
-//! Somebody else makes the database shorter while it is mounted: no signal ends us, what is gone is
-//! an error, what is left is served, and no commit takes zeros for content.
+//! Another process truncates the mounted database. There is no SIGBUS, lost pages give errors, the
+//! rest is served, and no commit takes zeros for content.
 
 use std::fs::{self, File};
 use std::io;
@@ -16,26 +16,26 @@ use boltfs::vfs::{Vfs, VfsOptions};
 
 use crate::common::build::{Build, paged, plain};
 use crate::common::commits::findings;
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Rng, seeded_from};
 use crate::common::staged::{Item, Staged};
 use crate::common::{TempDir, Tree};
 
-/// A database that another program cuts before the call with this number.
-struct Cut {
+/// A disk that truncates its file to `to` bytes before the write, resize or sync numbered `at`.
+struct TruncatingDisk {
     file: DbFile,
     calls: AtomicUsize,
     at: usize,
     to: u64,
 }
 
-impl Cut {
+impl TruncatingDisk {
     fn call(&self) {
         if self.calls.fetch_add(1, Ordering::Relaxed) == self.at {
-            self.cut();
+            self.truncate();
         }
     }
 
-    fn cut(&self) {
+    fn truncate(&self) {
         let other = File::options().write(true).open(self.file.path()).unwrap();
         if other.metadata().unwrap().len() > self.to {
             other.set_len(self.to).unwrap();
@@ -43,7 +43,7 @@ impl Cut {
     }
 }
 
-impl Disk for Cut {
+impl Disk for TruncatingDisk {
     fn size(&self) -> io::Result<u64> {
         self.file.size()
     }
@@ -74,12 +74,13 @@ impl Disk for Cut {
 
 pub fn open(file: &Path) -> (DbFile, Snapshot) {
     survive_lost_bytes();
-    let file = DbFile::open(file, true).unwrap();
+    let writable = true;
+    let file = DbFile::open(file, writable).unwrap();
     let snapshot = Snapshot::open(file.map().unwrap(), OpenOptions::default()).unwrap();
     (file, snapshot)
 }
 
-/// A database with free pages, of some hundred pages.
+/// Creates a database of a few hundred pages, some of them free.
 fn database(rng: &mut Rng, file: &Path, page_size: usize) -> Tree {
     fs::write(file, empty_database(page_size as u32)).unwrap();
     let mut tree = Tree::default();
@@ -104,10 +105,10 @@ fn database(rng: &mut Rng, file: &Path, page_size: usize) -> Tree {
 }
 
 #[test]
-fn what_was_cut_off_is_never_committed() {
+fn truncated_pages_are_never_committed() {
     let dir = TempDir::new("cut");
     let (mut refused, mut committed, mut unknown) = (0, 0, 0);
-    seeded(250, |seed, rng| {
+    seeded_from(0x1500_41d4_e936, 250, |seed, rng| {
         let path = dir.join(&format!("{seed}.db"));
         let page_size = *rng.pick(&[512, 1024, 4096]);
         let tree = database(rng, &path, page_size);
@@ -117,7 +118,7 @@ fn what_was_cut_off_is_never_committed() {
         for _ in 0..rng.range(1, 4) {
             staged.mutate(rng, page_size);
         }
-        // Writes of a megabyte at most: something this large makes several of them.
+        // A write has at most 1 MiB, so this value takes several.
         if rng.one_in(4) {
             staged
                 .nodes
@@ -126,7 +127,7 @@ fn what_was_cut_off_is_never_committed() {
         let new = staged.tree();
         let len = file.size().unwrap() as usize;
         let most = if rng.one_in(3) { len + len / 4 } else { len };
-        let disk = Cut {
+        let disk = TruncatingDisk {
             file,
             calls: AtomicUsize::new(0),
             at: rng.below(7),
@@ -137,10 +138,10 @@ fn what_was_cut_off_is_never_committed() {
             ..CommitOptions::default()
         };
         let done = commit(&disk, &base, None, staged.changes(&base, &tree), &options);
-        let was_cut = disk.calls.load(Ordering::Relaxed) > disk.at;
+        let was_truncated = disk.calls.load(Ordering::Relaxed) > disk.at;
         match done {
             Ok(_) => {
-                // Then nothing that matters was taken away.
+                // The commit succeeded, so the truncation cannot have removed a live page.
                 let (_, after) = open(&path);
                 let reading = crate::common::read::read(&after);
                 let errors = &reading.errors;
@@ -149,9 +150,9 @@ fn what_was_cut_off_is_never_committed() {
                 committed += 1;
             }
             Err(CommitError::Changed { .. }) => {
-                assert!(was_cut);
+                assert!(was_truncated);
                 refused += 1;
-                // And never again in this mount.
+                // All later commits of this mount are refused too.
                 let nothing = Changes {
                     edits: Box::new(std::iter::empty()),
                     moved: Default::default(),
@@ -163,7 +164,7 @@ fn what_was_cut_off_is_never_committed() {
                 );
             }
             Err(CommitError::Unknown { .. }) => {
-                assert!(was_cut);
+                assert!(was_truncated);
                 unknown += 1;
             }
             Err(e) => panic!("{e}"),
@@ -171,11 +172,13 @@ fn what_was_cut_off_is_never_committed() {
         fs::remove_file(&path).unwrap();
     });
     println!("{refused} refused, {committed} committed, {unknown} not known");
-    assert!(refused + committed + unknown < 250 || refused > 50 && committed > 30 && unknown > 5);
+    // The counts mean nothing if BOLTFS_SEED or BOLTFS_CASES selects fewer cases.
+    if refused + committed + unknown >= 250 {
+        assert!(refused > 50 && committed > 30 && unknown > 5);
+    }
 }
 
-/// All that a walk through the file system finds: contents by path, and the paths that cannot be
-/// read.
+/// Walks the file system. Returns the content of each readable file by path, and the error count.
 fn walk(vfs: &Vfs) -> (Vec<(String, Vec<u8>)>, usize) {
     let (mut found, mut errors) = (Vec::new(), 0);
     let mut dirs = vec![(String::new(), Ino::ROOT)];
@@ -211,9 +214,9 @@ fn walk(vfs: &Vfs) -> (Vec<(String, Vec<u8>)>, usize) {
 }
 
 #[test]
-fn a_shrinking_file_is_served_as_far_as_it_goes() {
+fn the_rest_of_a_shrinking_file_is_served() {
     let dir = TempDir::new("shrink");
-    seeded(6, |seed, rng| {
+    seeded_from(0xccbc_adba_8e0a, 6, |seed, rng| {
         let path = dir.join(&format!("{seed}.db"));
         database(rng, &path, 4096);
         let (file, base) = open(&path);
@@ -258,10 +261,10 @@ fn keys_after_deleted_ones_are_listed() {
     let name = |n: usize| format!("{n:02}").into_bytes();
     let items: Vec<_> = (0..40).map(|n| plain(&name(n), b"value")).collect();
     let mut build = Build::new(4096);
-    let behind = build.leaf(&items[20..]);
+    let second = build.leaf(&items[20..]);
     // The first leaf is the last page of the file.
     let first = build.next() + 2;
-    let branch = build.branch(&[(b"00", first), (b"20", behind)]);
+    let branch = build.branch(&[(b"00", first), (b"20", second)]);
     build.root = build.leaf(&[paged(b"bucket", branch)]);
     assert_eq!(build.leaf(&items[..20]), first);
     fs::write(&path, build.file()).unwrap();
@@ -281,7 +284,7 @@ fn keys_after_deleted_ones_are_listed() {
         });
         (names.into_iter().skip(2).collect::<Vec<_>>(), end)
     };
-    // This one notes how far the bucket is empty from its start on.
+    // The first listing caches how many leading keys are deleted.
     let (names, end) = list();
     assert_eq!(names, (10..40).map(name).collect::<Vec<_>>());
     assert!(end.is_ok());

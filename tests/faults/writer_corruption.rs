@@ -1,6 +1,5 @@
-//! The writer on databases that are damaged, or odd: what could be read before can be read after,
-//! or nothing is committed; what is rewritten is sound; nothing that could still be salvaged is
-//! overwritten.
+//! The writer on corrupted and unusual databases. Readable content stays readable or the commit is
+//! refused, rewritten pages are sound, and salvageable pages are never overwritten.
 
 mod odd_trees;
 
@@ -10,7 +9,7 @@ use crate::common::build::{Build, paged, plain};
 use crate::common::commits::{Db, findings};
 use crate::common::disk::MemDisk;
 use crate::common::read::{Reading, read, show};
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Rng, seeded_from};
 use crate::common::staged::{Item, Staged};
 use crate::common::{Fixture, Node, Oracle, TempDir, Tree};
 use boltfs::bolt::check::{Kind, Report};
@@ -23,23 +22,23 @@ fn open(bytes: &[u8]) -> Option<Snapshot> {
     Snapshot::open(Map::from(bytes.to_vec()), OpenOptions::default()).ok()
 }
 
-/// What became of a commit on a damaged database.
+/// The outcome of a commit to a corrupted database.
 enum Outcome {
     Committed(Vec<u8>),
     Refused(String),
 }
 
-/// Changes something and commits it, as a mount does. Fails the test if anything is lost by it.
+/// Commits random edits as a mount does, and asserts that nothing is lost.
 fn edit(bytes: &[u8], base: &Snapshot, before: &Reading, rng: &mut Rng) -> Outcome {
     let (report, _) = findings(base);
     let disk = MemDisk::new(bytes.to_vec());
-    // Every page that may hold something: all but those proved free, or listed so by a sound list.
-    let mut precious: PageSet = (2..base.meta().hwm).collect();
+    // Guard every page that is not known to be free.
+    let mut guarded: PageSet = (2..base.meta().hwm).collect();
     for pgid in report.free.iter().flat_map(|free| free.iter()) {
-        precious.remove(pgid);
+        guarded.remove(pgid);
     }
-    precious.insert(u64::from(base.slot()));
-    disk.guard(&precious, base.page_size());
+    guarded.insert(u64::from(base.slot()));
+    disk.guard(&guarded, base.page_size());
 
     let mut staged = Staged::new(&before.tree, vec![]);
     staged.mutate(rng, 512);
@@ -61,8 +60,8 @@ fn edit(bytes: &[u8], base: &Snapshot, before: &Reading, rng: &mut Rng) -> Outco
             let after = disk.snapshot();
             let found = read(&after);
             let expected = staged.tree();
-            // Keys where they do not belong: an old copy of a page, which shadows others or is
-            // shadowed by them, and comes to light when they are gone.
+            // Misplaced keys come from a stale page. They can shadow other keys, or appear once the
+            // keys that shadow them are deleted.
             let displaced = report.findings.iter().any(|f| f.kind == Kind::KeyOrder);
             let displaced = displaced || before.errors.iter().any(|(_, e)| is_too_long(e));
             if displaced || !before.lost.is_empty() || !before.doubled.is_empty() {
@@ -90,14 +89,14 @@ fn is_too_long(e: &Error) -> bool {
     matches!(damage, Damage::OverflowPastEnd { .. })
 }
 
-/// All of `expected` is there, but for what look-ups did not find before: an edit of such a key is
-/// one of a new key.
+/// Asserts that `found` has all of `expected`, except for keys that lookups missed before: an edit
+/// of such a key creates a new one.
 fn assert_within(expected: &Tree, found: &Tree, before: &Reading, path: &mut Vec<Vec<u8>>) {
-    // A run that claimed too many pages can be read again when there are as many.
+    // A page whose overflow count was too large becomes readable once the file has grown enough.
     let too_long = before.errors.iter().any(|(_, e)| is_too_long(e));
     for (name, node) in &expected.nodes {
         path.push(name.clone());
-        // By name: the bucket may have been moved.
+        // Compare only the last name, because the bucket may have been moved.
         let mut gone = before.lost.iter().chain(&before.doubled);
         match (node, found.nodes.get(name)) {
             _ if gone.any(|path| path.last() == Some(name)) => {}
@@ -111,14 +110,14 @@ fn assert_within(expected: &Tree, found: &Tree, before: &Reading, path: &mut Vec
     }
 }
 
-/// Buckets that lie below an unreadable place cannot be named; those of the tree that was read can.
+/// Returns true if the content is small enough for many random commits.
 fn is_usable(reading: &Reading) -> bool {
     reading.tree.count().0 < 20_000
 }
 
 // Proves D10.
 #[test]
-fn every_fixture() {
+fn commits_to_any_fixture_lose_nothing() {
     let dir = TempDir::new("damage");
     let oracle = Oracle::shared();
     for fixture in Fixture::all() {
@@ -130,8 +129,8 @@ fn every_fixture() {
             continue;
         }
         let class = fixture.class();
-        // bbolt takes some damage for content that we do not.
-        let bbolt_is_content =
+        // bbolt's check accepts some corrupt fixtures, so only the others are compared with bbolt.
+        let passes_bbolt_check =
             class != "corrupt" && oracle.check(&file).is_ok_and(|errors| errors.is_empty());
         println!("{} ({class})", fixture.name());
         let mut refused = Vec::new();
@@ -139,7 +138,7 @@ fn every_fixture() {
         for seed in 0..seeds {
             match edit(&bytes, &base, &before, &mut Rng::new(seed)) {
                 Outcome::Refused(why) => refused.push(why),
-                Outcome::Committed(bytes) if bbolt_is_content && seed % 5 == 0 => {
+                Outcome::Committed(bytes) if passes_bbolt_check && seed % 5 == 0 => {
                     fs::write(&file, &bytes).unwrap();
                     oracle.assert_sound(&file);
                     let found = read(&open(&bytes).unwrap()).tree;
@@ -162,19 +161,18 @@ fn every_fixture() {
     }
 }
 
-/// A bucket lies behind the pages in use, where an older meta was taken or a newer one is wrong.
-/// All of it is still there: a commit beside it writes to none of it, not to what its root leads to
-/// either.
+/// A bucket lies above the high-water mark, as under an older or a wrong meta page. A commit must
+/// overwrite neither its root page nor its leaves.
 #[test]
-fn pages_after_the_last_one_in_use_are_kept() {
+fn pages_above_the_high_water_mark_are_kept() {
     let mut build = Build::new(512);
     let good = build.leaf(&[plain(b"k", b"v")]);
-    let behind = build.next() + 1;
-    build.root = build.leaf(&[paged(b"behind", behind + 2), paged(b"good", good)]);
-    build.hwm = Some(behind);
+    let beyond_hwm = build.next() + 1;
+    build.root = build.leaf(&[paged(b"behind", beyond_hwm + 2), paged(b"good", good)]);
+    build.hwm = Some(beyond_hwm);
     let leaves = [b"a", b"m"].map(|key| build.leaf(&[plain(key, &[b'.'; 300])]));
     let root = build.branch(&[(b"a", leaves[0]), (b"m", leaves[1])]);
-    assert_eq!(root, behind + 2);
+    assert_eq!(root, beyond_hwm + 2);
     let bytes = build.file();
     let base = open(&bytes).unwrap();
     let before = read(&base).tree;
@@ -186,8 +184,8 @@ fn pages_after_the_last_one_in_use_are_kept() {
         good.nodes.insert(vec![n + 1], Item::Value(vec![n; 100]));
     }
     let disk = MemDisk::new(bytes);
-    commit_beside(&disk, &base, &report, staged.changes(&base, &before));
-    // More pages are in use now, and those are among them.
+    commit_to_damaged(&disk, &base, &report, staged.changes(&base, &before));
+    // The new high-water mark includes those pages.
     let after = read(&disk.snapshot());
     assert!(after.errors.is_empty(), "{:?}", after.errors);
     let found = after.tree.bucket(&[b"behind".to_vec()]).unwrap();
@@ -196,8 +194,8 @@ fn pages_after_the_last_one_in_use_are_kept() {
     assert!(found.nodes == expected.into(), "other pages are shown");
 }
 
-/// Two buckets have the same pages, which the check finds. One of them is deleted: bbolt must not
-/// be told that they are free, or its next write destroys the other bucket.
+/// Two buckets share a page, and one of them is deleted. The page must not enter the freelist, or
+/// bbolt's next write would destroy the other bucket.
 #[test]
 fn pages_that_two_buckets_use_are_kept() {
     let mut build = Build::new(512);
@@ -218,7 +216,7 @@ fn pages_that_two_buckets_use_are_kept() {
     let mut staged = Staged::new(&before, vec![]);
     staged.bucket_mut(&[b"b".to_vec()]).nodes.remove(&b"1"[..]);
     let disk = MemDisk::new(bytes);
-    commit_beside(&disk, &base, &report, staged.changes(&base, &before));
+    commit_to_damaged(&disk, &base, &report, staged.changes(&base, &before));
     let after = disk.snapshot();
     staged.tree().assert_same(&read(&after).tree, "content");
     let (report, found) = findings(&after);
@@ -226,7 +224,7 @@ fn pages_that_two_buckets_use_are_kept() {
 }
 
 /// Commits to a database in which `report` found damage.
-fn commit_beside<'a>(
+fn commit_to_damaged<'a>(
     disk: &'a MemDisk,
     base: &'a Snapshot,
     report: &'a Report,
@@ -240,8 +238,8 @@ fn commit_beside<'a>(
     commit(disk, base, None, changes, &options).unwrap();
 }
 
-/// Does to a file what bad memory, bad disks and crashes do.
-fn spoil(rng: &mut Rng, bytes: &mut [u8], page_size: usize) {
+/// Corrupts `bytes` as faulty memory, faulty disks and crashes do.
+fn corrupt(rng: &mut Rng, bytes: &mut [u8], page_size: usize) {
     let pages = bytes.len() / page_size;
     let page = |rng: &mut Rng| (2 + rng.below(pages - 2)) * page_size;
     for _ in 0..rng.range(1, 3) {
@@ -252,13 +250,13 @@ fn spoil(rng: &mut Rng, bytes: &mut [u8], page_size: usize) {
             2 => bytes[a..a + page_size].fill(0),
             3 => bytes.copy_within(b..b + page_size, a),
             4 => {
-                // A page that says it is the other: an older copy, or a write to the wrong place.
+                // Another page's content under this page's ID: a stale or a misdirected write.
                 let id = bytes[a..a + 8].to_vec();
                 bytes.copy_within(b..b + page_size, a);
                 bytes[a..a + 8].copy_from_slice(&id);
             }
             5 | 6 => {
-                // A number of an element becomes another one that may well make sense.
+                // Replace a field of an element header by a plausible value.
                 let at = a + 16 + 4 * rng.below(24);
                 let number = if rng.one_in(2) {
                     rng.below(pages + 8)
@@ -282,7 +280,7 @@ fn spoil(rng: &mut Rng, bytes: &mut [u8], page_size: usize) {
 #[test]
 fn mutations_lose_nothing() {
     let (mut committed, mut refused, mut unopened) = (0, 0, 0);
-    seeded(150, |_, rng| {
+    seeded_from(0x9d30_9164_c251, 150, |_, rng| {
         let page_size = *rng.pick(&[512, 512, 1024]);
         let mut db = Db {
             disk: MemDisk::new(empty_database(page_size as u32)),
@@ -299,7 +297,7 @@ fn mutations_lose_nothing() {
         }
         for _ in 0..12 {
             let mut bytes = sound.clone();
-            spoil(rng, &mut bytes, page_size);
+            corrupt(rng, &mut bytes, page_size);
             let Some(base) = open(&bytes) else {
                 unopened += 1;
                 continue;

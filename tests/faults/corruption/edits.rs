@@ -1,5 +1,5 @@
-//! Edits beside damage, on every damaged database that can be mounted: nothing that could be read
-//! is lost, and nothing that could still be salvaged is overwritten.
+//! Edits of every corrupted fixture that can be mounted. No readable content is lost, and no
+//! salvageable page is overwritten.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -14,54 +14,60 @@ use crate::common::commits::findings;
 use crate::common::fs::options;
 use crate::common::{Fixture, Fs, Mount};
 
-/// What a file system shows: by path, the content of a file, nothing for a directory; and what
-/// cannot be read.
+/// The visible state of a file system: the content of each file, `None` for each directory, and the
+/// paths that give an error.
 #[derive(Default)]
-struct Seen {
+struct View {
     nodes: BTreeMap<String, Option<Vec<u8>>>,
     errors: BTreeSet<String>,
 }
 
-/// More levels than any fixture has that is not damaged.
+/// A depth limit for cyclic buckets. No intact fixture is this deep.
 const DEEPEST: usize = 40;
 
-fn look(fs: &Fs) -> Seen {
-    let mut seen = Seen::default();
+fn view_of(fs: &Fs) -> View {
+    let mut view = View::default();
     let mut directories = vec![(String::new(), 0)];
     while let Some((path, depth)) = directories.pop() {
         let Ok(dir) = fs.at(&path) else {
-            seen.errors.insert(path);
+            view.errors.insert(path);
             continue;
         };
         let (names, end) = fs.list(dir, 7);
         if end.is_err() {
-            seen.errors.insert(path.clone());
+            view.errors.insert(path.clone());
         }
         for name in names {
             let name = String::from_utf8(name).expect("a name is text");
             let path = format!("{path}/{name}");
             match fs.stat(&path) {
                 Ok(attr) if attr.kind == NodeKind::Directory => {
-                    seen.nodes.insert(path.clone(), None);
+                    view.nodes.insert(path.clone(), None);
                     if depth < DEEPEST {
                         directories.push((path, depth + 1));
                     }
                 }
                 Ok(_) => match fs.read(&path) {
-                    Ok(bytes) => drop(seen.nodes.insert(path, Some(bytes))),
-                    Err(_) => drop(seen.errors.insert(path)),
+                    Ok(bytes) => {
+                        view.nodes.insert(path, Some(bytes));
+                    }
+                    Err(_) => {
+                        view.errors.insert(path);
+                    }
                 },
-                Err(_) => drop(seen.errors.insert(path)),
+                Err(_) => {
+                    view.errors.insert(path);
+                }
             }
         }
     }
-    seen
+    view
 }
 
-/// The buckets that show two keys or more, with those.
-fn buckets(seen: &Seen) -> BTreeMap<String, Vec<String>> {
+/// Returns the paths of the keys in each bucket that has at least two.
+fn buckets(view: &View) -> BTreeMap<String, Vec<String>> {
     let mut keys: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (path, node) in &seen.nodes {
+    for (path, node) in &view.nodes {
         let (bucket, _) = path.rsplit_once('/').expect("a path starts with a slash");
         if node.is_some() {
             keys.entry(bucket.to_owned())
@@ -73,14 +79,15 @@ fn buckets(seen: &Seen) -> BTreeMap<String, Vec<String>> {
     keys
 }
 
-/// Adds, changes and deletes a key and makes a bucket in each of `buckets`, and one in the root.
-/// What is refused is not made. Answers how much was made, and how much refused.
-fn edit(fs: &Fs, seen: &mut Seen, buckets: &BTreeMap<String, Vec<String>>) -> (usize, usize) {
-    let nodes = &mut seen.nodes;
-    let (mut made, mut refused) = (0, 0);
-    let mut is_made = |done: Result<(), Error>| match done {
+/// In each of `buckets`, adds, changes and deletes a key and creates a bucket. Also creates a
+/// top-level bucket. Applies the accepted edits to `view`, and returns the numbers of accepted and
+/// of refused edits.
+fn edit(fs: &Fs, view: &mut View, buckets: &BTreeMap<String, Vec<String>>) -> (usize, usize) {
+    let nodes = &mut view.nodes;
+    let (mut accepted, mut refused) = (0, 0);
+    let mut is_accepted = |done: Result<(), Error>| match done {
         Ok(()) => {
-            made += 1;
+            accepted += 1;
             true
         }
         Err(Error::Damaged(_)) => {
@@ -94,23 +101,23 @@ fn edit(fs: &Fs, seen: &mut Seen, buckets: &BTreeMap<String, Vec<String>>) -> (u
             continue;
         };
         let (new, below) = (format!("{bucket}/zz-new"), format!("{bucket}/a-bucket"));
-        if is_made(fs.save(&new, "new").map(drop)) {
+        if is_accepted(fs.save(&new, "new").map(drop)) {
             nodes.insert(new, Some(b"new".to_vec()));
         }
-        if is_made(fs.save(first, "changed").map(drop)) {
+        if is_accepted(fs.save(first, "changed").map(drop)) {
             nodes.insert(first.clone(), Some(b"changed".to_vec()));
         }
-        if is_made(fs.rm(last)) {
+        if is_accepted(fs.rm(last)) {
             nodes.remove(last);
         }
-        if is_made(fs.mkdir(&below).map(drop)) {
+        if is_accepted(fs.mkdir(&below).map(drop)) {
             nodes.insert(below, None);
         }
     }
-    if is_made(fs.mkdir("/a-bucket").map(drop)) {
+    if is_accepted(fs.mkdir("/a-bucket").map(drop)) {
         nodes.insert("/a-bucket".to_owned(), None);
     }
-    (made, refused)
+    (accepted, refused)
 }
 
 fn kinds(report: &Report) -> BTreeSet<String> {
@@ -125,23 +132,25 @@ fn raw() -> boltfs::vfs::VfsOptions {
     raw
 }
 
-/// Every page of the old file is as it was, but those proved free, and the meta page that gave way.
+/// Asserts that only the pages in `free` and the older meta page were overwritten.
 #[track_caller]
 fn assert_kept(old: &[u8], new: &[u8], base: &Snapshot, free: Option<&FreePages>) {
     let pages = base.meta().hwm as usize;
     for (page, old) in old.chunks(base.page_size()).enumerate().take(pages) {
         let now = &new[page * base.page_size()..][..old.len()];
-        let gave_way = page == 1 - usize::from(base.slot());
+        let is_older_meta = page == 1 - usize::from(base.slot());
         let is_free = free.is_some_and(|free| free.contains(page as u64));
         assert!(
-            now == old || is_free || gave_way,
+            now == old || is_free || is_older_meta,
             "page {page} was overwritten"
         );
     }
 }
 
-/// Edits these buckets and commits; `why` it was not committed.
-fn commit_beside(
+/// Edits all buckets, or `only` one, and commits. Returns the number of accepted edits, and the
+/// reason if the commit was refused. `proven` says whether the commit may use the result of a
+/// check.
+fn edit_and_commit(
     bytes: &[u8],
     only: Option<&str>,
     proven: bool,
@@ -151,16 +160,17 @@ fn commit_beside(
     fs.keep_journal();
     let base = fs.vfs.snapshot().clone();
     let (report, _) = findings(&base);
-    let mut expected = look(&fs);
+    let mut expected = view_of(&fs);
     let mut edited = buckets(&expected);
     edited.retain(|bucket, _| only.is_none_or(|only| only == bucket));
-    let (made, refused) = edit(&fs, &mut expected, &edited);
-    assert_eq!(made + refused, edited.len() * 4 + 1);
-    assert_eq!(look(&fs).nodes, expected.nodes, "{name}: staged");
-    let done = match proven {
-        true => fs.try_commit(),
-        // As with a database that is too large to be checked for a commit.
-        false => fs.try_commit_with(&CommitOptions::default()),
+    let (accepted, refused) = edit(&fs, &mut expected, &edited);
+    assert_eq!(accepted + refused, edited.len() * 4 + 1);
+    assert_eq!(view_of(&fs).nodes, expected.nodes, "{name}: staged");
+    let done = if proven {
+        fs.try_commit()
+    } else {
+        // This is the commit of a database that is too large to be checked first.
+        fs.try_commit_with(&CommitOptions::default())
     };
     let after = fs.disk.bytes();
     assert_kept(
@@ -172,17 +182,17 @@ fn commit_beside(
     match done {
         Err(CommitError::NotCommitted(why)) => {
             assert_eq!(
-                look(&fs).nodes,
+                view_of(&fs).nodes,
                 expected.nodes,
                 "{name}: the edits are still staged"
             );
             assert!(fs.journal().is_some(), "{name}: and in the journal");
-            return (made, Some(why.to_string()));
+            return (accepted, Some(why.to_string()));
         }
         other => other.unwrap_or_else(|e| panic!("{name}: {e}")),
     }
     let after = Fs::over(after, raw());
-    let found = look(&after);
+    let found = view_of(&after);
     if proven {
         assert_eq!(found.nodes, expected.nodes, "{name}: committed");
         let (old, new) = (&expected.errors, &found.errors);
@@ -191,18 +201,18 @@ fn commit_beside(
         let (old, new) = (kinds(&report), kinds(&now));
         assert!(new.is_subset(&old), "{name}: {old:?} {new:?}");
     } else {
-        // What led nowhere may lead to a new page now: only a check can know of it.
+        // Without a check, a dangling link may now lead to a new page.
         for (path, node) in &expected.nodes {
             assert_eq!(found.nodes.get(path), Some(node), "{name}: {path}");
         }
     }
-    (made, None)
+    (accepted, None)
 }
 
-/// What the message of a commit that is refused tells to do, done in the mount that goes on.
-fn mend(fs: &Fs, original: &Seen, expected: &mut Seen, copy: bool) {
-    let below = |seen: &Seen| -> Vec<(String, Option<Vec<u8>>)> {
-        let nodes = seen
+/// Follows the advice of a refused commit: copies the bucket `bad`, or reverts the edits in it.
+fn follow_advice(fs: &Fs, original: &View, expected: &mut View, copy: bool) {
+    let below = |view: &View| -> Vec<(String, Option<Vec<u8>>)> {
+        let nodes = view
             .nodes
             .iter()
             .filter(|(path, _)| path.starts_with("/bad"));
@@ -212,9 +222,11 @@ fn mend(fs: &Fs, original: &Seen, expected: &mut Seen, copy: bool) {
     };
     let staged = below(expected);
     expected.nodes.retain(|path, _| !path.starts_with("/bad"));
-    let put = |path: &str, node: &Option<Vec<u8>>| match node {
-        Some(content) => drop(fs.save(path, content).unwrap()),
-        None => drop(fs.mkdir(path).unwrap()),
+    let put = |path: &str, node: &Option<Vec<u8>>| {
+        match node {
+            Some(content) => fs.save(path, content).unwrap(),
+            None => fs.mkdir(path).unwrap(),
+        };
     };
     if copy {
         for (path, node) in &staged {
@@ -248,7 +260,7 @@ fn mend(fs: &Fs, original: &Seen, expected: &mut Seen, copy: bool) {
 
 // Proves D11.
 #[test]
-fn a_commit_that_is_refused_can_be_mended() {
+fn a_refused_commit_succeeds_after_following_the_advice() {
     for name in [
         "cycle-branch-self.db",
         "cycle-branch-ancestor.db",
@@ -256,21 +268,22 @@ fn a_commit_that_is_refused_can_be_mended() {
     ] {
         for copy in [true, false] {
             if copy && name == "leaf-key-past-next.db" {
-                continue; // a key is listed that no look-up finds, so the bucket is never empty
+                continue; // A misplaced key cannot be removed, so the bucket is never empty.
             }
-            let mut fs = Fs::over(fs::read(Fixture::named(name).copy().1).unwrap(), raw());
-            let original = look(&fs);
-            let mut expected = look(&fs);
+            let (_directory, file) = Fixture::named(name).copy();
+            let mut fs = Fs::over(fs::read(file).unwrap(), raw());
+            let original = view_of(&fs);
+            let mut expected = view_of(&fs);
             let all = buckets(&expected);
             edit(&fs, &mut expected, &all);
             assert!(fs.try_commit().is_err(), "{name}");
-            mend(&fs, &original, &mut expected, copy);
-            assert_eq!(look(&fs).nodes, expected.nodes, "{name} {copy}: staged");
+            follow_advice(&fs, &original, &mut expected, copy);
+            assert_eq!(view_of(&fs).nodes, expected.nodes, "{name} {copy}: staged");
             fs.try_commit()
                 .unwrap_or_else(|e| panic!("{name} {copy}: {e}"));
             let after = Fs::over(fs.disk.bytes(), raw());
             assert_eq!(
-                look(&after).nodes,
+                view_of(&after).nodes,
                 expected.nodes,
                 "{name} {copy}: committed"
             );
@@ -280,25 +293,25 @@ fn a_commit_that_is_refused_can_be_mended() {
 
 // Proves D10.
 #[test]
-fn nothing_is_lost_on_any_damaged_database() {
+fn edits_of_any_corrupted_fixture_lose_nothing() {
     let (mut count, mut not_committed) = (0, BTreeSet::new());
     for fixture in Fixture::of_class("corrupt") {
         let name = fixture.name();
         let (_directory, file) = fixture.copy();
         let bytes = fs::read(&file).unwrap();
         if crate::common::read::open(&file).is_err() {
-            continue; // refused as a whole
+            continue; // The file cannot be mounted.
         }
         count += 1;
-        let all = buckets(&look(&Fs::over(bytes.clone(), raw())));
+        let all = buckets(&view_of(&Fs::over(bytes.clone(), raw())));
         assert!(all.contains_key("/good"), "{name}");
         for proven in [true, false] {
             // All together, and each alone.
             for only in std::iter::once(None).chain(all.keys().map(Some)) {
                 let only = only.map(String::as_str);
-                let (made, why) = commit_beside(&bytes, only, proven, name);
+                let (accepted, why) = edit_and_commit(&bytes, only, proven, name);
                 if let Some(why) = why {
-                    println!("{name} {only:?} {proven}: {made} edits not committed: {why}");
+                    println!("{name} {only:?} {proven}: {accepted} edits not committed: {why}");
                     assert!(only != Some("/good"), "{name}: {why}");
                     if proven {
                         not_committed.insert((name, only.map(str::to_owned)));
@@ -308,8 +321,8 @@ fn nothing_is_lost_on_any_damaged_database() {
         }
     }
     assert_eq!(count, 37);
-    // Pages that lead back to those above them, or hold keys of their neighbours; and two buckets
-    // that share a page, where both are edited.
+    // Commits are refused for cycles, for keys on a neighbour's page, and for edits of both buckets
+    // that share a page.
     let expected = [
         (
             "cycle-branch-self.db",
@@ -329,10 +342,10 @@ fn nothing_is_lost_on_any_damaged_database() {
     assert_eq!(not_committed, expected.collect());
 }
 
-/// The same through a real mount.
+/// Like the previous test, but through a real mount.
 // Proves D2.
 #[test]
-fn edits_beside_damage_in_a_mount() {
+fn edits_next_to_corruption_in_a_mount() {
     for name in [
         "page-zeroed.db",
         "page-stale.db",
@@ -384,7 +397,7 @@ fn edits_beside_damage_in_a_mount() {
         );
         let mount = Mount::new(&file, &["--raw", "-r"]);
         let (found, still_failed) = crate::corruption::read(mount.path());
-        // A bucket that shared a page has the old one to itself.
+        // The other bucket keeps the page that was shared.
         if name == "shared-bucket-root.db" {
             expected.retain(|path, _| !path.starts_with("bad/"));
             assert!(found.keys().any(|path| path.starts_with("bad/")));
@@ -403,7 +416,7 @@ fn edits_beside_damage_in_a_mount() {
 
 // Proves D11.
 #[test]
-fn a_commit_refused_by_damage_says_what_to_do() {
+fn a_commit_refused_for_corruption_gives_the_next_step() {
     let (_directory, path) = Fixture::named("cycle-branch-self.db").copy();
     let case = Case::with(|db| fs::rename(&path, db).unwrap());
     let before = fs::read(case.db()).unwrap();
@@ -427,17 +440,20 @@ fn a_commit_refused_by_damage_says_what_to_do() {
         &crate::common::read::open(&case.db()).unwrap(),
         None,
     );
-    let mended = case
+    let recovered = case
         .sh("boltfs --recover db mnt; cat mnt/good/x mnt/bad/zz; rm mnt/bad/zz; boltfs umount mnt");
-    let mended = mended.expect_success();
-    assert_eq!(mended.text(), "x\nx\n");
-    assert!(mended.stderr.contains("committed transaction"), "{mended}");
+    let recovered = recovered.expect_success();
+    assert_eq!(recovered.text(), "x\nx\n");
+    assert!(
+        recovered.stderr.contains("committed transaction"),
+        "{recovered}"
+    );
     assert_eq!(
         case.sh("boltfs -r db mnt; cat mnt/good/x; boltfs umount mnt")
             .text(),
         "x\n"
     );
-    // In mid-mount, and by a copy.
+    // The same with an intermediate commit, and with a copy of the bucket.
     case.sh(
         "boltfs db mnt; echo y > mnt/bad/zz; not sh -c 'echo commit > mnt/.boltfs/control'; \
          grep -q 'NOT COMMITTED: bucket bad: ' mnt/.boltfs/control

@@ -1,5 +1,5 @@
-//! A disk that fails: a file system with one file, `db`, a part of which cannot be read. It is also
-//! there as the journal of `out`.
+//! A FUSE file system with one file, `db`, in which one byte range gives EIO. The same file also
+//! appears as `out.boltfs-journal`.
 
 use std::ffi::OsStr;
 use std::ops::Range;
@@ -17,8 +17,8 @@ use crate::common::TempDir;
 
 const DB: INodeNo = INodeNo(2);
 
-/// It is there as long as this lives.
-pub struct Failing {
+/// A mount of the failing file system, which is unmounted on drop.
+pub struct FailingDisk {
     state: Arc<Mutex<State>>,
     path: PathBuf,
     session: Option<BackgroundSession>,
@@ -31,9 +31,9 @@ struct State {
     failed: u64,
 }
 
-impl Failing {
-    /// A file of these bytes, of which those in `bad` cannot be read.
-    pub fn new(bytes: Vec<u8>, bad: Range<u64>) -> Failing {
+impl FailingDisk {
+    /// Mounts a file with these bytes. Reads that overlap `bad` fail.
+    pub fn new(bytes: Vec<u8>, bad: Range<u64>) -> FailingDisk {
         crate::common::mount::need_fuse();
         let directory = TempDir::new("failing");
         let state = Arc::new(Mutex::new(State {
@@ -43,7 +43,7 @@ impl Failing {
         }));
         let config = fuser::Config::default();
         let session = fuser::spawn_mount(Disk(state.clone()), directory.path(), &config);
-        Failing {
+        FailingDisk {
             state,
             path: directory.join("db"),
             session: Some(session.expect("it can be mounted")),
@@ -51,25 +51,25 @@ impl Failing {
         }
     }
 
-    /// The file.
+    /// Returns the path of the file.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// What it holds, the unreadable part too.
+    /// Returns the content of the file, including the unreadable range.
     pub fn bytes(&self) -> Vec<u8> {
         lock(&self.state).bytes.clone()
     }
 
-    /// How many reads have failed.
+    /// Returns the number of failed reads.
     pub fn failed(&self) -> u64 {
         lock(&self.state).failed
     }
 }
 
-impl Drop for Failing {
+impl Drop for FailingDisk {
     fn drop(&mut self) {
-        drop(self.session.take()); // unmounts, before the directory goes
+        drop(self.session.take()); // Unmount before the directory is removed.
     }
 }
 
@@ -100,8 +100,8 @@ impl Disk {
             kind,
             perm,
             nlink: 1,
-            uid: nix::unistd::geteuid().as_raw(),
-            gid: nix::unistd::getegid().as_raw(),
+            uid: rustix::process::geteuid().as_raw(),
+            gid: rustix::process::getegid().as_raw(),
             rdev: 0,
             blksize: 4096,
             flags: 0,
@@ -111,9 +111,10 @@ impl Disk {
 
 impl Filesystem for Disk {
     fn lookup(&self, _req: &Request, _parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        match name == "db" || name == "out.boltfs-journal" {
-            true => reply.entry(&Duration::ZERO, &self.attr(DB), Generation(0)),
-            false => reply.error(Errno::ENOENT),
+        if name == "db" || name == "out.boltfs-journal" {
+            reply.entry(&Duration::ZERO, &self.attr(DB), Generation(0));
+        } else {
+            reply.error(Errno::ENOENT);
         }
     }
 

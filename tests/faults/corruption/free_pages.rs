@@ -1,5 +1,5 @@
-//! Pages that a commit beside damage takes out of use: listed as free where that is safe, told
-//! where it is not.
+//! Pages that a commit to a corrupted database releases are added to the freelist if that is safe,
+//! and reported as leaked otherwise.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use crate::common::case::Case;
 use crate::common::{Bulk, Fixture, Options, Oracle};
 
-/// A bucket of 300 keys, of which one leaf is zeros. Returns that page, too.
+/// Creates a bucket of 300 keys, and zeroes one leaf. Returns the case and the ID of that page.
 fn with_a_zeroed_leaf() -> (Case, u64) {
     let mut zeroed = 0;
     let case = Case::with(|db| {
@@ -31,27 +31,28 @@ fn with_a_zeroed_leaf() -> (Case, u64) {
 
 // Proves D17.
 #[test]
-fn what_a_commit_replaces_is_listed_as_free() {
+fn replaced_pages_are_added_to_the_freelist() {
     let (case, zeroed) = with_a_zeroed_leaf();
     for round in 0..3 {
         let line = format!(
             "boltfs db mnt; mkdir mnt/new-{round}; echo x > mnt/bucket-000000/key-00000001; \
              boltfs umount mnt"
         );
-        let said = case.sh(&line).expect_success();
-        assert!(!said.stderr.contains("unreachable"), "{said}");
+        let output = case.sh(&line).expect_success();
+        assert!(!output.stderr.contains("unreachable"), "{output}");
         let check = case.boltfs(&["check", "db"]);
         assert!(!check.text().contains("nor listed"), "{check}");
     }
-    // bbolt's check fails at the damage itself. Without it, bbolt tells what is left of it: this
-    // page.
+    // bbolt's check fails on the zeroed page. Once the bucket is deleted, it reports that page as
+    // the only leak.
     let line = "boltfs db mnt; rm -r mnt/bucket-000000 2> /dev/null || rmdir mnt/bucket-000000; \
                 boltfs umount mnt";
-    let said = case.sh(line).expect_success();
+    let output = case.sh(line).expect_success();
     assert!(
-        said.stderr
+        output
+            .stderr
             .contains("note: 1 page is neither in use nor in the freelist"),
-        "{said}"
+        "{output}"
     );
     let errors = Oracle::shared().check(&case.db()).unwrap();
     assert_eq!(errors, [format!("page {zeroed}: unreachable unfreed")]);
@@ -59,10 +60,10 @@ fn what_a_commit_replaces_is_listed_as_free() {
     Oracle::shared().assert_sound(&case.db());
 }
 
-/// Programs built with the library that bbolt comes from cannot open a file without a list.
+/// Programs that use boltdb/bolt cannot open a file without a freelist.
 // Proves D17.
 #[test]
-fn a_wrong_list_is_made_right_by_a_commit() {
+fn a_commit_rebuilds_a_wrong_freelist() {
     for name in [
         "freelist-live-page.db",
         "freelist-past-hwm.db",
@@ -86,7 +87,7 @@ fn a_wrong_list_is_made_right_by_a_commit() {
 
 // Proves D17.
 #[test]
-fn a_commit_from_the_older_state_stores_a_list() {
+fn a_commit_from_the_older_state_stores_a_freelist() {
     let case = Case::new();
     case.sh("boltfs put db b/later < /dev/null; boltfs rm db b/k")
         .expect_success();

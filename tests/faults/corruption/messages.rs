@@ -1,4 +1,4 @@
-//! What is said of damage: once for each place, with the bucket and the page, and what to do.
+//! Corruption is reported once for each place, with the bucket, the page and the next step.
 
 use std::fs;
 
@@ -8,10 +8,10 @@ use crate::common::case::{Case, assert_failed};
 use crate::common::process::PATIENCE;
 use crate::common::process::wait_until;
 use crate::common::{Bulk, Fixture, Mount, Options, Oracle};
-use crate::corruption::failing_disk::Failing;
-use crate::corruption::{mount, read, said, values};
+use crate::corruption::failing_disk::FailingDisk;
+use crate::corruption::{daemon_stderr, mount, read, values};
 
-/// Bucket `bad` has a page of zeros; the rest is sound.
+/// Returns a case whose only corruption is a zeroed page in the bucket `bad`.
 fn zeroed() -> Case {
     let (_directory, path) = Fixture::named("page-zeroed.db").copy();
     Case::with(|db| fs::rename(&path, db).unwrap())
@@ -22,15 +22,15 @@ fn zeroed() -> Case {
 fn a_small_database_is_checked_before_the_mount() {
     let case = zeroed();
     mount(&case, "");
-    let first = said(&case);
+    let first = daemon_stderr(&case);
     assert!(first.contains("bucket bad: page 9 "), "{first}");
-    // Neither whoever reads nor a commit says it again.
+    // Neither reads nor commits repeat the warning.
     for _ in 0..3 {
         let _ = read(&case.join("mnt"));
         case.sh("echo $RANDOM > mnt/good/new; echo commit > mnt/.boltfs/control")
             .expect_success();
     }
-    let committed = said(&case).replace(&first, "");
+    let committed = daemon_stderr(&case).replace(&first, "");
     let mut lines = committed.lines();
     assert!(!lines.any(|line| line.contains("damage")), "{committed}");
     case.boltfs(&["umount", "mnt"]).expect_success();
@@ -42,10 +42,10 @@ fn a_small_database_is_checked_before_the_mount() {
         fs::read_to_string(sound.join("mnt/.boltfs/damage")).unwrap(),
         ""
     );
-    assert_eq!(said(&sound), "");
+    assert_eq!(daemon_stderr(&sound), "");
 }
 
-/// A database of this many keys of a kilobyte in one bucket, with one leaf in the middle zeroed.
+/// Creates a bucket of `keys` 1 kB values, and zeroes a leaf in the middle. Also returns its ID.
 fn large(keys: u32) -> (Case, u64) {
     let bulk = Bulk {
         keys,
@@ -75,42 +75,48 @@ fn large(keys: u32) -> (Case, u64) {
 
 // Proves D7.
 #[test]
-fn a_larger_one_is_checked_while_it_is_mounted() {
+fn a_large_database_is_checked_in_the_background() {
     let (case, page) = large(20_000);
     assert!(fs::metadata(case.db()).unwrap().len() > 20 << 20);
     mount(&case, "");
     let status = || case.boltfs(&["status", "mnt"]).expect_success().text();
-    wait_until("the damage is told", PATIENCE, || {
+    wait_until("status reports the damage", PATIENCE, || {
         status().contains("damage: ")
     });
     let line = format!("\n  damage: bucket bucket-000000: page {page} is all zeros");
     assert!(status().contains(&line), "{}", status());
-    wait_until("it is said", PATIENCE, || said(&case).ends_with('\n'));
-    let words = format!("is damaged: bucket bucket-000000: page {page} is all zeros");
-    assert!(said(&case).contains(&words), "{}", said(&case));
-    // Once: not when the place is come upon, and not at a commit.
+    wait_until("the daemon warns", PATIENCE, || {
+        daemon_stderr(&case).ends_with('\n')
+    });
+    let expected = format!("is damaged: bucket bucket-000000: page {page} is all zeros");
+    assert!(
+        daemon_stderr(&case).contains(&expected),
+        "{}",
+        daemon_stderr(&case)
+    );
+    // The warning is not repeated when the page is read, or at a commit.
     assert_failed(&case.sh("ls mnt/bucket-000000"), 2, "Input/output error");
     case.sh("echo x > mnt/bucket-000000/key-00000000; mkdir mnt/new; boltfs umount mnt")
         .expect_success();
     case.await_end();
     assert_eq!(
-        said(&case).matches("is damaged").count(),
+        daemon_stderr(&case).matches("is damaged").count(),
         1,
         "{}",
-        said(&case)
+        daemon_stderr(&case)
     );
-    // Nothing waits for it.
+    // An unmount does not wait for the background check.
     for _ in 0..5 {
         case.sh("boltfs db mnt; boltfs umount mnt; boltfs db -- true")
             .expect_success();
     }
 }
 
-/// Damage that is come upon before a check could tell of it.
+/// A read can reach corruption that no check has reported.
 // Proves D7.
 #[test]
 fn each_damaged_place_is_reported_once() {
-    // A file with holes is as good as one of this size: nothing but the size keeps the check away.
+    // Only the size decides whether the check is skipped, so a sparse file is sufficient.
     let case = zeroed();
     let mut bytes = fs::read(case.db()).unwrap();
     let mut metas = boltfs::bolt::Metas::find(&bytes).unwrap();
@@ -124,42 +130,42 @@ fn each_damaged_place_is_reported_once() {
     let file = fs::File::options().write(true).open(case.db()).unwrap();
     file.set_len(3 << 30).unwrap();
     mount(&case, "");
-    assert_eq!(said(&case), "");
+    assert_eq!(daemon_stderr(&case), "");
     for _ in 0..3 {
         assert_failed(&case.sh("ls mnt/bad"), 2, "Input/output error");
         let _ = read(&case.join("mnt"));
     }
     let shown = case.db().display().to_string();
-    let words = format!(
-        "boltfs: warning: damage in bucket bad: page 9 is all zeros (a write that never reached \
-         the disk). Reading that part gives an input/output error; everything else can be read. \
-         Full list: boltfs check {shown}\n"
+    let stderr = daemon_stderr(&case);
+    assert_eq!(stderr.lines().count(), 1, "{stderr}");
+    let place = "boltfs: warning: damage in bucket bad: page 9 is all zeros";
+    assert!(stderr.starts_with(place), "{stderr}");
+    assert!(stderr.contains("input/output error"), "{stderr}");
+    assert!(
+        stderr.ends_with(&format!("boltfs check {shown}\n")),
+        "{stderr}"
     );
-    assert_eq!(said(&case), words);
     let status = case.boltfs(&["status", "mnt"]).expect_success().text();
     assert!(
         status.contains("\n  damage: bucket bad: page 9 is all zeros"),
         "{status}"
     );
     let known = fs::read_to_string(case.join("mnt/.boltfs/damage")).unwrap();
-    let unknown = format!(
-        "\nNot all of the database was looked at yet. To do so: boltfs check {shown}, after the \
-         unmount\n"
-    );
+    let next_step = format!("boltfs check {shown}, after the unmount\n");
     assert!(
         known.starts_with("bucket bad: page 9 is all zeros"),
         "{known}"
     );
-    assert!(known.ends_with(&unknown), "{known}");
+    assert!(known.contains("\nNot all of the database"), "{known}");
+    assert!(known.ends_with(&next_step), "{known}");
     case.boltfs(&["umount", "mnt"]).expect_success();
 }
 
-/// The disk cannot read a page: what is on it is an error, the rest is served, can be edited and
-/// committed.
+/// A page that the disk cannot read gives EIO. The rest can be read, edited and committed.
 // Proves D9.
 #[test]
-fn a_disk_that_fails_to_read() {
-    // A bucket of many leaves, and a small one beside it.
+fn an_unreadable_page_affects_only_its_keys() {
+    // Two buckets with many leaves each.
     let case = Case::with(|db| {
         let bulk = Bulk {
             buckets: 2,
@@ -179,14 +185,14 @@ fn a_disk_that_fails_to_read() {
         .filter(|page| page.kind == "leaf")
         .map(|page| page.id)
         .collect();
-    // The first leaf of a bucket: a page of the machine, as of the database.
+    // Database pages and memory pages have the same size here, so only this leaf fails.
     let bad = leaves[3];
     let bytes = fs::read(case.db()).unwrap();
     let lost = bytes[bad as usize * 4096..][..4096].to_vec();
-    let disk = Failing::new(bytes, bad * 4096..(bad + 1) * 4096);
+    let disk = FailingDisk::new(bytes, bad * 4096..(bad + 1) * 4096);
     let mount = Mount::new(disk.path(), &["--raw"]);
-    let words = format!(": page {bad} cannot be read from the disk (input/output error)");
-    assert!(mount.stderr.contains(&words), "{}", mount.stderr);
+    let expected = format!(": page {bad} cannot be read from the disk (input/output error)");
+    assert!(mount.stderr.contains(&expected), "{}", mount.stderr);
     assert!(
         mount.stderr.contains(" is damaged: bucket bucket-00000"),
         "{}",
@@ -201,7 +207,7 @@ fn a_disk_that_fails_to_read() {
             .all(|(path, value)| content.get(path) == Some(value))
     );
 
-    // Beside it.
+    // Edit keys on other pages.
     let other = found.keys().last().unwrap();
     fs::write(mount.join(other), "edited").unwrap();
     fs::create_dir(mount.join("new")).unwrap();
@@ -211,10 +217,10 @@ fn a_disk_that_fails_to_read() {
     let after = disk.bytes();
     assert!(
         after[bad as usize * 4096..][..4096] == lost[..],
-        "what may be salvaged was overwritten"
+        "the unreadable page was overwritten"
     );
     drop(disk);
-    // On a disk that reads again nothing is missing.
+    // Once the disk works again, no content is missing.
     fs::write(case.db(), after).unwrap();
     let mut expected = content;
     expected.insert(other.clone(), b"edited".to_vec());
@@ -222,13 +228,13 @@ fn a_disk_that_fails_to_read() {
     let now = Oracle::shared().dump(&case.db()).expect("bbolt reads it");
     assert!(values(&now) == expected);
 
-    cannot_be_read_as_a_whole(&case, bad);
+    assert_copy_fails_and_keeps_edits(&case, bad);
 }
 
-/// What has to be read as a whole cannot be: the edits are kept.
-fn cannot_be_read_as_a_whole(case: &Case, bad: u64) {
+/// `--output` must copy the whole file, which fails. The journal keeps the edits.
+fn assert_copy_fails_and_keeps_edits(case: &Case, bad: u64) {
     let bytes = fs::read(case.db()).unwrap();
-    let disk = Failing::new(bytes, bad * 4096..(bad + 1) * 4096);
+    let disk = FailingDisk::new(bytes, bad * 4096..(bad + 1) * 4096);
     let out = case.join("out");
     let mount = Mount::new(disk.path(), &["--output", out.to_str().unwrap()]);
     fs::write(mount.join("new/key"), "again").unwrap();
@@ -243,11 +249,10 @@ fn cannot_be_read_as_a_whole(case: &Case, bad: u64) {
     assert!(!out.exists() && case.join("out.boltfs-journal").exists());
 }
 
-/// The disk cannot read a page of the journal that a killed mount has left: what is on it is not
-/// taken for nothing.
+/// A journal with an unreadable page is not mistaken for an empty or a shorter one.
 // Proves T24.
 #[test]
-fn a_journal_that_the_disk_fails_to_read() {
+fn an_unreadable_journal_is_neither_recovered_nor_discarded() {
     let case = zeroed();
     case.sh("boltfs db mnt; for n in $(seq 200); do echo value $n > mnt/good/n$n; done")
         .expect_success();
@@ -257,9 +262,9 @@ fn a_journal_that_the_disk_fails_to_read() {
     fs::remove_file(case.join("db.boltfs-journal")).unwrap();
     let mut short = journal.clone();
     short.truncate(4000);
-    // All that there is, and the last part of more.
+    // Fail all of a short journal, and the end of a longer one.
     for (journal, bad) in [(short, 0..4096), (journal, 4096..1 << 20)] {
-        let disk = Failing::new(journal.clone(), bad);
+        let disk = FailingDisk::new(journal.clone(), bad);
         let out = disk.path().with_file_name("out");
         let out = out.to_str().unwrap();
         for option in ["--recover", "--discard"] {

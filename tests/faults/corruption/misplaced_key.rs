@@ -1,12 +1,11 @@
-//! A key where no look-up goes for it, in a real mount: what can be done with it, and with its
-//! bucket.
+//! A key that corruption has put on the wrong page, so that a B+tree lookup misses it.
 
 use std::fs;
 
 use crate::common::Fixture;
 use crate::common::case::{Case, assert_failed};
 
-/// A page of bucket `bad` begins with the key `aaaa`, which belongs before all of its keys.
+/// Returns a case in which a later page of the bucket `bad` starts with the key `aaaa`.
 fn stale() -> Case {
     let (_directory, path) = Fixture::named("page-stale.db").copy();
     Case::with(|db| fs::rename(&path, db).unwrap())
@@ -36,13 +35,13 @@ fn a_misplaced_key_can_only_be_read() {
     }
 }
 
-/// What a commit that damage refuses advises to do.
+/// A refused commit advises these steps.
 // Proves D3.
 #[test]
-fn its_bucket_can_be_copied_and_removed() {
+fn a_bucket_with_a_misplaced_key_can_be_copied_and_removed() {
     let case = stale();
     case.sh("boltfs db mnt").expect_success();
-    // Not empty, and nothing was tried yet.
+    // `rmdir` is refused until the readable keys are removed.
     assert_failed(&case.sh("rmdir mnt/bad"), 1, "not empty");
     case.sh("mkdir mnt/new; cp -r mnt/bad/* mnt/new/")
         .expect_success();
@@ -62,10 +61,10 @@ fn its_bucket_can_be_copied_and_removed() {
     assert_eq!(case.value("bad", "aaaa").as_deref(), Some("NEW"));
 }
 
-/// The journal of a mount that was killed has it too.
+/// The removal of the bucket survives a kill.
 // Proves D3.
 #[test]
-fn its_removal_is_recovered() {
+fn the_removal_of_such_a_bucket_is_recovered() {
     let case = stale();
     case.sh(
         "boltfs db mnt; rm -r mnt/bad 2> /dev/null || rmdir mnt/bad; mkdir mnt/bad; \

@@ -1,5 +1,5 @@
-//! Pages whose count was lowered: the keys behind it still lie there, and neither a listing nor a
-//! commit passes them over.
+//! Pages whose element count is too low. The hidden elements still exist, so a listing must report
+//! an error and a commit must not overwrite them.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,7 +12,7 @@ use crate::common::case::{Case, assert_failed};
 use crate::common::commits::findings;
 use crate::common::fs::options;
 use crate::common::{Fixture, Fs};
-use crate::corruption::{mount, said};
+use crate::corruption::{daemon_stderr, mount};
 
 const PAGE_SIZE: usize = 1024;
 /// The second leaf of bucket `bad`, with its 11 keys from key-010 on.
@@ -20,10 +20,11 @@ const LEAF: usize = 6;
 const KEYS: std::ops::Range<usize> = 10..21;
 
 fn fixture() -> Vec<u8> {
-    fs::read(Fixture::named("leaf-count-0.db").copy().1).unwrap()
+    let (_directory, file) = Fixture::named("leaf-count-0.db").copy();
+    fs::read(file).unwrap()
 }
 
-/// Sets the count of the page that starts at `start`; answers what it was.
+/// Sets the element count of the page at the offset `start`, and returns the old count.
 fn set_count(bytes: &mut [u8], start: usize, count: u16) -> u16 {
     let at = &mut bytes[start + 10..][..2];
     let before = u16::from_le_bytes(at.try_into().unwrap());
@@ -31,7 +32,7 @@ fn set_count(bytes: &mut [u8], start: usize, count: u16) -> u16 {
     before
 }
 
-/// The fixture as it was before.
+/// Returns the fixture with its original count.
 fn sound() -> Vec<u8> {
     let mut bytes = fixture();
     assert_eq!(set_count(&mut bytes, LEAF * PAGE_SIZE, 11), 0);
@@ -40,8 +41,7 @@ fn sound() -> Vec<u8> {
     bytes
 }
 
-/// Where the root page of `bad` starts, a branch, and where the page image of the inline bucket
-/// `bad/tiny` does.
+/// Returns the offsets of the branch page of `bad`, and of the inline page of `bad/tiny`.
 fn branch_and_inline(snapshot: &Snapshot) -> (usize, usize) {
     let bucket = |of: boltfs::bolt::Bucket<'_>, key: &[u8]| {
         snapshot.bucket_ref(&of.get(key).unwrap().unwrap()).unwrap()
@@ -71,9 +71,9 @@ fn a_page_that_hides_all_its_keys_is_kept() {
     assert!(!check.text().contains("All content"), "{check}");
     mount(&case, "");
     assert!(
-        said(&case).contains(&format!(" is damaged: {words}")),
+        daemon_stderr(&case).contains(&format!(" is damaged: {words}")),
         "{}",
-        said(&case)
+        daemon_stderr(&case)
     );
     let status = case.boltfs(&["status", "mnt"]).expect_success().text();
     assert!(status.contains(&format!("\n  damage: {words}")), "{status}");
@@ -87,7 +87,7 @@ fn a_page_that_hides_all_its_keys_is_kept() {
     ] {
         assert_failed(&case.sh(line), 1, "Input/output error");
     }
-    // Neither in this mount nor in one after it.
+    // No commit overwrites the page, in this mount or in a later one.
     for n in 0..3 {
         case.sh(&format!(
             "boltfs status mnt > /dev/null || boltfs db mnt
@@ -99,7 +99,7 @@ fn a_page_that_hides_all_its_keys_is_kept() {
         let now = fs::read(case.db()).unwrap();
         assert!(now[LEAF * PAGE_SIZE..][..PAGE_SIZE] == lost[..], "{n}");
     }
-    // As any damaged bucket.
+    // The bucket can be removed like any other corrupted one.
     assert_failed(
         &case.sh("boltfs db mnt; rm -r mnt/bad"),
         1,
@@ -115,7 +115,13 @@ fn a_page_that_hides_some_of_its_keys_is_kept() {
     let sound = sound();
     let whole = Fs::over(sound.clone(), options());
     let (branch, inline) = branch_and_inline(whole.vfs.snapshot());
-    for (start, count, here, gone) in hiding_counts(&sound, &whole, branch, inline) {
+    for case in hiding_counts(&sound, &whole, branch, inline) {
+        let HidingCount {
+            start,
+            count,
+            visible,
+            hidden,
+        } = case;
         let name = format!("count {count} of the page at {start}");
         let mut bytes = sound.clone();
         assert!(usize::from(set_count(&mut bytes, start, count as u16)) > count);
@@ -133,24 +139,28 @@ fn a_page_that_hides_some_of_its_keys_is_kept() {
         assert_eq!(errors[0].kind, Kind::Unreadable, "{name}: {texts:?}");
         assert!(report.free.is_none(), "{name}");
 
-        // What is there can be read, what is not is an error, and so is each edit of that page.
-        let (bucket, key) = gone.rsplit_once('/').unwrap();
+        // Visible keys can be read. Hidden keys, and all edits of the page, give an error.
+        let (bucket, key) = hidden.rsplit_once('/').unwrap();
         let (names, end) = fs.list(fs.at(bucket).unwrap(), 3);
         assert!(end.is_err(), "{name}");
         assert!(!names.contains(&key.as_bytes().to_vec()), "{name}");
-        let damaged = |done: Result<_, Error>| match done {
+        let assert_damaged = |done: Result<_, Error>| match done {
             Err(Error::Damaged(_)) => {}
             Err(e) => panic!("{name}: {e}"),
             Ok(()) => panic!("{name}: done"),
         };
-        damaged(fs.at(&gone).map(drop));
-        damaged(fs.save(&gone, "new").map(drop));
-        if let Some(here) = &here {
-            assert_eq!(fs.read(here).unwrap(), whole.read(here).unwrap(), "{name}");
-            damaged(fs.save(here, "new").map(drop));
-            damaged(fs.rm(here));
+        assert_damaged(fs.at(&hidden).map(drop));
+        assert_damaged(fs.save(&hidden, "new").map(drop));
+        if let Some(visible) = &visible {
+            assert_eq!(
+                fs.read(visible).unwrap(),
+                whole.read(visible).unwrap(),
+                "{name}"
+            );
+            assert_damaged(fs.save(visible, "new").map(drop));
+            assert_damaged(fs.rm(visible));
         }
-        // Edits elsewhere are committed, whatever is known of the database, and the page stays.
+        // Edits elsewhere are committed with or without a check, and the page is kept.
         for proven in [true, false] {
             for n in 0..2 {
                 fs.save("/good/g-001", format!("{proven} {n}")).unwrap();
@@ -158,63 +168,86 @@ fn a_page_that_hides_some_of_its_keys_is_kept() {
                     fs.save("/bad/key-059", format!("{proven} {n}")).unwrap();
                     fs.save("/bad/key-000", format!("{proven} {n}")).unwrap();
                 }
-                let done = match proven {
-                    true => fs.try_commit(),
-                    false => fs.try_commit_with(&CommitOptions::default()),
+                let done = if proven {
+                    fs.try_commit()
+                } else {
+                    fs.try_commit_with(&CommitOptions::default())
                 };
                 done.unwrap_or_else(|e| panic!("{name}: {e}"));
                 let after = fs.disk.bytes();
                 assert!(after[page.clone()] == kept[..], "{name}: overwritten");
                 fs = Fs::over(after, options());
-                let texts = findings(fs.vfs.snapshot()).1;
-                let told = texts.iter().any(|text| text.starts_with("Unreadable "));
-                assert!(told, "{name}: {texts:?}");
+                let (_, texts) = findings(fs.vfs.snapshot());
+                let is_reported = texts.iter().any(|text| text.starts_with("Unreadable "));
+                assert!(is_reported, "{name}: {texts:?}");
             }
         }
-        is_kept_in_a_move(&mut fs, start, &sound, &whole, &name);
+        assert_kept_in_a_move(&mut fs, start, &sound, &whole, &name);
     }
 }
 
-/// A page, a count that is too low, and by it a key that is still there and one that is not.
-type HidingCount = (usize, usize, Option<String>, String);
+/// An element count that is too low for its page.
+struct HidingCount {
+    /// The offset of the page.
+    start: usize,
+    count: usize,
+    /// The path of a key on the page that is still visible.
+    visible: Option<String>,
+    /// The path of a key that the count hides.
+    hidden: String,
+}
 
 fn hiding_counts(sound: &[u8], whole: &Fs, branch: usize, inline: usize) -> Vec<HidingCount> {
     let leaf = |index: usize| format!("/bad/key-{:03}", KEYS.start + index);
     let mut cases = Vec::new();
     for count in 0..11_usize {
-        let here = count.checked_sub(1).map(leaf);
-        cases.push((LEAF * PAGE_SIZE, count, here, leaf(count)));
+        let visible = count.checked_sub(1).map(leaf);
+        cases.push(HidingCount {
+            start: LEAF * PAGE_SIZE,
+            count,
+            visible,
+            hidden: leaf(count),
+        });
     }
     let children = usize::from(sound[branch + 10]);
     assert!(children > 3);
     for count in 1..children {
-        let last = "/bad/key-059".to_owned();
-        cases.push((branch, count, None, last));
+        cases.push(HidingCount {
+            start: branch,
+            count,
+            visible: None,
+            hidden: "/bad/key-059".to_owned(),
+        });
     }
     let in_tiny = whole.ls("/bad/tiny");
-    for (count, gone) in in_tiny.iter().enumerate() {
+    for (count, hidden) in in_tiny.iter().enumerate() {
         let at = |name: &String| format!("/bad/tiny/{name}");
-        let here = count.checked_sub(1).map(|last| at(&in_tiny[last]));
-        cases.push((inline, count, here, at(gone)));
+        let visible = count.checked_sub(1).map(|last| at(&in_tiny[last]));
+        cases.push(HidingCount {
+            start: inline,
+            count,
+            visible,
+            hidden: at(hidden),
+        });
     }
     assert!(!in_tiny.is_empty());
     cases
 }
 
-/// Moved as a whole, the bucket takes with it what is lost from view.
-fn is_kept_in_a_move(fs: &mut Fs, start: usize, sound: &[u8], whole: &Fs, name: &str) {
+/// Asserts that a rename of the bucket keeps the hidden elements.
+fn assert_kept_in_a_move(fs: &mut Fs, start: usize, sound: &[u8], whole: &Fs, name: &str) {
     fs.mv("/bad", "/moved").unwrap();
     fs.try_commit().unwrap_or_else(|e| panic!("{name}: {e}"));
     let mut after = fs.disk.bytes();
-    let is_inside = !start.is_multiple_of(PAGE_SIZE);
-    if !is_inside {
+    let is_inline = !start.is_multiple_of(PAGE_SIZE);
+    if !is_inline {
         set_count(
             &mut after,
             start,
             u16::from_le_bytes(sound[start + 10..][..2].try_into().unwrap()),
         );
-        let mended = Fs::over(after, options());
-        let now: BTreeSet<String> = mended.ls("/moved").into_iter().collect();
+        let restored = Fs::over(after, options());
+        let now: BTreeSet<String> = restored.ls("/moved").into_iter().collect();
         let all: BTreeSet<String> = whole.ls("/bad").into_iter().collect();
         assert_eq!(now, all, "{name}");
     }

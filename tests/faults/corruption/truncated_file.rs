@@ -1,12 +1,12 @@
-//! A file that was cut off: a copy that was not finished.
+//! Mounts of a truncated file, such as an interrupted copy.
 
 use std::fs::{self, File};
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::{Edit, Fixture, Options, Oracle};
-use crate::corruption::{mount, read, said, values};
+use crate::corruption::{daemon_stderr, mount, read, values};
 
-/// Four buckets of 300 values, with the pages that lead to them at the start of the file.
+/// Creates four buckets of 300 values, with their root pages near the start of the file.
 fn large() -> Case {
     let bucket = |name: &str| Edit::CreateBucket {
         path: vec![name.into()],
@@ -28,7 +28,7 @@ fn large() -> Case {
     script.push(vec![Edit::DeleteBucket {
         path: vec![b"junk".to_vec()],
     }]);
-    // Each takes the first pages that are free.
+    // Each of these commits moves a root page to the lowest free page.
     for name in ["b0", "b1", "b2", "b3", "b0"] {
         script.push(vec![put(name, "000".to_owned(), b"changed".to_vec())]);
     }
@@ -40,14 +40,14 @@ fn large() -> Case {
     })
 }
 
-fn cut(case: &Case, len: u64) {
+fn truncate(case: &Case, len: u64) {
     let file = File::options().write(true).open(case.db()).unwrap();
     file.set_len(len).unwrap();
 }
 
 // Proves D8.
 #[test]
-fn what_is_left_can_be_read() {
+fn the_rest_of_the_file_can_be_read() {
     let case = large();
     let whole = fs::read(case.db()).unwrap();
     let content = values(&case.content());
@@ -58,13 +58,13 @@ fn what_is_left_can_be_read() {
     for percent in [95, 70, 40] {
         fs::write(case.db(), &whole).unwrap();
         let len = in_use * percent / 100 + 7;
-        cut(&case, len);
+        truncate(&case, len);
         let before = fs::read(case.db()).unwrap();
         for options in ["", "--dry-run", "--output out"] {
             let output = case.sh(&format!("boltfs {options} db mnt"));
             assert_failed(&output, 1, "truncated: the meta page says");
-            let look = format!("To browse it: boltfs -r {} MOUNTPOINT", case.db().display());
-            assert_failed(&output, 1, &look);
+            let advice = format!("To browse it: boltfs -r {} MOUNTPOINT", case.db().display());
+            assert_failed(&output, 1, &advice);
             assert!(case.mount_entry().is_none() && !case.join("out").exists());
         }
         mount(&case, "-r");
@@ -76,11 +76,14 @@ fn what_is_left_can_be_read() {
         let again = read(&case.join("mnt"));
         assert!(again == (found.clone(), failed));
         let _ = case.sh("grep -r nothing mnt mnt/.boltfs/base");
-        let said = said(&case);
+        let stderr = daemon_stderr(&case);
         let start = format!("boltfs: warning: {} is truncated: ", case.db().display());
-        assert!(said.starts_with(&start), "{said}");
-        assert_eq!(said.lines().count(), 1, "{said}");
-        assert!(said.contains(&format!("but it has only {len}. ")), "{said}");
+        assert!(stderr.starts_with(&start), "{stderr}");
+        assert_eq!(stderr.lines().count(), 1, "{stderr}");
+        assert!(
+            stderr.contains(&format!("but it has only {len}. ")),
+            "{stderr}"
+        );
         let status = case.boltfs(&["status", "mnt"]).expect_success().text();
         assert!(status.contains("\n  damage: file: ends after "), "{status}");
         assert_failed(&case.sh("echo x > mnt/new"), 1, "Read-only file system");
@@ -97,7 +100,7 @@ fn what_is_left_can_be_read() {
 }
 
 #[test]
-fn nothing_is_left_but_the_meta_pages() {
+fn a_file_with_only_meta_pages_mounts_read_only() {
     let (_directory, path) = Fixture::named("truncated-2-pages.db").copy();
     let case = Case::with(|db| fs::rename(&path, db).unwrap());
     assert_failed(
@@ -116,7 +119,7 @@ fn nothing_is_left_but_the_meta_pages() {
     case.boltfs(&["umount", "mnt"]).expect_success();
 }
 
-/// The newer state goes past the end of the file, the older one does not.
+/// Only the newer state extends past the end of the file.
 // Proves D8.
 #[test]
 fn the_message_names_a_complete_older_state() {
@@ -133,18 +136,18 @@ fn the_message_names_a_complete_older_state() {
     Oracle::shared()
         .edit(&case.db(), &[vec![put]], Options::default())
         .unwrap();
-    cut(&case, len.max(16384));
-    let look = format!(
+    truncate(&case, len.max(16384));
+    let advice = format!(
         "is complete: boltfs --meta 0 -r {} MOUNTPOINT",
         case.db().display()
     );
-    assert_failed(&case.boltfs(&["db", "mnt"]), 1, &look);
+    assert_failed(&case.boltfs(&["db", "mnt"]), 1, &advice);
     let output = case.boltfs(&["-r", "db", "mnt"]).expect_success();
-    let look = format!(
+    let advice = format!(
         "meta page 0, has no such error: boltfs --meta 0 -r {} MOUNTPOINT",
         case.db().display()
     );
-    assert!(output.stderr.contains(&look), "{output}");
+    assert!(output.stderr.contains(&advice), "{output}");
     let output =
         case.sh("boltfs umount mnt; boltfs --meta 0 db mnt; echo x > mnt/b/x; boltfs umount mnt");
     let output = output.expect_success();
@@ -159,10 +162,10 @@ fn the_message_names_a_complete_older_state() {
     case.boltfs(&["check", "db"]).expect_success();
 }
 
-/// As above, with the current state in meta page 0.
+/// Like the previous test, but with the current state in meta page 0.
 // Proves D8.
 #[test]
-fn an_older_state_that_is_cut_is_not_named() {
+fn the_message_names_a_complete_older_state_in_slot_1() {
     let case = Case::new();
     let put = |len| Edit::Put {
         path: vec![b"b".to_vec()],
@@ -177,13 +180,13 @@ fn an_older_state_that_is_cut_is_not_named() {
         )
         .unwrap();
     let len = fs::metadata(case.db()).unwrap().len();
-    cut(&case, len - 100_000);
-    let looks = format!(
+    truncate(&case, len - 100_000);
+    let advice = format!(
         "To browse it: boltfs -r {0} MOUNTPOINT. The other state of the file, of meta page 1, is \
          complete: boltfs --meta 1 -r {0} MOUNTPOINT",
         case.db().display()
     );
-    assert_failed(&case.boltfs(&["db", "mnt"]), 1, &looks);
+    assert_failed(&case.boltfs(&["db", "mnt"]), 1, &advice);
     case.sh("boltfs --meta 1 db mnt; [ $(cat mnt/b/large | wc -c) = 1 ]; boltfs umount mnt")
         .expect_success();
 }

@@ -1,25 +1,25 @@
-//! Journals that an earlier version has left, and those of a database that was restored since.
+//! Journals of an earlier release, and journals of a database that was restored from a backup.
 
 use std::fs;
 
 use crate::common::case::{Case, assert_failed};
 
-/// A database and the journal of its killed mount, both by version 0.1.0: the first format. The
-/// mount had committed before, so the journal begins with content that the database has.
+/// Version 0.1.0 wrote this database and its journal, in format 1. That mount had committed once
+/// before it was killed, so the journal starts with content that the database has.
 // Proves T37.
 #[test]
-fn a_journal_of_the_first_format_is_taken_up_and_continued() {
+fn a_journal_of_format_1_is_recovered_and_upgraded() {
     let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/killed-1.db");
     let case = Case::with(|db| {
         fs::copy(released, db).expect("the database can be copied");
     });
     let journal = case.join("db.boltfs-journal");
     fs::copy(format!("{released}.boltfs-journal"), &journal).expect("and its journal");
-    let magic = |version: &str| {
+    let assert_format = |version: &str| {
         let journal = fs::read(&journal).expect("there is a journal");
         assert!(journal.starts_with(format!("boltfs journal {version}").as_bytes()));
     };
-    magic("1");
+    assert_format("1");
     case.boltfs(&["--recover", "db", "mnt"]).expect_success();
     let seen = case.sh("cd mnt/b; tail -n +1 appended kept to sub/new; ls -p .. .");
     let expected = [
@@ -27,7 +27,7 @@ fn a_journal_of_the_first_format_is_taken_up_and_continued() {
         "==> sub/new <==\ninside.:\nappended\njson\nkept\nsub/\nto\n\n..:\nb/\n",
     ];
     assert_eq!(seen.expect_success().text(), expected.concat());
-    magic("2");
+    assert_format("2");
     case.sh("printf ' and again' >> mnt/b/appended; printf 2 > mnt/b/second")
         .expect_success();
     case.kill();
@@ -44,10 +44,10 @@ fn a_journal_of_the_first_format_is_taken_up_and_continued() {
     assert_eq!(value("removed"), None);
 }
 
-/// Both states have the same transaction number and the same meta.
+/// Both states have the same transaction ID and identical meta pages.
 // Proves T38.
 #[test]
-fn edits_are_not_put_over_a_value_that_was_restored_and_changed_again() {
+fn edits_are_not_replayed_over_a_restored_and_changed_value() {
     for edit in [
         "printf x >> mnt/b/k",
         "printf mine > mnt/b/k",
@@ -70,7 +70,7 @@ fn edits_are_not_put_over_a_value_that_was_restored_and_changed_again() {
         assert_failed(&refused, 1, "has another value at b/k");
         assert_eq!(case.value("b", "k").as_deref(), Some("BBBB"), "{edit}");
 
-        // The state that was edited takes them up.
+        // The journal still fits the state on which the edits were made.
         case.sh("cp killed db").expect_success();
         case.boltfs(&["--recover", "db", "mnt"]).expect_success();
         case.boltfs(&["umount", "mnt"]).expect_success();

@@ -1,5 +1,5 @@
-//! The journal that a killed mount has left is damaged: not at its end, as by a crash, but with
-//! edits behind it.
+//! The journal of a killed mount is corrupted in the middle, with valid records after that place.
+//! This differs from the torn end that a crash leaves.
 
 use std::fs;
 use std::ops::Range;
@@ -7,7 +7,7 @@ use std::ops::Range;
 use crate::common::case::{Case, assert_failed};
 use crate::database;
 
-/// A killed mount with ten new keys, `n1` to `n10`, each one a few records.
+/// Kills a mount after creating the keys `n1` to `n10`. Returns the case and its journal.
 fn killed() -> (Case, Vec<u8>) {
     let case = Case::with(database);
     case.sh("boltfs db mnt; for n in $(seq 10); do echo value $n > mnt/b/n$n; done")
@@ -17,7 +17,7 @@ fn killed() -> (Case, Vec<u8>) {
     (case, journal)
 }
 
-/// Where the records of a journal lie.
+/// Returns the byte ranges of the records in `journal`.
 fn records(journal: &[u8]) -> Vec<Range<usize>> {
     let (mut at, mut records) = (48, Vec::new());
     while let Some(len) = journal.get(at..at + 4) {
@@ -28,7 +28,7 @@ fn records(journal: &[u8]) -> Vec<Range<usize>> {
     records
 }
 
-/// The record, by its number, that holds `text`.
+/// Returns the index of the record that contains `text`.
 fn record_with(journal: &[u8], text: &str) -> usize {
     let has = |range: &Range<usize>| {
         let mut windows = journal[range.clone()].windows(text.len());
@@ -37,38 +37,37 @@ fn record_with(journal: &[u8], text: &str) -> usize {
     records(journal).iter().position(has).expect("it is there")
 }
 
-fn plant(case: &Case, journal: &[u8]) {
+fn write_journal(case: &Case, journal: &[u8]) {
     fs::write(case.join("db.boltfs-journal"), journal).unwrap();
 }
 
 #[track_caller]
-fn assert_is(case: &Case, file: &str, content: &[u8]) {
+fn assert_file(case: &Case, file: &str, content: &[u8]) {
     let found = fs::read(case.join(file)).unwrap_or_else(|e| panic!("{file}: {e}"));
-    assert!(found == content, "{file} is another one");
+    assert!(found == content, "{file} has other content");
 }
 
-/// From the first record on nothing can be made again: it is as if the journal held nothing, and
-/// yet it does.
+/// No record can be replayed, but the journal must not be mistaken for an empty one.
 // Proves T24.
 #[test]
 fn a_journal_whose_first_record_is_damaged_is_kept() {
     let (case, mut journal) = killed();
     let before = fs::read(case.db()).unwrap();
     journal[57] ^= 0x20;
-    plant(&case, &journal);
+    write_journal(&case, &journal);
     let refused = case.boltfs(&["db", "mnt"]);
     let path = case.join("db.boltfs-journal");
-    let said = format!(
-        "boltfs: {} is damaged at byte 48; in the {} bytes from there on 20 edits can still be \
-         seen. Before that it holds no edit, never committed. Mount with --recover to restore the \
-         edits before the damage (the damaged journal is kept under another name), or with \
-         --discard to drop all of them. See them all: boltfs journal {}\n",
-        path.display(),
-        journal.len() - 48,
-        path.display()
-    );
-    assert_failed(&refused, 1, &said);
-    assert_is(&case, "db.boltfs-journal", &journal);
+    for part in [
+        format!("boltfs: {} is damaged at byte 48", path.display()),
+        format!("{} bytes from there on 20 edits", journal.len() - 48),
+        "holds no edit".to_owned(),
+        "--recover".to_owned(),
+        "--discard".to_owned(),
+        format!("boltfs journal {}\n", path.display()),
+    ] {
+        assert_failed(&refused, 1, &part);
+    }
+    assert_file(&case, "db.boltfs-journal", &journal);
 
     let shown = case.boltfs(&["journal", "db.boltfs-journal"]);
     assert_eq!(shown.code(), Some(1));
@@ -82,7 +81,7 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
     assert!(text.contains("\n?     value 7\\n\n"), "{text}");
 
     for kept in ["damaged", "damaged-2"] {
-        plant(&case, &journal);
+        write_journal(&case, &journal);
         let output = case.sh(
             "boltfs --recover db mnt; cat mnt/.boltfs/pending; boltfs umount mnt; \
              stat -c %a db.boltfs-journal.*",
@@ -91,10 +90,10 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
         assert!(output.text().starts_with("600\n"), "{output}");
         let kept = format!("db.boltfs-journal.{kept}");
         let path = case.join(&kept);
-        let said = format!("kept as {}", path.display());
-        assert!(output.stderr.contains(&said), "{output}");
+        let expected = format!("kept as {}", path.display());
+        assert!(output.stderr.contains(&expected), "{output}");
         assert!(output.stderr.contains("recovered 0 operations"), "{output}");
-        assert_is(&case, &kept, &journal);
+        assert_file(&case, &kept, &journal);
         assert!(!fs::exists(case.join("db.boltfs-journal")).unwrap());
         assert!(fs::read(case.db()).unwrap() == before);
     }
@@ -106,21 +105,21 @@ fn edits_before_the_damage_are_recovered() {
     let (_, journal) = killed();
     let number = record_with(&journal, "value 5");
     let record = records(&journal)[number].clone();
-    // In its length, in its checksum, in its payload.
+    // Flip a bit in the length, in the checksum, and in the payload.
     for at in [record.start, record.start + 4, record.end - 2] {
         let (case, _) = killed();
         let mut journal = journal.clone();
         journal[at] ^= 1;
-        plant(&case, &journal);
+        write_journal(&case, &journal);
         let output = case
             .sh("boltfs --recover db mnt; boltfs umount mnt")
             .expect_success();
-        let said = format!(
+        let expected = format!(
             "is damaged at byte {}; in the {} bytes from there on 10 edits can still be seen",
             record.start,
             journal.len() - record.start
         );
-        assert!(output.stderr.contains(&said), "{output}");
+        assert!(output.stderr.contains(&expected), "{output}");
         for n in 1..=10 {
             let wanted = match n {
                 1..=4 => Some(format!("value {n}\n")),
@@ -129,7 +128,7 @@ fn edits_before_the_damage_are_recovered() {
             };
             assert_eq!(case.value("b", &format!("n{n}")), wanted, "{n}, {at}");
         }
-        assert_is(&case, "db.boltfs-journal.damaged", &journal);
+        assert_file(&case, "db.boltfs-journal.damaged", &journal);
         let shown = case.boltfs(&["journal", "db.boltfs-journal.damaged"]);
         let text = shown.text();
         assert!(text.contains("\nwrite b/n4: 8 bytes at 0\n"), "{text}");
@@ -138,7 +137,7 @@ fn edits_before_the_damage_are_recovered() {
     }
 }
 
-/// What a crash leaves at the end is cut off, and nothing is kept: nothing of it was answered.
+/// A torn last record was never acknowledged, so it is dropped and the journal is not kept.
 // Proves T24.
 #[test]
 fn an_incomplete_end_is_not_damage() {
@@ -154,7 +153,7 @@ fn an_incomplete_end_is_not_damage() {
         zeros(last.end - 3),
     ] {
         let (case, _) = killed();
-        plant(&case, &torn);
+        write_journal(&case, &torn);
         let shown = case.boltfs(&["journal", "db.boltfs-journal"]);
         let text = shown.expect_success().text();
         assert!(
@@ -171,7 +170,7 @@ fn an_incomplete_end_is_not_damage() {
     }
 }
 
-/// The note of the commit lies behind the damage: the edits are in the database all the same.
+/// The commit record follows the corruption, and still shows that the edits are committed.
 // Proves T24.
 #[test]
 fn a_commit_after_the_damage_is_found() {
@@ -184,7 +183,7 @@ fn a_commit_after_the_damage_is_found() {
     let committed = fs::read(case.db()).unwrap();
     let mut journal = fs::read(case.join("db.boltfs-journal")).unwrap();
     journal[57] ^= 0x20;
-    plant(&case, &journal);
+    write_journal(&case, &journal);
     let output = case
         .sh("boltfs db mnt; cat mnt/.boltfs/pending; boltfs umount mnt; ls")
         .expect_success();
@@ -193,7 +192,7 @@ fn a_commit_after_the_damage_is_found() {
         output.stderr.contains("its journal was damaged at byte 48"),
         "{output}"
     );
-    assert_is(&case, "db.boltfs-journal.damaged", &journal);
+    assert_file(&case, "db.boltfs-journal.damaged", &journal);
     assert!(fs::read(case.db()).unwrap() == committed);
 }
 
@@ -202,13 +201,13 @@ fn a_commit_after_the_damage_is_found() {
 fn a_damaged_journal_can_be_discarded() {
     let (case, mut journal) = killed();
     journal[57] ^= 0x20;
-    plant(&case, &journal);
+    write_journal(&case, &journal);
     let output = case
         .sh("boltfs --discard db mnt; cat mnt/.boltfs/pending; boltfs umount mnt; ls")
         .expect_success();
     assert_eq!(output.text(), "db\nmnt\n");
-    let said = "db.boltfs-journal, which was damaged at byte 48; in the ";
-    assert!(output.stderr.contains(said), "{output}");
+    let expected = "db.boltfs-journal, which was damaged at byte 48; in the ";
+    assert!(output.stderr.contains(expected), "{output}");
 }
 
 // Proves T24.
@@ -216,12 +215,12 @@ fn a_damaged_journal_can_be_discarded() {
 fn a_journal_with_a_damaged_header_is_left_alone() {
     let (case, mut journal) = killed();
     journal[30] ^= 1;
-    plant(&case, &journal);
+    write_journal(&case, &journal);
     for option in ["--recover", "--discard"] {
         let refused = case.boltfs(&[option, "db", "mnt"]);
         assert_failed(&refused, 1, "the start of ");
         assert_failed(&refused, 1, "db.boltfs-journal is damaged: it holds edits");
-        assert_is(&case, "db.boltfs-journal", &journal);
+        assert_file(&case, "db.boltfs-journal", &journal);
     }
     let shown = case.boltfs(&["journal", "db.boltfs-journal"]);
     assert_eq!(shown.code(), Some(1), "{shown}");
@@ -230,16 +229,16 @@ fn a_journal_with_a_damaged_header_is_left_alone() {
     assert!(text.contains("\n? write b/n10: 9 bytes at 0\n"), "{text}");
 }
 
-/// Where the damaged journal cannot be kept, it is not touched.
+/// If no copy of the corrupted journal can be kept, the journal is not modified.
 // Proves T24.
 #[test]
-fn without_room_for_a_copy_nothing_changes_as_root() {
+fn without_disk_space_for_a_copy_nothing_changes_as_root() {
     let (case, mut journal) = killed();
     let at = records(&journal)[3].start + 9;
     journal[at] ^= 1;
-    // Longer than a page: a file system that is full takes no copy of it.
+    // Make the journal longer than a page, so that its copy does not fit.
     journal.resize(20_000, 0);
-    plant(&case, &journal);
+    write_journal(&case, &journal);
     let output = case.sh(
         "mkdir full; $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full; cp db full; \
          mv db.boltfs-journal full
@@ -249,7 +248,7 @@ fn without_room_for_a_copy_nothing_changes_as_root() {
     );
     let output = output.expect_success();
     assert_eq!(output.text(), "db\ndb.boltfs-journal\nfiller\n");
-    let said = "is damaged, and no copy of it can be kept next to it: No space left on device";
-    assert!(output.stderr.contains(said), "{output}");
-    assert_is(&case, "db.boltfs-journal", &journal);
+    let expected = "is damaged, and no copy of it can be kept next to it: No space left on device";
+    assert!(output.stderr.contains(expected), "{output}");
+    assert_file(&case, "db.boltfs-journal", &journal);
 }

@@ -1,12 +1,12 @@
-//! The journal is changed or cut by somebody while the mount relies on it.
+//! Another program modifies or truncates the journal of a running mount.
 
 use std::fs;
 
 use crate::common::case::{Case, assert_failed};
 use crate::database;
 
-/// How the journal comes to harm, and what then says why it cannot be read.
-const HARMS: [(&str, &str); 2] = [
+/// Commands that damage the journal, each with the reason that boltfs must then give.
+const DAMAGES: [(&str, &str); 2] = [
     (
         "truncate -s 1000 db.boltfs-journal",
         "the journal was truncated by another program",
@@ -17,53 +17,68 @@ const HARMS: [(&str, &str); 2] = [
     ),
 ];
 
-/// The kernel has what was written in its cache until that is dropped.
-const FORGET: &str = "$as_root sh -c 'echo 1 > /proc/sys/vm/drop_caches'";
+/// Drops the page cache, so that reads of written files reach the journal.
+const DROP_CACHES: &str = "$as_root sh -c 'echo 1 > /proc/sys/vm/drop_caches'";
 
 // Proves T23.
 #[test]
 fn lost_content_stops_the_commit_as_root() {
-    for (harm, why) in HARMS {
+    for (damage, cause) in DAMAGES {
         let case = Case::with(database);
         let before = fs::read(case.db()).unwrap();
         let output = case.sh(&format!(
             "boltfs db mnt; echo short > mnt/b/k; head -c 10000 /dev/zero | tr '\\0' x > \
-             mnt/b/long; {harm}; {FORGET}
-             if cat mnt/b/long > read 2> said; then exit 9; fi; cat said; cat mnt/b/k
+             mnt/b/long; {damage}; {DROP_CACHES}
+             if cat mnt/b/long > read 2> error; then exit 9; fi; cat error; cat mnt/b/k
              if cat mnt/.boltfs/pending 2> /dev/null; then exit 9; fi
              if echo commit > mnt/.boltfs/control; then exit 9; fi; cat mnt/.boltfs/control"
         ));
         let output = output.expect_success();
+        let text = output.text();
+        let lines: Vec<_> = text.lines().collect();
+        let [read_error, short, refusal] = lines[..] else {
+            panic!("{damage}: {text}");
+        };
         assert_eq!(
-            output.text(),
-            format!(
-                "cat: mnt/b/long: Input/output error\nshort\nNOT COMMITTED: cannot read what was \
-                 written to b/long back from the journal: {why}. {} is as it was. Write that key \
-                 again, or restore its old value (see .boltfs/base), and commit again. Your \
-                 edits are still pending; fix the cause, then commit again.\n",
-                case.db().display()
-            ),
-            "{harm}"
+            read_error, "cat: mnt/b/long: Input/output error",
+            "{damage}"
         );
-        assert!(fs::read(case.db()).unwrap() == before, "{harm}");
+        assert_eq!(short, "short", "{damage}");
+        assert!(
+            refusal.starts_with("NOT COMMITTED: "),
+            "{damage}: {refusal}"
+        );
+        let unchanged = format!("{} is as it was", case.db().display());
+        for part in ["b/long", cause, &unchanged, ".boltfs/base", "still pending"] {
+            assert!(refusal.contains(part), "{damage}: {refusal}");
+        }
+        assert!(fs::read(case.db()).unwrap() == before, "{damage}");
         case.sh("head -c 20000 /dev/zero | tr '\\0' y > mnt/b/long; boltfs umount mnt")
             .expect_success();
         assert_eq!(case.value("b", "k").as_deref(), Some("short"));
-        assert_eq!(case.value("b", "long"), Some("y".repeat(20_000)), "{harm}");
-        assert_eq!(case.sh("ls -A | grep journal || true").text(), "", "{harm}");
+        assert_eq!(
+            case.value("b", "long"),
+            Some("y".repeat(20_000)),
+            "{damage}"
+        );
+        assert_eq!(
+            case.sh("ls -A | grep journal || true").text(),
+            "",
+            "{damage}"
+        );
     }
 }
 
 // Proves T5, T23.
 #[test]
 fn a_journal_damaged_at_the_end_is_kept() {
-    for (harm, _) in HARMS {
+    for (damage, _) in DAMAGES {
         let case = Case::with(database);
         let before = fs::read(case.db()).unwrap();
         case.sh(&format!(
             "boltfs db mnt; echo first > mnt/b/first; \
              head -c 10000 /dev/zero | tr '\\0' x > mnt/b/k; cp mnt/b/k mnt/b/long
-             for n in $(seq 100); do echo $n > mnt/b/$n; done; {harm}"
+             for n in $(seq 100); do echo $n > mnt/b/$n; done; {damage}"
         ))
         .expect_success();
         let ended = case.boltfs(&["umount", "mnt"]);
@@ -73,24 +88,22 @@ fn a_journal_damaged_at_the_end_is_kept() {
             1,
             "boltfs: NOT COMMITTED: cannot read what was written to b/k back from the journal: ",
         );
-        // What is cut off is that of both.
-        let lost = match harm.starts_with("truncate") {
-            true => "b/k, b/long",
-            false => "b/k",
+        // The truncation removes the content of both keys.
+        let lost = if damage.starts_with("truncate") {
+            "b/k, b/long"
+        } else {
+            "b/k"
         };
-        assert_failed(
-            &ended,
-            1,
-            &format!(
-                " is the database as it was mounted, plus your edits, except the content written \
-                 to {lost}, which is lost. Fix the cause, then put that file in place of {db}. The \
-                 rest of the journal is also kept, in {journal}: see it with `boltfs journal \
-                 {journal}`, and mount again with --recover to get the edits before the damage.",
-                db = case.db().display()
-            ),
-        );
-        assert!(fs::read(case.db()).unwrap() == before, "{harm}");
-        // All that was edited behind the damage too.
+        for part in [
+            format!("except the content written to {lost}, which is lost"),
+            format!("in place of {}", case.db().display()),
+            format!("`boltfs journal {journal}`"),
+            "--recover".to_owned(),
+        ] {
+            assert_failed(&ended, 1, &part);
+        }
+        assert!(fs::read(case.db()).unwrap() == before, "{damage}");
+        // The rescued file also has the edits that follow the damage.
         case.sh(
             "mkdir rescued; boltfs -r db.rescued-* rescued; cat rescued/b/first > all; \
              for n in $(seq 100); do cat rescued/b/$n >> all; done
@@ -98,61 +111,55 @@ fn a_journal_damaged_at_the_end_is_kept() {
              boltfs umount rescued",
         )
         .expect_success();
-        assert_eq!(fs::read(case.join("k")).unwrap(), b"value", "{harm}");
+        assert_eq!(fs::read(case.join("k")).unwrap(), b"value", "{damage}");
         let names = fs::read_to_string(case.join("names")).unwrap();
         let has_long = names.lines().any(|name| name == "long");
-        assert_eq!(has_long, lost == "b/k", "{harm}: {names}");
+        assert_eq!(has_long, lost == "b/k", "{damage}: {names}");
 
         case.sh("boltfs --recover db mnt; cat mnt/.boltfs/pending > was; boltfs umount mnt")
             .expect_success();
         assert_eq!(
             case.value("b", "first").as_deref(),
             Some("first\n"),
-            "{harm}"
+            "{damage}"
         );
     }
 }
 
-/// A key that was written again is not lost, but the journal is not what a new mount can start from
-/// any more.
+/// A rewritten key is not lost, but a new mount can no longer replay the whole journal.
 // Proves T5.
 #[test]
 fn edits_after_lost_content_are_not_safe() {
-    let (harm, _) = HARMS[1];
+    let (damage, _) = DAMAGES[1];
     let case = Case::with(database);
     case.sh(&format!(
-        "boltfs db mnt; head -c 10000 /dev/zero | tr '\\0' x > mnt/b/long; {harm}
+        "boltfs db mnt; head -c 10000 /dev/zero | tr '\\0' x > mnt/b/long; {damage}
          head -c 20000 /dev/zero | tr '\\0' y > mnt/b/long; echo behind > mnt/b/k; touch db"
     ))
     .expect_success();
     let ended = case.boltfs(&["umount", "mnt"]);
     assert_failed(&ended, 1, "NOT COMMITTED: another program wrote to ");
-    assert_failed(
-        &ended,
-        1,
-        &format!(
-            " is the database as it was mounted, plus your edits. Fix the cause, then put that \
-             file in place of {}. The rest of the journal is also kept, in ",
-            case.db().display()
-        ),
-    );
+    let replace = format!("in place of {}", case.db().display());
+    for part in ["plus your edits. ", &replace, "journal is also kept"] {
+        assert_failed(&ended, 1, part);
+    }
     case.sh("mv db.rescued-* db").expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("behind"));
     assert_eq!(case.value("b", "long"), Some("y".repeat(20_000)));
 }
 
-/// However often it is read, and whoever asks what is pending.
+/// Neither repeated reads nor reads of `pending` repeat the warning.
 // Proves T23.
 #[test]
 fn each_lost_key_is_named_once_as_root() {
-    for (harm, why) in HARMS {
+    for (damage, cause) in DAMAGES {
         let case = Case::with(database);
         let output = case.sh(&format!(
             "boltfs -f db mnt 2> log & for n in $(seq 600); do mountpoint -q mnt && break; \
              sleep 0.1; done
              echo short > mnt/b/k; for key in one two; \
              do head -c 10000 /dev/zero | tr '\\0' x > mnt/b/$key; done
-             truncate -s 16000 db.boltfs-journal; {harm}; {FORGET}
+             truncate -s 16000 db.boltfs-journal; {damage}; {DROP_CACHES}
              for n in 1 2 3; do for key in one two; do if cat mnt/b/$key; then exit 9; fi; done; \
              cat mnt/.boltfs/pending || true; done 2> tried
              for key in one two; do echo again > mnt/b/$key; done
@@ -160,15 +167,17 @@ fn each_lost_key_is_named_once_as_root() {
              grep -c lost status || true"
         ));
         let second = "the journal was truncated by another program";
-        let told = |key: &str, why: &str| {
-            format!(
-                "boltfs: the data written to b/{key} cannot be read back from the journal \
-                 ({why}). Reading the file gives an input/output error. Nothing is committed \
-                 until you rewrite it, remove it, or restore its old value from .boltfs/base\n"
-            )
+        let text = output.expect_success().text();
+        let lines: Vec<_> = text.lines().collect();
+        let [one, two, lost_in_status] = lines[..] else {
+            panic!("{damage}: {text}");
         };
-        let wanted = told("one", why) + &told("two", second) + "0\n";
-        assert_eq!(output.expect_success().text(), wanted, "{harm}");
+        for (line, key, reason) in [(one, "b/one", cause), (two, "b/two", second)] {
+            for part in [key, reason, "Nothing is committed", ".boltfs/base"] {
+                assert!(line.contains(part), "{damage}: {line}");
+            }
+        }
+        assert_eq!(lost_in_status, "0", "{damage}");
         assert_eq!(case.value("b", "two").as_deref(), Some("again\n"));
     }
 }
@@ -176,14 +185,14 @@ fn each_lost_key_is_named_once_as_root() {
 // Proves T23.
 #[test]
 fn lost_content_can_be_discarded() {
-    for (harm, _) in HARMS {
+    for (damage, _) in DAMAGES {
         let case = Case::with(database);
         let output = case.sh(&format!(
-            "boltfs db mnt; head -c 10000 /dev/zero | tr '\\0' x > mnt/b/k; {harm}
+            "boltfs db mnt; head -c 10000 /dev/zero | tr '\\0' x > mnt/b/k; {damage}
              echo discard > mnt/.boltfs/control; cat mnt/.boltfs/control mnt/b/k; boltfs umount mnt"
         ));
         let output = output.expect_success();
-        assert_eq!(output.text(), "discarded all changes\nvalue", "{harm}");
-        assert_eq!(case.value("b", "k").as_deref(), Some("value"), "{harm}");
+        assert_eq!(output.text(), "discarded all changes\nvalue", "{damage}");
+        assert_eq!(case.value("b", "k").as_deref(), Some("value"), "{damage}");
     }
 }

@@ -14,9 +14,9 @@ use crate::common::process::{Output, needs_root};
 use crate::database;
 use crate::syscall_errors::inject;
 
-/// The calls that write, or make a file.
+/// The system calls that create or write a file.
 const WRITES: &str = "?open,openat,pwrite64,fdatasync,fsync";
-/// Those, and the calls that read.
+/// The system calls that create, write or read a file.
 const ALL: &str = "?open,openat,pwrite64,fdatasync,fsync,pread64,copy_file_range,sendfile,ioctl";
 
 /// Mounts `disk/db`, makes an edit that fsync acknowledges, and lets `calls` fail on that disk.
@@ -66,7 +66,7 @@ fn edits_are_rescued_to_another_disk_if_their_own_fails_as_root() {
 
 // Proves T6.
 #[test]
-fn a_journal_that_could_not_be_locked_is_begun_again_as_root() {
+fn a_journal_that_could_not_be_locked_is_recreated_as_root() {
     needs_root!();
     let case = Case::with(database);
     case.sh("boltfs db mnt").expect_success();
@@ -81,7 +81,7 @@ fn a_journal_that_could_not_be_locked_is_begun_again_as_root() {
     assert_eq!(case.value("b", "two").as_deref(), Some("two\n"));
 }
 
-/// The journal cannot be made durable, and neither can the name of the file that takes its place.
+/// The sync of the journal fails, and so does the directory sync for its replacement.
 // Proves T6.
 #[test]
 fn edits_after_two_failed_syncs_are_in_the_journal_as_root() {
@@ -103,7 +103,7 @@ fn edits_after_two_failed_syncs_are_in_the_journal_as_root() {
 
 // Proves T6.
 #[test]
-fn a_cut_that_fails_is_not_in_the_journal() {
+fn a_failed_truncation_is_not_journaled() {
     const PAGE: u64 = 4096;
     survive_lost_bytes();
     let dir = TempDir::new("unread");
@@ -116,22 +116,23 @@ fn a_cut_that_fails_is_not_in_the_journal() {
     assert_eq!(build.leaf(&items), bucket);
     fs::write(&path, build.file()).unwrap();
 
-    let map = DbFile::open(&path, true).unwrap().map().unwrap();
+    let writable = true;
+    let map = DbFile::open(&path, writable).unwrap().map().unwrap();
     let base = Snapshot::open(map, OpenOptions::default()).unwrap();
     let mut options = VfsOptions::of_file(0, 0, 0o600, std::time::SystemTime::UNIX_EPOCH);
-    // The length of a value that is shown as it is stored is known without a look at it.
+    // In raw mode the length of a value is known without reading it.
     std::sync::Arc::make_mut(&mut options.view).raw = true;
     let vfs = Vfs::new(base, options);
-    let beside = MemJournal::default();
-    vfs.keep_journal(Box::new(beside.clone()), None);
+    let storage = MemJournal::default();
+    vfs.keep_journal(Box::new(storage.clone()), None);
     let bucket_ino = vfs.lookup(Ino::ROOT, b"b").unwrap().ino;
     let ino = |name| vfs.lookup(bucket_ino, name).unwrap().ino;
     vfs.write(ino(b"first"), 0, b"edit").unwrap();
     let ino = ino(b"long");
-    let journal = beside.disk().unwrap();
+    let journal = storage.disk().unwrap();
     let before = journal.bytes();
 
-    // Its first page is still there, and the rest is not.
+    // Truncate the database after the first page of the value.
     let other = File::options().write(true).open(&path).unwrap();
     other.set_len((bucket + 1) * PAGE).unwrap();
     let shorter = SetAttr {

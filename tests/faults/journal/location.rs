@@ -1,11 +1,11 @@
-//! The journal cannot be written, or lies where it is not looked for at first.
+//! The journal's directory is not writable, or the journal is next to another name of the database.
 
 use std::fs;
 
 use crate::common::case::{Case, assert_failed};
 use crate::database;
 
-/// Writes a key and says what fsync(2) answers.
+/// A shell function that writes a key, and prints the result of fsync(2).
 const SYNCED: &str = r#"synced() { python3 -c "
 import os, sys
 with open(sys.argv[1], 'w') as f:
@@ -19,14 +19,14 @@ with open(sys.argv[1], 'w') as f:
 #[test]
 fn fsync_fails_as_long_as_no_journal_can_be_written_as_root() {
     let case = Case::with(database);
-    // Nobody can make a file there. The database is mounted already.
+    // Make the directory immutable after the mount, so that no journal can be created.
     let output = case.sh(&format!(
         "{SYNCED}
-         boltfs -f db mnt 2> said & pid=$!; until mountpoint -q mnt; do sleep 0.1; done
+         boltfs -f db mnt 2> stderr & pid=$!; until mountpoint -q mnt; do sleep 0.1; done
          $as_root chattr +i . 2> /dev/null || $as_root mount -o bind,ro . .
          echo one > mnt/b/first; synced mnt/b/k; boltfs status mnt | grep journal
          $as_root chattr -i . 2> /dev/null || $as_root umount .
-         synced mnt/b/l; ls -A | grep journal$; cat said; kill -9 $pid; wait $pid || true
+         synced mnt/b/l; ls -A | grep journal$; cat stderr; kill -9 $pid; wait $pid || true
          boltfs umount mnt 2> /dev/null || true"
     ));
     let text = output.expect_success().text();
@@ -37,7 +37,7 @@ fn fsync_fails_as_long_as_no_journal_can_be_written_as_root() {
         "{text}"
     );
     assert_eq!(lines[2..4], ["fsync ok", "db.boltfs-journal"], "{text}");
-    // It is told once that the journal is gone, and once that it is back.
+    // The daemon reports the loss of the journal once, and its return once.
     assert_eq!(
         text.matches("no journal can be written").count(),
         1,
@@ -48,7 +48,7 @@ fn fsync_fails_as_long_as_no_journal_can_be_written_as_root() {
         1,
         "{text}"
     );
-    // It has what was written before.
+    // The new journal includes the earlier edits.
     let recovered = case.sh("boltfs --recover db mnt; cat mnt/b/first; boltfs umount mnt");
     assert_eq!(recovered.expect_success().text(), "one\n");
     assert_eq!(case.value("b", "l").as_deref(), Some("synced"));
@@ -58,23 +58,26 @@ fn fsync_fails_as_long_as_no_journal_can_be_written_as_root() {
 #[test]
 fn the_journal_of_another_name_is_found() {
     let ways = ["ln db other", "mv db other"];
-    // From another directory it is found by an extended attribute, which not every file system
-    // keeps.
-    let noted = ["ln db there/other", "mv db there/other"];
-    let keeps = Case::with(database)
+    // From another directory the journal is found through an extended attribute, which some file
+    // systems do not support.
+    let by_xattr = ["ln db there/other", "mv db there/other"];
+    let xattr_probe = Case::with(database)
         .sh("python3 -c \"import os; os.setxattr('db', 'user.boltfs.test', b'')\"");
-    let noted = noted.iter().filter(|_| keeps.is_success());
-    for other in ways.iter().chain(noted) {
+    let by_xattr = by_xattr.iter().filter(|_| xattr_probe.is_success());
+    for other in ways.iter().chain(by_xattr) {
         let case = Case::with(database);
         case.sh("mkdir there; boltfs db mnt; echo edit > mnt/b/new")
             .expect_success();
         case.kill();
         let name = other.rsplit(' ').next().unwrap();
         case.sh(other).expect_success();
-        let told = case.boltfs(&[name, "mnt"]);
-        assert!(told.stderr.contains("db.boltfs-journal holds "), "{told}");
-        // Of a renamed database that cannot be told from a copy of it: it is a warning.
-        assert_eq!(told.is_success(), other.starts_with("mv"), "{told}");
+        let output = case.boltfs(&[name, "mnt"]);
+        assert!(
+            output.stderr.contains("db.boltfs-journal holds "),
+            "{output}"
+        );
+        // A renamed database cannot be distinguished from a copy, so there is only a warning.
+        assert_eq!(output.is_success(), other.starts_with("mv"), "{output}");
         let _ = case.boltfs(&["umount", "mnt"]);
         case.sh(&format!(
             "boltfs --recover {name} mnt; echo more > mnt/b/more; boltfs umount mnt; cat {name} \

@@ -13,7 +13,7 @@ fn killed_after(edits: &str) -> Case {
     case
 }
 
-/// Changes `b/k`, as an application does that knows nothing of the journal.
+/// Changes `b/k` like an application that is unaware of the journal.
 const APPLICATION: &str = "mv db.boltfs-journal away
     for n in 1 2 3; do printf theirs$n | boltfs put db b/k; done; mv away db.boltfs-journal";
 
@@ -131,16 +131,16 @@ fn a_journal_of_format_1_adds_keys_to_a_changed_database_and_changes_none() {
 }
 
 #[test]
-fn edits_for_a_copy_are_not_recovered_into_the_original_in_silence() {
+fn recovering_edits_for_a_copy_into_the_original_warns() {
     let case = Case::with(crate::database);
     case.sh("boltfs --output out db mnt; printf mine > mnt/b/k")
         .expect_success();
     case.kill();
     let for_copy = format!("boltfs --output {} --recover ", case.join("out").display());
     for line in ["boltfs check db", "boltfs --recover db mnt"] {
-        let said = case.sh(line).expect_success().stderr;
-        assert!(said.contains(&for_copy), "{said}");
-        assert!(said.contains("was renamed to"), "{said}");
+        let stderr = case.sh(line).expect_success().stderr;
+        assert!(stderr.contains(&for_copy), "{stderr}");
+        assert!(stderr.contains("was renamed to"), "{stderr}");
     }
     case.sh(
         "cp out.boltfs-journal saved; boltfs umount --discard mnt; mv saved out.boltfs-journal",
@@ -169,7 +169,7 @@ fn saved_files_have_their_last_path_and_content() {
     assert_failed(&again, 1, "new directory");
 }
 
-/// A change would make the edits unrecoverable, under whatever name it is made.
+/// A write under any name of the database would make the edits unrecoverable.
 // Proves U2.
 #[test]
 fn commands_find_the_journal_of_another_name() {

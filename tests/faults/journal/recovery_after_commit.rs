@@ -1,15 +1,15 @@
-//! What is pending after a commit in mid-mount, and again after the process was killed: the same.
+//! After an intermediate commit, a recovered mount has the same pending changes as the killed one.
 
 use std::fs;
 
 use crate::common::case::Case;
 use crate::common::{Node, Options, Oracle, Tree};
 
-/// A key whose name is cut can be made only where it was: that it was there is not to be forgotten
-/// with the commit.
+/// A hashed name can only be created in a bucket that had its key. Recovery must remember that key,
+/// even after a commit has deleted it.
 // Proves T6.
 #[test]
-fn a_recreated_key_with_a_long_name() {
+fn a_recreated_key_with_a_long_name_is_recovered() {
     let long = "long ".repeat(100);
     let case = Case::with(|db| {
         let value = |value: &str| Node::Value(value.into());
@@ -55,28 +55,28 @@ fn a_recreated_key_with_a_long_name() {
     assert!(!fs::exists(case.join("db.boltfs-journal")).unwrap());
 }
 
-/// What is done before a commit, what after it, and the value that is stored then.
+/// Each case has an edit before a commit, an edit after it, and the value that is finally stored.
 const EDITS: [(&str, &str, &str); 8] = [
-    // What was text is JSON now, and keeps the style that it was committed in.
+    // The commit turns text into JSON, whose style the next save keeps.
     (
         r#"echo '{"a": 11}' > mnt/b/text"#,
         r#"printf '{\n  "a": 2\n}\n' > mnt/b/text"#,
         r#"{"a": 2}"#,
     ),
-    // What was JSON is no longer: no style is kept.
+    // The commit turns JSON into text, so there is no style to keep.
     (
         "echo gone > mnt/b/json",
         r#"printf '{\n  "a": 2\n}\n' > mnt/b/json"#,
         "{\n  \"a\": 2\n}\n",
     ),
-    // A key that was new, and has no final newline.
+    // The commit creates a key without a final newline.
     ("printf new > mnt/b/new", "echo newer > mnt/b/new", "newer"),
     (
         "printf new > mnt/b/new",
         "mv mnt/b/new mnt/b/other; echo newer > mnt/b/other",
         "newer",
     ),
-    // One that was there without one, and now has one, or was deleted.
+    // The commit adds a final newline to an existing key, or deletes the key.
     (
         "printf 'two\\n\\n' > mnt/b/text",
         "printf 'no newline' > mnt/b/text",
@@ -95,8 +95,8 @@ const EDITS: [(&str, &str, &str); 8] = [
     ),
 ];
 
-/// A save is judged by the value that the database holds at that moment: so it comes to the same
-/// whether the mount lives on or was killed and recovered.
+/// A save is compared with the last committed value, so the result is the same in a live mount and
+/// in a recovered one.
 // Proves V12.
 #[test]
 fn a_save_is_compared_with_the_last_commit() {
@@ -113,12 +113,12 @@ fn a_save_is_compared_with_the_last_commit() {
                 .expect("bbolt makes a database");
         });
         let key = then.rsplit('/').next().expect("a path ends in a key");
-        let told = case.sh(&format!(
+        let pending = case.sh(&format!(
             "boltfs db mnt; {first}; echo commit > mnt/.boltfs/control; \
              [ -z \"$(cat mnt/.boltfs/pending)\" ]; {then}; cat mnt/.boltfs/pending; cp db before"
         ));
-        let told = told.expect_success().text();
-        assert!(!told.is_empty(), "{first}; {then}");
+        let pending = pending.expect_success().text();
+        assert!(!pending.is_empty(), "{first}; {then}");
         let journal = fs::read(case.join("db.boltfs-journal")).unwrap();
         case.boltfs(&["umount", "mnt"]).expect_success();
         assert_eq!(
@@ -127,18 +127,21 @@ fn a_save_is_compared_with_the_last_commit() {
             "{first}; {then}"
         );
         let live = case.content();
-        // As if it had been killed before that.
+        // Restore the files as a kill before the unmount would have left them.
         fs::rename(case.join("before"), case.db()).unwrap();
         fs::write(case.join("db.boltfs-journal"), journal).unwrap();
         let recovered =
             case.sh("boltfs --recover db mnt; cat mnt/.boltfs/pending; boltfs umount mnt");
-        assert_eq!(recovered.expect_success().text(), told, "{first}; {then}");
+        assert_eq!(
+            recovered.expect_success().text(),
+            pending,
+            "{first}; {then}"
+        );
         live.assert_same(&case.content(), &format!("{first}; {then}"));
     }
 }
 
-/// What is not touched after a commit is as that has stored it, whatever it would come to if it
-/// were saved anew.
+/// A second commit keeps the stored bytes of unedited keys, even if a new save would change them.
 // Proves V12.
 #[test]
 fn a_second_commit_leaves_other_keys_alone() {

@@ -1,4 +1,4 @@
-//! Random system calls, and what each does to a tree.
+//! Random system calls, and their effect on the model.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::common::{Node, Rng, Tree};
 
-/// One system call that changes the tree. Each is one request to the file system, so that it is
-/// done or not.
+/// A system call that changes the tree. Each is a single FUSE request, and therefore atomic.
 #[derive(Debug, Clone)]
 pub enum Op {
     Create(PathBuf),
@@ -25,7 +24,7 @@ fn keys(path: &Path) -> Vec<Vec<u8>> {
     names.collect()
 }
 
-/// The bucket and key of a path.
+/// Splits a path into its bucket and its key.
 fn split(path: &Path) -> (Vec<Vec<u8>>, Vec<u8>) {
     let mut keys = keys(path);
     let key = keys.pop().expect("a path has a name");
@@ -54,12 +53,14 @@ fn value<'a>(tree: &'a mut Tree, path: &Path) -> &'a mut Vec<u8> {
 }
 
 impl Op {
-    /// What it does to the model.
+    /// Applies the operation to the model.
     pub fn apply(&self, tree: &mut Tree) {
         match self {
             Op::Create(path) => put(tree, path, Node::Value(Vec::new())),
             Op::Mkdir(path) => put(tree, path, Node::Bucket(Tree::default())),
-            Op::Unlink(path) | Op::Rmdir(path) => drop(take(tree, path)),
+            Op::Unlink(path) | Op::Rmdir(path) => {
+                take(tree, path);
+            }
             Op::Rename(from, to) => {
                 let node = take(tree, from);
                 put(tree, to, node);
@@ -73,7 +74,7 @@ impl Op {
         }
     }
 
-    /// Does it below `root`.
+    /// Makes the system call in the mount at `root`.
     pub fn run(&self, root: &Path) -> io::Result<()> {
         match self {
             Op::Create(path) => OpenOptions::new()
@@ -99,7 +100,7 @@ impl Op {
     }
 }
 
-/// All buckets and all keys below the root.
+/// Returns the paths of all buckets, and of all keys.
 fn paths(tree: &Tree) -> (Vec<PathBuf>, Vec<PathBuf>) {
     let (mut buckets, mut keys) = (Vec::new(), Vec::new());
     let mut rest = vec![(PathBuf::new(), tree)];
@@ -118,7 +119,7 @@ fn paths(tree: &Tree) -> (Vec<PathBuf>, Vec<PathBuf>) {
     (buckets, keys)
 }
 
-/// An operation that can be done on `tree`.
+/// Returns a random operation that is valid on `tree`.
 pub fn choose(rng: &mut Rng, tree: &Tree, serial: &mut u32) -> Op {
     let (buckets, keys) = paths(tree);
     *serial += 1;
@@ -146,7 +147,7 @@ pub fn choose(rng: &mut Rng, tree: &Tree, serial: &mut u32) -> Op {
             (8, _, Some(key)) => Op::Rename(key, rng.pick(&keys).clone()),
             (9, _, Some(key)) => Op::Truncate(key, rng.below(6000) as u64),
             (10.., _, Some(key)) => {
-                // Inside one page: the kernel makes one request of it.
+                // A write within one page becomes a single FUSE request.
                 let (page, start) = (rng.below(3) * 4096, rng.below(4000));
                 let len = rng.range(1, 4096 - start);
                 Op::Write(key, (page + start) as u64, rng.bytes(len))

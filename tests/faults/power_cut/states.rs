@@ -1,4 +1,4 @@
-//! What a disk can hold after the power went: all that was synced, and of the rest any part.
+//! The states of a file after a power failure: all synced writes, and any subset of the others.
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -6,18 +6,18 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use crate::common::disk::{Op, apply};
 use crate::common::rng::Rng;
 
-/// What a disk writes in one go: all of it or nothing.
+/// The unit that a disk writes atomically, in bytes.
 const SECTOR: usize = 512;
-/// Up to this many sectors, every combination of lost and kept ones is built.
-const FEW: usize = 6;
-/// Where there are more, this many combinations are drawn.
-const DRAWN: usize = 60;
+/// Up to this many unsynced sectors, every subset is tried.
+const EXHAUSTIVE_LIMIT: usize = 6;
+/// With more sectors, this many subsets are sampled.
+const SAMPLES: usize = 60;
 
-/// One way the file may look after a power cut.
+/// One possible state of the file after a power failure.
 pub struct State {
     /// The file.
     pub bytes: Vec<u8>,
-    /// What was lost and kept, for messages.
+    /// A description of the lost and the kept sectors, for messages.
     pub how: String,
     /// A sector was written in part, which no healthy disk does.
     pub torn_within_sector: bool,
@@ -29,8 +29,8 @@ struct Piece<'a> {
     bytes: &'a [u8],
 }
 
-/// Calls `each` with every state that a power cut can leave after the `done` first of `ops`, or a
-/// sample of them. `seen` holds what was handed out before: no state comes twice.
+/// Calls `each` with the states that a power failure can leave after the first `done` of `ops`, or
+/// with a sample of them. `seen` has the hashes of earlier states, which are skipped.
 pub fn after(
     rng: &mut Rng,
     before: &[u8],
@@ -40,12 +40,12 @@ pub fn after(
     each: &mut dyn FnMut(State),
 ) {
     let synced = ops[..done].iter().rposition(|op| *op == Op::Sync);
-    let (durable_ops, loose) = ops[..done].split_at(synced.map_or(0, |sync| sync + 1));
+    let (durable_ops, unsynced) = ops[..done].split_at(synced.map_or(0, |sync| sync + 1));
     let mut durable = before.to_vec();
     durable_ops.iter().for_each(|op| apply(&mut durable, op));
-    let pieces = pieces(loose);
-    let lengths = lengths(durable.len(), loose);
-    let mut hand_out = |bytes: Vec<u8>, how: String, torn_within_sector| {
+    let pieces = pieces(unsynced);
+    let lengths = lengths(durable.len(), unsynced);
+    let mut emit = |bytes: Vec<u8>, how: String, torn_within_sector| {
         let mut hash = DefaultHasher::new();
         bytes.hash(&mut hash);
         if seen.insert(hash.finish()) {
@@ -59,22 +59,22 @@ pub fn after(
     let mut build = |kept: &dyn Fn(usize) -> bool, len: usize, garbage: bool| {
         let (file, shown) = with_pieces(&durable, &pieces, kept, len, garbage);
         let how = format!("after call {done}: {shown}, {len} bytes");
-        hand_out(file, how, false);
+        emit(file, how, false);
     };
     let n = pieces.len();
-    if n <= FEW {
+    if n <= EXHAUSTIVE_LIMIT {
         for set in 0..1_u32 << n {
             for &len in &lengths {
                 build(&|piece| set >> piece & 1 == 1, len, false);
             }
         }
     } else {
-        for drawn in 0..DRAWN {
+        for sample in 0..SAMPLES {
             let len = *rng.pick(&lengths);
             let garbage = rng.one_in(3);
             let (cut, one, seed) = (rng.below(n + 1), rng.below(n), rng.next());
             let density = rng.range(1, 9) as u64;
-            match drawn {
+            match sample {
                 0 => build(&|_| false, len, garbage),
                 1 => build(&|_| true, lengths[lengths.len() - 1], false),
                 2 => build(&|piece| piece != one, len, garbage),
@@ -88,20 +88,20 @@ pub fn after(
             }
         }
     }
-    // A last write that is short, as that of a meta, torn anywhere.
-    if let [Op::Write { offset, bytes }] = loose {
+    // A single unsynced write, such as that of a meta page, can also tear within a sector.
+    if let [Op::Write { offset, bytes }] = unsynced {
         for _ in 0..6 {
             let part = rng.range(1, bytes.len().min(90));
             let [head, tail] = torn(&durable, *offset as usize, bytes, part);
-            hand_out(head, format!("the first {part} bytes of call {done}"), true);
+            emit(head, format!("the first {part} bytes of call {done}"), true);
             let how = format!("call {done} without its first {part} bytes");
-            hand_out(tail, how, true);
+            emit(tail, how, true);
         }
     }
 }
 
-/// The file with those of the `pieces` that `kept` chooses, cut to `len`; and a sign for each
-/// piece.
+/// Returns the file with the `pieces` that `kept` selects, truncated to `len`, and a string with
+/// one character for each piece.
 fn with_pieces(
     durable: &[u8],
     pieces: &[Piece<'_>],
@@ -113,7 +113,7 @@ fn with_pieces(
     let most = pieces.iter().map(|piece| piece.start + piece.bytes.len());
     file.resize(most.max().unwrap_or(0).max(len).max(file.len()), 0);
     if garbage {
-        // Blocks that were given to the file before anything was written to them.
+        // The file system may have allocated blocks that were never written.
         file[durable.len()..].fill(0xa5);
     }
     let mut shown = String::new();
@@ -127,7 +127,7 @@ fn with_pieces(
     (file, shown)
 }
 
-/// The file with the first `part` bytes of a write at `at`, and with all others of it.
+/// Returns the file with only the first `part` bytes of a write at `at`, and with only the rest.
 fn torn(durable: &[u8], at: usize, bytes: &[u8], part: usize) -> [Vec<u8>; 2] {
     let mut file = durable.to_vec();
     file.resize(file.len().max(at + bytes.len()), 0);
@@ -137,30 +137,30 @@ fn torn(durable: &[u8], at: usize, bytes: &[u8], part: usize) -> [Vec<u8>; 2] {
     [head, tail]
 }
 
-fn pieces(loose: &[Op]) -> Vec<Piece<'_>> {
+fn pieces(unsynced: &[Op]) -> Vec<Piece<'_>> {
     let mut pieces = Vec::new();
-    for op in loose {
+    for op in unsynced {
         let Op::Write { offset, bytes } = op else {
             continue;
         };
         let (mut start, mut rest) = (*offset as usize, &bytes[..]);
         while !rest.is_empty() {
-            let (piece, behind) = rest.split_at((SECTOR - start % SECTOR).min(rest.len()));
+            let (piece, tail) = rest.split_at((SECTOR - start % SECTOR).min(rest.len()));
             pieces.push(Piece {
                 start,
                 bytes: piece,
             });
-            (start, rest) = (start + piece.len(), behind);
+            (start, rest) = (start + piece.len(), tail);
         }
     }
     pieces
 }
 
-/// The lengths that the file can have: that of the synced state, and those after each call since.
-fn lengths(durable: usize, loose: &[Op]) -> Vec<usize> {
+/// Returns the possible lengths of the file: the synced one, and that after each later call.
+fn lengths(durable: usize, unsynced: &[Op]) -> Vec<usize> {
     let mut lengths = vec![durable];
     let mut now = durable;
-    for op in loose {
+    for op in unsynced {
         now = match op {
             Op::Write { offset, bytes } => now.max(*offset as usize + bytes.len()),
             Op::SetLen(len) => *len as usize,

@@ -1,5 +1,5 @@
-//! Trees that bbolt's check calls sound and bbolt's next write breaks. What our writer rewrites of
-//! them is as it must be.
+//! B+trees that pass bbolt's check, but that bbolt's next write would break. Our writer normalizes
+//! the parts that it rewrites.
 
 use std::fs;
 
@@ -10,14 +10,12 @@ use crate::common::build::{Build, paged, plain};
 use crate::common::commits::findings;
 use crate::common::disk::MemDisk;
 use crate::common::read::read;
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Rng, seeded_from};
 use crate::common::staged::{Item, Staged};
 use crate::common::{Fixture, Options, Oracle, TempDir};
 
-/// Trees that bbolt's check calls sound and bbolt's next write breaks: what is rewritten is as it
-/// must be.
 #[test]
-fn odd_shapes_are_healed() {
+fn odd_fixtures_are_normalized() {
     let dir = TempDir::new("shapes");
     let oracle = Oracle::shared();
     for fixture in Fixture::all().filter(|f| f.name().starts_with("shape-")) {
@@ -48,10 +46,10 @@ fn odd_shapes_are_healed() {
             };
             commit(&disk, &base, None, staged.changes(&base, &before), &options).unwrap();
             let after = disk.snapshot();
-            let (_, still) = findings(&after);
+            let (_, remaining) = findings(&after);
             assert!(
-                still.is_empty(),
-                "{}: {found:?}, then {still:?}",
+                remaining.is_empty(),
+                "{}: {found:?}, then {remaining:?}",
                 fixture.name()
             );
             staged
@@ -70,9 +68,9 @@ fn odd_shapes_are_healed() {
     }
 }
 
-/// A tree with everything that bbolt takes for granted and its check does not look at: branch keys
-/// that are not the first keys, branches with one child, empty leaves, leaves at any depth. Answers
-/// the key that the parent is to have, and the root page.
+/// Builds a tree that violates what bbolt assumes but does not check: branch keys differ from first
+/// keys, branches have one child, and leaves are empty or at any depth. Returns the key for the
+/// parent, and the root page.
 fn odd_tree(rng: &mut Rng, build: &mut Build, keys: &[Vec<u8>], height: usize) -> (Vec<u8>, u64) {
     let first = keys[0].clone();
     if height == 0 || rng.one_in(10) || keys.len() < 2 {
@@ -88,7 +86,7 @@ fn odd_tree(rng: &mut Rng, build: &mut Build, keys: &[Vec<u8>], height: usize) -
     let mut children: Vec<(Vec<u8>, u64)> = Vec::new();
     for part in keys.chunks(size) {
         let (mut key, pgid) = odd_tree(rng, build, part, height - 1);
-        // Lower than the first key, or higher.
+        // Sometimes make the branch key lower or higher than the first key.
         match rng.below(12) {
             0 => key.truncate(key.len() - 1),
             1 => key.push(b'.'),
@@ -111,8 +109,8 @@ fn odd_tree(rng: &mut Rng, build: &mut Build, keys: &[Vec<u8>], height: usize) -
 }
 
 #[test]
-fn odd_trees_are_healed() {
-    seeded(300, |_, rng| {
+fn random_odd_trees_are_normalized() {
+    seeded_from(0x6464_f9c6_d03e, 300, |_, rng| {
         let mut build = Build::new(*rng.pick(&[512, 1024]));
         let keys: Vec<_> = (0..rng.range(1, 300))
             .map(|n| format!("{n:04}{}", "k".repeat(rng.below(30))).into_bytes())
@@ -132,7 +130,7 @@ fn odd_trees_are_healed() {
             let disk = MemDisk::new(bytes.clone());
             let mut staged = Staged::new(&before.tree, vec![]);
             let bucket = staged.bucket_mut(&[b"b".to_vec()]);
-            // All values changed, some, some gone, some new.
+            // Change all values or a few, delete some keys, and add some.
             let all = rng.one_in(3);
             let (from, to) = (rng.below(keys.len()), rng.below(keys.len() + 1));
             for (n, key) in keys.iter().enumerate() {
@@ -160,34 +158,38 @@ fn odd_trees_are_healed() {
             let now = read(&after);
             staged.tree().assert_same(&now.tree, "content");
             assert!(now.errors.is_empty() && now.lost.len() <= before.lost.len());
-            let still = findings(&after).1;
-            let wrong = still
+            let (_, remaining) = findings(&after);
+            let defects = remaining
                 .iter()
                 .filter(|text| !text.starts_with("Leak") && !text.starts_with("NoFreelist"));
-            let wrong: Vec<_> = wrong.collect();
-            assert!(wrong.len() <= found.len(), "{found:#?}, then {wrong:#?}");
-            assert!(!all || wrong.is_empty(), "{wrong:#?}");
+            let defects: Vec<_> = defects.collect();
+            assert!(
+                defects.len() <= found.len(),
+                "{found:#?}, then {defects:#?}"
+            );
+            assert!(!all || defects.is_empty(), "{defects:#?}");
         }
     });
 }
 
-/// Branch below branch below branch, each with a wrong key or one child: deeper than any stack.
-/// Cargo's test threads have 2 MiB.
+/// A chain of branches, each with a wrong key or one child, must not overflow the 2 MiB stack of a
+/// test thread.
 #[test]
-fn endless_branches_are_refused_or_dissolved() {
+fn deep_branch_chains_are_collapsed_or_refused() {
     let names = |n: usize| format!("{n:05}").into_bytes();
     for depth in [1, 20, 60, 70, 200, 300, 5000] {
         for siblings in [false, true] {
             let mut build = Build::new(512);
             let mut at = build.leaf(&[plain(&names(50_000), b"last")]);
             for n in (0..depth).rev() {
-                // A leaf first, so that the depth along the first children is small; and a key that
-                // is too high.
+                // The first child is a leaf, so the leftmost path is short. Its branch key is too
+                // high.
                 let leaf = build.leaf(&[plain(&names(n), b"v")]);
                 let claimed = [&names(n)[..], b"+"].concat();
-                at = match siblings {
-                    true => build.branch(&[(&claimed, leaf), (&names(n + 1), at)]),
-                    false => build.branch(&[(&names(50_000), at)]),
+                at = if siblings {
+                    build.branch(&[(&claimed, leaf), (&names(n + 1), at)])
+                } else {
+                    build.branch(&[(&names(50_000), at)])
                 };
             }
             let front = build.leaf(&[plain(b"0", b"v")]);
