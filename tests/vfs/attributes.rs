@@ -21,7 +21,8 @@ fn set(fs: &Fs, path: &str, set: SetAttr) -> Attrs {
 #[test]
 fn owner_mode_and_times_start_as_those_of_the_database_file() {
     let time = SystemTime::UNIX_EPOCH + Duration::from_secs(1_234_567_890);
-    // Mode of the file, of a key, of a bucket: searchable by whoever may read it.
+    // The modes of the database file, a key and a bucket. Read permission implies search
+    // permission.
     for (file, key, dir) in [
         (0o600, 0o600, 0o700),
         (0o644, 0o644, 0o755),
@@ -71,7 +72,7 @@ fn attributes_last_as_long_as_the_mount() {
     for path in ["", "b", "b/k", "b/sub"] {
         set(&fs, path, all);
         let attrs = fs.stat(path).unwrap().attrs;
-        // Another owner: set-user-id goes from a file.
+        // A change of owner clears the set-user-ID bit of a file.
         let mode = if path == "b/k" { 0o751 } else { 0o4751 };
         assert_eq!((attrs.mode, attrs.uid, attrs.gid), (mode, 3, 4), "{path}");
         assert_eq!((attrs.atime, attrs.mtime), (time, time), "{path}");
@@ -99,39 +100,33 @@ fn writes_and_renames_change_the_times() {
         (attrs.mtime, attrs.ctime)
     };
     let start = options().time;
-    let changed = |path: &str, what: &str, edit: &dyn Fn()| {
-        let before = times(path);
+    // Runs `edit`, and returns the names of the times of `path` that have advanced.
+    let advanced = |path: &str, edit: &dyn Fn()| {
+        let (mtime, ctime) = times(path);
         std::thread::sleep(Duration::from_millis(2));
         edit();
-        let after = times(path);
-        let moved = (after.0 > before.0, after.1 > before.1);
-        (moved, format!("{what} {path}"))
+        let (new_mtime, new_ctime) = times(path);
+        let mut names = Vec::new();
+        if new_mtime > mtime {
+            names.push("mtime");
+        }
+        if new_ctime > ctime {
+            names.push("ctime");
+        }
+        names
     };
     let k = fs.at("b/k").unwrap();
-    assert_eq!(
-        changed("b/k", "reading", &|| drop(fs.read("b/k"))).0,
-        (false, false)
-    );
-    assert_eq!(
-        changed("b/k", "writing", &|| fs.vfs.write(k, 0, b"w").unwrap()).0,
-        (true, true)
-    );
-    assert_eq!(
-        changed("b", "writing", &|| fs.vfs.write(k, 0, b"w").unwrap()).0,
-        (false, false)
-    );
-    assert_eq!(
-        changed("b/k", "cutting", &|| drop(fs.truncate(k, 1))).0,
-        (true, true)
-    );
+    let write = || fs.vfs.write(k, 0, b"w").unwrap();
+    assert!(advanced("b/k", &|| drop(fs.read("b/k"))).is_empty());
+    assert_eq!(advanced("b/k", &write), ["mtime", "ctime"]);
+    assert!(advanced("b", &write).is_empty());
+    let truncate = || drop(fs.truncate(k, 1));
+    assert_eq!(advanced("b/k", &truncate), ["mtime", "ctime"]);
     let mode = SetAttr {
         mode: Some(0o600),
         ..SetAttr::default()
     };
-    assert_eq!(
-        changed("b/k", "chmod", &|| _ = set(&fs, "b/k", mode)).0,
-        (false, true)
-    );
+    assert_eq!(advanced("b/k", &|| _ = set(&fs, "b/k", mode)), ["ctime"]);
     for (what, edit) in [
         ("create", &(|| drop(fs.create("b/n"))) as &dyn Fn()),
         ("mkdir", &|| drop(fs.mkdir("b/d"))),
@@ -139,22 +134,19 @@ fn writes_and_renames_change_the_times() {
         ("unlink", &|| fs.rm("b/m").unwrap()),
         ("rmdir", &|| fs.rmdir("b/d").unwrap()),
     ] {
-        let (moved, text) = changed("b", what, edit);
-        assert_eq!(moved, (true, true), "{text}");
+        assert_eq!(advanced("b", edit), ["mtime", "ctime"], "{what}");
     }
-    let before = times("b/k");
+    let (mtime, ctime) = times("b/k");
     fs.mv("b/k", "b/moved").unwrap();
-    let after = times("b/moved");
-    assert!(
-        after.0 == before.0 && after.1 > before.1,
-        "a rename is a change of the status alone"
-    );
+    let (new_mtime, new_ctime) = times("b/moved");
+    assert_eq!(new_mtime, mtime);
+    assert!(new_ctime > ctime);
     assert_eq!(times("b/sub"), (start, start));
 }
 
 // Proves A7.
 #[test]
-fn the_link_count_is_one_and_after_unlinking_none() {
+fn the_link_count_is_one_and_zero_after_unlink() {
     let fs = Fs::new(&tree([(
         "b",
         bucket([("k", value("v")), ("l", value("w"))]),
@@ -207,18 +199,18 @@ fn a_node_keeps_its_inode_number() {
     assert_ne!(
         fs.create("top/moved").unwrap(),
         k,
-        "another file is another number"
+        "a new file has a new inode number"
     );
     assert_ne!(
         fs.at(".boltfs/base/b").unwrap(),
         b,
-        "so is the tree as it was"
+        "the base view has its own inode numbers"
     );
 }
 
 // Proves A2.
 #[test]
-fn a_set_group_id_directory_hands_its_group_on() {
+fn new_nodes_inherit_the_group_of_a_set_group_id_directory() {
     let fs = Fs::new(&tree([("b", bucket([]))]));
     let dir = fs.at("b").unwrap();
     let set = SetAttr {
@@ -274,7 +266,7 @@ fn set_id_bits_are_cleared_by_chown_and_writes() {
         way(false);
         assert_eq!(now(), 0o6755, "{what} by a superuser");
         way(true);
-        assert_eq!(now(), 0o755, "{what} by somebody else");
+        assert_eq!(now(), 0o755, "{what} by an ordinary user");
     }
     set(&fs, "b/k", mode(0o6745));
     set(
@@ -288,7 +280,7 @@ fn set_id_bits_are_cleared_by_chown_and_writes() {
     assert_eq!(
         now(),
         0o2745,
-        "without execution by the group the bit means something else"
+        "set-group-ID is kept without group execute permission"
     );
 }
 
@@ -321,7 +313,7 @@ fn the_key_of_a_name_can_be_read_as_an_attribute() {
         b"user.bbolt.key\0user.bbolt.sequence\0"
     );
     assert!(fs.vfs.listxattr(Ino::ROOT).unwrap().is_empty());
-    // To set it means nothing: the name is what names the key.
+    // Setting the attribute has no effect: the file name determines the key.
     let set = |path: &str, text: &[u8]| {
         fs.vfs
             .setxattr(fs.at(path).unwrap(), b"user.bbolt.key", text, SetXattr::Any)
@@ -397,7 +389,7 @@ fn there_are_no_other_extended_attributes() {
 
 // Proves A9.
 #[test]
-fn statfs_tells_how_far_the_database_can_grow() {
+fn statfs_reports_the_free_space_of_the_database_disk() {
     let mut with_space = options();
     with_space.space = Some(std::sync::Arc::new(|| {
         Some(FreeSpace {

@@ -1,4 +1,4 @@
-//! Directories: made, removed, renamed, listed.
+//! Creating, removing, renaming and listing directories.
 
 use boltfs::overlay::Ino;
 use boltfs::vfs::{Error, RenameMode};
@@ -7,7 +7,7 @@ use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::tree::{Node, Tree};
 use crate::refused;
 
-fn two() -> Tree {
+fn sample() -> Tree {
     let mut content = tree([
         (
             "a",
@@ -25,7 +25,7 @@ fn two() -> Tree {
 // Proves B1.
 #[test]
 fn the_root_holds_only_buckets() {
-    let mut fs = Fs::new(&two());
+    let mut fs = Fs::new(&sample());
     refused!(fs.create("file"), Error::NotPermitted);
     refused!(fs.mv("a/k", "k"), Error::NotPermitted);
     refused!(fs.mv("a/k", "b"), Error::NotPermitted);
@@ -45,8 +45,8 @@ fn the_root_holds_only_buckets() {
 
 // Proves B2.
 #[test]
-fn a_directory_is_made_empty_at_any_depth() {
-    let mut fs = Fs::new(&two());
+fn mkdir_creates_an_empty_bucket_at_any_depth() {
+    let mut fs = Fs::new(&sample());
     let mut path = String::from("a/sub");
     for _ in 0..60 {
         path.push_str("/d");
@@ -62,8 +62,8 @@ fn a_directory_is_made_empty_at_any_depth() {
 
 // Proves B3.
 #[test]
-fn rmdir_takes_only_what_is_empty() {
-    let mut fs = Fs::new(&two());
+fn rmdir_removes_only_empty_buckets() {
+    let mut fs = Fs::new(&sample());
     refused!(fs.rmdir("a"), Error::NotEmpty);
     refused!(fs.rmdir("a/k"), Error::NotDirectory);
     refused!(fs.rmdir("a/none"), Error::NotFound);
@@ -99,7 +99,7 @@ fn a_bucket_that_is_moved_and_then_removed_is_deleted() {
 // Proves B4.
 #[test]
 fn a_bucket_moves_as_a_whole() {
-    let mut fs = Fs::new(&two());
+    let mut fs = Fs::new(&sample());
     fs.save("a/new", "before").unwrap();
     fs.mv("a", "b/moved").unwrap();
     fs.save("b/moved/k", "after").unwrap();
@@ -122,7 +122,7 @@ fn a_bucket_moves_as_a_whole() {
 // Proves B5.
 #[test]
 fn a_bucket_cannot_be_moved_into_itself() {
-    let fs = Fs::new(&two());
+    let fs = Fs::new(&sample());
     refused!(fs.mv("a", "a/a"), Error::Invalid);
     refused!(fs.mv("a", "a/sub/a"), Error::Invalid);
     refused!(
@@ -143,7 +143,7 @@ fn a_bucket_cannot_be_moved_into_itself() {
 // Proves B6.
 #[test]
 fn a_rename_replaces_only_keys_and_empty_buckets() {
-    let fs = Fs::new(&two());
+    let fs = Fs::new(&sample());
     refused!(fs.mv("empty", "a"), Error::NotEmpty);
     refused!(fs.mv("a/k", "a/sub"), Error::IsDirectory);
     refused!(fs.mv("empty", "a/k"), Error::NotDirectory);
@@ -155,13 +155,13 @@ fn a_rename_replaces_only_keys_and_empty_buckets() {
         ("1".to_owned(), vec!["b".to_owned(), "empty".to_owned()])
     );
     fs.mv("b/k", "b/k").unwrap();
-    assert_eq!(fs.text("b/k"), "1", "onto itself it stays");
+    assert_eq!(fs.text("b/k"), "1", "a rename onto itself has no effect");
 }
 
 // Proves B7.
 #[test]
 fn the_flags_of_renameat2_work() {
-    let mut fs = Fs::new(&two());
+    let mut fs = Fs::new(&sample());
     refused!(
         fs.rename("a/k", "b/k", RenameMode::NoReplace),
         Error::Exists
@@ -196,7 +196,7 @@ fn the_flags_of_renameat2_work() {
 // Proves B8.
 #[test]
 fn a_recreated_bucket_is_new() {
-    let mut fs = Fs::new(&two());
+    let mut fs = Fs::new(&sample());
     fs.rm_r("a").unwrap();
     fs.mkdir("a").unwrap();
     assert!(fs.ls("a").is_empty());
@@ -217,7 +217,7 @@ fn a_recreated_bucket_is_new() {
 // Proves B11.
 #[test]
 fn a_removed_directory_is_empty() {
-    let fs = Fs::new(&two());
+    let fs = Fs::new(&sample());
     let (a, new) = (fs.at("a").unwrap(), fs.mkdir("b/new").unwrap());
     fs.rm_r("a").unwrap();
     fs.rmdir("b/new").unwrap();
@@ -226,14 +226,14 @@ fn a_removed_directory_is_empty() {
         refused!(fs.vfs.lookup(gone, b"k"), Error::NotFound);
         refused!(fs.vfs.create(gone, b"x", 0o644, 0, 0), Error::NotFound);
         refused!(fs.vfs.mkdir(gone, b"x", 0o755, 0, 0), Error::NotFound);
-        let (b, empty) = (fs.at("b").unwrap(), fs.at("").unwrap());
+        let (b, root) = (fs.at("b").unwrap(), fs.at("").unwrap());
         refused!(
             fs.vfs.rename(b, b"k", gone, b"k", RenameMode::Replace),
             Error::NotFound
         );
         refused!(
             fs.vfs
-                .rename(empty, b"empty", gone, b"e", RenameMode::Replace),
+                .rename(root, b"empty", gone, b"e", RenameMode::Replace),
             Error::NotFound
         );
     }
@@ -267,17 +267,15 @@ fn a_listing_has_each_entry_once() {
     let dir = fs.at("b").unwrap();
     let all = fs.list(dir, usize::MAX).0;
     assert_eq!(all.len(), 300);
-    for room in [1, 2, 7, 100] {
-        assert_eq!(fs.list(dir, room).0, all);
+    for batch_size in [1, 2, 7, 100] {
+        assert_eq!(fs.list(dir, batch_size).0, all);
     }
     let mut sorted = all;
     sorted.sort();
     sorted.dedup();
     assert_eq!(sorted.len(), 300);
-    refused!(
-        fs.list(fs.at("b/new-00").unwrap(), 10).1,
-        Error::NotDirectory
-    );
+    let (_, end) = fs.list(fs.at("b/new-00").unwrap(), 10);
+    refused!(end, Error::NotDirectory);
 }
 
 // Proves B10.
@@ -291,7 +289,7 @@ fn a_listing_ends_while_entries_are_renamed() {
     for name in ["4", "5", "6"] {
         fs.create(&format!("b/{name}")).unwrap();
     }
-    let (dir, mut cookie, mut met) = (fs.at("b").unwrap(), 0, Vec::new());
+    let (dir, mut cookie, mut seen) = (fs.at("b").unwrap(), 0, Vec::new());
     loop {
         let mut next = None;
         fs.vfs
@@ -306,21 +304,23 @@ fn a_listing_ends_while_entries_are_renamed() {
                 first
             })
             .unwrap();
-        let Some((behind, name)) = next else { break };
-        cookie = behind;
+        let Some((next_cookie, name)) = next else {
+            break;
+        };
+        cookie = next_cookie;
         if name != "." && name != ".." {
             fs.mv(&format!("b/{name}"), &format!("b/{name}.bak"))
                 .unwrap();
-            met.push(name);
+            seen.push(name);
         }
     }
-    met.sort();
-    assert_eq!(met, ["1", "2", "3", "4", "5", "6"]);
+    seen.sort();
+    assert_eq!(seen, ["1", "2", "3", "4", "5", "6"]);
 }
 
 #[test]
 fn every_directory_starts_with_dot_and_dot_dot() {
-    let fs = Fs::new(&two());
+    let fs = Fs::new(&sample());
     for path in ["", "a", "empty", ".boltfs", ".boltfs/base"] {
         let mut names = Vec::new();
         let dir = fs.at(path).unwrap();

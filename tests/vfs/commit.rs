@@ -1,10 +1,11 @@
-//! What a commit takes, and what stays.
+//! Commits, discards, and the journal around them.
 
 use std::sync::Arc;
 
 use boltfs::bolt::CommitError;
 use boltfs::journal::Reader;
 use boltfs::vfs::Error;
+use rustix::io::Errno;
 
 use crate::common::disk::Fail;
 use crate::common::fs::{Fs, bucket, tree, value};
@@ -33,7 +34,7 @@ fn nothing_is_written_before_the_commit() {
 
 // Proves T2.
 #[test]
-fn a_commit_takes_everything_in_one_transaction() {
+fn a_commit_writes_all_edits_in_one_transaction() {
     let mut fs = Fs::new(&sample());
     let txid = fs.disk.snapshot().meta().txid;
     fs.save("b/k", "edited").unwrap();
@@ -50,7 +51,7 @@ fn a_commit_takes_everything_in_one_transaction() {
 
 // Proves C7.
 #[test]
-fn after_a_commit_the_mount_goes_on() {
+fn edits_continue_after_a_commit() {
     let mut fs = Fs::new(&sample());
     fs.save("b/new", "one").unwrap();
     fs.rm("b/k").unwrap();
@@ -84,7 +85,7 @@ fn after_a_commit_the_mount_goes_on() {
     assert_eq!(fs.ls(""), ["b", "c"]);
 }
 
-/// What was saved has the length of what is stored of it, and is not the same.
+/// The saved text differs from the stored value, but has the same length.
 // Proves V12.
 #[test]
 fn later_commits_leave_other_keys_alone() {
@@ -112,7 +113,7 @@ fn a_discard_goes_back_to_the_last_commit() {
     let b = fs.at("b").unwrap();
     assert!(
         forgotten.names.contains(&(b, b"new".to_vec())),
-        "the kernel is told to look again"
+        "the kernel's entry is invalidated"
     );
     assert_eq!(
         (fs.text("b/k"), fs.ls("b"), fs.ls("")),
@@ -133,7 +134,7 @@ fn a_commit_that_fails_leaves_the_database_and_the_edits() {
     fs.disk.fail(Fail {
         at: 0,
         through: 10,
-        errno: 28,
+        errno: Errno::NOSPC.raw_os_error(),
     });
     match fs.try_commit() {
         Err(CommitError::NotCommitted(_)) => {}
@@ -156,7 +157,7 @@ fn a_commit_that_fails_leaves_the_database_and_the_edits() {
 
 // Proves T9.
 #[test]
-fn a_sealed_mount_takes_no_more_edits() {
+fn edits_are_refused_after_stop_edits() {
     let mut fs = Fs::new(&sample());
     fs.save("b/k", "edited").unwrap();
     fs.vfs.stop_edits();
@@ -194,8 +195,8 @@ fn every_edit_is_journaled_before_it_is_acknowledged() {
     assert_eq!(fs.recover().text("top/k"), "edi");
 }
 
-/// What was saved and what is stored of it differ in white space and line ends; an edit after a
-/// commit in mid-mount starts from what was saved.
+/// Saved text and stored values differ in white space and line ends. An edit after an intermediate
+/// commit starts from the saved text.
 // Proves T6, T18.
 #[test]
 fn after_a_commit_the_journal_starts_from_it() {
@@ -217,14 +218,14 @@ fn after_a_commit_the_journal_starts_from_it() {
         let size = fs.vfs.getattr(ino).unwrap().size;
         fs.vfs.write(ino, size, bytes)
     };
-    // A full disk refuses it and leaves nothing of it.
+    // A full disk refuses the append atomically.
     fs.save("b/new", "x").unwrap();
     let journal = fs.journal().unwrap();
     for at in 0..2 {
         journal.fail(Fail {
             at,
             through: 5,
-            errno: 28,
+            errno: Errno::NOSPC.raw_os_error(),
         });
         assert!(append(&fs, text, b"three\n").is_err(), "at {at}");
         journal.reset();
@@ -240,7 +241,7 @@ fn after_a_commit_the_journal_starts_from_it() {
     assert_eq!(fs.text("b/text"), recovered.text("b/text"));
     assert_eq!(fs.text("b/json"), recovered.text("b/json"));
 
-    // What cancels itself out leaves no journal, and an edit after it starts from there too.
+    // Edits that cancel out leave no journal, and the next edit again starts from the saved text.
     fs.rm("b/new").unwrap();
     fs.save("b/text", "two\n").unwrap();
     fs.save("b/json", "{\"a\": 2}").unwrap();
@@ -252,7 +253,7 @@ fn after_a_commit_the_journal_starts_from_it() {
     assert_eq!(fs.recover().text("b/text"), "two\nmore\n");
     fs.vfs.discard().unwrap();
     assert_eq!(fs.text("b/text"), "two\n");
-    // It has another number now.
+    // The discard has given the file a new inode number.
     append(&fs, fs.at("b/text").unwrap(), b"again\n").unwrap();
     assert_eq!(fs.recover().text("b/text"), "two\nagain\n");
 }
@@ -260,12 +261,12 @@ fn after_a_commit_the_journal_starts_from_it() {
 // Proves T7.
 #[test]
 fn without_open_files_for_a_journal_edits_are_refused() {
-    // EMFILE, ENFILE, ENOMEM, ENOSPC: it may be otherwise the next time.
-    let errors = [24, 23, 12, 28];
+    // These errors are transient, so the next edit tries again.
+    let errors = [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::NOSPC].map(Errno::raw_os_error);
     let fs = Fs::new(&tree([("b", bucket([]))]));
-    let beside = MemJournal::default();
-    beside.refuse(&errors);
-    fs.vfs.keep_journal(Box::new(beside.clone()), None);
+    let storage = MemJournal::default();
+    storage.refuse(&errors);
+    fs.vfs.keep_journal(Box::new(storage.clone()), None);
     for errno in errors.iter().rev() {
         match fs.create("b/new") {
             Err(Error::Journal(e)) => assert_eq!(e.raw_os_error(), Some(*errno)),
@@ -274,13 +275,13 @@ fn without_open_files_for_a_journal_edits_are_refused() {
         assert_eq!(fs.pending(), Vec::<String>::new());
     }
     fs.create("b/new").unwrap();
-    assert!(beside.disk().is_some());
+    assert!(storage.disk().is_some());
 }
 
-/// The journal of this mount, once it is on a disk, made again by a fresh mount.
-fn recovered(fs: &Fs, beside: &MemJournal) -> Fs {
+/// Replays the journal in `storage` in a new file system over the same database.
+fn recovered(fs: &Fs, storage: &MemJournal) -> Fs {
     let again = Fs::over(fs.disk.bytes(), fs.vfs.options().clone());
-    let bytes = beside.disk().expect("there is a journal").bytes();
+    let bytes = storage.disk().expect("there is a journal").bytes();
     let mut reader = Reader::new(&bytes).expect("a whole journal");
     again.vfs.replay(&mut reader).expect("it fits");
     again
@@ -290,52 +291,55 @@ fn recovered(fs: &Fs, beside: &MemJournal) -> Fs {
 #[test]
 fn a_late_journal_has_all_edits() {
     let fs = Fs::new(&tree([("b", bucket([]))]));
-    let beside = MemJournal::default();
-    beside.refuse(&[libc::EIO; 100]);
-    fs.vfs.keep_journal(Box::new(beside.clone()), None);
+    let storage = MemJournal::default();
+    storage.refuse(&[Errno::IO.raw_os_error(); 100]);
+    fs.vfs.keep_journal(Box::new(storage.clone()), None);
     fs.save("b/first", "one\n").unwrap();
     assert!(!fs.vfs.has_journal());
-    assert!(matches!(fs.vfs.sync(), Err(Error::Journal(e)) if e.raw_os_error() == Some(5)));
+    match fs.vfs.sync() {
+        Err(Error::Journal(e)) => assert_eq!(Errno::from_io_error(&e), Some(Errno::IO)),
+        other => panic!("{other:?}"),
+    }
     assert_eq!(fs.text("b/first"), "one\n");
-    beside.refuse(&[]);
+    storage.refuse(&[]);
     fs.save("b/second", "two\n").unwrap();
     assert!(fs.vfs.has_journal());
     fs.vfs.sync().unwrap();
-    let again = recovered(&fs, &beside);
+    let again = recovered(&fs, &storage);
     assert_eq!(again.text("b/first"), "one\n");
     assert_eq!(again.text("b/second"), "two\n");
 }
 
-/// The kernel may take pages for clean that never reached the disk: the next sync of the same file
-/// proves nothing.
+/// After a failed fsync the kernel may mark pages clean that never reached the disk, so a later
+/// fsync of the same file proves nothing.
 // Proves T6.
 #[test]
 fn after_a_failed_sync_there_is_a_new_journal() {
     let fs = Fs::new(&tree([("b", bucket([]))]));
-    let beside = MemJournal::default();
-    fs.vfs.keep_journal(Box::new(beside.clone()), None);
+    let storage = MemJournal::default();
+    fs.vfs.keep_journal(Box::new(storage.clone()), None);
     let long = "long ".repeat(2000);
     fs.save("b/first", &long).unwrap();
-    let before = beside.disk().unwrap();
+    let before = storage.disk().unwrap();
 
-    // Neither the file nor a fresh one.
-    beside.fail_syncs(2);
+    // The syncs of both the journal and its replacement fail.
+    storage.fail_syncs(2);
     assert!(matches!(fs.vfs.sync(), Err(Error::Journal(_))));
-    assert!(Arc::ptr_eq(&before, &beside.disk().unwrap()));
-    // The disk works again, and that is not believed of the file that failed.
+    assert!(Arc::ptr_eq(&before, &storage.disk().unwrap()));
+    // The disk works again, but the file whose sync failed is not trusted.
     fs.vfs.sync().unwrap();
-    assert!(!Arc::ptr_eq(&before, &beside.disk().unwrap()));
+    assert!(!Arc::ptr_eq(&before, &storage.disk().unwrap()));
     fs.save("b/second", "two").unwrap();
     fs.vfs.sync().unwrap();
     assert!(fs.vfs.has_safe_journal());
     assert_eq!(fs.text("b/first"), long);
-    let again = recovered(&fs, &beside);
+    let again = recovered(&fs, &storage);
     assert_eq!(again.text("b/first"), long);
     assert_eq!(again.text("b/second"), "two");
 
-    beside.fail_syncs(2);
+    storage.fail_syncs(2);
     assert!(
         !fs.vfs.has_safe_journal(),
-        "nobody knows what is on the disk"
+        "the content of the disk is unknown"
     );
 }

@@ -1,4 +1,4 @@
-//! `.boltfs`: there, and not listed.
+//! The control directory `.boltfs`.
 
 use boltfs::overlay::Kind;
 use boltfs::vfs::Error;
@@ -23,7 +23,7 @@ fn sample() -> Tree {
 
 // Proves C1.
 #[test]
-fn it_is_there_and_not_listed() {
+fn the_control_directory_exists_and_is_not_listed() {
     let fs = Fs::new(&sample());
     assert_eq!(fs.ls(""), ["b", "c"]);
     assert_eq!(
@@ -48,7 +48,7 @@ fn it_is_there_and_not_listed() {
 
 // Proves C1.
 #[test]
-fn nothing_can_be_made_or_removed_in_it() {
+fn control_files_cannot_be_created_or_removed() {
     let fs = Fs::new(&sample());
     refused!(fs.create(".boltfs/x"), Error::ReadOnly);
     refused!(fs.mkdir(".boltfs/x"), Error::ReadOnly);
@@ -62,7 +62,7 @@ fn nothing_can_be_made_or_removed_in_it() {
 
 // Proves C2.
 #[test]
-fn pending_has_one_line_a_change_in_five_columns() {
+fn pending_has_a_line_of_five_columns_for_each_change() {
     let fs = Fs::new(&sample());
     assert!(fs.pending().is_empty());
     fs.save("b/json", "[ 1 ]").unwrap();

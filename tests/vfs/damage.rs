@@ -1,5 +1,7 @@
-//! A damaged database: what can be read is shown and can be edited, the rest is an error, never a
-//! lie.
+//! Corrupted databases. Readable content is shown and can be edited; the rest gives an error, never
+//! wrong data.
+
+use std::collections::HashMap;
 
 use boltfs::bolt::Damage;
 use boltfs::overlay::Selection;
@@ -11,8 +13,8 @@ use crate::common::build::{Build, paged, plain};
 use crate::common::fs::{Fs, options};
 use crate::refused;
 
-/// Bucket `bad` of three leaves, the one in the middle full of zeros, beside a sound one.
-fn hole() -> Fs {
+/// Returns a sound bucket `good`, and a bucket `bad` whose second of three leaves is zeroed.
+fn with_zeroed_leaf() -> Fs {
     let mut build = Build::new(512);
     let leaf = |build: &mut Build, keys: [&[u8]; 2]| build.leaf(&keys.map(|key| plain(key, b"v")));
     let leaves = [
@@ -30,10 +32,10 @@ fn hole() -> Fs {
 // Proves D1.
 #[test]
 fn a_damaged_listing_ends_in_an_error() {
-    let fs = hole();
+    let fs = with_zeroed_leaf();
     let bad = fs.at("bad").unwrap();
-    for room in [1, 2, 100] {
-        let (names, end) = fs.list(bad, room);
+    for batch_size in [1, 2, 100] {
+        let (names, end) = fs.list(bad, batch_size);
         assert_eq!(names, [b"a", b"b", b"y", b"z"].map(|name| name.to_vec()));
         refused!(end, Error::Incomplete);
     }
@@ -44,7 +46,7 @@ fn a_damaged_listing_ends_in_an_error() {
 // Proves D2.
 #[test]
 fn the_rest_of_a_damaged_bucket_can_be_edited() {
-    let mut fs = hole();
+    let mut fs = with_zeroed_leaf();
     assert_eq!(
         (fs.text("bad/a"), fs.text("bad/z")),
         ("v".to_owned(), "v".to_owned())
@@ -60,7 +62,7 @@ fn the_rest_of_a_damaged_bucket_can_be_edited() {
     fs.save("bad/a", "edited").unwrap();
     fs.rm("bad/z").unwrap();
     fs.save("good/new", "x").unwrap();
-    // Where it could not be written back it is refused at once, not at the end.
+    // An edit that could not be committed is refused at once.
     refused!(fs.create("bad/mm"), Error::Damaged(_));
     refused!(fs.mv("good/k", "bad/mm"), Error::Damaged(_));
     refused!(fs.mv("bad/a", "bad/nn"), Error::Damaged(_));
@@ -77,12 +79,13 @@ fn the_rest_of_a_damaged_bucket_can_be_edited() {
 // Proves D3.
 #[test]
 fn a_damaged_bucket_can_be_removed() {
-    let mut fs = hole();
+    let mut fs = with_zeroed_leaf();
     refused!(fs.rmdir("bad"), Error::NotEmpty);
     for name in ["a", "b", "y", "z"] {
         fs.rm(&format!("bad/{name}")).unwrap();
     }
-    refused!(fs.list(fs.at("bad").unwrap(), 9).1, Error::Incomplete);
+    let (_, end) = fs.list(fs.at("bad").unwrap(), 9);
+    refused!(end, Error::Incomplete);
     fs.rmdir("bad").unwrap();
     assert_eq!(fs.ls(""), ["good"]);
     let after = fs.commit_unchecked();
@@ -92,7 +95,7 @@ fn a_damaged_bucket_can_be_removed() {
 // Proves D3.
 #[test]
 fn a_damaged_bucket_can_be_moved_and_replaced() {
-    let mut fs = hole();
+    let mut fs = with_zeroed_leaf();
     fs.mv("bad", "good/bad").unwrap();
     assert_eq!(fs.text("good/bad/a"), "v");
     let after = Fs::over(fs.commit_unchecked(), options());
@@ -101,7 +104,7 @@ fn a_damaged_bucket_can_be_moved_and_replaced() {
 }
 
 #[test]
-fn a_long_name_beside_damage_is_found() {
+fn a_long_name_next_to_a_zeroed_page_is_found() {
     let long = [b'x'; 300];
     let mut build = Build::new(512);
     let leaves = [
@@ -120,7 +123,7 @@ fn a_long_name_beside_damage_is_found() {
         )
     };
     assert_eq!(fs.text(&shown(&long)), "long");
-    // Of another one nobody knows: it may stand where nothing can be read.
+    // Another long name could belong to a key on the unreadable page.
     refused!(fs.at(&shown(&[b'n'; 300])), Error::Damaged(_));
 }
 
@@ -141,15 +144,15 @@ fn unordered_keys_are_listed_once() {
     }
     fs.rm("bucket/a").unwrap();
     let dir = fs.at("bucket").unwrap();
-    for room in [1, 2, 3, 100] {
-        let (mut names, end) = fs.list(dir, room);
+    for batch_size in [1, 2, 3, 100] {
+        let (mut names, end) = fs.list(dir, batch_size);
         end.unwrap();
         names.sort();
         let expected = ["0", "aa", "b", "c", "m", "mm", "n", "o", "q", "z"];
         assert_eq!(
             names,
             expected.map(|name| name.as_bytes().to_vec()),
-            "room for {room}"
+            "batches of {batch_size}"
         );
     }
 }
@@ -163,7 +166,7 @@ fn a_continued_listing_survives_a_shared_page() {
     let twice = leaf(&mut build, [b"m", b"n"]);
     let between = leaf(&mut build, [b"d", b"e"]);
     let last = leaf(&mut build, [b"x", b"y"]);
-    // It belongs to the second of its places: there a seek for its keys leads.
+    // A seek for the keys of the shared page leads to its second position.
     let branch = build.branch(&[
         (b"a", first),
         (b"c", twice),
@@ -173,21 +176,21 @@ fn a_continued_listing_survives_a_shared_page() {
     ]);
     build.root = build.leaf(&[paged(b"bucket", branch)]);
     let file = build.file();
-    for room in [1, 2, 3, 5, 100] {
+    for batch_size in [1, 2, 3, 5, 100] {
         let fs = Fs::over(file.clone(), options());
-        let (names, end) = fs.list(fs.at("bucket").unwrap(), room);
+        let (names, end) = fs.list(fs.at("bucket").unwrap(), batch_size);
         end.unwrap();
         let expected = ["a", "b", "m", "n", "d", "e", "x", "y"];
         assert_eq!(
             names,
             expected.map(|name| name.as_bytes().to_vec()),
-            "room for {room}"
+            "batches of {batch_size}"
         );
     }
 }
 
-/// Damage has put keys where no look-up goes: one that is nowhere else, one that stands in its own
-/// place too, and a bucket.
+/// The first leaf has three entries that no lookup reaches: a unique key, a duplicate of a
+/// correctly placed key, and a bucket.
 // Proves D4.
 #[test]
 fn misplaced_keys_cannot_be_edited() {
@@ -205,21 +208,19 @@ fn misplaced_keys_cannot_be_edited() {
     let file = build.file();
     let mut fs = Fs::over(file.clone(), options());
     let bucket = fs.at("bucket").unwrap();
-    let mut listed = Vec::new();
-    let entries = |listed: &mut Vec<_>| {
-        fs.vfs.readdir(bucket, 0, &mut |entry| {
-            listed.push((entry.name.to_vec(), entry.attr.ino));
-            true
-        })
-    };
-    entries(&mut listed).unwrap();
-    let ino = |name: &[u8]| listed.iter().find(|(listed, _)| listed == name).unwrap().1;
-    // It can be read by whoever has it from the listing; of two elements the listing has the one
-    // that is found by name.
+    let mut listed = HashMap::new();
+    let end = fs.vfs.readdir(bucket, 0, &mut |entry| {
+        listed.entry(entry.name.to_vec()).or_insert(entry.attr.ino);
+        true
+    });
+    end.unwrap();
+    let ino = |name: &[u8]| listed[name];
+    // A misplaced key can be read by its inode number. Of two duplicates, the listing has the one
+    // that a lookup finds.
     assert_eq!(fs.read_node(ino(b"q")).unwrap(), b"lost");
     assert_eq!(fs.read_node(ino(b"n")).unwrap(), b"new");
     assert_eq!(fs.at("bucket/n").unwrap(), ino(b"n"));
-    // An edit would be made in another place, and the listing would show the old value ever after.
+    // An edit would go to another page, and the listing would keep showing the old value.
     refused!(fs.vfs.write(ino(b"q"), 0, b"edited"), Error::Damaged(_));
     refused!(fs.truncate(ino(b"q"), 0), Error::Damaged(_));
     refused!(
@@ -236,7 +237,7 @@ fn misplaced_keys_cannot_be_edited() {
     );
     assert_eq!(fs.read("bucket/q").unwrap(), b"lost");
     assert_eq!(fs.pending(), [""; 0]);
-    // Beside it all is as ever.
+    // Correctly placed keys can still be edited.
     fs.save("bucket/n", "edited").unwrap();
     assert_eq!(fs.text("bucket/n"), "edited");
     match fs.try_commit() {
@@ -248,11 +249,13 @@ fn misplaced_keys_cannot_be_edited() {
     }
 }
 
-/// Where nobody has listed the bucket, a check tells, and the commit at the latest.
+/// Without a listing, a misplaced key is known from a check. If the check comes late, the commit is
+/// refused.
 // Proves D4.
 #[test]
-fn no_key_is_made_twice() {
-    let file = std::fs::read(Fixture::named("page-stale.db").copy().1).unwrap();
+fn a_misplaced_key_is_never_duplicated() {
+    let (_directory, path) = Fixture::named("page-stale.db").copy();
+    let file = std::fs::read(path).unwrap();
     let listed = |fs: &Fs| fs.ls("bad").iter().filter(|name| *name == "aaaa").count();
     assert_eq!(listed(&Fs::over(file.clone(), options())), 1);
     let known = Fs::over(file.clone(), options());
@@ -285,7 +288,7 @@ fn no_key_is_made_twice() {
     assert_eq!(listed(&Fs::over(late.disk.bytes(), options())), 1);
 }
 
-/// Nothing that can be done to any of the damaged databases ends in a panic, or goes on for ever.
+/// No operation on a corrupted fixture panics or hangs.
 // Proves D5.
 #[test]
 fn every_damaged_fixture_can_be_walked_and_cleared() {
@@ -316,7 +319,7 @@ fn every_damaged_fixture_can_be_walked_and_cleared() {
     for fixture in crate::common::Fixture::of_class("corrupt") {
         let (_directory, file) = fixture.copy();
         if crate::common::read::open(&file).is_err() {
-            continue; // refused as a whole
+            continue; // The file cannot be mounted.
         }
         opened += 1;
         let fs = Fs::of_fixture(fixture.name());
@@ -330,7 +333,7 @@ fn every_damaged_fixture_can_be_walked_and_cleared() {
 // Proves D7.
 #[test]
 fn each_place_is_noted_once_with_its_bucket() {
-    let fs = hole();
+    let fs = with_zeroed_leaf();
     let (root, bad) = (fs.at("").unwrap(), fs.at("bad").unwrap());
     assert!(fs.vfs.damage().is_empty());
     for name in ["m", "o", "m"] {
@@ -342,7 +345,7 @@ fn each_place_is_noted_once_with_its_bucket() {
     refused!(end, Error::Incomplete);
     let line = "bucket bad: page 3 is all zeros (a write that never reached the disk)";
     assert_eq!(fs.vfs.damage(), [line]);
-    // By a name that it has meanwhile, and by that of a key.
+    // A place is named by its current path, which can also be that of a key.
     let page = |pgid| Error::Damaged(boltfs::bolt::Error::page(pgid, Damage::NoChild));
     fs.mv("bad", "good/moved").unwrap();
     fs.vfs.note(bad, &page(7));
@@ -356,7 +359,7 @@ fn each_place_is_noted_once_with_its_bucket() {
         format!("root bucket: page 9 {what}"),
     ];
     assert_eq!(fs.vfs.damage(), lines);
-    // A check tells what is new, and does so once.
+    // The result of a check is accepted only once.
     let found = || [(Some(9), "known".to_owned()), (None, "new".to_owned())].into_iter();
     assert!(
         fs.text(".boltfs/damage")
@@ -364,14 +367,14 @@ fn each_place_is_noted_once_with_its_bucket() {
     );
     assert!(fs.vfs.note_check(found(), 2));
     assert!(!fs.vfs.note_check(found(), 2));
-    // It says more of a place that was known.
+    // A finding of the check replaces the earlier note about the same page.
     assert_eq!(fs.vfs.damage()[3..], ["known", "new"]);
     let text = format!(
         "{}\nknown\nnew\n2 more places: boltfs check DB, after the unmount\n",
         lines[..3].join("\n")
     );
     assert_eq!(fs.text(".boltfs/damage"), text);
-    // Nobody reads thousands of them.
+    // The list is bounded.
     (10..10_000).for_each(|pgid| fs.vfs.note(root, &page(pgid)));
     assert!(fs.vfs.damage().len() <= 105, "{}", fs.vfs.damage().len());
 }

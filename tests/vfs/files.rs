@@ -1,15 +1,19 @@
-//! Files: made, written, cut, unlinked.
+//! Creating, writing, truncating and unlinking files.
 
 use boltfs::bolt::limits::MAX_VALUE;
 use boltfs::overlay::Ino;
 use boltfs::vfs::{Error, SetXattr};
+use rustix::fs::FallocateFlags;
+use rustix::io::Errno;
 
 use crate::common::disk::Fail;
 use crate::common::fs::{Fs, bucket, options, tree, value};
 use crate::common::tree::Tree;
 use crate::refused;
 
-fn one() -> Tree {
+const KEEP_SIZE: i32 = FallocateFlags::KEEP_SIZE.bits().cast_signed();
+
+fn sample() -> Tree {
     tree([(
         "b",
         bucket([("k", value("0123456789")), ("sub", bucket([]))]),
@@ -19,7 +23,7 @@ fn one() -> Tree {
 // Proves F1.
 #[test]
 fn a_new_file_is_a_key_with_an_empty_value() {
-    let mut fs = Fs::new(&one());
+    let mut fs = Fs::new(&sample());
     fs.create("b/new").unwrap();
     assert_eq!(
         (fs.text("b/new"), fs.stat("b/new").unwrap().size),
@@ -35,8 +39,8 @@ fn a_new_file_is_a_key_with_an_empty_value() {
 
 // Proves F2.
 #[test]
-fn bytes_are_written_where_they_are_put() {
-    let mut fs = Fs::new(&one());
+fn writes_and_truncations_work_at_any_offset() {
+    let mut fs = Fs::new(&sample());
     let k = fs.at("b/k").unwrap();
     fs.vfs.write(k, 3, b"xyz").unwrap();
     assert_eq!(fs.text("b/k"), "012xyz6789");
@@ -62,46 +66,42 @@ fn bytes_are_written_where_they_are_put() {
 // Proves F3.
 #[test]
 fn a_value_has_less_than_two_gibibytes() {
-    let fs = Fs::new(&one());
+    let fs = Fs::new(&sample());
     let k = fs.at("b/k").unwrap();
-    // As README.md says. What bbolt can read of one element, less its header and the longest key.
+    // The limit in README.md: bbolt's largest element, less its header and the longest key.
     const { assert!(MAX_VALUE == 2_147_450_863 && MAX_VALUE == (1 << 31) - 1 - 16 - 32_768) };
     refused!(fs.vfs.write(k, MAX_VALUE, b"x"), Error::TooBig);
     refused!(fs.vfs.write(k, u64::MAX, b"x"), Error::TooBig);
     refused!(fs.truncate(k, MAX_VALUE + 1), Error::TooBig);
     refused!(fs.vfs.fallocate(k, MAX_VALUE, 1, 0), Error::TooBig);
-    refused!(
-        fs.vfs.fallocate(k, u64::MAX, 1, libc::FALLOC_FL_KEEP_SIZE),
-        Error::TooBig
-    );
+    refused!(fs.vfs.fallocate(k, u64::MAX, 1, KEEP_SIZE), Error::TooBig);
     assert_eq!(fs.text("b/k"), "0123456789");
     assert!(fs.pending().is_empty());
 }
 
 // Proves F4.
 #[test]
-fn fallocate_extends_and_can_do_nothing_else() {
-    let fs = Fs::new(&one());
+fn fallocate_can_only_extend_a_file() {
+    let fs = Fs::new(&sample());
     let k = fs.at("b/k").unwrap();
     fs.vfs.fallocate(k, 0, 5, 0).unwrap();
-    fs.vfs
-        .fallocate(k, 0, 100, libc::FALLOC_FL_KEEP_SIZE)
-        .unwrap();
+    fs.vfs.fallocate(k, 0, 100, KEEP_SIZE).unwrap();
     assert_eq!(fs.text("b/k"), "0123456789");
     fs.vfs.fallocate(k, 8, 4, 0).unwrap();
     assert_eq!(fs.text("b/k"), "0123456789\0\0");
     for mode in [
-        libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE,
-        libc::FALLOC_FL_ZERO_RANGE,
-        libc::FALLOC_FL_COLLAPSE_RANGE,
+        FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+        FallocateFlags::ZERO_RANGE,
+        FallocateFlags::COLLAPSE_RANGE,
     ] {
+        let mode = mode.bits().cast_signed();
         refused!(fs.vfs.fallocate(k, 0, 4, mode), Error::NotSupported);
     }
 }
 
 #[test]
 fn a_directory_has_no_content() {
-    let fs = Fs::new(&one());
+    let fs = Fs::new(&sample());
     for dir in ["", "b", "b/sub", ".boltfs", ".boltfs/base"] {
         let dir = fs.at(dir).unwrap();
         refused!(fs.vfs.read(dir, 0, 10, <[u8]>::len), Error::IsDirectory);
@@ -117,7 +117,7 @@ fn a_directory_has_no_content() {
 // Proves F5.
 #[test]
 fn an_open_unlinked_file_works_and_is_not_stored() {
-    let mut fs = Fs::new(&one());
+    let mut fs = Fs::new(&sample());
     let k = fs.at("b/k").unwrap();
     fs.vfs.write(k, 0, b"open").unwrap();
     fs.rm("b/k").unwrap();
@@ -131,7 +131,7 @@ fn an_open_unlinked_file_works_and_is_not_stored() {
         (fs.text("b/k"), fs.read_node(k).unwrap()),
         ("another".to_owned(), b"lost!56789".to_vec())
     );
-    // Replaced by a rename: the same.
+    // The same holds for a file that a rename has replaced.
     fs.save("b/tmp", "third").unwrap();
     fs.mv("b/tmp", "b/k").unwrap();
     fs.vfs.write(other, 0, b"lost").unwrap();
@@ -144,8 +144,8 @@ fn an_open_unlinked_file_works_and_is_not_stored() {
 }
 
 #[test]
-fn forgetting_loses_nothing_that_has_a_name() {
-    let mut fs = Fs::new(&one());
+fn forget_keeps_linked_nodes() {
+    let mut fs = Fs::new(&sample());
     for path in ["b/new", "b/k", "b/sub/deep"] {
         let ino = fs.save(path, "kept").unwrap();
         fs.vfs.forget(ino);
@@ -168,8 +168,8 @@ fn forgetting_loses_nothing_that_has_a_name() {
 }
 
 #[test]
-fn a_number_that_was_never_given_out_is_refused() {
-    let fs = Fs::new(&one());
+fn an_unknown_inode_number_is_refused() {
+    let fs = Fs::new(&sample());
     let k = fs.at("b/k").unwrap();
     for number in [0, 15, 1000, 1024, 4096, u64::MAX, 1 << 63] {
         refused!(
@@ -238,10 +238,10 @@ fn a_full_disk_refuses_an_edit_and_changes_nothing() {
         journal.fail(Fail {
             at: 0,
             through: 5,
-            errno: 28,
+            errno: Errno::NOSPC.raw_os_error(),
         });
         match edit() {
-            Err(Error::Journal(e)) => assert_eq!(e.raw_os_error(), Some(28)),
+            Err(Error::Journal(e)) => assert_eq!(Errno::from_io_error(&e), Some(Errno::NOSPC)),
             other => panic!("edit {number}: {other:?}"),
         }
         journal.reset();
@@ -263,7 +263,7 @@ fn a_full_disk_refuses_an_edit_and_changes_nothing() {
 fn nothing_can_be_edited_in_a_read_only_mount() {
     let mut read_only = options();
     std::sync::Arc::make_mut(&mut read_only.view).read_only = true;
-    let fs = Fs::with(&one(), read_only);
+    let fs = Fs::with(&sample(), read_only);
     let k = fs.at("b/k").unwrap();
     refused!(fs.vfs.write(k, 0, b"x"), Error::ReadOnly);
     refused!(fs.truncate(k, 0), Error::ReadOnly);

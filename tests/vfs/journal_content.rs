@@ -1,10 +1,10 @@
-//! What is written in order is not kept in memory: it is read back from the journal.
+//! Content that is written sequentially is not kept in memory, but read back from the journal.
 
 use boltfs::bolt::{self, Disk};
 use boltfs::vfs::Error;
 
 use crate::common::fs::{Fs, bucket, tree, value};
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Rng, seeded_from};
 use crate::common::tree::Tree;
 
 fn fs() -> Fs {
@@ -13,7 +13,7 @@ fn fs() -> Fs {
     fs
 }
 
-/// No newline among them, which would be left off at the end of a text.
+/// Returns random bytes without a newline, which a commit could strip from the end of a text.
 fn bytes(rng: &mut Rng, len: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(len + 8);
     while bytes.len() < len {
@@ -27,7 +27,7 @@ fn bytes(rng: &mut Rng, len: usize) -> Vec<u8> {
 // Proves T23.
 #[test]
 fn a_file_has_what_was_written_after_any_operations() {
-    seeded(300, |_, rng| {
+    seeded_from(0x9eb3_fe10_4308, 300, |_, rng| {
         let mut fs = fs();
         let mut model: Vec<u8> = b"value".to_vec();
         let ino = fs.at("b/k").unwrap();
@@ -81,17 +81,17 @@ fn a_file_has_what_was_written_after_any_operations() {
 // Proves T23.
 #[test]
 fn lost_content_is_an_error_and_not_committed() {
-    // At a place inside the long content.
-    type Harm = fn(&dyn Disk, u64);
-    let harms: [(&str, Harm); 3] = [
-        ("one byte is another", |disk, at| {
+    // Each function damages the journal at an offset inside the long content.
+    type Damage = fn(&dyn Disk, u64);
+    let damages: [(&str, Damage); 3] = [
+        ("changed byte", |disk, at| {
             disk.write_all_at(&[8], at).unwrap();
         }),
-        ("it is cut", |disk, at| disk.set_len(at).unwrap()),
-        ("it is emptied", |disk, _| disk.set_len(0).unwrap()),
+        ("truncated", |disk, at| disk.set_len(at).unwrap()),
+        ("emptied", |disk, _| disk.set_len(0).unwrap()),
     ];
-    for (what, harm) in harms {
-        // Read piece by piece, and by a map.
+    for (what, damage) in damages {
+        // With few edits the journal is read in pieces, and with many it is mapped.
         for many in [0, 100] {
             let mut fs = fs();
             fs.save("b/short", "short").unwrap();
@@ -106,7 +106,7 @@ fn lost_content_is_an_error_and_not_committed() {
             }
             let before = *fs.disk.snapshot().meta();
             assert!(fs.vfs.has_safe_journal());
-            harm(&*fs.journal().unwrap(), inside);
+            damage(&*fs.journal().unwrap(), inside);
 
             match fs.read("b/long") {
                 Err(Error::LostEdit(_)) => {}
@@ -115,10 +115,10 @@ fn lost_content_is_an_error_and_not_committed() {
             assert_eq!(fs.text("b/short"), "short", "{what}: it is in memory");
             assert!(!fs.vfs.has_safe_journal(), "{what}");
             let e = fs.try_commit().expect_err(what);
-            let told = e.to_string();
+            let message = e.to_string();
             assert!(
-                told.contains("cannot read what was written to b/"),
-                "{what}: {told}"
+                message.contains("cannot read what was written to b/"),
+                "{what}: {message}"
             );
             assert_eq!(*fs.disk.snapshot().meta(), before, "{what}: committed");
             assert!(
@@ -128,14 +128,14 @@ fn lost_content_is_an_error_and_not_committed() {
                 "{what}"
             );
 
-            // An edit that starts from it is refused, and leaves it as it is.
+            // An edit that needs the lost content is refused, and changes nothing.
             let ino = fs.at("b/long").unwrap();
             let refused = fs.vfs.write(ino, 9, b"x");
             assert!(matches!(refused, Err(Error::LostEdit(_))), "{what}");
             assert!(fs.truncate(ino, 250_000).is_err(), "{what}");
             assert_eq!(fs.vfs.getattr(ino).unwrap().size, 300_000, "{what}");
 
-            // It is written again, and all is well.
+            // Rewriting the file makes the commit possible.
             fs.save("b/long", vec![8; 300_000]).unwrap();
             for n in 0..many {
                 fs.rm(&format!("b/behind{n}")).unwrap();
@@ -149,7 +149,7 @@ fn lost_content_is_an_error_and_not_committed() {
 }
 
 /// Changes a byte at the end of the journal.
-fn harm(fs: &Fs) {
+fn damage(fs: &Fs) {
     let journal = fs.journal().unwrap();
     let last = journal.size().unwrap() - 1;
     journal.write_all_at(&[0xff], last).unwrap();
@@ -159,7 +159,7 @@ fn at<'t>(tree: &'t Tree, bucket: &str, key: &str) -> Option<&'t [u8]> {
     tree.value(&[bucket.as_bytes().to_vec()], key.as_bytes())
 }
 
-/// What is lost is as it was, whatever else was done there, and all the rest is had.
+/// A key whose content is lost keeps its previous value, and all other edits are rescued.
 // Proves T5.
 #[test]
 fn lost_content_is_left_out_of_a_rescued_file() {
@@ -178,16 +178,16 @@ fn lost_content_is_left_out_of_a_rescued_file() {
     fs.rm("b/gone").unwrap();
     fs.commit();
 
-    // Each of them changed at last, so that its own end is harmed.
+    // Corrupt the journal right after each save, when its content is the last record.
     fs.save("b/before", "before").unwrap();
     for path in ["b/k", "b/new", "b/gone", "b/moved"] {
         fs.save(path, &long).unwrap();
-        harm(&fs);
+        damage(&fs);
     }
     fs.mv("b/moved", "b/to").unwrap();
     fs.rm_r("b/dir").unwrap();
     fs.save("b/dir", &long).unwrap();
-    harm(&fs);
+    damage(&fs);
     fs.save_by_rename("b/saved", &long).unwrap();
     fs.save("b/behind", &long).unwrap();
 
@@ -205,20 +205,20 @@ fn lost_content_is_left_out_of_a_rescued_file() {
     assert_eq!(at(&tree, "b/dir", "k"), None);
 }
 
-/// JSON that takes its place in the journal alone, with members indented by so many spaces.
+/// Returns JSON, indented by `indent` spaces, that is long enough to be kept only in the journal.
 fn json(member: &str, indent: usize) -> String {
     let indent = " ".repeat(indent);
     let text = "x".repeat(200);
     format!("{{\n{indent}\"{member}\": 1,\n{indent}\"text\": \"{text}\"\n}}\n")
 }
 
-/// As [`json`], stored compact.
+/// Returns the compact form of [`json`].
 fn compact(member: &str) -> Vec<u8> {
     format!("{{\"{member}\":1,\"text\":\"{}\"}}", "x".repeat(200)).into()
 }
 
-/// A mount that has committed `b/json`, `b/moved` and `b/text`, as often as is said, from a journal
-/// that is gone now.
+/// Returns a file system that has committed `b/json`, `b/moved` and `b/text` in the first of
+/// `commits` commits. The journal with their content was then emptied.
 fn committed_and_lost(commits: usize) -> Fs {
     let old = value(compact("old"));
     let mut fs = Fs::new(&tree([(
@@ -249,7 +249,7 @@ fn lost_content_is_taken_from_the_last_commit() {
     for commits in [1, 2, 3] {
         let mut fs = committed_and_lost(commits);
         assert_eq!(fs.vfs.lost(), Vec::<String>::new());
-        // What was written is lost, what was stored of it is not.
+        // The saved text is lost, but the committed value is not.
         assert!(fs.read("b/json").is_err());
         assert_eq!(fs.vfs.lost(), ["b/json"]);
         assert_eq!(fs.pending(), Vec::<String>::new());
@@ -269,7 +269,7 @@ fn lost_content_is_taken_from_the_last_commit() {
         assert_eq!(at(&tree, "b", "to"), Some(&[b't'; 300][..]));
         assert_eq!(at(&tree, "b", "text"), None);
 
-        // Written again, it follows the style of what was stored.
+        // A new save follows the style of the committed value.
         fs.save("b/json", json("again", 4)).unwrap();
         assert_eq!(fs.vfs.lost(), Vec::<String>::new());
         fs.rm("b/moved").unwrap();
@@ -306,10 +306,10 @@ fn lost_committed_content_can_be_discarded() {
     }
 }
 
-/// A disk that reads again later, or no longer, changes nothing in what is stored.
+/// The stored value does not depend on whether an old journal is readable.
 // Proves T23.
 #[test]
-fn what_is_stored_does_not_depend_on_the_disk() {
+fn stored_values_do_not_depend_on_the_old_journal() {
     let old = value(compact("old"));
     let mut fs = Fs::new(&tree([("b", bucket([("json", old)]))]));
     fs.keep_journal();
@@ -330,10 +330,10 @@ fn what_is_stored_does_not_depend_on_the_disk() {
     assert_eq!(at(&fs.commit(), "b", "json"), Some(&compact("last")[..]));
 }
 
-/// Dropping edits waits for nothing to be read that is dropped.
+/// A discard must not wait to read the content that it drops.
 // Proves T4.
 #[test]
-fn changes_are_counted_only_if_that_is_quick() {
+fn the_quick_count_gives_up_on_large_content() {
     let mut fs = fs();
     fs.save("b/short", vec![b'x'; 1 << 20]).unwrap();
     assert_eq!(fs.vfs.quick_pending_count(), Some(1));
@@ -346,7 +346,7 @@ fn changes_are_counted_only_if_that_is_quick() {
     assert_eq!(fs.vfs.quick_pending_count(), Some(0));
 }
 
-/// A journal that was removed is there for as long as somebody reads it.
+/// An unlinked journal stays readable while content refers to it.
 // Proves T23.
 #[test]
 fn committed_content_is_read_from_the_old_journal() {

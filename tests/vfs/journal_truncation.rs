@@ -1,6 +1,5 @@
-//! A journal can end at any byte: the process is killed, or the machine stops, while it is written.
-//! Whatever it says then is a state that the user has seen. It is the last one that was
-//! acknowledged before that byte.
+//! A kill or a power failure can end the journal at any byte. Its replay must then give the last
+//! state that was acknowledged before that byte.
 
 use std::collections::BTreeMap;
 
@@ -9,17 +8,17 @@ use boltfs::overlay::Ino;
 use boltfs::vfs::{RenameMode, SetXattr, VfsOptions};
 
 use crate::common::fs::{Fs, bucket, database, options, tree, value};
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Rng, seeded_from};
 
-/// Every path with its content; that of a directory is its sequence number.
+/// The content of each path. That of a directory is its sequence number.
 type View = BTreeMap<String, Vec<u8>>;
 
-/// A file system, and what a user has seen of it since its journal began.
-struct Seen {
+/// A file system, and its acknowledged states since its journal was created.
+struct Recorder {
     fs: Fs,
-    /// The directory that is looked at.
+    /// The directory whose content is compared.
     top: &'static str,
-    /// How long the journal was when an operation was acknowledged, and what there was then.
+    /// The length of the journal and the view after each operation.
     states: Vec<(usize, View)>,
 }
 
@@ -33,7 +32,9 @@ fn view(fs: &Fs, top: &str) -> View {
                 continue;
             }
             match fs.read(&path) {
-                Ok(content) => drop(view.insert(path, content)),
+                Ok(content) => {
+                    view.insert(path, content);
+                }
                 Err(_) => {
                     let dir = fs.at(&path).unwrap();
                     // etcd has no directories: one without a file is gone after a commit.
@@ -48,25 +49,25 @@ fn view(fs: &Fs, top: &str) -> View {
     view
 }
 
-impl Seen {
-    fn new(fs: Fs, top: &'static str) -> Seen {
+impl Recorder {
+    fn new(fs: Fs, top: &'static str) -> Recorder {
         fs.keep_journal();
         let states = vec![(0, view(&fs, top))];
-        Seen { fs, top, states }
+        Recorder { fs, top, states }
     }
 
-    /// An operation was acknowledged, or refused.
-    fn note(&mut self) {
+    /// Records the state after an operation, whether it succeeded or not.
+    fn record(&mut self) {
         let len = self.fs.journal().map_or(0, |disk| disk.bytes().len());
         self.states.push((len, view(&self.fs, self.top)));
     }
 
-    /// The journal begins anew.
-    fn start_anew(&mut self) {
+    /// Forgets the recorded states, because the journal was removed.
+    fn reset(&mut self) {
         self.states = vec![(0, view(&self.fs, self.top))];
     }
 
-    /// Cuts the journal after each byte, and compares what a new mount finds.
+    /// Replays each prefix of the journal, and compares the result with the recorded state.
     fn verify(&self) {
         let Some(journal) = self.fs.journal() else {
             return;
@@ -101,7 +102,7 @@ impl Seen {
     }
 }
 
-/// The paths at which two views differ, with how long the content is.
+/// Returns the paths at which two views differ, with the length of the content in each.
 fn difference(found: &View, seen: &View) -> Vec<(String, Option<usize>, Option<usize>)> {
     let paths = found.keys().chain(seen.keys());
     let len = |view: &View, path| view.get(path).map(Vec::len);
@@ -111,7 +112,7 @@ fn difference(found: &View, seen: &View) -> Vec<(String, Option<usize>, Option<u
         .collect()
 }
 
-/// One call of a program; `open` are files that some program holds open.
+/// Makes one random system call. `open` has the files that a program holds open.
 fn operate(fs: &Fs, rng: &mut Rng, dirs: &[&str], open: &mut Vec<Ino>) {
     let names = ["a", "b", "c", "d"];
     let mut path = || format!("{}/{}", rng.pick(dirs), rng.pick(&names));
@@ -120,28 +121,30 @@ fn operate(fs: &Fs, rng: &mut Rng, dirs: &[&str], open: &mut Vec<Ino>) {
     let content = vec![b'a' + rng.below(26) as u8; rng.range(1, 30)];
     let there = fs.at(&one);
     let len = |ino| fs.vfs.getattr(ino).map_or(0, |attr| attr.size);
-    // What is not there, or cannot be done, is refused, and changes nothing.
-    match (rng.below(14), there) {
-        (0 | 1, _) => drop(fs.create(&one)),
-        (2..=4, Ok(ino)) => drop(fs.vfs.write(ino, len(ino), &content)),
-        (5, Ok(ino)) => drop(fs.vfs.write(ino, size, &content)),
-        (6, Ok(ino)) => drop(fs.truncate(ino, if rng.one_in(3) { 0 } else { size })),
-        (7, _) => drop(fs.rm(&one)),
-        (8, _) => drop(fs.mv(&one, &other)),
-        (9, _) => drop(fs.rename(&one, &other, RenameMode::Exchange)),
-        (10, _) => drop(fs.mkdir(&one)),
-        (11, _) => drop(fs.rmdir(&one)),
+    // Many operations are refused, and must then change nothing.
+    let _ = match (rng.below(14), there) {
+        (0 | 1, _) => fs.create(&one).map(drop),
+        (2..=4, Ok(ino)) => fs.vfs.write(ino, len(ino), &content),
+        (5, Ok(ino)) => fs.vfs.write(ino, size, &content),
+        (6, Ok(ino)) => {
+            let size = if rng.one_in(3) { 0 } else { size };
+            fs.truncate(ino, size).map(drop)
+        }
+        (7, _) => fs.rm(&one),
+        (8, _) => fs.mv(&one, &other),
+        (9, _) => fs.rename(&one, &other, RenameMode::Exchange),
+        (10, _) => fs.mkdir(&one).map(drop),
+        (11, _) => fs.rmdir(&one),
         (12, Ok(ino)) => {
-            let name = b"user.bbolt.sequence";
-            let _ = fs.vfs.setxattr(ino, name, b"77", SetXattr::Any);
             open.push(ino);
+            fs.vfs
+                .setxattr(ino, b"user.bbolt.sequence", b"77", SetXattr::Any)
         }
-        _ => {
-            if let Some(&ino) = open.last() {
-                let _ = fs.vfs.write(ino, size, &content);
-            }
-        }
-    }
+        _ => match open.last() {
+            Some(&ino) => fs.vfs.write(ino, size, &content),
+            None => Ok(()),
+        },
+    };
 }
 
 fn raw() -> VfsOptions {
@@ -161,23 +164,27 @@ fn buckets() -> Vec<u8> {
 
 // Proves T36.
 #[test]
-fn a_journal_that_ends_anywhere_says_what_was_acknowledged() {
-    seeded(30, |_, rng| {
-        let mut seen = Seen::new(Fs::over(buckets(), raw()), "");
+fn any_prefix_of_a_journal_gives_the_acknowledged_state() {
+    seeded_from(0x4117_a5f4_7985, 30, |_, rng| {
+        let mut recorder = Recorder::new(Fs::over(buckets(), raw()), "");
         let mut open = Vec::new();
         for _ in 0..3 {
             for _ in 0..rng.range(1, 12) {
-                operate(&seen.fs, rng, &["p", "q", "q/d", "p/c"], &mut open);
-                seen.note();
+                operate(&recorder.fs, rng, &["p", "q", "q/d", "p/c"], &mut open);
+                recorder.record();
             }
-            seen.verify();
+            recorder.verify();
             match rng.below(4) {
-                0 => drop(seen.fs.vfs.discard().unwrap()),
-                1 => drop(seen.fs.vfs.settle().unwrap()),
-                _ => seen.fs.try_commit().unwrap(),
+                0 => {
+                    recorder.fs.vfs.discard().unwrap();
+                }
+                1 => {
+                    recorder.fs.vfs.settle().unwrap();
+                }
+                _ => recorder.fs.try_commit().unwrap(),
             }
-            if seen.fs.journal().is_none() {
-                seen.start_anew();
+            if recorder.fs.journal().is_none() {
+                recorder.reset();
             }
         }
     });
@@ -185,10 +192,10 @@ fn a_journal_that_ends_anywhere_says_what_was_acknowledged() {
 
 // Proves T36.
 #[test]
-fn etcds_keys_are_in_a_journal_that_ends_anywhere_as_they_were_acknowledged() {
+fn any_prefix_of_a_journal_gives_the_acknowledged_etcd_keys() {
     const TOP: &str = ".etcd/cut";
     let sample = include_bytes!("../fixtures/etcd-sample.db");
-    seeded(6, |_, rng| {
+    seeded_from(0x82cd_02e6_aaea, 6, |_, rng| {
         let mut fs = Fs::over(sample.to_vec(), options());
         fs.mkdir(TOP).unwrap();
         for path in ["p", "q"].map(|dir| format!("{TOP}/{dir}")) {
@@ -197,17 +204,17 @@ fn etcds_keys_are_in_a_journal_that_ends_anywhere_as_they_were_acknowledged() {
         }
         fs.try_commit().unwrap();
         let fs = Fs::over(fs.disk.bytes(), options());
-        let mut seen = Seen::new(fs, TOP);
+        let mut recorder = Recorder::new(fs, TOP);
         let mut open = Vec::new();
         for _ in 0..2 {
             for _ in 0..rng.range(1, 10) {
                 let dirs = [TOP, ".etcd/cut/p", ".etcd/cut/q"];
-                operate(&seen.fs, rng, &dirs, &mut open);
-                seen.note();
+                operate(&recorder.fs, rng, &dirs, &mut open);
+                recorder.record();
             }
-            seen.verify();
-            seen.fs.try_commit().unwrap();
-            seen.start_anew();
+            recorder.verify();
+            recorder.fs.try_commit().unwrap();
+            recorder.reset();
         }
     });
 }

@@ -1,4 +1,4 @@
-//! What the file system does, without a mount: the statements of docs/semantics.md, one by one.
+//! Tests of the statements in docs/semantics.md, on the file system without a mount.
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -17,7 +17,7 @@ mod races;
 mod random;
 mod values;
 
-/// The call is refused with this error.
+/// Asserts that `$call` fails with an error that matches `$error`.
 macro_rules! refused {
     ($call:expr, $error:pat) => {
         match $call {

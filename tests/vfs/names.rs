@@ -1,4 +1,4 @@
-//! Names that the tables of src/view/name/tests.rs do not try: those of a directory's entries.
+//! File names in directory operations. The unit tests of `view::name` cover the encoding itself.
 
 use boltfs::vfs::Error;
 use boltfs::view::name::{self, Parent};
@@ -85,7 +85,7 @@ fn names_without_a_key_are_refused() {
 
 // Proves N5.
 #[test]
-fn a_long_name_works_for_a_key_that_is_there() {
+fn a_hashed_name_works_for_an_existing_key() {
     let key = "long ".repeat(100).into_bytes();
     let binary = vec![1; 500];
     let mut fs = Fs::new(&with(&[&key, &binary, b"k"]));
@@ -103,7 +103,7 @@ fn a_long_name_works_for_a_key_that_is_there() {
             .unwrap();
         assert_eq!(fs.text(&path), "renamed over");
     }
-    // Gone, it can come back by its name, as a copy from the tree as it was does it.
+    // A deleted key can be recreated by its hashed name, as a copy from `.boltfs/base` does.
     fs.rm(&path(&binary)).unwrap();
     refused!(fs.at(&path(&binary)), Error::NotFound);
     fs.save(&path(&binary), "back").unwrap();
@@ -115,7 +115,7 @@ fn a_long_name_works_for_a_key_that_is_there() {
         (committed.value(&at, b"short"), committed.value(&at, &key)),
         (Some(&b"renamed over"[..]), None)
     );
-    // Elsewhere, and for a key that there never was, it cannot be made.
+    // A hashed name cannot be created in another bucket, or for an unknown key.
     fs.mkdir("c").unwrap();
     let elsewhere = path(&binary).replacen('b', "c", 1);
     refused!(fs.create(&elsewhere), Error::NameTooLong);
@@ -123,10 +123,10 @@ fn a_long_name_works_for_a_key_that_is_there() {
     refused!(fs.create(&path(&[2; 500])), Error::NameTooLong);
 }
 
-/// A long name is cut at one place only: another prefix with the right hash is not the key's name.
+/// A hashed name has exactly one valid prefix length.
 // Proves N5.
 #[test]
-fn a_long_name_that_is_cut_elsewhere_is_not_found() {
+fn a_hashed_name_with_another_prefix_is_not_found() {
     let key = [b'x'; 300];
     let fs = Fs::new(&with(&[&key]));
     let shown = String::from_utf8(name::encode(&key, Parent::Other)).unwrap();
@@ -135,11 +135,10 @@ fn a_long_name_that_is_cut_elsewhere_is_not_found() {
     refused!(fs.create(&format!("b/{}", &shown[1..])), Error::NameTooLong);
 }
 
-/// The key is known by the bucket that held it; one with a name of up to 255 bytes can be made
-/// anywhere.
+/// Only the bucket that held a key can resolve its hashed name. Unhashed names work anywhere.
 // Proves N5.
 #[test]
-fn a_long_name_does_not_come_back_in_a_new_bucket() {
+fn a_hashed_name_cannot_be_created_in_a_new_bucket() {
     let (long, binary, most) = ([b'x'; 300], [0xff; 127], [0xff; 126]);
     let fs = Fs::new(&with(&[&long, &binary, &most]));
     let names = fs.ls("b");
@@ -160,7 +159,7 @@ fn a_long_name_does_not_come_back_in_a_new_bucket() {
 
 // Proves C1.
 #[test]
-fn the_name_of_the_control_directory_is_taken_in_the_root_alone() {
+fn the_name_of_the_control_directory_is_reserved_only_in_the_root() {
     let mut fs = Fs::new(&with(&[b"k"]));
     refused!(fs.mkdir(".boltfs"), Error::Exists);
     refused!(fs.rmdir(".boltfs"), Error::NotPermitted);

@@ -1,4 +1,4 @@
-//! A journal over a database that has changed since: the edits that fit, and no others.
+//! Recovery of a journal over a database that has changed since. Conflicting edits are skipped.
 
 mod model;
 
@@ -9,7 +9,7 @@ use boltfs::vfs::{JournalBase, SetXattr, Skipped};
 
 use crate::common::disk::MemDisk;
 use crate::common::fs::{Fs, bucket, tree, value};
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Rng, seeded_from};
 use crate::common::tree::{Node, Tree};
 
 /// Merges the journal of `killed` with the database of `fs`, and stages the result. Returns the
@@ -54,12 +54,16 @@ fn edit(fs: &Fs, path: &str, content: Option<&str>, rng: &mut Rng) {
     let backup = format!("{path}~");
     match (content, rng.below(3)) {
         (None, _) => fs.rm(path).unwrap(),
-        (Some(content), 0) => drop(fs.save_by_rename_from("b/tmp", path, content).unwrap()),
+        (Some(content), 0) => {
+            fs.save_by_rename_from("b/tmp", path, content).unwrap();
+        }
         (Some(content), 1) if fs.mv(path, &backup).is_ok() => {
             fs.save(path, content).unwrap();
             fs.rm(&backup).unwrap();
         }
-        (Some(content), _) => drop(fs.save(path, content).unwrap()),
+        (Some(content), _) => {
+            fs.save(path, content).unwrap();
+        }
     }
 }
 
@@ -67,8 +71,8 @@ fn edit(fs: &Fs, path: &str, content: Option<&str>, rng: &mut Rng) {
 /// value stays. No temporary file is left over.
 // Proves T40.
 #[test]
-fn the_application_keeps_its_changes_and_the_user_all_others() {
-    seeded(200, |_, rng| {
+fn the_application_wins_each_conflict() {
+    seeded_from(0x78e3_c9a8_3bf8, 200, |_, rng| {
         let names: Vec<_> = (0..8).map(|n| format!("k{n}")).collect();
         let old = names.iter().filter(|_| !rng.one_in(4));
         let old: BTreeMap<_, _> = old.map(|key| (key.clone(), "old".to_owned())).collect();
@@ -76,11 +80,14 @@ fn the_application_keeps_its_changes_and_the_user_all_others() {
         killed.keep_journal();
         killed.mkdir("new").unwrap();
         let (mut now, mut expected, mut conflicts) = (old.clone(), old.clone(), 0);
-        let set = |keys: &mut BTreeMap<_, _>, key: &String, content: Option<&str>| match content {
-            Some(content) => drop(keys.insert(key.clone(), content.to_owned())),
-            None => drop(keys.remove(key)),
+        let set = |keys: &mut BTreeMap<_, _>, key: &String, content: Option<&str>| {
+            match content {
+                Some(content) => keys.insert(key.clone(), content.to_owned()),
+                None => keys.remove(key),
+            };
         };
         for key in &names {
+            // Returns `None` for no change, and `Some(None)` for a removal.
             let change = |rng: &mut Rng, text| {
                 let removes = old.contains_key(key) && rng.one_in(3);
                 rng.one_in(2).then_some((!removes).then_some(text))
@@ -96,11 +103,11 @@ fn the_application_keeps_its_changes_and_the_user_all_others() {
                 conflicts += usize::from(by_user.is_some_and(|ours| ours != content));
             }
         }
-        let (recovered, left_out) = recover_over(&killed, &with_keys(&now));
+        let (recovered, skipped) = recover_over(&killed, &with_keys(&now));
         let mut expected = with_keys(&expected);
         expected.nodes.insert(b"new".to_vec(), bucket([]));
         expected.assert_same(&recovered.would_commit(), "the database");
-        assert_eq!(left_out, conflicts);
+        assert_eq!(skipped, conflicts);
     });
 }
 
@@ -125,7 +132,7 @@ fn edits_of_buckets_do_not_reach_what_the_application_has_added() {
         ("old", one()),
         ("taken", one()),
     ]);
-    let (mut recovered, left_out) = recover_over(&killed, &now);
+    let (mut recovered, skipped) = recover_over(&killed, &now);
     let expected = tree([
         ("gone", bucket([("added", value("a"))])),
         ("ids", ids(tree([("5", value("user")), ("k", value("v"))]))),
@@ -133,7 +140,7 @@ fn edits_of_buckets_do_not_reach_what_the_application_has_added() {
         ("taken", one()),
     ]);
     expected.assert_same(&recovered.commit(), "the database");
-    assert_eq!(left_out, 4);
+    assert_eq!(skipped, 4);
 }
 
 // Proves T40.
@@ -159,8 +166,8 @@ fn a_bucket_that_was_replaced_by_an_edited_copy_is_merged_key_by_key() {
         ("4", old),
         ("5", theirs),
     ];
-    let (mut recovered, left_out) = recover_over(&killed, &users(&now));
+    let (mut recovered, skipped) = recover_over(&killed, &users(&now));
     let expected = users(&[("1", "user"), ("2", old), ("3", theirs), ("5", theirs)]);
     expected.assert_same(&recovered.commit(), "the database");
-    assert_eq!(left_out, 0);
+    assert_eq!(skipped, 0);
 }

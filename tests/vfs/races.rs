@@ -1,4 +1,4 @@
-//! Operations against each other, many times.
+//! Concurrent operations on real threads, repeated many times.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
@@ -11,7 +11,7 @@ use boltfs::vfs::Error;
 use crate::common::Node;
 use crate::common::fs::{Fs, bucket, options, tree, value};
 
-/// A bucket `b` with so many keys, each of which holds its own name.
+/// Returns a bucket `b` with `count` keys, each of which holds its own name.
 fn many(count: usize) -> Fs {
     let mut keys = crate::common::Tree::default();
     for number in 0..count {
@@ -24,7 +24,7 @@ fn many(count: usize) -> Fs {
 
 // Proves C7.
 #[test]
-fn a_discard_beside_forget_keeps_what_was_committed() {
+fn a_discard_racing_with_forget_keeps_committed_content() {
     const KEYS: usize = 200;
     for _ in 0..60 {
         let mut fs = many(KEYS);
@@ -44,7 +44,7 @@ fn a_discard_beside_forget_keeps_what_was_committed() {
                 scope.spawn(move || {
                     for number in (start..KEYS).step_by(4) {
                         let name = format!("key{number:04}");
-                        // After the discard it is there again.
+                        // The discard restores keys that were unlinked before it.
                         if vfs.unlink(b, name.as_bytes()).is_ok() {
                             unlinked.store(true, Ordering::Relaxed);
                             vfs.forget(nodes[number]);
@@ -60,7 +60,7 @@ fn a_discard_beside_forget_keeps_what_was_committed() {
             });
         });
         for number in 0..KEYS {
-            // It may have been unlinked after the discard.
+            // The key may have been unlinked after the discard.
             let content = fs.read(&format!("b/key{number:04}"));
             let committed = format!("committed {number}").into_bytes();
             match content {
@@ -83,11 +83,11 @@ fn a_late_forget_keeps_discarded_nodes() {
     fs.rm("b/key0000").unwrap();
     let late = fs.vfs.leftover(ino).expect("it was unlinked");
     fs.vfs.discard().unwrap();
-    // It is opened, and unlinked again: who has it open reads what is staged.
+    // The file is unlinked again while it is open. A late drop must not remove its content.
     fs.rm("b/key0000").unwrap();
     fs.vfs.drop_leftover(late);
     assert_eq!(fs.read_node(ino).unwrap(), b"committed");
-    // One that is no more in use is dropped.
+    // The current leftover can be dropped.
     let leftover = fs.vfs.leftover(ino).expect("it was unlinked");
     fs.vfs.drop_leftover(leftover);
     assert_eq!(fs.vfs.leftover(ino), None);
@@ -118,7 +118,7 @@ fn a_discarded_file_has_a_new_number_and_the_old_one_is_refused() {
                 ];
                 let is_stale = |done: &Result<(), Error>| matches!(done, Err(Error::Stale));
                 assert!(stale.iter().all(is_stale), "{path}: {stale:?}");
-                // The kernel forgets it at last.
+                // The kernel eventually forgets the old inode.
                 fs.vfs.forget(old);
             }
             assert_eq!(fs.text(path), before);
@@ -129,7 +129,7 @@ fn a_discarded_file_has_a_new_number_and_the_old_one_is_refused() {
             known.push(new);
         }
     }
-    // What was not edited keeps its number, as whoever reads it need not notice.
+    // An unedited file keeps its inode number, so that its readers are not disturbed.
     let (k, committed) = (fs.at("b/k").unwrap(), fs.at("b/committed").unwrap());
     fs.save("b/k", "edited").unwrap();
     fs.vfs.discard().unwrap();
@@ -143,7 +143,7 @@ fn a_discarded_file_has_a_new_number_and_the_old_one_is_refused() {
 
 // Proves F4.
 #[test]
-fn a_file_that_grows_is_not_cut_by_fallocate() {
+fn fallocate_does_not_truncate_a_growing_file() {
     const PIECES: usize = 3000;
     for _ in 0..10 {
         let fs = Fs::new(&tree([("b", bucket([("k", value(""))]))]));
@@ -160,7 +160,7 @@ fn a_file_that_grows_is_not_cut_by_fallocate() {
             });
             scope.spawn(move || {
                 while !grown.load(Ordering::Relaxed) {
-                    // Just past the end as it is at some moment.
+                    // Extend the file by one byte past a length that may be outdated.
                     let len = vfs.getattr(ino).unwrap().size;
                     vfs.fallocate(ino, len, 1, 0).unwrap();
                 }
@@ -172,10 +172,10 @@ fn a_file_that_grows_is_not_cut_by_fallocate() {
     }
 }
 
-/// A listing reads pages of the database. Here its caller takes long, which is the same to others.
+/// A slow `readdir` callback stands in for a slow page fault on the database.
 #[test]
-fn nobody_waits_for_a_reader_whose_disk_is_slow() {
-    const MOST: Duration = Duration::from_secs(60);
+fn a_slow_reader_blocks_no_other_operation() {
+    const TIMEOUT: Duration = Duration::from_secs(60);
     let mut fs = many(3);
     fs.save("b/new", "new").unwrap();
     let (vfs, b) = (&fs.vfs, fs.at("b").unwrap());
@@ -190,13 +190,17 @@ fn nobody_waits_for_a_reader_whose_disk_is_slow() {
                     vfs.unlink(b, b"key0002").unwrap();
                     done.send(vfs.lookup(b, b"later").is_ok()).unwrap();
                 });
-                assert_eq!(others.recv_timeout(MOST), Ok(true), "the others go on");
+                assert_eq!(
+                    others.recv_timeout(TIMEOUT),
+                    Ok(true),
+                    "other threads are blocked"
+                );
             }
             true
         });
         listed.unwrap();
     });
-    // The listing is that of the moment at which it began.
+    // The listing shows the state at its start.
     assert_eq!(names, [".", "..", "new", "key0000", "key0001", "key0002"]);
     let pending = [
         "deleted\tb/key0002\t7\t-\t",
@@ -216,7 +220,7 @@ fn readers_do_not_wait_for_a_commit() {
     );
     fs.save("b/new", "new").unwrap();
     let c = fs.at("c").unwrap();
-    // The commit is under way for as long as this takes.
+    // The commit stays in progress while this closure runs.
     fs.commit_while(|vfs| {
         let root = vfs.lookup(Ino::ROOT, b"b").unwrap().ino;
         let k = vfs.lookup(root, b"k").unwrap();
@@ -230,7 +234,7 @@ fn readers_do_not_wait_for_a_commit() {
         assert_eq!(names, 4);
         assert_eq!(vfs.pending_count().unwrap(), 1);
         vfs.sync().unwrap();
-        // An edit comes after it; a thread that answers requests does not wait for that.
+        // An edit must wait for the commit, which a FUSE thread never does.
         let made = boltfs::vfs::answering(|| vfs.create(c, b"later", 0o644, 0, 0));
         assert!(matches!(made, Err(Error::Busy)), "{made:?}");
     });

@@ -1,19 +1,21 @@
-//! Thousands of random operations on the file system, without a mount, against a plain model of
-//! what they mean: every answer, every listing, every content, the list of what is pending, and
-//! what a commit leaves in the database.
+//! Random operations on the file system, compared with a simple model: each result, listing and
+//! file content, the pending changes, and the database after each commit.
 
 mod etcd;
 mod model;
 
 use crate::common::fs::{Fs, database, options};
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Rng, seeded_from};
 use crate::common::tree::{Node, Tree};
-use boltfs::vfs::VfsOptions;
-use model::{Driver, PAGE_SIZES};
 
-/// A random value; of the kinds that are shown otherwise than they are stored, if `cooked`.
-fn value(rng: &mut Rng, cooked: bool) -> Vec<u8> {
-    let kind = if cooked { rng.below(5) } else { 9 };
+use model::{Driver, PAGE_SIZES, View};
+
+/// Returns a random value. For [`View::Formatted`] most values are JSON or text.
+fn value(rng: &mut Rng, view: View) -> Vec<u8> {
+    let kind = match view {
+        View::Formatted => rng.below(5),
+        View::Raw => 9,
+    };
     let n = rng.below(50);
     match kind {
         0 => format!("{{\"id\":{n},\"tags\":[\"a\",\"b\"]}}").into_bytes(),
@@ -27,7 +29,7 @@ fn value(rng: &mut Rng, cooked: bool) -> Vec<u8> {
     }
 }
 
-fn content(rng: &mut Rng, cooked: bool, depth: usize) -> Tree {
+fn content(rng: &mut Rng, view: View, depth: usize) -> Tree {
     let mut tree = Tree::default();
     if depth < 3 {
         tree.seq = [0, 0, 7, u64::MAX][rng.below(4)];
@@ -40,22 +42,24 @@ fn content(rng: &mut Rng, cooked: bool, depth: usize) -> Tree {
     };
     for _ in 0..keys {
         let key = model::key(rng);
-        tree.nodes.insert(key, Node::Value(value(rng, cooked)));
+        tree.nodes.insert(key, Node::Value(value(rng, view)));
     }
     let buckets = if depth == 0 { 0 } else { rng.below(4) };
     for _ in 0..buckets {
-        let sub = content(rng, cooked, depth - 1);
+        let sub = content(rng, view, depth - 1);
         tree.nodes.insert(model::key(rng), Node::Bucket(sub));
     }
     tree
 }
 
-fn run(cases: usize, options: VfsOptions) {
-    seeded(cases, |_, rng| {
-        let base = content(rng, !options.view.raw, 3);
+fn run(first_seed: u64, view: View) {
+    let mut options = options();
+    std::sync::Arc::make_mut(&mut options.view).raw = view == View::Raw;
+    seeded_from(first_seed, 150, |_, rng| {
+        let base = content(rng, view, 3);
         let page_size = *rng.pick(&PAGE_SIZES);
         let fs = Fs::over(database(&base, page_size), options.clone());
-        let mut driver = Driver::new(fs, base, options.view.raw);
+        let mut driver = Driver::new(fs, base, view);
         for _ in 0..rng.range(1, 400) {
             driver.step(rng);
         }
@@ -65,14 +69,12 @@ fn run(cases: usize, options: VfsOptions) {
 
 // Proves B10, C2, F10, T6, V13.
 #[test]
-fn raw() {
-    let mut options = options();
-    std::sync::Arc::make_mut(&mut options.view).raw = true;
-    run(150, options);
+fn raw_operations_match_the_model() {
+    run(0xd84a_b56b_5b3d, View::Raw);
 }
 
 // Proves V12.
 #[test]
-fn as_shown() {
-    run(150, options());
+fn formatted_operations_match_the_model() {
+    run(0x23c6_7263_e07b, View::Formatted);
 }

@@ -1,4 +1,4 @@
-//! What a saved content means for the value that is stored.
+//! The translation between file content and stored values.
 
 use crate::common::fs::{Fs, bucket, options, tree, value};
 use crate::common::tree::Tree;
@@ -22,7 +22,7 @@ fn sample() -> Tree {
     )])
 }
 
-/// What is stored at `key` after `edit`, and the warning that `pending` makes, if there is a change.
+/// Runs `edit` and commits. Returns the value of `key`, and its warning if it was pending.
 fn after(key: &str, edit: impl Fn(&Fs)) -> (String, Option<String>) {
     let mut fs = Fs::new(&sample());
     edit(&fs);
@@ -36,15 +36,15 @@ fn after(key: &str, edit: impl Fn(&Fs)) -> (String, Option<String>) {
     (String::from_utf8_lossy(stored).into_owned(), warning)
 }
 
-/// Saving `content` at `key` stores `stored`, in whichever way it is saved; `warning` is what
-/// `pending` says of it.
+/// Asserts that each way of saving `content` at `key` stores `stored`. `warning` is the last column
+/// of the pending change, or `None` if there must be no change.
 #[track_caller]
-fn saved(key: &str, content: &str, stored: &str, warning: Option<&str>) {
+fn assert_saves(key: &str, content: &str, stored: &str, warning: Option<&str>) {
     let path = format!("b/{key}");
     let edits: [&dyn Fn(&Fs); 4] = [
         &|fs| _ = fs.save(&path, content).unwrap(),
         &|fs| _ = fs.save_by_rename(&path, content).unwrap(),
-        // Piece by piece, with something else in between.
+        // Byte by byte, over other content.
         &|fs| {
             let ino = fs.save(&path, "{").unwrap();
             for (at, byte) in content.bytes().enumerate() {
@@ -52,7 +52,7 @@ fn saved(key: &str, content: &str, stored: &str, warning: Option<&str>) {
             }
             fs.truncate(ino, content.len() as u64).unwrap();
         },
-        // The old file gets out of the way, and goes at the end.
+        // The old file is renamed first, and removed at the end.
         &|fs| {
             if fs.at(&path).is_ok() {
                 fs.mv(&path, &format!("{path}.old")).unwrap();
@@ -73,7 +73,7 @@ fn saved(key: &str, content: &str, stored: &str, warning: Option<&str>) {
 
 // Proves V1, V3.
 #[test]
-fn json_is_shown_indented_and_anything_else_as_it_is() {
+fn json_is_shown_indented_and_other_values_unchanged() {
     let fs = Fs::new(&sample());
     assert_eq!(fs.text("b/compact"), SHOWN);
     assert_eq!(
@@ -108,9 +108,9 @@ fn saving_what_was_read_changes_nothing() {
         });
         assert_eq!(warning, None, "{key}");
     }
-    saved("compact", STORED, STORED, None);
-    saved("compact", &SHOWN.replace("  ", "\t"), STORED, None);
-    saved("text", "3.5.0\n", "3.5.0", None);
+    assert_saves("compact", STORED, STORED, None);
+    assert_saves("compact", &SHOWN.replace("  ", "\t"), STORED, None);
+    assert_saves("text", "3.5.0\n", "3.5.0", None);
 }
 
 /// Editors end whatever they save with a newline, be it text or not.
@@ -144,8 +144,8 @@ fn one_more_newline_is_no_change() {
 // Proves V8.
 #[test]
 fn a_newline_alone_and_binary_content_are_stored_as_written() {
-    saved("text", "\n", "\n", Some("ends in a newline"));
-    saved("line", "\n", "\n", Some(""));
+    assert_saves("text", "\n", "\n", Some("ends in a newline"));
+    assert_saves("line", "\n", "\n", Some(""));
     let binary = [
         ("\x05", "\n"),
         ("A", "\n"),
@@ -158,18 +158,18 @@ fn a_newline_alone_and_binary_content_are_stored_as_written() {
     }
 }
 
-/// What an editor does to text that becomes one character shorter.
+/// The text gets one character shorter, so the editor's newline restores the old length.
 // Proves V8.
 #[test]
 fn the_newline_is_left_off_text_of_the_old_length_too() {
-    saved("text", "3.50\n", "3.50", Some("final newline left off"));
-    saved("text", "3.50", "3.50", Some(""));
+    assert_saves("text", "3.50\n", "3.50", Some("final newline left off"));
+    assert_saves("text", "3.50", "3.50", Some(""));
     for (before, content) in [("10", "9\n"), ("3.5.10", "3.5.9\n"), ("debug", "info\n")] {
         assert_eq!(stored_over(before, content), content.trim_end());
     }
 }
 
-/// What is stored where the value was `before` and `content` is saved.
+/// Saves `content` over the value `before`, and returns the stored value.
 fn stored_over(before: &str, content: &str) -> String {
     let mut fs = Fs::new(&tree([("b", bucket([("k", value(before))]))]));
     fs.save("b/k", content).unwrap();
@@ -221,20 +221,20 @@ fn json_with_rewritten_escapes_has_a_warning() {
 #[test]
 fn json_keeps_the_style_of_its_key() {
     let changed = SHOWN.replace("\"a\"", "\"b\"");
-    saved(
+    assert_saves(
         "compact",
         &changed,
         &STORED.replace("\"a\"", "\"b\""),
         Some(""),
     );
-    saved("compact", "[1, 2]", "[1,2]", Some(""));
-    saved(
+    assert_saves("compact", "[1, 2]", "[1,2]", Some(""));
+    assert_saves(
         "python",
         "{\"a\":1,\n\"b\":[]}",
         "{\"a\": 1, \"b\": []}\n",
         Some(""),
     );
-    saved(
+    assert_saves(
         "odd",
         "{\n  \"a\": 2\n}\n",
         "{\n  \"a\": 2\n}",
@@ -245,36 +245,36 @@ fn json_keeps_the_style_of_its_key() {
 // Proves V6.
 #[test]
 fn broken_json_is_stored_as_written() {
-    saved(
+    assert_saves(
         "compact",
         "{\"id\": oops}\n",
         "{\"id\": oops}\n",
         Some("no longer JSON: line 1: expected value"),
     );
-    saved("python", "", "", Some("no longer JSON"));
-    saved("compact", "3.5.0\n", "3.5.0\n", Some("no longer JSON"));
+    assert_saves("python", "", "", Some("no longer JSON"));
+    assert_saves("compact", "3.5.0\n", "3.5.0\n", Some("no longer JSON"));
 }
 
 /// Notepad and PowerShell save text with a byte order mark, as UTF-16, and with `\r\n`.
 // Proves V15.
 #[test]
-fn text_that_another_system_has_saved_is_stored_as_it_was() {
+fn windows_encodings_and_line_ends_are_converted_back() {
     let marked = |text: &str| format!("\u{feff}{text}");
     let kept = Some("stored as plain UTF-8");
-    saved("text", &marked("3.5.0\r\n"), "3.5.0", None);
-    saved("text", &marked("3.6.0\r\n"), "3.6.0", kept);
-    saved("line", "a line\r\n", "a line\n", None);
-    saved("line", "other\r\n", "other\n", Some("line ends as before"));
-    saved(
+    assert_saves("text", &marked("3.5.0\r\n"), "3.5.0", None);
+    assert_saves("text", &marked("3.6.0\r\n"), "3.6.0", kept);
+    assert_saves("line", "a line\r\n", "a line\n", None);
+    assert_saves("line", "other\r\n", "other\n", Some("line ends as before"));
+    assert_saves(
         "compact",
         &marked(&SHOWN.replace('\n', "\r\n")),
         STORED,
         None,
     );
     let edited = marked(&SHOWN.replace("\"a\"", "\"b\""));
-    saved("compact", &edited, &STORED.replace("\"a\"", "\"b\""), kept);
+    assert_saves("compact", &edited, &STORED.replace("\"a\"", "\"b\""), kept);
     let new = marked("new");
-    saved("new", &new, &new, Some("not plain UTF-8"));
+    assert_saves("new", &new, &new, Some("not plain UTF-8"));
 
     let utf16 = |text: &str| {
         let units = marked(text).encode_utf16().collect::<Vec<_>>();
@@ -283,35 +283,35 @@ fn text_that_another_system_has_saved_is_stored_as_it_was() {
             .flat_map(u16::to_le_bytes)
             .collect::<Vec<_>>()
     };
-    let said = |key: &str, content: &str| {
+    let save_utf16 = |key: &str, content: &str| {
         after(key, |fs| {
             fs.save(&format!("b/{key}"), utf16(content)).unwrap();
         })
     };
-    assert_eq!(said("compact", SHOWN), (STORED.to_owned(), None));
+    assert_eq!(save_utf16("compact", SHOWN), (STORED.to_owned(), None));
     let kept = kept.map(str::to_owned);
-    assert_eq!(said("text", "3.6.0\r\n"), ("3.6.0".to_owned(), kept));
+    assert_eq!(save_utf16("text", "3.6.0\r\n"), ("3.6.0".to_owned(), kept));
     let broken = Some("no longer JSON: line 2: a bracket or quote is not closed".to_owned());
-    assert_eq!(said("compact", "{\r\n"), ("{\r\n".to_owned(), broken));
+    assert_eq!(save_utf16("compact", "{\r\n"), ("{\r\n".to_owned(), broken));
 }
 
 // Proves V8.
 #[test]
 fn one_newline_at_the_end_of_a_text_without_one_is_left_off() {
-    saved("text", "3.6.0\n", "3.6.0", Some("final newline left off"));
-    saved(
+    assert_saves("text", "3.6.0\n", "3.6.0", Some("final newline left off"));
+    assert_saves(
         "text",
         "3.6.0\n\n",
         "3.6.0\n",
         Some("final newline left off"),
     );
-    saved("text", "3.6.0", "3.6.0", Some(""));
-    saved("line", "other\n", "other\n", Some(""));
-    saved("line", "other", "other", Some(""));
-    saved("text", "\u{1}\n", "\u{1}\n", Some("ends in a newline"));
+    assert_saves("text", "3.6.0", "3.6.0", Some(""));
+    assert_saves("line", "other\n", "other\n", Some(""));
+    assert_saves("line", "other", "other", Some(""));
+    assert_saves("text", "\u{1}\n", "\u{1}\n", Some("ends in a newline"));
 }
 
-/// Of new texts that end in a newline only those are told that are unlike their neighbours.
+/// A new text that ends in a newline gets a warning only if its neighbours do not end in one.
 // Proves V14.
 #[test]
 fn a_newline_that_others_have_needs_no_warning() {
@@ -322,28 +322,28 @@ fn a_newline_that_others_have_needs_no_warning() {
         ("none", texts("a", "b")),
         ("empty", bucket([])),
     ]));
-    let mut told = Vec::new();
+    let mut warned = Vec::new();
     for bucket in ["lines", "mixed", "none", "empty"] {
         fs.save(&format!("{bucket}/one"), "x\n").unwrap();
         fs.save(&format!("{bucket}/two"), "x\ny\n").unwrap();
     }
     for line in fs.pending() {
         if line.ends_with("ends in a newline") {
-            told.push(line.split('\t').nth(1).unwrap().to_owned());
+            warned.push(line.split('\t').nth(1).unwrap().to_owned());
         }
     }
-    assert_eq!(told, ["empty/one", "none/one", "none/two"]);
+    assert_eq!(warned, ["empty/one", "none/one", "none/two"]);
 }
 
 // Proves V9.
 #[test]
 fn a_new_key_gets_what_was_written() {
-    saved("new", "text\n", "text\n", Some(""));
-    saved("new", "", "", Some(""));
-    saved("new", STORED, STORED, Some(""));
+    assert_saves("new", "text\n", "text\n", Some(""));
+    assert_saves("new", "", "", Some(""));
+    assert_saves("new", STORED, STORED, Some(""));
     let odd = "{\"a\": 1}\n";
-    saved("new", odd, odd, Some(""));
-    saved("new", SHOWN, STORED, Some("stored as compact JSON"));
+    assert_saves("new", odd, odd, Some(""));
+    assert_saves("new", SHOWN, STORED, Some("stored as compact JSON"));
 }
 
 // Proves V10.
@@ -370,7 +370,7 @@ fn a_moved_value_keeps_its_bytes() {
             );
         }
     }
-    // A copy is new content, and what is edited follows the style it had.
+    // A moved value that is then edited keeps its style.
     let (stored, _) = after("moved", |fs| {
         fs.mv("b/text", "b/moved").unwrap();
         fs.save("b/moved", "3.6.0\n").unwrap();
@@ -391,9 +391,10 @@ fn a_value_that_is_brought_back_keeps_its_bytes() {
         .collect();
     for change in ["value", "key", "bucket"] {
         for key in &keys {
-            match change {
-                "value" => drop(fs.save(&format!("b/{key}"), "other").unwrap()),
-                _ => fs.rm(&format!("b/{key}")).unwrap(),
+            if change == "value" {
+                fs.save(&format!("b/{key}"), "other").unwrap();
+            } else {
+                fs.rm(&format!("b/{key}")).unwrap();
             }
         }
         if change == "bucket" {
@@ -436,7 +437,7 @@ fn a_bucket_that_is_replaced_by_its_copy_keeps_the_styles() {
 
 // Proves V12.
 #[test]
-fn you_read_what_you_wrote() {
+fn a_file_reads_back_as_written() {
     let mut fs = Fs::new(&sample());
     let contents = ["{\"a\":1}", "3.6.0\n", "[ ]", "", "\u{0}", SHOWN];
     for key in ["binary", "compact", "line", "new", "python", "text"] {
@@ -473,7 +474,7 @@ fn raw_shows_and_stores_the_bytes() {
     for (key, content) in contents {
         fs.save(&format!("b/{key}"), content).unwrap();
     }
-    // It is not translated, but looked at.
+    // Raw content is not converted, but still gets warnings.
     let warnings = fs.pending().into_iter();
     let warnings: Vec<_> = warnings
         .map(|line| line.rsplit('\t').next().unwrap_or_default().to_owned())

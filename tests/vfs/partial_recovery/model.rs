@@ -200,7 +200,10 @@ impl Merge {
         for value in self.base.values().flatten() {
             if holders(&self.ours, value).is_empty() {
                 let left = holders(&self.result, value);
-                assert!(left.iter().all(is_listed), "{left:?} stays in silence");
+                assert!(
+                    left.iter().all(is_listed),
+                    "{left:?} stays but is not listed"
+                );
             }
         }
     }

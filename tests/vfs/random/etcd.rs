@@ -7,8 +7,9 @@ use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 use boltfs::overlay::Kind;
 use boltfs::vfs::{Error, RenameMode, SetXattr};
 
+use super::model::View;
 use crate::common::fs::{Fs, bucket, tree, value};
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Rng, seeded_from};
 use crate::common::tree::{Node, Tree};
 use crate::partial_recovery::merge_into;
 
@@ -38,7 +39,10 @@ fn database(rng: &mut Rng) -> Tree {
     let mut keys = BTreeMap::new();
     for _ in 0..rng.range(1, 12) {
         let path: Vec<_> = (0..rng.range(1, 3)).map(|_| segment(rng)).collect();
-        keys.insert(format!("/{}", path.join("/")), super::value(rng, true));
+        keys.insert(
+            format!("/{}", path.join("/")),
+            super::value(rng, View::Formatted),
+        );
     }
     for name in ["one", "two"] {
         keys.insert(format!("{OBJECTS}/{name}"), object(name).into_bytes());
@@ -104,7 +108,8 @@ fn keys(fs: &Fs) -> BTreeMap<String, Option<String>> {
         let key = attribute(&path, b"user.etcd.key").expect("a file has a key");
         (key, attribute(&path, b"user.etcd.lease"))
     };
-    walk(fs).1.into_iter().map(entry).collect()
+    let (_, files) = walk(fs);
+    files.into_iter().map(entry).collect()
 }
 
 /// Makes one random edit. Many are refused, as they are for a user.
@@ -119,15 +124,20 @@ fn edit(fs: &Fs, rng: &mut Rng) {
         };
         format!("{}/{name}", rng.pick(&plain))
     };
-    let old = |rng: &mut Rng| match files.is_empty() {
-        true => new(rng),
-        false => rng.pick(&files).clone(),
+    let old = |rng: &mut Rng| {
+        if files.is_empty() {
+            new(rng)
+        } else {
+            rng.pick(&files).clone()
+        }
     };
     let (path, other) = (old(rng), if rng.one_in(2) { old(rng) } else { new(rng) });
     let choice = rng.below(16);
     eprintln!("edit {choice}: {path} {other}");
     let done = match choice {
-        0..=2 => fs.save(&other, super::value(rng, true)).map(drop),
+        0..=2 => fs
+            .save(&other, super::value(rng, View::Formatted))
+            .map(drop),
         3 => fs.stat(&path).and_then(|file| {
             let offset = rng.below(file.size as usize + 1) as u64;
             fs.vfs.write(file.ino, offset, b"more")
@@ -140,7 +150,8 @@ fn edit(fs: &Fs, rng: &mut Rng) {
         12 => fs.rmdir(rng.pick(&dirs).as_str()),
         13 => fs.at(&path).and_then(|ino| {
             let lease = format!("{:016x}", [0x11, 0x22, 0x33][rng.below(3)]);
-            (fs.vfs).setxattr(ino, b"user.etcd.lease", lease.as_bytes(), SetXattr::Any)
+            fs.vfs
+                .setxattr(ino, b"user.etcd.lease", lease.as_bytes(), SetXattr::Any)
         }),
         14 => remove_finalizer(fs, ["one", "two"][rng.below(2)]),
         _ => undo_move_by_copies(fs, &path, &old(rng)),
@@ -157,10 +168,11 @@ fn remove_finalizer(fs: &Fs, name: &str) -> Result<(), Error> {
 }
 
 fn undo_move_by_copies(fs: &Fs, from: &str, to: &str) -> Result<(), Error> {
-    let contents = (fs.read(from)?, fs.read(to)?);
+    let from_content = fs.read(from)?;
+    let to_content = fs.read(to)?;
     fs.mv(from, to)?;
-    fs.save(from, contents.0)?;
-    fs.save(to, contents.1).map(drop)
+    fs.save(from, from_content)?;
+    fs.save(to, to_content).map(drop)
 }
 
 /// Commits as a mount does: edits that cancel each other out write nothing.
@@ -220,9 +232,9 @@ fn a_key_stays_if_its_copy_is_not_recovered() {
 
 // Proves T6, K9.
 #[test]
-fn killed_and_recovered() {
+fn a_recovered_mount_matches_the_live_one() {
     let mut released = 0;
-    seeded(40, |_, rng| {
+    seeded_from(0x52a7_e919_722d, 40, |_, rng| {
         let mut fs = Fs::new(&database(rng));
         fs.keep_journal();
         for _ in 0..rng.range(1, 100) {
@@ -262,6 +274,8 @@ fn a_directory_is_not_found_below_another_prefix() {
 fn a_directory_takes_no_lease() {
     let fs = Fs::new(&with_keys(&[("/a".to_owned(), vec![])].into(), || 0));
     let dir = fs.mkdir(".etcd/new").unwrap();
-    let set = (fs.vfs).setxattr(dir, b"user.etcd.lease", b"11", SetXattr::Any);
+    let set = fs
+        .vfs
+        .setxattr(dir, b"user.etcd.lease", b"11", SetXattr::Any);
     assert!(matches!(set, Err(Error::NotSupported)));
 }

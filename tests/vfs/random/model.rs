@@ -1,10 +1,10 @@
-//! What the operations of a file system mean, in the plainest way: nodes with names.
+//! A simple model of the file system: a tree of nodes with names.
 
 mod driver;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use boltfs::overlay::PendingKind;
+use boltfs::overlay::{Kind, PendingKind};
 use boltfs::vfs::Error;
 use boltfs::view::text;
 
@@ -14,11 +14,11 @@ pub use driver::Driver;
 
 pub const PAGE_SIZES: [u32; 4] = [512, 1024, 4096, 16384];
 
-/// The number of a node in the model.
+/// The index of a node in the model.
 type Id = usize;
 const ROOT: Id = 0;
 
-/// Keys that meet each other often enough.
+/// Returns a key from a small set, so that operations often collide.
 pub fn key(rng: &mut Rng) -> Vec<u8> {
     match rng.below(12) {
         0 => vec![0, rng.below(5) as u8],
@@ -34,6 +34,15 @@ pub fn key(rng: &mut Rng) -> Vec<u8> {
     }
 }
 
+/// The way in which the file system shows values.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum View {
+    /// Files hold the stored bytes.
+    Raw,
+    /// JSON is indented, and saved text keeps the style of the stored value.
+    Formatted,
+}
+
 /// A bucket of the base.
 #[derive(Clone)]
 struct Origin {
@@ -45,47 +54,47 @@ struct Origin {
 enum Body {
     Dir {
         entries: BTreeMap<Vec<u8>, Id>,
-        /// Where it is in the base.
+        /// The bucket of the base that this directory came from.
         origin: Option<Origin>,
         seq: u64,
     },
     File {
-        /// What was written; `None`: nothing.
+        /// The written content, or `None` if the file was never written.
         content: Option<Vec<u8>>,
-        /// The value that it has in the base.
+        /// The value of the file in the base.
         own: Option<Vec<u8>>,
     },
 }
 
-/// All nodes, those that were unlinked among them.
+/// The state of the model, including unlinked nodes.
 #[derive(Clone)]
 struct Model {
     nodes: Vec<Body>,
     parent: HashMap<Id, (Id, Vec<u8>)>,
-    raw: bool,
-    last: Option<Last>,
-    /// The mount was killed after a commit: the state that was mounted first is not known any more.
+    view: View,
+    last: Option<LastCommit>,
+    /// The mount was killed after a commit, so the state that was first mounted is unknown.
     is_recovered: bool,
 }
 
 /// The file at each key, and its value.
 type Values = BTreeMap<Vec<u8>, (Id, Vec<u8>)>;
 
-/// What the last commit stored: the values in each directory, and of each file the content it had
-/// and the value.
+/// The state at the last commit: the values in each directory, and the content and the stored value
+/// of each file.
 #[derive(Clone)]
-struct Last {
+struct LastCommit {
     dirs: HashMap<Id, Values>,
     files: HashMap<Id, (Option<Vec<u8>>, Vec<u8>)>,
-    /// Those that were written to since.
+    /// The files that were written since the commit.
     touched: BTreeSet<Id>,
     tree: Tree,
 }
 
-/// What an operation answers that must fail.
+/// The expected error of an operation.
 type Refusal = &'static str;
 
-fn word(e: &Error) -> Refusal {
+fn refusal_of(e: &Error) -> Refusal {
     match e {
         Error::NotFound => "not found",
         Error::Exists => "exists",
@@ -100,11 +109,11 @@ fn word(e: &Error) -> Refusal {
 }
 
 impl Model {
-    fn new(base: &Tree, raw: bool) -> Model {
+    fn new(base: &Tree, view: View) -> Model {
         let mut model = Model {
             nodes: Vec::new(),
             parent: HashMap::new(),
-            raw,
+            view,
             last: None,
             is_recovered: false,
         };
@@ -188,15 +197,15 @@ impl Model {
         true
     }
 
-    /// All that is linked, of one kind, in a fixed order.
-    fn linked(&self, dirs: bool) -> Vec<Id> {
+    /// Returns all linked nodes of one kind, in a fixed order.
+    fn linked(&self, kind: Kind) -> Vec<Id> {
         let mut found = Vec::new();
         let mut stack = vec![ROOT];
         while let Some(id) = stack.pop() {
             if self.is_dir(id) {
                 stack.extend(self.entries(id).values());
             }
-            if self.is_dir(id) == dirs {
+            if self.is_dir(id) == (kind == Kind::Directory) {
                 found.push(id);
             }
         }
@@ -213,7 +222,7 @@ impl Model {
         path
     }
 
-    /// What a file shows.
+    /// Returns the content of a file.
     fn shown(&self, id: Id) -> Vec<u8> {
         match &self.nodes[id] {
             Body::File {
@@ -236,11 +245,10 @@ impl Model {
         }
     }
 
-    /// The value that the database has at the path of `key` in `dir`, a directory that it does not
-    /// have.
+    /// For a new directory `dir`, returns the value that the database has at the path of `key`.
     fn reference(&self, base: &Tree, dir: Id, key: &[u8]) -> Option<Vec<u8>> {
         let is_new = matches!(&self.nodes[dir], Body::Dir { origin: None, .. });
-        let was_committed = |last: &Last| last.dirs.contains_key(&dir);
+        let was_committed = |last: &LastCommit| last.dirs.contains_key(&dir);
         if !is_new || self.last.as_ref().is_some_and(was_committed) || !self.is_linked(dir) {
             return None;
         }
@@ -248,7 +256,7 @@ impl Model {
         tree.value(&self.path(dir), key).map(<[u8]>::to_vec)
     }
 
-    /// The value that is stored of the file `id`, at `key` of `dir`.
+    /// Returns the value that a commit stores for the file `id`, at `key` in `dir`.
     fn stored(&self, base: &Tree, dir: Id, key: &[u8], id: Id) -> Vec<u8> {
         let Body::File { content, own } = &self.nodes[id] else {
             panic!("a directory has no value")
@@ -285,7 +293,7 @@ impl Model {
             }
             None => below,
         };
-        // What shows the same as it did at mounting is brought back.
+        // Content that equals the originally mounted content restores the original bytes.
         let at_mounting = match last {
             Some(_) if !self.is_recovered => base.value(&self.path(dir), key),
             _ => None,
@@ -301,7 +309,7 @@ impl Model {
         let previous = there
             .or_else(|| self.reference(base, dir, key))
             .or_else(|| own.cloned());
-        if self.raw {
+        if self.view == View::Raw {
             return content.to_vec();
         }
         text::stored(content, previous.as_deref())
@@ -311,22 +319,22 @@ impl Model {
 
     /// Returns the file content for `value`.
     fn content_of(&self, value: &[u8]) -> Vec<u8> {
-        if self.raw {
+        if self.view == View::Raw {
             value.to_vec()
         } else {
             text::shown(value).into_owned()
         }
     }
 
-    /// Takes note of a commit.
+    /// Records a commit.
     fn committed(&mut self, base: &Tree) {
-        let mut last = Last {
+        let mut last = LastCommit {
             dirs: HashMap::new(),
             files: HashMap::new(),
             touched: BTreeSet::new(),
             tree: self.tree(base, ROOT),
         };
-        for dir in self.linked(true) {
+        for dir in self.linked(Kind::Directory) {
             let Body::Dir { entries, .. } = &self.nodes[dir] else {
                 continue;
             };
@@ -343,7 +351,7 @@ impl Model {
         self.last = Some(last);
     }
 
-    /// What a commit must leave.
+    /// Returns the content that a commit must store for `dir`.
     fn tree(&self, base: &Tree, dir: Id) -> Tree {
         let Body::Dir { entries, seq, .. } = &self.nodes[dir] else {
             panic!("a file is no tree")
@@ -361,9 +369,9 @@ impl Model {
         }
     }
 
-    /// The node that stands for the base's bucket at `path`, if it is still there.
+    /// Returns true if the base's bucket at `path` is still linked anywhere.
     fn alive(&self, path: &[Vec<u8>]) -> bool {
-        self.linked(true)
+        self.linked(Kind::Directory)
             .into_iter()
             .any(|id| match &self.nodes[id] {
                 Body::Dir {
@@ -374,14 +382,15 @@ impl Model {
             })
     }
 
-    /// What must be told to be pending.
-    fn pending(&self, base: &Tree) -> Vec<Told> {
-        let mut told = Vec::new();
-        self.pending_in(base, ROOT, &mut Vec::new(), &mut told);
-        told
+    /// Returns the changes that must be reported as pending.
+    fn pending(&self, base: &Tree) -> Vec<Change> {
+        let mut changes = Vec::new();
+        self.pending_in(base, ROOT, &mut Vec::new(), &mut changes);
+        changes
     }
 
-    /// What is told of the bucket `sub` of the base. `now` is its node, if it is still at its path.
+    /// Returns the pending change of the base's bucket `sub`. `now` is its node, unless it has
+    /// moved.
     fn pending_bucket(
         &self,
         sub: &Tree,
@@ -394,7 +403,7 @@ impl Model {
         }
     }
 
-    /// Whether the node is the bucket that the base has at `path`.
+    /// Returns true if the node is the bucket that the base has at `path`.
     fn is_from(&self, id: Id, path: Option<&[Vec<u8>]>) -> bool {
         match &self.nodes[id] {
             Body::Dir { origin, .. } => {
@@ -404,7 +413,7 @@ impl Model {
         }
     }
 
-    fn pending_in(&self, base: &Tree, dir: Id, path: &mut Vec<Vec<u8>>, told: &mut Vec<Told>) {
+    fn pending_in(&self, base: &Tree, dir: Id, path: &mut Vec<Vec<u8>>, changes: &mut Vec<Change>) {
         let Body::Dir {
             entries, origin, ..
         } = &self.nodes[dir]
@@ -415,10 +424,10 @@ impl Model {
         let keys = entries.keys().chain(was.iter().flat_map(|was| was.keys()));
         for key in keys.collect::<BTreeSet<_>>() {
             path.push(key.clone());
-            let item = |kind, bucket| Told {
+            let bucket_change = |kind| Change {
                 kind,
                 path: path.clone(),
-                bucket,
+                bucket: true,
                 old_len: None,
                 new_len: None,
                 from: None,
@@ -432,40 +441,41 @@ impl Model {
             if let Some(Node::Bucket(sub)) = was {
                 let now = is.filter(|_| same);
                 let kind = self.pending_bucket(sub, base_path.as_deref(), now);
-                told.extend(kind.map(|kind| item(kind, true)));
+                changes.extend(kind.map(bucket_change));
             }
             let old = match was {
                 Some(Node::Value(value)) => Some(value),
                 _ => None,
             };
-            let value = |kind, new_len| Told {
+            let value = |kind, new_len| Change {
                 old_len: old.map(|v| v.len() as u64),
                 new_len,
-                ..item(kind, false)
+                bucket: false,
+                ..bucket_change(kind)
             };
             match is.map(|id| (id, &self.nodes[id])) {
                 Some((id, Body::File { .. })) => {
                     let new = self.stored(base, dir, key, id);
                     let kind = old.map_or(PendingKind::Added, |_| PendingKind::Changed);
                     if old != Some(&new) {
-                        told.push(value(kind, Some(new.len() as u64)));
+                        changes.push(value(kind, Some(new.len() as u64)));
                     }
                 }
                 Some((id, Body::Dir { origin, .. })) => {
                     if old.is_some() {
-                        told.push(value(PendingKind::Deleted, None));
+                        changes.push(value(PendingKind::Deleted, None));
                     }
                     match origin {
                         _ if same => {}
-                        Some(origin) => told.push(Told {
+                        Some(origin) => changes.push(Change {
                             from: Some(origin.path.clone()),
-                            ..item(PendingKind::Moved, true)
+                            ..bucket_change(PendingKind::Moved)
                         }),
-                        None => told.push(item(PendingKind::Added, true)),
+                        None => changes.push(bucket_change(PendingKind::Added)),
                     }
-                    self.pending_in(base, id, path, told);
+                    self.pending_in(base, id, path, changes);
                 }
-                None if old.is_some() => told.push(value(PendingKind::Deleted, None)),
+                None if old.is_some() => changes.push(value(PendingKind::Deleted, None)),
                 None => {}
             }
             path.pop();
@@ -475,7 +485,7 @@ impl Model {
 
 /// One pending change.
 #[derive(Debug, PartialEq, Eq)]
-struct Told {
+struct Change {
     kind: PendingKind,
     path: Vec<Vec<u8>>,
     bucket: bool,

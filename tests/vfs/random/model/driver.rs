@@ -5,11 +5,11 @@ mod verify;
 
 use std::collections::{BTreeMap, HashMap};
 
-use boltfs::overlay::Ino;
+use boltfs::overlay::{Ino, Kind};
 use boltfs::vfs::{Error, RenameMode};
 use boltfs::view::name::{self, Parent};
 
-use super::{Body, Id, Model, ROOT, Refusal, key, word};
+use super::{Body, Id, Model, ROOT, Refusal, View, key, refusal_of};
 use crate::common::fs::Fs;
 use crate::common::rng::Rng;
 use crate::common::tree::Tree;
@@ -22,16 +22,16 @@ pub struct Driver {
     /// The model at the last commit.
     committed: Model,
     ever_committed: bool,
-    /// The numbers that the file system gave to the nodes that were looked up.
+    /// The inode numbers of the nodes that were looked up.
     inos: HashMap<Id, Ino>,
     /// Files that were unlinked while open.
     open: Vec<Id>,
 }
 
 impl Driver {
-    pub fn new(fs: Fs, base: Tree, raw: bool) -> Driver {
+    pub fn new(fs: Fs, base: Tree, view: View) -> Driver {
         fs.keep_journal();
-        let model = Model::new(&base, raw);
+        let model = Model::new(&base, view);
         Driver {
             fs,
             base,
@@ -43,8 +43,8 @@ impl Driver {
         }
     }
 
-    /// The number of a node that is linked, by looking it up along its path, which must find the
-    /// same as ever.
+    /// Looks up a linked node by its path, and asserts that each inode number on the way is
+    /// unchanged.
     fn ino(&mut self, id: Id) -> Ino {
         let mut at = Ino::ROOT;
         let mut node = ROOT;
@@ -64,11 +64,11 @@ impl Driver {
     }
 
     fn dir(&mut self, rng: &mut Rng) -> Id {
-        let dirs = self.model.linked(true);
+        let dirs = self.model.linked(Kind::Directory);
         *rng.pick(&dirs)
     }
 
-    /// A key for an operation in `dir`: mostly one that is there.
+    /// Returns a key for an operation in `dir`, usually an existing one.
     fn key(&self, rng: &mut Rng, dir: Id) -> Vec<u8> {
         let keys: Vec<_> = self.model.entries(dir).keys().collect();
         if keys.is_empty() || rng.one_in(3) {
@@ -81,12 +81,12 @@ impl Driver {
     /// One random operation.
     pub fn step(&mut self, rng: &mut Rng) {
         match rng.below(40) {
-            0..=4 => self.create(rng, false),
-            5..=6 => self.create(rng, true),
+            0..=4 => self.create(rng, Kind::File),
+            5..=6 => self.create(rng, Kind::Directory),
             7..=12 => self.write(rng),
             13..=15 => self.truncate(rng),
-            16..=18 => self.remove(rng, false),
-            19..=21 => self.remove(rng, true),
+            16..=18 => self.remove(rng, Kind::File),
+            19..=21 => self.remove(rng, Kind::Directory),
             22..=27 => self.rename(rng),
             28..=29 => self.read_while_changing(rng),
             30 => self.clear(rng),
@@ -104,11 +104,11 @@ impl Driver {
     }
 
     #[track_caller]
-    fn agree<T>(found: Result<T, Error>, expected: Result<(), Refusal>) -> Option<T> {
+    fn assert_same_outcome<T>(found: Result<T, Error>, expected: Result<(), Refusal>) -> Option<T> {
         match (found, expected) {
             (Ok(found), Ok(())) => Some(found),
             (Err(e), Err(refusal)) => {
-                assert_eq!(word(&e), refusal);
+                assert_eq!(refusal_of(&e), refusal);
                 None
             }
             (Ok(_), Err(refusal)) => panic!("not refused: {refusal}"),
@@ -116,10 +116,11 @@ impl Driver {
         }
     }
 
-    /// The name of `key` in `dir`, and whether a new entry can have it.
+    /// Returns the file name of `key` in `dir`, and whether a new entry can have that name.
     fn name(&self, dir: Id, key: &[u8]) -> (Vec<u8>, bool) {
         let name = name::encode(key, Parent::root_if(dir == ROOT));
-        // The name of a long key is cut, and stands for a key that is there, or in the base, alone.
+        // A long key has a hashed name, which is only valid if the directory or the base has the
+        // key.
         let in_base = match &self.model.nodes[dir] {
             Body::Dir {
                 origin: Some(origin),
@@ -131,16 +132,17 @@ impl Driver {
         (name, key.len() <= 255 || known)
     }
 
-    fn create(&mut self, rng: &mut Rng, dirs: bool) {
+    fn create(&mut self, rng: &mut Rng, kind: Kind) {
         let dir = self.dir(rng);
         let key = self.key(rng, dir);
-        self.create_at(dir, key, dirs);
+        self.create_at(dir, key, kind);
     }
 
-    fn create_at(&mut self, dir: Id, key: Vec<u8>, dirs: bool) {
+    fn create_at(&mut self, dir: Id, key: Vec<u8>, kind: Kind) {
+        let is_dir = kind == Kind::Directory;
         let at = self.ino(dir);
         let (name, possible) = self.name(dir, &key);
-        let expected = if dir == ROOT && !dirs {
+        let expected = if dir == ROOT && !is_dir {
             Err("not permitted")
         } else if self.model.entries(dir).contains_key(&key) {
             Err("exists")
@@ -149,13 +151,13 @@ impl Driver {
         } else {
             Ok(())
         };
-        let found = if dirs {
+        let found = if is_dir {
             self.fs.vfs.mkdir(at, &name, 0o755, 0, 0)
         } else {
             self.fs.vfs.create(at, &name, 0o644, 0, 0)
         };
-        if let Some(attr) = Driver::agree(found, expected) {
-            let body = if dirs {
+        if let Some(attr) = Driver::assert_same_outcome(found, expected) {
+            let body = if is_dir {
                 Body::Dir {
                     entries: BTreeMap::new(),
                     origin: None,
@@ -178,7 +180,7 @@ impl Driver {
     }
 
     fn file(&mut self, rng: &mut Rng) -> Option<(Id, Ino)> {
-        let files = self.model.linked(false);
+        let files = self.model.linked(Kind::File);
         if files.is_empty() {
             return None;
         }
@@ -195,13 +197,13 @@ impl Driver {
 
     fn write_at(&mut self, rng: &mut Rng, id: Id, ino: Ino) {
         let len = self.model.shown(id).len();
-        let data = super::super::value(rng, !self.model.raw);
+        let data = super::super::value(rng, self.model.view);
         let offset = match rng.below(3) {
             0 => 0,
             1 => len,
             _ => rng.below(len + 30),
         };
-        // Over all of it, as an editor that saves in place.
+        // Overwrite the whole file, like an editor that saves in place.
         if rng.one_in(3) {
             self.resize(id, ino, 0);
             return self.put(id, ino, 0, &data);
@@ -232,13 +234,14 @@ impl Driver {
         self.resize(id, ino, size);
     }
 
-    fn remove(&mut self, rng: &mut Rng, dirs: bool) {
+    fn remove(&mut self, rng: &mut Rng, kind: Kind) {
         let dir = self.dir(rng);
         let key = self.key(rng, dir);
-        self.remove_at(dir, &key, dirs);
+        self.remove_at(dir, &key, kind);
     }
 
-    fn remove_at(&mut self, dir: Id, key: &[u8], dirs: bool) {
+    fn remove_at(&mut self, dir: Id, key: &[u8], kind: Kind) {
+        let is_dir = kind == Kind::Directory;
         let at = self.ino(dir);
         let child = self.model.entries(dir).get(key).copied();
         if let Some(child) = child {
@@ -246,20 +249,20 @@ impl Driver {
         }
         let expected = match child {
             None => Err("not found"),
-            Some(id) if dirs && !self.model.is_dir(id) => Err("not a directory"),
-            Some(id) if dirs && !self.model.entries(id).is_empty() => Err("not empty"),
-            Some(id) if !dirs && self.model.is_dir(id) => Err("is a directory"),
+            Some(id) if is_dir && !self.model.is_dir(id) => Err("not a directory"),
+            Some(id) if is_dir && !self.model.entries(id).is_empty() => Err("not empty"),
+            Some(id) if !is_dir && self.model.is_dir(id) => Err("is a directory"),
             Some(_) => Ok(()),
         };
         let name = name::encode(key, Parent::root_if(dir == ROOT));
-        let found = if dirs {
+        let found = if is_dir {
             self.fs.vfs.rmdir(at, &name)
         } else {
             self.fs.vfs.unlink(at, &name)
         };
-        if Driver::agree(found, expected).is_some() {
+        if Driver::assert_same_outcome(found, expected).is_some() {
             let id = self.model.unlink(dir, key).expect("it was there");
-            if !dirs {
+            if !is_dir {
                 self.open.push(id);
             }
         }
@@ -274,15 +277,10 @@ impl Driver {
             RenameMode::NoReplace,
             RenameMode::Exchange,
         ][rng.below(4)];
-        self.rename_at((dir, &key), (new_dir, &new_key), mode);
+        self.rename_at(dir, &key, new_dir, &new_key, mode);
     }
 
-    fn rename_at(
-        &mut self,
-        (dir, key): (Id, &[u8]),
-        (new_dir, new_key): (Id, &[u8]),
-        mode: RenameMode,
-    ) {
+    fn rename_at(&mut self, dir: Id, key: &[u8], new_dir: Id, new_key: &[u8], mode: RenameMode) {
         let (at, new_at) = (self.ino(dir), self.ino(new_dir));
         let source = self.model.entries(dir).get(key).copied();
         let target = self.model.entries(new_dir).get(new_key).copied();
@@ -327,7 +325,7 @@ impl Driver {
         let expected = expected();
         let name = name::encode(key, Parent::root_if(dir == ROOT));
         let found = self.fs.vfs.rename(at, &name, new_at, &new_name, mode);
-        if Driver::agree(found, expected).is_none() || target == source {
+        if Driver::assert_same_outcome(found, expected).is_none() || target == source {
             return;
         }
         let source = self.model.unlink(dir, key).expect("it was there");

@@ -1,4 +1,4 @@
-//! Random operations that do not change one entry alone.
+//! Random operations that take several steps, or that involve more than one entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use super::Driver;
 use crate::common::rng::Rng;
 
 impl Driver {
-    /// Lists a directory with little room at a time, while entries come and go.
+    /// Lists a directory in small batches, while entries are added and removed.
     pub(super) fn read_while_changing(&mut self, rng: &mut Rng) {
         let dir = self.dir(rng);
         let at = self.ino(dir);
@@ -65,14 +65,14 @@ impl Driver {
                 let key = self.key(rng, dir);
                 steady.remove(&key);
                 match rng.below(4) {
-                    0 => self.remove_at(dir, &key, false),
-                    1 => self.remove_at(dir, &key, true),
+                    0 => self.remove_at(dir, &key, Kind::File),
+                    1 => self.remove_at(dir, &key, Kind::Directory),
                     2 => {
                         let new = self.key(rng, dir);
                         steady.remove(&new);
-                        self.rename_at((dir, &key), (dir, &new), RenameMode::Replace);
+                        self.rename_at(dir, &key, dir, &new, RenameMode::Replace);
                     }
-                    _ => self.create(rng, false),
+                    _ => self.create(rng, Kind::File),
                 }
             }
         }
@@ -82,7 +82,7 @@ impl Driver {
         }
     }
 
-    /// `rm -r` of what is in a directory.
+    /// Empties a random directory, and sometimes removes and recreates it.
     pub(super) fn clear(&mut self, rng: &mut Rng) {
         let dir = self.dir(rng);
         if dir == ROOT {
@@ -92,9 +92,8 @@ impl Driver {
         if let Some((above, key)) = self.model.parent.get(&dir).cloned()
             && rng.one_in(2)
         {
-            self.remove_at(above, &key, true);
+            self.remove_at(above, &key, Kind::Directory);
             if rng.one_in(2) {
-                // And made again.
                 let at = self.ino(above);
                 let (name, _) = self.name(above, &key);
                 if key.len() <= 255 {
@@ -116,33 +115,31 @@ impl Driver {
         for (key, id) in self.model.entries(dir).clone() {
             if self.model.is_dir(id) {
                 self.clear_dir(id);
-                self.remove_at(dir, &key, true);
+                self.remove_at(dir, &key, Kind::Directory);
             } else {
-                self.remove_at(dir, &key, false);
+                self.remove_at(dir, &key, Kind::File);
             }
         }
     }
 
-    /// Moves a file over another one, copies both contents back, and commits. Such a commit finds
-    /// nothing to do, though the files are other ones.
+    /// Moves a file over another one, copies both contents back, and commits. That commit has
+    /// nothing to write, although the inodes have changed.
     pub(super) fn undo_move_by_copies(&mut self, rng: &mut Rng) {
         let (Some((one, _)), Some((other, _))) = (self.file(rng), self.file(rng)) else {
             return;
         };
-        let (from, to) = (
-            self.model.parent[&one].clone(),
-            self.model.parent[&other].clone(),
-        );
-        if one == other || from.1.len() > 255 {
+        let (from_dir, from_key) = self.model.parent[&one].clone();
+        let (to_dir, to_key) = self.model.parent[&other].clone();
+        if one == other || from_key.len() > 255 {
             return;
         }
         if self.fs.vfs.pending_count().unwrap() > 0 {
             self.commit();
         }
         let contents = [one, other].map(|id| self.model.shown(id));
-        self.rename_at((from.0, &from.1), (to.0, &to.1), RenameMode::Replace);
-        self.create_at(from.0, from.1.clone(), false);
-        let copy = self.model.entries(from.0)[&from.1];
+        self.rename_at(from_dir, &from_key, to_dir, &to_key, RenameMode::Replace);
+        self.create_at(from_dir, from_key.clone(), Kind::File);
+        let copy = self.model.entries(from_dir)[&from_key];
         for (id, content) in [copy, one].into_iter().zip(contents) {
             let ino = self.ino(id);
             self.resize(id, ino, 0);
@@ -189,14 +186,18 @@ impl Driver {
         assert_eq!(self.fs.vfs.getattr(ino).unwrap().nlink, 0);
     }
 
-    /// The kernel closes and forgets: nothing that is linked may suffer.
+    /// Sends a FORGET, which must not affect any linked node.
     pub(super) fn forget(&mut self, rng: &mut Rng) {
         if !self.open.is_empty() && rng.one_in(2) {
             let id = self.open.remove(rng.below(self.open.len()));
             self.fs.vfs.forget(self.inos[&id]);
         } else {
-            let dirs = rng.one_in(2);
-            let all = self.model.linked(dirs);
+            let kind = if rng.one_in(2) {
+                Kind::Directory
+            } else {
+                Kind::File
+            };
+            let all = self.model.linked(kind);
             if !all.is_empty() {
                 let ino = self.ino(*rng.pick(&all));
                 self.fs.vfs.forget(ino);

@@ -1,9 +1,9 @@
-//! What the file system shows, holds and commits, beside what the model says.
+//! Comparisons of the file system's content, pending changes and commits with the model.
 
-use boltfs::overlay::{Ino, Selection};
+use boltfs::overlay::{Ino, Kind, Selection};
 use boltfs::view::name::{self, Parent};
 
-use super::super::{Model, ROOT, Told};
+use super::super::{Change, Model, ROOT};
 use super::Driver;
 use crate::common::fs::Fs;
 use crate::common::read::read;
@@ -11,7 +11,7 @@ use crate::common::read::read;
 impl Driver {
     /// Compares everything that can be seen.
     pub(super) fn check(&mut self) {
-        for dir in self.model.linked(true) {
+        for dir in self.model.linked(Kind::Directory) {
             let at = self.ino(dir);
             let (mut names, end) = self.fs.list(at, 7);
             end.unwrap();
@@ -35,10 +35,10 @@ impl Driver {
             }
         }
         if !self.ever_committed {
-            let mut told = Vec::new();
+            let mut changes = Vec::new();
             let pending = self.fs.vfs.pending(Selection::All, &mut |change| {
                 let p = change.pending;
-                told.push(Told {
+                changes.push(Change {
                     kind: p.kind,
                     path: p.path.to_vec(),
                     bucket: p.bucket,
@@ -49,12 +49,12 @@ impl Driver {
             });
             pending.unwrap();
             let expected = self.model.pending(&self.base);
-            for (told, expected) in told.iter().zip(&expected) {
-                assert_eq!(told, expected);
+            for (change, expected) in changes.iter().zip(&expected) {
+                assert_eq!(change, expected);
             }
-            assert_eq!(told.len(), expected.len());
+            assert_eq!(changes.len(), expected.len());
         }
-        // The tree as it was has not changed.
+        // The base view has not changed.
         let base = self.fs.at(".boltfs/base").unwrap();
         assert_eq!(
             self.fs.list(base, usize::MAX).0.len(),
@@ -65,9 +65,10 @@ impl Driver {
     /// Commits as a mount does: edits that cancel each other out write nothing.
     pub(super) fn commit(&mut self) {
         let expected = self.model.tree(&self.base, ROOT);
-        let found = match self.fs.vfs.settle().unwrap() {
-            true => read(&self.fs.disk.snapshot()).tree,
-            false => self.fs.commit(),
+        let found = if self.fs.vfs.settle().unwrap() {
+            read(&self.fs.disk.snapshot()).tree
+        } else {
+            self.fs.commit()
         };
         expected.assert_same(&found, "the database after the commit");
         // Until a commit has written, there is no earlier state to copy values back from.
@@ -81,8 +82,7 @@ impl Driver {
     pub(super) fn discard(&mut self) {
         let forgotten = self.fs.vfs.discard().unwrap();
         self.model = self.committed.clone();
-        // Nodes made since are gone, and the kernel forgets what it knew. Files whose content was
-        // dropped have new numbers.
+        // New nodes are gone, and files whose content was dropped have new inode numbers.
         let nodes = self.model.nodes.len();
         let is_same = |ino: Ino| self.fs.vfs.getattr(ino).is_ok();
         self.inos.retain(|id, ino| *id < nodes && is_same(*ino));
@@ -93,16 +93,16 @@ impl Driver {
         assert_eq!(self.fs.vfs.pending_count().unwrap(), 0);
     }
 
-    /// Kills the process: whoever mounts the database next finds every edit again.
+    /// Simulates a kill, and asserts that the recovered mount has every edit.
     pub(super) fn kill(&self) {
         let mut recovered = self.fs.recover();
-        let told = |fs: &Fs| {
-            let mut told = Vec::new();
+        let pending_lines = |fs: &Fs| {
+            let mut changes = Vec::new();
             let pending = fs.vfs.pending(Selection::All, &mut |change| {
-                told.push(change.pending.to_string())
+                changes.push(change.pending.to_string())
             });
             pending.unwrap();
-            told
+            changes
         };
         let model = Model {
             is_recovered: self.ever_committed,
@@ -110,7 +110,7 @@ impl Driver {
         };
         let expected = model.tree(&self.base, ROOT);
         if expected == self.model.tree(&self.base, ROOT) {
-            assert_eq!(told(&recovered), told(&self.fs));
+            assert_eq!(pending_lines(&recovered), pending_lines(&self.fs));
         }
         expected.assert_same(&recovered.commit(), "the database after recovery");
     }
