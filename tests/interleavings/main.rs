@@ -1,5 +1,5 @@
-//! Operations of the file system against each other, in orders that a scheduler chooses: at each
-//! lock another thread may go on. It finds a deadlock as well.
+//! Concurrent file system operations under shuttle's scheduler, which can switch threads at each
+//! lock and also detects deadlocks.
 //!
 //! Run it with `cargo test --features shuttle --test interleavings`.
 
@@ -17,11 +17,11 @@ use shuttle::thread;
 
 use common::fs::{Fs, bucket, database, options, tree, value};
 
-/// Orders that are tried of each kind.
-const ORDERS: usize = 1500;
+/// The number of schedules that each scheduler tries.
+const SCHEDULES: usize = 1500;
 
-/// Faults are made for the whole process, so one test at a time.
-static ALONE: std::sync::Mutex<()> = std::sync::Mutex::new(());
+/// Injected faults are global to the process, so only one test may run at a time.
+static SERIAL: std::sync::Mutex<()> = std::sync::Mutex::new(());
 
 static DATABASE: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let b = bucket([("k", value("value")), ("other", value("other"))]);
@@ -35,14 +35,14 @@ fn mounted() -> Fs {
 }
 
 fn explore(scenario: fn()) {
-    shuttle::check_random(scenario, ORDERS);
-    // Few switches at places that are chosen: finds what needs them just there.
-    shuttle::check_pct(scenario, ORDERS, 3);
+    shuttle::check_random(scenario, SCHEDULES);
+    // The PCT scheduler makes few switches, and finds bugs that need them at specific places.
+    shuttle::check_pct(scenario, SCHEDULES, 3);
 }
 
-/// The scenario passes in all orders, and one of them fails once the mend is taken out.
-fn finds(fault: Fault, scenario: fn()) {
-    let _alone = ALONE.lock().unwrap_or_else(|e| e.into_inner());
+/// Asserts that `scenario` passes in all schedules, and fails in one if `fault` is injected.
+fn assert_detects(fault: Fault, scenario: fn()) {
+    let _serial = SERIAL.lock().unwrap_or_else(|e| e.into_inner());
     LazyLock::force(&DATABASE);
     Fault::make(None);
     explore(scenario);
@@ -52,7 +52,7 @@ fn finds(fault: Fault, scenario: fn()) {
     assert!(found.is_err(), "{fault:?} is found");
 }
 
-fn forget_beside_discard() {
+fn forget_during_discard() {
     let mut fs = mounted();
     let ino = fs.save("b/k", "committed").unwrap();
     fs.commit_unchecked();
@@ -80,27 +80,27 @@ fn forget_beside_discard() {
 
 // Proves C7.
 #[test]
-fn a_discard_beside_forget_keeps_what_was_committed() {
-    finds(Fault::DropInTwoSteps, forget_beside_discard);
+fn a_discard_racing_with_forget_keeps_committed_content() {
+    assert_detects(Fault::DropInTwoSteps, forget_during_discard);
 }
 
-/// What the kernel learns of the file when it looks it up.
-fn known(fs: &Fs) -> Attr {
+/// Returns the attributes that a lookup of `b/k` gives the kernel.
+fn lookup(fs: &Fs) -> Attr {
     let b = fs.at("b").unwrap();
     fs.vfs.lookup(b, b"k").unwrap()
 }
 
-/// The kernel appends where it thinks that the file ends.
-fn append_beside_discard() {
+/// The kernel appends at its cached size of the file.
+fn append_during_discard() {
     let fs = Arc::new(mounted());
     let appends = {
         let fs = Arc::clone(&fs);
         thread::spawn(move || {
-            let mut file = known(&fs);
+            let mut file = lookup(&fs);
             for _ in 0..3 {
                 match fs.vfs.write(file.ino, file.size, b"more") {
                     Ok(()) => file.size += 4,
-                    Err(Error::Stale) => file = known(&fs),
+                    Err(Error::Stale) => file = lookup(&fs),
                     Err(e) => panic!("{e:?}"),
                 }
             }
@@ -119,21 +119,21 @@ fn append_beside_discard() {
 
 // Proves C7.
 #[test]
-fn nothing_lands_where_content_was_discarded() {
-    finds(Fault::OldNumber, append_beside_discard);
+fn an_append_racing_with_a_discard_leaves_no_hole() {
+    assert_detects(Fault::OldNumber, append_during_discard);
 }
 
-fn told(fs: &Fs) -> Vec<String> {
-    let mut told = Vec::new();
-    let each = &mut |change: boltfs::overlay::Change<'_>| told.push(change.pending.to_string());
+fn pending_lines(fs: &Fs) -> Vec<String> {
+    let mut lines = Vec::new();
+    let each = &mut |change: boltfs::overlay::Change<'_>| lines.push(change.pending.to_string());
     fs.vfs.pending(Selection::All, each).unwrap();
-    told
+    lines
 }
 
-/// A thread that does this with the file system.
-fn spawn(fs: &Arc<Fs>, what: impl FnOnce(&Fs) + Send + 'static) -> thread::JoinHandle<()> {
+/// Runs `work` on the file system in a new thread.
+fn spawn(fs: &Arc<Fs>, work: impl FnOnce(&Fs) + Send + 'static) -> thread::JoinHandle<()> {
     let fs = Arc::clone(fs);
-    thread::spawn(move || what(&fs))
+    thread::spawn(move || work(&fs))
 }
 
 fn all_at_once() {
@@ -143,10 +143,10 @@ fn all_at_once() {
     let threads = [
         spawn(&fs, move |fs| {
             let written = fs.vfs.write(k, 5, b"1");
-            // Discarded meanwhile, the file has another number.
+            // After a discard the file has another inode number.
             let _ = written.and_then(|()| fs.vfs.write(k, 6, b"2"));
             let made = fs.vfs.create(c, b"new", 0o644, 0, 0).unwrap();
-            // Discarded meanwhile, it is no more.
+            // After a discard the file no longer exists.
             let _ = fs.vfs.write(made.ino, 0, b"new");
         }),
         spawn(&fs, move |fs| {
@@ -166,7 +166,7 @@ fn all_at_once() {
             fs.vfs.readdir(b, 0, &mut |_| true).unwrap();
             fs.vfs.readdir(Ino::ROOT, 0, &mut |_| true).unwrap();
             fs.vfs.pending_count().unwrap();
-            // Discarded meanwhile, the file has another number.
+            // After a discard the file has another inode number.
             let read = fs.read("b/k");
             let is_right = |content: Vec<u8>| content.starts_with(b"value");
             assert!(matches!(read, Err(Error::Stale)) || is_right(read.unwrap()));
@@ -180,14 +180,14 @@ fn all_at_once() {
         ["value", "value1", "value2", "value12"].contains(&&content[..]),
         "{content}"
     );
-    // What is pending is what the journal makes of the database as it is committed.
-    assert_eq!(told(&fs.recover()), told(&fs));
+    // A replay of the journal over the committed database gives the same pending changes.
+    assert_eq!(pending_lines(&fs.recover()), pending_lines(&fs));
 }
 
 // Proves C7.
 #[test]
-fn all_operations_at_once_end_and_are_in_the_journal() {
-    let _alone = ALONE.lock().unwrap_or_else(|e| e.into_inner());
+fn concurrent_operations_terminate_and_are_journaled() {
+    let _serial = SERIAL.lock().unwrap_or_else(|e| e.into_inner());
     LazyLock::force(&DATABASE);
     explore(all_at_once);
 }

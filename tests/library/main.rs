@@ -7,8 +7,9 @@ use std::io::ErrorKind;
 use boltfs::bolt::{Db, Error};
 
 #[test]
-fn a_database_is_made_changed_and_read() -> Result<(), Box<dyn std::error::Error>> {
-    let path = std::env::temp_dir().join(format!("boltfs-library-{}", std::process::id()));
+fn a_database_is_created_updated_and_read() -> Result<(), Box<dyn std::error::Error>> {
+    let directory = tempfile::tempdir()?;
+    let path = directory.path().join("db");
     let mut db = Db::create(&path)?;
     let has_kind =
         |opened, kind| matches!(opened, Err(Error::Io { source, .. }) if source.kind() == kind);
@@ -30,6 +31,6 @@ fn a_database_is_made_changed_and_read() -> Result<(), Box<dyn std::error::Error
     assert!(db.check().is_sound());
     drop(db);
     assert_eq!(Db::open_read_only(&path)?.snapshot().meta().txid, 3);
-    std::fs::remove_file(path)?;
+
     Ok(())
 }

@@ -31,9 +31,9 @@ fn assert_range(bucket: Bucket<'_>, all: &BTreeSet<Vec<u8>>, bounds: [Bound<&[u8
 
 #[test]
 fn a_range_has_the_keys_within_its_bounds_in_both_directions() {
-    let path = std::env::temp_dir().join(format!("boltfs-range-{}", std::process::id()));
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("db");
     let mut db = Db::create(&path).unwrap();
-    std::fs::remove_file(path).unwrap();
     // Long keys make a tree of several levels.
     let key = |n: usize| format!("{n:03}{}", "-".repeat(600)).into_bytes();
     for count in [0, 1, 100] {

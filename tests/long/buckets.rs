@@ -1,18 +1,17 @@
-//! Many buckets: beside each other, and inside each other.
+//! Many sibling buckets, and deeply nested buckets, in a real mount.
 
 use std::fs::{self, File};
 use std::path::Path;
 use std::time::Instant;
 
-use nix::fcntl::{OFlag, openat};
-use nix::sys::stat::{Mode, mkdirat};
+use rustix::fs::{Mode, OFlags, mkdirat, openat};
 
 use super::load::{database, memory};
 
 use crate::common::{Mount, Oracle, TempDir, Tree};
 
 #[test]
-fn twenty_thousand_buckets_beside_each_other() {
+fn twenty_thousand_sibling_buckets() {
     const BUCKETS: u32 = 20_000;
     let dir = TempDir::new("buckets");
     let database = database(&dir, &Tree::default());
@@ -34,10 +33,11 @@ fn twenty_thousand_buckets_beside_each_other() {
     Oracle::shared().assert_sound(&database);
 }
 
-/// No other program inherits it.
-const DIRECTORY: OFlag = OFlag::O_DIRECTORY.union(OFlag::O_CLOEXEC);
+/// The flags for opening a directory. Processes that other tests start must not inherit it.
+const DIRECTORY: OFlags = OFlags::DIRECTORY.union(OFlags::CLOEXEC);
 
-/// How deep the buckets called `n` go below `directory`, by relative steps: no path is as long.
+/// Returns the depth of the buckets named `n` below `directory`. Uses `openat`, because the path
+/// would exceed `PATH_MAX`.
 fn depth(directory: &Path) -> u32 {
     let mut at = File::open(directory).expect("it opens");
     let mut depth = 0;
@@ -49,7 +49,7 @@ fn depth(directory: &Path) -> u32 {
 }
 
 #[test]
-fn twenty_thousand_buckets_inside_each_other() {
+fn twenty_thousand_nested_buckets() {
     const NESTED: u32 = 20_000;
     let dir = TempDir::new("nested");
     let database = database(&dir, &Tree::default());
@@ -64,15 +64,15 @@ fn twenty_thousand_buckets_inside_each_other() {
     let mount = Mount::new(&database, &[]);
     let mut at = File::open(mount.path()).expect("it opens");
     for _ in 0..NESTED {
-        mkdirat(&at, "n", Mode::from_bits_truncate(0o755)).expect("it can be made");
+        mkdirat(&at, "n", Mode::from_raw_mode(0o755)).expect("it can be made");
         at = openat(&at, "n", DIRECTORY, Mode::empty())
             .expect("it opens")
             .into();
     }
     drop(at);
     step("made", &mount);
-    let look = |mount: &Mount| {
-        // One line a bucket, of a path that nobody can open the end.
+    let inspect = |mount: &Mount| {
+        // Each bucket has one line, in which the path is shortened.
         let pending = fs::read_to_string(mount.join(".boltfs/pending")).expect("it is text");
         assert_eq!(pending.lines().count(), NESTED as usize);
         assert!(pending.len() < 40 << 20, "{}", pending.len());
@@ -85,7 +85,7 @@ fn twenty_thousand_buckets_inside_each_other() {
             NESTED.to_string()
         );
     };
-    look(&mount);
+    inspect(&mount);
     step("pending, status, diff, find", &mount);
     let report = mount.umount();
     assert!(report.contains("20000 buckets added"), "{report}");

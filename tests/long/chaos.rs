@@ -1,6 +1,5 @@
-//! Mounts that are made, edited, stopped, continued and ended in every way, several at a time, each
-//! over and over: what was answered, and not discarded by its own user, is in the database. bbolt
-//! judges.
+//! Several concurrent mounts are repeatedly edited, stopped, resumed and ended in every possible
+//! way. bbolt must then read every edit that was acknowledged and not discarded.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -9,8 +8,7 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::common::Oracle;
 use crate::common::case::{Case, signal};
@@ -19,40 +17,40 @@ use crate::common::process::{is_root, run};
 use crate::common::rng::{Rng, seeded};
 use crate::common::tree::Node;
 
-/// Rounds in all.
+/// The total number of rounds.
 const ROUNDS: usize = 300;
 
-/// Mounts at a time.
+/// The number of concurrent mounts.
 const MOUNTS: usize = 3;
 
-/// Keys that are edited: few, so that edits meet.
+/// The number of keys. With few keys, edits often affect the same one.
 const KEYS: usize = 12;
 
-/// What is in the bucket.
+/// The keys and values of the bucket.
 type Content = BTreeMap<String, Vec<u8>>;
 
-/// How a mount comes to its end.
+/// A way to end a mount.
 #[derive(Clone, Copy, Debug)]
 enum End {
     /// `boltfs umount`.
     Umount,
     /// `boltfs umount --discard`.
     Discard,
-    /// umount(8), which does not ask the program; only root can.
+    /// umount(8), which bypasses boltfs and needs root.
     Plain,
     /// `fusermount3 -u`.
     Fusermount,
-    /// SIGTERM to the process that serves.
+    /// SIGTERM to the daemon.
     Terminate,
     /// SIGTERM while a file is open, which is written to later.
     TerminateBusy,
-    /// Out of the directory tree while a file is open, which is written to and closed later.
+    /// A lazy unmount while a file is open, which is written to and closed later.
     Lazy,
-    /// SIGKILL to the process that serves, and `--recover`.
+    /// SIGKILL to the daemon, and then `--recover`.
     Kill,
-    /// `fusermount3 -u` while the process that serves is stopped. Before it goes on another
-    /// database is mounted, which gets the device number of this one, and unmounted.
-    Overtaken,
+    /// `fusermount3 -u` while the daemon is stopped. Before it resumes, another database is mounted
+    /// with the same device number, and unmounted.
+    DeviceReused,
 }
 
 const ENDS: [End; 9] = [
@@ -64,61 +62,61 @@ const ENDS: [End; 9] = [
     End::TerminateBusy,
     End::Lazy,
     End::Kill,
-    End::Overtaken,
+    End::DeviceReused,
 ];
 
-/// One database, and what must be in it.
-struct Player {
+/// One database, and the model of its content.
+struct Worker {
     case: Case,
     rng: Rng,
-    /// What is committed.
+    /// The committed content.
     stored: Content,
-    /// What the mount shows.
+    /// The content that the mount must show.
     staged: Content,
-    /// What happened in this round, for the message of a failure.
-    story: Vec<String>,
-    /// Each value that is written is another one.
+    /// The steps of this round, for the message of a failure.
+    steps: Vec<String>,
+    /// A counter that makes each written value unique.
     values: u64,
 }
 
 // Proves T30.
 #[test]
 fn acknowledged_edits_survive_every_end_of_a_mount() {
-    // One seed is one chaos of several mounts: BOLTFS_SEED plays it again.
+    // One seed determines all mounts, so that BOLTFS_SEED repeats the whole run.
     seeded(1, |seed, _| {
         thread::scope(|scope| {
-            for player in 0..MOUNTS {
-                let rng = Rng::new(seed.wrapping_add(player as u64 * 7919));
-                let play = move || {
-                    let mut player = Player::new(rng);
+            for worker in 0..MOUNTS {
+                let rng = Rng::new(seed.wrapping_add(worker as u64 * 7919));
+                let work = move || {
+                    let mut worker = Worker::new(rng);
                     for _ in 0..ROUNDS / MOUNTS {
-                        player.round();
+                        worker.round();
                     }
                 };
-                let name = format!("player {player}");
-                let started = thread::Builder::new().name(name).spawn_scoped(scope, play);
+                let name = format!("worker {worker}");
+                let started = thread::Builder::new().name(name).spawn_scoped(scope, work);
                 started.expect("a thread can be started");
             }
         });
     });
 }
 
-impl Player {
-    fn new(rng: Rng) -> Player {
+impl Worker {
+    fn new(rng: Rng) -> Worker {
         let stored = Content::from([("k".to_owned(), b"value".to_vec())]);
-        Player {
+        Worker {
             case: Case::new(),
             rng,
             staged: stored.clone(),
             stored,
-            story: Vec::new(),
+            steps: Vec::new(),
             values: 0,
         }
     }
 
-    /// From a mount to its end, and what bbolt says.
+    /// Mounts, edits, ends the mount, and verifies the database with bbolt.
     fn round(&mut self) {
-        self.story.clear();
+        self.steps.clear();
         self.mount(&[]);
         self.edit();
         let mut end = *self.rng.pick(&ENDS);
@@ -132,26 +130,30 @@ impl Player {
             stopper.join().expect("it stops and continues");
         }
         self.case.await_end();
-        self.judge();
+        self.verify();
+    }
+
+    fn daemon(&self) -> Pid {
+        Pid::from_raw(self.case.daemon()).expect("a process ID is not 0")
     }
 
     fn note(&mut self, what: impl Into<String>) {
-        self.story.push(what.into());
+        self.steps.push(what.into());
     }
 
     fn mount(&mut self, options: &[&str]) {
         let words = [options, &["db", "mnt"]].concat();
         let output = self.case.boltfs(&words);
-        assert!(output.is_success(), "{output}\n{}", self.tale());
+        assert!(output.is_success(), "{output}\n{}", self.history());
         assert!(
             self.case.mount_entry().is_some(),
             "{output}\n{}",
-            self.tale()
+            self.history()
         );
-        assert_eq!(self.shown(), self.staged, "{}", self.tale());
+        assert_eq!(self.shown(), self.staged, "{}", self.history());
     }
 
-    /// What the mount shows.
+    /// Reads the content of the bucket through the mount.
     fn shown(&self) -> Content {
         let entries = fs::read_dir(self.case.join("mnt/b")).expect("the bucket is there");
         entries
@@ -171,7 +173,7 @@ impl Player {
     fn value(&mut self) -> Vec<u8> {
         self.values += 1;
         let mut value = format!("value {} ", self.values).into_bytes();
-        // Long ones too, which do not stay in memory.
+        // Some values are too long to be kept in memory.
         let more = match self.rng.below(8) {
             0 => self.rng.range(4096, 300_000),
             _ => self.rng.below(100),
@@ -180,7 +182,7 @@ impl Player {
         value
     }
 
-    /// Some edits, each answered before the next one.
+    /// Makes some random edits, one after the other.
     fn edit(&mut self) {
         for _ in 0..self.rng.range(1, 12) {
             let key = format!("key{}", self.rng.below(KEYS));
@@ -222,23 +224,24 @@ impl Player {
     fn control(&mut self, word: &str) {
         self.note(word);
         let written = fs::write(self.case.join("mnt/.boltfs/control"), word);
-        assert!(written.is_ok(), "{word}: {written:?}\n{}", self.tale());
+        assert!(written.is_ok(), "{word}: {written:?}\n{}", self.history());
     }
 
-    /// Stops the process that serves and has it go on, a few times, on a thread of its own.
+    /// Starts a thread that stops and resumes the daemon a few times.
     fn stop_and_continue(&mut self) -> thread::JoinHandle<()> {
-        let server = Pid::from_raw(self.case.daemon());
+        let daemon = self.daemon();
         let times = self.rng.range(1, 4);
         let pauses: Vec<u64> = (0..2 * times).map(|_| self.rng.below(40) as u64).collect();
         self.note(format!("stopped {times} times"));
         thread::spawn(move || {
             for pause in pauses.chunks(2) {
-                // It may have ended, and in this short time no other process has its number.
-                if kill(server, Signal::SIGSTOP).is_err() {
+                // The daemon may have exited. Its process ID is not reused within such a short
+                // time.
+                if kill_process(daemon, Signal::STOP).is_err() {
                     return;
                 }
                 thread::sleep(Duration::from_millis(pause[0]));
-                let _ = kill(server, Signal::SIGCONT);
+                let _ = kill_process(daemon, Signal::CONT);
                 thread::sleep(Duration::from_millis(pause[1]));
             }
         })
@@ -279,12 +282,11 @@ impl Player {
                 drop(open);
             }
             End::Kill => self.kill_and_recover(),
-            End::Overtaken => self.be_overtaken(),
+            End::DeviceReused => self.reuse_device_number(),
         }
     }
 
-    /// Runs a program that must succeed: at most once again where another process has looked at the
-    /// mount at that moment.
+    /// Runs a program that must succeed. Retries while another process keeps the mount busy.
     fn succeed(&mut self, program: &str, words: &[&str]) {
         for _ in 0..100 {
             let output = run(self.case.command(program).args(words));
@@ -294,14 +296,14 @@ impl Player {
             let busy = ["busy", "in use"]
                 .iter()
                 .any(|word| output.stderr.contains(word));
-            assert!(busy, "{output}\n{}", self.tale());
+            assert!(busy, "{output}\n{}", self.history());
             self.note(format!("{program}: busy"));
             thread::sleep(Duration::from_millis(20));
         }
-        panic!("{program} {words:?}: busy for ever\n{}", self.tale());
+        panic!("{program} {words:?}: busy for ever\n{}", self.history());
     }
 
-    /// A key that is open for writing.
+    /// Creates a key, and returns it with its open file.
     fn open(&mut self) -> (String, File) {
         let key = format!("late{}", self.rng.below(3));
         let first = self.value();
@@ -311,12 +313,12 @@ impl Player {
         (key, open)
     }
 
-    /// Writes to an open file of a mount that is ending: what is answered counts.
+    /// Writes to an open file of a mount that is ending. Acknowledged bytes must be committed.
     fn write_late(&mut self, key: &str, open: &mut File) {
         let more = [b" late ", &self.value()[..]].concat();
-        let answered = open.write(&more);
-        self.note(format!("late write: {answered:?}"));
-        if let Ok(length) = answered
+        let written = open.write(&more);
+        self.note(format!("late write: {written:?}"));
+        if let Ok(length) = written
             && let Some(value) = self.staged.get_mut(key)
         {
             value.extend_from_slice(&more[..length]);
@@ -325,24 +327,24 @@ impl Player {
     }
 
     fn kill_and_recover(&mut self) {
-        let server = self.case.daemon().to_string();
-        signal("KILL", &server);
+        let daemon = self.case.daemon().to_string();
+        signal("KILL", &daemon);
         self.case.await_unlocked();
-        // Takes the dead mount away, and says that something is left.
+        // `umount` removes the dead mount, and exits with 1.
         let output = self.case.boltfs(&["umount", "mnt"]);
-        assert_eq!(output.code(), Some(1), "{output}\n{}", self.tale());
-        assert_eq!(self.content(), self.stored, "killed\n{}", self.tale());
-        // Where all was committed there is no journal, which is warned about and nothing else.
+        assert_eq!(output.code(), Some(1), "{output}\n{}", self.history());
+        assert_eq!(self.content(), self.stored, "killed\n{}", self.history());
+        // If everything was committed there is no journal, and `--recover` only warns.
         self.mount(&["--recover"]);
         self.succeed(BOLTFS, &["umount", "mnt"]);
         self.stored = self.staged.clone();
     }
 
-    /// Unmounts while the process that serves is stopped. Another mount comes and goes before it
-    /// goes on.
-    fn be_overtaken(&mut self) {
-        let server = Pid::from_raw(self.case.daemon());
-        let _ = kill(server, Signal::SIGSTOP);
+    /// Unmounts while the daemon is stopped, and mounts and unmounts another database before it
+    /// resumes.
+    fn reuse_device_number(&mut self) {
+        let daemon = self.daemon();
+        let _ = kill_process(daemon, Signal::STOP);
         self.succeed("fusermount3", &["-u", "mnt"]);
         self.stored = self.staged.clone();
         let (next, point) = (self.case.join("next.db"), self.case.join("next"));
@@ -350,35 +352,36 @@ impl Player {
         self.succeed(BOLTFS, &["--create", "next.db", "next"]);
         fs::create_dir(point.join("b")).expect("a bucket can be made");
         let discard = self.rng.one_in(2);
-        self.note(format!("overtaken, discard: {discard}"));
-        // The unmount need not wait for it. One that does can go on then, and is found out.
+        self.note(format!("device reused, discard: {discard}"));
+        // The second unmount must not depend on the stopped daemon. Resuming that daemon after a
+        // delay turns a hang into a failed assertion.
         let waker = thread::spawn(move || {
             thread::sleep(Duration::from_millis(300));
-            let _ = kill(server, Signal::SIGCONT);
+            let _ = kill_process(daemon, Signal::CONT);
         });
         let words = ["umount", "next", "--discard"];
         self.succeed(BOLTFS, &words[..if discard { 3 } else { 2 }]);
         waker.join().expect("it goes on");
         let content = Oracle::shared().dump(&next).expect("bbolt reads it");
-        assert_eq!(content.nodes.is_empty(), discard, "{}", self.tale());
+        assert_eq!(content.nodes.is_empty(), discard, "{}", self.history());
         fs::remove_file(&next).expect("the other database can be removed");
         fs::remove_dir(&point).expect("nothing is mounted there");
     }
 
-    /// What bbolt reads.
+    /// Returns the content of the bucket as bbolt reads it.
     fn content(&self) -> Content {
         let content = self.case.content();
         let Some(Node::Bucket(bucket)) = content.nodes.get(&b"b"[..]) else {
-            panic!("the bucket is gone\n{}", self.tale());
+            panic!("the bucket is gone\n{}", self.history());
         };
         let value = |(key, node): (&Vec<u8>, &Node)| match node {
             Node::Value(value) => (String::from_utf8_lossy(key).into_owned(), value.clone()),
-            Node::Bucket(_) => panic!("nobody has made a bucket\n{}", self.tale()),
+            Node::Bucket(_) => panic!("nobody has made a bucket\n{}", self.history()),
         };
         bucket.nodes.iter().map(value).collect()
     }
 
-    fn judge(&mut self) {
+    fn verify(&mut self) {
         let content = self.content();
         let lengths = |content: &Content| -> Vec<(String, usize)> {
             content
@@ -391,21 +394,21 @@ impl Player {
             "bbolt reads {:?}\nnot {:?}\n{}",
             lengths(&content),
             lengths(&self.stored),
-            self.tale()
+            self.history()
         );
         self.staged = self.stored.clone();
     }
 
-    fn tale(&self) -> String {
+    fn history(&self) -> String {
         format!(
             "in {}: {}",
             self.case.dir().display(),
-            self.story.join("; ")
+            self.steps.join("; ")
         )
     }
 }
 
-/// Text is shown with a newline at its end that is not stored.
+/// Removes a final newline.
 fn without_newline(mut shown: Vec<u8>) -> Vec<u8> {
     if shown.last() == Some(&b'\n') {
         shown.pop();

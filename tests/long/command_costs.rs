@@ -9,9 +9,9 @@ use std::fs;
 use crate::common::case::Case;
 use crate::common::fs::{database, tree, value};
 use crate::common::tree::{Node, Tree};
-use crate::mutations::memory::{allocations_in, most_in};
+use crate::mutations::memory::{allocations_in, peak_in};
 
-/// What one command took.
+/// The cost of one command.
 #[derive(Debug)]
 struct Cost {
     allocations: usize,
@@ -22,7 +22,7 @@ struct Cost {
 #[track_caller]
 fn cost(status: u8, args: &[&dyn AsRef<OsStr>]) -> Cost {
     let args: Vec<OsString> = args.iter().map(|arg| arg.as_ref().to_owned()).collect();
-    let run = || most_in(|| boltfs::cli::run_first(&args));
+    let run = || peak_in(|| boltfs::cli::run_first(&args));
     let ((ended_with, peak_bytes), allocations) = allocations_in(run);
     assert_eq!(ended_with, status, "{args:?}");
     Cost {

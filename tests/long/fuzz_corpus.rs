@@ -1,6 +1,5 @@
-//! What the fuzzers of `tests/fuzz` have found worth keeping, replayed through the same functions:
-//! inputs that reach every part of a target, and those that once broke a promise. `scripts/fuzz`
-//! looks for more.
+//! Replays the corpus and the regression inputs of `tests/fuzz` through the fuzz targets.
+//! `scripts/fuzz` searches for new inputs.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -9,17 +8,17 @@ use std::time::{Duration, Instant};
 
 use crate::targets;
 
-/// Far more than any input takes, on any machine, however busy.
+/// The time limit for one input, which only a hang should reach.
 const LIMIT: Duration = Duration::from_secs(300);
 
 fn replay(target: &str, run: fn(&[u8])) {
     let fuzz = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fuzz");
     let mut inputs: Vec<PathBuf> = Vec::new();
-    for kept in ["corpus", "regressions"] {
-        let directory = fuzz.join(kept).join(target);
+    for collection in ["corpus", "regressions"] {
+        let directory = fuzz.join(collection).join(target);
         let entries = match fs::read_dir(&directory) {
-            // A target that never broke a promise has no directory of regressions.
-            Err(e) if e.kind() == ErrorKind::NotFound && kept == "regressions" => continue,
+            // A target that has never failed has no regression directory.
+            Err(e) if e.kind() == ErrorKind::NotFound && collection == "regressions" => continue,
             other => other.unwrap_or_else(|e| panic!("cannot read {}: {e}", directory.display())),
         };
         inputs.extend(entries.map(|entry| entry.expect("an entry").path()));
@@ -28,7 +27,7 @@ fn replay(target: &str, run: fn(&[u8])) {
     let mut slowest = Duration::ZERO;
     for path in &inputs {
         let input = fs::read(path).expect("an input can be read");
-        let guard = Named(path);
+        let guard = InputGuard(path);
         let started = Instant::now();
         run(&input);
         drop(guard);
@@ -43,10 +42,10 @@ fn replay(target: &str, run: fn(&[u8])) {
     assert!(inputs.len() > 20, "the corpus is gone");
 }
 
-/// Says which input it was.
-struct Named<'a>(&'a Path);
+/// Prints the path of the input if the test panics.
+struct InputGuard<'a>(&'a Path);
 
-impl Drop for Named<'_> {
+impl Drop for InputGuard<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("input: {}", self.0.display());

@@ -1,6 +1,5 @@
-//! What a person does a hundred thousand times over must take a hundred thousand times as long, not
-//! the square of it. Each case takes about a second; were it quadratic, it would take many minutes,
-//! and the patience below would end it.
+//! Operations that are repeated 100,000 times must take linear time. Each case needs about a
+//! second; a quadratic one would need many minutes, and exceed the timeout.
 
 use std::sync::mpsc;
 use std::thread;
@@ -13,20 +12,20 @@ use boltfs::view::name::{self, Parent};
 
 const MANY: usize = 100_000;
 
-/// Runs `work`, and fails the test if it is not over when patience is.
+/// Runs `work`, and fails the test if it takes longer than [`PATIENCE`].
 pub fn in_time(work: impl FnOnce() + Send + 'static) {
-    let (over, wait) = mpsc::channel();
+    let (finished, wait) = mpsc::channel();
     let worker = thread::spawn(move || {
         work();
-        let _ = over.send(());
+        let _ = finished.send(());
     });
     match wait.recv_timeout(PATIENCE) {
-        Err(mpsc::RecvTimeoutError::Timeout) => panic!("not over after {PATIENCE:?}"),
+        Err(mpsc::RecvTimeoutError::Timeout) => panic!("not finished after {PATIENCE:?}"),
         Ok(()) | Err(mpsc::RecvTimeoutError::Disconnected) => worker.join().expect("it succeeds"),
     }
 }
 
-/// A bucket `b` with [`MANY`] keys, by `key`.
+/// Returns a bucket `b` with [`MANY`] keys, which `key` generates.
 fn full(key: impl Fn(usize) -> Vec<u8>) -> Tree {
     let nodes = (0..MANY).map(|n| (key(n), Node::Value(b"value".to_vec())));
     let b = Tree {
@@ -40,15 +39,15 @@ fn number(n: usize) -> Vec<u8> {
     format!("key-{n:06}").into_bytes()
 }
 
-/// The first `room` names of `dir` behind `cookie`, and where they end.
-fn names(fs: &Fs, dir: Ino, cookie: u64, room: usize) -> (Vec<Vec<u8>>, u64) {
+/// Returns up to `batch_size` names of `dir` after `cookie`, and the next cookie.
+fn names(fs: &Fs, dir: Ino, cookie: u64, batch_size: usize) -> (Vec<Vec<u8>>, u64) {
     let (mut names, mut end) = (Vec::new(), cookie);
     let listed = fs.vfs.readdir(dir, cookie, &mut |entry| {
         end = entry.cookie;
         if entry.name != b"." && entry.name != b".." {
             names.push(entry.name.to_vec());
         }
-        names.len() < room
+        names.len() < batch_size
     });
     listed.expect("it can be listed");
     (names, end)
@@ -73,7 +72,7 @@ fn a_directory_that_is_emptied_while_it_is_read() {
 }
 
 #[test]
-fn a_directory_whose_first_entry_is_taken_out_until_there_is_none() {
+fn a_directory_that_is_emptied_from_its_start() {
     in_time(|| {
         let fs = Fs::new(&full(number));
         let dir = fs.at("b").expect("it is there");
@@ -150,7 +149,7 @@ fn long_names_that_share_a_prefix() {
 }
 
 #[test]
-fn buckets_made_inside_each_other_and_beside_each_other() {
+fn many_nested_and_sibling_buckets() {
     in_time(|| {
         let mut fs = Fs::new(&tree([("b", bucket([]))]));
         let mut dir = fs.at("b").expect("it is there");

@@ -1,7 +1,8 @@
-//! A lot at once: many operations, many processes, many keys, one large value.
-//! The server's own memory is printed, and bounded by what was staged, not by what was looked at.
+//! Stress tests of a real mount: many operations, processes and keys, and one large value. The
+//! daemon's memory may grow with the staged edits, but not with what was only read.
 
 use std::fs::{self, File, OpenOptions};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::Command;
@@ -14,7 +15,7 @@ use crate::common::{Bulk, Mount, Node, Options, Oracle, Rng, TempDir, Tree};
 /// Anonymous memory of the process that serves `mount`, in MiB.
 pub fn memory(mount: &Mount) -> u64 {
     let pid = mount.processes()[0];
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the server runs");
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the daemon runs");
     let line = status
         .lines()
         .find_map(|line| line.strip_prefix("RssAnon:"));
@@ -44,15 +45,17 @@ fn one_bucket(values: &[(&str, &[u8])]) -> Tree {
     tree
 }
 
-/// One random operation on `len` bytes at `at` of a file that should hold `model`.
+/// Makes one random operation on the bytes `range` of a file, and of its `model`.
 #[allow(unsafe_code)]
 fn operate(
     rng: &mut Rng,
-    (path, file): (&Path, &File),
+    path: &Path,
+    file: &File,
     model: &mut Vec<u8>,
-    (at, len): (usize, usize),
+    range: Range<usize>,
     number: usize,
 ) {
+    let (at, len) = (range.start, range.len());
     match rng.below(16) {
         0..=5 => {
             let mut buffer = vec![0; len];
@@ -102,7 +105,7 @@ fn operate(
 #[test]
 fn a_million_random_reads_writes_truncations_and_maps_of_one_value() {
     const OPERATIONS: usize = 1_000_000;
-    const MOST: usize = 256 << 10;
+    const MAX_SIZE: usize = 256 << 10;
     seeded(1, |_, rng| {
         let dir = TempDir::new("fsx");
         let database = database(&dir, &one_bucket(&[("value", b"")]));
@@ -115,11 +118,11 @@ fn a_million_random_reads_writes_truncations_and_maps_of_one_value() {
             .expect("it opens");
         let mut model: Vec<u8> = Vec::new();
         for number in 0..OPERATIONS {
-            // Small ones mostly: a million large ones would only measure memory.
-            let room = if rng.one_in(500) { MOST } else { 4 << 10 };
-            let at = rng.below(MOST - 1);
-            let len = rng.range(1, room.min(MOST - at));
-            operate(rng, (&path, &file), &mut model, (at, len), number);
+            // Most operations are small: large ones would only measure memory bandwidth.
+            let max_len = if rng.one_in(500) { MAX_SIZE } else { 4 << 10 };
+            let at = rng.below(MAX_SIZE - 1);
+            let len = rng.range(1, max_len.min(MAX_SIZE - at));
+            operate(rng, &path, &file, &mut model, at..at + len, number);
         }
         println!("fsx: {OPERATIONS} operations, {} MiB", memory(&mount));
         assert!(memory(&mount) < 64, "a value of 256 KiB was edited");
@@ -130,8 +133,8 @@ fn a_million_random_reads_writes_truncations_and_maps_of_one_value() {
     });
 }
 
-/// Creates, renames and deletes names of its own among everybody's, and prints what must stand at
-/// the end.
+/// A worker that creates, renames and deletes its own files in shared buckets, and prints the files
+/// that must exist at the end.
 const WORKER: &str = r#"
 import os, random, sys, time
 me, root, seconds, seed = sys.argv[1], sys.argv[2], float(sys.argv[3]), int(sys.argv[4])
@@ -270,11 +273,8 @@ fn a_bucket_of_a_million_keys_listed_grepped_and_half_deleted() {
         "a million keys: {listed} MiB after listing, {read} MiB after reading, {deleted} \
          MiB with half of them deleted"
     );
-    assert!(read < 24, "looking costs memory: {read} MiB");
-    assert!(
-        deleted < read + 128,
-        "a deletion costs more than its key and a little: {deleted} MiB"
-    );
+    assert!(read < 24, "reads have used {read} MiB");
+    assert!(deleted < read + 128, "deletions have used {deleted} MiB");
     let report = mount.umount();
     assert!(
         report.contains(&format!("{} keys deleted", KEYS / 2)),
@@ -294,7 +294,7 @@ fn one_value_of_a_gibibyte() {
     const SIZE: u64 = 1 << 30;
     let dir = TempDir::new("gibibyte");
     let database = database(&dir, &one_bucket(&[("small", b"x")]));
-    // Each piece says where it is, so that none can stand in for another.
+    // Each piece encodes its position, so that a misplaced piece is detected.
     let piece = |number: u64| -> Vec<u8> {
         (0..(1 << 20) / 8)
             .flat_map(|word| (number << 32 | word).to_le_bytes())
@@ -328,31 +328,28 @@ fn one_value_of_a_gibibyte() {
         "a gibibyte: {staged} MiB while it is staged, {} MiB when it is read",
         memory(&mount)
     );
-    assert!(
-        staged < 64,
-        "it is in the journal, and needs no memory: {staged} MiB"
-    );
+    assert!(staged < 64, "staged content has used {staged} MiB");
     assert!(memory(&mount) < 24);
     mount.umount();
     Oracle::shared().assert_sound(&database);
 }
 
-/// Processor time that the server has used, in hundredths of a second.
+/// Returns the CPU time that the daemon has used, in ticks of 10 ms.
 fn ticks(mount: &Mount) -> u64 {
     let pid = mount.processes()[0];
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("the server runs");
-    let (_, behind) = stat.rsplit_once(") ").expect("a name in brackets");
-    let used = behind.split(' ').skip(11).take(2);
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("the daemon runs");
+    let (_, fields) = stat.rsplit_once(") ").expect("a name in brackets");
+    let used = fields.split(' ').skip(11).take(2);
     used.map(|ticks| ticks.parse::<u64>().expect("a number"))
         .sum()
 }
 
 #[test]
-fn busy_polling_ends_soon() {
+fn an_idle_daemon_stops_busy_polling() {
     let dir = TempDir::new("idle");
     let database = database(&dir, &one_bucket(&[]));
     let mount = Mount::new(&database, &[]);
-    // One request after the other, from two sides, among them some that take longer.
+    // Two threads send requests back to back, some of them slow.
     std::thread::scope(|scope| {
         for side in 0..2 {
             let bucket = mount.path().join("b");
@@ -377,7 +374,8 @@ fn busy_polling_ends_soon() {
     mount.umount();
 }
 
-/// Programs like to write a line of a header first. What follows it is read back from the journal.
+/// Many programs write a short header first. The data after it must still be read back from the
+/// journal.
 // Proves T23.
 #[test]
 fn a_file_with_a_short_first_piece_is_not_kept_in_memory() {

@@ -1,8 +1,8 @@
-//! A lot at once: many keys, many operations, many mutations. The slowest tests.
+//! The slowest tests: many keys, many operations and many mutations.
 
 #[path = "../common/mod.rs"]
 mod common;
-// With what it takes of tests/common, as the fuzzers compile it.
+// The fuzz targets include parts of tests/common a second time, as they do under libFuzzer.
 #[path = "../fuzz/src/lib.rs"]
 #[allow(dead_code, clippy::duplicate_mod)]
 mod targets;

@@ -1,10 +1,8 @@
-//! Damaged databases, through all that a mount does: opened, checked, walked, looked up, read,
-//! edited and committed.
+//! Runs corrupted databases through everything that a mount does: open, check, walk, lookup, read,
+//! edit and commit.
 //!
-//! What each case must hold is that of the fuzzers' targets (`tests/fuzz/src/reader.rs` and
-//! `commit.rs`): no panic, so no read past the file, whose bytes are a slice; nothing readable is
-//! lost; nothing that may still hold something is written to; what is refused changes nothing. Here
-//! come a limit of time, one of memory, and figures.
+//! The invariants are those of the fuzz targets `reader` and `commit`. These tests add limits on
+//! time and memory, and print statistics.
 
 pub mod memory;
 
@@ -21,31 +19,30 @@ use crate::targets::input::Input;
 use crate::targets::mutant::{self, FIXTURES};
 use crate::targets::reader;
 use boltfs::vfs::Error;
-use nix::sys::resource::{UsageWho, getrusage};
-use nix::sys::time::TimeValLike;
+use rustix::time::{ClockId, clock_gettime};
 
-/// Random mutations of sound databases.
+/// The number of random mutations of sound databases.
 const MUTATIONS: usize = 100_000;
-/// As many at once.
+/// The number of threads that run the mutations.
 const THREADS: usize = 2;
-/// One in so many is of a larger fixture.
-const LARGE: usize = 200;
-/// What is large, in bytes.
-const SMALL: usize = 40_000;
-/// Edits and commits of each damaged fixture.
+/// One mutation in this many starts from a large fixture.
+const LARGE_INTERVAL: usize = 200;
+/// The maximum size of a small fixture, in bytes.
+const MAX_SMALL_SIZE: usize = 40_000;
+/// The number of cases for each corrupted fixture.
 const EDITS: usize = 60;
-/// Far more processor time than any case takes, on any machine.
-const TIME: Duration = Duration::from_secs(20);
-/// Memory that a case may take at once, in bytes, beside eight times the file: the disk and the
-/// maps hold it, and so does what was read. An edit writes a few kilobytes.
-const MEMORY: usize = 16 << 20;
+/// The CPU time limit for one case, which only a hang should reach.
+const TIME_LIMIT: Duration = Duration::from_secs(20);
+/// The peak memory that a case may use, in bytes, in addition to eight times the file size for the
+/// disk, the maps and the content that was read.
+const MEMORY_LIMIT: usize = 16 << 20;
 
-/// What became of the cases.
+/// Statistics of the cases.
 #[derive(Default)]
-struct Figures {
+struct Stats {
     cases: usize,
     committed: usize,
-    /// How often for each reason, numbers left out.
+    /// The number of cases for each error message, without its numbers.
     unopened: BTreeMap<String, usize>,
     refused: BTreeMap<String, usize>,
     too_large: usize,
@@ -53,15 +50,15 @@ struct Figures {
     most_memory: usize,
 }
 
-impl Figures {
-    /// `len`: the length of the file, in bytes.
+impl Stats {
+    /// Runs one case on a file of `len` bytes, asserts its limits, and records its outcome.
     fn case(&mut self, what: &str, len: usize, run: impl FnOnce() -> Outcome) {
         let started = processor_time();
-        let (outcome, memory) = memory::most_in(run);
+        let (outcome, memory) = memory::peak_in(run);
         let took = processor_time() - started;
-        assert!(took < TIME, "{what}: took {took:?}");
+        assert!(took < TIME_LIMIT, "{what}: took {took:?}");
         assert!(
-            memory < MEMORY + 8 * len,
+            memory < MEMORY_LIMIT + 8 * len,
             "{what}: took {memory} bytes of memory"
         );
         self.cases += 1;
@@ -77,7 +74,7 @@ impl Figures {
         self.most_memory = self.most_memory.max(memory);
     }
 
-    fn add(&mut self, other: Figures) {
+    fn add(&mut self, other: Stats) {
         self.cases += other.cases;
         self.committed += other.committed;
         self.too_large += other.too_large;
@@ -93,7 +90,7 @@ impl Figures {
 
     fn print(&self, what: &str) {
         println!(
-            "{what}: {} cases, {} commits; {} with more entries than are looked at; the slowest \
+            "{what}: {} cases, {} commits; {} skipped as too large; the slowest \
              took {:?}, the most memory was {} KiB",
             self.cases,
             self.committed,
@@ -110,18 +107,13 @@ impl Figures {
     }
 }
 
-/// What this thread has used.
+/// Returns the CPU time that this thread has used.
 fn processor_time() -> Duration {
-    let usage = getrusage(UsageWho::RUSAGE_THREAD).expect("Linux knows it");
-    let times = [usage.user_time(), usage.system_time()];
-    let micros = times
-        .map(|time| time.num_microseconds() as u64)
-        .iter()
-        .sum();
-    Duration::from_micros(micros)
+    let time = clock_gettime(ClockId::ThreadCPUTime);
+    Duration::try_from(time).expect("CPU time is not negative")
 }
 
-/// A message without its numbers.
+/// Replaces each number in `text` by `N`.
 fn kind(text: &str) -> String {
     let mut kind = String::new();
     for c in text.chars() {
@@ -134,13 +126,13 @@ fn kind(text: &str) -> String {
     kind
 }
 
-/// Bytes of an input: records of changes to the file, and edits.
+/// Returns a fuzzer input with a few mutations of `fixture`, followed by edits.
 fn input(rng: &mut Rng, fixture: usize) -> Vec<u8> {
     let changes = 1 + rng.below(3);
     let mut input = vec![fixture as u8, changes as u8];
     for _ in 0..changes {
         let at = if rng.one_in(2) {
-            rng.below(100) // headers are where it matters
+            rng.below(100) // Prefer the page header.
         } else {
             rng.below(1 << 16)
         };
@@ -166,55 +158,63 @@ fn nothing_readable_is_lost_by_100_000_mutations_of_sound_databases() {
         let mut healthy = Fixture::of_class("healthy");
         healthy.any(|fixture| fixture.name().strip_suffix(".db") == Some(name))
     };
-    let healthy = (0..FIXTURES.len()).filter(|&n| is_healthy(FIXTURES[n].0));
+    let healthy = (0..FIXTURES.len()).filter(|&n| is_healthy(FIXTURES[n].name));
     let (small, large): (Vec<usize>, Vec<usize>) =
-        healthy.partition(|&n| FIXTURES[n].1.len() <= SMALL);
+        healthy.partition(|&n| FIXTURES[n].bytes.len() <= MAX_SMALL_SIZE);
     assert!(small.len() > 8 && large.len() > 3);
     let work = || {
-        let mut figures = Figures::default();
+        let mut stats = Stats::default();
         crate::common::rng::seeded(MUTATIONS / THREADS, |seed, rng| {
-            let among = if rng.one_in(LARGE) { &large } else { &small };
+            let among = if rng.one_in(LARGE_INTERVAL) {
+                &large
+            } else {
+                &small
+            };
             let fixture = *rng.pick(among);
             let input = input(rng, fixture);
-            figures.case(&format!("seed {seed}"), FIXTURES[fixture].1.len(), || {
-                let mut input = Input::new(&input);
-                let file = mutant::database(&mut input);
-                reader::database(file.clone());
-                mounted(file, &mut input)
-            });
+            stats.case(
+                &format!("seed {seed}"),
+                FIXTURES[fixture].bytes.len(),
+                || {
+                    let mut input = Input::new(&input);
+                    let file = mutant::database(&mut input);
+                    reader::database(file.clone());
+                    mounted(file, &mut input)
+                },
+            );
         });
-        figures
+        stats
     };
-    let mut figures = Figures::default();
+    let mut stats = Stats::default();
     thread::scope(|scope| {
         let workers: Vec<_> = (0..THREADS).map(|_| scope.spawn(work)).collect();
         for worker in workers {
             match worker.join() {
-                Ok(done) => figures.add(done),
+                Ok(done) => stats.add(done),
                 Err(panic) => resume_unwind(panic),
             }
         }
     });
-    figures.print("mutations of sound databases");
-    if figures.cases == MUTATIONS {
+    stats.print("mutations of sound databases");
+    if stats.cases == MUTATIONS {
         assert!(
-            figures.committed > MUTATIONS / 4,
+            stats.committed > MUTATIONS / 4,
             "hardly anything was committed"
         );
         assert!(
-            figures.refused.values().sum::<usize>() > MUTATIONS / 1000,
+            stats.refused.values().sum::<usize>() > MUTATIONS / 1000,
             "hardly anything was refused"
         );
         assert!(
-            figures.too_large < MUTATIONS / 100,
-            "too much is not looked at"
+            stats.too_large < MUTATIONS / 100,
+            "too many cases were skipped"
         );
     }
 }
 
 #[test]
 fn nothing_readable_is_lost_by_edits_of_any_fixture() {
-    let mut figures = Figures::default();
+    let mut stats = Stats::default();
     for fixture in Fixture::all() {
         let (_directory, path) = fixture.copy();
         let file = fs::read(path).expect("the copy can be read");
@@ -228,22 +228,21 @@ fn nothing_readable_is_lost_by_edits_of_any_fixture() {
             let mut rng = Rng::new(n as u64);
             let input = rng.bytes(100);
             let what = format!("{} {n}", fixture.name());
-            figures.case(&what, file.len(), || {
+            stats.case(&what, file.len(), || {
                 mounted(file.clone(), &mut Input::new(&input))
             });
         }
     }
-    figures.print("edits of fixtures");
+    stats.print("edits of fixtures");
 }
 
-/// What was committed is kept as it was: what is left of it after a cut is a copy, and no more is
-/// copied than that.
+/// Committed content is immutable, so a truncation copies the part that remains, and no more.
 // Proves F3.
 #[test]
 fn truncation_needs_memory_only_for_the_rest() {
     let mut fs = Fs::new(&tree([("b", bucket([]))]));
     fs.keep_journal();
-    // One is in memory, one in the journal alone.
+    // `held` is kept in memory, and `kept` only in the journal.
     let (held, kept) = (fs.create("b/held"), fs.create("b/kept"));
     let (held, kept) = (held.expect("it is made"), kept.expect("it is made"));
     let whole = vec![b'x'; 4 << 20];
@@ -252,14 +251,14 @@ fn truncation_needs_memory_only_for_the_rest() {
     fs.vfs.write(kept, 0, &whole).expect("it is written");
     for is_committed in [false, true] {
         if is_committed {
-            // A map is a copy here.
+            // Mapping the in-memory journal would copy it.
             fs.journal().expect("there is one").refuse_maps();
             fs.commit();
         }
         let pending = fs.pending();
         for ino in [kept, held] {
             if ino == held && !is_committed {
-                continue; // it is cut where it is
+                continue; // Uncommitted content in memory is truncated in place.
             }
             let journal = fs.journal().map(|journal| journal.bytes());
             memory::with_at_most(1 << 20, || {
@@ -271,19 +270,18 @@ fn truncation_needs_memory_only_for_the_rest() {
         }
     }
 
-    // Somebody else has it: who is told what was pending just now.
+    // A staged snapshot shares the content, so the truncation must copy it.
     let fs = Fs::new(&tree([("b", bucket([]))]));
     let ino = fs.save("b/held", &whole).expect("there is memory");
-    let moment = fs.vfs.staged_snapshot();
-    let (cut, most) = memory::most_in(|| fs.truncate(ino, 1 << 10));
+    let snapshot = fs.vfs.staged_snapshot();
+    let (cut, most) = memory::peak_in(|| fs.truncate(ino, 1 << 10));
     cut.expect("there is memory");
     assert!(most < 1 << 20, "{most} bytes");
     assert_eq!(fs.read("b/held").expect("it is there"), [b'x'; 1 << 10]);
-    drop(moment);
+    drop(snapshot);
 }
 
-/// What does not fit into memory is refused, and nothing has happened: not to the file, nor in the
-/// journal.
+/// An edit that needs too much memory is refused, and changes neither the file nor the journal.
 // Proves F3.
 #[test]
 fn an_edit_without_memory_is_refused() {
@@ -296,7 +294,7 @@ fn an_edit_without_memory_is_refused() {
     let committed = fs.save("b/committed", "before").expect("there is memory");
     fs.commit();
     let new = fs.save("b/new", "before").expect("there is memory");
-    // It is in the journal, until something is changed inside it.
+    // This content stays in the journal until a write changes it.
     let kept = fs.save("b/kept", [b'x'; 1000]).expect("there is memory");
     let old = fs.at("b/old").expect("it is there");
     let (pending, journal) = (fs.pending(), fs.journal().expect("there is one").bytes());
@@ -314,7 +312,7 @@ fn an_edit_without_memory_is_refused() {
     }
     assert_eq!(fs.pending(), pending);
     assert_eq!(fs.journal().expect("there is one").bytes(), journal);
-    // What fits is taken.
+    // An edit within the limit succeeds.
     memory::with_at_most(1 << 20, || fs.vfs.write(old, 1 << 18, b"x")).expect("it fits");
     fs.commit();
 }

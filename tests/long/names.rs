@@ -2,7 +2,7 @@
 
 use boltfs::view::name::{Decoded, Parent, Style, decode};
 
-/// A key that comes back from its name has it alone.
+/// If every name decodes to its key, no two keys share a name.
 // Proves N3.
 #[test]
 fn every_key_of_three_bytes_comes_back_from_its_name() {

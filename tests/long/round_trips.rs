@@ -1,15 +1,17 @@
-//! Databases that become files and databases again, many times.
+//! Many round trips through `export` and `apply`.
 
-use crate::common::rng::seeded;
+use crate::common::rng::seeded_from;
 use crate::common::round_trip::round_trip;
 
 // Proves U5.
 #[test]
-fn nothing_is_lost_on_many_ways_to_files_and_back() {
-    let mut ends = [0; 2];
-    seeded(150, |_, rng| {
+fn export_and_apply_lose_nothing() {
+    let (mut all_killed, mut all_refused) = (0, 0);
+    seeded_from(0xe47e_d098_8bc8, 150, |_, rng| {
         let [killed, refused] = round_trip(rng, 8);
-        ends = [ends[0] + killed, ends[1] + refused];
+        all_killed += killed;
+        all_refused += refused;
     });
-    assert!(ends[0] > 100 && ends[1] < 600, "{ends:?}");
+    assert!(all_killed > 100, "{all_killed}");
+    assert!(all_refused < 600, "{all_refused}");
 }

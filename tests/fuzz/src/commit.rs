@@ -1,6 +1,5 @@
-//! A commit to a database that something has happened to: what could be read and was not edited can
-//! be read afterwards, what was edited is as it was edited, no page is written to that may still
-//! hold something, and what is refused leaves the file as it was.
+//! Commits to a corrupted database. Unedited content stays readable, edits are stored, no page that
+//! may hold data is overwritten, and a refused commit leaves the file unchanged.
 
 use std::collections::HashSet;
 
@@ -17,19 +16,19 @@ use super::edits::Mounted;
 use super::input::Input;
 use super::mutant;
 
-/// Entries of the databases that are edited.
+/// The largest number of entries in a database that is edited.
 const ENTRIES: usize = 4000;
 
-/// What became of a case.
+/// The outcome of one case.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// Why the file cannot be opened.
+    /// The error, if the file cannot be opened.
     pub unopened: Option<String>,
-    /// It has more entries than are looked at.
+    /// The file has more than [`ENTRIES`] entries, and was skipped.
     pub too_large: bool,
-    /// Commits that were made.
+    /// The number of successful commits.
     pub committed: usize,
-    /// Why commits were refused.
+    /// The error of each refused commit.
     pub refused: Vec<String>,
 }
 
@@ -53,7 +52,7 @@ pub fn mounted(file: Vec<u8>, input: &mut Input<'_>) -> Outcome {
         outcome.too_large = true;
         return outcome;
     };
-    let how = input.byte();
+    let flags = input.byte();
     let report = checked(&base);
     let case = Case {
         base,
@@ -61,10 +60,10 @@ pub fn mounted(file: Vec<u8>, input: &mut Input<'_>) -> Outcome {
         report,
         file,
     };
-    let mut mounted = Mounted::new(case.base.clone(), &case.before, how & 2 == 0);
+    let mut mounted = Mounted::new(case.base.clone(), &case.before, flags & 2 == 0);
     let disk = MemDisk::new(case.file.clone());
     let mut prior: Option<Committed> = None;
-    for _ in 0..=(how >> 2) % 3 {
+    for _ in 0..=(flags >> 2) % 3 {
         for _ in 0..input.byte() % 8 + 1 {
             mounted.edit(input);
         }
@@ -72,12 +71,12 @@ pub fn mounted(file: Vec<u8>, input: &mut Input<'_>) -> Outcome {
         let bytes = disk.bytes();
         match case.commit(&mounted, &disk, prior.as_ref()) {
             Ok(done) => {
-                case.judge(&mounted, &disk.snapshot(), &done);
+                case.verify(&mounted, &disk.snapshot(), &done);
                 outcome.committed += 1;
                 prior = Some(done);
             }
             Err(CommitError::NotCommitted(why)) => {
-                case.is_untouched(&bytes, &disk.bytes(), &why);
+                case.assert_untouched(&bytes, &disk.bytes(), &why);
                 outcome.refused.push(why.to_string());
             }
             Err(e) => panic!("{e}"),
@@ -124,24 +123,24 @@ impl Case {
         })
     }
 
-    /// Every page that may hold something: all but those proved free.
+    /// Makes `disk` reject writes to all pages that are not known to be free.
     fn guard(&self, disk: &MemDisk, prior: Option<&Committed>) {
         disk.reset();
         let size = self.base.page_size();
-        let mut precious: PageSet = (2..self.base.meta().hwm.min(1 << 20)).collect();
+        let mut guarded: PageSet = (2..self.base.meta().hwm.min(1 << 20)).collect();
         for pgid in self.report.free.iter().flat_map(|free| free.iter()) {
-            precious.remove(pgid);
+            guarded.remove(pgid);
         }
-        precious.insert(prior.map_or(self.base.slot(), |prior| prior.slot).into());
-        disk.guard(&precious, size);
+        guarded.insert(prior.map_or(self.base.slot(), |prior| prior.slot).into());
+        disk.guard(&guarded, size);
         if let Some(prior) = prior {
             disk.guard(prior.pages(), size);
         }
     }
 
-    /// A commit that was refused has left the metas alone, and the length of the file. (Of other
-    /// pages it can have written to none that is guarded.)
-    fn is_untouched(&self, before: &[u8], after: &[u8], why: &Error) {
+    /// Asserts that a refused commit has changed neither the meta pages nor the length of the file.
+    /// [`Case::guard`] protects the other pages.
+    fn assert_untouched(&self, before: &[u8], after: &[u8], why: &Error) {
         let metas = before.len().min(2 * self.base.page_size());
         let same = before.len() == after.len() && before[..metas] == after[..metas];
         assert!(same, "a commit that was refused ({why}) has written");
@@ -151,7 +150,7 @@ impl Case {
         self.report.findings.iter().any(|f| kinds.contains(&f.kind))
     }
 
-    /// There is damage in the light of which keys may change their places.
+    /// Returns true if the corruption allows keys to appear or to move after a commit.
     fn is_disordered(&self) -> bool {
         self.finds(&[Kind::KeyOrder])
             || !self.report.dangling.is_empty()
@@ -160,8 +159,8 @@ impl Case {
             || self.is_too_long()
     }
 
-    /// A run claims more pages than there are. When there are as many it can be read again, and
-    /// they are those of others.
+    /// Returns true if a page's overflow count reaches past the end of the file. Once the file has
+    /// grown, that page becomes readable and overlaps others.
     fn is_too_long(&self) -> bool {
         let mut errors = self.before.errors.iter();
         errors.any(|(_, e)| {
@@ -175,25 +174,25 @@ impl Case {
         })
     }
 
-    /// Something damaged refers to a page behind the pages in use, and that is one of them now:
-    /// what was there before can be read again, with whatever damage is below it, or nothing is
-    /// there. In no case does it lead to a page of the commit.
-    fn comes_to_light(&self, after: &Snapshot, done: &Committed) -> bool {
+    /// Returns true if the commit has raised the high-water mark above a dangling link, which can
+    /// expose old content and its corruption. Asserts that no such link leads to a page of the
+    /// commit.
+    fn exposes_dangling_pages(&self, after: &Snapshot, done: &Committed) -> bool {
         let hwm = after.meta().hwm;
         let mut dangling = self.report.dangling.runs();
         dangling.any(|(first, count)| {
             let end = first.saturating_add(count).min(hwm);
             let written = (first..end).find(|&page| done.pages().contains(page));
-            assert!(written.is_none(), "{written:?} was damage's");
+            assert!(written.is_none(), "a dangling link leads to {written:?}");
             first < end
         })
     }
 
-    fn judge(&self, mounted: &Mounted, after: &Snapshot, done: &Committed) {
+    fn verify(&self, mounted: &Mounted, after: &Snapshot, done: &Committed) {
         let found =
             read_at_most(after, 4 * ENTRIES).expect("no more than before and what was added");
         let disordered = self.is_disordered();
-        self.has(
+        self.assert_contains(
             mounted,
             &mounted.tree,
             &found.tree,
@@ -218,49 +217,51 @@ impl Case {
             let errors = findings.filter(|f| f.severity() == Severity::Error);
             errors.collect::<Vec<_>>()
         };
-        let was: HashSet<Kind> = errors(&self.report).iter().map(|f| f.kind).collect();
-        let is = checked(after);
-        let loose = self.is_too_long();
-        let in_light = self.comes_to_light(after, done);
-        // Where there was damage before, in the bucket or in one above it, wherever that is now.
+        let old_kinds: HashSet<Kind> = errors(&self.report).iter().map(|f| f.kind).collect();
+        let report_after = checked(after);
+        let is_too_long = self.is_too_long();
+        let is_exposed = self.exposes_dangling_pages(after, done);
+        // A finding may be old if its bucket or an ancestor was unreadable, or may have been moved.
         let damaged = |finding: &Finding| {
             let mut names = finding.path().iter();
             let mut errors = self.before.errors.iter();
             errors.any(|(path, _)| finding.path().starts_with(path))
                 || names.any(|name| mounted.touched.contains(name))
         };
-        // Of a page with other damage the check does not tell what more is wrong on it.
-        let unread = !self.before.errors.is_empty();
+        // The check reports only the first defect of a page, so another one may now appear.
+        let had_errors = !self.before.errors.is_empty();
         let known = |finding: &Finding| {
-            was.contains(&finding.kind)
-                || loose
-                || (in_light && damaged(finding))
-                || (finding.kind == Kind::Unreadable && unread)
+            old_kinds.contains(&finding.kind)
+                || is_too_long
+                || (is_exposed && damaged(finding))
+                || (finding.kind == Kind::Unreadable && had_errors)
                 || self.was_listed(finding)
         };
-        let new = errors(&is).into_iter().find(|finding| !known(finding));
-        let told = |report: &Report| {
+        let new = errors(&report_after)
+            .into_iter()
+            .find(|finding| !known(finding));
+        let describe = |report: &Report| {
             let lines = report.findings.iter().map(ToString::to_string);
             lines.collect::<Vec<_>>().join("\n  ")
         };
         assert!(
             new.is_none(),
             "{new:?}; before:\n  {}\nafter the commit:\n  {}",
-            told(&self.report),
-            told(&is)
+            describe(&self.report),
+            describe(&report_after)
         );
     }
 
-    /// The base lists this page as free already. The check does not look at what a run claims
-    /// behind a page that another one has.
+    /// Returns true if the base's freelist already had the page of `finding`. The check of the base
+    /// missed that, because it stops at the first shared page of an overflow run.
     fn was_listed(&self, finding: &Finding) -> bool {
         let hidden = finding.kind == Kind::FreelistLive && self.finds(&[Kind::Shared]);
         let mut listed = self.base.freelist().ok().flatten().into_iter().flatten();
         hidden && listed.any(|pgid| Some(pgid) == finding.pgid)
     }
 
-    /// All of `expected` is there; with it nothing else, unless keys may have come to light.
-    fn has(
+    /// Asserts that `found` has all of `expected`, and nothing else unless `disordered` is set.
+    fn assert_contains(
         &self,
         mounted: &Mounted,
         expected: &Tree,
@@ -268,7 +269,8 @@ impl Case {
         path: &mut Vec<Vec<u8>>,
         disordered: bool,
     ) {
-        // Where look-up finds another than the walk, an edit is one of the other.
+        // If a lookup finds another element than the walk did, the edit has changed that other
+        // element.
         let displaced = path.iter().any(|name| mounted.displaced.contains(name));
         let is_open = |name: &Vec<u8>| {
             let displaced = displaced || mounted.displaced.contains(name);
@@ -287,7 +289,7 @@ impl Case {
                         "sequence of {}",
                         show(path)
                     );
-                    self.has(mounted, expected, found, path, disordered);
+                    self.assert_contains(mounted, expected, found, path, disordered);
                 }
                 (Node::Value(_), Some(Node::Value(_))) if is_open(name) => {}
                 _ if is_lost(name) => {}
@@ -300,11 +302,7 @@ impl Case {
                 .nodes
                 .keys()
                 .find(|name| !expected.nodes.contains_key(*name));
-            assert!(
-                extra.is_none(),
-                "{extra:?} has come to light in {}",
-                show(path)
-            );
+            assert!(extra.is_none(), "{extra:?} has appeared in {}", show(path));
         }
     }
 }

@@ -1,15 +1,15 @@
-//! Values of other programs, whatever they are, become text of a bounded length that no terminal
-//! obeys. Whether an edit has broken one can always be told.
+//! Any value decodes to text of bounded length, without terminal control characters. The test for
+//! an edit that breaks an encoding never panics.
 
 use boltfs::decoded::{broken, decoded};
 use boltfs::view::text::is_text;
 
-/// Most bytes of text, with the last line.
-const MOST: usize = 16 << 20;
+/// The maximum length of the decoded text, in bytes.
+const MAX_LEN: usize = 16 << 20;
 
 pub fn run(value: &[u8]) {
     let shown = decoded(value);
-    assert!(shown.len() <= MOST, "{} bytes", shown.len());
+    assert!(shown.len() <= MAX_LEN, "{} bytes", shown.len());
     if !is_text(value) {
         assert!(is_text(&shown), "{:?}", String::from_utf8_lossy(&shown));
         assert!(shown.ends_with(b"\n"));

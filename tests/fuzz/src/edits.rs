@@ -1,4 +1,4 @@
-//! Edits of a mounted database, and beside them a model of what it must hold.
+//! Fuzzer-chosen edits of a file system, with a model of the expected content.
 
 use std::collections::HashSet;
 use std::time::UNIX_EPOCH;
@@ -14,14 +14,20 @@ use super::input::Input;
 
 type Path = Vec<Vec<u8>>;
 
-/// A mount without a kernel.
+/// Returns the file name of `key` in the bucket at `path`.
+fn file_name(path: &[Vec<u8>], key: &[u8]) -> Vec<u8> {
+    name::encode(key, Parent::at_depth(path.len()))
+}
+
+/// A file system without a mount, and its model.
 pub struct Mounted {
     pub vfs: Vfs,
-    /// What it must hold: all that could be read at first, and what edits made of it.
+    /// The expected content: all that was readable at the start, with the edits applied.
     pub tree: Tree,
-    /// The last names of all that was edited.
+    /// The last path components of all edited entries.
     pub touched: HashSet<Vec<u8>>,
-    /// The last names of what is listed, and look-up finds nothing or another element there.
+    /// The last path components of listed entries for which a lookup finds nothing, or another
+    /// element.
     pub displaced: HashSet<Vec<u8>>,
     raw: bool,
 }
@@ -40,17 +46,17 @@ impl Mounted {
         }
     }
 
-    /// Values that are saved are stored as they are written.
+    /// Returns true if saved content is stored without conversion.
     pub fn is_raw(&self) -> bool {
         self.raw
     }
 
-    /// Makes the edit that the input names, if it is possible.
+    /// Decodes one edit from `input`, and applies it if the file system accepts it.
     pub fn edit(&mut self, input: &mut Input<'_>) {
         let op = input.byte();
         let path = self.bucket(input);
         let Ok(dir) = self.resolve(&path) else { return };
-        // What is refused is refused whole.
+        // A refused operation changes nothing, so the error can be ignored.
         let _ = match op % 13 {
             0 | 1 => self.save(input, &path, dir),
             2 => self.patch(input, &path, dir),
@@ -62,8 +68,8 @@ impl Mounted {
             6 => self.remove_all(&path),
             7 | 8 => self.rename(input, &path, dir),
             9 => self.sequence(input, &path, dir),
-            10 => self.fill(input, &path, dir),
-            11 => self.thin(input, &path, dir),
+            10 => self.insert_range(input, &path, dir),
+            11 => self.delete_range(input, &path, dir),
             _ => self
                 .vfs
                 .pending(Selection::All, &mut |_| {})
@@ -71,7 +77,7 @@ impl Mounted {
         };
     }
 
-    /// The path of some bucket.
+    /// Picks the path of a bucket.
     fn bucket(&self, input: &mut Input<'_>) -> Path {
         fn below(tree: &Tree, path: &mut Path, paths: &mut Vec<Path>) {
             if paths.len() < 250 {
@@ -91,18 +97,14 @@ impl Mounted {
     }
 
     fn resolve(&self, path: &Path) -> Result<Ino> {
-        let (mut dir, mut at_root) = (Ino::ROOT, true);
-        for key in path {
-            dir = self
-                .vfs
-                .lookup(dir, &name::encode(key, Parent::root_if(at_root)))?
-                .ino;
-            at_root = false;
+        let mut dir = Ino::ROOT;
+        for (depth, key) in path.iter().enumerate() {
+            dir = self.vfs.lookup(dir, &file_name(&path[..depth], key))?.ino;
         }
         Ok(dir)
     }
 
-    /// A key that is there, or a new one.
+    /// Picks an existing key of the bucket at `path`, or a new one.
     fn key(&self, input: &mut Input<'_>, path: &Path) -> Option<Vec<u8>> {
         let n = input.byte();
         let keys: Vec<_> = self.tree.bucket(path)?.nodes.keys().collect();
@@ -131,27 +133,24 @@ impl Mounted {
             .bucket_mut(path)
             .expect("the model has the bucket");
         match node {
-            Some(node) => drop(bucket.nodes.insert(key.to_vec(), node)),
-            None => drop(bucket.nodes.remove(key)),
-        }
+            Some(node) => bucket.nodes.insert(key.to_vec(), node),
+            None => bucket.nodes.remove(key),
+        };
     }
 
     fn get(&self, path: &Path, key: &[u8]) -> Option<&Node> {
         self.tree.bucket(path)?.nodes.get(key)
     }
 
-    /// Look-up may find another element than the walk that the model was made from, here or on the
-    /// way.
+    /// Returns true if a lookup may disagree with the model, at `key` or at one of its ancestors.
     fn is_displaced(&self, path: &Path, key: &[u8]) -> bool {
         self.displaced.contains(key) || path.iter().any(|key| self.displaced.contains(key))
     }
 
-    /// Look-up answers as the model does, but for what damage has put where it does not belong.
+    /// Looks up `key`, and asserts that the result agrees with the model unless the key is
+    /// misplaced.
     fn lookup(&self, path: &Path, dir: Ino, key: &[u8]) -> Result<Option<(Ino, Kind)>> {
-        let found = match self
-            .vfs
-            .lookup(dir, &name::encode(key, Parent::at_depth(path.len())))
-        {
+        let found = match self.vfs.lookup(dir, &file_name(path, key)) {
             Ok(attr) => Some((attr.ino, attr.kind)),
             Err(Error::NotFound) => None,
             Err(e) => return Err(e),
@@ -184,25 +183,19 @@ impl Mounted {
             }
             None => {
                 self.vfs
-                    .create(
-                        dir,
-                        &name::encode(key, Parent::at_depth(path.len())),
-                        0o600,
-                        0,
-                        0,
-                    )?
+                    .create(dir, &file_name(path, key), 0o600, 0, 0)?
                     .ino
             }
         };
         self.set(path, key, Some(Node::Value(Vec::new())));
         self.vfs.write(ino, 0, content)?;
         self.set(path, key, Some(Node::Value(content.to_vec())));
-        self.reads(ino, content);
+        self.assert_content(ino, content);
         Ok(())
     }
 
-    /// What was written is read back.
-    fn reads(&self, ino: Ino, content: &[u8]) {
+    /// Asserts that the file has `content`.
+    fn assert_content(&self, ino: Ino, content: &[u8]) {
         let read = self.vfs.read(ino, 0, content.len() + 10, <[u8]>::to_vec);
         assert_eq!(read.expect("it can be read"), content);
     }
@@ -231,7 +224,7 @@ impl Mounted {
         now.resize(now.len().max(offset + data.len()), 0);
         now[offset..offset + data.len()].copy_from_slice(&data);
         if !self.is_displaced(path, &key) {
-            self.reads(ino, &now);
+            self.assert_content(ino, &now);
         }
         self.set(path, &key, Some(Node::Value(now)));
         Ok(())
@@ -263,8 +256,7 @@ impl Mounted {
 
     fn unlink(&mut self, path: &Path, dir: Ino, key: &[u8]) -> Result<()> {
         self.lookup(path, dir, key)?;
-        self.vfs
-            .unlink(dir, &name::encode(key, Parent::at_depth(path.len())))?;
+        self.vfs.unlink(dir, &file_name(path, key))?;
         self.set(path, key, None);
         Ok(())
     }
@@ -273,19 +265,13 @@ impl Mounted {
         let Some(key) = self.key(input, path) else {
             return Ok(());
         };
-        self.vfs.mkdir(
-            dir,
-            &name::encode(&key, Parent::at_depth(path.len())),
-            0o700,
-            0,
-            0,
-        )?;
+        self.vfs.mkdir(dir, &file_name(path, &key), 0o700, 0, 0)?;
         assert!(self.get(path, &key).is_none() || self.is_displaced(path, &key));
         self.set(path, &key, Some(Node::Bucket(Tree::default())));
         Ok(())
     }
 
-    /// `rm -r` and `rmdir`: what cannot be removed stays, until the bucket goes.
+    /// Removes a bucket recursively. Entries that cannot be unlinked go with the bucket.
     fn remove_all(&mut self, path: &Path) -> Result<()> {
         let Some((last, parent)) = path.split_last() else {
             return Ok(());
@@ -311,10 +297,8 @@ impl Mounted {
                 refused.insert(key);
             }
         }
-        self.vfs.rmdir(
-            self.resolve(&parent)?,
-            &name::encode(last, Parent::at_depth(parent.len())),
-        )?;
+        self.vfs
+            .rmdir(self.resolve(&parent)?, &file_name(&parent, last))?;
         let bucket = self.tree.bucket(path);
         let mut left = bucket.into_iter().flat_map(|bucket| bucket.nodes.keys());
         assert!(
@@ -341,15 +325,12 @@ impl Mounted {
         };
         self.lookup(path, dir, &key)?;
         self.lookup(&to, new_dir, &new_key)?;
-        let (name, new_name) = (
-            name::encode(&key, Parent::at_depth(path.len())),
-            name::encode(&new_key, Parent::at_depth(to.len())),
-        );
+        let (name, new_name) = (file_name(path, &key), file_name(&to, &new_key));
         self.vfs.rename(dir, &name, new_dir, &new_name, mode)?;
         if (path, &key) == (&to, &new_key) {
             return Ok(());
         }
-        // What is taken from a place where look-up finds another than the walk is one of the other.
+        // A rename from or to a misplaced key makes both names unreliable.
         if self.is_displaced(path, &key) || self.is_displaced(&to, &new_key) {
             self.displaced.extend([key.clone(), new_key.clone()]);
         }
@@ -379,8 +360,8 @@ impl Mounted {
         Ok(())
     }
 
-    /// New keys in a row: pages are split.
-    fn fill(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
+    /// Adds consecutive keys, so that pages are split.
+    fn insert_range(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
         let (start, count, len) = (input.byte(), input.byte() % 64, usize::from(input.byte()));
         for n in 0..count {
             let key = [b"key-", &[start][..], &[n]].concat();
@@ -389,8 +370,8 @@ impl Mounted {
         Ok(())
     }
 
-    /// Takes keys in a row away: pages are merged.
-    fn thin(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
+    /// Deletes consecutive keys, so that pages are merged.
+    fn delete_range(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
         let (from, count) = (usize::from(input.byte()), usize::from(input.byte()));
         let Some(bucket) = self.tree.bucket(path) else {
             return Ok(());

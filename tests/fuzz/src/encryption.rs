@@ -1,5 +1,5 @@
-//! Key files and encrypted values, whatever they are. The first byte says which of them the rest
-//! is.
+//! Arbitrary key files and encrypted values. The first byte of the input selects which of the two
+//! follows.
 
 use boltfs::k8s::encryption::EncryptionKeys;
 
@@ -11,11 +11,11 @@ pub fn run(input: &[u8]) {
         return;
     };
     if kind == b'f' {
-        // What is read can be used.
+        // Keys that are accepted must be able to encrypt and decrypt.
         if let Ok(keys) = EncryptionKeys::read(rest) {
             let text = b"{\"kind\":\"ConfigMap\"}";
-            if let Ok(sealed) = keys.encrypt(KEY, text, None) {
-                assert_eq!(keys.decrypt(KEY, &sealed).as_deref(), Ok(&text[..]));
+            if let Ok(ciphertext) = keys.encrypt(KEY, text, None) {
+                assert_eq!(keys.decrypt(KEY, &ciphertext).as_deref(), Ok(&text[..]));
             }
         }
         return;
@@ -23,7 +23,7 @@ pub fn run(input: &[u8]) {
     let keys = EncryptionKeys::read(KEYS).expect("a key file");
     match keys.decrypt(KEY, rest) {
         Ok(text) => assert_eq!(keys.encrypt(KEY, &text, Some(rest)).as_deref(), Ok(rest)),
-        Err(closed) => assert!(!closed.to_string().is_empty()),
+        Err(error) => assert!(!error.to_string().is_empty()),
     }
     let _ = keys.decrypt_anywhere(rest);
 }

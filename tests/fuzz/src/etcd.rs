@@ -1,7 +1,7 @@
-//! etcd's records and paths, Kubernetes objects and YAML: nothing panics, and what is read comes
-//! back the same.
+//! MVCC records, key paths, Kubernetes objects and YAML: parsing never panics, and accepted input
+//! survives a round trip.
 //!
-//! The first byte says what the rest is.
+//! The first byte selects the format of the rest.
 
 use boltfs::etcd::mvcc::record::{KeyValue, RecordKey};
 use boltfs::k8s::display::{Form, Saved, Shown, read, save};
@@ -33,7 +33,7 @@ fn record(bytes: &[u8]) {
     }
 }
 
-/// A stored object that is shown comes back from what is shown.
+/// Asserts that a stored object can be restored from its YAML and JSON forms.
 fn stored(value: &[u8]) {
     let Some(before) = object::read(value) else {
         assert_eq!(Shown::of(value, Form::Yaml), Shown::AsStored);
@@ -46,23 +46,27 @@ fn stored(value: &[u8]) {
             Shown::AsStored => panic!("an object is shown as it is stored"),
         };
         assert_eq!(save(&text, Some(value)), Ok(Saved::Same));
-        // The law: decode(encode(decode(x))) = decode(x). What a server would not read is refused.
+        // decode(encode(decode(x))) must equal decode(x). Objects that a server would reject are
+        // not encoded.
         let node = read(std::str::from_utf8(&text).expect("text")).expect("what is shown is read");
         if let Ok(bytes) = object::encode(Schema::get(), &node, Some(value)) {
-            assert_eq!(object::read(&bytes).map(said), Some(said(before.clone())));
+            assert_eq!(
+                object::read(&bytes).map(canonical),
+                Some(canonical(before.clone()))
+            );
         }
     }
 }
 
-/// What an object says: of one in JSON, the lines and the order of its members say nothing.
-fn said(mut object: Node) -> String {
+/// Returns `object` as JSON with sorted members, so that only its meaning is compared.
+fn canonical(mut object: Node) -> String {
     let mut text = String::new();
     json::sort(&mut object);
     json::write(&mut text, &object);
     text
 }
 
-/// What is written and taken for an object is shown as one, and means the same then.
+/// Saves `text`, and verifies the round trip if it is accepted as an object.
 fn written(text: &[u8]) {
     if let Ok(Saved::Changed(value)) = save(text, None) {
         stored(&value);

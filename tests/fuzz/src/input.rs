@@ -1,7 +1,6 @@
-//! Bytes taken apart from the front. Where they end all is zero, so that every input means
-//! something.
+//! Decodes a fuzzer's input from the front. Reads past the end give zeros, so every input is valid.
 
-/// What is left of an input.
+/// The unread rest of an input.
 pub struct Input<'a>(&'a [u8]);
 
 impl<'a> Input<'a> {
@@ -33,14 +32,14 @@ impl<'a> Input<'a> {
         array
     }
 
-    /// The next `n` bytes, or what there is.
+    /// Returns the next `n` bytes, or fewer at the end.
     pub fn take(&mut self, n: usize) -> &'a [u8] {
         let (taken, rest) = self.0.split_at(n.min(self.0.len()));
         self.0 = rest;
         taken
     }
 
-    /// One of `all`; `None` if there is none.
+    /// Picks one of `all`, or returns `None` if it is empty.
     pub fn pick<'t, T>(&mut self, all: &'t [T]) -> Option<&'t T> {
         let n = self.byte();
         all.get(usize::from(n) % all.len().max(1))

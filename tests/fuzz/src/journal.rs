@@ -1,6 +1,5 @@
-//! Journals: any bytes as one are read without harm and made again over a database; what a mount
-//! wrote into one is there again after it was killed; what is cut off or altered at the end costs
-//! what was behind it, and nothing before it, and that is found.
+//! Journals. Any bytes can be read and replayed without a panic. A mount's journal restores its
+//! edits after a kill. Truncation or corruption loses only the later records, and is detected.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -18,13 +17,15 @@ use super::edits::Mounted;
 use super::input::Input;
 use super::mutant::{self, FIXTURES};
 
-/// Longest file that a journal may make here: a mount takes 2 GiB, and memory for it.
-const LONGEST: u64 = 1 << 20;
+/// The largest file that a replay may create here. A real mount allows 2 GiB, and allocates it.
+const MAX_FILE_LEN: u64 = 1 << 20;
 
 pub fn run(input: &[u8]) {
     let mut input = Input::new(input);
     match input.byte() % 4 {
-        0 => drop(replay(&mount(1), input.rest())),
+        0 => {
+            replay(&mount(1), input.rest());
+        }
         1 => records(&mut input),
         2 => operations(&mut input),
         _ => killed(&mut input),
@@ -32,7 +33,7 @@ pub fn run(input: &[u8]) {
 }
 
 fn mount(which: u8) -> Vfs {
-    let file = FIXTURES[usize::from(which) % FIXTURES.len()].1.to_vec();
+    let file = FIXTURES[usize::from(which) % FIXTURES.len()].bytes.to_vec();
     let snapshot =
         Snapshot::open(Map::from(file), OpenOptions::default()).expect("a fixture that opens");
     let mut options = VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH);
@@ -40,32 +41,28 @@ fn mount(which: u8) -> Vfs {
     Vfs::new(snapshot, options)
 }
 
-/// Reads a journal to its end; answers its operations and how many bytes they take.
+/// Reads a journal to its end. Returns its operations, and the length of its valid part.
 fn read(journal: &[u8]) -> (Vec<Op<'_>>, u64) {
     let Some(mut reader) = Reader::new(journal) else {
         return (Vec::new(), 0);
     };
     let ops = reader.by_ref().collect();
-    assert!(reader.next().is_none(), "the end is the end");
+    assert!(reader.next().is_none(), "the reader is fused");
     assert_eq!(reader.valid_len() + reader.rest(), journal.len() as u64);
     (ops, reader.valid_len())
 }
 
-/// Makes the operations of a journal again, as recovering does, and all that follows.
+/// Replays a journal as a recovery does, and then discards the edits. Returns the changes that were
+/// pending, or `None` if the journal was skipped or refused.
 fn replay(vfs: &Vfs, journal: &[u8]) -> Option<Vec<String>> {
     let (ops, _) = read(journal);
-    let long = |op: &Op<'_>| match op {
-        Op::Write { offset, data, .. } => offset.saturating_add(data.len() as u64) > LONGEST,
-        Op::Resize { size, .. } => *size > LONGEST,
+    let is_too_long = |op: &Op<'_>| match op {
+        Op::Write { offset, data, .. } => offset.saturating_add(data.len() as u64) > MAX_FILE_LEN,
+        Op::Resize { size, .. } => *size > MAX_FILE_LEN,
         _ => false,
     };
-    if ops
-        .iter()
-        .filter(|op| matches!(op, Op::Write { .. } | Op::Resize { .. }))
-        .count()
-        > 64
-        || ops.iter().any(long)
-    {
+    let is_write = |op: &&Op<'_>| matches!(op, Op::Write { .. } | Op::Resize { .. });
+    if ops.iter().filter(is_write).count() > 64 || ops.iter().any(is_too_long) {
         return None;
     }
     let mut reader = Reader::new(journal)?;
@@ -78,10 +75,10 @@ fn replay(vfs: &Vfs, journal: &[u8]) -> Option<Vec<String>> {
 
 fn pending(vfs: &Vfs) -> Option<Vec<String>> {
     let mut lines = Vec::new();
-    let told = vfs.pending(Selection::All, &mut |change| {
+    let listed = vfs.pending(Selection::All, &mut |change| {
         lines.push(format!("{} {:?}", change.pending, change.new))
     });
-    told.ok().map(|()| lines)
+    listed.ok().map(|()| lines)
 }
 
 fn start(vfs: &Vfs) -> (Arc<MemDisk>, Journal) {
@@ -92,7 +89,7 @@ fn start(vfs: &Vfs) -> (Arc<MemDisk>, Journal) {
     (disk, journal)
 }
 
-/// Records with any payload and a right checksum.
+/// Replays records with arbitrary payloads and valid checksums.
 fn records(input: &mut Input<'_>) {
     let vfs = mount(input.byte());
     let (disk, _) = start(&vfs);
@@ -107,7 +104,7 @@ fn records(input: &mut Input<'_>) {
     replay(&vfs, &journal);
 }
 
-/// CRC-32, as in every record.
+/// Returns the CRC-32 that a record stores.
 fn checksum(bytes: &[u8]) -> u32 {
     let bit = |crc: u32, _| crc >> 1 ^ (0xedb8_8320 & 0u32.wrapping_sub(crc & 1));
     !bytes.iter().fold(u32::MAX, |crc, &byte| {
@@ -115,11 +112,11 @@ fn checksum(bytes: &[u8]) -> u32 {
     })
 }
 
-/// Operations that are written are read back, and a journal that is cut or altered has those that
-/// come before.
+/// Writes operations and reads them back. Then truncates, extends or corrupts the journal, which
+/// must keep all earlier operations.
 fn operations(input: &mut Input<'_>) {
     let vfs = mount(input.byte());
-    let (harm, at) = (input.byte(), input.u16());
+    let (damage, at) = (input.byte(), input.u16());
     let (disk, mut journal) = start(&vfs);
     let (mut ops, mut ends) = (Vec::new(), Vec::new());
     while !input.is_empty() && ops.len() < 64 {
@@ -134,32 +131,33 @@ fn operations(input: &mut Input<'_>) {
     let (read_back, end) = read(&bytes);
     assert_eq!((&read_back, end), (&ops, journal.end()));
     let at = 48 + at % (bytes.len() - 47);
-    match harm % 4 {
+    match damage % 4 {
         0 => bytes.truncate(at),
         1 => bytes.extend_from_slice(&ops.len().to_le_bytes()),
         2 => match bytes.get_mut(at) {
-            Some(byte) => *byte ^= harm | 4,
-            None => bytes.push(harm),
+            Some(byte) => *byte ^= damage | 4,
+            None => bytes.push(damage),
         },
         _ => {}
     }
-    let sound = match harm % 4 {
+    let sound = match damage % 4 {
         0 | 2 => ends.iter().take_while(|&&end| end <= at as u64).count(),
         _ => ops.len(),
     };
     let (found, _) = read(&bytes);
     assert!(found.len() >= sound && found[..sound] == ops[..sound]);
     assert!(
-        harm % 4 == 2 || found.len() == sound,
+        damage % 4 == 2 || found.len() == sound,
         "{} operations of {sound}",
         found.len()
     );
-    judge_end(&bytes, harm, at, &ops, &ends);
+    verify_rest(&bytes, damage, at, &ops, &ends);
     replay(&vfs, &bytes);
 }
 
-/// What is cut off is no damage; what is altered is, and what comes behind it is found.
-fn judge_end(bytes: &[u8], harm: u8, at: usize, ops: &[Op<'_>], ends: &[u64]) {
+/// Asserts that a corrupted record is reported as damage, and that the search finds the later
+/// records.
+fn verify_rest(bytes: &[u8], damage: u8, at: usize, ops: &[Op<'_>], ends: &[u64]) {
     let Some(mut reader) = Reader::new(bytes) else {
         return;
     };
@@ -168,15 +166,15 @@ fn judge_end(bytes: &[u8], harm: u8, at: usize, ops: &[Op<'_>], ends: &[u64]) {
     let found: Vec<_> = reader.search_rest().collect();
     assert!(damaged || found.is_empty());
     let number = ends.iter().take_while(|&&end| end <= at as u64).count();
-    if harm % 4 == 2 && number + 1 < ops.len() {
+    if damage % 4 == 2 && number + 1 < ops.len() {
         assert!(damaged, "operation {number} of {} is altered", ops.len());
         assert_eq!(found.last(), ops.last());
         let start = if number == 0 { 48 } else { ends[number - 1] };
-        // With its length right, no more and no less.
+        // If the length field is intact, the search finds exactly the later records.
         if at as u64 >= start + 4 {
             assert_eq!(found, ops[number + 1..]);
         }
-    } else if harm % 4 == 3 {
+    } else if damage % 4 == 3 {
         assert!(!damaged);
     }
 }
@@ -234,7 +232,7 @@ fn operation(input: &mut Input<'_>) -> Op<'static> {
     }
 }
 
-/// The edits of a mount that is killed are pending again in the next one.
+/// Asserts that the edits of a killed mount are pending again after a replay.
 fn killed(input: &mut Input<'_>) {
     let file = mutant::database(input);
     let Ok(base) = Snapshot::open(Map::from(file), OpenOptions::default()) else {
@@ -243,14 +241,14 @@ fn killed(input: &mut Input<'_>) {
     let Some(before) = read_at_most(&base, 4000) else {
         return;
     };
-    let how = input.byte();
-    let mut mounted = Mounted::new(base.clone(), &before, how & 1 == 0);
-    let beside = MemJournal::default();
-    mounted.vfs.keep_journal(Box::new(beside.clone()), None);
-    for _ in 0..how >> 4 {
+    let flags = input.byte();
+    let mut mounted = Mounted::new(base.clone(), &before, flags & 1 == 0);
+    let storage = MemJournal::default();
+    mounted.vfs.keep_journal(Box::new(storage.clone()), None);
+    for _ in 0..flags >> 4 {
         mounted.edit(input);
     }
-    let Some(journal) = beside.disk() else {
+    let Some(journal) = storage.disk() else {
         return;
     };
     let journal = journal.bytes();

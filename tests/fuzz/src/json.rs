@@ -1,7 +1,8 @@
-//! JSON and texts: what is shown can be stored back byte for byte, and an edit keeps the style.
+//! JSON and text values: saving the shown content restores the stored bytes, and an edit keeps the
+//! style.
 //!
-//! The first bytes say how the rest is divided into a value and what is saved over it, and how the
-//! value is made larger than a fuzzer would make it.
+//! The first bytes of the input split the rest into a value and the content that is saved over it.
+//! They also select how the value is enlarged beyond the sizes that a fuzzer reaches.
 
 use std::borrow::Cow;
 use std::time::UNIX_EPOCH;
@@ -23,9 +24,9 @@ pub fn run(input: &[u8]) {
     let bytes = input.rest();
     let (value, content) = bytes.split_at(at.min(bytes.len()));
     let value = &*enlarged(value, mode, n);
-    renders(value);
+    verify_render(value);
     let content = match mode & 0b110_0000 {
-        // What an editor does: the shown text with something else in a place of it.
+        // Replace a part of the shown text, as an editor does.
         0b010_0000 => {
             let mut text = shown(value).into_owned();
             let at = n % (text.len() + 1);
@@ -36,9 +37,9 @@ pub fn run(input: &[u8]) {
         0b100_0000 => shown(content).into_owned(),
         _ => content.to_vec(),
     };
-    saves(&content, Some(value));
-    saves(&content, None);
-    saves(&shown(value), Some(value));
+    verify_save(&content, Some(value));
+    verify_save(&content, None);
+    verify_save(&shown(value), Some(value));
     if let Some(number) = std::str::from_utf8(value)
         .ok()
         .and_then(|_| rounded(value, &content))
@@ -50,16 +51,16 @@ pub fn run(input: &[u8]) {
         );
     }
     if mode & 0b1000_0000 != 0 {
-        in_a_mount(value, n);
+        verify_partial_reads(value, n);
     }
 }
 
-/// The value as it is, as an array of many, or deep inside brackets.
+/// Returns the value unchanged, repeated in an array, or deeply nested.
 fn enlarged(value: &[u8], mode: u8, n: usize) -> Cow<'_, [u8]> {
     let comma: &[u8] = if mode & 4 == 0 { b"," } else { b", " };
     match mode & 3 {
         1 => {
-            // Enough to be kept while it is read, and never many megabytes of white space.
+            // Large enough to enter the text cache, but without megabytes of indentation.
             let most = if value.len() < 30 { 100_000 } else { 10_000 };
             let times = n.min(most / (value.len() + 2));
             Cow::Owned(
@@ -78,7 +79,7 @@ fn enlarged(value: &[u8], mode: u8, n: usize) -> Cow<'_, [u8]> {
     }
 }
 
-fn renders(value: &[u8]) {
+fn verify_render(value: &[u8]) {
     let mut text = b"before".to_vec();
     let known = render(value, &mut text);
     assert_eq!(known, inspect(value));
@@ -113,8 +114,8 @@ const COMPACT: Style = Style {
     newline: false,
 };
 
-/// The value that a saved content becomes.
-fn saves(content: &[u8], previous: Option<&[u8]>) {
+/// Verifies the value that is stored if `content` is saved over `previous`.
+fn verify_save(content: &[u8], previous: Option<&[u8]>) {
     let raw = stored_raw(Cow::Borrowed(content), previous.map(Cow::Borrowed));
     assert_eq!(*raw.bytes, *content);
     let now = stored(content, previous);
@@ -142,13 +143,13 @@ fn saves(content: &[u8], previous: Option<&[u8]>) {
             assert!(is_text(value) && is_text(previous.expect("a value before")));
         }
     }
-    // Saving what is shown of it changes nothing any more.
+    // Saving the shown form of the new value changes nothing.
     let again = stored(&shown(value), Some(value)).note;
     assert_eq!(again, Note::Unchanged);
 }
 
-/// What is read in pieces is the whole.
-fn in_a_mount(value: &[u8], piece: usize) {
+/// Asserts that reads in pieces give the same content as one conversion of `value`.
+fn verify_partial_reads(value: &[u8], piece: usize) {
     let mut build = Build::new(4096);
     let leaf = build.leaf(&[plain(b"v", value)]);
     build.root = build.leaf(&[paged(b"b", leaf)]);

@@ -1,8 +1,8 @@
-//! What the fuzzers run. Each target is one function from any bytes to nothing, which panics where
-//! a promise is broken.
+//! The fuzz targets. Each is a function `run` that takes any bytes, and panics if an invariant is
+//! violated.
 //!
-//! `scripts/fuzz` runs them under libFuzzer; `tests/long/fuzz_corpus.rs` replays the inputs of
-//! `corpus/` and `regressions/` in every run of the tests, through the same functions.
+//! `scripts/fuzz` runs them under libFuzzer. `tests/long/fuzz_corpus.rs` replays the inputs in
+//! `corpus/` and `regressions/` through the same functions.
 
 pub mod commit;
 pub mod common;

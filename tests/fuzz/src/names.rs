@@ -1,14 +1,14 @@
-//! Names: each key has one, each name stands for one key or for none.
+//! File names: each key has exactly one name, and each name stands for at most one key.
 //!
-//! The first byte says how the rest is to be taken: as a key, or as two keys, and whether they are
-//! in the root.
+//! The rest of the input is tried as a key, as two keys and as a name. The first byte selects the
+//! parent directory, and whether the key is repeated.
 
 use boltfs::bolt::meta::fnv1a;
 use boltfs::view::name::{Decoded, MAX_NAME, NameError, Parent, Style, decode, encode, path};
 
 use super::input::Input;
 
-/// Longest key that there can be.
+/// The maximum length of a key in bbolt.
 const MAX_KEY: usize = 32_768;
 
 pub fn run(input: &[u8]) {
@@ -21,7 +21,7 @@ pub fn run(input: &[u8]) {
     key.truncate(MAX_KEY);
     as_key(&key, parent);
     as_name(bytes, parent);
-    // Any two keys that share no hash have two names.
+    // Different keys have different names, unless their hashes collide.
     let (one, other) = key.split_at(key.len() / 2);
     let same = encode(one, parent) == encode(other, parent);
     assert!(!same || one == other || (Style::default().is_cut(one) && fnv1a(one) == fnv1a(other)));
@@ -34,7 +34,7 @@ pub fn run(input: &[u8]) {
 
 fn as_key(key: &[u8], parent: Parent) {
     let name = encode(key, parent);
-    is_file_name(&name);
+    assert_file_name(&name);
     assert_eq!(
         Style::default().is_cut(key),
         encode(key, Parent::Other).len() > 237 && is_hashed(&encode(key, Parent::Other))
@@ -54,17 +54,17 @@ fn as_key(key: &[u8], parent: Parent) {
     }
 }
 
-/// Whatever the kernel asks for: a name that is taken for a key is the one name of that key.
+/// Asserts that a name that decodes to a key is the canonical name of that key.
 fn as_name(name: &[u8], parent: Parent) {
     match decode(name, parent) {
         Ok(Decoded::Key(key)) => {
             assert!(!key.is_empty());
             assert_eq!(encode(&key, parent), name, "{key:?}");
-            is_file_name(name);
+            assert_file_name(name);
         }
         Ok(Decoded::Hashed { prefix, .. }) => {
             assert!(prefix.len() <= MAX_NAME && is_hashed(name));
-            is_file_name(name);
+            assert_file_name(name);
         }
         Err(NameError::TooLong) => assert!(name.len() > MAX_NAME),
         Err(NameError::NotCanonical) => assert!(name.len() <= MAX_NAME),
@@ -76,7 +76,7 @@ fn is_hashed(name: &[u8]) -> bool {
     name.get(start..start + 2) == Some(b"%~")
 }
 
-fn is_file_name(name: &[u8]) {
+fn assert_file_name(name: &[u8]) {
     assert!((1..=MAX_NAME).contains(&name.len()), "{name:?}");
     assert!(name != b"." && name != b"..");
     assert!(!name.contains(&b'/') && !name.contains(&0), "{name:?}");

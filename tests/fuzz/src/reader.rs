@@ -1,5 +1,4 @@
-//! Any bytes as a database: opened, checked, walked, looked up and read, with every way of opening
-//! it.
+//! Opens any bytes as a database, with each set of options, and then checks, walks and reads it.
 
 use std::time::UNIX_EPOCH;
 
@@ -13,14 +12,14 @@ use super::common::read::{read_at_most, show};
 use super::input::Input;
 use super::mutant;
 
-/// Entries that are read: damage can make a database of any number of them.
+/// The limit on the entries that are read. Corruption can make a database endless.
 const ENTRIES: usize = 4000;
 
 pub fn run(input: &[u8]) {
     database(mutant::database(&mut Input::new(input)));
 }
 
-/// Does to a file all that reading does.
+/// Runs all read-only operations on `file`.
 pub fn database(file: Vec<u8>) {
     let map = Map::from(file);
     let mut seen = None;
@@ -40,7 +39,7 @@ pub fn database(file: Vec<u8>) {
                 state(&snapshot);
             }
             Ok(_) => {}
-            Err(e) => is_harmless(&e.to_string()),
+            Err(e) => assert_printable(&e.to_string()),
         }
     }
     // Without a root page, this searches all states of the file.
@@ -76,13 +75,13 @@ fn state(snapshot: &Snapshot) {
     report
         .findings
         .iter()
-        .for_each(|finding| is_harmless(&finding.to_string()));
+        .for_each(|finding| assert_printable(&finding.to_string()));
     let errors = report.findings.count(Severity::Error);
     let _ = snapshot.freelist().map(|ids| ids.map(|ids| ids.count()));
 
     if let Some(reading) = read_at_most(snapshot, ENTRIES) {
         for (path, error) in &reading.errors {
-            is_harmless(&error.to_string());
+            assert_printable(&error.to_string());
             assert!(
                 errors > 0,
                 "{}: reading fails ({error}), the check does not",
@@ -105,15 +104,15 @@ fn state(snapshot: &Snapshot) {
     .all();
 }
 
-/// What is said goes to a terminal.
-fn is_harmless(text: &str) {
+/// Asserts that a message has no control characters, since it is printed to a terminal.
+fn assert_printable(text: &str) {
     assert!(!text.chars().any(char::is_control), "{text:?}");
 }
 
-/// What `find`, `ls -l` and `grep -r` do.
+/// A walk with the requests of `find`, `ls -l` and `grep -r`.
 struct Walk {
     vfs: Vfs,
-    /// Entries that may still be met.
+    /// The number of entries that the walk may still visit.
     left: usize,
 }
 
@@ -121,8 +120,8 @@ impl Walk {
     fn all(&mut self) {
         let mut dirs = vec![(Ino::ROOT, 0)];
         while let Some((dir, depth)) = dirs.pop() {
-            let room = [1000, 7, 1][depth % 3];
-            for (name, ino) in self.list(dir, room) {
+            let batch_size = [1000, 7, 1][depth % 3];
+            for (name, ino) in self.list(dir, batch_size) {
                 self.node(dir, &name, ino);
                 if self
                     .vfs
@@ -138,12 +137,12 @@ impl Walk {
         }
     }
 
-    /// The entries of a directory, `room` at a time; each name once.
-    fn list(&mut self, dir: Ino, room: usize) -> Vec<(Vec<u8>, Ino)> {
+    /// Lists a directory in batches of `batch_size`, and asserts that no inode appears twice.
+    fn list(&mut self, dir: Ino, batch_size: usize) -> Vec<(Vec<u8>, Ino)> {
         let mut entries: Vec<(Vec<u8>, Ino)> = Vec::new();
         let mut cookie = 0;
         loop {
-            let (before, mut left) = (cookie, room);
+            let (before, mut left) = (cookie, batch_size);
             let _ = self.vfs.readdir(dir, cookie, &mut |entry| {
                 if left == 0 || self.left == 0 {
                     return false;
@@ -172,7 +171,9 @@ impl Walk {
     fn node(&mut self, dir: Ino, name: &[u8], ino: Ino) {
         let vfs = &self.vfs;
         match vfs.lookup(dir, name) {
-            Ok(attr) => drop(vfs.getattr(attr.ino)),
+            Ok(attr) => {
+                let _ = vfs.getattr(attr.ino);
+            }
             Err(Error::NotFound | Error::Damaged(_)) => {}
             Err(e) => panic!("{}: {e}", name.escape_ascii()),
         }

@@ -12,7 +12,7 @@ use boltfs::etcd::wal::read::{Segment, Wal};
 
 use super::common::disk::MemDisk;
 use super::input::Input;
-use super::{log, mutant};
+use super::{mutant, wal};
 
 const SAMPLE: &[u8] = include_bytes!("../../fixtures/etcd-sample.db");
 const MAX_ENTRIES: u64 = 200;
@@ -34,7 +34,7 @@ pub fn run(input: &[u8]) {
         content, report, ..
     } = rebuilder.join(&wal, JoinOptions::up_to(u64::MAX));
     let disk = MemDisk::new(empty_database(4096));
-    log::write(&disk, &disk.snapshot(), content.edits());
+    wal::write(&disk, &disk.snapshot(), content.edits());
     let index = Index::latest(&disk.snapshot()).expect("bucket `key` exists");
     assert_eq!(index.damaged(), 0);
     assert_eq!(index.len() as u64, report.from_wal + report.from_pages);
@@ -57,7 +57,7 @@ fn segment(input: &mut Input<'_>) -> Vec<u8> {
         let record = (choice < 128).then(|| records.nth(choice / 32)).flatten();
         let mut entry = Vec::new();
         put_number(&mut entry, 3, index);
-        let request = record.map_or_else(|| log::request(input), request_of);
+        let request = record.map_or_else(|| wal::request(input), request_of);
         put_bytes(&mut entry, 4, &request);
         writer.record(RecordType::Entry, &entry);
     }

@@ -1,5 +1,5 @@
-//! etcd's log: any bytes as one are read without harm, and what it adds to a database is a sound
-//! database of etcd, at the revision that was told.
+//! etcd's WAL: any bytes can be read without a panic, and a replay gives a valid etcd database at
+//! the reported revision.
 
 use boltfs::bolt::{Changes, CommitOptions, Map, OpenOptions, Snapshot, commit, empty_database};
 use boltfs::codec::protobuf::{put_bytes, put_number};
@@ -38,12 +38,12 @@ pub fn run(input: &[u8]) {
             files.push(writer.into_bytes());
         }
     }
-    let segments = files.iter().map(|bytes| Segment { name: "log", bytes });
-    judge(&Wal::read(segments.collect()));
+    let segments = files.iter().map(|bytes| Segment { name: "wal", bytes });
+    verify_replay(&Wal::read(segments.collect()));
 }
 
-/// Applies the log to an empty database of etcd.
-fn judge(log: &Wal<'_>) {
+/// Replays `wal` into an empty etcd database, and verifies the result.
+fn verify_replay(wal: &Wal<'_>) {
     let disk = MemDisk::new(empty_database(4096));
     let base = disk.snapshot();
     let buckets = ["key", "lease", "meta"].map(|name| {
@@ -57,7 +57,7 @@ fn judge(log: &Wal<'_>) {
     write(&disk, &base, Box::new(buckets.into_iter()));
     let base = Snapshot::open(Map::from(disk.bytes()), OpenOptions::default()).expect("it opens");
     let index = Index::latest(&base).expect("it has a bucket `key`");
-    let Ok(replayed) = replay(&base, &index, log, ReplayLimit::default()) else {
+    let Ok(replayed) = replay(&base, &index, wal, ReplayLimit::default()) else {
         return;
     };
     write(&disk, &base, replayed.edits());
@@ -80,12 +80,12 @@ pub fn write<'a>(disk: &'a MemDisk, base: &'a Snapshot, edits: boltfs::bolt::Edi
     commit(disk, base, None, changes, &CommitOptions::default()).expect("memory does not fail");
 }
 
-/// A request as etcd writes it.
+/// Encodes an `InternalRaftRequest` that `input` describes.
 pub fn request(input: &mut Input<'_>) -> Vec<u8> {
     let kind = input.byte() % 8;
     let (field, body) = match kind {
         0 | 1 => (4, put(input)),
-        2 => (5, span(input)),
+        2 => (5, key_range(input)),
         3 | 4 => (6, transaction(input, 0)),
         5 => (7, numbers(&[input.byte().into()])),
         6 => (8, numbers(&[1000, u64::from(input.byte() % 4)])),
@@ -118,15 +118,15 @@ fn put(input: &mut Input<'_>) -> Vec<u8> {
     put
 }
 
-fn span(input: &mut Input<'_>) -> Vec<u8> {
-    let (mut span, flags) = (Vec::new(), input.byte());
-    put_bytes(&mut span, 1, &key(input));
+fn key_range(input: &mut Input<'_>) -> Vec<u8> {
+    let (mut key_range, flags) = (Vec::new(), input.byte());
+    put_bytes(&mut key_range, 1, &key(input));
     match flags % 8 {
-        0 | 1 => put_bytes(&mut span, 2, &key(input)),
-        2 => put_bytes(&mut span, 2, &[0]),
+        0 | 1 => put_bytes(&mut key_range, 2, &key(input)),
+        2 => put_bytes(&mut key_range, 2, &[0]),
         _ => {}
     }
-    span
+    key_range
 }
 
 fn transaction(input: &mut Input<'_>, depth: u8) -> Vec<u8> {
@@ -146,7 +146,7 @@ fn transaction(input: &mut Input<'_>, depth: u8) -> Vec<u8> {
         for _ in 0..counts >> (2 * field) & 3 {
             let (kind, operation) = match input.byte() % 8 {
                 0..4 => (2, put(input)),
-                4 | 5 => (3, span(input)),
+                4 | 5 => (3, key_range(input)),
                 6 if depth < 3 => (4, self::transaction(input, depth + 1)),
                 _ => (1, numbers(&[0, 0, 0, input.byte().into()])),
             };

@@ -348,7 +348,12 @@ impl History {
             let found = wal.entry(entry.index).map(|found| found.term);
             if entry.record <= last_read && found != Some(entry.term) {
                 assert_eq!(found, None, "a replaced entry {} is back", entry.index);
-                assert_ne!(wal.damage, [], "entry {} is lost in silence", entry.index);
+                assert_ne!(
+                    wal.damage,
+                    [],
+                    "entry {} is lost without a report",
+                    entry.index
+                );
             }
         }
     }

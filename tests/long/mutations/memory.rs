@@ -1,11 +1,11 @@
-//! How much memory a piece of work takes at once, in the thread that does it.
+//! A global allocator that measures and limits the memory of each thread.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::ptr;
 
 thread_local! {
-    /// Bytes that this thread holds, counted from the start of the work, and the most there were.
+    /// The bytes that this thread has allocated since the measurement started, and their peak.
     static HELD: Cell<(isize, isize)> = const { Cell::new((0, 0)) };
 }
 
@@ -15,7 +15,7 @@ thread_local! {
 }
 
 thread_local! {
-    /// So many bytes this thread is given at once, and no more.
+    /// The size of the largest allocation that succeeds in this thread.
     static LIMIT: Cell<usize> = const { Cell::new(usize::MAX) };
 }
 
@@ -31,15 +31,15 @@ fn is_refused(size: usize) -> bool {
 
 fn count(more: isize) {
     let _ = ALLOCATIONS.try_with(|count| count.set(count.get() + usize::from(more > 0)));
-    // A thread that ends frees memory when its count is gone already.
+    // An exiting thread frees memory after its thread-locals are destroyed.
     let _ = HELD.try_with(|held| {
-        let (now, most) = held.get();
-        held.set((now + more, most.max(now + more)));
+        let (now, peak) = held.get();
+        held.set((now + more, peak.max(now + more)));
     });
 }
 
-// SAFETY: every call is refused, which is allowed, or handed on as it is to the system's allocator,
-// which keeps the promises; counting allocates nothing.
+// SAFETY: each call either returns null, which `GlobalAlloc` allows, or is forwarded unchanged to
+// the system allocator. Counting does not allocate.
 #[allow(unsafe_code)]
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -47,7 +47,7 @@ unsafe impl GlobalAlloc for Counting {
             return ptr::null_mut();
         }
         count(layout.size() as isize);
-        // SAFETY: the caller's promise is that of this function.
+        // SAFETY: the caller upholds the same contract.
         unsafe { System.alloc(layout) }
     }
 
@@ -56,7 +56,7 @@ unsafe impl GlobalAlloc for Counting {
             return ptr::null_mut();
         }
         count(layout.size() as isize);
-        // SAFETY: the caller's promise is that of this function.
+        // SAFETY: the caller upholds the same contract.
         unsafe { System.alloc_zeroed(layout) }
     }
 
@@ -65,23 +65,23 @@ unsafe impl GlobalAlloc for Counting {
             return ptr::null_mut();
         }
         count(size as isize - layout.size() as isize);
-        // SAFETY: the caller's promise is that of this function.
+        // SAFETY: the caller upholds the same contract.
         unsafe { System.realloc(pointer, layout, size) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
         count(-(layout.size() as isize));
-        // SAFETY: the caller's promise is that of this function.
+        // SAFETY: the caller upholds the same contract.
         unsafe { System.dealloc(pointer, layout) }
     }
 }
 
-/// Answers what `work` does, and the most bytes that it held at once.
-pub fn most_in<T>(work: impl FnOnce() -> T) -> (T, usize) {
+/// Returns the result of `work`, and its peak memory in bytes.
+pub fn peak_in<T>(work: impl FnOnce() -> T) -> (T, usize) {
     HELD.set((0, 0));
     let done = work();
-    let (_, most) = HELD.get();
-    (done, most as usize)
+    let (_, peak) = HELD.get();
+    (done, peak as usize)
 }
 
 /// Returns the result of `work`, and how often it allocated memory.
@@ -91,7 +91,7 @@ pub fn allocations_in<T>(work: impl FnOnce() -> T) -> (T, usize) {
     (done, ALLOCATIONS.get() - before)
 }
 
-/// Answers what `work` does where nobody is given more than `limit` bytes in one piece.
+/// Runs `work` while allocations of more than `limit` bytes fail.
 pub fn with_at_most<T>(limit: usize, work: impl FnOnce() -> T) -> T {
     LIMIT.set(limit);
     let done = work();
@@ -101,11 +101,11 @@ pub fn with_at_most<T>(limit: usize, work: impl FnOnce() -> T) -> T {
 
 #[test]
 fn the_peak_of_memory_is_counted() {
-    let (_, most) = most_in(|| {
+    let (_, peak) = peak_in(|| {
         let one = vec![1u8; 1000];
         drop(one);
         let (two, three) = (vec![0u8; 3000], vec![2u8; 4000]);
         two.len() + three.len()
     });
-    assert!((7000..8000).contains(&most), "{most}");
+    assert!((7000..8000).contains(&peak), "{peak}");
 }
