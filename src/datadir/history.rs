@@ -47,9 +47,10 @@ impl HistoryRange {
     /// Returns the error for a revision that cannot be shown; `None` if `asked` is certain.
     pub fn refusal(&self, asked: i64) -> Option<Failure> {
         let (first, last) = self.uncertainty.around(asked)?.into_inner();
-        let neighbours = match first > self.first {
-            true => format!("{} or {}", first - 1, last + 1),
-            false => format!("{} or a later one", last + 1),
+        let neighbours = if first > self.first {
+            format!("{} or {}", first - 1, last + 1)
+        } else {
+            format!("{} or a later one", last + 1)
         };
         Some(Failure::new(
             format!(

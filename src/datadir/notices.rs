@@ -167,9 +167,10 @@ pub fn deleted_values_remain(directory: &DataDir) -> String {
         .map(|path| format!(", and in {}", path.maybe_quote()))
         .collect();
     let root = directory.root().maybe_quote();
-    let option = match directory.wal().starts_with(directory.member()) {
-        true => String::new(),
-        false => format!(" --wal-dir {}", wal.maybe_quote()),
+    let option = if directory.wal().starts_with(directory.member()) {
+        String::new()
+    } else {
+        format!(" --wal-dir {}", wal.maybe_quote())
     };
     format!(
         "deleted and overwritten values are still in etcd's WAL, {}{others}. etcd purges old WAL \

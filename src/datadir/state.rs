@@ -74,15 +74,16 @@ pub fn open_wal(directory: &DataDir, base: &Snapshot) -> Result<WalFiles> {
     let old = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
     let belongs = WalFiles::open(&new).is_ok_and(|new| is_member(base, new.metadata().member));
     let (shown, new) = (old.maybe_quote(), new.maybe_quote());
-    let next = match belongs && old != fs::read_link(&guard).unwrap_or_default() {
-        true => format!(
+    let next = if belongs && old != fs::read_link(&guard).unwrap_or_default() {
+        format!(
             "The new database is in place. Move its WAL there too:\n    mv {shown} {new}.replaced \
              && mv {new} {shown} && rm {new}.replaced/{GUARD}"
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "Database and WAL are unchanged. Remove the guard:\n    rm {}",
             guard.maybe_quote()
-        ),
+        )
     };
     Err(Failure::new(
         format!("boltfs was interrupted while it replaced the WAL in {shown}; etcd does not start"),

@@ -72,9 +72,10 @@ impl fmt::Display for NotApplicable {
 /// rejects that document and names its file.
 pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
     let object = read(value)?;
-    let manifest = match has_finished(&object) {
-        true => Err("it has finished, and would run again".to_owned()),
-        false => applied(object, None).map_err(|why| why.to_string()),
+    let manifest = if has_finished(&object) {
+        Err("it has finished, and would run again".to_owned())
+    } else {
+        applied(object, None).map_err(|why| why.to_string())
     };
     let manifest = manifest.unwrap_or_else(|why| {
         let why = format!("{why}; -o k8s=yaml shows it as it is stored");

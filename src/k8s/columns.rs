@@ -115,9 +115,10 @@ impl Table<'_> {
         let mut rows: Vec<Vec<String>> = vec![head.map(str::to_owned).collect()];
         for (key, cells) in self.rows {
             let (plural, group) = key.plural_and_group();
-            let name = match is_qualified {
-                true => format!("{}/{}", full_name(plural, group.unwrap_or("")), key.name),
-                false => key.name.to_owned(),
+            let name = if is_qualified {
+                format!("{}/{}", full_name(plural, group.unwrap_or("")), key.name)
+            } else {
+                key.name.to_owned()
             };
             let namespace = has_namespace.then(|| key.namespace.unwrap_or("-").to_owned());
             let cells = cells.unwrap_or_else(|| vec!["(cannot be read)".to_owned()]);
@@ -225,9 +226,10 @@ fn ingress(object: &Node) -> Vec<String> {
     let rules = object.items_at(&["spec", "rules"]).iter();
     let hosts = rules.map(|rule| rule.text_at(&["host"]));
     let hosts: Vec<&str> = hosts.filter(|host| !host.is_empty()).collect();
-    let hosts = match hosts.is_empty() {
-        true => "*".to_owned(),
-        false => hosts.join(","),
+    let hosts = if hosts.is_empty() {
+        "*".to_owned()
+    } else {
+        hosts.join(",")
     };
     vec![cell(object, &["spec", "ingressClassName"]), hosts]
 }

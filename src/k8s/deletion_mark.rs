@@ -54,9 +54,10 @@ pub fn unmarked(marked: &[u8], earlier: Option<&[u8]>) -> Option<Vec<u8>> {
     }
     let metadata = node.get_mut("metadata")?;
     metadata.remove(&["deletionTimestamp", "deletionGracePeriodSeconds"]);
-    match finalizers.is_empty() {
-        true => metadata.remove(&["finalizers"]),
-        false => metadata.set("finalizers", list(finalizers)),
+    if finalizers.is_empty() {
+        metadata.remove(&["finalizers"])
+    } else {
+        metadata.set("finalizers", list(finalizers))
     }
     match (node.text_at(&["apiVersion"]), node.text_at(&["kind"])) {
         ("v1", "Namespace") => {

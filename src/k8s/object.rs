@@ -142,9 +142,10 @@ pub fn is_built_in(api_version: &str, kind: &str) -> bool {
 /// a custom resource, whose kind may also be called Node, Service or Job.
 pub fn built_in_kind(node: &Node) -> &str {
     let kind = node.text_at(&["kind"]);
-    match is_built_in(node.text_at(&["apiVersion"]), kind) {
-        true => kind,
-        false => "",
+    if is_built_in(node.text_at(&["apiVersion"]), kind) {
+        kind
+    } else {
+        ""
     }
 }
 

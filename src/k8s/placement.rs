@@ -69,18 +69,20 @@ impl Location {
 
     /// Returns the key of an object. `root` is the cluster's key prefix: `/registry/`.
     pub fn key(&self, root: &str, namespace: &str, name: &str) -> String {
-        match self.is_namespaced {
-            true => format!("{root}{}/{namespace}/{name}", self.directory),
-            false => format!("{root}{}/{name}", self.directory),
+        if self.is_namespaced {
+            format!("{root}{}/{namespace}/{name}", self.directory)
+        } else {
+            format!("{root}{}/{name}", self.directory)
         }
     }
 
     /// Splits a key of this resource, whatever its prefix.
     fn split<'k>(&self, key: &'k str) -> Option<KeyParts<'k>> {
         let (above, name) = key.rsplit_once('/')?;
-        let (above, namespace) = match self.is_namespaced {
-            true => above.rsplit_once('/')?,
-            false => (above, ""),
+        let (above, namespace) = if self.is_namespaced {
+            above.rsplit_once('/')?
+        } else {
+            (above, "")
         };
         let root = above.strip_suffix(&self.directory)?;
         root.ends_with('/').then_some(KeyParts {

@@ -46,9 +46,10 @@ impl fmt::Display for Unmet {
                     f,
                     "only a running kube-apiserver can assign {field}: {APPLY}"
                 )?;
-                match *field == "spec.clusterIP" {
-                    true => f.write_str(", or give a free address of the service IP range"),
-                    false => Ok(()),
+                if *field == "spec.clusterIP" {
+                    f.write_str(", or give a free address of the service IP range")
+                } else {
+                    Ok(())
                 }
             }
             Unmet::Admission => write!(

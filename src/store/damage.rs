@@ -165,9 +165,10 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
         Ok(_) if vfs.options().view.read_only => "The undamaged part can be read",
         Ok(_) => "The undamaged part can be read and edited",
     };
-    let listed = match vfs.options().about.mountpoint.is_empty() {
-        true => format!("boltfs check {}", path.maybe_quote()),
-        false => listed_in(vfs).maybe_quote().to_string(),
+    let listed = if vfs.options().about.mountpoint.is_empty() {
+        format!("boltfs check {}", path.maybe_quote())
+    } else {
+        listed_in(vfs).maybe_quote().to_string()
     };
     let (shown, base) = (path.maybe_quote(), vfs.snapshot());
     let can_repair = Plan::of(base, report).is_some_and(|plan| !plan.is_empty());

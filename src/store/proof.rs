@@ -226,12 +226,11 @@ fn changed(now: &Snapshot, base: (&Snapshot, &Report), written: u64) -> Result<L
     let (meta, (base, report)) = (*now.meta(), base);
     // Nothing can be verified over a damaged base. The writer ensures that it adds no damage.
     let is_sound = report.free.is_some() && report.findings.count(Severity::Error) == 0;
-    let pages = match is_sound {
-        true => {
-            let new = written / u64::from(meta.page_size);
-            check_changed_since(now, base, report, new).map_err(unproved)?
-        }
-        false => PageSet::new(),
+    let pages = if is_sound {
+        let new = written / u64::from(meta.page_size);
+        check_changed_since(now, base, report, new).map_err(unproved)?
+    } else {
+        PageSet::new()
     };
     Ok(Live { meta, pages })
 }

@@ -143,9 +143,10 @@ fn abbreviate(texts: &[String], count: usize) -> String {
 
 /// Replaces an empty text with `<none>`.
 pub fn or_none(text: String) -> String {
-    match text.is_empty() {
-        true => "<none>".to_owned(),
-        false => text,
+    if text.is_empty() {
+        "<none>".to_owned()
+    } else {
+        text
     }
 }
 
@@ -294,9 +295,10 @@ pub fn node_address(row: &Row<'_>, address_type: &str) -> String {
 }
 
 pub fn volume_status(row: &Row<'_>) -> String {
-    match row.is_terminating() {
-        true => "Terminating".to_owned(),
-        false => row.text("status.phase"),
+    if row.is_terminating() {
+        "Terminating".to_owned()
+    } else {
+        row.text("status.phase")
     }
 }
 

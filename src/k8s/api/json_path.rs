@@ -104,9 +104,10 @@ impl Step {
         let items = node.items_at(&[]);
         let position = |index: i64| {
             let distance = usize::try_from(index.unsigned_abs()).ok()?;
-            match index < 0 {
-                true => items.len().checked_sub(distance),
-                false => Some(distance),
+            if index < 0 {
+                items.len().checked_sub(distance)
+            } else {
+                Some(distance)
             }
         };
         match self {

@@ -105,9 +105,10 @@ impl Parser<'_> {
         while self.consume(",") {
             values.push(self.word()?);
         }
-        match self.consume(")") {
-            true => Ok(values),
-            false => Err(self.expected("a comma or a closing parenthesis")),
+        if self.consume(")") {
+            Ok(values)
+        } else {
+            Err(self.expected("a comma or a closing parenthesis"))
         }
     }
 

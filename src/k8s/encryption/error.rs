@@ -83,9 +83,10 @@ impl fmt::Display for DecryptError {
             } => {
                 let provider = provider.name();
                 write!(f, "encrypted with the {provider} key {name:?}")?;
-                match given.is_empty() {
-                    true => Ok(()),
-                    false => write!(f, ", and the key file has only {}", given.join(", ")),
+                if given.is_empty() {
+                    Ok(())
+                } else {
+                    write!(f, ", and the key file has only {}", given.join(", "))
                 }
             }
             DecryptError::WrongSecret { provider, name } => write!(

@@ -140,15 +140,17 @@ impl<'a> Reader<'a> {
 fn write_float(number: f64) -> String {
     if number != 0.0 && !(1e-6..1e21).contains(&number.abs()) {
         let text = format!("{number:e}");
-        return match text.contains("e-") {
-            true => text,
-            false => text.replace('e', "e+"),
+        return if text.contains("e-") {
+            text
+        } else {
+            text.replace('e', "e+")
         };
     }
     let text = number.to_string();
-    match text.contains('.') {
-        true => text,
-        false => text + ".0",
+    if text.contains('.') {
+        text
+    } else {
+        text + ".0"
     }
 }
 

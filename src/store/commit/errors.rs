@@ -49,9 +49,10 @@ impl Store {
             Error::Io { source, .. }
                 if self.needs_other_disk(source) && self.vfs.journal_path().is_none() =>
             {
-                let next = match self.vfs.options().about.mountpoint.is_empty() {
-                    true => "Make room on its disk, or write a copy to another one: --output FILE.",
-                    false => "Make room on its disk.",
+                let next = if self.vfs.options().about.mountpoint.is_empty() {
+                    "Make room on its disk, or write a copy to another one: --output FILE."
+                } else {
+                    "Make room on its disk."
                 };
                 (String::new(), next.to_owned())
             }

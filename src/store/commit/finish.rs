@@ -193,9 +193,10 @@ fn how_to_use_rescued(store: &Store, rescued: &Path) -> String {
     if store.commit_target.is_some() {
         return format!("To start etcd from that file: boltfs etcd restore {rescued} DIR.");
     }
-    let warning = match store.has_base() {
-        true => "",
-        false => " (keep a copy of the current file: it has changed since it was mounted)",
+    let warning = if store.has_base() {
+        ""
+    } else {
+        " (keep a copy of the current file: it has changed since it was mounted)"
     };
     format!("Fix the cause, then put that file in place of {target}{warning}.")
 }
@@ -290,9 +291,10 @@ fn describe_key_space(keys: &KeyStats) -> String {
         (first, last) if first == last => format!("revision {first}"),
         (first, last) => format!("revisions {first} to {last}"),
     };
-    let compacts = match keys.compacts {
-        true => format!("; {program} compacts up to there when it starts"),
-        false => String::new(),
+    let compacts = if keys.compacts {
+        format!("; {program} compacts up to there when it starts")
+    } else {
+        String::new()
     };
     let changes = [
         (keys.added, "added"),
@@ -333,9 +335,10 @@ fn describe(outcome: &CommitOutcome, target: &Path, database: &Path) -> String {
         counts(Some("bucket"), buckets),
     ];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
-    let changes = match parts.is_empty() {
-        true => "no key changed".to_owned(),
-        false => parts.join("; "),
+    let changes = if parts.is_empty() {
+        "no key changed".to_owned()
+    } else {
+        parts.join("; ")
     };
     format!(
         "{done} transaction {txid} to {}{copy}: {changes}",

@@ -60,14 +60,13 @@ pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Resu
     let wrong = |e| unusable(path, &map, None, &e);
     let page_size = Metas::find(&map).map_err(|e| wrong(e.into()))?.page_size;
     let progress = Progress::shown(path);
-    let trailer = match alone {
-        true => {
-            let base = open(&map).map_err(wrong)?;
-            // With a writer, an invalid meta page may only be in the middle of its write.
-            lost_commit::warn_of_copy(path, &base);
-            snapshot_hash::of(&base, &progress)
-        }
-        false => SnapshotHash::None,
+    let trailer = if alone {
+        let base = open(&map).map_err(wrong)?;
+        // With a writer, an invalid meta page may only be in the middle of its write.
+        lost_commit::warn_of_copy(path, &base);
+        snapshot_hash::of(&base, &progress)
+    } else {
+        SnapshotHash::None
     };
     let stopped = stop(&holders)?;
     let copied = live::copy(&file, page_size, place, patience, &progress);
@@ -126,9 +125,10 @@ fn find_holders(file: &DbFile, freeze: bool, patience: Duration) -> Result<(bool
 
 /// Returns the advice for a process that cannot be stopped.
 fn how_to_stop() -> String {
-    let first = match nix::unistd::geteuid().is_root() {
-        true => "Run boltfs outside of containers",
-        false => "Run boltfs as root, outside of containers",
+    let first = if nix::unistd::geteuid().is_root() {
+        "Run boltfs outside of containers"
+    } else {
+        "Run boltfs as root, outside of containers"
     };
     format!("{first}, or copy without --freeze.")
 }

@@ -180,9 +180,10 @@ fn try_once(
     let before = records(file, page_size).map_err(reading)?;
     let Some((slot, meta)) = current(&before, page_size) else {
         // Both reads may have been torn by concurrent writes.
-        return match records(file, page_size).map_err(reading)? == before {
-            true => Err(OpenError::Checksum.into()),
-            false => Ok(None),
+        return if records(file, page_size).map_err(reading)? == before {
+            Err(OpenError::Checksum.into())
+        } else {
+            Ok(None)
         };
     };
     let len = meta.bytes_in_use();

@@ -63,9 +63,10 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
     for ((dir, key), edits) in files {
         let key = key.into();
         let keys = printer.keys(&DirKey { dir, key });
-        let (count, top) = match edits.is_whole {
-            true => (&mut saved.whole, to.to_owned()),
-            false => (&mut saved.partial, to.join(PARTIAL)),
+        let (count, top) = if edits.is_whole {
+            (&mut saved.whole, to.to_owned())
+        } else {
+            (&mut saved.partial, to.join(PARTIAL))
         };
         let path = top.join(path_in_mount(&keys));
         write(&path, &edits, keyring.filter(|_| is_in_tree(&keys))).map_err(|e| {

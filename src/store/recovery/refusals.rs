@@ -173,9 +173,10 @@ pub fn format_differs(path: &Path, objects: Option<ObjectFormat>) -> Failure {
 /// other content.
 pub fn encryption_differs(path: &Path, encrypted: bool) -> Failure {
     let journal = path.maybe_quote();
-    let (with, next) = match encrypted {
-        true => ("with", "Give the same key file to recover them"),
-        false => ("without", "Omit it to recover them"),
+    let (with, next) = if encrypted {
+        ("with", "Give the same key file to recover them")
+    } else {
+        ("without", "Omit it to recover them")
     };
     Failure::new(
         format!(

@@ -104,9 +104,10 @@ pub fn recover_partial(
     let origin = vfs.origin(vfs.snapshot().meta());
     let mut write = |disk: &dyn Disk| {
         Journal::write_all(disk, origin, &merged.records)?;
-        match bytes.has_lost_since(0) {
-            true => Err(io::Error::other("the old journal cannot be read")),
-            false => Ok(()),
+        if bytes.has_lost_since(0) {
+            Err(io::Error::other("the old journal cannot be read"))
+        } else {
+            Ok(())
         }
     };
     let new = JournalFile::new(own.to_owned()).replace(&mut write);
