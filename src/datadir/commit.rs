@@ -18,8 +18,8 @@ use crate::store::open_store::{CommitState, CommitTarget, Store};
 use crate::vfs::{Committing, StagedSnapshot, Vfs};
 
 impl CommitTarget for DataDirTarget {
-    fn refusal(&self, vfs: &Vfs, moment: &StagedSnapshot) -> Option<Failure> {
-        self.refusal(vfs, moment)
+    fn refusal(&self, vfs: &Vfs, staged: &StagedSnapshot) -> Option<Failure> {
+        self.refusal(vfs, staged)
     }
 
     fn write(

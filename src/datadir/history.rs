@@ -176,7 +176,7 @@ impl Unapplied {
 }
 
 /// A database with the rebuilt revisions added, and their range.
-pub type Known = (Snapshot, Arc<HistoryRange>);
+pub type RebuiltHistory = (Snapshot, Arc<HistoryRange>);
 
 /// The WAL of a data directory, as it was when the database was opened.
 pub struct WalHistory {
@@ -184,7 +184,7 @@ pub struct WalHistory {
     /// The database after the WAL was replayed. The rebuilt revisions are layered over it.
     replayed: OpenDatabase,
     /// The cached result of [`read`](Self::read). No other lock is taken under this one.
-    known: Mutex<Option<Option<Known>>>,
+    cached: Mutex<Option<Option<RebuiltHistory>>>,
 }
 
 impl WalHistory {
@@ -193,7 +193,7 @@ impl WalHistory {
         WalHistory {
             files,
             replayed,
-            known: Mutex::new(None),
+            cached: Mutex::new(None),
         }
     }
 
@@ -201,17 +201,17 @@ impl WalHistory {
     ///
     /// # Errors
     /// The WAL cannot be read, or there is no space for the rebuilt records.
-    pub fn read(&self) -> Result<Option<Known>> {
-        let mut known = self.known.lock();
-        if let Some(known) = &*known {
-            return Ok(known.clone());
+    pub fn read(&self) -> Result<Option<RebuiltHistory>> {
+        let mut cached = self.cached.lock();
+        if let Some(cached) = &*cached {
+            return Ok(cached.clone());
         }
         let found = self.find()?;
-        *known = Some(found.clone());
+        *cached = Some(found.clone());
         Ok(found)
     }
 
-    fn find(&self) -> Result<Option<Known>> {
+    fn find(&self) -> Result<Option<RebuiltHistory>> {
         let OpenDatabase {
             file,
             snapshot: replayed,
@@ -279,7 +279,7 @@ impl keyspace::HistorySource for WalHistory {
 
     fn oldest(&self) -> Option<i64> {
         match self.read() {
-            Ok(known) => known.map(|(_, range)| range.oldest()),
+            Ok(cached) => cached.map(|(_, range)| range.oldest()),
             Err(failure) => {
                 log::warn!(
                     "{}: {}",
@@ -293,16 +293,16 @@ impl keyspace::HistorySource for WalHistory {
 
     fn known_oldest(&self) -> Option<i64> {
         // Do not wait for a thread that is rebuilding the history.
-        let known = self.known.try_lock()?;
-        let (_, range) = known.as_ref()?.as_ref()?;
+        let cached = self.cached.try_lock()?;
+        let (_, range) = cached.as_ref()?.as_ref()?;
         Some(range.oldest())
     }
 
     fn own_ciphertexts<'k>(&self, values: &HashMap<&'k [u8], &[u8]>) -> HashSet<&'k [u8]> {
         let mut ciphertexts = values.clone();
         ciphertexts.retain(|_, value| value.starts_with(ENCRYPTED));
-        let known = (!ciphertexts.is_empty()).then(|| self.read().ok().flatten());
-        let Some((state, _)) = known.flatten() else {
+        let cached = (!ciphertexts.is_empty()).then(|| self.read().ok().flatten());
+        let Some((state, _)) = cached.flatten() else {
             return HashSet::new();
         };
         let own = records(&state).flatten().filter_map(|record| {

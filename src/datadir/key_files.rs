@@ -16,7 +16,7 @@ use crate::store::archive::{Format, openshift};
 /// The environment variable with the colon-separated files, used if no option names any.
 pub const VARIABLE: &str = "BOLTFS_ENCRYPTION_CONFIG";
 /// The most bytes that are read of a file; far more than any real one has.
-const LONGEST: u64 = 16 << 20;
+const MAX_LEN: u64 = 16 << 20;
 
 /// Reads the keys in `files`, or else in the files that the [environment](VARIABLE) names. A backup
 /// folder of OpenShift among `files` adds its keys, if it has any, to either.
@@ -84,7 +84,7 @@ fn read(path: &Path) -> Result<EncryptionKeys> {
         return Ok(keys);
     }
     let mut bytes = Vec::new();
-    file.take(LONGEST)
+    file.take(MAX_LEN)
         .read_to_end(&mut bytes)
         .map_err(unreadable)?;
     parse(&bytes)

@@ -29,9 +29,9 @@ use crate::store::copy::{self, NewDatabase};
 
 /// A `member` under construction.
 pub struct NewMember {
-    member: Staged,
+    member: StagedDirectory,
     /// The new WAL directory, if it lies outside of `member`.
-    wal: Option<Staged>,
+    wal: Option<StagedDirectory>,
     wal_link: Option<PathBuf>,
     database: NewDatabase,
 }
@@ -57,7 +57,8 @@ impl NewMember {
         min_len: u64,
         progress: &Progress,
     ) -> Result<NewMember, CommitError> {
-        let stage = |place: &PathBuf| Staged::start(place).map_err(|e| cannot_make(place, e));
+        let stage =
+            |place: &PathBuf| StagedDirectory::start(place).map_err(|e| cannot_make(place, e));
         let member = stage(&layout.member)?;
         let wal = layout.separate_wal.as_ref().map(stage).transpose()?;
         let snap = member.path.join("snap");
@@ -97,7 +98,7 @@ impl NewMember {
         }
         let same = old.map(|old| waiters::turn_away(old, &database, meta));
         let same = same.transpose()?.flatten();
-        let guarded = wal.as_mut().map(Staged::guard).transpose();
+        let guarded = wal.as_mut().map(StagedDirectory::guard).transpose();
         let kept = guarded.and_then(|_| member.put()).map_err(|e| {
             if let Some(wal) = &wal {
                 let _ = fs::remove_file(wal.place.join(GUARD));
@@ -128,7 +129,7 @@ impl NewMember {
     }
 
     /// Writes all files durably, with the owners and modes of those that they replace.
-    fn fill(self, cluster: &NewCluster) -> io::Result<(Staged, Option<Staged>)> {
+    fn fill(self, cluster: &NewCluster) -> io::Result<(StagedDirectory, Option<StagedDirectory>)> {
         let (member, wal) = (&self.member, &self.wal);
         let (old, old_snap) = (&member.place, member.place.join("snap"));
         let parent = fs::metadata(old).or_else(|_| fs::metadata(parent_of(old)))?;
@@ -194,7 +195,7 @@ fn link_journals(old: &Path, new: &Path) -> io::Result<()> {
 }
 
 /// A new directory that will replace `place`. It is removed on drop unless it is needed.
-struct Staged {
+struct StagedDirectory {
     place: PathBuf,
     path: PathBuf,
     is_needed: bool,
@@ -202,11 +203,11 @@ struct Staged {
     _lock: File,
 }
 
-impl Staged {
-    fn start(place: &Path) -> io::Result<Staged> {
+impl StagedDirectory {
+    fn start(place: &Path) -> io::Result<StagedDirectory> {
         let name = place.file_name().unwrap_or_default().to_string_lossy();
         let path = place.with_file_name(format!(".{name}.boltfs-new"));
-        Ok(Staged {
+        Ok(StagedDirectory {
             _lock: new_file::directory_to_fill(&path)?,
             place: place.to_owned(),
             path,
@@ -274,7 +275,7 @@ impl Staged {
     }
 }
 
-impl Drop for Staged {
+impl Drop for StagedDirectory {
     fn drop(&mut self) {
         if !self.is_needed {
             let _ = fs::remove_dir_all(&self.path);

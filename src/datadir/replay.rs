@@ -92,7 +92,7 @@ pub fn replay_over_snapshot<'a>(
              match its WAL: give an older, intact snapshot. Or leave out --log.",
         )
     })?;
-    let verified = settle(base, index, wal, options);
+    let verified = find_assumptions(base, index, wal, options);
     let verified = verified.map_err(|reached| not_continued(path, reached, options))?;
     let until = committed_limit(base, wal, options);
     let replayed = replay_assuming(base, index, wal, until, verified.unwrap_or_default());
@@ -129,7 +129,7 @@ pub fn replay_over_snapshot<'a>(
 ///
 /// # Errors
 /// The revisions differ. The error is the revision that the replay reaches.
-pub(super) fn settle<'a>(
+pub(super) fn find_assumptions<'a>(
     base: &'a Snapshot,
     index: &'a Index,
     wal: &Wal<'a>,

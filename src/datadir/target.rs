@@ -96,11 +96,11 @@ impl DataDirTarget {
         self.members > 1 || self.facts.lacks_writes
     }
 
-    /// Returns the reason why the edits at `moment` would lose data or not be stored, if any.
-    pub(super) fn refusal(&self, vfs: &Vfs, moment: &StagedSnapshot) -> Option<Failure> {
+    /// Returns the reason why the `staged` edits would lose data or not be stored, if any.
+    pub(super) fn refusal(&self, vfs: &Vfs, staged: &StagedSnapshot) -> Option<Failure> {
         let (mut is_edited, mut dropped) = (vfs.pending_revision_bump().is_some(), Vec::new());
         // The commit reports damage itself.
-        let _ = vfs.pending_at(moment, Selection::All, &mut |change| {
+        let _ = vfs.pending_at(staged, Selection::All, &mut |change| {
             let pending = &change.pending;
             is_edited = true;
             if !self

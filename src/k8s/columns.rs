@@ -20,48 +20,50 @@ use crate::view::visible::line;
 /// cells.
 const COLUMNS: [(&str, &str, Fill); 19] = [
     ("Pod", "READY STATUS RESTARTS NODE", pod),
-    ("Node", "STATUS VERSION INTERNAL-IP", |o, _| node(o)),
-    ("Namespace", "STATUS", |o, _| vec![state(o)]),
-    ("Deployment", "READY AVAILABLE", |o, _| {
-        let available = number(o, &["status", "availableReplicas"]);
-        vec![ready(o), available.to_string()]
+    ("Node", "STATUS VERSION INTERNAL-IP", |object, _| {
+        node(object)
     }),
-    ("StatefulSet", "READY", |o, _| vec![ready(o)]),
-    ("ReplicaSet", "READY", |o, _| vec![ready(o)]),
-    ("DaemonSet", "READY", |o, _| {
+    ("Namespace", "STATUS", |object, _| vec![state(object)]),
+    ("Deployment", "READY AVAILABLE", |object, _| {
+        let available = number(object, &["status", "availableReplicas"]);
+        vec![ready(object), available.to_string()]
+    }),
+    ("StatefulSet", "READY", |object, _| vec![ready(object)]),
+    ("ReplicaSet", "READY", |object, _| vec![ready(object)]),
+    ("DaemonSet", "READY", |object, _| {
         let desired = &["status", "desiredNumberScheduled"];
-        vec![ratio(o, &["status", "numberReady"], desired)]
+        vec![ratio(object, &["status", "numberReady"], desired)]
     }),
-    ("Job", "SUCCEEDED FAILED", |o, _| {
-        let pods = |name| number(o, &["status", name]).to_string();
+    ("Job", "SUCCEEDED FAILED", |object, _| {
+        let pods = |name| number(object, &["status", name]).to_string();
         vec![pods("succeeded"), pods("failed")]
     }),
-    ("CronJob", "SCHEDULE SUSPEND", |o, _| {
-        both(o, &["spec", "schedule"], &["spec", "suspend"])
+    ("CronJob", "SCHEDULE SUSPEND", |object, _| {
+        both(object, &["spec", "schedule"], &["spec", "suspend"])
     }),
-    ("Service", "TYPE CLUSTER-IP", |o, _| {
-        both(o, &["spec", "type"], &["spec", "clusterIP"])
+    ("Service", "TYPE CLUSTER-IP", |object, _| {
+        both(object, &["spec", "type"], &["spec", "clusterIP"])
     }),
-    ("Ingress", "CLASS HOSTS", |o, _| ingress(o)),
-    ("PersistentVolume", "CAPACITY STATUS CLAIM", |o, _| {
-        volume(o)
+    ("Ingress", "CLASS HOSTS", |object, _| ingress(object)),
+    ("PersistentVolume", "CAPACITY STATUS CLAIM", |object, _| {
+        volume(object)
     }),
-    ("PersistentVolumeClaim", "STATUS VOLUME", |o, _| {
-        vec![state(o), cell(o, &["spec", "volumeName"])]
+    ("PersistentVolumeClaim", "STATUS VOLUME", |object, _| {
+        vec![state(object), cell(object, &["spec", "volumeName"])]
     }),
-    ("Secret", "TYPE DATA", |o, _| {
-        vec![cell(o, &["type"]), data(o)]
+    ("Secret", "TYPE DATA", |object, _| {
+        vec![cell(object, &["type"]), data(object)]
     }),
-    ("ConfigMap", "DATA", |o, _| vec![data(o)]),
-    ("Event", "TYPE REASON MESSAGE", |o, _| event(o)),
-    ("Lease", "HOLDER", |o, _| {
-        vec![cell(o, &["spec", "holderIdentity"])]
+    ("ConfigMap", "DATA", |object, _| vec![data(object)]),
+    ("Event", "TYPE REASON MESSAGE", |object, _| event(object)),
+    ("Lease", "HOLDER", |object, _| {
+        vec![cell(object, &["spec", "holderIdentity"])]
     }),
-    ("StorageClass", "PROVISIONER", |o, _| {
-        vec![cell(o, &["provisioner"])]
+    ("StorageClass", "PROVISIONER", |object, _| {
+        vec![cell(object, &["provisioner"])]
     }),
-    ("CustomResourceDefinition", "GROUP KIND", |o, _| {
-        both(o, &["spec", "group"], &["spec", "names", "kind"])
+    ("CustomResourceDefinition", "GROUP KIND", |object, _| {
+        both(object, &["spec", "group"], &["spec", "names", "kind"])
     }),
 ];
 

@@ -160,7 +160,8 @@ impl Roots {
 pub fn may_be_root(prefix: &str) -> bool {
     let is_resource = |below: &str| {
         let mut built_in = Resource::built_in().iter();
-        below.contains('.') || built_in.any(|it| below.strip_suffix('/') == Some(&it.directory))
+        below.contains('.')
+            || built_in.any(|known| below.strip_suffix('/') == Some(&known.directory))
     };
     let below = ROOTS.iter().find_map(|root| prefix.strip_prefix(root));
     prefix.ends_with('/') && !below.is_some_and(is_resource)

@@ -291,7 +291,7 @@ fn check_job(job: &Node, found: &mut Vec<Unmet>) {
     // Zero is a valid number here.
     let has = |name| {
         job.at(&["spec", name])
-            .is_some_and(|it| !scalar::is_null(it))
+            .is_some_and(|field| !scalar::is_null(field))
     };
     if job.text_at(&["spec", "completionMode"]) == "Indexed" {
         // The default of one completion applies only if `parallelism` is missing too.

@@ -102,8 +102,8 @@ pub fn abandoned(e: CommitError) -> CommitError {
 
 /// Fills `new` with the content of `source`.
 fn fill(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Result<()> {
-    let mut tell = progress.of(Phase::Copying);
-    new.fill(source.file(), &mut tell)?;
+    let mut show_progress = progress.of(Phase::Copying);
+    new.fill(source.file(), &mut show_progress)?;
     let Some((layer, below)) = source.layer() else {
         return Ok(());
     };
@@ -111,8 +111,8 @@ fn fill(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Result<()> {
     // Drop the old bytes past the last page in use.
     new.file().set_len(below.end)?;
     new.file().set_len(len)?;
-    new.take(layer, 0..below.start, &mut tell)?;
-    new.take(layer, below.end..len, &mut tell)
+    new.take(layer, 0..below.start, &mut show_progress)?;
+    new.take(layer, below.end..len, &mut show_progress)
 }
 
 impl NewDatabase {
@@ -244,17 +244,17 @@ pub fn failed(place: &Path, e: &CommitError) -> Failure {
     let CommitError::NotCommitted(why) = e else {
         return Failure::new(format!("{made}: {e}"), "Create it again.");
     };
-    let room = match why {
+    let advice = match why {
         Error::Io { source, .. } => space_advice(source),
         _ => None,
     };
     let what = format!("{made} cannot be created: {why}");
     if place == temporary() {
-        let room = room.map_or(String::new(), |room| format!("{room} "));
-        let next = format!("{room}To use another directory: TMPDIR=DIRECTORY boltfs …");
+        let advice = advice.map_or(String::new(), |advice| format!("{advice} "));
+        let next = format!("{advice}To use another directory: TMPDIR=DIRECTORY boltfs …");
         return Failure::new(what, next);
     }
-    Failure::new(what, room.unwrap_or("Give a file on another disk.")).with_kind(kind_of(why))
+    Failure::new(what, advice.unwrap_or("Give a file on another disk.")).with_kind(kind_of(why))
 }
 
 /// Truncates the copy of an etcd snapshot to its pages in use, and appends their hash. If the old

@@ -150,7 +150,7 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
         vfs.note_disordered(found.path());
     }
     if vfs.snapshot().is_cut() {
-        return; // look_at_once has warned of the truncation, which explains the rest
+        return; // `check_before_mount` has warned of the truncation, the cause of the rest
     }
     let more = match errors {
         1 => String::new(),
@@ -230,7 +230,11 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
         let report = lost_writes::before_commit(&snapshot, report);
         // If the file was truncated meanwhile, the findings are worthless.
         if !ended.load(Ordering::Relaxed) && snapshot.map().cut().is_none() {
-            warn(&store.vfs, store.path(), store.proof.get_or_init(|| report));
+            warn(
+                &store.vfs,
+                store.path(),
+                store.base_check.get_or_init(|| report),
+            );
         }
     };
     let started = thread::Builder::new().name("check".to_owned()).spawn(work);

@@ -44,7 +44,7 @@ pub struct Store {
     pub(super) vfs: Arc<Vfs>,
     pub(super) written: Mutex<CommitState>,
     /// The findings of the check of the mounted state, once it has run.
-    pub(super) proof: OnceLock<check::Report>,
+    pub(super) base_check: OnceLock<check::Report>,
     /// Warnings about damage that the staged edits alone do not show.
     pub(super) known_damage: Mutex<Vec<String>>,
     /// Reserves the output file for this mount.
@@ -57,8 +57,8 @@ pub struct Store {
 
 /// A set of files that a commit has to change together with the database, such as a data directory.
 pub trait CommitTarget: Send + Sync {
-    /// Returns the reason not to commit the edits staged at `moment` without `--force`, if any.
-    fn refusal(&self, vfs: &Vfs, moment: &StagedSnapshot) -> Option<Failure>;
+    /// Returns the reason not to commit the `staged` edits without `--force`, if any.
+    fn refusal(&self, vfs: &Vfs, staged: &StagedSnapshot) -> Option<Failure>;
 
     /// Commits the staged edits, and moves all files into place. Returns the new database.
     ///
@@ -145,7 +145,7 @@ impl Store {
                 backed_up: false,
                 unknown: None,
             }),
-            proof: OnceLock::new(),
+            base_check: OnceLock::new(),
             known_damage: Mutex::default(),
             is_load: AtomicBool::new(false),
             trailer: OnceLock::new(),

@@ -25,20 +25,20 @@ pub fn accept_all(_now: &Snapshot, _report: &Report) -> Result<(), String> {
 /// Checks all of `now`, and returns the report.
 ///
 /// # Errors
-/// The state is damaged, or `is_right` rejects it.
+/// The state is damaged, or `extra_check` rejects it.
 pub fn prove(
     now: &Snapshot,
-    is_right: &ExtraCheck<'_>,
+    extra_check: &ExtraCheck<'_>,
     progress: &Progress,
 ) -> Result<Report, Error> {
-    let mut tell = progress.of(Phase::Checking);
+    let mut show_progress = progress.of(Phase::Checking);
     let report = check(now, Default::default(), &mut |far| {
-        tell(far.done, far.pages);
+        show_progress(far.done, far.pages);
     });
     let worst = report.findings.iter().next();
     let wrong = match worst.filter(|found| found.severity() == Severity::Error) {
         Some(found) => Err(format!("{}: {}", found.place, found.text)),
-        None => is_right(now, &report),
+        None => extra_check(now, &report),
     };
     match wrong {
         Ok(()) => Ok(report),
@@ -53,7 +53,7 @@ fn unproved(why: String) -> Error {
 /// A database file to which only a proven state can be written.
 pub struct VerifyingDisk<'a> {
     disk: &'a dyn Disk,
-    is_right: &'a ExtraCheck<'a>,
+    extra_check: &'a ExtraCheck<'a>,
     progress: &'a Progress,
     mounted: Option<(&'a Snapshot, &'a Report)>,
     state: Mutex<State>,
@@ -109,12 +109,12 @@ impl<'a> VerifyingDisk<'a> {
     /// Wraps a new file, which has no state yet.
     pub fn empty(
         disk: &'a dyn Disk,
-        is_right: &'a ExtraCheck<'a>,
+        extra_check: &'a ExtraCheck<'a>,
         progress: &'a Progress,
     ) -> VerifyingDisk<'a> {
         VerifyingDisk {
             disk,
-            is_right,
+            extra_check,
             progress,
             mounted: None,
             state: Mutex::default(),
@@ -126,10 +126,10 @@ impl<'a> VerifyingDisk<'a> {
         disk: &'a dyn Disk,
         base: &Snapshot,
         report: &Report,
-        is_right: &'a ExtraCheck<'a>,
+        extra_check: &'a ExtraCheck<'a>,
         progress: &'a Progress,
     ) -> VerifyingDisk<'a> {
-        let proved = VerifyingDisk::empty(disk, is_right, progress);
+        let proved = VerifyingDisk::empty(disk, extra_check, progress);
         proved.state.lock().live = vec![Live::new(base.meta(), report)];
         proved
     }
@@ -208,7 +208,10 @@ impl<'a> VerifyingDisk<'a> {
         let now = Snapshot::as_if(self.disk.map()?, *meta, slot);
         let live = now.and_then(|now| match self.mounted {
             Some(base) => changed(&now, base, state.written),
-            None => Ok(Live::new(meta, &prove(&now, self.is_right, self.progress)?)),
+            None => Ok(Live::new(
+                meta,
+                &prove(&now, self.extra_check, self.progress)?,
+            )),
         });
         match live {
             Ok(live) => state.next = Some(live),

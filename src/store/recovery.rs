@@ -23,7 +23,7 @@ use crate::store::commit::destination::Destination;
 use crate::store::open_store::Store;
 use crate::vfs::{JournalStorage, Resumed};
 use journal_file::{JournalOpenError, abandoned_output};
-use journal_state::{JournalDamage, JournalRelation, state};
+use journal_state::{JournalDamage, JournalRelation, relation_of};
 use os_display::Quotable;
 use prompt::{Decision, ask};
 use resume::{DAMAGED, LeftoverJournal, journal_file, keep, recover, recover_partial};
@@ -39,20 +39,20 @@ pub use uncommitted::{refuse_if_journal_exists, warn_of_edits};
 pub fn prepare(store: &Store, decision: Option<Decision>) -> Result<()> {
     let vfs = store.vfs();
     let mut own = path_of(store.target());
-    let left = find(store, &own, decision);
+    let leftover = find(store, &own, decision);
     if vfs.options().view.read_only || *store.destination() == Destination::DryRun {
-        if let Some(left) = left {
-            warn_of_hidden(store.path(), &left.path, Some(vfs.snapshot()));
+        if let Some(leftover) = leftover {
+            warn_of_hidden(store.path(), &leftover.path, Some(vfs.snapshot()));
         }
         return Ok(());
     }
     let mut resumed = None;
-    match &left {
-        Some(left) => {
-            if !left.stays {
-                own.clone_from(&left.path);
+    match &leftover {
+        Some(leftover) => {
+            if !leftover.is_read_only {
+                own.clone_from(&leftover.path);
             }
-            resumed = recover_or_drop(store, left, &own, decision)?;
+            resumed = recover_or_drop(store, leftover, &own, decision)?;
         }
         None if wants_edits(decision) => warn_of_no_journal(store, &own),
         None => {}
@@ -75,15 +75,15 @@ fn find(store: &Store, own: &Path, decision: Option<Decision>) -> Option<Leftove
     if exists(own) {
         return Some(LeftoverJournal {
             path: own.to_owned(),
-            stays: false,
+            is_read_only: false,
         });
     }
-    let stays = store.destination().output().is_some();
+    let is_read_only = store.destination().output().is_some();
     let Uncommitted { journal, relation } = uncommitted::find(store.path())?;
     // The journal may belong to a copy, or to another output file. Only the user knows.
     match relation {
         Relation::Own => {}
-        _ if stays => return None,
+        _ if is_read_only => return None,
         _ if wants_edits(decision) => {
             if store.destination().writes_database() {
                 warn_of_orphan_recovery(store.path(), &journal);
@@ -95,33 +95,33 @@ fn find(store: &Store, own: &Path, decision: Option<Decision>) -> Option<Leftove
         }
     }
     let path = journal;
-    Some(LeftoverJournal { path, stays })
+    Some(LeftoverJournal { path, is_read_only })
 }
 
 /// Recovers or drops the edits of a journal. If the edits are pending again, returns the journal to
 /// continue, at `own`.
 fn recover_or_drop(
     store: &Store,
-    left: &LeftoverJournal,
+    leftover: &LeftoverJournal,
     own: &Path,
     decision: Option<Decision>,
 ) -> Result<Option<Resumed>> {
-    let path = &left.path;
+    let path = &leftover.path;
     let Some(file) = open(path, store)? else {
         return Ok(None);
     };
     let bytes = map_journal(path, &file)?;
-    let (state, damage) = state(&bytes, store.vfs().snapshot());
+    let (relation, damage) = relation_of(&bytes, store.vfs().snapshot());
     let damage = damage.as_ref();
     if bytes.has_lost_since(0) {
         return Err(refusals::unreadable(path));
     }
-    match state {
+    match relation {
         JournalRelation::Empty if wants_edits(decision) => {
             log::warn!("nothing to recover: {} held no edit", path.maybe_quote());
         }
         JournalRelation::Empty => {}
-        JournalRelation::Committed(txid) => note_committed(store, left, &file, txid, damage)?,
+        JournalRelation::Committed(txid) => note_committed(store, leftover, &file, txid, damage)?,
         JournalRelation::Foreign => return Err(refusals::foreign(path)),
         JournalRelation::Headless => return Err(refusals::headless(path)),
         JournalRelation::Pending(_)
@@ -129,8 +129,8 @@ fn recover_or_drop(
         | JournalRelation::Outdated(_)
             if decision == Some(Decision::RecoverPartial) =>
         {
-            let has_changed = !matches!(state, JournalRelation::Pending(_));
-            return recover_partial(store, left, own, (file, &bytes), has_changed, damage)
+            let has_changed = !matches!(relation, JournalRelation::Pending(_));
+            return recover_partial(store, leftover, own, (file, &bytes), has_changed, damage)
                 .map(Some);
         }
         JournalRelation::Pending(reader) => {
@@ -140,19 +140,19 @@ fn recover_or_drop(
             };
             match decision {
                 Decision::Recover | Decision::RecoverPartial => {
-                    return recover(store, left, own, file, reader, damage).map(Some);
+                    return recover(store, leftover, own, file, reader, damage).map(Some);
                 }
-                Decision::Discard => note_discarded(left, damage),
+                Decision::Discard => note_discarded(leftover, damage),
             }
         }
         JournalRelation::OtherMeta(_) | JournalRelation::Outdated(_)
             if decision == Some(Decision::Discard) =>
         {
-            note_discarded(left, damage);
+            note_discarded(leftover, damage);
         }
         // This mount leaves the journal and its database as they are.
         JournalRelation::OtherMeta(_) | JournalRelation::Outdated(_)
-            if left.stays && decision.is_none() =>
+            if leftover.is_read_only && decision.is_none() =>
         {
             log::warn!(
                 "{0} has edits of an earlier mount that start from another state of the database; \
@@ -166,7 +166,7 @@ fn recover_or_drop(
         }
         JournalRelation::Outdated(origin) => return Err(refusals::outdated(path, store, origin)),
     }
-    remove(store, left).map(|()| None)
+    remove(store, leftover).map(|()| None)
 }
 
 fn map_journal(path: &Path, file: &DbFile) -> Result<Map> {
@@ -177,13 +177,13 @@ fn map_journal(path: &Path, file: &DbFile) -> Result<Map> {
 }
 
 /// Removes a journal that is no longer needed, unless this mount must leave it alone.
-fn remove(store: &Store, left: &LeftoverJournal) -> Result<()> {
-    if left.stays {
+fn remove(store: &Store, leftover: &LeftoverJournal) -> Result<()> {
+    if leftover.is_read_only {
         return Ok(());
     }
-    let removed = journal_file(store, left.path.clone()).remove();
+    let removed = journal_file(store, leftover.path.clone()).remove();
     removed.map_err(|e| {
-        let what = format!("cannot remove {}: {e}", left.path.maybe_quote());
+        let what = format!("cannot remove {}: {e}", leftover.path.maybe_quote());
         Failure::new(what, "Remove it yourself.")
     })
 }
@@ -213,15 +213,15 @@ fn open(path: &Path, store: &Store) -> Result<Option<DbFile>> {
 /// Reports that the edits of a journal are already in the database. Keeps a damaged journal.
 fn note_committed(
     store: &Store,
-    left: &LeftoverJournal,
+    leftover: &LeftoverJournal,
     file: &DbFile,
     txid: u64,
     damage: Option<&JournalDamage>,
 ) -> Result<()> {
     let database = store.path().maybe_quote();
     log::info!("the edits of an earlier mount are in {database} already, as transaction {txid}");
-    if let Some(damage) = damage.filter(|_| !left.stays) {
-        let kept = keep(&left.path, file, DAMAGED)?;
+    if let Some(damage) = damage.filter(|_| !leftover.is_read_only) {
+        let kept = keep(&leftover.path, file, DAMAGED)?;
         log::warn!(
             "its journal was damaged at byte {}, and is kept as {1}. Remove that when you have \
              seen that nothing is missing: boltfs journal {1}",
@@ -233,10 +233,10 @@ fn note_committed(
 }
 
 /// Reports that the edits in a journal are dropped.
-fn note_discarded(left: &LeftoverJournal, damage: Option<&JournalDamage>) {
-    let path = left.path.maybe_quote();
+fn note_discarded(leftover: &LeftoverJournal, damage: Option<&JournalDamage>) {
+    let path = leftover.path.maybe_quote();
     match damage {
-        _ if left.stays => log::warn!(
+        _ if leftover.is_read_only => log::warn!(
             "the edits in {path} are left out. They stay there, because they belong to the \
              database, which this mount does not change"
         ),

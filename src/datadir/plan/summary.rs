@@ -12,18 +12,18 @@ use crate::view::plural::{count, subject};
 
 /// The number of lines that `check` and `repair` print about a data directory, at most.
 pub const MAX_LINES: usize = 12;
-/// The number of lines with findings, if there is room for them.
+/// The number of lines with findings, if they fit.
 const MAX_FINDINGS: usize = 5;
 /// The number of keys or ranges that a line names.
 const SHOWN_ITEMS: usize = 3;
 /// The length in bytes from which a key is cut.
 const SHOWN_KEY_LEN: usize = 80;
 
-/// Cuts `lines` to `room` lines. The last one then counts the others, and says that `rest` has
+/// Keeps the first `max_lines` lines. The last one then counts the others, and says that `rest` has
 /// them.
-pub fn fit(mut lines: Vec<String>, room: usize, rest: &str) -> Vec<String> {
-    let omitted = lines.len().saturating_sub(room);
-    lines.truncate(room);
+pub fn fit(mut lines: Vec<String>, max_lines: usize, rest: &str) -> Vec<String> {
+    let omitted = lines.len().saturating_sub(max_lines);
+    lines.truncate(max_lines);
     if let Some(last) = lines.last_mut().filter(|_| omitted > 0) {
         last.push_str(&format!(" ({omitted} more in {rest})"));
     }
@@ -97,10 +97,10 @@ impl Plan {
     /// Counts the keys and revisions of the state that are lost or in doubt.
     fn counted_losses(&self) -> Vec<String> {
         let losses = self.audit.losses.values();
-        let wrong = losses.filter(|loss| loss.lack != Lack::Key).count();
+        let outdated = losses.filter(|loss| loss.lack != Lack::Key).count();
         let counts = [
             (self.dropped_keys(), "key", "lost"),
-            (wrong as u64, "key", "outdated"),
+            (outdated as u64, "key", "outdated"),
             (self.missing_revisions(), "revision", "missing"),
             (self.kept_in_doubt().len() as u64, "key", "doubtful"),
         ];
@@ -124,8 +124,9 @@ impl Plan {
         lengths.fold(0, u64::saturating_add)
     }
 
-    /// Returns the gravest findings in at most `room` lines. `rest` names the place that has all.
-    pub fn findings(&self, room: usize, rest: &str) -> Vec<String> {
+    /// Returns the gravest findings in at most `max_lines` lines. `rest` names the place that has
+    /// all of them.
+    pub fn findings(&self, max_lines: usize, rest: &str) -> Vec<String> {
         let report = &self.report;
         let left_out = report
             .doubtful
@@ -161,14 +162,14 @@ impl Plan {
             let doubts = report.unproved.iter().filter(|doubt| test(doubt));
             Vec::from_iter(doubts.map(ToString::to_string))
         };
-        let (minor, told) = (texts(is_minor), texts(is_in_outcome));
+        let (minor, in_outcome) = (texts(is_minor), texts(is_in_outcome));
         let mut major = self.doubts();
-        major.retain(|doubt| !minor.contains(doubt) && !told.contains(doubt));
+        major.retain(|doubt| !minor.contains(doubt) && !in_outcome.contains(doubt));
         let not_proved = |doubt: &String| format!("not proved: {doubt}");
         lines.extend(major.iter().map(not_proved));
-        let room = room.min(lines.len().clamp(1, MAX_FINDINGS));
+        let max_lines = max_lines.min(lines.len().clamp(1, MAX_FINDINGS));
         lines.extend(minor.iter().map(not_proved));
-        fit(lines, room, rest)
+        fit(lines, max_lines, rest)
     }
 }
 

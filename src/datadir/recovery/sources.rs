@@ -22,7 +22,7 @@ use crate::datadir::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
 use crate::datadir::input::Input;
 use crate::datadir::layer::{commit_to, state_of};
 use crate::datadir::plan::{NotReplayed, Source};
-use crate::datadir::replay::{ReplayOptions, committed_limit, settle};
+use crate::datadir::replay::{ReplayOptions, committed_limit, find_assumptions};
 use crate::datadir::state::layered;
 use crate::etcd::audit::{Evidence, Horizon, LiveKeys};
 use crate::etcd::membership::members::raft;
@@ -305,7 +305,8 @@ impl<'a> Sources<'a> {
             revision: None,
         };
         // A damaged database may have a wrong revision, so a mismatch only settles nothing.
-        let settled = (applied < self.applied).then(|| settle(base, &index, &wal, options));
+        let settled =
+            (applied < self.applied).then(|| find_assumptions(base, &index, &wal, options));
         let settled = settled.and_then(|settled| settled.ok().flatten());
         options.applied_beside_wal = Some(self.known_committed(&source));
         let limit = committed_limit(base, &wal, options);

@@ -50,7 +50,7 @@ impl Summary {
         let sidecars = declared
             .iter()
             .filter(|container| container.text_at(&["restartPolicy"]) == "Always");
-        let sidecars: HashSet<&str> = sidecars.map(|it| it.text_at(&["name"])).collect();
+        let sidecars: HashSet<&str> = sidecars.map(|sidecar| sidecar.text_at(&["name"])).collect();
         let is_sidecar = |status: &&Node| sidecars.contains(status.text_at(&["name"]));
         let is_started = |status: &&Node| is_sidecar(status) && is_true(status, &["started"]);
 

@@ -12,7 +12,7 @@ use crate::k8s::object::MAGIC;
 /// The separator between the provider name and the key name.
 const VERSION: &[u8] = b":v1:";
 /// The maximum length of a key name in a message, in bytes.
-const LONGEST_NAME: usize = 100;
+const MAX_NAME_LEN: usize = 100;
 
 /// The encryption keys of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -196,7 +196,7 @@ impl<'a> EncryptedValue<'a> {
         let name = rest.split(|&byte| byte == b':').next().unwrap_or_default();
         let after = rest.get(name.len()..).unwrap_or_default();
         let shown = |bytes: &[u8]| {
-            let bytes = bytes.get(..LONGEST_NAME).unwrap_or(bytes);
+            let bytes = bytes.get(..MAX_NAME_LEN).unwrap_or(bytes);
             String::from_utf8_lossy(bytes).into_owned()
         };
         if after.is_empty() {
@@ -234,7 +234,7 @@ impl<'a> EncryptedValue<'a> {
         let printable = self
             .rest
             .iter()
-            .take(LONGEST_NAME)
+            .take(MAX_NAME_LEN)
             .take_while(|b| is_name(b));
         let printable: Vec<u8> = printable.copied().collect();
         let Some(end) = printable.iter().rposition(|&byte| byte == b':') else {

@@ -32,10 +32,10 @@ pub fn read(stored: &[u8]) -> Result<Node, CborError> {
     let rest = stored.strip_prefix(MAGIC).ok_or(CborError::Broken)?;
     let mut reader = Reader {
         rest,
-        is_known: true,
+        is_representable: true,
     };
     match reader.value(0) {
-        Some(value) if reader.rest.is_empty() && reader.is_known => Ok(Node::new(value)),
+        Some(value) if reader.rest.is_empty() && reader.is_representable => Ok(Node::new(value)),
         Some(_) if reader.rest.is_empty() => Err(CborError::Foreign),
         _ => Err(CborError::Broken),
     }
@@ -45,7 +45,7 @@ pub fn read(stored: &[u8]) -> Result<Node, CborError> {
 struct Reader<'a> {
     rest: &'a [u8],
     /// True while everything read so far can be shown and survives a round trip.
-    is_known: bool,
+    is_representable: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -64,13 +64,13 @@ impl<'a> Reader<'a> {
 
     fn text(&mut self, len: usize) -> Option<String> {
         let text = std::str::from_utf8(self.bytes(len)?);
-        self.is_known &= text.is_ok();
+        self.is_representable &= text.is_ok();
         Some(text.unwrap_or_default().to_owned())
     }
 
     fn value(&mut self, depth: usize) -> Option<Value> {
         if depth > MAX_DEPTH {
-            self.is_known = false;
+            self.is_representable = false;
             return self.skip().map(|()| Value::Null);
         }
         Some(match self.head()? {
@@ -91,7 +91,7 @@ impl<'a> Reader<'a> {
             }
             Header::Map(Some(len)) => Value::Map(self.members(len, depth)?),
             Header::Tag(_) => {
-                self.is_known = false;
+                self.is_representable = false;
                 self.value(depth + 1)?
             }
             _ => return None,
@@ -108,10 +108,10 @@ impl<'a> Reader<'a> {
             members.push(Member::new(name, Node::new(self.value(depth + 1)?)));
         }
         members.sort_by(|one, other| one.name.cmp(&other.name));
-        let is_double = |pair: &[Member]| matches!(pair, [one, other] if one.name == other.name);
+        let is_duplicate = |pair: &[Member]| matches!(pair, [one, other] if one.name == other.name);
         // Keys that are not UTF-8 were all read as empty, so they would look like duplicates.
-        let has_double = self.is_known && members.windows(2).any(is_double);
-        (!has_double).then_some(members)
+        let has_duplicate = self.is_representable && members.windows(2).any(is_duplicate);
+        (!has_duplicate).then_some(members)
     }
 
     /// Skips one item of any depth.

@@ -11,7 +11,7 @@ use super::yaml_read::Plain;
 use crate::k8s::node::{Member, Node, Value};
 
 /// The maximum length of an implicit key, in bytes. YAML allows 1024 characters.
-const LONGEST_NAME: usize = 1000;
+const MAX_NAME_LEN: usize = 1000;
 
 /// Writes an object as a YAML document.
 pub fn write(node: &Node) -> String {
@@ -42,7 +42,7 @@ fn map(out: &mut String, members: &[Member], depth: usize) {
         if index > 0 {
             indent(out, depth);
         }
-        if member.name.len() > LONGEST_NAME {
+        if member.name.len() > MAX_NAME_LEN {
             out.push_str("? ");
             quoted(out, &member.name);
             out.push('\n');

@@ -13,7 +13,7 @@ use crate::host::failure::{Failure, Result};
 /// The end of the path of kube-apiserver's key file in the archive.
 const KEY_FILE: &str = "/encryption-config/encryption-config";
 /// The most bytes that are read of all key files together; far more than real ones have.
-const LONGEST: u64 = 16 << 20;
+const MAX_LEN: u64 = 16 << 20;
 
 /// The two files of a backup.
 pub struct Backup {
@@ -70,7 +70,7 @@ pub fn backup_in(folder: &Path) -> Result<Option<Backup>> {
 /// # Errors
 /// The archive is truncated, corrupted or too large.
 pub fn key_files(archive: &File, format: Format, path: &Path) -> Result<Vec<Vec<u8>>> {
-    let (mut found, mut left) = (Vec::new(), LONGEST);
+    let (mut found, mut left) = (Vec::new(), MAX_LEN);
     let mut walk = Archive::new(archive, format);
     let walked = walk.walk(&mut |member| {
         if member.name.ends_with(KEY_FILE) {

@@ -36,7 +36,7 @@ pub fn unpack(archive: &File, format: Format, path: &Path) -> Result<File> {
     let mut walk = Archive::new(archive, format);
     let database = last.map_or_else(|| find_database(&mut walk, path), |(_, file)| Ok(file));
     let database =
-        database.map_err(|it| it.explain(path, &unpack_command(path, format, walk.is_tar)))?;
+        database.map_err(|e| e.explain(path, &unpack_command(path, format, walk.is_tar)))?;
     // A mount shows the time of its database.
     if let Ok(time) = archive.metadata().and_then(|metadata| metadata.modified()) {
         let _ = database.set_modified(time);
@@ -89,7 +89,9 @@ fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem
 /// Returns true for a name such as `member/wal/0000000000000000-0000000000000000.wal`.
 fn is_wal_segment(name: &str) -> bool {
     let file = name.rsplit('/').next().unwrap_or_default();
-    let numbers = file.strip_suffix(".wal").and_then(|it| it.split_once('-'));
+    let numbers = file
+        .strip_suffix(".wal")
+        .and_then(|stem| stem.split_once('-'));
     numbers.is_some_and(|(sequence, index)| sequence.len() == 16 && index.len() == 16)
 }
 

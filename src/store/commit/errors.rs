@@ -27,11 +27,11 @@ impl Store {
                 ),
             ),
             CommitError::Unknown { why, .. } => {
-                let room = match why {
+                let advice = match why {
                     Error::Io { source, .. } => space_advice(source),
                     _ => None,
                 };
-                let first = room.unwrap_or("Its disk fails: copy the file to another one.");
+                let first = advice.unwrap_or("Its disk fails: copy the file to another one.");
                 Failure::new(
                     format!("{target}: {e}"),
                     format!("{first} See what it holds now: `boltfs check {target}`."),

@@ -19,9 +19,9 @@ pub struct ProgressDisk<'a, F> {
 }
 
 impl<'a, F: FnMut(u64, u64) -> io::Result<()>> ProgressDisk<'a, F> {
-    /// Wraps `disk`. After each write, `tell` receives the bytes written so far and `all`.
-    pub fn new(disk: &'a dyn Disk, all: u64, tell: F) -> ProgressDisk<'a, F> {
-        let done = Mutex::new((0, tell));
+    /// Wraps `disk`. After each write, `show_progress` receives the bytes written so far and `all`.
+    pub fn new(disk: &'a dyn Disk, all: u64, show_progress: F) -> ProgressDisk<'a, F> {
+        let done = Mutex::new((0, show_progress));
         ProgressDisk { disk, all, done }
     }
 }
@@ -37,9 +37,9 @@ impl<F: FnMut(u64, u64) -> io::Result<()> + Send> Disk for ProgressDisk<'_, F> {
 
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         self.disk.write_all_at(buf, offset)?;
-        let (done, tell) = &mut *self.done.lock();
+        let (done, show_progress) = &mut *self.done.lock();
         *done = done.saturating_add(buf.len() as u64);
-        tell(*done, self.all)
+        show_progress(*done, self.all)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
@@ -62,9 +62,9 @@ impl Store {
         disk: &'a DbFile,
     ) -> ProgressDisk<'a, impl FnMut(u64, u64) -> io::Result<()> + Send> {
         let all = self.vfs.bytes_to_write();
-        let mut tell = self.progress.of(Phase::Writing);
+        let mut show_progress = self.progress.of(Phase::Writing);
         ProgressDisk::new(disk, all, move |done, all| {
-            tell(done, all);
+            show_progress(done, all);
             Ok(())
         })
     }

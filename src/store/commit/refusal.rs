@@ -29,16 +29,16 @@ impl Store {
         self.known_damage.lock().extend(warnings);
     }
 
-    /// Returns the reason not to commit the edits staged at `moment`, if one is known in advance.
+    /// Returns the reason not to commit the `staged` edits, if one is known in advance.
     /// The options of the mount apply in addition to `policy`.
-    pub fn refusal(&self, moment: &StagedSnapshot, policy: CommitPolicy) -> Option<Failure> {
+    pub fn refusal(&self, staged: &StagedSnapshot, policy: CommitPolicy) -> Option<Failure> {
         let policy = policy.union(self.policy);
         if !policy.force
-            && let Some(refusal) = self.refusal_without_force(moment)
+            && let Some(refusal) = self.refusal_without_force(staged)
         {
             return Some(refusal);
         }
-        policy.strict.then(|| self.strict_refusal(moment))?
+        policy.strict.then(|| self.strict_refusal(staged))?
     }
 
     /// Returns the description of the damage that a user at a terminal must confirm. Returns `None`
@@ -56,10 +56,10 @@ impl Store {
         if !self.policy.asks() || self.destination == Destination::DryRun {
             return None;
         }
-        let moment = self.vfs.staged_snapshot();
+        let staged = self.vfs.staged_snapshot();
         // The commit reports edits that cannot be inspected.
-        let found = self.collect_damage(&moment).ok()?;
-        if found.damaged() == 0 || self.refusal(&moment, self.policy).is_some() {
+        let found = self.collect_damage(&staged).ok()?;
+        if found.damaged() == 0 || self.refusal(&staged, self.policy).is_some() {
             return None;
         }
         Some(format!(
@@ -80,23 +80,23 @@ impl Store {
         found.damage_list(&self.vfs.options().about, mount_point, is_load)
     }
 
-    fn refusal_without_force(&self, moment: &StagedSnapshot) -> Option<Failure> {
+    fn refusal_without_force(&self, staged: &StagedSnapshot) -> Option<Failure> {
         if let Err(refusal) = self.refuse_overwriting_lost_commit() {
             return Some(refusal);
         }
         let target = self.commit_target.as_ref();
-        let refusal = target.and_then(|target| target.refusal(&self.vfs, moment));
-        refusal.or_else(|| self.refusal_of_unusable(moment))
+        let refusal = target.and_then(|target| target.refusal(&self.vfs, staged));
+        refusal.or_else(|| self.refusal_of_unusable(staged))
     }
 
-    fn refusal_of_unusable(&self, moment: &StagedSnapshot) -> Option<Failure> {
+    fn refusal_of_unusable(&self, staged: &StagedSnapshot) -> Option<Failure> {
         // Only a known application and --values json have such edits. Others need no inspection.
         if !self.vfs.options().view.shows_json() {
             programs::of(self.vfs.snapshot())?;
         }
         // After an error, the commit reports the corruption and its location.
         let found = self
-            .collect(moment, Warning::is_refusal, NoteCollector::default())
+            .collect(staged, Warning::is_refusal, NoteCollector::default())
             .ok()?;
         (found.damaged() > 0).then(|| {
             let list = self.damage_list(&found, self.live_mount_point());
@@ -107,14 +107,14 @@ impl Store {
         })
     }
 
-    fn strict_refusal(&self, moment: &StagedSnapshot) -> Option<Failure> {
+    fn strict_refusal(&self, staged: &StagedSnapshot) -> Option<Failure> {
         let about = &self.vfs.options().about;
         let place = if self.policy.strict {
             " in a mount"
         } else {
             ""
         };
-        match self.collect_damage(moment) {
+        match self.collect_damage(staged) {
             Ok(found) if found.damaged() == 0 => None,
             Ok(found) => Some(Failure::new(
                 format!(
@@ -134,20 +134,20 @@ impl Store {
         }
     }
 
-    fn collect_damage(&self, moment: &StagedSnapshot) -> Result<NoteCollector, bolt::Error> {
+    fn collect_damage(&self, staged: &StagedSnapshot) -> Result<NoteCollector, bolt::Error> {
         let known = NoteCollector::with_damage(&self.known_damage.lock());
-        self.collect(moment, Warning::is_damage, known)
+        self.collect(staged, Warning::is_damage, known)
     }
 
-    /// Adds to `found` the changes at `moment` that have a warning for which `is_wanted` is true.
+    /// Adds to `found` the `staged` changes that have a warning for which `is_wanted` is true.
     fn collect(
         &self,
-        moment: &StagedSnapshot,
+        staged: &StagedSnapshot,
         is_wanted: fn(&Warning) -> bool,
         mut found: NoteCollector,
     ) -> Result<NoteCollector, bolt::Error> {
         let selection = Selection::WithoutDeletions;
-        self.vfs.pending_at(moment, selection, &mut |change| {
+        self.vfs.pending_at(staged, selection, &mut |change| {
             if change.pending.warnings.iter().any(is_wanted) {
                 found.add(&change.pending);
             }

@@ -386,20 +386,20 @@ impl Store {
     /// warns of damage.
     pub fn check(&self) -> &check::Report {
         let base = self.vfs.snapshot();
-        let proof = self.proof.get_or_init(|| {
+        let report = self.base_check.get_or_init(|| {
             lost_writes::before_commit(base, snapshot_hash::check(base, &self.progress))
         });
-        damage::warn(&self.vfs, self.path(), proof);
-        proof
+        damage::warn(&self.vfs, self.path(), report);
+        report
     }
 
     /// Collects the warnings for the report. After the first commit of a mount, also counts the
     /// changes since the last one.
-    fn survey(&self, moment: &StagedSnapshot) -> CommitNotes {
+    fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
         let mut survey = NoteCollector::with_damage(&self.known_damage.lock());
         let counted = self
             .vfs
-            .survey_at(moment, &mut |change| survey.add(&change.pending));
+            .survey_at(staged, &mut |change| survey.add(&change.pending));
         let mut surveyed = survey.finish(&self.vfs.options().about, self.live_mount_point());
         match counted {
             Ok(counted) => surveyed.counted = counted,

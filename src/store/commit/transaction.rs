@@ -176,7 +176,7 @@ impl Transaction {
     }
 
     /// Runs `write`, which commits to the disk that it receives. The new state must pass the
-    /// consistency check and `is_right`. In a dry run nothing is written.
+    /// consistency check and `extra_check`. In a dry run nothing is written.
     ///
     /// # Errors
     /// The backup, a write or the verification failed. Nothing was committed, unless the message
@@ -184,7 +184,7 @@ impl Transaction {
     pub fn commit(
         &self,
         write: impl Fn(&dyn Disk) -> CommitResult,
-        is_right: &ExtraCheck<'_>,
+        extra_check: &ExtraCheck<'_>,
     ) -> Result<TransactionResult> {
         let mut notes = Vec::new();
         if self.dry_run {
@@ -206,7 +206,7 @@ impl Transaction {
         let replaces = self.output.is_none() && trailer != SnapshotHash::None;
         let write = |disk: &dyn Disk| {
             let disk =
-                VerifyingDisk::over(disk, &self.base, &self.report, is_right, &self.progress);
+                VerifyingDisk::over(disk, &self.base, &self.report, extra_check, &self.progress);
             disk.explain_refusal(write(&disk))
         };
         if replaces {
@@ -257,7 +257,7 @@ impl Transaction {
 }
 
 fn failed(path: &Path, e: &CommitError) -> Failure {
-    let room = match e {
+    let advice = match e {
         CommitError::NotCommitted(Error::Io { source, .. })
         | CommitError::Unknown {
             why: Error::Io { source, .. },
@@ -265,8 +265,8 @@ fn failed(path: &Path, e: &CommitError) -> Failure {
         } => space_advice(source),
         _ => None,
     };
-    let next = match (room, e) {
-        (Some(room), _) => room.to_owned(),
+    let next = match (advice, e) {
+        (Some(advice), _) => advice.to_owned(),
         (None, CommitError::Unknown { .. }) => format!(
             "Its disk fails: copy the file to another one, and see what it holds with `boltfs \
              check {}`.",

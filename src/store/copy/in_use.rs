@@ -85,7 +85,7 @@ pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Resu
             let seconds = time.as_secs_f64();
             format!("{names} was stopped for {seconds:.2} s while it was copied, and has resumed")
         }
-        _ if copied.is_shared => "the file system cloned it atomically".to_owned(),
+        _ if copied.is_clone => "the file system cloned it atomically".to_owned(),
         (None, 1) => "no commit ended while it was copied".to_owned(),
         (None, n) => format!("no commit ended while it was copied, at try {n}"),
     };

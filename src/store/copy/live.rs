@@ -62,7 +62,7 @@ pub struct LiveCopy {
     /// Number of attempts.
     pub tries: u32,
     /// True if the copy is a reflink clone.
-    pub is_shared: bool,
+    pub is_clone: bool,
 }
 
 /// Returns true if the file is on a local file system, where a copy is provably consistent.
@@ -101,7 +101,7 @@ pub fn copy(
             new,
             meta,
             tries: 1,
-            is_shared: true,
+            is_clone: true,
         });
     }
     let started = Instant::now();
@@ -113,7 +113,7 @@ pub fn copy(
                 new,
                 meta,
                 tries,
-                is_shared: false,
+                is_clone: false,
             });
         }
         if started.elapsed() >= patience {
@@ -192,7 +192,7 @@ fn try_once(
     let there = file.size().map_err(reading)?.min(len);
     let mut part = vec![0; PART];
     let mut at = 0;
-    let mut tell = progress.of(Phase::Copying);
+    let mut show_progress = progress.of(Phase::Copying);
     // Holes are skipped: every page in use was written earlier, so none is in a hole.
     while let Some(data) = new_file::next_data(file.file(), at, there).map_err(reading)? {
         let start = data.start;
@@ -207,7 +207,7 @@ fn try_once(
         }
         copy.write_all_at(&part[..got], start).map_err(writing)?;
         at = start + got as u64;
-        tell(at, len);
+        show_progress(at, len);
     }
     copy.set_len(there).map_err(writing)?;
     if records(file, page_size).map_err(reading)? != before {

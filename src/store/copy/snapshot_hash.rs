@@ -47,13 +47,13 @@ pub fn of(snapshot: &Snapshot, progress: &Progress) -> SnapshotHash {
 pub fn hash_of(content: &[u8], progress: &Progress) -> [u8; LEN] {
     /// Number of bytes between two progress reports.
     const PART: usize = 16 << 20;
-    let mut tell = progress.of(Phase::Hashing);
+    let mut show_progress = progress.of(Phase::Hashing);
     let mut hash = Sha256::new();
     let mut done = 0;
     for part in content.chunks(PART) {
         hash.update(part);
         done += part.len() as u64;
-        tell(done, content.len() as u64);
+        show_progress(done, content.len() as u64);
     }
     hash.finalize().into()
 }
@@ -67,9 +67,9 @@ fn split(snapshot: &Snapshot) -> Option<(&[u8], &[u8; LEN])> {
 
 /// Checks the whole database, including the hash of an etcd snapshot.
 pub fn check(snapshot: &Snapshot, progress: &Progress) -> Report {
-    let mut tell = progress.of(Phase::Checking);
+    let mut show_progress = progress.of(Phase::Checking);
     check::check(snapshot, check_options(), &mut |far| {
-        tell(far.done, far.pages);
+        show_progress(far.done, far.pages);
     })
 }
 

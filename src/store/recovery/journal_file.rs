@@ -40,7 +40,7 @@ impl JournalFile {
         JournalFile { path, database }
     }
 
-    fn note(&self) {
+    fn record_in_xattr(&self) {
         let Some(database) = self.database.as_ref().map(DbFile::file) else {
             return;
         };
@@ -68,7 +68,7 @@ impl JournalStorage for JournalFile {
             .open(&self.path)?;
         let begun = match file.try_lock() {
             Ok(()) => {
-                self.note();
+                self.record_in_xattr();
                 sync_directory(&self.path)
             }
             // Two mounts that share the database's lock may want the same output file. The other
@@ -224,8 +224,8 @@ pub fn others(database: &Path) -> Others {
         let found = path.symlink_metadata();
         found.is_ok_and(|found| (found.dev(), found.ino()) == (own.dev(), own.ino()))
     };
-    let noted = journal_xattr::read(database);
-    let elsewhere = match &noted {
+    let recorded = journal_xattr::read(database);
+    let elsewhere = match &recorded {
         RecordedJournal::At(path) => Some(path.clone()),
         RecordedJournal::Nothing | RecordedJournal::Unsupported => None,
     };
@@ -252,7 +252,7 @@ pub fn others(database: &Path) -> Others {
     Others {
         of_link,
         orphan,
-        has_links_elsewhere: noted == RecordedJournal::Unsupported && own.nlink() > links.max(1),
+        has_links_elsewhere: recorded == RecordedJournal::Unsupported && own.nlink() > links.max(1),
     }
 }
 
@@ -281,7 +281,7 @@ fn is_left_for(journal: &Path, database: &Path) -> bool {
 /// abandoned; [`open`] then reports the cause.
 pub fn is_in_use(journal: &Path) -> bool {
     let is_begun = |file: &File| file.metadata().is_ok_and(|m| m.len() > 0);
-    match journal_state::look(journal) {
+    match journal_state::open_to_read(journal) {
         // A mount may be creating an empty journal, and must not find it locked by this probe.
         Ok(file) if is_begun(&file) => {
             matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock))

@@ -53,19 +53,19 @@ impl fmt::Display for JournalDamage {
 
 /// Compares the journal in `bytes` with the mounted state of a database. Returns its damage as
 /// well, if there is any.
-pub fn state<'a>(
+pub fn relation_of<'a>(
     bytes: &'a [u8],
     mounted: &Snapshot,
 ) -> (JournalRelation<'a>, Option<JournalDamage>) {
     let Some(mut reader) = Reader::new(bytes) else {
-        let state = if journal::is_begun(bytes) {
+        let relation = if journal::is_begun(bytes) {
             JournalRelation::Empty
         } else if journal::without_header(bytes).is_some() {
             JournalRelation::Headless
         } else {
             JournalRelation::Foreign
         };
-        return (state, None);
+        return (relation, None);
     };
     let origin = reader.origin();
     let mut committed = None;
@@ -103,7 +103,7 @@ pub fn state<'a>(
         edits: edits_after_damage,
     });
     let meta = mounted.meta();
-    let state = if let Some(txid) = committed {
+    let relation = if let Some(txid) = committed {
         JournalRelation::Committed(txid)
     } else if edits == 0 && damage.is_none() {
         JournalRelation::Empty
@@ -114,7 +114,7 @@ pub fn state<'a>(
     } else {
         JournalRelation::Outdated(origin)
     };
-    (state, damage)
+    (relation, damage)
 }
 
 /// Returns true if one of the meta pages belongs to transaction `txid`.
@@ -129,7 +129,7 @@ fn has_state(metas: &Metas, txid: u64, checksum: u64) -> bool {
 ///
 /// # Errors
 /// The file cannot be opened, or is not a regular file.
-pub fn look(path: &Path) -> io::Result<File> {
+pub fn open_to_read(path: &Path) -> io::Result<File> {
     let file = fs::OpenOptions::new()
         .read(true)
         // Opening a FIFO without a writer would block forever.
@@ -145,7 +145,7 @@ pub fn look(path: &Path) -> io::Result<File> {
 /// Returns true if the edits in the file `journal` start from a state that the file `database` has.
 /// A file that cannot be read does not fit.
 pub fn fits(journal: &Path, database: &Path) -> bool {
-    let origin = look(journal)
+    let origin = open_to_read(journal)
         .and_then(|file| Map::of(&file))
         .ok()
         .and_then(|bytes| Reader::new(&bytes).map(|reader| reader.origin()));

@@ -28,7 +28,7 @@ pub struct LeftoverJournal {
     pub path: PathBuf,
     /// True if the journal must not be changed: it belongs to the database, and this mount commits
     /// to a copy.
-    pub stays: bool,
+    pub is_read_only: bool,
 }
 
 /// Returns the journal of this mount, at `path`.
@@ -44,20 +44,20 @@ pub fn journal_file(store: &Store, path: PathBuf) -> JournalFile {
 /// copy if the original must not be changed.
 pub fn recover(
     store: &Store,
-    left: &LeftoverJournal,
+    leftover: &LeftoverJournal,
     own: &Path,
     file: DbFile,
     mut reader: Reader<'_>,
     damage: Option<&JournalDamage>,
 ) -> Result<Resumed> {
-    let path = &left.path;
+    let path = &leftover.path;
     let journal = path.maybe_quote();
     adopt_origin(store, path, reader.origin())?;
     let replayed = replay(store, path, &mut reader)?;
-    warn_of_lost_end(left, &file, &reader, damage)?;
+    warn_of_lost_end(leftover, &file, &reader, damage)?;
     report(store, path, &replayed)?;
     let valid = reader.valid_len();
-    let disk: Box<dyn Disk> = if left.stays {
+    let disk: Box<dyn Disk> = if leftover.is_read_only {
         copy_to(own, &file, valid).map_err(|e| {
             let what = format!("cannot copy {journal} to {}: {e}", own.maybe_quote());
             Failure::new(what, "Nothing was changed. Give a place with more room.")
@@ -73,17 +73,17 @@ pub fn recover(
 /// another state.
 pub fn recover_partial(
     store: &Store,
-    left: &LeftoverJournal,
+    leftover: &LeftoverJournal,
     own: &Path,
     (file, bytes): (DbFile, &Map),
     has_changed: bool,
     damage: Option<&JournalDamage>,
 ) -> Result<Resumed> {
-    let (vfs, path) = (store.vfs(), &left.path);
+    let (vfs, path) = (store.vfs(), &leftover.path);
     let whole = Reader::new(bytes).ok_or_else(|| refusals::foreign(path))?;
     adopt_origin(store, path, whole.origin())?;
     if !has_changed && vfs.can_replay(&whole) {
-        return recover(store, left, own, file, whole, damage);
+        return recover(store, leftover, own, file, whole, damage);
     }
     let base = if has_changed {
         JournalBase::Changed
@@ -91,7 +91,7 @@ pub fn recover_partial(
         JournalBase::Same
     };
     let merged = vfs.merge_journal(&whole, base);
-    let kept_path = if left.stays {
+    let kept_path = if leftover.is_read_only {
         path.clone()
     } else {
         keep(path, &file, KEPT)?
@@ -236,18 +236,18 @@ fn resume(path: &Path, disk: Box<dyn Disk>, valid: u64, replayed: Replayed) -> R
 
 /// Warns of an unrecoverable end of a journal. Keeps a copy of a damaged journal.
 fn warn_of_lost_end(
-    left: &LeftoverJournal,
+    leftover: &LeftoverJournal,
     file: &DbFile,
     reader: &Reader<'_>,
     damage: Option<&JournalDamage>,
 ) -> Result<()> {
-    let (journal, incomplete) = (left.path.maybe_quote(), reader.rest());
+    let (journal, incomplete) = (leftover.path.maybe_quote(), reader.rest());
     match damage {
-        Some(damage) if left.stays => {
+        Some(damage) if leftover.is_read_only => {
             log::warn!("{journal} is {damage}. Only the edits before the damage were recovered")
         }
         Some(damage) => {
-            let kept = keep(&left.path, file, DAMAGED)?;
+            let kept = keep(&leftover.path, file, DAMAGED)?;
             log::warn!(
                 "{journal} is {damage}. Only the edits before the damage were recovered; the whole \
                  journal is kept as {0}. See what it holds: boltfs journal {0}",

@@ -8,7 +8,7 @@ use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
 use crate::journal::{database_of, path_of};
 use crate::store::recovery::journal_file::{is_in_use, others};
-use crate::store::recovery::journal_state::{JournalRelation, look, state};
+use crate::store::recovery::journal_state::{JournalRelation, open_to_read, relation_of};
 use crate::store::recovery::journal_xattr::{self, RecordedJournal};
 
 /// A journal of a database.
@@ -93,11 +93,12 @@ enum Recovery {
 }
 
 fn recovery(journal: &Path, snapshot: Option<&Snapshot>) -> Recovery {
-    let bytes = look(journal).and_then(|file| Map::of(&file));
+    let bytes = open_to_read(journal).and_then(|file| Map::of(&file));
     let (Ok(bytes), Some(snapshot)) = (bytes, snapshot) else {
         return Recovery::Whole;
     };
-    match state(&bytes, snapshot).0 {
+    let (relation, _) = relation_of(&bytes, snapshot);
+    match relation {
         _ if bytes.has_lost_since(0) => Recovery::Whole,
         JournalRelation::Empty | JournalRelation::Committed(_) => Recovery::Needless,
         JournalRelation::Pending(_) => Recovery::Whole,
