@@ -141,7 +141,7 @@ fn findings_on_fixtures_match_the_manifest() {
         if let Some(bad) = fixture.entry["bad_path"].as_array() {
             let bad: Vec<Vec<u8>> = bad
                 .iter()
-                .map(|part| crate::common::tree::from_hex(part.as_str().expect("hex")))
+                .map(|part| crate::common::tree::from_hex(part.as_str().unwrap()))
                 .collect();
             let named = |f: &&boltfs::bolt::check::Finding| {
                 f.severity() == Severity::Error && f.path() == bad

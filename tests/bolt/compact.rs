@@ -20,7 +20,7 @@ fn compact(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
 
 /// Returns the number of free pages, as bbolt counts them.
 fn free_pages(file: &Path) -> usize {
-    let pages = Oracle::shared().pages(file).expect("bbolt lists the pages");
+    let pages = Oracle::shared().pages(file).unwrap();
     pages.iter().filter(|page| page.kind == "free").count()
 }
 
@@ -42,7 +42,7 @@ fn every_readable_fixture_keeps_its_content_and_loses_its_free_pages() {
         assert!(bytes == fs::read(&path).unwrap(), "{name} was changed");
         content.assert_same(&read_all(&copy), name);
         Oracle::shared().assert_sound(&copy);
-        let theirs = Oracle::shared().dump(&copy).expect("bbolt reads it");
+        let theirs = Oracle::shared().dump(&copy).unwrap();
         content.assert_same(&theirs, name);
         assert_eq!(free_pages(&copy), 0, "{name}");
         let probe = Oracle::shared().probe(&copy, Options::default()).unwrap();

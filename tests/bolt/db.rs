@@ -21,13 +21,13 @@ fn apply(root: &mut BucketMut<'_, '_>, edit: &Edit) -> Result<(), Error> {
         }
         Edit::Delete { path, key } => within(root, path, |b| b.ok_or_else(refused)?.delete(key)),
         Edit::CreateBucket { path } => {
-            let (name, parent) = path.split_last().expect("a path");
+            let (name, parent) = path.split_last().unwrap();
             within(root, parent, |b| {
                 b.ok_or_else(refused)?.create_bucket(name).map(drop)
             })
         }
         Edit::DeleteBucket { path } => {
-            let (name, parent) = path.split_last().expect("a path");
+            let (name, parent) = path.split_last().unwrap();
             within(root, parent, |b| b.ok_or_else(refused)?.delete_bucket(name))
         }
         Edit::SetSequence { path, seq } => within(root, path, |b| {
@@ -68,7 +68,7 @@ fn read_uncommitted(bucket: &mut BucketMut<'_, '_>) -> Tree {
         }
     }
     for name in names {
-        let mut inner = bucket.bucket(&name).unwrap().expect("it was listed");
+        let mut inner = bucket.bucket(&name).unwrap().unwrap();
         let inner = read_uncommitted(&mut inner);
         tree.nodes.insert(name, Node::Bucket(inner));
     }
@@ -85,7 +85,7 @@ fn read(bucket: Bucket<'_>) -> Result<Tree, Error> {
         let e = element?;
         let node = match bucket.bucket(e.key)? {
             Some(inner) => Node::Bucket(read(inner)?),
-            None => Node::Value(bucket.value(e.key)?.expect("it was listed").to_vec()),
+            None => Node::Value(bucket.value(e.key)?.unwrap().to_vec()),
         };
         tree.nodes.insert(e.key.to_vec(), node);
     }
@@ -210,7 +210,7 @@ fn impossible_edits_are_refused() {
     let path = dir.join("db");
     std::fs::write(&path, boltfs::bolt::empty_database(4096)).unwrap();
     let mut db = Db::open(&path).unwrap();
-    let busy = Db::open(&path).err().expect("it is open already");
+    let busy = Db::open(&path).err().unwrap();
     let Error::Io { source, .. } = busy else {
         panic!("{busy}");
     };

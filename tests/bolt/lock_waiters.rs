@@ -16,7 +16,7 @@ use crate::common::{Edit, Fixture, Node, Options, Oracle};
 /// Lets the real bbolt open the database while `boltfs arguments` runs, and then write a key.
 fn write_concurrently(case: &Case, arguments: &str) -> Result<(), Failure> {
     let (boltfs, stopped) = stopped_at(case, "pwrite64", 1, arguments);
-    let stopped = stopped.expect("it writes something");
+    let stopped = stopped.unwrap();
     let path = [b"from outside".to_vec()];
     let edits = vec![
         Edit::CreateBucket { path: path.into() },
@@ -27,7 +27,7 @@ fn write_concurrently(case: &Case, arguments: &str) -> Result<(), Failure> {
         },
     ];
     let db = case.db();
-    let file = fs::metadata(&db).expect("it is there").ino();
+    let file = fs::metadata(&db).unwrap().ino();
     let before = count_openers(file);
     let writer = thread::spawn(move || {
         let options = Options {
@@ -42,7 +42,7 @@ fn write_concurrently(case: &Case, arguments: &str) -> Result<(), Failure> {
     signal("CONT", &stopped);
     let (status, stderr) = boltfs.end();
     assert_eq!(status, 0, "{stderr}");
-    writer.join().expect("it ends").map(drop)
+    writer.join().unwrap().map(drop)
 }
 
 /// Returns the number of processes that have the file with this inode open.
@@ -52,7 +52,7 @@ fn count_openers(inode: u64) -> usize {
         let mut files = files.into_iter().flatten().flatten();
         files.any(|file| fs::metadata(file.path()).is_ok_and(|m| m.ino() == inode))
     };
-    let processes = fs::read_dir("/proc").expect("/proc is there").flatten();
+    let processes = fs::read_dir("/proc").unwrap().flatten();
     processes.filter(has_open).count()
 }
 
@@ -65,14 +65,14 @@ fn has_key(db: &Path) -> bool {
 
 fn copy_of(fixture: &str) -> Case {
     let (_directory, path) = Fixture::named(fixture).copy();
-    Case::with(|db| fs::copy(path, db).map(|_| ()).expect("it can be copied"))
+    Case::with(|db| fs::copy(path, db).map(|_| ()).unwrap())
 }
 
 // Proves R2.
 #[test]
 fn a_waiter_can_write_after_a_compaction_in_place() {
     let case = copy_of("three-levels.db");
-    write_concurrently(&case, "compact --in-place db").expect("bbolt writes");
+    write_concurrently(&case, "compact --in-place db").unwrap();
     assert!(has_key(&case.db()));
     Oracle::shared().assert_sound(&case.db());
 }

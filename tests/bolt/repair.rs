@@ -77,13 +77,11 @@ fn content(path: &Path, meta: Option<u8>) -> Tree {
 fn assert_bbolt_accepts(path: &Path, content: &Tree, what: &str) {
     let oracle = Oracle::shared();
     oracle.assert_sound(path);
-    let probe = oracle
-        .probe(path, Options::default())
-        .expect("bbolt opens it");
+    let probe = oracle.probe(path, Options::default()).unwrap();
     assert_eq!(probe.before, [""; 0], "{what}");
     assert_eq!(probe.write, Ok(()), "{what}");
     assert_eq!(probe.after, [""; 0], "{what}");
-    let found = oracle.dump(path).expect("bbolt reads it");
+    let found = oracle.dump(path).unwrap();
     content.assert_same(&found, what);
 }
 

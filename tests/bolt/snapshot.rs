@@ -31,12 +31,10 @@ impl Writer {
     fn start(path: &Path, keys: usize) -> Writer {
         let mut command = Command::new(oracle::program());
         command.arg("churn").arg(path).arg(keys.to_string());
-        let mut child = command.stdout(Stdio::piped()).spawn().expect("it starts");
+        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
-        let out = child.stdout.take().expect("a pipe");
-        BufReader::new(out)
-            .read_line(&mut line)
-            .expect("it says so");
+        let out = child.stdout.take().unwrap();
+        BufReader::new(out).read_line(&mut line).unwrap();
         assert_eq!(line, "ready\n");
         Writer(child)
     }
@@ -275,7 +273,7 @@ fn freeze_works_with_short_lived_lock_holders() {
     visitor
         .args(["-c", "while flock \"$0\" true; do :; done"])
         .arg(&path);
-    let visitor = Writer(visitor.spawn().expect("it starts"));
+    let visitor = Writer(visitor.spawn().unwrap());
     for _ in 0..20 {
         snapshot(&[&path, &copy, &"--freeze"]).expect_success();
         Oracle::shared().assert_sound(&copy);

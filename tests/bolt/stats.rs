@@ -26,7 +26,7 @@ fn json(file: &Path, more: &[&str]) -> Value {
         .arg(file)
         .args(more));
     assert!(matches!(output.code(), Some(0 | 1)), "{output}");
-    let value: Value = serde_json::from_slice(&output.stdout).expect("it is JSON");
+    let value: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(output.is_success(), value["whole"] == true, "{output}");
     value
 }
@@ -34,7 +34,7 @@ fn json(file: &Path, more: &[&str]) -> Value {
 /// Converts a bucket's counts to the fields of bbolt's `BucketStats`, which counts the bucket
 /// itself as a bucket, and each sub-bucket as a key.
 fn as_bucket_stats(bucket: &Value) -> Vec<(&'static str, u64)> {
-    let n = |name: &str| bucket[name].as_u64().expect("a number");
+    let n = |name: &str| bucket[name].as_u64().unwrap();
     vec![
         ("BranchPageN", n("branch_pages")),
         ("LeafPageN", n("leaf_pages")),
@@ -55,16 +55,16 @@ fn the_counts_of_each_bucket_match_bbolt() {
             continue;
         };
         let ours = json(&path, &[]);
-        let each = theirs["each"].as_object().expect("an object");
-        let buckets = ours["buckets"].as_array().expect("a list");
+        let each = theirs["each"].as_object().unwrap();
+        let buckets = ours["buckets"].as_array().unwrap();
         assert_eq!(buckets.len(), each.len(), "{}", fixture.name());
         for bucket in buckets {
-            let name = bucket["name"].as_str().expect("a name");
+            let name = bucket["name"].as_str().unwrap();
             let Ok(Decoded::Key(key)) = decode(name.as_bytes(), Parent::Root) else {
                 continue; // Too long for a name.
             };
             let theirs = &each[&to_hex(&key)];
-            let number = |name: &str| theirs[name].as_u64().expect("a number");
+            let number = |name: &str| theirs[name].as_u64().unwrap();
             for (field, ours) in as_bucket_stats(&bucket["total"]) {
                 let what = format!("{}: {name}: {field}", fixture.name());
                 assert_eq!(number(field), ours, "{what}");
@@ -100,7 +100,7 @@ fn the_predicted_compacted_size_is_exact() {
             ..Bulk::default()
         };
         let made = Oracle::shared().create_bulk(&path, &bulk, Options::default());
-        made.expect("bbolt makes it");
+        made.unwrap();
         files.push(path);
     }
     for path in files {
@@ -124,7 +124,7 @@ fn one_bucket_can_be_selected() {
     let whole = json(&path, &[]);
     let bad = json(&path, &["bad"]);
     let row = |value: &Value, name: &str| {
-        let rows = value["buckets"].as_array().expect("a list");
+        let rows = value["buckets"].as_array().unwrap();
         let row = rows.iter().find(|row| row["name"] == name);
         row.unwrap_or_else(|| panic!("no {name} in {value}"))
             .clone()
@@ -136,7 +136,7 @@ fn one_bucket_can_be_selected() {
     assert!(bad["file"].is_null());
     assert_eq!(json(&path, &["bad/sub/"])["own"]["value_bytes"], 8 * 40);
     // The largest values have their paths.
-    let largest = whole["largest"].as_array().expect("a list");
+    let largest = whole["largest"].as_array().unwrap();
     let bytes: Vec<_> = largest
         .iter()
         .map(|large| large["bytes"].as_u64())

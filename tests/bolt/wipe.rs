@@ -60,7 +60,7 @@ pub fn with_deleted_secret(path: &Path) {
     let script = [first, vec![delete("short"), delete("long"), gone], last];
     Oracle::shared()
         .edit(path, &script, Options::default())
-        .expect("bbolt does it");
+        .unwrap();
 }
 
 /// Asserts that bbolt can check and write the file, and reads `content` from it.
@@ -68,7 +68,7 @@ pub fn with_deleted_secret(path: &Path) {
 fn assert_bbolt_accepts(path: &Path, content: &Tree, what: &str) {
     let oracle = Oracle::shared();
     oracle.assert_sound(path);
-    content.assert_same(&oracle.dump(path).expect("bbolt reads it"), what);
+    content.assert_same(&oracle.dump(path).unwrap(), what);
     let probe = oracle.probe(path, Options::default()).unwrap();
     assert_eq!(probe.write, Ok(()), "{what}");
     assert_eq!(probe.after, [""; 0], "{what}");
@@ -123,7 +123,7 @@ fn every_sound_fixture_keeps_its_content() {
         assert_bbolt_accepts(&path, &content, name);
         let snapshot = open(&path).unwrap();
         let report = check(&snapshot, Default::default(), &mut |_| {});
-        for pgid in report.free.expect("it is sound").iter() {
+        for pgid in report.free.unwrap().iter() {
             let size = snapshot.page_size();
             let page = &snapshot.map()[pgid as usize * size..][..size];
             assert!(page.iter().all(|&b| b == 0), "{name}: page {pgid}");
@@ -226,7 +226,7 @@ fn stale_data_in_live_pages_is_reported() {
         let page = snapshot.page(pgid);
         page.is_ok_and(|page| page.used().unwrap() + 2 * SECRET.len() < page.bytes().len())
     };
-    let pgid = report.reachable.iter().find(has_slack).expect("a page");
+    let pgid = report.reachable.iter().find(has_slack).unwrap();
     let page = snapshot.page(pgid).unwrap();
     let end = page.offset() + page.bytes().len() as u64;
     let file = File::options().write(true).open(&path).unwrap();

@@ -115,9 +115,7 @@ fn killed(seed: u64, rng: &mut Rng, fsync: Fsync) -> Killed {
     let journal = dir.join("db.boltfs-journal");
     let tree = first_tree(rng);
     let options = Options::default();
-    Oracle::shared()
-        .create(&database, &tree, options)
-        .expect("bbolt makes a database");
+    Oracle::shared().create(&database, &tree, options).unwrap();
     let mount = Mount::new(&database, &["--raw"]);
     let root = mount.path().to_owned();
     let (done, script) = mpsc::channel();
@@ -160,7 +158,7 @@ impl Killed {
         );
         let oracle = Oracle::shared();
         oracle.assert_sound(&self.database);
-        oracle.dump(&self.database).expect("bbolt reads it")
+        oracle.dump(&self.database).unwrap()
     }
 }
 
@@ -210,7 +208,7 @@ fn edits_before_fsync_survive_a_power_cut() {
             let garbage_len = rng.range(0, 600).min(whole - kept);
             torn.extend(rng.bytes(garbage_len));
         }
-        fs::write(&killed.journal, torn).expect("the journal can be replaced");
+        fs::write(&killed.journal, torn).unwrap();
         let found = killed.recovered();
         let after = killed.script.states[state..]
             .iter()
@@ -229,8 +227,8 @@ fn edits_before_fsync_survive_a_power_cut() {
 #[test]
 fn the_edits_of_a_killed_mount_wait_for_a_decision() {
     let killed = killed_with_edits(7);
-    let journal = fs::read(&killed.journal).expect("there is a journal");
-    let before = fs::read(&killed.database).expect("the database is there");
+    let journal = fs::read(&killed.journal).unwrap();
+    let before = fs::read(&killed.database).unwrap();
     let mountpoint = TempDir::new("refused");
     let output = boltfs()
         .args(&["--raw"])
@@ -247,10 +245,7 @@ fn the_edits_of_a_killed_mount_wait_for_a_decision() {
     ] {
         assert!(output.stderr.contains(word), "{output}");
     }
-    assert_eq!(
-        fs::read(&killed.journal).expect("there is a journal"),
-        journal
-    );
+    assert_eq!(fs::read(&killed.journal).unwrap(), journal);
 
     let shown = boltfs()
         .args(&["journal"])
@@ -263,19 +258,13 @@ fn the_edits_of_a_killed_mount_wait_for_a_decision() {
     let mount = Mount::new(&killed.database, &["--raw", "-r"]);
     assert!(mount.stderr.contains("never committed"), "{}", mount.stderr);
     mount.umount();
-    assert_eq!(
-        fs::read(&killed.journal).expect("there is a journal"),
-        journal
-    );
+    assert_eq!(fs::read(&killed.journal).unwrap(), journal);
 
     let mount = Mount::new(&killed.database, &["--raw", "--discard"]);
     assert!(mount.stderr.contains("dropped"), "{}", mount.stderr);
     mount.umount();
     assert!(!killed.journal.exists());
-    assert_eq!(
-        fs::read(&killed.database).expect("the database is there"),
-        before
-    );
+    assert_eq!(fs::read(&killed.database).unwrap(), before);
 }
 
 #[test]
@@ -294,8 +283,8 @@ fn edits_are_not_mixed_with_a_database_that_was_changed_since() {
             &[vec![edit], vec![again]],
             Options::default(),
         )
-        .expect("bbolt edits it");
-    let before = fs::read(&killed.database).expect("the database is there");
+        .unwrap();
+    let before = fs::read(&killed.database).unwrap();
     let mountpoint = TempDir::new("refused");
     let output = boltfs()
         .args(&["--raw", "--recover"])
@@ -307,10 +296,7 @@ fn edits_are_not_mixed_with_a_database_that_was_changed_since() {
         assert!(output.stderr.contains(word), "{output}");
     }
     assert!(killed.journal.exists(), "the journal was not kept");
-    assert_eq!(
-        fs::read(&killed.database).expect("the database is there"),
-        before
-    );
+    assert_eq!(fs::read(&killed.database).unwrap(), before);
 }
 
 // Proves T20.
@@ -322,27 +308,24 @@ fn a_journal_of_committed_edits_is_removed() {
     let tree = first_tree(&mut Rng::new(9));
     Oracle::shared()
         .create(&database, &tree, Options::default())
-        .expect("bbolt makes a database");
+        .unwrap();
     let mount = Mount::new(&database, &["--raw"]);
-    fs::write(mount.join("b0/new"), "x").expect("a key can be made");
+    fs::write(mount.join("b0/new"), "x").unwrap();
     // A hard link preserves the journal with its commit record, as it is just before its removal.
-    fs::hard_link(&journal, dir.join("kept")).expect("the journal can be linked");
+    fs::hard_link(&journal, dir.join("kept")).unwrap();
     mount.umount();
     assert!(!journal.exists());
-    let committed = fs::read(&database).expect("the database is there");
-    fs::rename(dir.join("kept"), &journal).expect("the journal can be put back");
+    let committed = fs::read(&database).unwrap();
+    fs::rename(dir.join("kept"), &journal).unwrap();
 
     let mount = Mount::new(&database, &["--raw", "--recover"]);
     assert_eq!(
-        fs::read_to_string(mount.join(".boltfs/pending")).expect("it can be read"),
+        fs::read_to_string(mount.join(".boltfs/pending")).unwrap(),
         ""
     );
     mount.umount();
     assert!(!journal.exists(), "the journal is still there");
-    assert_eq!(
-        fs::read(&database).expect("the database is there"),
-        committed
-    );
+    assert_eq!(fs::read(&database).unwrap(), committed);
 }
 
 #[test]
@@ -354,7 +337,7 @@ fn a_read_only_directory_is_a_warning_as_root() {
     let tree = first_tree(&mut Rng::new(10));
     Oracle::shared()
         .create(&database, &tree, Options::default())
-        .expect("bbolt makes a database");
+        .unwrap();
     let folder = dir.join("folder");
     let script = format!(
         "set -e; mkdir {0}; touch {0}/db; mount --bind {0} {0}; mount --bind {1} {0}/db; mount -o \

@@ -36,7 +36,7 @@ fn database(db: &Path) {
     let mut tree = Tree::default();
     tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
     let create = Oracle::shared().create(db, &tree, Options::default());
-    create.expect("bbolt makes a database");
+    create.unwrap();
     let put = |value: &[u8]| crate::common::Edit::Put {
         path: vec![b"b".to_vec()],
         key: b"key050".to_vec(),
@@ -45,5 +45,5 @@ fn database(db: &Path) {
     let edits = [vec![put(b"once")], vec![put(b"twice")]];
     Oracle::shared()
         .edit(db, &edits, Options::default())
-        .expect("bbolt edits it");
+        .unwrap();
 }

@@ -340,7 +340,7 @@ fn a_writer_without_syncs_is_detected() {
     let writers: [(&str, Sabotage); 3] = [
         ("no sync before the meta", |mut ops| {
             let sync = ops.iter().position(|op| *op == Op::Sync);
-            ops.remove(sync.expect("there is a sync"));
+            ops.remove(sync.unwrap());
             ops
         }),
         ("the meta before the pages", |mut ops| {

@@ -9,7 +9,7 @@ use crate::database;
 
 fn dump(file: &Path) -> Tree {
     Oracle::shared().assert_sound(file);
-    Oracle::shared().dump(file).expect("bbolt reads it")
+    Oracle::shared().dump(file).unwrap()
 }
 
 /// A shell function that fills the file system `full` to the last byte.
@@ -225,7 +225,7 @@ fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
             env!("CARGO_MANIFEST_DIR"),
             "/tests/fixtures/etcd-snapshot.db"
         );
-        fs::copy(fixtures, db).expect("the fixture is there");
+        fs::copy(fixtures, db).unwrap();
     });
     let output = case.sh(&format!(
         "{FILL}; mkdir full; size=$(stat -c %s db); \

@@ -27,7 +27,7 @@ const EDIT: &str =
 
 fn content(file: &Path) -> Tree {
     Oracle::shared().assert_sound(file);
-    Oracle::shared().dump(file).expect("bbolt reads it")
+    Oracle::shared().dump(file).unwrap()
 }
 
 /// Attaches strace to the mount daemon, and injects the fault `how` into the system calls `call`.
@@ -404,7 +404,7 @@ fn cached_reads_do_not_wait_for_blocked_ones() {
     .expect_success();
     let disk = processes_with(&[OsStr::new("--serving"), OsStr::new("outer")]);
     let disk = disk.iter().find(|pid| case.daemons().contains(pid));
-    let disk = disk.expect("it is served").to_string();
+    let disk = disk.unwrap().to_string();
     signal("STOP", &disk);
     let reading =
         case.start("sh -c 'for n in 1 2 3 4 5 6 7 8; do cmp mnt/b/large$n large$n & done; wait'");

@@ -24,7 +24,7 @@ fn a_database_is_created_updated_and_read() -> Result<(), Box<dyn std::error::Er
         None => Err(Error::other("the bucket is gone")),
     })?;
     let (count, gone) = db.view(|root| {
-        let bucket = root.bucket(b"b")?.expect("it was made");
+        let bucket = root.bucket(b"b")?.unwrap();
         Ok((bucket.iter().count(), bucket.value(b"k0500")?.is_none()))
     })?;
     assert_eq!((count, gone), (999, true));

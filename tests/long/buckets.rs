@@ -18,7 +18,7 @@ fn twenty_thousand_sibling_buckets() {
     let started = Instant::now();
     let mount = Mount::new(&database, &[]);
     for number in 0..BUCKETS {
-        fs::create_dir(mount.join(&format!("sibling-{number}"))).expect("it can be made");
+        fs::create_dir(mount.join(&format!("sibling-{number}"))).unwrap();
     }
     println!(
         "{BUCKETS} buckets: {} MiB, {:?}",
@@ -39,7 +39,7 @@ const DIRECTORY: OFlags = OFlags::DIRECTORY.union(OFlags::CLOEXEC);
 /// Returns the depth of the buckets named `n` below `directory`. Uses `openat`, because the path
 /// would exceed `PATH_MAX`.
 fn depth(directory: &Path) -> u32 {
-    let mut at = File::open(directory).expect("it opens");
+    let mut at = File::open(directory).unwrap();
     let mut depth = 0;
     while let Ok(next) = openat(&at, "n", DIRECTORY, Mode::empty()) {
         at = next.into();
@@ -62,18 +62,16 @@ fn twenty_thousand_nested_buckets() {
         clock = Instant::now();
     };
     let mount = Mount::new(&database, &[]);
-    let mut at = File::open(mount.path()).expect("it opens");
+    let mut at = File::open(mount.path()).unwrap();
     for _ in 0..NESTED {
-        mkdirat(&at, "n", Mode::from_raw_mode(0o755)).expect("it can be made");
-        at = openat(&at, "n", DIRECTORY, Mode::empty())
-            .expect("it opens")
-            .into();
+        mkdirat(&at, "n", Mode::from_raw_mode(0o755)).unwrap();
+        at = openat(&at, "n", DIRECTORY, Mode::empty()).unwrap().into();
     }
     drop(at);
     step("made", &mount);
     let inspect = |mount: &Mount| {
         // Each bucket has one line, in which the path is shortened.
-        let pending = fs::read_to_string(mount.join(".boltfs/pending")).expect("it is text");
+        let pending = fs::read_to_string(mount.join(".boltfs/pending")).unwrap();
         assert_eq!(pending.lines().count(), NESTED as usize);
         assert!(pending.len() < 40 << 20, "{}", pending.len());
         let status = boltfs(&["status"], mount.path()).expect_success().text();
@@ -95,13 +93,13 @@ fn twenty_thousand_nested_buckets() {
     let mount = Mount::new(&database, &[]);
     assert_eq!(depth(mount.path()), NESTED);
     step("committed, checked and walked down again", &mount);
-    fs::create_dir(mount.join("beside")).expect("it can be made");
+    fs::create_dir(mount.join("beside")).unwrap();
     assert_eq!(depth(mount.path()), NESTED);
     assert_eq!(depth(&mount.join(".boltfs/base")), NESTED);
     step("walked down beside an edit", &mount);
     mount.sh("rmdir beside; rm -r n");
     step("removed", &mount);
-    let pending = fs::read_to_string(mount.join(".boltfs/pending")).expect("it is text");
+    let pending = fs::read_to_string(mount.join(".boltfs/pending")).unwrap();
     assert!(pending.starts_with("deleted\tn/\t"), "{pending}");
     assert_eq!(pending.lines().count(), 1);
     let report = mount.umount();

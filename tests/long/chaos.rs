@@ -95,7 +95,7 @@ fn acknowledged_edits_survive_every_end_of_a_mount() {
                 };
                 let name = format!("worker {worker}");
                 let started = thread::Builder::new().name(name).spawn_scoped(scope, work);
-                started.expect("a thread can be started");
+                started.unwrap();
             }
         });
     });
@@ -127,7 +127,7 @@ impl Worker {
         let stopper = self.rng.one_in(2).then(|| self.stop_and_continue());
         self.end(end);
         if let Some(stopper) = stopper {
-            stopper.join().expect("it stops and continues");
+            stopper.join().unwrap();
         }
         self.case.await_end();
         self.verify();
@@ -155,12 +155,12 @@ impl Worker {
 
     /// Reads the content of the bucket through the mount.
     fn shown(&self) -> Content {
-        let entries = fs::read_dir(self.case.join("mnt/b")).expect("the bucket is there");
+        let entries = fs::read_dir(self.case.join("mnt/b")).unwrap();
         entries
             .map(|entry| {
-                let entry = entry.expect("an entry");
-                let name = entry.file_name().into_string().expect("text");
-                (name, fs::read(entry.path()).expect("a value"))
+                let entry = entry.unwrap();
+                let name = entry.file_name().into_string().unwrap();
+                (name, fs::read(entry.path()).unwrap())
             })
             .map(|(name, shown)| (name, without_newline(shown)))
             .collect()
@@ -188,7 +188,7 @@ impl Worker {
             let key = format!("key{}", self.rng.below(KEYS));
             match self.rng.below(10) {
                 0 | 1 if self.staged.contains_key(&key) => {
-                    fs::remove_file(self.path(&key)).expect("a key can be removed");
+                    fs::remove_file(self.path(&key)).unwrap();
                     self.staged.remove(&key);
                     self.note(format!("rm {key}"));
                 }
@@ -197,7 +197,7 @@ impl Worker {
                     if let Some(value) = self.staged.get(&key).cloned()
                         && to != key
                     {
-                        fs::rename(self.path(&key), self.path(&to)).expect("a key can be renamed");
+                        fs::rename(self.path(&key), self.path(&to)).unwrap();
                         self.staged.remove(&key);
                         self.staged.insert(to.clone(), value);
                         self.note(format!("mv {key} {to}"));
@@ -214,7 +214,7 @@ impl Worker {
                 _ => {
                     let value = self.value();
                     self.note(format!("write {key}: {} bytes", value.len()));
-                    fs::write(self.path(&key), &value).expect("a key can be written");
+                    fs::write(self.path(&key), &value).unwrap();
                     self.staged.insert(key, value);
                 }
             }
@@ -307,8 +307,8 @@ impl Worker {
     fn open(&mut self) -> (String, File) {
         let key = format!("late{}", self.rng.below(3));
         let first = self.value();
-        let mut open = File::create(self.path(&key)).expect("a key can be made");
-        open.write_all(&first).expect("a key can be written");
+        let mut open = File::create(self.path(&key)).unwrap();
+        open.write_all(&first).unwrap();
         self.staged.insert(key.clone(), first);
         (key, open)
     }
@@ -348,9 +348,9 @@ impl Worker {
         self.succeed("fusermount3", &["-u", "mnt"]);
         self.stored = self.staged.clone();
         let (next, point) = (self.case.join("next.db"), self.case.join("next"));
-        fs::create_dir(&point).expect("a directory can be made");
+        fs::create_dir(&point).unwrap();
         self.succeed(BOLTFS, &["--create", "next.db", "next"]);
-        fs::create_dir(point.join("b")).expect("a bucket can be made");
+        fs::create_dir(point.join("b")).unwrap();
         let discard = self.rng.one_in(2);
         self.note(format!("device reused, discard: {discard}"));
         // The second unmount must not depend on the stopped daemon. Resuming that daemon after a
@@ -361,11 +361,11 @@ impl Worker {
         });
         let words = ["umount", "next", "--discard"];
         self.succeed(BOLTFS, &words[..if discard { 3 } else { 2 }]);
-        waker.join().expect("it goes on");
-        let content = Oracle::shared().dump(&next).expect("bbolt reads it");
+        waker.join().unwrap();
+        let content = Oracle::shared().dump(&next).unwrap();
         assert_eq!(content.nodes.is_empty(), discard, "{}", self.history());
-        fs::remove_file(&next).expect("the other database can be removed");
-        fs::remove_dir(&point).expect("nothing is mounted there");
+        fs::remove_file(&next).unwrap();
+        fs::remove_dir(&point).unwrap();
     }
 
     /// Returns the content of the bucket as bbolt reads it.

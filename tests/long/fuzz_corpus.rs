@@ -21,12 +21,12 @@ fn replay(target: &str, run: fn(&[u8])) {
             Err(e) if e.kind() == ErrorKind::NotFound && collection == "regressions" => continue,
             other => other.unwrap_or_else(|e| panic!("cannot read {}: {e}", directory.display())),
         };
-        inputs.extend(entries.map(|entry| entry.expect("an entry").path()));
+        inputs.extend(entries.map(|entry| entry.unwrap().path()));
     }
     inputs.sort();
     let mut slowest = Duration::ZERO;
     for path in &inputs {
-        let input = fs::read(path).expect("an input can be read");
+        let input = fs::read(path).unwrap();
         let guard = InputGuard(path);
         let started = Instant::now();
         run(&input);

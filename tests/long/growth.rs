@@ -21,7 +21,7 @@ pub fn in_time(work: impl FnOnce() + Send + 'static) {
     });
     match wait.recv_timeout(PATIENCE) {
         Err(mpsc::RecvTimeoutError::Timeout) => panic!("not finished after {PATIENCE:?}"),
-        Ok(()) | Err(mpsc::RecvTimeoutError::Disconnected) => worker.join().expect("it succeeds"),
+        Ok(()) | Err(mpsc::RecvTimeoutError::Disconnected) => worker.join().unwrap(),
     }
 }
 
@@ -49,7 +49,7 @@ fn names(fs: &Fs, dir: Ino, cookie: u64, batch_size: usize) -> (Vec<Vec<u8>>, u6
         }
         names.len() < batch_size
     });
-    listed.expect("it can be listed");
+    listed.unwrap();
     (names, end)
 }
 
@@ -57,12 +57,12 @@ fn names(fs: &Fs, dir: Ino, cookie: u64, batch_size: usize) -> (Vec<Vec<u8>>, u6
 fn a_directory_that_is_emptied_while_it_is_read() {
     in_time(|| {
         let mut fs = Fs::new(&full(number));
-        let dir = fs.at("b").expect("it is there");
+        let dir = fs.at("b").unwrap();
         let (mut cookie, mut removed) = (0, 0);
         loop {
             let (names, end) = names(&fs, dir, cookie, 1);
             let Some(name) = names.first() else { break };
-            fs.vfs.unlink(dir, name).expect("it is there");
+            fs.vfs.unlink(dir, name).unwrap();
             (cookie, removed) = (end, removed + 1);
         }
         assert_eq!(removed, MANY);
@@ -75,10 +75,10 @@ fn a_directory_that_is_emptied_while_it_is_read() {
 fn a_directory_that_is_emptied_from_its_start() {
     in_time(|| {
         let fs = Fs::new(&full(number));
-        let dir = fs.at("b").expect("it is there");
+        let dir = fs.at("b").unwrap();
         let mut removed = 0;
         while let Some(name) = names(&fs, dir, 0, 1).0.first() {
-            fs.vfs.unlink(dir, name).expect("it is there");
+            fs.vfs.unlink(dir, name).unwrap();
             removed += 1;
         }
         assert_eq!(removed, MANY);
@@ -89,14 +89,14 @@ fn a_directory_that_is_emptied_from_its_start() {
 fn a_directory_that_is_filled_and_emptied_file_by_file() {
     in_time(|| {
         let mut fs = Fs::new(&tree([("b", bucket([]))]));
-        let dir = fs.at("b").expect("it is there");
+        let dir = fs.at("b").unwrap();
         for n in 0..MANY {
             let made = fs.vfs.create(dir, &number(n), 0o644, 0, 0);
-            made.expect("it can be made");
+            made.unwrap();
         }
         assert_eq!(fs.ls("b").len(), MANY);
         for n in 0..MANY {
-            fs.vfs.unlink(dir, &number(n)).expect("it is there");
+            fs.vfs.unlink(dir, &number(n)).unwrap();
         }
         assert!(fs.ls("b").is_empty());
         fs.commit();
@@ -110,10 +110,10 @@ fn a_file_that_is_appended_to() {
                               this one has a few less than that\n";
         let mut fs = Fs::new(&tree([("b", bucket([("log", value(LINE))]))]));
         fs.keep_journal();
-        let ino = fs.at("b/log").expect("it is there");
+        let ino = fs.at("b/log").unwrap();
         for n in 1..MANY {
             let end = (n * LINE.len()) as u64;
-            fs.vfs.write(ino, end, LINE).expect("it can be written");
+            fs.vfs.write(ino, end, LINE).unwrap();
         }
         let after = fs.commit();
         let expected = tree([("b", bucket([("log", value(LINE.repeat(MANY)))]))]);
@@ -126,14 +126,14 @@ fn long_names_that_share_a_prefix() {
     in_time(|| {
         let key = |n: usize| [&b"x".repeat(400)[..], &number(n)].concat();
         let mut fs = Fs::new(&full(key));
-        let dir = fs.at("b").expect("it is there");
+        let dir = fs.at("b").unwrap();
         for n in 0..MANY {
             let name = name::encode(&key(n), Parent::Other);
             assert!(name.len() <= 255);
-            let found = fs.vfs.lookup(dir, &name).expect("it is there");
+            let found = fs.vfs.lookup(dir, &name).unwrap();
             if n % 2 == 0 {
                 let written = fs.vfs.write(found.ino, 0, b"V");
-                written.expect("it can be written");
+                written.unwrap();
             }
         }
         let after = fs.commit();
@@ -152,16 +152,16 @@ fn long_names_that_share_a_prefix() {
 fn many_nested_and_sibling_buckets() {
     in_time(|| {
         let mut fs = Fs::new(&tree([("b", bucket([]))]));
-        let mut dir = fs.at("b").expect("it is there");
+        let mut dir = fs.at("b").unwrap();
         for n in 0..MANY {
             let made = fs.vfs.mkdir(dir, &number(n), 0o755, 0, 0);
-            let made = made.expect("it can be made");
+            let made = made.unwrap();
             if n % 100 == 0 {
                 dir = made.ino;
             }
         }
-        assert_eq!(fs.vfs.pending_count().expect("it is sound"), MANY as u64);
-        fs.try_commit().expect("it can be committed");
-        assert_eq!(fs.vfs.pending_count().expect("it is sound"), 0);
+        assert_eq!(fs.vfs.pending_count().unwrap(), MANY as u64);
+        fs.try_commit().unwrap();
+        assert_eq!(fs.vfs.pending_count().unwrap(), 0);
     });
 }

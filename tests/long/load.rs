@@ -21,15 +21,15 @@ pub fn memory(mount: &Mount) -> u64 {
         .find_map(|line| line.strip_prefix("RssAnon:"));
     let kib = line
         .and_then(|line| line.trim().strip_suffix(" kB"))
-        .expect("a number");
-    kib.parse::<u64>().expect("a number") / 1024
+        .unwrap();
+    kib.parse::<u64>().unwrap() / 1024
 }
 
 pub fn database(dir: &TempDir, content: &Tree) -> std::path::PathBuf {
     let database = dir.join("db");
     Oracle::shared()
         .create(&database, content, Options::default())
-        .expect("bbolt makes it");
+        .unwrap();
     database
 }
 
@@ -59,7 +59,7 @@ fn operate(
     match rng.below(16) {
         0..=5 => {
             let mut buffer = vec![0; len];
-            let got = file.read_at(&mut buffer, at as u64).expect("it reads");
+            let got = file.read_at(&mut buffer, at as u64).unwrap();
             let expected = model.get(at..).unwrap_or_default();
             let expected = &expected[..expected.len().min(len)];
             assert!(
@@ -69,17 +69,17 @@ fn operate(
         }
         6..=12 => {
             let data = rng.bytes(len);
-            file.write_all_at(&data, at as u64).expect("it writes");
+            file.write_all_at(&data, at as u64).unwrap();
             model.resize(model.len().max(at + len), 0);
             model[at..at + len].copy_from_slice(&data);
         }
         13 => {
-            file.set_len(at as u64).expect("it truncates");
+            file.set_len(at as u64).unwrap();
             model.resize(at, 0);
         }
         14 if at < model.len() => {
             // SAFETY: nothing else changes the file while the map is there.
-            let map = unsafe { memmap2::Mmap::map(file) }.expect("it maps");
+            let map = unsafe { memmap2::Mmap::map(file) }.unwrap();
             let end = (at + len).min(model.len());
             assert!(
                 map[at..end] == model[at..end],
@@ -88,15 +88,15 @@ fn operate(
         }
         15 if at < model.len() => {
             // SAFETY: as above.
-            let mut map = unsafe { memmap2::MmapMut::map_mut(file) }.expect("it maps");
+            let mut map = unsafe { memmap2::MmapMut::map_mut(file) }.unwrap();
             let end = (at + len).min(model.len());
             let data = rng.bytes(end - at);
             map[at..end].copy_from_slice(&data);
-            map.flush().expect("it syncs");
+            map.flush().unwrap();
             model[at..end].copy_from_slice(&data);
         }
         _ => {
-            let len = fs::metadata(path).expect("it is there").len();
+            let len = fs::metadata(path).unwrap().len();
             assert_eq!(len, model.len() as u64, "operation {number}: length");
         }
     }
@@ -115,7 +115,7 @@ fn a_million_random_reads_writes_truncations_and_maps_of_one_value() {
             .read(true)
             .write(true)
             .open(&path)
-            .expect("it opens");
+            .unwrap();
         let mut model: Vec<u8> = Vec::new();
         for number in 0..OPERATIONS {
             // Most operations are small: large ones would only measure memory bandwidth.
@@ -128,7 +128,7 @@ fn a_million_random_reads_writes_truncations_and_maps_of_one_value() {
         assert!(memory(&mount) < 64, "a value of 256 KiB was edited");
         drop(file);
         mount.umount();
-        let found = Oracle::shared().dump(&database).expect("bbolt reads it");
+        let found = Oracle::shared().dump(&database).unwrap();
         one_bucket(&[("value", &model)]).assert_same(&found, "the value in the database");
     });
 }
@@ -202,12 +202,12 @@ fn sixteen_processes_in_the_same_buckets() {
             .collect();
         let mut operations = 0;
         for worker in workers {
-            let output = worker.join().expect("the worker ends");
-            operations += output.stderr.trim().parse::<u64>().expect("a number");
+            let output = worker.join().unwrap();
+            operations += output.stderr.trim().parse::<u64>().unwrap();
             for line in output.text().lines() {
-                let (path, value) = line.split_once('\t').expect("a path and a value");
-                let (bucket, key) = path.split_once('/').expect("a bucket and a key");
-                let bucket = tree.bucket_mut(&[bucket.into()]).expect("it is there");
+                let (path, value) = line.split_once('\t').unwrap();
+                let (bucket, key) = path.split_once('/').unwrap();
+                let bucket = tree.bucket_mut(&[bucket.into()]).unwrap();
                 bucket
                     .nodes
                     .insert(key.into(), Node::Value(format!("{value}\n").into()));
@@ -218,7 +218,7 @@ fn sixteen_processes_in_the_same_buckets() {
             memory(&mount)
         );
         mount.umount();
-        let found = Oracle::shared().dump(&database).expect("bbolt reads it");
+        let found = Oracle::shared().dump(&database).unwrap();
         tree.assert_same(&found, "what the workers left");
         Oracle::shared().assert_sound(&database);
     });
@@ -237,7 +237,7 @@ fn a_bucket_of_a_million_keys_listed_grepped_and_half_deleted() {
     };
     Oracle::shared()
         .create_bulk(&database, &bulk, Options::default())
-        .expect("bbolt makes it");
+        .unwrap();
     let mount = Mount::new(&database, &[]);
     let sh = |line: &str| {
         let mut bash = Command::new("bash");
@@ -281,7 +281,7 @@ fn a_bucket_of_a_million_keys_listed_grepped_and_half_deleted() {
         "{report}"
     );
     Oracle::shared().assert_sound(&database);
-    let stats = Oracle::shared().stats(&database).expect("bbolt reads it");
+    let stats = Oracle::shared().stats(&database).unwrap();
     assert!(
         stats.to_string().contains(&(KEYS / 2).to_string()),
         "{stats}"
@@ -301,20 +301,18 @@ fn one_value_of_a_gibibyte() {
             .collect()
     };
     let verify = |path: &Path| {
-        let file = File::open(path).expect("it opens");
-        assert_eq!(file.metadata().expect("it is there").len(), SIZE);
+        let file = File::open(path).unwrap();
+        assert_eq!(file.metadata().unwrap().len(), SIZE);
         let mut buffer = vec![0; 1 << 20];
         for number in 0..SIZE >> 20 {
-            file.read_exact_at(&mut buffer, number << 20)
-                .expect("it reads");
+            file.read_exact_at(&mut buffer, number << 20).unwrap();
             assert!(buffer == piece(number), "piece {number}");
         }
     };
     let mount = Mount::new(&database, &[]);
-    let file = File::create(mount.join("b/big")).expect("it can be made");
+    let file = File::create(mount.join("b/big")).unwrap();
     for number in 0..SIZE >> 20 {
-        file.write_all_at(&piece(number), number << 20)
-            .expect("it writes");
+        file.write_all_at(&piece(number), number << 20).unwrap();
     }
     drop(file);
     verify(&mount.join("b/big"));
@@ -323,7 +321,7 @@ fn one_value_of_a_gibibyte() {
 
     let mount = Mount::new(&database, &["-r"]);
     verify(&mount.join("b/big"));
-    assert_eq!(fs::read(mount.join("b/small")).expect("it reads"), b"x");
+    assert_eq!(fs::read(mount.join("b/small")).unwrap(), b"x");
     println!(
         "a gibibyte: {staged} MiB while it is staged, {} MiB when it is read",
         memory(&mount)
@@ -338,10 +336,9 @@ fn one_value_of_a_gibibyte() {
 fn ticks(mount: &Mount) -> u64 {
     let pid = mount.processes()[0];
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("the daemon runs");
-    let (_, fields) = stat.rsplit_once(") ").expect("a name in brackets");
+    let (_, fields) = stat.rsplit_once(") ").unwrap();
     let used = fields.split(' ').skip(11).take(2);
-    used.map(|ticks| ticks.parse::<u64>().expect("a number"))
-        .sum()
+    used.map(|ticks| ticks.parse::<u64>().unwrap()).sum()
 }
 
 #[test]
@@ -385,18 +382,18 @@ fn a_file_with_a_short_first_piece_is_not_kept_in_memory() {
     let mount = Mount::new(&database, &[]);
     let path = mount.join("b/k");
     let mut whole = b"a short header\n".to_vec();
-    fs::write(&path, &whole).expect("the header is written");
+    fs::write(&path, &whole).unwrap();
     let file = OpenOptions::new().append(true).open(&path);
-    let file = file.expect("it can be opened");
+    let file = file.unwrap();
     for n in 0..MIB {
         let piece = vec![n as u8; 1 << 20];
-        std::io::Write::write_all(&mut &file, &piece).expect("a piece is written");
+        std::io::Write::write_all(&mut &file, &piece).unwrap();
         whole.extend(&piece);
     }
     drop(file);
     let kept = memory(&mount);
     println!("{MIB} MiB behind a short first piece: {kept} MiB");
     assert!(kept < 64, "{kept} MiB are kept in memory");
-    assert!(fs::read(&path).expect("it can be read") == whole);
+    assert!(fs::read(&path).unwrap() == whole);
     mount.umount();
 }

@@ -217,7 +217,7 @@ fn nothing_readable_is_lost_by_edits_of_any_fixture() {
     let mut stats = Stats::default();
     for fixture in Fixture::all() {
         let (_directory, path) = fixture.copy();
-        let file = fs::read(path).expect("the copy can be read");
+        let file = fs::read(path).unwrap();
         let edits = match fixture.class() {
             "corrupt" => EDITS,
             _ if file.len() > 1 << 20 => 1,
@@ -244,15 +244,15 @@ fn truncation_needs_memory_only_for_the_rest() {
     fs.keep_journal();
     // `held` is kept in memory, and `kept` only in the journal.
     let (held, kept) = (fs.create("b/held"), fs.create("b/kept"));
-    let (held, kept) = (held.expect("it is made"), kept.expect("it is made"));
+    let (held, kept) = (held.unwrap(), kept.unwrap());
     let whole = vec![b'x'; 4 << 20];
-    fs.vfs.write(held, 1, &whole).expect("it is written");
-    fs.vfs.write(held, 0, b"x").expect("it is written");
-    fs.vfs.write(kept, 0, &whole).expect("it is written");
+    fs.vfs.write(held, 1, &whole).unwrap();
+    fs.vfs.write(held, 0, b"x").unwrap();
+    fs.vfs.write(kept, 0, &whole).unwrap();
     for is_committed in [false, true] {
         if is_committed {
             // Mapping the in-memory journal would copy it.
-            fs.journal().expect("there is one").refuse_maps();
+            fs.journal().unwrap().refuse_maps();
             fs.commit();
         }
         let pending = fs.pending();
@@ -272,12 +272,12 @@ fn truncation_needs_memory_only_for_the_rest() {
 
     // A staged snapshot shares the content, so the truncation must copy it.
     let fs = Fs::new(&tree([("b", bucket([]))]));
-    let ino = fs.save("b/held", &whole).expect("there is memory");
+    let ino = fs.save("b/held", &whole).unwrap();
     let snapshot = fs.vfs.staged_snapshot();
     let (cut, most) = memory::peak_in(|| fs.truncate(ino, 1 << 10));
-    cut.expect("there is memory");
+    cut.unwrap();
     assert!(most < 1 << 20, "{most} bytes");
-    assert_eq!(fs.read("b/held").expect("it is there"), [b'x'; 1 << 10]);
+    assert_eq!(fs.read("b/held").unwrap(), [b'x'; 1 << 10]);
     drop(snapshot);
 }
 
@@ -291,15 +291,15 @@ fn an_edit_without_memory_is_refused() {
         bucket([("old", small), ("json", value("{}"))]),
     )]));
     fs.keep_journal();
-    let committed = fs.save("b/committed", "before").expect("there is memory");
+    let committed = fs.save("b/committed", "before").unwrap();
     fs.commit();
-    let new = fs.save("b/new", "before").expect("there is memory");
+    let new = fs.save("b/new", "before").unwrap();
     // This content stays in the journal until a write changes it.
-    let kept = fs.save("b/kept", [b'x'; 1000]).expect("there is memory");
-    let old = fs.at("b/old").expect("it is there");
-    let (pending, journal) = (fs.pending(), fs.journal().expect("there is one").bytes());
+    let kept = fs.save("b/kept", [b'x'; 1000]).unwrap();
+    let old = fs.at("b/old").unwrap();
+    let (pending, journal) = (fs.pending(), fs.journal().unwrap().bytes());
     for ino in [old, new, committed, kept] {
-        let content = fs.read_node(ino).expect("it can be read");
+        let content = fs.read_node(ino).unwrap();
         memory::with_at_most(1 << 20, || {
             for offset in [2 << 20, 1 << 30] {
                 let written = fs.vfs.write(ino, offset, b"far behind");
@@ -308,11 +308,11 @@ fn an_edit_without_memory_is_refused() {
                 assert!(matches!(longer, Err(Error::NoMemory)), "{longer:?}");
             }
         });
-        assert_eq!(fs.read_node(ino).expect("it can be read"), content);
+        assert_eq!(fs.read_node(ino).unwrap(), content);
     }
     assert_eq!(fs.pending(), pending);
-    assert_eq!(fs.journal().expect("there is one").bytes(), journal);
+    assert_eq!(fs.journal().unwrap().bytes(), journal);
     // An edit within the limit succeeds.
-    memory::with_at_most(1 << 20, || fs.vfs.write(old, 1 << 18, b"x")).expect("it fits");
+    memory::with_at_most(1 << 20, || fs.vfs.write(old, 1 << 18, b"x")).unwrap();
     fs.commit();
 }

@@ -281,9 +281,9 @@ fn without_open_files_for_a_journal_edits_are_refused() {
 /// Replays the journal in `storage` in a new file system over the same database.
 fn recovered(fs: &Fs, storage: &MemJournal) -> Fs {
     let again = Fs::over(fs.disk.bytes(), fs.vfs.options().clone());
-    let bytes = storage.disk().expect("there is a journal").bytes();
-    let mut reader = Reader::new(&bytes).expect("a whole journal");
-    again.vfs.replay(&mut reader).expect("it fits");
+    let bytes = storage.disk().unwrap().bytes();
+    let mut reader = Reader::new(&bytes).unwrap();
+    again.vfs.replay(&mut reader).unwrap();
     again
 }
 

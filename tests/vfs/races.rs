@@ -81,14 +81,14 @@ fn a_late_forget_keeps_discarded_nodes() {
     let ino = fs.save("b/key0000", "committed").unwrap();
     fs.commit();
     fs.rm("b/key0000").unwrap();
-    let late = fs.vfs.leftover(ino).expect("it was unlinked");
+    let late = fs.vfs.leftover(ino).unwrap();
     fs.vfs.discard().unwrap();
     // The file is unlinked again while it is open. A late drop must not remove its content.
     fs.rm("b/key0000").unwrap();
     fs.vfs.drop_leftover(late);
     assert_eq!(fs.read_node(ino).unwrap(), b"committed");
     // The current leftover can be dropped.
-    let leftover = fs.vfs.leftover(ino).expect("it was unlinked");
+    let leftover = fs.vfs.leftover(ino).unwrap();
     fs.vfs.drop_leftover(leftover);
     assert_eq!(fs.vfs.leftover(ino), None);
 }

@@ -28,7 +28,7 @@ fn sound_files_pass_and_are_not_modified() {
     for name in ["three-levels.db", "nofreelistsync.db", "etcd-snapshot.db"] {
         let (_directory, path) = Fixture::named(name).copy();
         // Read permission is sufficient.
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o400)).expect("may be changed");
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o400)).unwrap();
         let before = (
             fs::read(&path).unwrap(),
             fs::metadata(&path).unwrap().modified().unwrap(),
@@ -199,7 +199,7 @@ fn a_truncated_file_is_checked_up_to_its_end() {
 fn a_locked_database_fails_without_waiting() {
     let (_directory, path) = Fixture::named("one-bucket.db").copy();
     let holder = File::options().read(true).write(true).open(&path).unwrap();
-    holder.lock().expect("nobody else has it");
+    holder.lock().unwrap();
     let output = check(&path);
     assert_status(&output, 2);
     let pid = format!("(pid {})", std::process::id());

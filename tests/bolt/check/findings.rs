@@ -11,7 +11,7 @@ use crate::common::build::{Build, Item, inline, leaf_image, paged, plain};
 pub const PS: usize = 1024;
 
 fn check_bytes(file: Vec<u8>) -> Report {
-    run(&open(file).expect("the file opens"))
+    run(&open(file).unwrap())
 }
 
 pub fn check(build: &Build) -> Report {

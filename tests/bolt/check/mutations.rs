@@ -167,7 +167,7 @@ fn the_check_finds_every_error_that_bbolt_finds() {
         if report.is_sound() && rng.one_in(BBOLT_SAMPLING) {
             checked_by_bbolt += 1;
             let path = directory.path().join("db");
-            std::fs::write(&path, &file).expect("the copy is written");
+            std::fs::write(&path, &file).unwrap();
             match oracle.check(&path) {
                 Ok(errors) => assert!(errors.is_empty(), "{what}: bbolt says {errors:#?}"),
                 Err(e) => panic!("{what}: {e}; we say: {}", all_text(&report)),

@@ -46,7 +46,7 @@ impl FailingDisk {
         FailingDisk {
             state,
             path: directory.join("db"),
-            session: Some(session.expect("it can be mounted")),
+            session: Some(session.unwrap()),
             _directory: directory,
         }
     }

@@ -22,7 +22,7 @@ fn with_a_zeroed_leaf() -> (Case, u64) {
         let mut leaves = pages
             .iter()
             .filter(|page| page.kind == "leaf" && page.count > 2);
-        zeroed = leaves.nth(1).expect("there are several leaves").id;
+        zeroed = leaves.nth(1).unwrap().id;
         let file = File::options().write(true).open(db).unwrap();
         file.write_all_at(&[0; 4096], zeroed * 4096).unwrap();
     });

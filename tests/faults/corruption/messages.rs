@@ -57,7 +57,7 @@ fn large(keys: u32) -> (Case, u64) {
     let case = Case::with(|db| {
         Oracle::shared()
             .create_bulk(db, &bulk, Options::default())
-            .expect("bbolt makes it");
+            .unwrap();
         let mut bytes = fs::read(db).unwrap();
         let leaves = bytes.chunks(4096).enumerate().filter(|(_, page)| {
             Header::read(page).is_some_and(|header| {
@@ -176,7 +176,7 @@ fn an_unreadable_page_affects_only_its_keys() {
         };
         Oracle::shared()
             .create_bulk(db, &bulk, Options::default())
-            .expect("bbolt makes it");
+            .unwrap();
     });
     let content = values(&case.content());
     let pages = Oracle::shared().pages(&case.db()).unwrap();
@@ -225,7 +225,7 @@ fn an_unreadable_page_affects_only_its_keys() {
     let mut expected = content;
     expected.insert(other.clone(), b"edited".to_vec());
     expected.insert("new/key".to_owned(), b"value".to_vec());
-    let now = Oracle::shared().dump(&case.db()).expect("bbolt reads it");
+    let now = Oracle::shared().dump(&case.db()).unwrap();
     assert!(values(&now) == expected);
 
     assert_copy_fails_and_keeps_edits(&case, bad);

@@ -36,7 +36,7 @@ fn large() -> Case {
         Oracle::shared()
             .edit(db, &script, Options::default())
             .map(drop)
-            .expect("bbolt makes it");
+            .unwrap();
     })
 }
 

@@ -11,12 +11,12 @@ use crate::common::case::{Case, assert_failed};
 fn a_journal_of_format_1_is_recovered_and_upgraded() {
     let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/killed-1.db");
     let case = Case::with(|db| {
-        fs::copy(released, db).expect("the database can be copied");
+        fs::copy(released, db).unwrap();
     });
     let journal = case.join("db.boltfs-journal");
-    fs::copy(format!("{released}.boltfs-journal"), &journal).expect("and its journal");
+    fs::copy(format!("{released}.boltfs-journal"), &journal).unwrap();
     let assert_format = |version: &str| {
-        let journal = fs::read(&journal).expect("there is a journal");
+        let journal = fs::read(&journal).unwrap();
         assert!(journal.starts_with(format!("boltfs journal {version}").as_bytes()));
     };
     assert_format("1");
@@ -63,7 +63,7 @@ fn edits_are_not_replayed_over_a_restored_and_changed_value() {
         case.sh("cp db killed; cp copy db; mv db.boltfs-journal journal
              printf BBBB | $boltfs put db b/k; mv journal db.boltfs-journal")
             .expect_success();
-        let metas = |name| fs::read(case.join(name)).expect("it is there")[..8192].to_vec();
+        let metas = |name| fs::read(case.join(name)).unwrap()[..8192].to_vec();
         assert_eq!(metas("db"), metas("killed"), "the test needs the same meta");
 
         let refused = case.boltfs(&["--recover", "db", "mnt"]);

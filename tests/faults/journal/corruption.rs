@@ -34,7 +34,7 @@ fn record_with(journal: &[u8], text: &str) -> usize {
         let mut windows = journal[range.clone()].windows(text.len());
         windows.any(|window| window == text.as_bytes())
     };
-    records(journal).iter().position(has).expect("it is there")
+    records(journal).iter().position(has).unwrap()
 }
 
 fn write_journal(case: &Case, journal: &[u8]) {

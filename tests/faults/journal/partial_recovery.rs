@@ -115,7 +115,7 @@ fn a_long_list_of_skipped_edits_is_complete_in_a_file() {
 fn a_journal_of_format_1_adds_keys_to_a_changed_database_and_changes_none() {
     let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/killed-1.db");
     let case = Case::with(|db| {
-        fs::copy(released, db).expect("the database can be copied");
+        fs::copy(released, db).unwrap();
     });
     let output = case.sh(&format!(
         "printf theirs | boltfs put db b/kept; cp '{released}.boltfs-journal' db.boltfs-journal
@@ -190,7 +190,7 @@ fn commands_find_the_journal_of_another_name() {
             let mut tree = Tree::default();
             tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
             let made = Oracle::shared().create(db, &tree, Options::default());
-            made.expect("bbolt makes a database");
+            made.unwrap();
         });
         case.sh("boltfs rm db b/x; boltfs db mnt; printf precious > mnt/b/k")
             .expect_success();

@@ -24,7 +24,7 @@ fn a_recreated_key_with_a_long_name_is_recovered() {
         tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
         Oracle::shared()
             .create(db, &tree, Options::default())
-            .expect("bbolt makes a database");
+            .unwrap();
     });
     let text = case.sh(
         "boltfs db mnt; cd mnt/b; text=$(ls | grep ^long) binary=$(ls | grep ^0x01) bucket=$(ls | \
@@ -110,7 +110,7 @@ fn a_save_is_compared_with_the_last_commit() {
             tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
             Oracle::shared()
                 .create(db, &tree, Options::default())
-                .expect("bbolt makes a database");
+                .unwrap();
         });
         let key = then.rsplit('/').next().expect("a path ends in a key");
         let pending = case.sh(&format!(
@@ -162,7 +162,7 @@ fn a_second_commit_leaves_other_keys_alone() {
 fn an_object_that_a_commit_has_deleted_leaves_the_mount() {
     let case = Case::with(|db| {
         let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-sample.db");
-        fs::copy(sample, db).expect("the fixture is there");
+        fs::copy(sample, db).unwrap();
     });
     let key = "/registry/example.com/things/shop/stuck";
     let object = r#"{"apiVersion":"example.com/v1","kind":"Thing","metadata":{"name":"stuck",

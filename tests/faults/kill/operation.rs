@@ -33,19 +33,19 @@ fn split(path: &Path) -> (Vec<Vec<u8>>, Vec<u8>) {
 
 fn take(tree: &mut Tree, path: &Path) -> Node {
     let (bucket, key) = split(path);
-    let bucket = tree.bucket_mut(&bucket).expect("the bucket is there");
-    bucket.nodes.remove(&key).expect("the node is there")
+    let bucket = tree.bucket_mut(&bucket).unwrap();
+    bucket.nodes.remove(&key).unwrap()
 }
 
 fn put(tree: &mut Tree, path: &Path, node: Node) {
     let (bucket, key) = split(path);
-    let bucket = tree.bucket_mut(&bucket).expect("the bucket is there");
+    let bucket = tree.bucket_mut(&bucket).unwrap();
     bucket.nodes.insert(key, node);
 }
 
 fn value<'a>(tree: &'a mut Tree, path: &Path) -> &'a mut Vec<u8> {
     let (bucket, key) = split(path);
-    let bucket = tree.bucket_mut(&bucket).expect("the bucket is there");
+    let bucket = tree.bucket_mut(&bucket).unwrap();
     match bucket.nodes.get_mut(&key) {
         Some(Node::Value(value)) => value,
         other => panic!("{path:?} is {other:?}"),

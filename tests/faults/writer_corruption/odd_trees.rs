@@ -21,7 +21,7 @@ fn odd_fixtures_are_normalized() {
     for fixture in Fixture::all().filter(|f| f.name().starts_with("shape-")) {
         let file = fixture.copy_to(dir.path());
         let bytes = fs::read(&file).unwrap();
-        let base = open(&bytes).expect("it opens");
+        let base = open(&bytes).unwrap();
         let before = read(&base).tree;
         let (report, found) = findings(&base);
         for nth in [1, 7, 1000] {

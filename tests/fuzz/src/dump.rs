@@ -48,7 +48,7 @@ pub fn round_trip(entry: &Entry) {
         Content::Bucket { sequence: Some(n) } => write::bucket(&mut line, &names, *n),
         Content::Value(value) => write::key(&mut line, &names, value),
     };
-    written.expect("memory can be written to");
+    written.unwrap();
     let text = str::from_utf8(&line).expect("a line is UTF-8");
     let text = text.strip_suffix('\n').expect("a line ends");
     assert!(!text.chars().any(char::is_control), "{text:?}");

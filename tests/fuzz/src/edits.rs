@@ -197,7 +197,7 @@ impl Mounted {
     /// Asserts that the file has `content`.
     fn assert_content(&self, ino: Ino, content: &[u8]) {
         let read = self.vfs.read(ino, 0, content.len() + 10, <[u8]>::to_vec);
-        assert_eq!(read.expect("it can be read"), content);
+        assert_eq!(read.unwrap(), content);
     }
 
     fn save(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
@@ -356,7 +356,7 @@ impl Mounted {
         let text = sequence.to_string();
         self.vfs
             .setxattr(dir, b"user.bbolt.sequence", text.as_bytes(), SetXattr::Any)?;
-        self.tree.bucket_mut(path).expect("the model has it").seq = sequence;
+        self.tree.bucket_mut(path).unwrap().seq = sequence;
         Ok(())
     }
 

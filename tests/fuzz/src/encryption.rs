@@ -20,7 +20,7 @@ pub fn run(input: &[u8]) {
         }
         return;
     }
-    let keys = EncryptionKeys::read(KEYS).expect("a key file");
+    let keys = EncryptionKeys::read(KEYS).unwrap();
     match keys.decrypt(KEY, rest) {
         Ok(text) => assert_eq!(keys.encrypt(KEY, &text, Some(rest)).as_deref(), Ok(rest)),
         Err(error) => assert!(!error.to_string().is_empty()),

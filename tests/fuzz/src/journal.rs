@@ -68,7 +68,7 @@ fn replay(vfs: &Vfs, journal: &[u8]) -> Option<Vec<String>> {
     let mut reader = Reader::new(journal)?;
     let made = vfs.replay(&mut reader);
     let pending = pending(vfs);
-    vfs.discard().expect("what is pending can be dropped");
+    vfs.discard().unwrap();
     assert_eq!(self::pending(vfs), Some(Vec::new()));
     made.ok().and(pending)
 }
@@ -84,8 +84,8 @@ fn pending(vfs: &Vfs) -> Option<Vec<String>> {
 fn start(vfs: &Vfs) -> (Arc<MemDisk>, Journal) {
     let disk = Arc::<MemDisk>::default();
     let origin = Origin::of(vfs.snapshot().meta(), vfs.options().view.raw);
-    let journal =
-        Journal::start(Box::new(Shared::from(disk.clone())), origin).expect("memory does not fail");
+    let journal = Journal::start(Box::new(Shared::from(disk.clone())), origin)
+        .expect("the in-memory disk does not fail");
     (disk, journal)
 }
 
@@ -123,7 +123,7 @@ fn operations(input: &mut Input<'_>) {
         let op = operation(input);
         journal
             .append(std::slice::from_ref(&op))
-            .expect("memory does not fail");
+            .expect("the in-memory disk does not fail");
         ops.push(op);
         ends.push(journal.end());
     }

@@ -104,7 +104,7 @@ fn verify_render(value: &[u8]) {
     assert_eq!(*shown(value), *text);
     assert!(text.ends_with(b"\n"));
     if let Some(parsed) = parsed {
-        let again: serde_json::Value = serde_json::from_slice(text).expect("still JSON");
+        let again: serde_json::Value = serde_json::from_slice(text).unwrap();
         assert_eq!(again, parsed);
     }
 }
@@ -124,9 +124,7 @@ fn verify_save(content: &[u8], previous: Option<&[u8]>) {
         Note::AsWritten => assert_eq!(value, content),
         Note::Unchanged => assert_eq!(Some(value), previous),
         Note::JsonStyleKept => {
-            let style = inspect(previous.expect("a value before"))
-                .expect("it was shown")
-                .style;
+            let style = inspect(previous.unwrap()).unwrap().style;
             assert_eq!(collapse(value, COMPACT), collapse(content, COMPACT));
             assert_eq!(collapse(value, style).as_deref(), Some(value));
         }
@@ -140,7 +138,7 @@ fn verify_save(content: &[u8], previous: Option<&[u8]>) {
             assert!(end == b"\n" || end == b"\r\n");
         }
         Note::EncodingKept | Note::LineEndsKept => {
-            assert!(is_text(value) && is_text(previous.expect("a value before")));
+            assert!(is_text(value) && is_text(previous.unwrap()));
         }
     }
     // Saving the shown form of the new value changes nothing.
@@ -155,11 +153,11 @@ fn verify_partial_reads(value: &[u8], piece: usize) {
     build.root = build.leaf(&[paged(b"b", leaf)]);
     let snapshot = Snapshot::open(Map::from(build.file()), OpenOptions::default());
     let vfs = Vfs::new(
-        snapshot.expect("it opens"),
+        snapshot.unwrap(),
         VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH),
     );
-    let bucket = vfs.lookup(Ino::ROOT, b"b").expect("the bucket").ino;
-    let file = vfs.lookup(bucket, b"v").expect("the value");
+    let bucket = vfs.lookup(Ino::ROOT, b"b").unwrap().ino;
+    let file = vfs.lookup(bucket, b"v").unwrap();
     let whole = shown(value);
     assert_eq!(file.size, whole.len() as u64);
     let piece = (piece % 5000).max(whole.len() / 16 + 1);
@@ -167,7 +165,7 @@ fn verify_partial_reads(value: &[u8], piece: usize) {
     loop {
         let read = vfs
             .read(file.ino, offset as u64, piece, <[u8]>::to_vec)
-            .expect("it can be read");
+            .unwrap();
         let end = (offset + piece).min(whole.len());
         assert_eq!(read, whole[offset..end]);
         offset = end;

@@ -186,7 +186,7 @@ impl Walk {
         let read = |offset, size| vfs.read(ino, offset, size, |bytes| bytes.len());
         match attr.kind {
             Kind::File => {
-                let len = read(0, 1 << 17).expect("a file can be read");
+                let len = read(0, 1 << 17).unwrap();
                 assert_eq!(len as u64, attr.size.min(1 << 17));
                 assert_eq!(read(attr.size, 100).ok(), Some(0));
                 assert_eq!(read(u64::MAX, 100).ok(), Some(0));

@@ -55,14 +55,14 @@ fn verify_replay(wal: &Wal<'_>) {
         Ok((name.as_bytes().into(), boltfs::bolt::Edit::Bucket(edit)))
     });
     write(&disk, &base, Box::new(buckets.into_iter()));
-    let base = Snapshot::open(Map::from(disk.bytes()), OpenOptions::default()).expect("it opens");
-    let index = Index::latest(&base).expect("it has a bucket `key`");
+    let base = Snapshot::open(Map::from(disk.bytes()), OpenOptions::default()).unwrap();
+    let index = Index::latest(&base).unwrap();
     let Ok(replayed) = replay(&base, &index, wal, ReplayLimit::default()) else {
         return;
     };
     write(&disk, &base, replayed.edits());
     let after = disk.snapshot();
-    let index = Index::latest(&after).expect("it still has one");
+    let index = Index::latest(&after).unwrap();
     assert_eq!(index.damaged(), 0);
     assert_eq!(last_revision(&after).ok(), Some(replayed.revision));
     assert_eq!(index.revision(), replayed.revision);
@@ -77,7 +77,8 @@ pub fn write<'a>(disk: &'a MemDisk, base: &'a Snapshot, edits: boltfs::bolt::Edi
         edits,
         moved: Default::default(),
     };
-    commit(disk, base, None, changes, &CommitOptions::default()).expect("memory does not fail");
+    commit(disk, base, None, changes, &CommitOptions::default())
+        .expect("the in-memory disk does not fail");
 }
 
 /// Encodes an `InternalRaftRequest` that `input` describes.

@@ -225,7 +225,7 @@ impl History {
             checksum = writer.checksum();
             let (mut file, mut at) = (writer.into_bytes(), 0);
             for record in records {
-                let len = u32::from_le_bytes(*file[at..].first_chunk().expect("a length field"));
+                let len = u32::from_le_bytes(*file[at..].first_chunk().unwrap());
                 record.bytes = at..at + 8 + (len as usize).next_multiple_of(8);
                 at = record.bytes.end;
             }

@@ -54,7 +54,7 @@ fn the_other_state_is_walked_when_this_one_is_damaged() {
     ));
 
     s.build.put(s.high, 0, 8, 77);
-    let snapshot = open(s.build.file_with(s.build.meta(8), old)).expect("opens");
+    let snapshot = open(s.build.file_with(s.build.meta(8), old)).unwrap();
     let other = other_meta(&snapshot, &mut |_| {});
     assert!(
         matches!(other.state, OtherState::Walked { errors: 1, .. }),
@@ -62,7 +62,7 @@ fn the_other_state_is_walked_when_this_one_is_damaged() {
     );
     let mut file = s.build.file_with(s.build.meta(8), old);
     file[PS + 16] = 0;
-    let other = other_meta(&open(file).expect("opens"), &mut |_| {});
+    let other = other_meta(&open(file).unwrap(), &mut |_| {});
     assert!(matches!(other.state, OtherState::Invalid(_)), "{other:?}");
 }
 
@@ -105,7 +105,7 @@ fn bytes_after_the_high_water_mark() {
     assert_eq!(report.worst(), Some(Severity::Note));
 
     // The caller's `trailing` callback can identify the bytes.
-    let snapshot = open([&file[..], b"known"].concat()).expect("the file opens");
+    let snapshot = open([&file[..], b"known"].concat()).unwrap();
     let options = bolt_check::Options {
         trailing: Some(|_| Some((Kind::SnapshotHash, "ends in a word".to_owned()))),
         ..bolt_check::Options::default()

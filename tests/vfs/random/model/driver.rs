@@ -261,7 +261,7 @@ impl Driver {
             self.fs.vfs.unlink(at, &name)
         };
         if Driver::assert_same_outcome(found, expected).is_some() {
-            let id = self.model.unlink(dir, key).expect("it was there");
+            let id = self.model.unlink(dir, key).unwrap();
             if !is_dir {
                 self.open.push(id);
             }
@@ -328,7 +328,7 @@ impl Driver {
         if Driver::assert_same_outcome(found, expected).is_none() || target == source {
             return;
         }
-        let source = self.model.unlink(dir, key).expect("it was there");
+        let source = self.model.unlink(dir, key).unwrap();
         if let Some(other) = self.model.unlink(new_dir, new_key) {
             match mode {
                 RenameMode::Exchange => self.model.link(dir, key.to_vec(), other),
