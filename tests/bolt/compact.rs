@@ -85,7 +85,7 @@ fn compaction_in_place_keeps_the_inode() {
     assert_stderr(&compact(&[&path, &"--in-place"]), 0, "boltfs: compacted ");
     let after = fs::metadata(&path).unwrap();
     assert!(after.len() < before.len() / 100, "{}", after.len());
-    assert_eq!(after.ino(), before.ino(), "it is the same file");
+    assert_eq!(after.ino(), before.ino(), "the file was replaced");
     assert_eq!((after.mode(), after.uid()), (before.mode(), before.uid()));
     assert_eq!(free_pages(&path), 0);
     fs::remove_file(&other).unwrap();
@@ -292,6 +292,6 @@ fn an_interrupted_compaction_leaves_no_partial_file() {
         });
         assert!(steps > 8, "{steps}");
         let left = fs::read_dir(directory.path()).unwrap().count();
-        assert_eq!(left, 1, "the last run removes what the others have left");
+        assert_eq!(left, 1, "temporary files remain");
     }
 }

@@ -191,7 +191,7 @@ fn db_and_bbolt_edit_the_same_file_in_turn() {
             }
             drop(db);
             oracle.assert_sound(&path);
-            model.assert_same(&oracle.dump(&path).unwrap(), "what bbolt reads");
+            model.assert_same(&oracle.dump(&path).unwrap(), "bbolt's dump");
             let mut edits = Vec::new();
             for _ in 0..rng.range(1, 40) {
                 let edit = random_edit(rng, &model);

@@ -75,7 +75,7 @@ fn sound_and_recoverable_files_read_exactly() {
             assert!(reading.errors.is_empty(), "{name}: {:?}", reading.errors);
             assert!(
                 reading.lost.is_empty(),
-                "{name}: look-up misses {:?}",
+                "{name}: lookup misses {:?}",
                 reading.lost
             );
             assert!(reading.doubled.is_empty(), "{name}: {:?}", reading.doubled);

@@ -89,7 +89,7 @@ fn a_waiter_for_a_replaced_snapshot_gets_an_error() {
         let case = copy_of("etcd-snapshot.db");
         case.sh(&format!("boltfs {before}")).expect_success();
         match write_concurrently(&case, arguments) {
-            Ok(()) => panic!("{arguments}: it wrote to a file that is gone"),
+            Ok(()) => panic!("{arguments}: bbolt wrote to the replaced file"),
             Err(failure) => assert!(failure.to_string().contains("invalid"), "{failure}"),
         }
         Oracle::shared().assert_sound(&case.db());

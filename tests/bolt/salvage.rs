@@ -369,7 +369,7 @@ fn deleted_keys_are_recovered_from_free_pages() {
     let bytes = fs::read(&compacted).unwrap();
     assert!(
         !bytes.windows(12).any(|bytes| bytes == b"value of gon"),
-        "it is still there"
+        "the deleted value survived"
     );
 }
 

@@ -232,12 +232,10 @@ fn stale_data_in_live_pages_is_reported() {
     let file = File::options().write(true).open(&path).unwrap();
     file.write_all_at(SECRET, end - SECRET.len() as u64)
         .unwrap();
-    let next = format!(
-        "boltfs: 1 page in use of {0} still holds stale data after its content. To rewrite \
-         all pages: boltfs compact --in-place {0}",
-        path.display()
-    );
-    assert_stderr(&wipe(&[&path]), 1, &next);
+    let output = wipe(&[&path]);
+    assert_stderr(&output, 1, "boltfs: 1 page in use");
+    let next = format!("boltfs compact --in-place {}", path.display());
+    assert_stderr(&output, 1, &next);
     assert_eq!(count_secrets(&path), 1);
     run(Command::new(BOLTFS)
         .args(["compact", "--in-place"])

@@ -98,7 +98,7 @@ fn verify_next_commit(rng: &mut Rng, bytes: &[u8], content: &Tree) -> Result<(),
     Ok(())
 }
 
-/// A database, and the commits of one mount of it.
+/// A database on an in-memory disk, and its content.
 struct Case {
     disk: MemDisk,
     tree: Tree,
@@ -272,7 +272,7 @@ impl Bbolt<'_> {
                 .probe(&file, options)
                 .map_err(|e| e.to_string())?;
             if probe.write.is_err() || !probe.after.is_empty() {
-                return Err(format!("bbolt writes to it, and then: {probe:?}"));
+                return Err(format!("bbolt's next write fails: {probe:?}"));
             }
             counters.written_by_bbolt += 1;
         }

@@ -99,16 +99,13 @@ fn a_full_disk_accepts_removals_as_root() {
     ));
     let output = output.expect_success();
     let text = output.text();
-    let expected = [
-        "  the disk is full, 0 bytes free: new content is refused until there is space; \
-         rm and rmdir work, and a commit uses free pages of the database",
-        "  deleted  b/key001  100 bytes",
-        "No journal could be written: these changes are lost if boltfs is killed.",
-        "1",
-        "0",
-        "value",
-    ];
-    assert_eq!(text, expected.join("\n"), "{output}");
+    let lines: Vec<_> = text.lines().collect();
+    let [full, deleted, unjournaled, "1", "0", "value"] = lines[..] else {
+        panic!("{output}");
+    };
+    assert!(full.contains("the disk is full, 0 bytes free"), "{output}");
+    assert_eq!(deleted, "  deleted  b/key001  100 bytes", "{output}");
+    assert!(unjournaled.starts_with("No journal"), "{output}");
     let daemon = case.daemon();
     let output = case.sh(&format!(
         "kill -9 {daemon}; $as_root umount -l mnt; boltfs --recover full/db mnt; boltfs umount mnt

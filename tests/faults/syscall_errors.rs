@@ -167,10 +167,10 @@ fn a_restored_database_with_the_same_meta_keeps_the_journal_as_root() {
 /// Returns true if a commit succeeds although the call with this `number` fails with `error`.
 fn is_harmless(call: &str, number: usize, error: &str) -> bool {
     match (call, number) {
-        // The last call makes the removal of the journal durable, after the commit. A journal that
-        // cannot be made durable goes on in a fresh file.
+        // The last call only syncs the removal of the journal, after the commit. A journal whose
+        // own sync fails is continued in a new file.
         ("fsync", 1) | ("fdatasync", 2) => true,
-        // On a full disk, the journal's note of the commit goes into the journal's reserve.
+        // On a full disk, the commit record is written to the journal's reserve.
         ("pwrite64", 5) => error != "EIO",
         _ => false,
     }
@@ -241,9 +241,7 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
             }
         }
     }
-    println!(
-        "{failed} calls have failed, after {unknown} of them it was not known what is durable"
-    );
+    println!("{failed} calls have failed, {unknown} of them with an unknown outcome");
     assert!(failed > 30 && unknown > 0);
 }
 

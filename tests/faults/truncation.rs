@@ -104,6 +104,17 @@ fn database(rng: &mut Rng, file: &Path, page_size: usize) -> Tree {
     tree
 }
 
+/// Asserts that even an empty commit is refused, once a truncation was detected.
+fn assert_still_refused(disk: &TruncatingDisk, base: &Snapshot, options: &CommitOptions<'_>) {
+    let nothing = Changes {
+        edits: Box::new(std::iter::empty()),
+        moved: Default::default(),
+    };
+    let result = commit(disk, base, None, nothing, options);
+    let is_refused = matches!(result, Err(CommitError::Changed { .. }));
+    assert!(is_refused, "{result:?}");
+}
+
 #[test]
 fn truncated_pages_are_never_committed() {
     let dir = TempDir::new("cut");
@@ -152,16 +163,7 @@ fn truncated_pages_are_never_committed() {
             Err(CommitError::Changed { .. }) => {
                 assert!(was_truncated);
                 refused += 1;
-                // All later commits of this mount are refused too.
-                let nothing = Changes {
-                    edits: Box::new(std::iter::empty()),
-                    moved: Default::default(),
-                };
-                let again = commit(&disk, &base, None, nothing, &options);
-                assert!(
-                    matches!(again, Err(CommitError::Changed { .. })),
-                    "{again:?}"
-                );
+                assert_still_refused(&disk, &base, &options);
             }
             Err(CommitError::Unknown { .. }) => {
                 assert!(was_truncated);

@@ -219,7 +219,7 @@ fn sixteen_processes_in_the_same_buckets() {
         );
         mount.umount();
         let found = Oracle::shared().dump(&database).unwrap();
-        tree.assert_same(&found, "what the workers left");
+        tree.assert_same(&found, "the files of the workers");
         Oracle::shared().assert_sound(&database);
     });
 }

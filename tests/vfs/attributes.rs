@@ -221,7 +221,7 @@ fn new_nodes_inherit_the_group_of_a_set_group_id_directory() {
     assert_eq!(
         fs.vfs.setattr(dir, set).unwrap().attrs.mode,
         0o2775,
-        "chown leaves it on a directory"
+        "chown keeps set-group-ID on a directory"
     );
     fs.create("b/file").unwrap();
     fs.mkdir("b/sub").unwrap();

@@ -54,11 +54,11 @@ fn a_file_has_what_was_written_after_any_operations() {
                 3 => {
                     let stored = fs.commit();
                     let stored = stored.value(&[b"b".to_vec()], b"k");
-                    assert!(stored == Some(&model[..]), "what is committed");
+                    assert!(stored == Some(&model[..]), "the committed value");
                 }
                 4 => {
                     let recovered = fs.recover().read("b/k").unwrap();
-                    assert!(recovered == model, "what a new mount finds");
+                    assert!(recovered == model, "the recovered content");
                 }
                 _ => {
                     let new = bytes(rng, len);
@@ -78,19 +78,21 @@ fn a_file_has_what_was_written_after_any_operations() {
     });
 }
 
+/// A function that damages the journal at an offset.
+type Damage = fn(&dyn Disk, u64);
+
+const DAMAGES: [(&str, Damage); 3] = [
+    ("changed byte", |disk, at| {
+        disk.write_all_at(&[8], at).unwrap();
+    }),
+    ("truncated", |disk, at| disk.set_len(at).unwrap()),
+    ("emptied", |disk, _| disk.set_len(0).unwrap()),
+];
+
 // Proves T23.
 #[test]
 fn lost_content_is_an_error_and_not_committed() {
-    // Each function damages the journal at an offset inside the long content.
-    type Damage = fn(&dyn Disk, u64);
-    let damages: [(&str, Damage); 3] = [
-        ("changed byte", |disk, at| {
-            disk.write_all_at(&[8], at).unwrap();
-        }),
-        ("truncated", |disk, at| disk.set_len(at).unwrap()),
-        ("emptied", |disk, _| disk.set_len(0).unwrap()),
-    ];
-    for (what, damage) in damages {
+    for (what, damage) in DAMAGES {
         // With few edits the journal is read in pieces, and with many it is mapped.
         for many in [0, 100] {
             let mut fs = fs();
@@ -112,7 +114,11 @@ fn lost_content_is_an_error_and_not_committed() {
                 Err(Error::LostEdit(_)) => {}
                 other => panic!("{what}: {:?}", other.map(|bytes| bytes.len())),
             }
-            assert_eq!(fs.text("b/short"), "short", "{what}: it is in memory");
+            assert_eq!(
+                fs.text("b/short"),
+                "short",
+                "{what}: short content is in memory"
+            );
             assert!(!fs.vfs.has_safe_journal(), "{what}");
             let e = fs.try_commit().expect_err(what);
             let message = e.to_string();
@@ -140,7 +146,10 @@ fn lost_content_is_an_error_and_not_committed() {
             for n in 0..many {
                 fs.rm(&format!("b/behind{n}")).unwrap();
             }
-            assert!(!fs.vfs.has_safe_journal(), "{what}: a mount stops there");
+            assert!(
+                !fs.vfs.has_safe_journal(),
+                "{what}: a replay stops at the damage"
+            );
             let committed = fs.commit();
             let value = committed.value(&[b"b".to_vec()], b"long").unwrap();
             assert!(value == [8; 300_000], "{what}");

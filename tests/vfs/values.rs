@@ -89,7 +89,7 @@ fn json_is_shown_indented_and_other_values_unchanged() {
         assert_eq!(
             size,
             fs.read(&path).unwrap().len() as u64,
-            "{key}: the size is that of what is shown"
+            "{key}: size and content differ"
         );
     }
 }

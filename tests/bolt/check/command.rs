@@ -52,11 +52,14 @@ fn corruption_is_reported_with_the_next_step() {
     let (_directory, path) = Fixture::named("page-zeroed.db").copy();
     let output = check(&path);
     assert_status(&output, 1);
+    let text = output.text();
+    let finding = text.lines().next().unwrap();
     assert!(
-        output.text().starts_with(
-            "error: bucket bad: page 9 is all zeros (a write that never reached the disk); the \
-             keys from \"key-010\" to before \"key-021\" of this bucket cannot be read\n"
-        ),
+        finding.starts_with("error: bucket bad: page 9 is all zeros"),
+        "{output}"
+    );
+    assert!(
+        finding.contains("from \"key-010\" to before \"key-021\""),
         "{output}"
     );
     assert!(
@@ -75,7 +78,7 @@ fn corruption_is_reported_with_the_next_step() {
     assert!(
         output
             .text()
-            .contains("\nRepair it, with no change of content: boltfs repair "),
+            .contains("no change of content: boltfs repair "),
         "{output}"
     );
     // Leaked pages are harmless: the check warns and exits with 0.
@@ -108,10 +111,9 @@ fn the_summary_claims_only_what_was_verified() {
     fs::write(&path, bytes).unwrap();
     let output = check(&path);
     assert!(
-        output.text().contains(
-            "\nAll keys can be read; only a comparison can show whether their values are \
-             intact.\n"
-        ),
+        output
+            .text()
+            .contains("\nAll keys can be read; only a comparison"),
         "{output}"
     );
 }

@@ -249,19 +249,27 @@ fn was_ever_stored(script: &[Vec<Edit>], path: &[Vec<u8>], content: &Content) ->
     })
 }
 
-/// Asserts that the salvage of `file` invents nothing, and loses only the pages `lost`. `states`
-/// has the current and the previous content. With `allows_orphans`, keys may be in `lost+found`.
+/// A database before its corruption.
+struct Original {
+    /// The transactions that created the database.
+    script: Vec<Vec<Edit>>,
+    layout: Layout,
+    current: Tree,
+    previous: Tree,
+}
+
+/// Asserts that the salvage of `file` invents nothing, and loses only the keys on the pages `lost`.
+/// With `allows_orphans`, the other keys may be in `lost+found`.
 fn assert_salvaged(
     file: &[u8],
+    original: &Original,
     role: Role,
     lost: Range<u64>,
-    layout: &Layout,
-    states: &[Tree; 2],
-    script: &[Vec<Edit>],
     allows_orphans: bool,
 ) {
+    let Original { script, layout, .. } = original;
     let Salvaged { in_place, orphans } = salvage(file);
-    let (now, before) = (elements(&states[0]), elements(&states[1]));
+    let (now, before) = (elements(&original.current), elements(&original.previous));
     let there = elements(&in_place);
     let elsewhere = pairs(&orphans);
     // If the current state is lost, an earlier one is salvaged.
@@ -317,9 +325,13 @@ fn one_lost_page_loses_only_its_own_keys() {
         };
         let current = state(None);
         let older = state(Some(1 - current.slot()));
-        let states = [read(&current).tree, read(&older).tree];
-        let layout = Layout::of(&current);
-        for (&role, pages) in &layout.pages {
+        let original = Original {
+            script,
+            layout: Layout::of(&current),
+            current: read(&current).tree,
+            previous: read(&older).tree,
+        };
+        for (&role, pages) in &original.layout.pages {
             let lost = rng.pick(pages).clone();
             let pgid = lost.start;
             let mut file = sound.clone();
@@ -336,7 +348,7 @@ fn one_lost_page_loses_only_its_own_keys() {
                 Role::BucketRoot => looks_like_buckets(&current, pgid),
                 Role::OlderMeta | Role::Freelist | Role::Branch => false,
             };
-            assert_salvaged(&file, role, lost, &layout, &states, &script, allows_orphans);
+            assert_salvaged(&file, &original, role, lost, allows_orphans);
             *damaged.entry(role).or_default() += 1;
         }
     });

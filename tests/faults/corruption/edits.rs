@@ -209,8 +209,17 @@ fn edit_and_commit(
     (accepted, None)
 }
 
-/// Follows the advice of a refused commit: copies the bucket `bad`, or reverts the edits in it.
-fn follow_advice(fs: &Fs, original: &View, expected: &mut View, copy: bool) {
+/// The remedies that the message of a refused commit offers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Advice {
+    /// Copy the readable keys to a new bucket, and remove the corrupted one.
+    Copy,
+    /// Revert the edits in the corrupted bucket.
+    Revert,
+}
+
+/// Follows `advice` for the bucket `bad`, and updates `expected`.
+fn follow_advice(fs: &Fs, original: &View, expected: &mut View, advice: Advice) {
     let below = |view: &View| -> Vec<(String, Option<Vec<u8>>)> {
         let nodes = view
             .nodes
@@ -228,7 +237,7 @@ fn follow_advice(fs: &Fs, original: &View, expected: &mut View, copy: bool) {
             None => fs.mkdir(path).unwrap(),
         };
     };
-    if copy {
+    if advice == Advice::Copy {
         for (path, node) in &staged {
             let path = path.replacen("/bad", "/new", 1);
             put(&path, node);
@@ -266,8 +275,8 @@ fn a_refused_commit_succeeds_after_following_the_advice() {
         "cycle-branch-ancestor.db",
         "leaf-key-past-next.db",
     ] {
-        for copy in [true, false] {
-            if copy && name == "leaf-key-past-next.db" {
+        for advice in [Advice::Copy, Advice::Revert] {
+            if advice == Advice::Copy && name == "leaf-key-past-next.db" {
                 continue; // A misplaced key cannot be removed, so the bucket is never empty.
             }
             let (_directory, file) = Fixture::named(name).copy();
@@ -277,15 +286,19 @@ fn a_refused_commit_succeeds_after_following_the_advice() {
             let all = buckets(&expected);
             edit(&fs, &mut expected, &all);
             assert!(fs.try_commit().is_err(), "{name}");
-            follow_advice(&fs, &original, &mut expected, copy);
-            assert_eq!(view_of(&fs).nodes, expected.nodes, "{name} {copy}: staged");
+            follow_advice(&fs, &original, &mut expected, advice);
+            assert_eq!(
+                view_of(&fs).nodes,
+                expected.nodes,
+                "{name} {advice:?}: staged"
+            );
             fs.try_commit()
-                .unwrap_or_else(|e| panic!("{name} {copy}: {e}"));
+                .unwrap_or_else(|e| panic!("{name} {advice:?}: {e}"));
             let after = Fs::over(fs.disk.bytes(), raw());
             assert_eq!(
                 view_of(&after).nodes,
                 expected.nodes,
-                "{name} {copy}: committed"
+                "{name} {advice:?}: committed"
             );
         }
     }

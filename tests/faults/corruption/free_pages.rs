@@ -75,7 +75,7 @@ fn a_commit_rebuilds_a_wrong_freelist() {
         let case = Case::with(|db| fs::copy(path, db).map(|_| ()).unwrap());
         let before = Oracle::shared().probe_by_original(&case.db());
         let is_sound = before.is_ok_and(|probe| probe.before.is_empty() && probe.write.is_ok());
-        assert!(!is_sound, "{name}: nothing is wrong with it");
+        assert!(!is_sound, "{name}: the fixture is sound");
         case.sh("boltfs db -- sh -c 'mkdir $BOLTFS_MOUNT/new'")
             .expect_success();
         Oracle::shared().assert_sound(&case.db());

@@ -116,12 +116,7 @@ fn a_page_that_hides_some_of_its_keys_is_kept() {
     let whole = Fs::over(sound.clone(), options());
     let (branch, inline) = branch_and_inline(whole.vfs.snapshot());
     for case in hiding_counts(&sound, &whole, branch, inline) {
-        let HidingCount {
-            start,
-            count,
-            visible,
-            hidden,
-        } = case;
+        let (start, count) = (case.start, case.count);
         let name = format!("count {count} of the page at {start}");
         let mut bytes = sound.clone();
         assert!(usize::from(set_count(&mut bytes, start, count as u16)) > count);
@@ -139,27 +134,8 @@ fn a_page_that_hides_some_of_its_keys_is_kept() {
         assert_eq!(errors[0].kind, Kind::Unreadable, "{name}: {texts:?}");
         assert!(report.free.is_none(), "{name}");
 
-        // Visible keys can be read. Hidden keys, and all edits of the page, give an error.
-        let (bucket, key) = hidden.rsplit_once('/').unwrap();
-        let (names, end) = fs.list(fs.at(bucket).unwrap(), 3);
-        assert!(end.is_err(), "{name}");
-        assert!(!names.contains(&key.as_bytes().to_vec()), "{name}");
-        let assert_damaged = |done: Result<_, Error>| match done {
-            Err(Error::Damaged(_)) => {}
-            Err(e) => panic!("{name}: {e}"),
-            Ok(()) => panic!("{name}: done"),
-        };
-        assert_damaged(fs.at(&hidden).map(drop));
-        assert_damaged(fs.save(&hidden, "new").map(drop));
-        if let Some(visible) = &visible {
-            assert_eq!(
-                fs.read(visible).unwrap(),
-                whole.read(visible).unwrap(),
-                "{name}"
-            );
-            assert_damaged(fs.save(visible, "new").map(drop));
-            assert_damaged(fs.rm(visible));
-        }
+        assert_page_gives_errors(&fs, &whole, &case, &name);
+        let (bucket, _) = case.hidden.rsplit_once('/').unwrap();
         // Edits elsewhere are committed with or without a check, and the page is kept.
         for proven in [true, false] {
             for n in 0..2 {
@@ -183,6 +159,27 @@ fn a_page_that_hides_some_of_its_keys_is_kept() {
             }
         }
         assert_kept_in_a_move(&mut fs, start, &sound, &whole, &name);
+    }
+}
+
+/// Asserts that visible keys can be read, and that hidden keys and all edits of the page fail.
+fn assert_page_gives_errors(fs: &Fs, whole: &Fs, case: &HidingCount, name: &str) {
+    let (bucket, key) = case.hidden.rsplit_once('/').unwrap();
+    let (names, end) = fs.list(fs.at(bucket).unwrap(), 3);
+    assert!(end.is_err(), "{name}");
+    assert!(!names.contains(&key.as_bytes().to_vec()), "{name}");
+    let assert_damaged = |done: Result<_, Error>| match done {
+        Err(Error::Damaged(_)) => {}
+        Err(e) => panic!("{name}: {e}"),
+        Ok(()) => panic!("{name}: not refused"),
+    };
+    assert_damaged(fs.at(&case.hidden).map(drop));
+    assert_damaged(fs.save(&case.hidden, "new").map(drop));
+    if let Some(visible) = &case.visible {
+        let expected = whole.read(visible).unwrap();
+        assert_eq!(fs.read(visible).unwrap(), expected, "{name}");
+        assert_damaged(fs.save(visible, "new").map(drop));
+        assert_damaged(fs.rm(visible));
     }
 }
 

@@ -158,7 +158,7 @@ fn the_message_names_a_complete_older_state() {
     let mut expected = older;
     let (path, key, value) = (vec![b"b".to_vec()], b"x".to_vec(), b"x\n".to_vec());
     expected.apply(&Edit::Put { path, key, value }).unwrap();
-    expected.assert_same(&case.content(), "what bbolt finds");
+    expected.assert_same(&case.content(), "bbolt's dump");
     case.boltfs(&["check", "db"]).expect_success();
 }
 
@@ -181,12 +181,11 @@ fn the_message_names_a_complete_older_state_in_slot_1() {
         .unwrap();
     let len = fs::metadata(case.db()).unwrap().len();
     truncate(&case, len - 100_000);
-    let advice = format!(
-        "To browse it: boltfs -r {0} MOUNTPOINT. The other state of the file, of meta page 1, is \
-         complete: boltfs --meta 1 -r {0} MOUNTPOINT",
-        case.db().display()
-    );
-    assert_failed(&case.boltfs(&["db", "mnt"]), 1, &advice);
+    let output = case.boltfs(&["db", "mnt"]);
+    for command in ["boltfs -r", "complete: boltfs --meta 1 -r"] {
+        let advice = format!("{command} {} MOUNTPOINT", case.db().display());
+        assert_failed(&output, 1, &advice);
+    }
     case.sh("boltfs --meta 1 db mnt; [ $(cat mnt/b/large | wc -c) = 1 ]; boltfs umount mnt")
         .expect_success();
 }

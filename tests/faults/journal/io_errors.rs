@@ -20,7 +20,7 @@ const WRITES: &str = "?open,openat,pwrite64,fdatasync,fsync";
 const ALL: &str = "?open,openat,pwrite64,fdatasync,fsync,pread64,copy_file_range,sendfile,ioctl";
 
 /// Mounts `disk/db`, makes an edit that fsync acknowledges, and lets `calls` fail on that disk.
-/// Returns what the unmount says.
+/// Returns the output of the unmount.
 fn unmount_on_failing_disk(case: &Case, calls: &str) -> Output {
     case.sh(
         "mkdir disk spare; mv db disk/db; TMPDIR=$PWD/spare boltfs disk/db mnt
@@ -140,5 +140,8 @@ fn a_failed_truncation_is_not_journaled() {
         ..SetAttr::default()
     };
     assert!(vfs.setattr(ino, shorter).is_err());
-    assert!(journal.bytes() == before, "it would be replayed");
+    assert!(
+        journal.bytes() == before,
+        "the failed truncation is in the journal"
+    );
 }

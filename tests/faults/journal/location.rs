@@ -116,10 +116,10 @@ fn the_edits_of_a_killed_mount_can_be_put_into_a_copy() {
     .expect_success();
     assert!(
         fs::read(case.db()).unwrap() == before,
-        "the database stays as it is"
+        "the database was modified"
     );
     let after = fs::read(case.join("db.boltfs-journal")).unwrap();
-    assert!(after == journal, "its journal stays as it is");
+    assert!(after == journal, "the journal was modified");
     case.sh("mv elsewhere/x.db copy; ls -A elsewhere; rm db*; mv copy db")
         .expect_success();
     assert_eq!(case.value("b", "new").as_deref(), Some("edit\n"));

@@ -190,7 +190,7 @@ impl Case {
 
     fn verify(&self, mounted: &Mounted, after: &Snapshot, done: &Committed) {
         let found =
-            read_at_most(after, 4 * ENTRIES).expect("no more than before and what was added");
+            read_at_most(after, 4 * ENTRIES).expect("edits add a bounded number of entries");
         let disordered = self.is_disordered();
         self.assert_contains(
             mounted,

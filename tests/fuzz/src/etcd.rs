@@ -48,7 +48,7 @@ fn stored(value: &[u8]) {
         assert_eq!(save(&text, Some(value)), Ok(Saved::Same));
         // decode(encode(decode(x))) must equal decode(x). Objects that a server would reject are
         // not encoded.
-        let node = read(std::str::from_utf8(&text).unwrap()).expect("what is shown is read");
+        let node = read(std::str::from_utf8(&text).unwrap()).expect("the shown text parses");
         if let Ok(bytes) = object::encode(Schema::get(), &node, Some(value)) {
             assert_eq!(
                 object::read(&bytes).map(canonical),

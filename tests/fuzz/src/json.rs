@@ -95,7 +95,7 @@ fn verify_render(value: &[u8]) {
             .and_then(|_| collapse(value, COMPACT));
         assert!(
             compact.is_none_or(|compact| compact != value),
-            "it is compact JSON"
+            "compact JSON was not rendered"
         );
         return;
     };

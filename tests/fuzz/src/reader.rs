@@ -91,7 +91,7 @@ fn state(snapshot: &Snapshot) {
         let hidden = reading.lost.iter().chain(&reading.doubled).next();
         assert!(
             hidden.is_none() || errors > 0,
-            "look-up and walk differ, the check sees nothing: {hidden:?}"
+            "lookup and walk differ, but the check passes: {hidden:?}"
         );
     }
     Walk {

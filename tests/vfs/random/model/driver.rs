@@ -54,7 +54,7 @@ impl Driver {
                 .vfs
                 .lookup(at, &name::encode(&key, Parent::root_if(node == ROOT)));
             at = found
-                .unwrap_or_else(|e| panic!("look-up of {}: {e:?}", key.escape_ascii()))
+                .unwrap_or_else(|e| panic!("lookup of {}: {e:?}", key.escape_ascii()))
                 .ino;
             node = self.model.entries(node)[&key];
             let known = *self.inos.entry(node).or_insert(at);
