@@ -102,7 +102,7 @@ fn a_mount_outlives_the_truncation_of_its_database() {
         let len = fs::metadata(&file).unwrap().len();
         let mount = Mount::new(&file, &[]);
         fs::write(mount.join("b0/new"), "an edit that is to be kept").unwrap();
-        let end = AtomicBool::new(false);
+        let end = AtomicBool::default();
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 while !end.load(Ordering::Relaxed) {

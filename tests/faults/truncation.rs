@@ -228,7 +228,7 @@ fn the_rest_of_a_shrinking_file_is_served() {
         let (whole, errors) = walk(&vfs);
         assert!(errors == 0 && whole.len() > 50);
         let whole: std::collections::BTreeMap<_, _> = whole.into_iter().collect();
-        let end = AtomicBool::new(false);
+        let end = AtomicBool::default();
         std::thread::scope(|scope| {
             for _ in 0..2 {
                 scope.spawn(|| {

@@ -37,7 +37,7 @@ fn a_discard_racing_with_forget_keeps_committed_content() {
         let nodes: Vec<Ino> = (0..KEYS)
             .map(|number| fs.at(&format!("b/key{number:04}")).unwrap())
             .collect();
-        let unlinked = AtomicBool::new(false);
+        let unlinked = AtomicBool::default();
         thread::scope(|scope| {
             let (vfs, unlinked, nodes) = (&fs.vfs, &unlinked, &nodes);
             for start in 0..4 {
@@ -148,7 +148,7 @@ fn fallocate_does_not_truncate_a_growing_file() {
     for _ in 0..10 {
         let fs = Fs::new(&tree([("b", bucket([("k", value(""))]))]));
         let ino = fs.at("b/k").unwrap();
-        let grown = AtomicBool::new(false);
+        let grown = AtomicBool::default();
         thread::scope(|scope| {
             let (vfs, grown) = (&fs.vfs, &grown);
             scope.spawn(move || {
