@@ -127,7 +127,7 @@ pub fn check(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
 }
 
 /// Returns the first finding outside bucket `key` that stops etcd from starting.
-pub fn first_end(snapshot: &Snapshot) -> Option<Finding> {
+pub fn first_startup_problem(snapshot: &Snapshot) -> Option<Finding> {
     let mut first = None;
     let mut note = |finding: Finding| {
         if first.is_none() && finding.problem.severity() == Severity::EndsEtcd {
@@ -358,7 +358,7 @@ fn check_leases(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) -> HashSet
         |element, report| match lease(element.value) {
             Ok(id) => {
                 leases.insert(id);
-                end(LEASE_BUCKET, element)
+                startup_problem(LEASE_BUCKET, element)
                     .into_iter()
                     .for_each(|problem| report(finding(LEASE_BUCKET, element, problem)));
             }
@@ -390,7 +390,7 @@ fn check_others(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
             name == META_BUCKET,
             report,
             |element, report| {
-                if let Some(problem) = end(name, element) {
+                if let Some(problem) = startup_problem(name, element) {
                     report(finding(name, element, problem));
                 }
             },
@@ -399,9 +399,9 @@ fn check_others(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
 }
 
 /// Returns the reason why etcd would fail to start with `element` in this root bucket.
-pub fn end(bucket: &[u8], element: &Element<'_>) -> Option<Problem> {
+pub fn startup_problem(bucket: &[u8], element: &Element<'_>) -> Option<Problem> {
     let (key, value) = (element.key, element.value);
-    let (is_right, wanted) = match (bucket, key) {
+    let (is_valid, wanted) = match (bucket, key) {
         (KEY_BUCKET, _) => return Record::read(element).err().map(Problem::Record),
         (LEASE_BUCKET, _) if key.len() != 8 => (false, "its key must be a lease ID of 8 bytes"),
         (LEASE_BUCKET, _) => return lease(value).err().map(Problem::Message),
@@ -428,7 +428,7 @@ pub fn end(bucket: &[u8], element: &Element<'_>) -> Option<Problem> {
         (ALARM_BUCKET, _) => (meta::alarm(key).is_some(), "its key must be an alarm"),
         _ => return None,
     };
-    (!is_right).then_some(Problem::Form(wanted))
+    (!is_valid).then_some(Problem::Form(wanted))
 }
 
 /// Returns true if etcd cannot start without this root bucket.

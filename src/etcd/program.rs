@@ -142,7 +142,7 @@ impl Program for Etcd {
     }
 
     fn refusal(&self, bucket: &[u8], element: &Element<'_>) -> Option<String> {
-        check::end(bucket, element).map(|problem| problem.to_string())
+        check::startup_problem(bucket, element).map(|problem| problem.to_string())
     }
 
     fn needs(&self, bucket: &[u8]) -> bool {
@@ -155,7 +155,7 @@ impl Program for Etcd {
             element,
             problem,
             ..
-        } = check::first_end(snapshot)?;
+        } = check::first_startup_problem(snapshot)?;
         // An empty element means that the finding is about the bucket.
         let element = Some(element).filter(|element| !element.is_empty());
         Some(StartupError {

@@ -108,7 +108,7 @@ pub(super) fn missing(
         let place = namespace.map(|name| format!(" in namespace {}", line(name)));
         let shown = format!("{shown}{}", place.unwrap_or_default());
         return match (
-            past.deleted(|other| asked.means(other), index),
+            past.deleted(|other| asked.matches(other), index),
             key.contains(&b'/'),
         ) {
             (Some(deleted), true) => past.describe(&deleted, &format!("{shown} was deleted"), "it"),

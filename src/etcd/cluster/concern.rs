@@ -21,14 +21,14 @@ pub enum Concern {
     /// The other objects in the directory have a different kind.
     OtherKind {
         /// The kind of the object.
-        says: String,
+        found: String,
         /// The kind of the other objects.
         others: String,
     },
     /// The object is of a version that the cluster does not know.
     OtherVersion {
         /// The apiVersion of the object.
-        says: String,
+        found: String,
         /// The versions of its group, or of its kind, that are served.
         served: Vec<String>,
     },
@@ -104,15 +104,15 @@ impl fmt::Display for Concern {
             ),
             Concern::Undecryptable(error) => error.fmt(f),
             Concern::Unreadable(why) => f.write_str(why),
-            Concern::OtherKind { says, others } => {
+            Concern::OtherKind { found, others } => {
                 write!(
                     f,
-                    "its kind is {says:?}, but the objects next to it are {others:?}: correct the \
+                    "its kind is {found:?}, but the objects next to it are {others:?}: correct the \
                      kind, or move it to the directory of its kind"
                 )
             }
-            Concern::OtherVersion { says, served } => {
-                write!(f, "the cluster does not know the apiVersion {says}; ")?;
+            Concern::OtherVersion { found, served } => {
+                write!(f, "the cluster does not know the apiVersion {found}; ")?;
                 match &served[..] {
                     [] => f.write_str("it knows no version of that group"),
                     served => write!(f, "it knows {}", served.join(", ")),

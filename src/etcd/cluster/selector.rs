@@ -94,7 +94,7 @@ impl<'a> ResourceSelector<'a> {
         let all = directories.flat_map(|directory| index.range(snapshot, directory.as_bytes()));
         let is_selected = |&position: &usize| {
             let kv = index.get(snapshot, position);
-            kv.is_some_and(|kv| self.means(kv.key))
+            kv.is_some_and(|kv| self.matches(kv.key))
         };
         let mut positions: Vec<usize> = all.filter(is_selected).collect();
         positions.sort_unstable();
@@ -103,7 +103,7 @@ impl<'a> ResourceSelector<'a> {
     }
 
     /// Returns true if `key` matches the selector.
-    pub fn means(&self, key: &[u8]) -> bool {
+    pub fn matches(&self, key: &[u8]) -> bool {
         let mut directories = self.directories.iter();
         let names = self.roots.split(key).map(|key| (key.namespace, key.name));
         names.is_some_and(|(in_namespace, is_called)| {

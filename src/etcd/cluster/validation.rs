@@ -159,7 +159,7 @@ impl Validator<'_> {
         if let Some(why) = unreadable(value, before, must_be_object) {
             return vec![Concern::Unreadable(why)];
         }
-        let Some((api_version, says)) = object::kind_of(value) else {
+        let Some((api_version, kind)) = object::kind_of(value) else {
             return Vec::new();
         };
         let metadata = object::metadata(value);
@@ -167,14 +167,17 @@ impl Validator<'_> {
         if !is_same && let Some(misplaced) = self.misplaced(&text, value, before) {
             return vec![misplaced];
         }
-        if let Some(others) = others.filter(|others| *others != says) {
-            return vec![Concern::OtherKind { says, others }];
+        if let Some(others) = others.filter(|others| *others != kind) {
+            return vec![Concern::OtherKind {
+                found: kind,
+                others,
+            }];
         }
         let mut concerns = Vec::new();
-        concerns.extend(self.other_version(key, root, value, (&api_version, &says), before));
+        concerns.extend(self.other_version(key, root, value, (&api_version, &kind), before));
         concerns.extend(requirements::check_size(key, value, before).map(Concern::Unmet));
         // Most edits of most kinds need no decoding.
-        if (!is_same || requirements::has_requirements(&says))
+        if (!is_same || requirements::has_requirements(&kind))
             && let Some(node) = object::read(value)
         {
             let before = before.and_then(object::read);
@@ -277,7 +280,7 @@ impl Validator<'_> {
             None => api.served(group, kind)?,
         };
         (!served.contains(&version)).then(|| Concern::OtherVersion {
-            says: api_version.to_owned(),
+            found: api_version.to_owned(),
             served: served.iter().map(|version| join(group, version)).collect(),
         })
     }

@@ -19,7 +19,7 @@
 use std::collections::{HashMap, HashSet};
 
 use super::anchors::Anchor;
-use super::joined_key::{Change, JoinedKey, Moment};
+use super::joined_key::{Change, JoinedKey, WalPoint};
 use super::joined_keys::{JoinedKeys, KeyMap};
 use super::leases::{LeaseChange, LeaseRequest};
 use super::ranges::{Ranges, RevisionRange};
@@ -142,8 +142,8 @@ struct Round<'i, 'p, 'a> {
     timeline: Timeline,
     /// The number of the current step.
     step: usize,
-    /// The moment before the current step.
-    now: Moment,
+    /// The point before the current step.
+    now: WalPoint,
     keys: JoinedKeys<'p, 'a>,
     /// The keys that a record or a put attaches to each lease.
     attached: HashMap<i64, Vec<&'a [u8]>>,
@@ -169,7 +169,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         let mut round = Round {
             inputs,
             step: 0,
-            now: Moment {
+            now: WalPoint {
                 revision: start,
                 estimate: start.min,
                 wal_end: timeline.end().max,

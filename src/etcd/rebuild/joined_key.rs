@@ -13,7 +13,7 @@ use crate::etcd::wal::timeline::Interval;
 
 /// One point of the WAL, and what the pages show of the time up to it.
 #[derive(Debug, Clone, Copy)]
-pub struct Moment {
+pub struct WalPoint {
     /// The bounds of the revision.
     pub revision: Interval,
     /// The likeliest revision.
@@ -31,11 +31,11 @@ pub struct Moment {
     pub last_unknown: i64,
 }
 
-impl Moment {
-    /// Returns true if the pages prove as much at `later` as at this moment, for a key that has no
+impl WalPoint {
+    /// Returns true if the pages prove as much at `later` as at this point, for a key that has no
     /// record in between.
-    pub fn has_evidence_of(&self, later: &Moment) -> bool {
-        let has_tree = |moment: &Moment| moment.compacted <= moment.revision.min;
+    pub fn has_evidence_of(&self, later: &WalPoint) -> bool {
+        let has_tree = |point: &WalPoint| point.compacted <= point.revision.min;
         self.unseen_periods == later.unseen_periods && has_tree(self) == has_tree(later)
     }
 }
@@ -87,7 +87,7 @@ pub struct JoinedKey<'p, 'a> {
     pub last_record: Option<&'p PageRecord<'a>>,
     /// The key's records that are not known to be in the past yet.
     later: &'p [&'p PageRecord<'a>],
-    /// The [`Moment::unseen_periods`] that `known` accounts for.
+    /// The [`WalPoint::unseen_periods`] that `known` accounts for.
     unseen_periods: u32,
     /// Unseen requests have run since the last request that probably changed the key.
     is_interrupted: bool,
@@ -148,7 +148,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     }
 
     /// Brings the key to `now`: accounts for unseen requests, and takes in the records so far.
-    pub fn catch_up(&mut self, now: &Moment) {
+    pub fn catch_up(&mut self, now: &WalPoint) {
         if self.unseen_periods != now.unseen_periods {
             (self.known, self.unseen_periods) = (KeyState::Unknown, now.unseen_periods);
             self.is_interrupted = true;
@@ -171,7 +171,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         }
     }
 
-    fn take_in(&mut self, next: &PageRecord<'a>, now: &Moment) {
+    fn take_in(&mut self, next: &PageRecord<'a>, now: &WalPoint) {
         let (revision, kv) = (revision_of(next), next.record.kv);
         let is_put = !next.record.key.is_tombstone;
         let is_same = |own: KeyValue<'_>| (own.value, own.lease) == (kv.value, kv.lease);
@@ -192,7 +192,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     /// 1. A record on any page is the state if only the key's last request can have created it, or
     ///    if no request can have changed the key after it.
     /// 2. The B+tree shows the state if it has every change of the key since the record.
-    fn proved_state(&self, now: &Moment) -> Option<Option<KeyValue<'a>>> {
+    fn proved_state(&self, now: &WalPoint) -> Option<Option<KeyValue<'a>>> {
         let last_missing = self.change_in_gap.max(now.last_unknown);
         let is_tree_current = self.is_tree_current(now);
         let Some(last) = self.last_record else {
@@ -218,12 +218,12 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     }
 
     /// Returns true if the B+tree has the revision of `now`, apart from its gaps.
-    fn is_tree_current(&self, now: &Moment) -> bool {
+    fn is_tree_current(&self, now: &WalPoint) -> bool {
         now.compacted <= now.revision.min && self.has_no_record_near(now)
     }
 
     /// Returns true if the next record is certainly in the future.
-    fn has_no_record_near(&self, now: &Moment) -> bool {
+    fn has_no_record_near(&self, now: &WalPoint) -> bool {
         let next = self.later.first();
         next.is_none_or(|next| revision_of(next) > now.revision.max)
     }
@@ -241,7 +241,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         self.lowest = self.last_record.map_or(0, revision_of);
     }
 
-    /// Applies a change. The key has caught up with the moment before the request.
+    /// Applies a change. The key has caught up with the point before the request.
     pub fn change(&mut self, change: &Change<'a>) {
         let Change { put, revision, .. } = *change;
         if put.is_none() && self.known == KeyState::Absent {
@@ -304,7 +304,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
 
     /// Guesses the result of a compare on this key. Clients compare with a number that they have
     /// read, so a possible number is the right one.
-    pub fn is_likely(&self, compare: &Compare<'_>, now: &Moment) -> bool {
+    pub fn is_likely(&self, compare: &Compare<'_>, now: &WalPoint) -> bool {
         let holds = satisfies(self.guess, compare);
         let is_open = !self.is_from_wal || self.is_interrupted;
         match (compare.operator, compare.with) {

@@ -10,7 +10,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use super::joined_key::{Change, JoinedKey, MissedDeletions, Moment};
+use super::joined_key::{Change, JoinedKey, MissedDeletions, WalPoint};
 use super::records::PageRecord;
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::key_state::KeyState;
@@ -29,8 +29,8 @@ pub struct JoinedKeys<'p, 'a> {
     /// The revision of the next record of each parked key that has one.
     next_records: BinaryHeap<Reverse<(i64, &'a [u8])>>,
     missed: MissedDeletions,
-    /// The moment at which the last key was parked.
-    parked_at: Option<Moment>,
+    /// The point at which the last key was parked.
+    parked_at: Option<WalPoint>,
 }
 
 impl<'p, 'a> JoinedKeys<'p, 'a> {
@@ -52,7 +52,7 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
     }
 
     /// Brings the keys of `range` to `now`.
-    pub fn catch_up(&mut self, range: KeyRange<'a>, now: &Moment) {
+    pub fn catch_up(&mut self, range: KeyRange<'a>, now: &WalPoint) {
         if range.end.is_empty() {
             return self.get(range.key).catch_up(now);
         }
@@ -75,7 +75,7 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
     }
 
     /// Applies `change` to the keys of `range`, which have caught up with `now`.
-    pub fn change(&mut self, range: KeyRange<'a>, change: &Change<'a>, now: &Moment) {
+    pub fn change(&mut self, range: KeyRange<'a>, change: &Change<'a>, now: &WalPoint) {
         if !range.end.is_empty() {
             if change.is_executed == Answer::Yes {
                 for name in Vec::from_iter(self.undecided_in(range)) {
@@ -92,7 +92,7 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
     }
 
     /// Parks the deleted keys of `range`, after a request on it.
-    pub fn park(&mut self, range: KeyRange<'a>, now: &Moment) {
+    pub fn park(&mut self, range: KeyRange<'a>, now: &WalPoint) {
         if range.end.is_empty() {
             return;
         }
@@ -128,7 +128,7 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
     }
 
     /// Returns all keys, brought to `now`.
-    pub fn finish(mut self, now: &Moment) -> KeyMap<'p, 'a> {
+    pub fn finish(mut self, now: &WalPoint) -> KeyMap<'p, 'a> {
         self.unpark_all();
         for key in self.active.values_mut() {
             key.catch_up(now);

@@ -137,12 +137,12 @@ impl<'a> Root<'a> {
         let (mut read, mut lost) = (SmallBuckets::default(), Vec::new());
         let buckets = self.buckets.iter().filter(|bucket| bucket.is_bucket());
         // Buckets that share pages would take more memory and time than the file.
-        let mut room = Some(file.pages() as usize * file.page_size());
+        let mut budget = Some(file.pages() as usize * file.page_size());
         for bucket in buckets.filter(|bucket| bucket.key != KEY_BUCKET) {
-            let found = room.and_then(|_| values(file, bucket, usize::MAX));
+            let found = budget.and_then(|_| values(file, bucket, usize::MAX));
             let sizes = found.iter().flatten().map(|e| e.key.len() + e.value.len());
-            room = room.and_then(|room| room.checked_sub(sizes.sum()));
-            match found.filter(|_| room.is_some()) {
+            budget = budget.and_then(|budget| budget.checked_sub(sizes.sum()));
+            match found.filter(|_| budget.is_some()) {
                 Some(found) => {
                     let entries = found.iter().map(|e| (e.key.to_vec(), e.value.to_vec()));
                     read.0.insert(bucket.key.to_vec(), entries.collect());
@@ -191,7 +191,7 @@ fn values<'a>(
 fn belongs(bucket: &[u8], element: &Element<'_>) -> bool {
     match bucket {
         USERS_BUCKET | ROLES_BUCKET => Message(element.value).bytes(1) == element.key,
-        LEASE_BUCKET => element.key.len() == 8 && check::end(bucket, element).is_none(),
+        LEASE_BUCKET => element.key.len() == 8 && check::startup_problem(bucket, element).is_none(),
         // Errors in the other buckets are left to `check`: an edit repairs them.
         _ => true,
     }

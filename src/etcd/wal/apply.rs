@@ -177,7 +177,7 @@ impl<'a> Applier<'a> {
         for action in actions {
             match action {
                 Action::Put(put) => self.put(&put, main, &mut sub)?,
-                Action::Delete(span) => self.delete(span, main, &mut sub),
+                Action::Delete(range) => self.delete(range, main, &mut sub),
                 Action::Read(_) => {}
             }
         }
@@ -201,8 +201,8 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
-    fn delete(&mut self, span: KeyRange<'a>, main: i64, sub: &mut i64) {
-        let found: Vec<_> = self.keys.range(span).map(|kv| kv.key).collect();
+    fn delete(&mut self, range: KeyRange<'a>, main: i64, sub: &mut i64) {
+        let found: Vec<_> = self.keys.range(range).map(|kv| kv.key).collect();
         for key in found {
             self.append(true, KeyValue::tombstone(key), main, sub);
             self.keys.set(key, None);

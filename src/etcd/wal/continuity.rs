@@ -316,7 +316,7 @@ impl<'a> Walk<'a> {
         transaction.visit(&mut |operation| match operation {
             Operation::Put(put) => drop(self.put.insert(put.key)),
             Operation::Delete(KeyRange { key, end: [] }) => drop(self.deleted.insert(key)),
-            Operation::Delete(span) if !self.ranges.contains(span) => self.ranges.push(*span),
+            Operation::Delete(range) if !self.ranges.contains(range) => self.ranges.push(*range),
             _ => {}
         });
     }

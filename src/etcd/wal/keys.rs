@@ -44,8 +44,8 @@ impl<'a> LiveKeys<'a> {
     }
 
     /// Iterates over the live keys in a range, in order.
-    pub fn range(&self, span: KeyRange<'_>) -> impl Iterator<Item = KeyValue<'a>> + '_ {
-        let KeyRange { key: start, end } = span;
+    pub fn range(&self, range: KeyRange<'_>) -> impl Iterator<Item = KeyValue<'a>> + '_ {
+        let KeyRange { key: start, end } = range;
         let one = end.is_empty().then(|| self.get(start)).flatten();
         // A single key or a reversed range leaves an empty range below.
         let is_open = end == b"\0";

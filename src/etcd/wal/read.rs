@@ -178,8 +178,12 @@ impl<'a> Wal<'a> {
             let highest = highest.filter(|_| is_here);
             let highest = highest.map_or(u64::MAX, |last| last.max(self.snapshot));
             let found = search.after(at, |record| {
-                let room = (record.next - at) / UNIT;
-                can_follow(record, committed..highest.saturating_add(room as u64), term)
+                let most_entries = (record.next - at) / UNIT;
+                can_follow(
+                    record,
+                    committed..highest.saturating_add(most_entries as u64),
+                    term,
+                )
             });
             let end = found.map_or(search.end, |(next, _)| next);
             let is_last = found.is_none() && number + 1 == self.segments.len();
@@ -453,7 +457,7 @@ impl<'a> Wal<'a> {
 }
 
 /// Returns true if etcd can have written `record` in the middle of a segment. `indexes` start with
-/// the committed entry, which has `term`, and end where the damaged bytes leave no more room.
+/// the committed entry, which has `term`, and end with the last that the damaged bytes can hold.
 fn can_follow(record: &WalRecord<'_>, indexes: Range<u64>, term: u64) -> bool {
     match record.kind {
         RecordType::Entry => RaftEntry::read(record.data).is_ok_and(|new| {

@@ -101,7 +101,7 @@ impl<'a> Message<'a> {
     }
 
     /// Returns the key range in these two fields.
-    pub fn span(self, key: u32, end: u32) -> KeyRange<'a> {
+    pub fn key_range(self, key: u32, end: u32) -> KeyRange<'a> {
         let (key, end) = (self.bytes(key), self.bytes(end));
         KeyRange { key, end }
     }

@@ -1,6 +1,6 @@
 //! Bounds for the revision before and after each request.
 //!
-//! Step `i` is the `i`th request. Position `i` is the moment before step `i`, so position 0 is the
+//! Step `i` is the `i`th request. Position `i` is the point before step `i`, so position 0 is the
 //! start of the WAL and the last position is the state of the database.
 
 use std::mem;

@@ -12,9 +12,9 @@ use crate::etcd::mvcc::record::KeyValue;
 #[derive(Default)]
 pub(super) struct TouchedKeys<'a> {
     keys: HashSet<&'a [u8]>,
-    /// Key ranges with an exclusive end; `None` is unbounded. After `join_spans` they are sorted
+    /// Key ranges with an exclusive end; `None` is unbounded. After `join_ranges` they are sorted
     /// and disjoint.
-    spans: Vec<(&'a [u8], Option<&'a [u8]>)>,
+    ranges: Vec<(&'a [u8], Option<&'a [u8]>)>,
     /// The leases whose keys matter: those that are revoked, and those that a user attaches a key
     /// to, which needs permission for their other keys.
     pub leases: HashSet<i64>,
@@ -37,16 +37,16 @@ impl<'a> TouchedKeys<'a> {
                 }
             }
         }
-        touched.join_spans();
+        touched.join_ranges();
         touched
     }
 
     fn add(&mut self, request: &Request<'a>) {
         match request {
             Request::Put(put) => drop(self.keys.insert(put.key)),
-            Request::Delete(span) => self.add_span(*span),
+            Request::Delete(range) => self.add_range(*range),
             Request::Transaction(transaction) => {
-                transaction.visit_keys(&mut |keys| self.add_span(keys))
+                transaction.visit_keys(&mut |keys| self.add_range(keys))
             }
             Request::Revoke(lease) => drop(self.leases.insert(*lease)),
             _ => {}
@@ -65,18 +65,18 @@ impl<'a> TouchedKeys<'a> {
         }
     }
 
-    fn add_span(&mut self, KeyRange { key, end }: KeyRange<'a>) {
+    fn add_range(&mut self, KeyRange { key, end }: KeyRange<'a>) {
         match end {
             [] => drop(self.keys.insert(key)),
-            [0] => self.spans.push((key, None)),
-            end if key < end => self.spans.push((key, Some(end))),
+            [0] => self.ranges.push((key, None)),
+            end if key < end => self.ranges.push((key, Some(end))),
             _ => {}
         }
     }
 
-    fn join_spans(&mut self) {
-        self.spans.sort_unstable();
-        self.spans.dedup_by(|next, last| {
+    fn join_ranges(&mut self) {
+        self.ranges.sort_unstable();
+        self.ranges.dedup_by(|next, last| {
             let overlaps = last.1.is_none_or(|end| next.0 <= end);
             if overlaps && last.1.is_some() && next.1.is_none_or(|end| last.1 < Some(end)) {
                 last.1 = next.1;
@@ -91,9 +91,9 @@ impl<'a> TouchedKeys<'a> {
         if self.keys.contains(kv.key) {
             return true;
         }
-        let after = self.spans.partition_point(|(first, _)| *first <= kv.key);
-        let span = after.checked_sub(1).and_then(|last| self.spans.get(last));
-        if span.is_some_and(|(_, end)| end.is_none_or(|end| kv.key < end)) {
+        let after = self.ranges.partition_point(|(first, _)| *first <= kv.key);
+        let range = after.checked_sub(1).and_then(|last| self.ranges.get(last));
+        if range.is_some_and(|(_, end)| end.is_none_or(|end| kv.key < end)) {
             return true;
         }
         if self.leases.is_empty() {
@@ -122,22 +122,22 @@ mod tests {
     #[test]
     fn a_key_is_asked_for_by_itself_in_a_range_or_by_its_lease() {
         let mut touched = TouchedKeys::default();
-        let span = |key, end| Request::Delete(KeyRange { key, end });
+        let range = |key, end| Request::Delete(KeyRange { key, end });
         for request in [
-            span(b"a", b""),
-            span(b"f", b"h"),
-            span(b"c", b"e"),
-            span(b"d", b"f"),
-            span(b"d", b"e"),
-            span(b"z", b"y"),
-            span(b"x", b"\0"),
-            span(b"y", b"z"),
+            range(b"a", b""),
+            range(b"f", b"h"),
+            range(b"c", b"e"),
+            range(b"d", b"f"),
+            range(b"d", b"e"),
+            range(b"z", b"y"),
+            range(b"x", b"\0"),
+            range(b"y", b"z"),
             Request::Revoke(7),
         ] {
             touched.add(&request);
         }
-        touched.join_spans();
-        assert_eq!(touched.spans, [(&b"c"[..], Some(&b"h"[..])), (b"x", None)]);
+        touched.join_ranges();
+        assert_eq!(touched.ranges, [(&b"c"[..], Some(&b"h"[..])), (b"x", None)]);
         let asked = [b"a", b"c", b"e", b"g", b"x", b"z"];
         assert!(asked.iter().all(|key| touched.has(&kv(*key, 0))));
         let others = [b"aa", b"b0", b"h0", b"w0"];

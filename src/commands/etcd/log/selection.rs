@@ -44,7 +44,7 @@ impl<'a> Selection<'a> {
     /// Returns true if the changes of `key` are listed.
     pub fn has(&self, key: &[u8]) -> bool {
         let has_prefix = self.prefixes.is_empty() || self.prefixes().any(|p| key.starts_with(p));
-        has_prefix && self.is_in_namespace(key) || self.objects.iter().any(|name| name.means(key))
+        has_prefix && self.is_in_namespace(key) || self.objects.iter().any(|name| name.matches(key))
     }
 
     /// Returns true if a change of `keys` may affect a selected key.

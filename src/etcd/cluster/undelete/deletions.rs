@@ -96,8 +96,8 @@ impl<'a> Deletions<'a> {
             // Only these keys are worth decoding in every version.
             let is_marked = |last: &Change<'_>| history.is_marked(key, last.kv.value);
             if changes.iter().any(|one| one.is_tombstone) || changes.last().is_some_and(is_marked) {
-                let spans = spans(history, changes).into_iter();
-                all.extend(spans.filter_map(|span| Deletion::new(history, changes, span)));
+                let ranges = deletion_ranges(history, changes).into_iter();
+                all.extend(ranges.filter_map(|range| Deletion::new(history, changes, range)));
             }
         }
         all.sort_by_key(|deletion| deletion.begin);
@@ -125,8 +125,8 @@ impl<'a> Deletions<'a> {
 }
 
 /// Returns the positions in `changes` that belong to each deletion of their key, oldest first.
-fn spans(history: &History<'_>, changes: &[Change<'_>]) -> Vec<RangeInclusive<usize>> {
-    let mut spans = Vec::new();
+fn deletion_ranges(history: &History<'_>, changes: &[Change<'_>]) -> Vec<RangeInclusive<usize>> {
+    let mut ranges = Vec::new();
     let (mut open, mut is_gone) = (None::<usize>, false);
     for (position, change) in changes.iter().enumerate() {
         let is_marked = history.is_marked(change.kv.key, change.kv.value);
@@ -135,25 +135,28 @@ fn spans(history: &History<'_>, changes: &[Change<'_>]) -> Vec<RangeInclusive<us
         let has_failed = change.is_guess() && is_certain;
         if !change.is_tombstone && (is_gone || !is_marked && !has_failed) {
             let first = open.take().filter(|_| is_gone || is_certain);
-            spans.extend(first.map(|first| first..=position - 1));
+            ranges.extend(first.map(|first| first..=position - 1));
         }
         if change.is_tombstone || is_marked {
             open.get_or_insert(position);
         }
         is_gone = change.is_tombstone;
     }
-    spans.extend(open.map(|first| first..=changes.len() - 1));
-    spans
+    ranges.extend(open.map(|first| first..=changes.len() - 1));
+    ranges
 }
 
 impl<'a> Deletion<'a> {
     fn new(
         history: &History<'a>,
         changes: &[Change<'a>],
-        span: RangeInclusive<usize>,
+        range: RangeInclusive<usize>,
     ) -> Option<Deletion<'a>> {
-        let (first, last) = (*changes.get(*span.start())?, changes.get(*span.end())?);
-        let (before, next) = (changes[..*span.start()].last(), changes.get(span.end() + 1));
+        let (first, last) = (*changes.get(*range.start())?, changes.get(*range.end())?);
+        let (before, next) = (
+            changes[..*range.start()].last(),
+            changes.get(range.end() + 1),
+        );
         let key = first.kv.key;
         let known = [Some(&first), before].into_iter().flatten();
         let value = known
@@ -186,7 +189,7 @@ impl<'a> Deletion<'a> {
             dependents: Vec::new(),
         };
         // `helm uninstall --keep-history` ends with a second write of the record.
-        if last.is_tombstone || span.start() < span.end() && helm::is_record(key) {
+        if last.is_tombstone || range.start() < range.end() && helm::is_record(key) {
             deletion.end = last.revision;
         }
         if let Some(place) = place.filter(|_| !is_bookkeeping) {

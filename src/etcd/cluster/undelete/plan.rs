@@ -55,7 +55,7 @@ pub struct Plan {
 pub struct Location {
     /// The source.
     pub origin: Origin,
-    /// A revision at which the source shows the value; `None` if only its log does.
+    /// A revision at which the source shows the value; `None` if only its WAL does.
     pub revision: Option<i64>,
 }
 

@@ -23,7 +23,7 @@ pub fn resolve(
     let mut objects = Vec::new();
     if let (Some(selector), Some(segment)) = (&selector, last(name)) {
         let keys = history.with_segment(segment).iter().copied();
-        objects.extend(keys.filter(|&key| last(key) == Some(segment) && selector.means(key)));
+        objects.extend(keys.filter(|&key| last(key) == Some(segment) && selector.matches(key)));
     }
     let is_key = !history.changes(name).is_empty();
     let below = history.below(&directory);

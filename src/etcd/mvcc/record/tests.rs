@@ -17,7 +17,7 @@ fn a_record_key_is_a_revision_and_the_mark_of_a_tombstone() {
 }
 
 #[test]
-fn what_is_no_record_key_is_told_apart() {
+fn each_defect_of_a_record_key_has_its_error() {
     let with = |at: usize, byte| {
         let mut bytes = [SAMPLE, b"t"].concat();
         bytes[at] = byte;

@@ -21,7 +21,7 @@ impl<'a> Applier<'a> {
             EntryData::ConfChange(data) => return self.change_members(entry.index, data),
         };
         let request = Request::read(data);
-        let mut request = request.map_err(|wrong| ReplayError::Entry(entry.index, wrong))?;
+        let mut request = request.map_err(|error| ReplayError::Entry(entry.index, error))?;
         if self.assumptions.drops_reads {
             drop_reads(&mut request);
         }
@@ -64,7 +64,7 @@ impl<'a> Applier<'a> {
         let reads = !self.assumptions.drops_reads;
         let [first, latest] = [Patch::First, Patch::Latest].map(|patch| {
             let patch = self.assumptions.patch.unwrap_or(patch);
-            self.objection(data, request, patch, reads)
+            self.refusal(data, request, patch, reads)
         });
         let cause = match (first, latest) {
             (None, None) if !self.reads_unavailable_revision(request) => return true,
@@ -73,9 +73,7 @@ impl<'a> Applier<'a> {
             _ => {
                 let mut writes = request.clone();
                 let is_applied_elsewhere = drop_reads(&mut writes)
-                    && self
-                        .objection(data, &writes, Patch::Latest, false)
-                        .is_none()
+                    && self.refusal(data, &writes, Patch::Latest, false).is_none()
                     && self.would_apply(&writes);
                 is_applied_elsewhere.then_some(Cause::RefusedRead)
             }
@@ -87,7 +85,7 @@ impl<'a> Applier<'a> {
     }
 
     /// Returns the reason for which a patch release refuses the request before it runs.
-    fn objection(
+    fn refusal(
         &self,
         data: &[u8],
         request: &Request<'a>,
@@ -108,7 +106,7 @@ impl<'a> Applier<'a> {
         let caller = Caller::read(data);
         let permits = |access| match access {
             Access::LeaseKeys(lease) => {
-                let may_write = |span| self.auth.permits(&caller, Access::Write(span));
+                let may_write = |range| self.auth.permits(&caller, Access::Write(range));
                 release.trusts_root_with_leases() && self.auth.is_admin(caller.user)
                     // The root role permits every key or none, so one key decides.
                     || self.auth.is_admin(caller.user) && may_write(KeyRange::default())

@@ -102,13 +102,13 @@ impl Auth {
     /// Returns true if the caller has a permission, given that authentication is enabled.
     /// [`Access::LeaseKeys`] needs the root role here; other users are checked key by key.
     pub fn permits(&self, caller: &Caller<'_>, access: Access<'_>) -> bool {
-        let (kind, span) = match access {
+        let (kind, range) = match access {
             Access::Admin | Access::LeaseKeys(_) => return self.is_admin(caller.user),
-            Access::Read(span) => (READ, span),
-            Access::Write(span) => (WRITE, span),
+            Access::Read(range) => (READ, range),
+            Access::Write(range) => (WRITE, range),
         };
         caller.auth_revision >= self.revision
-            && (self.is_admin(caller.user) || self.grants(caller.user, kind, span))
+            && (self.is_admin(caller.user) || self.grants(caller.user, kind, range))
     }
 
     /// Returns true if every release of etcd permits the request in the entry `data`.
@@ -121,21 +121,21 @@ impl Auth {
         !self.is_enabled || required(data, scope).is_ok_and(|all| all.into_iter().all(permits))
     }
 
-    /// Returns true if the union of the user's permissions covers `span`.
-    fn grants(&self, user: &[u8], kind: u64, span: KeyRange<'_>) -> bool {
+    /// Returns true if the union of the user's permissions covers `range`.
+    fn grants(&self, user: &[u8], kind: u64, range: KeyRange<'_>) -> bool {
         let roles = self.users.get(user).into_iter().flat_map(|u| &u.roles);
         let granted = roles.filter_map(|role| self.roles.get(role)).flatten();
         let granted = granted.filter(|p| [kind, READ_WRITE].contains(&p.kind) && p.is_valid());
-        let mut granted = granted.map(Permission::span);
+        let mut granted = granted.map(Permission::range);
         // A range without keys needs permission for its start. (If it is reversed, etcd's search of
         // its interval tree can also miss that permission, depending on the shape of the tree.)
-        if span.end.is_empty() || !span.contains(span.key) {
-            return granted.any(|granted| granted.contains(span.key));
+        if range.end.is_empty() || !range.contains(range.key) {
+            return granted.any(|granted| granted.contains(range.key));
         }
         let mut granted: Vec<_> = granted.collect();
         granted.sort_unstable_by_key(|granted| granted.key);
-        // Each key of `span` below `next` is covered.
-        let mut next = span.key.to_vec();
+        // Each key of `range` below `next` is covered.
+        let mut next = range.key.to_vec();
         for granted in granted {
             if granted.contains(&next) {
                 next = match granted.end {
@@ -143,7 +143,7 @@ impl Auth {
                     [] => [granted.key, &[0]].concat(),
                     end => end.to_vec(),
                 };
-                if !span.contains(&next) {
+                if !range.contains(&next) {
                     return true;
                 }
             }
@@ -163,7 +163,7 @@ impl Auth {
             1200 => Some(self.save_role(name, Vec::new(), buckets)),
             1201 => self.delete_role(name, buckets),
             1203 => self.grant(name, Permission::read(Message(message.bytes(2))), buckets),
-            1204 => self.revoke(name, message.span(2, 3), buckets),
+            1204 => self.revoke(name, message.key_range(2, 3), buckets),
             _ => None,
         };
         if is_changed == Some(true) {
@@ -263,7 +263,7 @@ impl Auth {
         let mut permissions = self.roles.get(role).filter(|_| new.is_valid())?.clone();
         // etcd updates only the first permission with the key, and otherwise adds a duplicate.
         let first = permissions.iter_mut().find(|old| old.key >= new.key);
-        match first.filter(|old| old.span() == new.span()) {
+        match first.filter(|old| old.range() == new.range()) {
             Some(old) => old.kind = new.kind,
             None => permissions.push(new),
         }
@@ -271,9 +271,9 @@ impl Auth {
         Some(self.save_role(role, permissions, buckets))
     }
 
-    fn revoke(&mut self, role: &[u8], span: KeyRange<'_>, buckets: &mut Buckets) -> Option<bool> {
+    fn revoke(&mut self, role: &[u8], range: KeyRange<'_>, buckets: &mut Buckets) -> Option<bool> {
         let before = self.roles.get(role)?;
-        let kept = before.iter().filter(|old| old.span() != span);
+        let kept = before.iter().filter(|old| old.range() != range);
         let kept: Vec<_> = kept.cloned().collect();
         (kept.len() < before.len()).then(|| self.save_role(role, kept, buckets))
     }
@@ -366,7 +366,7 @@ impl Permission {
         permission
     }
 
-    fn span(&self) -> KeyRange<'_> {
+    fn range(&self) -> KeyRange<'_> {
         KeyRange {
             key: &self.key,
             end: &self.end,
@@ -375,7 +375,7 @@ impl Permission {
 
     /// Returns true if the range holds at least one key.
     fn is_valid(&self) -> bool {
-        !self.key.is_empty() && self.span().contains(&self.key)
+        !self.key.is_empty() && self.range().contains(&self.key)
     }
 }
 

@@ -92,9 +92,9 @@ fn put<'a>(put: Message<'a>, checks_options: bool, needs: &mut Vec<Access<'a>>) 
 
 /// DeleteRangeRequest {1 key, 2 range_end, 3 prev_kv}.
 fn delete<'a>(delete: Message<'a>, needs: &mut Vec<Access<'a>>) {
-    needs.push(Access::Write(delete.span(1, 2)));
+    needs.push(Access::Write(delete.key_range(1, 2)));
     if delete.number(3) != 0 {
-        needs.push(Access::Read(delete.span(1, 2)));
+        needs.push(Access::Read(delete.key_range(1, 2)));
     }
 }
 
@@ -107,7 +107,7 @@ fn transaction<'a>(
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            1 => needs.push(Access::Read(Message(field.bytes()?).span(3, 64))),
+            1 => needs.push(Access::Read(Message(field.bytes()?).key_range(3, 64))),
             2 | 3 => operation(field.bytes()?, scope, needs)?,
             _ => {}
         }
@@ -124,7 +124,7 @@ fn operation<'a>(
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            1 if scope.reads => needs.push(Access::Read(Message(field.bytes()?).span(1, 2))),
+            1 if scope.reads => needs.push(Access::Read(Message(field.bytes()?).key_range(1, 2))),
             2 => put(Message(field.bytes()?), scope.whole_transaction, needs),
             3 => delete(Message(field.bytes()?), needs),
             4 if scope.whole_transaction => {

@@ -83,7 +83,7 @@ fn request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
     };
     Ok(match field.number {
         4 => Request::Put(put(field.bytes()?)?),
-        5 => Request::Delete(span(field.bytes()?, 2)?),
+        5 => Request::Delete(key_range(field.bytes()?, 2)?),
         6 => Request::Transaction(transaction(field.bytes()?, MAX_DEPTH)?),
         7 => Request::Compact(numbers([1, 0, 0])?[0].cast_signed()),
         8 => {
@@ -146,17 +146,17 @@ fn put(data: &[u8]) -> Result<Put<'_>, WireError> {
 }
 
 /// Parses `key` (field 1) and `range_end` (field `end`) of a message.
-fn span(data: &[u8], end: u32) -> Result<KeyRange<'_>, WireError> {
-    let mut span = KeyRange::default();
+fn key_range(data: &[u8], end: u32) -> Result<KeyRange<'_>, WireError> {
+    let mut range = KeyRange::default();
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            1 => span.key = field.bytes()?,
-            number if number == end => span.end = field.bytes()?,
+            1 => range.key = field.bytes()?,
+            number if number == end => range.end = field.bytes()?,
             _ => {}
         }
     }
-    Ok(span)
+    Ok(range)
 }
 
 fn transaction(data: &[u8], depth: usize) -> Result<Txn<'_>, RequestError> {
@@ -185,7 +185,7 @@ fn operation(data: &[u8], depth: usize) -> Result<Option<Operation<'_>>, Request
         match field.number {
             1 => last = Some(Operation::Read(revision_read(field.bytes()?)?)),
             2 => last = Some(Operation::Put(put(field.bytes()?)?)),
-            3 => last = Some(Operation::Delete(span(field.bytes()?, 2)?)),
+            3 => last = Some(Operation::Delete(key_range(field.bytes()?, 2)?)),
             4 => last = Some(Operation::Transaction(transaction(field.bytes()?, depth)?)),
             _ => {}
         }
