@@ -133,8 +133,7 @@ impl<'a> Requests<'a> {
 /// `auth` has the users after that entry, and no alarm is active then.
 pub fn certain_puts<'a>(wal: &Wal<'a>, last: u64, auth: &Auth) -> HashMap<&'a [u8], &'a [u8]> {
     let mut certain = HashMap::new();
-    // Entries before a snapshot from the leader may never have been committed.
-    let superseded = wal.superseded_after(0).map_or(0, |_| wal.snapshot);
+    let superseded = wal.last_superseded();
     for entry in wal
         .after(superseded)
         .take_while(|entry| entry.index <= last)

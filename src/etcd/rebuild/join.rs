@@ -293,7 +293,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             Request::Grant { .. } => self.inputs.may_have_alarm,
             _ => self.inputs.may_have_alarm || self.inputs.may_have_auth,
         };
-        if may_be_refused && self.timeline.wrote(self.step) != Some(true) {
+        if may_be_refused && self.timeline.wrote(self.step) != Answer::Yes {
             Answer::likely(!self.alarms.refuse(request))
         } else {
             Answer::Yes
@@ -303,7 +303,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     fn transaction(&mut self, txn: &Txn<'a>, is_admitted: Answer, anchor: Option<Put<'a>>) {
         txn.visit_keys(&mut |range| self.keys.catch_up(range, &self.now));
         let given = Given {
-            has_written: self.timeline.wrote(self.step) == Some(true),
+            has_written: self.timeline.wrote(self.step) == Answer::Yes,
             put: anchor,
         };
         let evaluation = evaluate(txn, self, given);
@@ -390,11 +390,11 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     /// Tells the timeline whether the current step writes. Returns false if it certainly does not.
     fn may_write(&mut self, writes: Answer) -> bool {
         if writes.is_certain() {
-            self.timeline.set_wrote(self.step, writes.guess());
+            self.timeline.set_wrote(self.step, writes);
             self.timeline.count_step(self.step);
         }
         writes == Answer::Yes
-            || writes != Answer::No && self.timeline.wrote(self.step) != Some(false)
+            || writes != Answer::No && self.timeline.wrote(self.step) != Answer::No
     }
 
     /// Puts a key, or deletes the keys of `range`. The keys have caught up.

@@ -103,8 +103,7 @@ impl<'a> Steps<'a> {
 
     fn extended(self, wal: &Wal<'a>, last: u64) -> Steps<'a> {
         let mut all = self;
-        // Entries before a snapshot from the leader may never have been committed.
-        let superseded = wal.superseded_after(0).map_or(0, |_| wal.snapshot);
+        let superseded = wal.last_superseded();
         let skipped = superseded.max(all.previous.unwrap_or(0));
         let entries = wal.all_entries().skip_while(|entry| entry.index <= skipped);
         for entry in entries.take_while(|entry| entry.index <= last) {

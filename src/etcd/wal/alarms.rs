@@ -23,11 +23,12 @@ impl Alarms {
 
     /// Activates or disarms an alarm.
     pub fn set(&mut self, on: bool, member: u64, kind: u64, buckets: &mut Buckets) {
-        let is_new = match on {
-            true => self.on.insert((member, kind)),
-            false => self.on.remove(&(member, kind)),
+        let has_changed = if on {
+            self.on.insert((member, kind))
+        } else {
+            self.on.remove(&(member, kind))
         };
-        if is_new {
+        if has_changed {
             let mut key = Vec::new();
             if member != 0 {
                 put_number(&mut key, 1, member);

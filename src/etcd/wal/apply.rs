@@ -173,52 +173,55 @@ impl<'a> Applier<'a> {
     /// Executes the actions in one revision.
     fn change(&mut self, actions: impl IntoIterator<Item = Action<'a>>) -> Result<(), ReplayError> {
         let main = self.revision.checked_add(1).ok_or(ReplayError::Exhausted)?;
-        let mut sub = 0;
+        let mut next = Revision::first_of(main);
         for action in actions {
             match action {
-                Action::Put(put) => self.put(&put, main, &mut sub)?,
-                Action::Delete(range) => self.delete(range, main, &mut sub),
+                Action::Put(put) => self.put(&put, &mut next)?,
+                Action::Delete(range) => self.delete(range, &mut next),
                 Action::Read(_) => {}
             }
         }
-        if sub > 0 {
+        if next.sub > 0 {
             self.revision = main;
         }
         Ok(())
     }
 
-    fn put(&mut self, put: &Put<'a>, main: i64, sub: &mut i64) -> Result<(), ReplayError> {
+    /// Appends the record of `put` at the revision `next`, and advances that.
+    fn put(&mut self, put: &Put<'a>, next: &mut Revision) -> Result<(), ReplayError> {
         let before = self.keys.get(put.key);
         if before.is_some_and(|kv| kv.version == i64::MAX) {
             return Err(ReplayError::Exhausted);
         }
-        let kv = record_of_put(put, before, main);
+        let kv = record_of_put(put, before, next.main);
         if let Some(keys) = self.attached.get_mut(&kv.lease) {
             keys.insert(kv.key);
         }
-        self.append(false, kv, main, sub);
+        let record_key = RecordKey {
+            revision: *next,
+            is_tombstone: false,
+        };
+        self.records.push((record_key, kv));
+        next.sub += 1;
         self.keys.set(kv.key, Some(kv));
         Ok(())
     }
 
-    fn delete(&mut self, range: KeyRange<'a>, main: i64, sub: &mut i64) {
+    /// Appends a tombstone for each live key of `range`, from the revision `next` on.
+    fn delete(&mut self, range: KeyRange<'a>, next: &mut Revision) {
         let found: Vec<_> = self.keys.range(range).map(|kv| kv.key).collect();
         for key in found {
-            self.append(true, KeyValue::tombstone(key), main, sub);
+            let record_key = RecordKey {
+                revision: *next,
+                is_tombstone: true,
+            };
+            self.records.push((record_key, KeyValue::tombstone(key)));
+            next.sub += 1;
             self.keys.set(key, None);
         }
     }
 
-    fn append(&mut self, is_tombstone: bool, kv: KeyValue<'a>, main: i64, sub: &mut i64) {
-        let revision = Revision { main, sub: *sub };
-        let key = RecordKey {
-            revision,
-            is_tombstone,
-        };
-        self.records.push((key, kv));
-        *sub += 1;
-    }
-
+    /// Schedules a compaction. Returns false if etcd refuses it.
     fn compact(&mut self, revision: i64) -> bool {
         if revision <= self.compacted || revision > self.revision {
             return false;
@@ -237,6 +240,7 @@ impl<'a> Applier<'a> {
         keys.map(|key| KeyRange::one(key))
     }
 
+    /// Deletes a lease and its keys. Returns false if there is no such lease.
     fn revoke(&mut self, lease: i64) -> Result<bool, ReplayError> {
         if self.has_lease(lease) == Answer::No {
             return Ok(false);

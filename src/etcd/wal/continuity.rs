@@ -12,6 +12,7 @@
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashSet};
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use super::answer::Answer;
 use super::apply::auth::Auth;
@@ -124,7 +125,7 @@ pub fn check(base: &Snapshot, index: &Index, wal: &Wal<'_>) -> Result<Continuity
     if Auth::read(base).is_unused() && has_earlier_user(wal, applied) {
         return Err(Mismatch::Users);
     }
-    Walk::new(base, index, &cluster, wal).run(wal, (first, applied))
+    Walk::new(base, index, &cluster, wal).run(wal, first..=applied)
 }
 
 /// Returns true if a request after `applied` has a user who was not added after `applied`.
@@ -208,10 +209,10 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn run(mut self, wal: &Wal<'a>, (first, applied): (u64, u64)) -> Result<Continuity, Mismatch> {
+    fn run(mut self, wal: &Wal<'a>, indexes: RangeInclusive<u64>) -> Result<Continuity, Mismatch> {
         let newest = self.recent.last().and_then(|&(_, key)| self.live(key));
         let (mut has_newest, mut update) = (false, None);
-        for entry in (first..=applied).rev().filter_map(|index| wal.entry(index)) {
+        for entry in indexes.rev().filter_map(|index| wal.entry(index)) {
             let EntryData::Request(data) = entry.content else {
                 continue;
             };
@@ -314,8 +315,12 @@ impl<'a> Walk<'a> {
 
     fn note_changes(&mut self, transaction: &Txn<'a>) {
         transaction.visit(&mut |operation| match operation {
-            Operation::Put(put) => drop(self.put.insert(put.key)),
-            Operation::Delete(KeyRange { key, end: [] }) => drop(self.deleted.insert(key)),
+            Operation::Put(put) => {
+                self.put.insert(put.key);
+            }
+            Operation::Delete(KeyRange { key, end: [] }) => {
+                self.deleted.insert(key);
+            }
             Operation::Delete(range) if !self.ranges.contains(range) => self.ranges.push(*range),
             _ => {}
         });

@@ -59,7 +59,10 @@ impl HardState {
 
 impl<'a> RaftEntry<'a> {
     pub(super) fn read(data: &'a [u8]) -> Result<RaftEntry<'a>, WireError> {
-        let (mut kind, mut term, mut index, mut content) = (0, 0, 0, &[][..]);
+        let mut kind = 0;
+        let mut term = 0;
+        let mut index = 0;
+        let mut content: &[u8] = &[];
         for field in Fields::new(data) {
             let field = field?;
             match field.number {
@@ -87,7 +90,7 @@ impl<'a> RaftEntry<'a> {
 }
 
 /// Parses fields 1 to `N` of a message as varints.
-fn numbers<const N: usize>(data: &[u8]) -> Result<[u64; N], WireError> {
+pub(super) fn numbers<const N: usize>(data: &[u8]) -> Result<[u64; N], WireError> {
     let mut numbers = [0; N];
     for field in Fields::new(data) {
         let field = field?;

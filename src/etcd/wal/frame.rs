@@ -90,10 +90,8 @@ pub enum FrameError {
 pub(super) fn read(file: &[u8], at: usize) -> Option<Result<WalRecord<'_>, FrameError>> {
     let rest = file.get(at..).filter(|rest| !rest.is_empty())?;
     let Some((head, rest)) = rest.split_first_chunk::<UNIT>() else {
-        return rest
-            .iter()
-            .any(|&b| b != 0)
-            .then_some(Err(FrameError::Truncated));
+        let has_data = rest.iter().any(|&byte| byte != 0);
+        return has_data.then_some(Err(FrameError::Truncated));
     };
     let head = u64::from_le_bytes(*head);
     if head == 0 {
@@ -139,7 +137,10 @@ pub(super) fn read_canonical(file: &[u8], at: usize) -> Option<WalRecord<'_>> {
     let message = padded.get(..padded.len().checked_sub(padding)?)?;
     let numbers = Fields::new(message).take(4);
     let numbers = numbers.map(|field| field.map_or(0, |field| field.number));
-    numbers.eq([1, 2, 3]).then(|| parse(message, next).ok())?
+    if !numbers.eq([1, 2, 3]) {
+        return None;
+    }
+    parse(message, next).ok()
 }
 
 /// Returns true if the file ends inside the record at `at`, whose length field agrees with the
@@ -160,7 +161,9 @@ pub(super) fn is_cut(file: &[u8], at: usize) -> bool {
 }
 
 fn parse(message: &[u8], next: usize) -> Result<WalRecord<'_>, FrameError> {
-    let (mut kind, mut checksum, mut data) = (0, 0, &[][..]);
+    let mut kind = 0;
+    let mut checksum = 0;
+    let mut data: &[u8] = &[];
     for field in Fields::new(message) {
         let field = field?;
         match field.number {

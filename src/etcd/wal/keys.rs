@@ -39,6 +39,11 @@ impl<'a> LiveKeys<'a> {
         self.index.get(self.base, position)
     }
 
+    /// Returns the position in the index of the first key that is not below `key`.
+    fn first_from(&self, key: &[u8]) -> usize {
+        self.index.find(self.base, key).unwrap_or_else(|at| at)
+    }
+
     pub fn set(&mut self, key: &'a [u8], state: Option<KeyValue<'a>>) {
         self.changed.insert(key, state);
     }
@@ -46,32 +51,28 @@ impl<'a> LiveKeys<'a> {
     /// Iterates over the live keys in a range, in order.
     pub fn range(&self, range: KeyRange<'_>) -> impl Iterator<Item = KeyValue<'a>> + '_ {
         let KeyRange { key: start, end } = range;
-        let one = end.is_empty().then(|| self.get(start)).flatten();
-        // A single key or a reversed range leaves an empty range below.
-        let is_open = end == b"\0";
-        let end = if end.is_empty() || !is_open && end < start {
+        let one = if end.is_empty() {
+            self.get(start)
+        } else {
+            None
+        };
+        let is_unbounded = end == b"\0";
+        // A single key or a reversed range leaves nothing to merge.
+        let end = if end.is_empty() || !is_unbounded && end < start {
             start
         } else {
             end
         };
-        let upper = match is_open {
-            true => Bound::Unbounded,
-            false => Bound::Excluded(end),
+        let (upper, last) = if is_unbounded {
+            (Bound::Unbounded, self.index.len())
+        } else {
+            (Bound::Excluded(end), self.first_from(end))
         };
         let changed = self
             .changed
             .range::<[u8], _>((Bound::Included(start), upper));
         let mut changed = changed.map(|(&key, &state)| (key, state)).peekable();
-        let first = match self.index.find(self.base, start) {
-            Ok(position) | Err(position) => position,
-        };
-        let last = match is_open {
-            true => self.index.len(),
-            false => match self.index.find(self.base, end) {
-                Ok(position) | Err(position) => position,
-            },
-        };
-        let stored = (first..last).filter_map(|position| self.read(position));
+        let stored = (self.first_from(start)..last).filter_map(|position| self.read(position));
         let mut stored = stored.peekable();
         let merged = std::iter::from_fn(move || {
             loop {
@@ -80,7 +81,10 @@ impl<'a> LiveKeys<'a> {
                 };
                 match stored.peek() {
                     Some(kv) if kv.key < key => return stored.next(),
-                    Some(kv) if kv.key == key => drop(stored.next()),
+                    // The change replaces the stored key.
+                    Some(kv) if kv.key == key => {
+                        stored.next();
+                    }
                     _ => {}
                 }
                 changed.next();

@@ -157,7 +157,8 @@ impl<'a> Wal<'a> {
             self.add_damage(number, 0..0, FrameError::Empty, u64::MAX);
             *checksum = None;
         }
-        let (mut at, mut committed) = (0, None);
+        let mut at = 0;
+        let mut committed = None;
         while at < search.end {
             let error = match self.read_record(number, at, checksum) {
                 Ok(next) => {
@@ -171,12 +172,7 @@ impl<'a> Wal<'a> {
                 let index = self.hard_state.commit;
                 (index, self.term(index).unwrap_or(0))
             });
-            // Any number of entries may be missing between two segments.
-            let last = self.runs.last().and_then(|run| run.locations.last());
-            let is_here = last.is_some_and(|last| last.segment as usize == number);
-            let highest = self.unread_up_to().or(self.runs.last().map(Run::last));
-            let highest = highest.filter(|_| is_here);
-            let highest = highest.map_or(u64::MAX, |last| last.max(self.snapshot));
+            let highest = self.highest_index_before(number);
             let found = search.after(at, |record| {
                 let most_entries = (record.next - at) / UNIT;
                 can_follow(
@@ -185,7 +181,7 @@ impl<'a> Wal<'a> {
                     term,
                 )
             });
-            let end = found.map_or(search.end, |(next, _)| next);
+            let end = found.map_or(search.end, |next| next.at);
             let is_last = found.is_none() && number + 1 == self.segments.len();
             self.add_damage(number, at..end, error, search.most_entries(at, end));
             if let Some(damage) = self.damage.last_mut() {
@@ -194,8 +190,24 @@ impl<'a> Wal<'a> {
                 let ends_segment = frame::extent(file, at).is_none_or(|next| next >= search.end);
                 damage.is_torn = is_last && damage.looks_torn && ends_segment;
             }
-            (at, *checksum) = (end, found.map(|(_, checksum)| checksum));
+            at = end;
+            *checksum = found.map(|next| next.checksum_before);
         }
+    }
+
+    /// Returns an upper bound for the index of the last entry before a damaged place in `segment`.
+    fn highest_index_before(&self, segment: usize) -> u64 {
+        // Any number of entries may be missing between two segments.
+        let is_in_segment = |last: &Location| last.segment as usize == segment;
+        if !self.last_location().is_some_and(is_in_segment) {
+            return u64::MAX;
+        }
+        let highest = self.unread_up_to().or(self.runs.last().map(Run::last));
+        highest.map_or(u64::MAX, |last| last.max(self.snapshot))
+    }
+
+    fn last_location(&self) -> Option<&Location> {
+        self.runs.last()?.locations.last()
     }
 
     /// Verifies and adds the record at `at`. Returns the offset of the next one.
@@ -228,7 +240,7 @@ impl<'a> Wal<'a> {
             looks_torn: false,
             is_torn: false,
         });
-        let last = self.runs.last().and_then(|run| run.locations.last());
+        let last = self.last_location();
         self.has_unknown_start |= last.is_none_or(|last| last.term <= 1);
         let unread = self.unread.get_or_insert(Unread {
             entries: 0,
@@ -283,7 +295,7 @@ impl<'a> Wal<'a> {
         self.truncate(entry.index);
         // A new leader may have replaced uncommitted entries with those that are unreadable.
         if let Some(unread) = unread.filter(|unread| unread.entries > 0)
-            && let Some(last) = self.runs.last().and_then(|run| run.locations.last())
+            && let Some(last) = self.last_location()
             && last.term != entry.term
         {
             self.truncate(unread.commit_before.saturating_add(1));
@@ -291,7 +303,8 @@ impl<'a> Wal<'a> {
         let runs = Arc::make_mut(&mut self.runs);
         match runs.last_mut() {
             Some(run) if run.last().checked_add(1) == Some(entry.index) => {
-                return run.locations.push(location);
+                run.locations.push(location);
+                return;
             }
             _ if unread.is_none() => runs.clear(),
             _ => {}
@@ -392,7 +405,7 @@ impl<'a> Wal<'a> {
 
     /// Returns the last readable entry, of whichever run.
     pub fn last_entry(&self) -> Option<RaftEntry<'a>> {
-        self.entry_at(self.runs.last()?.locations.last()?)
+        self.entry_at(self.last_location()?)
     }
 
     /// Returns the highest index that damage after the last readable entry may have destroyed, or
@@ -414,10 +427,8 @@ impl<'a> Wal<'a> {
     pub fn entry(&self, index: u64) -> Option<RaftEntry<'a>> {
         let candidates = self.runs.partition_point(|run| run.first <= index);
         let run = self.runs.get(candidates.checked_sub(1)?)?;
-        self.entry_at(
-            run.locations
-                .get(usize::try_from(index - run.first).ok()?)?,
-        )
+        let position = usize::try_from(index - run.first).ok()?;
+        self.entry_at(run.locations.get(position)?)
     }
 
     fn entry_at(&self, location: &Location) -> Option<RaftEntry<'a>> {

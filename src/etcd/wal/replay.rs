@@ -71,6 +71,13 @@ pub struct ReplayLimit {
     pub revision: Option<i64>,
 }
 
+/// The raft index and the term of an entry.
+#[derive(Clone, Copy)]
+struct EntryId {
+    index: u64,
+    term: u64,
+}
+
 /// Indexes only the keys of `base` that [`replay`] needs. Sorting all keys would take longer than
 /// the replay itself.
 ///
@@ -114,7 +121,10 @@ pub fn replay_assuming<'a>(
     let mut state = Applier::new(base, index, &cluster);
     state.assumptions = assumptions;
     state.members = raft::membership(&cluster, wal, applied);
-    let mut last = (applied, cluster.term.unwrap_or(0));
+    let mut last = EntryId {
+        index: applied,
+        term: cluster.term.unwrap_or(0),
+    };
     if let Some(run) = wal.range().filter(|run| run.last > applied) {
         if index.damaged() > 0 {
             return Err(ReplayError::Damaged(index.damaged()));
@@ -133,7 +143,10 @@ pub fn replay_assuming<'a>(
                 break;
             }
             state.apply(&entry)?;
-            last = (entry.index, entry.term);
+            last = EntryId {
+                index: entry.index,
+                term: entry.term,
+            };
         }
     }
     let mut blocking = state.ambiguities.iter();
@@ -143,12 +156,12 @@ pub fn replay_assuming<'a>(
         return Err(ReplayError::Ambiguous(first));
     }
     // etcd 3.4 can take a raft snapshot beyond its `consistent_index`.
-    raft::correct(&mut state.members, wal, last.0, state.minor);
+    raft::correct(&mut state.members, wal, last.index, state.minor);
     let stored = Membership::of_database(&cluster);
     state.members.save(&stored, &mut state.buckets);
     set_consistent_index(&mut state, applied, last);
     let is_at_revision = until.revision.is_some_and(|last| state.revision >= last);
-    let skipped = wal.after(last.0).take_while(|_| !is_at_revision);
+    let skipped = wal.after(last.index).take_while(|_| !is_at_revision);
     let uncommitted = skipped.filter(carries_request).count() as u64;
     Ok(Replayed {
         base,
@@ -157,7 +170,7 @@ pub fn replay_assuming<'a>(
         revision_before: index.revision(),
         revision: state.revision,
         applied_before: applied,
-        applied: last.0,
+        applied: last.index,
         refused: state.refused,
         uncommitted,
         ambiguities: state.ambiguities,
@@ -183,25 +196,20 @@ pub fn replay_cluster_state(base: &Snapshot, wal: &Wal<'_>, last: u64) -> Cluste
     let cluster = Cluster::read(base);
     let applied = cluster.consistent_index.unwrap_or(0);
     let mut state = Applier::new(base, &index, &cluster);
-    let mut end = (applied, cluster.term.unwrap_or(0));
+    let mut end = EntryId {
+        index: applied,
+        term: cluster.term.unwrap_or(0),
+    };
     let mut left_out = Vec::new();
-    for entry in wal
-        .all_entries()
-        .filter(|entry| entry.index > applied && entry.index <= last)
-    {
-        end = (entry.index, entry.term);
-        let is_cluster_state = match entry.content {
-            EntryData::ConfChange(_) => true,
-            EntryData::Request(data) => matches!(
-                Request::read(data),
-                Ok(Request::V2 { .. }
-                    | Request::ClusterVersion(_)
-                    | Request::Member(_)
-                    | Request::Alarm { .. }
-                    | Request::Auth(_))
-            ),
+    let is_unapplied = |entry: &RaftEntry<'_>| entry.index > applied && entry.index <= last;
+    for entry in wal.all_entries().filter(is_unapplied) {
+        end = EntryId {
+            index: entry.index,
+            term: entry.term,
         };
-        if is_cluster_state && let Err(e) = state.apply(&entry) {
+        if changes_cluster_state(&entry)
+            && let Err(e) = state.apply(&entry)
+        {
             left_out.push(e);
         }
     }
@@ -212,12 +220,27 @@ pub fn replay_cluster_state(base: &Snapshot, wal: &Wal<'_>, last: u64) -> Cluste
             log::warn!("{first}. The entry and {} more were left out", rest.len())
         }
     }
-    raft::correct(&mut state.members, wal, end.0, state.minor);
+    raft::correct(&mut state.members, wal, end.index, state.minor);
     state
         .members
         .save(&Membership::of_database(&cluster), &mut state.buckets);
     set_consistent_index(&mut state, applied, end);
     ClusterChanges(state.buckets)
+}
+
+/// Returns true if `entry` changes members, the cluster version, alarms or the auth store.
+fn changes_cluster_state(entry: &RaftEntry<'_>) -> bool {
+    match entry.content {
+        EntryData::ConfChange(_) => true,
+        EntryData::Request(data) => matches!(
+            Request::read(data),
+            Ok(Request::V2 { .. }
+                | Request::ClusterVersion(_)
+                | Request::Member(_)
+                | Request::Alarm { .. }
+                | Request::Auth(_))
+        ),
+    }
 }
 
 fn carries_request(entry: &RaftEntry<'_>) -> bool {
@@ -228,14 +251,14 @@ fn carries_request(entry: &RaftEntry<'_>) -> bool {
 }
 
 /// Updates the consistent index and, if the database has one, the term.
-fn set_consistent_index(state: &mut Applier<'_>, applied: u64, (index, term): (u64, u64)) {
-    if index == applied {
+fn set_consistent_index(state: &mut Applier<'_>, applied: u64, last: EntryId) {
+    if last.index == applied {
         return;
     }
     let number = |number: u64| Some(number.to_be_bytes().to_vec());
     let buckets = &mut state.buckets;
-    buckets.set(META_BUCKET, CONSISTENT_INDEX, number(index));
+    buckets.set(META_BUCKET, CONSISTENT_INDEX, number(last.index));
     if buckets.get(state.base, META_BUCKET, TERM).is_some() {
-        buckets.set(META_BUCKET, TERM, number(term));
+        buckets.set(META_BUCKET, TERM, number(last.term));
     }
 }

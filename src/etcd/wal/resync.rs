@@ -20,6 +20,15 @@ pub(super) struct Search<'a> {
     budget: usize,
 }
 
+/// A record at which reading can continue.
+#[derive(Clone, Copy)]
+pub(super) struct Resume {
+    /// The offset of the record.
+    pub at: usize,
+    /// The rolling CRC before the record.
+    pub checksum_before: u32,
+}
+
 impl<'a> Search<'a> {
     /// Prepares the search. `file` is known to have only zeros from `written` on.
     pub fn new(file: &'a [u8], written: usize) -> Search<'a> {
@@ -30,13 +39,12 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns the offset of the first verified record after the damage at `damaged` that
-    /// `is_plausible` accepts, and the CRC before that record.
+    /// Returns the first verified record after the damage at `damaged` that `is_plausible` accepts.
     pub fn after(
         &mut self,
         damaged: usize,
         is_plausible: impl Fn(&WalRecord<'a>) -> bool,
-    ) -> Option<(usize, u32)> {
+    ) -> Option<Resume> {
         // All later bytes are the value of that record, which can hold a piece of another WAL.
         if frame::is_cut(self.file, damaged) {
             return None;
@@ -57,7 +65,10 @@ impl<'a> Search<'a> {
                 self.budget = self.budget.checked_sub(second.data.len())?;
                 let checksum = crc32c::crc32c_append(first.checksum, second.data);
                 if checksum == second.checksum && is_plausible(&second) {
-                    return Some((first.next, first.checksum));
+                    return Some(Resume {
+                        at: first.next,
+                        checksum_before: first.checksum,
+                    });
                 }
             }
             // A value can hold a piece of another WAL, so the damaged record is not searched.

@@ -5,6 +5,8 @@
 
 use std::mem;
 
+use super::answer::Answer;
+
 /// A number that is known to lie in `min..=max`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Interval {
@@ -51,11 +53,15 @@ impl Interval {
 }
 
 /// Everything that has been proved about the revisions of the steps.
+///
+/// Bounds only narrow, and an answer never changes once it is certain. So if every conclusion that
+/// a caller adds is true, the true revisions stay within the bounds, in whichever order the
+/// conclusions come. A contradiction shows that one of them was false.
 pub struct Timeline {
     /// The revision at each position.
     revisions: Vec<Interval>,
-    /// For each step, true if it created a revision; `None` while that is unknown.
-    wrote: Vec<Option<bool>>,
+    /// For each step, the answer to whether it created a revision. It is never a guess.
+    wrote: Vec<Answer>,
     /// For each step, the most revisions that it can create.
     limits: Vec<u32>,
     is_consistent: bool,
@@ -74,13 +80,14 @@ impl Timeline {
     /// Creates a timeline with no revision above `max`. Each step creates at most as many revisions
     /// as its limit: more than one if it stands for several unreadable entries.
     pub fn open(limits: Vec<u32>, max: i64) -> Timeline {
+        let wrote = limits.iter().map(|&limit| match limit {
+            0 => Answer::No,
+            _ => Answer::UNKNOWN,
+        });
         Timeline {
             // An empty etcd is at revision 1.
             revisions: vec![Interval { min: 1, max }; limits.len() + 1],
-            wrote: limits
-                .iter()
-                .map(|&limit| (limit == 0).then_some(false))
-                .collect(),
+            wrote: wrote.collect(),
             limits,
             is_consistent: true,
             has_progress: false,
@@ -105,7 +112,8 @@ impl Timeline {
         }
     }
 
-    pub fn wrote(&self, step: usize) -> Option<bool> {
+    /// Answers whether `step` created a revision.
+    pub fn wrote(&self, step: usize) -> Answer {
         self.wrote[step]
     }
 
@@ -119,6 +127,7 @@ impl Timeline {
         mem::take(&mut self.has_progress)
     }
 
+    /// Raises the lower bound at `position`. A contradiction leaves the bounds as they are.
     pub fn at_least(&mut self, position: usize, revision: i64) {
         let known = &mut self.revisions[position];
         if revision > known.max {
@@ -129,6 +138,7 @@ impl Timeline {
         }
     }
 
+    /// Lowers the upper bound at `position`. A contradiction leaves the bounds as they are.
     pub fn at_most(&mut self, position: usize, revision: i64) {
         let known = &mut self.revisions[position];
         if revision < known.min {
@@ -139,13 +149,14 @@ impl Timeline {
         }
     }
 
-    pub fn set_wrote(&mut self, step: usize, wrote: bool) {
-        match self.wrote[step] {
-            Some(known) => self.is_consistent &= known == wrote,
-            None => {
-                self.wrote[step] = Some(wrote);
-                self.has_progress = true;
-            }
+    /// Records whether `step` created a revision. `wrote` must be certain.
+    pub fn set_wrote(&mut self, step: usize, wrote: Answer) {
+        let known = &mut self.wrote[step];
+        if known.is_certain() {
+            self.is_consistent &= *known == wrote;
+        } else {
+            *known = wrote;
+            self.has_progress = true;
         }
     }
 
@@ -161,12 +172,13 @@ impl Timeline {
     pub fn count_step(&mut self, step: usize) {
         let (before, after) = (self.at(step), self.at(step + 1));
         if before.max < after.min {
-            self.set_wrote(step, true);
+            self.set_wrote(step, Answer::Yes);
         } else if after.max <= before.min {
-            self.set_wrote(step, false);
+            self.set_wrote(step, Answer::No);
         }
-        let least = i64::from(self.wrote(step) == Some(true));
-        let most = i64::from(self.wrote(step) != Some(false)) * i64::from(self.limits[step]);
+        // The step adds between `least` and `most` to the revision.
+        let least = i64::from(self.wrote(step) == Answer::Yes);
+        let most = i64::from(self.wrote(step) != Answer::No) * i64::from(self.limits[step]);
         self.at_least(step + 1, before.min.saturating_add(least));
         self.at_most(step + 1, before.max.saturating_add(most));
         self.at_least(step, after.min - most);

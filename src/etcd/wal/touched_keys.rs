@@ -12,14 +12,20 @@ use crate::etcd::mvcc::record::KeyValue;
 #[derive(Default)]
 pub(super) struct TouchedKeys<'a> {
     keys: HashSet<&'a [u8]>,
-    /// Key ranges with an exclusive end; `None` is unbounded. After `join_ranges` they are sorted
-    /// and disjoint.
-    ranges: Vec<(&'a [u8], Option<&'a [u8]>)>,
+    /// After `join_ranges` these are sorted and disjoint.
+    ranges: Vec<TouchedRange<'a>>,
     /// The leases whose keys matter: those that are revoked, and those that a user attaches a key
     /// to, which needs permission for their other keys.
     pub leases: HashSet<i64>,
     /// The keys that were seen with one of these leases.
     leased: HashSet<Vec<u8>>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct TouchedRange<'a> {
+    start: &'a [u8],
+    /// Exclusive; `None` is unbounded.
+    end: Option<&'a [u8]>,
 }
 
 impl<'a> TouchedKeys<'a> {
@@ -43,19 +49,25 @@ impl<'a> TouchedKeys<'a> {
 
     fn add(&mut self, request: &Request<'a>) {
         match request {
-            Request::Put(put) => drop(self.keys.insert(put.key)),
+            Request::Put(put) => {
+                self.keys.insert(put.key);
+            }
             Request::Delete(range) => self.add_range(*range),
             Request::Transaction(transaction) => {
                 transaction.visit_keys(&mut |keys| self.add_range(keys))
             }
-            Request::Revoke(lease) => drop(self.leases.insert(*lease)),
+            Request::Revoke(lease) => {
+                self.leases.insert(*lease);
+            }
             _ => {}
         }
     }
 
     fn add_leases(&mut self, request: &Request<'a>) {
         let mut add = |operation: &Operation<'a>| match operation {
-            Operation::Put(put) if put.lease != 0 => drop(self.leases.insert(put.lease)),
+            Operation::Put(put) if put.lease != 0 => {
+                self.leases.insert(put.lease);
+            }
             _ => {}
         };
         match request {
@@ -67,9 +79,17 @@ impl<'a> TouchedKeys<'a> {
 
     fn add_range(&mut self, KeyRange { key, end }: KeyRange<'a>) {
         match end {
-            [] => drop(self.keys.insert(key)),
-            [0] => self.ranges.push((key, None)),
-            end if key < end => self.ranges.push((key, Some(end))),
+            [] => {
+                self.keys.insert(key);
+            }
+            [0] => self.ranges.push(TouchedRange {
+                start: key,
+                end: None,
+            }),
+            end if key < end => self.ranges.push(TouchedRange {
+                start: key,
+                end: Some(end),
+            }),
             _ => {}
         }
     }
@@ -77,9 +97,12 @@ impl<'a> TouchedKeys<'a> {
     fn join_ranges(&mut self) {
         self.ranges.sort_unstable();
         self.ranges.dedup_by(|next, last| {
-            let overlaps = last.1.is_none_or(|end| next.0 <= end);
-            if overlaps && last.1.is_some() && next.1.is_none_or(|end| last.1 < Some(end)) {
-                last.1 = next.1;
+            let Some(last_end) = last.end else {
+                return true;
+            };
+            let overlaps = next.start <= last_end;
+            if overlaps && next.end.is_none_or(|end| last_end < end) {
+                last.end = next.end;
             }
             overlaps
         });
@@ -91,9 +114,9 @@ impl<'a> TouchedKeys<'a> {
         if self.keys.contains(kv.key) {
             return true;
         }
-        let after = self.ranges.partition_point(|(first, _)| *first <= kv.key);
+        let after = self.ranges.partition_point(|range| range.start <= kv.key);
         let range = after.checked_sub(1).and_then(|last| self.ranges.get(last));
-        if range.is_some_and(|(_, end)| end.is_none_or(|end| kv.key < end)) {
+        if range.is_some_and(|range| range.end.is_none_or(|end| kv.key < end)) {
             return true;
         }
         if self.leases.is_empty() {
@@ -137,7 +160,11 @@ mod tests {
             touched.add(&request);
         }
         touched.join_ranges();
-        assert_eq!(touched.ranges, [(&b"c"[..], Some(&b"h"[..])), (b"x", None)]);
+        let joined = touched.ranges.iter().map(|range| (range.start, range.end));
+        assert_eq!(
+            Vec::from_iter(joined),
+            [(&b"c"[..], Some(&b"h"[..])), (b"x", None)]
+        );
         let asked = [b"a", b"c", b"e", b"g", b"x", b"z"];
         assert!(asked.iter().all(|key| touched.has(&kv(*key, 0))));
         let others = [b"aa", b"b0", b"h0", b"w0"];

@@ -67,28 +67,33 @@ impl<'a> Verifier<'a> {
 
     /// Returns the index of an applied entry that the database contradicts.
     pub fn first_unreflected(&self, wal: &Wal<'a>, applied: &Applied) -> Option<u64> {
-        // Entries before a snapshot from the leader may never have been committed.
-        let superseded = wal.superseded_after(0).map_or(0, |_| wal.snapshot);
+        let superseded = wal.last_superseded();
         let first = wal.range().filter(|run| applied.index <= run.last)?.first;
         let indexes = (first.max(superseded.saturating_add(1))..=applied.index).rev();
         let requests = indexes.filter_map(|index| request_of(wal.entry(index)?));
+        let mut later = Later::default();
         // Before a change of alarms or permissions, etcd may have refused any request.
-        let (mut later, mut may_refuse_all) = (Later::default(), applied.has_alarm);
+        let mut may_refuse_all = applied.has_alarm;
         // etcd 3.4 stores such changes, and leases, without advancing its consistent_index.
-        for (_, _, request) in wal
+        let unapplied = wal
             .all_entries()
-            .filter(|entry| entry.index > applied.index)
-            .filter_map(request_of)
-        {
+            .filter(|entry| entry.index > applied.index);
+        for WalRequest { request, .. } in unapplied.filter_map(request_of) {
             may_refuse_all |= changes_admission(&request);
             later.add_lease(&request);
         }
         let last_compaction = Request::Compact(applied.compacted);
-        let mut compactions = requests.clone().filter(|(.., one)| *one == last_compaction);
-        let compaction = compactions.next().map(|(index, ..)| index);
+        let compaction = requests.clone().find(|one| one.request == last_compaction);
+        let compaction = compaction.map(|one| one.index);
         let mut leases = applied.leases.clone();
+        // The revisions that etcd can have had after the current entry.
         let mut revisions = BTreeSet::from([applied.revision]);
-        for (index, data, request) in requests {
+        for WalRequest {
+            index,
+            data,
+            request,
+        } in requests
+        {
             may_refuse_all |= changes_admission(&request);
             let may_be_refused = may_refuse_all || !applied.auth.permits_request(data);
             if let Some((id, must_exist)) = later.add_lease(&request)
@@ -115,34 +120,46 @@ impl<'a> Verifier<'a> {
                 .compacted
                 .saturating_add((!is_after_compaction).into());
             let records = &self.records;
-            if revisions.len() < MAX_REVISIONS && revisions.first().is_some_and(|&at| at >= lowest)
-            {
-                let idle = revisions.iter().copied();
-                let idle = idle.filter(|&at| {
-                    may_be_refused || records.can_be_idle(&txn, revoked, at, &leases)
-                });
-                let wrote = revisions.iter().filter(|&&at| {
+            let can_follow = revisions.first().is_some_and(|&first| first >= lowest);
+            if can_follow && revisions.len() < MAX_REVISIONS {
+                let can_be_idle =
+                    |&at: &i64| may_be_refused || records.can_be_idle(&txn, revoked, at, &leases);
+                let can_have_created = |&at: &i64| {
                     at > applied.compacted && records.can_have_created(&txn, revoked, at)
-                });
-                revisions = idle.chain(wrote.map(|at| at - 1)).collect();
+                };
+                let idle = revisions.iter().copied().filter(can_be_idle);
+                let created = revisions.iter().copied().filter(can_have_created);
+                revisions = idle.chain(created.map(|at| at - 1)).collect();
             }
             if revisions.is_empty() || !may_be_refused && later.contradict(records, &txn, revoked) {
                 return Some(index);
             }
-            later.add(&txn, revoked.is_some());
+            later.add(&txn, revoked);
         }
         None
     }
 }
 
-/// Returns the index, the data and the request of an entry. An unparsable request counts as one of
-/// a later version of etcd.
-fn request_of(entry: RaftEntry<'_>) -> Option<(u64, &[u8], Request<'_>)> {
+/// The request in a WAL entry.
+struct WalRequest<'a> {
+    /// The raft index.
+    index: u64,
+    /// The encoded `InternalRaftRequest`.
+    data: &'a [u8],
+    request: Request<'a>,
+}
+
+/// Parses the request of an entry. An unparsable one counts as one of a later version of etcd.
+fn request_of(entry: RaftEntry<'_>) -> Option<WalRequest<'_>> {
     let EntryData::Request(data) = entry.content else {
         return None;
     };
     let request = Request::read(data).unwrap_or(Request::Other(0));
-    Some((entry.index, data, request))
+    Some(WalRequest {
+        index: entry.index,
+        data,
+        request,
+    })
 }
 
 fn changes_admission(request: &Request<'_>) -> bool {

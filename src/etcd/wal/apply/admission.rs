@@ -1,7 +1,7 @@
 //! The checks that an entry passes before it runs: permissions, and the refusals that differ
 //! between etcd's releases and members.
 
-use super::permissions::{Access, Caller, Scope, required};
+use super::permissions::{Access, Caller, Reads, Scope, required};
 use super::rules::{Ambiguity, Cause, Patch, Release};
 use super::{Applier, ReplayError};
 use crate::etcd::membership::members::ConfChangeResult;
@@ -61,19 +61,27 @@ impl<'a> Applier<'a> {
     /// Returns true if the request passes the checks that differ between releases and members.
     /// Notes an ambiguity if it passes only some of them.
     fn admits(&mut self, index: u64, data: &[u8], request: &Request<'a>) -> bool {
-        let reads = !self.assumptions.drops_reads;
+        let reads = if self.assumptions.drops_reads {
+            Reads::Dropped
+        } else {
+            Reads::Checked
+        };
         let [first, latest] = [Patch::First, Patch::Latest].map(|patch| {
             let patch = self.assumptions.patch.unwrap_or(patch);
             self.refusal(data, request, patch, reads)
         });
         let cause = match (first, latest) {
             (None, None) if !self.reads_unavailable_revision(request) => return true,
+            // The patch releases disagree, and it matters.
             (Some(cause), None) | (None, Some(cause)) if self.would_apply(request) => Some(cause),
+            // Up to 3.6, another member drops the reads first, and may then accept the request.
             _ if self.minor.is_some_and(|minor| minor >= 7) => None,
             _ => {
                 let mut writes = request.clone();
                 let is_applied_elsewhere = drop_reads(&mut writes)
-                    && self.refusal(data, &writes, Patch::Latest, false).is_none()
+                    && self
+                        .refusal(data, &writes, Patch::Latest, Reads::Dropped)
+                        .is_none()
                     && self.would_apply(&writes);
                 is_applied_elsewhere.then_some(Cause::RefusedRead)
             }
@@ -90,7 +98,7 @@ impl<'a> Applier<'a> {
         data: &[u8],
         request: &Request<'a>,
         patch: Patch,
-        reads: bool,
+        reads: Reads,
     ) -> Option<Cause> {
         let minor = self.minor;
         let release = Release { minor, patch };

@@ -13,7 +13,7 @@ use base64::alphabet::BCRYPT;
 use base64::engine::general_purpose::{GeneralPurpose, NO_PAD, STANDARD};
 use sha2::{Digest, Sha256};
 
-use super::permissions::{Access, Caller, Scope, required};
+use super::permissions::{Access, Caller, Reads, Scope, required};
 use crate::bolt::Snapshot;
 use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::buckets::{AUTH_BUCKET, ROLES_BUCKET, USERS_BUCKET};
@@ -32,6 +32,24 @@ const BCRYPT_COST: u32 = 10;
 const READ: u64 = 0;
 const WRITE: u64 = 1;
 const READ_WRITE: u64 = 2;
+
+/// The fields of `InternalRaftRequest` that change users and roles.
+const USER_ADD: u32 = 1100;
+const USER_DELETE: u32 = 1101;
+const USER_CHANGE_PASSWORD: u32 = 1103;
+const USER_GRANT_ROLE: u32 = 1104;
+const USER_REVOKE_ROLE: u32 = 1105;
+const ROLE_ADD: u32 = 1200;
+const ROLE_DELETE: u32 = 1201;
+const ROLE_GRANT_PERMISSION: u32 = 1203;
+const ROLE_REVOKE_PERMISSION: u32 = 1204;
+
+/// The effect of an accepted change on the auth revision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum AuthRevision {
+    Raised,
+    Kept,
+}
 
 #[derive(Debug, Clone, Default)]
 struct User {
@@ -115,7 +133,7 @@ impl Auth {
     pub fn permits_request(&self, data: &[u8]) -> bool {
         let scope = Scope {
             whole_transaction: true,
-            reads: true,
+            reads: Reads::Checked,
         };
         let permits = |access| self.permits(&Caller::read(data), access);
         !self.is_enabled || required(data, scope).is_ok_and(|all| all.into_iter().all(permits))
@@ -155,41 +173,50 @@ impl Auth {
     pub fn change(&mut self, change: AuthChange<'_>, request: u64, buckets: &mut Buckets) -> bool {
         let message = Message(change.message);
         let name = message.bytes(1);
-        let is_changed = match change.field {
-            1000 => self.set_enabled(true, buckets),
-            1011 => self.set_enabled(false, buckets),
-            1100..=1105 => self.change_user(change.field, message, request, buckets),
-            1200 if name.is_empty() || self.roles.contains_key(name) => None,
-            1200 => Some(self.save_role(name, Vec::new(), buckets)),
-            1201 => self.delete_role(name, buckets),
-            1203 => self.grant(name, Permission::read(Message(message.bytes(2))), buckets),
-            1204 => self.revoke(name, message.key_range(2, 3), buckets),
+        let accepted = match change.field {
+            AuthChange::ENABLE => self.enable(buckets),
+            AuthChange::DISABLE => Some(self.disable(buckets)),
+            USER_ADD..=USER_REVOKE_ROLE => {
+                self.change_user(change.field, message, request, buckets)
+            }
+            ROLE_ADD if name.is_empty() || self.roles.contains_key(name) => None,
+            ROLE_ADD => Some(self.save_role(name, Vec::new(), buckets)),
+            ROLE_DELETE => self.delete_role(name, buckets),
+            ROLE_GRANT_PERMISSION => {
+                let permission = Permission::read(Message(message.bytes(2)));
+                self.grant(name, permission, buckets)
+            }
+            ROLE_REVOKE_PERMISSION => self.revoke(name, message.key_range(2, 3), buckets),
             _ => None,
         };
-        if is_changed == Some(true) {
+        if accepted == Some(AuthRevision::Raised) {
             self.revision = self.revision.saturating_add(1);
-            buckets.set(
-                AUTH_BUCKET,
-                REVISION,
-                Some(self.revision.to_be_bytes().to_vec()),
-            );
+            let stored = self.revision.to_be_bytes().to_vec();
+            buckets.set(AUTH_BUCKET, REVISION, Some(stored));
         }
-        is_changed.is_some()
+        accepted.is_some()
     }
 
-    // The functions below return `None` if etcd refuses the change, and otherwise true if the auth
-    // revision increases.
+    // The functions below return `None` if etcd refuses the change.
 
-    fn set_enabled(&mut self, is_enabled: bool, buckets: &mut Buckets) -> Option<bool> {
-        if self.is_enabled == is_enabled {
-            return Some(false);
+    fn enable(&mut self, buckets: &mut Buckets) -> Option<AuthRevision> {
+        if !self.is_enabled {
+            if !self.is_admin(ROOT) {
+                return None;
+            }
+            self.is_enabled = true;
+            buckets.set(AUTH_BUCKET, ENABLED, Some(vec![1]));
         }
-        if is_enabled && !self.is_admin(ROOT) {
-            return None;
+        Some(AuthRevision::Kept)
+    }
+
+    fn disable(&mut self, buckets: &mut Buckets) -> AuthRevision {
+        if !self.is_enabled {
+            return AuthRevision::Kept;
         }
-        self.is_enabled = is_enabled;
-        buckets.set(AUTH_BUCKET, ENABLED, Some(vec![u8::from(is_enabled)]));
-        Some(!is_enabled)
+        self.is_enabled = false;
+        buckets.set(AUTH_BUCKET, ENABLED, Some(vec![0]));
+        AuthRevision::Raised
     }
 
     fn change_user(
@@ -198,12 +225,12 @@ impl Auth {
         message: Message<'_>,
         request: u64,
         buckets: &mut Buckets,
-    ) -> Option<bool> {
+    ) -> Option<AuthRevision> {
         let (name, argument) = (message.bytes(1), message.bytes(2));
         let is_protected = self.is_enabled && name == ROOT;
         let user = match (field, self.users.get(name).cloned()) {
             // Add {1 name, 2 password, 3 options, 4 hash}
-            (1100, None) if !name.is_empty() => {
+            (USER_ADD, None) if !name.is_empty() => {
                 let mut user = User {
                     no_password: Some(Message(message.bytes(3)).number(1) != 0),
                     ..User::default()
@@ -212,26 +239,28 @@ impl Auth {
                 user
             }
             // Delete {1 name}
-            (1101, Some(_)) if !is_protected => {
+            (USER_DELETE, Some(_)) if !is_protected => {
                 self.users.remove(name);
                 buckets.set(USERS_BUCKET, name, None);
-                return Some(true);
+                return Some(AuthRevision::Raised);
             }
             // ChangePassword {1 name, 2 password, 3 hash}
-            (1103, Some(mut user)) => {
+            (USER_CHANGE_PASSWORD, Some(mut user)) => {
                 user.set_password(argument, message.bytes(3), request)?;
                 user
             }
             // GrantRole {1 name, 2 role}
-            (1104, Some(mut user)) if argument == ROOT || self.roles.contains_key(argument) => {
+            (USER_GRANT_ROLE, Some(mut user))
+                if argument == ROOT || self.roles.contains_key(argument) =>
+            {
                 let Err(position) = user.roles.binary_search(&argument.to_vec()) else {
-                    return Some(false);
+                    return Some(AuthRevision::Kept);
                 };
                 user.roles.insert(position, argument.to_vec());
                 user
             }
             // RevokeRole {1 name, 2 role}
-            (1105, Some(mut user)) if !(is_protected && argument == ROOT) => {
+            (USER_REVOKE_ROLE, Some(mut user)) if !(is_protected && argument == ROOT) => {
                 let position = user.roles.iter().position(|role| role == argument)?;
                 user.roles.remove(position);
                 user
@@ -240,10 +269,10 @@ impl Auth {
         };
         buckets.set(USERS_BUCKET, name, Some(user.to_bytes(name)));
         self.users.insert(name.to_vec(), user);
-        Some(true)
+        Some(AuthRevision::Raised)
     }
 
-    fn delete_role(&mut self, name: &[u8], buckets: &mut Buckets) -> Option<bool> {
+    fn delete_role(&mut self, name: &[u8], buckets: &mut Buckets) -> Option<AuthRevision> {
         if self.is_enabled && name == ROOT {
             return None;
         }
@@ -255,10 +284,15 @@ impl Auth {
                 buckets.set(USERS_BUCKET, user_name, Some(user.to_bytes(user_name)));
             }
         }
-        Some(true)
+        Some(AuthRevision::Raised)
     }
 
-    fn grant(&mut self, role: &[u8], new: Permission, buckets: &mut Buckets) -> Option<bool> {
+    fn grant(
+        &mut self,
+        role: &[u8],
+        new: Permission,
+        buckets: &mut Buckets,
+    ) -> Option<AuthRevision> {
         // etcd before 3.4.25 and 3.5.8 stores an invalid range, which permits nothing.
         let mut permissions = self.roles.get(role).filter(|_| new.is_valid())?.clone();
         // etcd updates only the first permission with the key, and otherwise adds a duplicate.
@@ -271,14 +305,24 @@ impl Auth {
         Some(self.save_role(role, permissions, buckets))
     }
 
-    fn revoke(&mut self, role: &[u8], range: KeyRange<'_>, buckets: &mut Buckets) -> Option<bool> {
+    fn revoke(
+        &mut self,
+        role: &[u8],
+        range: KeyRange<'_>,
+        buckets: &mut Buckets,
+    ) -> Option<AuthRevision> {
         let before = self.roles.get(role)?;
         let kept = before.iter().filter(|old| old.range() != range);
         let kept: Vec<_> = kept.cloned().collect();
         (kept.len() < before.len()).then(|| self.save_role(role, kept, buckets))
     }
 
-    fn save_role(&mut self, name: &[u8], granted: Vec<Permission>, buckets: &mut Buckets) -> bool {
+    fn save_role(
+        &mut self,
+        name: &[u8],
+        granted: Vec<Permission>,
+        buckets: &mut Buckets,
+    ) -> AuthRevision {
         let mut role = Vec::new();
         put_bytes(&mut role, 1, name);
         for permission in &granted {
@@ -286,7 +330,7 @@ impl Auth {
         }
         buckets.set(ROLES_BUCKET, name, Some(role));
         self.roles.insert(name.to_vec(), granted);
-        true
+        AuthRevision::Raised
     }
 }
 

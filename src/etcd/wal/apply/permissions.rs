@@ -50,8 +50,15 @@ pub enum Access<'a> {
 pub struct Scope {
     /// Nested transactions, and the lease and `prev_kv` of a put.
     pub whole_transaction: bool,
-    /// The reads at the top level.
-    pub reads: bool,
+    pub reads: Reads,
+}
+
+/// The treatment of the reads at the top level of a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reads {
+    Checked,
+    /// The member has removed them before the check.
+    Dropped,
 }
 
 /// Lists the permissions that the request in `data` needs. [`Request::read`] must have accepted
@@ -65,7 +72,11 @@ pub fn required(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, WireError>
         return Ok(needs);
     };
     match field.number {
-        4 => put(Message(field.bytes()?), true, &mut needs),
+        4 => {
+            let request = Message(field.bytes()?);
+            put(request, &mut needs);
+            put_options(request, &mut needs);
+        }
         5 => delete(Message(field.bytes()?), &mut needs),
         6 => transaction(field.bytes()?, scope, &mut needs)?,
         9 => {
@@ -78,15 +89,18 @@ pub fn required(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, WireError>
     Ok(needs)
 }
 
+/// PutRequest {1 key}.
+fn put<'a>(put: Message<'a>, needs: &mut Vec<Access<'a>>) {
+    needs.push(Access::Write(KeyRange::one(put.bytes(1))));
+}
+
 /// PutRequest {1 key, 3 lease, 4 prev_kv}.
-fn put<'a>(put: Message<'a>, checks_options: bool, needs: &mut Vec<Access<'a>>) {
-    let (key, end) = (put.bytes(1), &[][..]);
-    needs.push(Access::Write(KeyRange { key, end }));
-    if checks_options && put.number(3) != 0 {
+fn put_options<'a>(put: Message<'a>, needs: &mut Vec<Access<'a>>) {
+    if put.number(3) != 0 {
         needs.push(Access::LeaseKeys(put.number(3).cast_signed()));
     }
-    if checks_options && put.number(4) != 0 {
-        needs.push(Access::Read(KeyRange { key, end }));
+    if put.number(4) != 0 {
+        needs.push(Access::Read(KeyRange::one(put.bytes(1))));
     }
 }
 
@@ -124,11 +138,19 @@ fn operation<'a>(
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            1 if scope.reads => needs.push(Access::Read(Message(field.bytes()?).key_range(1, 2))),
-            2 => put(Message(field.bytes()?), scope.whole_transaction, needs),
+            1 if scope.reads == Reads::Checked => {
+                needs.push(Access::Read(Message(field.bytes()?).key_range(1, 2)));
+            }
+            2 => {
+                let request = Message(field.bytes()?);
+                put(request, needs);
+                if scope.whole_transaction {
+                    put_options(request, needs);
+                }
+            }
             3 => delete(Message(field.bytes()?), needs),
             4 if scope.whole_transaction => {
-                let reads = true;
+                let reads = Reads::Checked;
                 transaction(field.bytes()?, Scope { reads, ..scope }, needs)?;
             }
             _ => {}

@@ -5,6 +5,7 @@
 //! exact.
 
 use super::evidence::{Evidence, KeyEvidence, KnownPut, PutAttempt};
+use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::timeline::Timeline;
 
 /// Narrows `timeline` with the known revisions of all keys. Revisions that only a Txn names are
@@ -69,7 +70,7 @@ fn bound_from_below(key: &KeyEvidence<'_>, known: &[&KnownPut<'_>], timeline: &m
 
 fn is_candidate(attempt: &PutAttempt<'_>, put: &KnownPut<'_>, timeline: &Timeline) -> bool {
     let values = attempt.value.zip(put.value);
-    timeline.wrote(attempt.step) != Some(false)
+    timeline.wrote(attempt.step) != Answer::No
         && timeline.created_by(attempt.step).contains(put.revision)
         && attempt.guard < put.revision
         && values.is_none_or(|(attempted, known)| attempted == known)

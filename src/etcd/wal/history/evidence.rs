@@ -69,8 +69,7 @@ pub struct Requests<'a> {
 impl<'a> Requests<'a> {
     /// Reads `wal` up to the entry with the index `applied`.
     pub fn read(wal: &Wal<'a>, applied: u64) -> Requests<'a> {
-        // Entries before a snapshot from the leader may never have been committed.
-        let superseded = wal.superseded_after(0).map_or(0, |_| wal.snapshot);
+        let superseded = wal.last_superseded();
         let entries = wal
             .after(superseded)
             .take_while(|entry| entry.index <= applied);
@@ -203,7 +202,9 @@ impl<'a> Evidence<'a> {
         let mut uses_auth = auth;
         for data in encoded {
             match Request::read(data) {
-                Ok(Request::Alarm { member, kind, .. }) => drop(alarms.insert((member, kind))),
+                Ok(Request::Alarm { member, kind, .. }) => {
+                    alarms.insert((member, kind));
+                }
                 Ok(Request::Auth(change)) => uses_auth |= change.field == AuthChange::DISABLE,
                 _ => {}
             }
@@ -297,7 +298,9 @@ impl<'a> Evidence<'a> {
                         guard,
                     });
                 }
-                Operation::Delete(range) => drop(self.keys.entry(range.key).or_default()),
+                Operation::Delete(range) => {
+                    self.keys.entry(range.key).or_default();
+                }
                 Operation::Transaction(nested) => {
                     self.add_attempts(&nested.success, 0);
                     self.add_attempts(&nested.failure, 0);

@@ -114,7 +114,7 @@ pub fn run<'a>(
 ) {
     let steps = evidence.steps.iter().enumerate();
     let puts = steps.clone().filter(|(_, step)| step.needs_space);
-    let puts = puts.filter(|&(number, _)| timeline.wrote(number) == Some(true));
+    let puts = puts.filter(|&(number, _)| timeline.wrote(number) == Answer::Yes);
     let without_alarm: HashSet<_> = puts.map(|(_, step)| step.alarm_period).collect();
     let old_leases = evidence.old_leases.iter();
     let mut simulation = Simulation {
@@ -179,7 +179,7 @@ impl<'a> Simulation<'a, '_> {
 
     fn plan_txn(&mut self, step: usize, txn: &Txn<'a>, plan: &mut Plan<'a>) {
         let given = Given {
-            has_written: self.timeline.wrote(step) == Some(true),
+            has_written: self.timeline.wrote(step) == Answer::Yes,
             put: None,
         };
         let evaluation = evaluate(txn, self, given);
@@ -277,21 +277,23 @@ impl<'a> Simulation<'a, '_> {
                 let attached = self.keys.attached.entry(put.lease).or_default();
                 attached.insert(put.key);
             }
-            let after = match (is_executed, wrote) {
-                (true, _) => after,
-                (false, Some(false)) => before,
-                (false, _) => before.or(after),
+            let after = if is_executed {
+                after
+            } else if wrote == Answer::No {
+                before
+            } else {
+                before.or(after)
             };
             self.keys.set(effect.key, after);
             let is_only = plan.effects.len() == 1 && !plan.has_unnamed_effects();
             change.is_certain |= is_only && change.is_deletion;
-            change.is_certain &= is_executed && wrote == Some(true);
+            change.is_certain &= is_executed && wrote == Answer::Yes;
             change.was_absent &= is_executed || before == KeyState::Absent;
             changes.push(change);
         }
-        (wrote != Some(false)).then_some(Outcome {
+        (wrote != Answer::No).then_some(Outcome {
             revision,
-            is_exact: wrote == Some(true) && revision.exact().is_some(),
+            is_exact: wrote == Answer::Yes && revision.exact().is_some(),
             changes,
             deleted_ranges: plan.deleted_ranges,
             revokes_old_lease: plan.revokes_old_lease,
@@ -300,7 +302,7 @@ impl<'a> Simulation<'a, '_> {
 
     /// Exchanges conclusions between the plan and the timeline.
     fn decide(&mut self, step: usize, plan: &mut Plan<'a>) {
-        if self.timeline.wrote(step) == Some(true) {
+        if self.timeline.wrote(step) == Answer::Yes {
             plan.is_accepted = Answer::Yes;
         }
         // If a request changes a key twice, neither change is followed.
@@ -319,7 +321,7 @@ impl<'a> Simulation<'a, '_> {
             let latest = self.evidence.latest_write(effect.key, revision.max);
             let exists = self.keys.get(effect.key).exists() == Answer::Yes;
             if is_accepted && effect.is_chosen && (effect.put.is_some() || exists) {
-                self.timeline.set_wrote(step, true);
+                self.timeline.set_wrote(step, Answer::Yes);
                 self.timeline.at_most(step + 1, latest);
                 return true;
             }
@@ -329,8 +331,8 @@ impl<'a> Simulation<'a, '_> {
             return;
         }
         match (&mut plan.effects[..], self.timeline.wrote(step)) {
-            ([], _) => self.timeline.set_wrote(step, false),
-            ([only], Some(true)) => only.is_chosen = true,
+            ([], _) => self.timeline.set_wrote(step, Answer::No),
+            ([only], Answer::Yes) => only.is_chosen = true,
             _ => {}
         }
     }

@@ -25,8 +25,7 @@ pub fn requested_writes<'a>(
             let (keys, value) = match *operation {
                 // With `ignore_value`, a put changes only the lease.
                 Operation::Put(put) if !put.ignore_value => {
-                    let (key, end) = (put.key, &[][..]);
-                    (KeyRange { key, end }, Some(put.value))
+                    (KeyRange::one(put.key), Some(put.value))
                 }
                 Operation::Delete(keys) => (keys, None),
                 _ => return,

@@ -56,6 +56,16 @@ impl Wal<'_> {
         term.or_else(|| self.entry(index).map(|entry| entry.term))
     }
 
+    /// Returns the index up to which the entries must be ignored, or 0. The entries before a
+    /// snapshot from the leader may never have been committed.
+    pub(in crate::etcd) fn last_superseded(&self) -> u64 {
+        if self.superseded_after(0).is_some() {
+            self.snapshot
+        } else {
+            0
+        }
+    }
+
     /// Returns the last valid entry after `applied`, if a snapshot from the leader has superseded
     /// the later ones. The committed index then covers entries that were never committed.
     pub fn superseded_after(&self, applied: u64) -> Option<u64> {

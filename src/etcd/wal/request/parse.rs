@@ -5,9 +5,14 @@ use super::{
     Request, Txn,
 };
 use crate::codec::protobuf::{Field, Fields, Payload, WireError};
+use crate::etcd::wal::entry::numbers;
 
 /// The deepest Txn nesting that is parsed. Real clients nest one or two levels.
 const MAX_DEPTH: usize = 64;
+
+/// The actions of an `AlarmRequest` {1 action, 2 member ID, 3 alarm type}.
+const ALARM_ACTIVATE: u64 = 1;
+const ALARM_DEACTIVATE: u64 = 2;
 
 /// An error from parsing a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -53,7 +58,9 @@ impl<'a> Request<'a> {
 /// Parses a v2 `etcdserverpb.Request` {2 method, 3 path, 4 value}. etcd 3.4 and 3.5 write it
 /// without the `InternalRaftRequest` around it.
 fn v2store(data: &[u8]) -> Option<Request<'_>> {
-    let (mut method, mut path, mut value) = (&[][..], &[][..], &[][..]);
+    let mut method: &[u8] = &[];
+    let mut path: &[u8] = &[];
+    let mut value: &[u8] = &[];
     for field in Fields::new(data) {
         let field = field.ok()?;
         match field.number {
@@ -71,33 +78,29 @@ fn v2store(data: &[u8]) -> Option<Request<'_>> {
 }
 
 fn request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
-    let numbers = |wanted: [u32; 3]| -> Result<[u64; 3], WireError> {
-        let mut numbers = [0; 3];
-        for field in Fields::new(field.bytes()?) {
-            let field = field?;
-            if let Some(place) = wanted.iter().position(|&number| number == field.number) {
-                numbers[place] = field.number()?;
-            }
-        }
-        Ok(numbers)
-    };
     Ok(match field.number {
         4 => Request::Put(put(field.bytes()?)?),
-        5 => Request::Delete(key_range(field.bytes()?, 2)?),
+        5 => Request::Delete(delete_range(field.bytes()?)?),
         6 => Request::Transaction(transaction(field.bytes()?, MAX_DEPTH)?),
-        7 => Request::Compact(numbers([1, 0, 0])?[0].cast_signed()),
+        7 => {
+            let [revision] = numbers(field.bytes()?)?;
+            Request::Compact(revision.cast_signed())
+        }
         8 => {
-            let [ttl, id, _] = numbers([1, 2, 0])?.map(u64::cast_signed);
+            let [ttl, id] = numbers(field.bytes()?)?.map(u64::cast_signed);
             Request::Grant { id, ttl }
         }
-        9 => Request::Revoke(numbers([1, 0, 0])?[0].cast_signed()),
-        10 => match numbers([1, 2, 3])? {
-            [1, member, kind] if kind != 0 => Request::Alarm {
+        9 => {
+            let [id] = numbers(field.bytes()?)?;
+            Request::Revoke(id.cast_signed())
+        }
+        10 => match numbers(field.bytes()?)? {
+            [ALARM_ACTIVATE, member, kind] if kind != 0 => Request::Alarm {
                 on: true,
                 member,
                 kind,
             },
-            [2, member, kind] => Request::Alarm {
+            [ALARM_DEACTIVATE, member, kind] => Request::Alarm {
                 on: false,
                 member,
                 kind,
@@ -145,14 +148,14 @@ fn put(data: &[u8]) -> Result<Put<'_>, WireError> {
     Ok(put)
 }
 
-/// Parses `key` (field 1) and `range_end` (field `end`) of a message.
-fn key_range(data: &[u8], end: u32) -> Result<KeyRange<'_>, WireError> {
+/// Parses a `DeleteRangeRequest` {1 key, 2 range_end}.
+fn delete_range(data: &[u8]) -> Result<KeyRange<'_>, WireError> {
     let mut range = KeyRange::default();
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
             1 => range.key = field.bytes()?,
-            number if number == end => range.end = field.bytes()?,
+            2 => range.end = field.bytes()?,
             _ => {}
         }
     }
@@ -185,7 +188,7 @@ fn operation(data: &[u8], depth: usize) -> Result<Option<Operation<'_>>, Request
         match field.number {
             1 => last = Some(Operation::Read(revision_read(field.bytes()?)?)),
             2 => last = Some(Operation::Put(put(field.bytes()?)?)),
-            3 => last = Some(Operation::Delete(key_range(field.bytes()?, 2)?)),
+            3 => last = Some(Operation::Delete(delete_range(field.bytes()?)?)),
             4 => last = Some(Operation::Transaction(transaction(field.bytes()?, depth)?)),
             _ => {}
         }
@@ -205,7 +208,9 @@ fn revision_read(data: &[u8]) -> Result<i64, WireError> {
 }
 
 fn comparison(data: &[u8]) -> Result<Compare<'_>, WireError> {
-    let (mut result, mut target, mut operand) = (0, 0, None);
+    let mut result = 0;
+    let mut target = 0;
+    let mut operand = None;
     let mut keys = KeyRange::default();
     for field in Fields::new(data) {
         let field = field?;

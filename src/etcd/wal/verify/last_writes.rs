@@ -5,7 +5,7 @@ use std::collections::HashSet;
 
 use super::records::Records;
 use crate::etcd::wal::apply::leases::is_valid_grant;
-use crate::etcd::wal::evaluate::{Action, Chosen};
+use crate::etcd::wal::evaluate::Action;
 use crate::etcd::wal::request::{KeyRange, Operation, Request, Txn};
 
 /// With this many range deletions, every key counts as changed.
@@ -23,12 +23,16 @@ pub struct Later<'a> {
 }
 
 impl<'a> Later<'a> {
-    /// Notes the keys of a request.
-    pub fn add(&mut self, txn: &Txn<'a>, is_revocation: bool) {
-        self.has_revocation |= is_revocation;
+    /// Notes the keys of `txn`, or the revocation of the lease `revoked`.
+    pub fn add(&mut self, txn: &Txn<'a>, revoked: Option<i64>) {
+        self.has_revocation |= revoked.is_some();
         txn.visit(&mut |operation| match operation {
-            Operation::Put(put) => drop(self.keys.insert(put.key)),
-            Operation::Delete(KeyRange { key, end: [] }) => drop(self.keys.insert(key)),
+            Operation::Put(put) => {
+                self.keys.insert(put.key);
+            }
+            Operation::Delete(KeyRange { key, end: [] }) => {
+                self.keys.insert(key);
+            }
             Operation::Delete(range) if self.ranges.len() < MAX_RANGES => self.ranges.push(*range),
             _ => {}
         });
@@ -62,14 +66,15 @@ impl<'a> Later<'a> {
             [Operation::Delete(range)] => range.key,
             _ => return false,
         };
-        let is_simple = txn
+        let compares_only_key = txn
             .comparisons
             .iter()
-            .all(|one| one.keys == KeyRange::one(key))
-            && txn
-                .failure
-                .iter()
-                .all(|one| matches!(one, Operation::Read(_)));
+            .all(|one| one.keys == KeyRange::one(key));
+        let failure_only_reads = txn
+            .failure
+            .iter()
+            .all(|one| matches!(one, Operation::Read(_)));
+        let is_simple = compares_only_key && failure_only_reads;
         let is_compared = !txn.comparisons.is_empty();
         // Had the request not written, its compares would have seen the final state.
         let live = records.state(key, FINAL);
@@ -77,23 +82,16 @@ impl<'a> Later<'a> {
         if !is_simple || is_compared && (self.has(key) || may_have_expired) {
             return false;
         }
-        match records.evaluate(txn, FINAL).actions[..] {
-            [
-                Chosen {
-                    action: Action::Put(put),
-                    ..
-                },
-            ] => {
+        let [chosen] = records.evaluate(txn, FINAL).actions[..] else {
+            return false;
+        };
+        match chosen.action {
+            Action::Put(put) => {
                 let can_fail = put.lease != 0 || put.ignore_value || put.ignore_lease;
                 !can_fail && !self.has(key) && live.is_none_or(|kv| kv.value != put.value)
             }
             // A range deletion that has succeeded leaves compares that no longer show it.
-            [
-                Chosen {
-                    action: Action::Delete(range),
-                    ..
-                },
-            ] if !is_compared || range.end.is_empty() => {
+            Action::Delete(range) if !is_compared || range.end.is_empty() => {
                 records.live(range, FINAL).any(|key| !self.has(key))
             }
             _ => false,

@@ -136,17 +136,17 @@ pub fn changed<'a>(
 
 impl<'a> Attempts<'a> {
     fn read(wal: &Wal<'a>) -> Attempts<'a> {
-        // Entries before a snapshot from the leader may never have been committed.
-        let superseded = wal.superseded_after(0).map_or(0, |_| wal.snapshot);
+        let superseded = wal.last_superseded();
         let is_first_run = wal.range().is_some_and(|run| run.first == 1);
         let mut all = Attempts {
             starts_empty: wal.begins_with_cluster() && is_first_run && superseded == 0,
             ..Attempts::default()
         };
         for entry in wal.after(superseded) {
-            let (index, EntryData::Request(data)) = (entry.index, entry.content) else {
+            let EntryData::Request(data) = entry.content else {
                 continue;
             };
+            let index = entry.index;
             match Request::read(data).unwrap_or(Request::Other(0)) {
                 Request::Alarm { .. } => all.alarms.push(index),
                 Request::Auth(change) => all.switches_auth |= change.is_switch(),
@@ -155,10 +155,11 @@ impl<'a> Attempts<'a> {
                     all.by_length.clear();
                     all.starts_empty = false;
                 }
-                request => request
-                    .into_txn()
-                    .iter()
-                    .for_each(|txn| all.add(index, txn)),
+                request => {
+                    if let Some(txn) = request.into_txn() {
+                        all.add(index, &txn);
+                    }
+                }
             }
         }
         all
@@ -210,32 +211,28 @@ impl<'a> Attempts<'a> {
     ) -> (Vec<Match<'a>>, bool) {
         let mut matches = Vec::new();
         // The entry and the revision of the last match. One entry creates one revision.
-        let (mut entry, mut revision) = (u64::MAX, i64::MAX);
+        let mut entry = u64::MAX;
+        let mut revision = i64::MAX;
         for &record in records.iter().rev().filter(|one| !one.key.is_tombstone) {
             let main = record.key.revision.main;
             if last_foreign.is_some_and(|foreign| main <= foreign) {
                 return (matches, false);
             }
             let is_left = |index: u64| index < entry || index == entry && main == revision;
-            let attempts = self.of_length(&record);
-            let attempts = attempts
-                .split_at(attempts.partition_point(|a| is_left(a.index)))
-                .0;
+            let attempts = leading(self.of_length(&record), |attempt| is_left(attempt.index));
             let mut search = attempts.iter().rev().take_while(|_| self.may_visit());
             let equal = search.find(|attempt| attempt.value == record.kv.value);
-            let keeping = self
-                .keeping
-                .get(record.kv.key)
-                .map_or(&[][..], Vec::as_slice);
-            let keeping = keeping.split_at(keeping.partition_point(|&i| is_left(i))).0;
-            let kept = keeping.last().copied();
+            let keeping = self.keeping.get(record.kv.key);
+            let kept =
+                keeping.and_then(|all| leading(all, |&index| is_left(index)).last().copied());
             let attempt = equal.or(attempts.last());
             let is_cut_short = equal.is_none() && self.visits_left.get() == 0;
             if is_cut_short || attempt.is_none() && kept.is_none() {
                 return (matches, false);
             }
             if let Some(index) = attempt.map(|attempt| attempt.index).max(kept) {
-                (entry, revision) = (index, main);
+                entry = index;
+                revision = main;
             }
             matches.extend(attempt.map(|&attempt| Match {
                 record,
@@ -256,4 +253,10 @@ impl<'a> Attempts<'a> {
             && !one.may_be_copy
             && all.all(|other| self.may_visit() && is_other(other))
     }
+}
+
+/// Returns the `items` for which `is_before` holds, which must all come first.
+fn leading<T>(items: &[T], is_before: impl FnMut(&T) -> bool) -> &[T] {
+    let (before, _) = items.split_at(items.partition_point(is_before));
+    before
 }
