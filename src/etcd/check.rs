@@ -8,6 +8,7 @@ use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 
 use hashbrown::HashTable;
+use hashbrown::hash_table::Entry;
 
 use super::buckets::{
     ALARM_BUCKET, CLUSTER_BUCKET, KEY_BUCKET, LEASE_BUCKET, MEMBERS_BUCKET, META_BUCKET, bucket,
@@ -139,11 +140,12 @@ pub fn first_startup_problem(snapshot: &Snapshot) -> Option<Finding> {
     first
 }
 
-/// Calls `each` for the elements of a root bucket, and reports the unreadable parts.
+/// Calls `each` for the elements of a root bucket, and reports the unreadable parts. A missing
+/// bucket is reported if etcd needs it.
 fn walk(
     snapshot: &Snapshot,
     name: &'static [u8],
-    must_exist: bool,
+
     report: &mut dyn FnMut(Finding),
     mut each: impl FnMut(&Element<'_>, &mut dyn FnMut(Finding)),
 ) {
@@ -157,7 +159,7 @@ fn walk(
     };
     let found = match bucket(snapshot, name) {
         Ok(Some(bucket)) => bucket,
-        Ok(None) if must_exist => return fail(Problem::NoBucket, report),
+        Ok(None) if is_needed(name) => return fail(Problem::NoBucket, report),
         Ok(None) => return,
         Err(e) => return fail(Problem::Unreadable(e), report),
     };
@@ -178,12 +180,27 @@ fn finding(bucket: &'static [u8], element: &Element<'_>, problem: Problem) -> Fi
     }
 }
 
+/// The counters of a live key.
+#[derive(Clone, Copy)]
+struct Counters {
+    create_revision: i64,
+    version: i64,
+}
+
+/// The record of a key before a put.
+#[derive(Clone, Copy)]
+enum Previous {
+    None,
+    Tombstone,
+    Put(Counters),
+}
+
 /// The state of a key after its last record so far.
 struct KeyState {
     hash: u64,
     offset: u64,
-    /// `create_revision` and `version`; `None` after a tombstone.
-    live: Option<(i64, i64)>,
+    /// `None` after a tombstone.
+    live: Option<Counters>,
     /// The key is attached to a lease that does not exist.
     has_lost_lease: bool,
 }
@@ -192,7 +209,7 @@ fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn Fn
     let compacted = meta::Compaction::read(snapshot).lowest_shown();
     let mut states: HashTable<KeyState> = HashTable::new();
     let hasher = RandomState::new();
-    walk(snapshot, KEY_BUCKET, true, report, |element, report| {
+    walk(snapshot, KEY_BUCKET, report, |element, report| {
         let record = match Record::read(element) {
             Ok(record) => record,
             Err(e) => return report(finding(KEY_BUCKET, element, Problem::Record(e))),
@@ -203,22 +220,24 @@ fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn Fn
                 && element_key(snapshot, state.offset).is_some_and(|key| key == record.kv.key)
         };
         let entry = states.entry(hash, is_same, |state| state.hash);
-        let before = match &entry {
-            hashbrown::hash_table::Entry::Occupied(state) => Some(state.get().live),
-            hashbrown::hash_table::Entry::Vacant(_) => None,
+        let previous = match &entry {
+            Entry::Occupied(state) => state.get().live.map_or(Previous::Tombstone, Previous::Put),
+            Entry::Vacant(_) => Previous::None,
         };
         let kv = record.kv;
         let is_live = !record.key.is_tombstone;
         entry.insert(KeyState {
             hash,
             offset: element.offset,
-            live: is_live.then_some((kv.create_revision, kv.version)),
+            live: is_live.then_some(Counters {
+                create_revision: kv.create_revision,
+                version: kv.version,
+            }),
             has_lost_lease: is_live && kv.lease != 0 && !leases.contains(&kv.lease),
         });
         // No client sees an empty key, which --bump-revision leaves.
         if is_live && !kv.key.is_empty() {
-            let problems = problems(&record, before, compacted);
-            for problem in problems {
+            for problem in problems(&record, previous, compacted) {
                 let key = Some(kv.key.to_vec());
                 report(Finding {
                     key,
@@ -307,14 +326,10 @@ fn element_key(snapshot: &Snapshot, offset: u64) -> Option<&[u8]> {
     Some(Record::read(&element).ok()?.kv.key)
 }
 
-/// Validates the record of a put. `before` is `None` if the key has no previous record, and
-/// otherwise [`KeyState::live`].
-fn problems(
-    record: &Record<'_>,
-    before: Option<Option<(i64, i64)>>,
-    compacted: Option<i64>,
-) -> Vec<Problem> {
-    let (main, kv) = (record.key.revision.main, &record.kv);
+/// Validates the record of a put.
+fn problems(record: &Record<'_>, previous: Previous, compacted: Option<i64>) -> Vec<Problem> {
+    let main = record.key.revision.main;
+    let kv = &record.kv;
     let mut problems = Vec::new();
     if kv.mod_revision != main {
         problems.push(Problem::ModRevision {
@@ -322,27 +337,30 @@ fn problems(
             record: main,
         });
     }
-    let expected = match before {
-        Some(Some((create, version))) => Some((create, version.wrapping_add(1))),
-        Some(None) => Some((main, 1)),
+    let expected = match previous {
+        Previous::Put(before) => Counters {
+            version: before.version.wrapping_add(1),
+            ..before
+        },
         // A compaction may have removed the earlier records of the key.
-        None if compacted.is_some_and(|compacted| main <= compacted) => None,
-        // A compaction keeps the last record of a live key, so this key is new.
-        None => Some((main, 1)),
+        Previous::None if compacted.is_some_and(|compacted| main <= compacted) => return problems,
+        // A compaction keeps the last record of a live key, so a key without one is new.
+        Previous::None | Previous::Tombstone => Counters {
+            create_revision: main,
+            version: 1,
+        },
     };
-    if let Some((create, version)) = expected {
-        if kv.create_revision != create {
-            problems.push(Problem::CreateRevision {
-                stored: kv.create_revision,
-                expected: create,
-            });
-        }
-        if kv.version != version {
-            problems.push(Problem::Version {
-                stored: kv.version,
-                expected: version,
-            });
-        }
+    if kv.create_revision != expected.create_revision {
+        problems.push(Problem::CreateRevision {
+            stored: kv.create_revision,
+            expected: expected.create_revision,
+        });
+    }
+    if kv.version != expected.version {
+        problems.push(Problem::Version {
+            stored: kv.version,
+            expected: expected.version,
+        });
     }
     problems
 }
@@ -350,21 +368,18 @@ fn problems(
 /// Checks bucket `lease`, and returns all lease IDs.
 fn check_leases(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) -> HashSet<i64> {
     let mut leases = HashSet::new();
-    walk(
-        snapshot,
-        LEASE_BUCKET,
-        false,
-        report,
-        |element, report| match lease(element.value) {
+    walk(snapshot, LEASE_BUCKET, report, |element, report| {
+        let problem = match lease(element.value) {
             Ok(id) => {
                 leases.insert(id);
                 startup_problem(LEASE_BUCKET, element)
-                    .into_iter()
-                    .for_each(|problem| report(finding(LEASE_BUCKET, element, problem)));
             }
-            Err(e) => report(finding(LEASE_BUCKET, element, Problem::Message(e))),
-        },
-    );
+            Err(e) => Some(Problem::Message(e)),
+        };
+        if let Some(problem) = problem {
+            report(finding(LEASE_BUCKET, element, problem));
+        }
+    });
     leases
 }
 
@@ -384,17 +399,11 @@ fn lease(value: &[u8]) -> Result<i64, WireError> {
 /// Checks the buckets `meta`, `members`, `cluster` and `alarm`.
 fn check_others(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
     for name in [META_BUCKET, MEMBERS_BUCKET, CLUSTER_BUCKET, ALARM_BUCKET] {
-        walk(
-            snapshot,
-            name,
-            name == META_BUCKET,
-            report,
-            |element, report| {
-                if let Some(problem) = startup_problem(name, element) {
-                    report(finding(name, element, problem));
-                }
-            },
-        );
+        walk(snapshot, name, report, |element, report| {
+            if let Some(problem) = startup_problem(name, element) {
+                report(finding(name, element, problem));
+            }
+        });
     }
 }
 

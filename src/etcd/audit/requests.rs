@@ -22,7 +22,8 @@ pub struct Write<'a> {
 impl<'a> Write<'a> {
     /// Returns `None` for an entry that certainly creates no revision.
     pub fn of(entry: RaftEntry<'a>) -> Option<Write<'a>> {
-        Write::of_request(entry.index, &request(entry)?.1)
+        let (_, request) = request(entry)?;
+        Write::of_request(entry.index, &request)
     }
 
     /// Returns true if the request can delete a key.

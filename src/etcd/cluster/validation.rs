@@ -67,26 +67,19 @@ pub fn review(
         let position = index.find(snapshot, key).ok();
         let before = position.and_then(|position| index.read(snapshot, position));
         let before = before.map(|kv| kv.value);
-        if before != Some(value) {
-            let stored = position.and_then(|position| index.get(snapshot, position));
-            let will_encrypt = match validator.will_encrypt(key, value, stored.map(|kv| kv.value)) {
-                Ok(will_encrypt) => will_encrypt,
-                Err(concern) => {
-                    warnings.extend(concern.map(|concern| ObjectWarning {
-                        key: key.clone(),
-                        concern,
-                    }));
-                    continue;
-                }
-            };
-            let concerns = validator
-                .check(key, value, before, will_encrypt)
-                .into_iter();
-            warnings.extend(concerns.map(|concern| ObjectWarning {
-                key: key.clone(),
-                concern,
-            }));
+        if before == Some(value) {
+            continue;
         }
+        let stored = position.and_then(|position| index.get(snapshot, position));
+        let concerns = match validator.encryption(key, value, stored.map(|kv| kv.value)) {
+            Ok(Encryption::Ciphertext) => Vec::new(),
+            Ok(encryption) => validator.check(key, value, before, encryption),
+            Err(concern) => vec![concern],
+        };
+        warnings.extend(concerns.into_iter().map(|concern| ObjectWarning {
+            key: key.clone(),
+            concern,
+        }));
     }
     let shared = validator.uids.shared(snapshot, index, changes);
     warnings.extend(shared.into_iter().map(|(key, other)| ObjectWarning {
@@ -95,6 +88,17 @@ pub fn review(
     }));
     warnings.sort_by(|a, b| a.key.cmp(&b.key));
     warnings
+}
+
+/// The way in which a written value is stored.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Encryption {
+    /// The value is stored as plaintext.
+    None,
+    /// The commit encrypts the value.
+    AtCommit,
+    /// The value is acceptable ciphertext, which needs no further checks.
+    Ciphertext,
 }
 
 /// The state of one validation run.
@@ -109,29 +113,32 @@ struct Validator<'a> {
 }
 
 impl Validator<'_> {
-    /// Returns true if `value` will be encrypted when it replaces `stored`.
+    /// Returns how `value` will be stored when it replaces `stored`.
     ///
     /// # Errors
-    /// The value cannot be encrypted, or is already ciphertext. `None` means acceptable ciphertext,
-    /// which needs no further checks.
-    fn will_encrypt(
+    /// The value cannot be encrypted, or is ciphertext that kube-apiserver may not decrypt.
+    fn encryption(
         &self,
         key: &[u8],
         value: &[u8],
         stored: Option<&[u8]>,
-    ) -> Result<bool, Option<Concern>> {
+    ) -> Result<Encryption, Concern> {
         let keys = self.siblings.index.keys();
         if !value.starts_with(ENCRYPTED) {
-            let encrypted = keys.encrypt(key, value, stored);
-            let encrypted = encrypted.map_err(|error| Some(Concern::Undecryptable(error)))?;
-            return Ok(encrypted.starts_with(ENCRYPTED));
+            return match keys.encrypt(key, value, stored) {
+                Ok(bytes) if bytes.starts_with(ENCRYPTED) => Ok(Encryption::AtCommit),
+                Ok(_) => Ok(Encryption::None),
+                Err(error) => Err(Concern::Undecryptable(error)),
+            };
         }
-        Err(match keys.decrypt(key, value) {
-            _ if self.reverted.contains_key(key) => None,
-            Ok(_) => None,
-            Err(_) if keys.is_empty() => Some(Concern::EncryptedElsewhere),
-            Err(error) => Some(Concern::Undecryptable(error)),
-        })
+        if self.reverted.contains_key(key) {
+            return Ok(Encryption::Ciphertext);
+        }
+        match keys.decrypt(key, value) {
+            Ok(_) => Ok(Encryption::Ciphertext),
+            Err(_) if keys.is_empty() => Err(Concern::EncryptedElsewhere),
+            Err(error) => Err(Concern::Undecryptable(error)),
+        }
     }
 
     fn check(
@@ -139,13 +146,14 @@ impl Validator<'_> {
         key: &[u8],
         value: &[u8],
         before: Option<&[u8]>,
-        will_encrypt: bool,
+        encryption: Encryption,
     ) -> Vec<Concern> {
         let was_encrypted = before.is_some_and(|value| value.starts_with(ENCRYPTED));
         let text = String::from_utf8_lossy(key);
         let root = self.layout.cluster_of(&text);
         let siblings = self.siblings.of(key, root);
-        if (was_encrypted || matches!(siblings, SiblingValues::Encrypted)) && !will_encrypt {
+        let needs_encryption = was_encrypted || matches!(siblings, SiblingValues::Encrypted);
+        if needs_encryption && encryption == Encryption::None {
             return vec![Concern::NotEncrypted];
         }
         let others = match (before, siblings) {
@@ -174,7 +182,7 @@ impl Validator<'_> {
             }];
         }
         let mut concerns = Vec::new();
-        concerns.extend(self.other_version(key, root, value, (&api_version, &kind), before));
+        concerns.extend(self.other_version(key, root, value, &api_version, &kind, before));
         concerns.extend(requirements::check_size(key, value, before).map(Concern::Unmet));
         // Most edits of most kinds need no decoding.
         if (!is_same || requirements::has_requirements(&kind))
@@ -243,7 +251,8 @@ impl Validator<'_> {
         key: &[u8],
         root: Option<&str>,
         value: &[u8],
-        (api_version, kind): (&str, &str),
+        api_version: &str,
+        kind: &str,
         before: Option<&[u8]>,
     ) -> Option<Concern> {
         let object_key = object_key(key, root);
@@ -421,20 +430,26 @@ fn object_concerns(node: &Node, before: Option<&Node>) -> Vec<Concern> {
     let mut concerns = Vec::new();
     let had = |name| before.is_some_and(|before| !before.text_at(&["metadata", name]).is_empty());
     for (field, name) in [("metadata.name", "name"), ("metadata.uid", "uid")] {
-        concerns.extend((had(name) && text(name).is_empty()).then_some(Concern::Lost(field)));
+        if had(name) && text(name).is_empty() {
+            concerns.push(Concern::Lost(field));
+        }
     }
     let finalizers = |node: &Node| node.items_at(&["metadata", "finalizers"]).len();
     match before {
         Some(before) => {
-            let is_ending = object::built_in_kind(node) == "Pod" && had("deletionTimestamp");
-            let is_less = finalizers(node) < finalizers(before);
-            concerns.extend((is_ending && is_less).then_some(Concern::Finalizer));
+            let is_terminating = object::built_in_kind(node) == "Pod" && had("deletionTimestamp");
+            if is_terminating && finalizers(node) < finalizers(before) {
+                concerns.push(Concern::Finalizer);
+            }
         }
         None if text("name").is_empty() => {}
         None => {
-            let is_deleted = !text("deletionTimestamp").is_empty();
-            concerns.extend(text("uid").is_empty().then_some(Concern::NoUid));
-            concerns.extend(is_deleted.then_some(Concern::Terminating));
+            if text("uid").is_empty() {
+                concerns.push(Concern::NoUid);
+            }
+            if !text("deletionTimestamp").is_empty() {
+                concerns.push(Concern::Terminating);
+            }
         }
     }
     concerns

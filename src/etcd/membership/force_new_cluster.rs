@@ -22,6 +22,14 @@ pub struct ForceNewCluster {
 
 type Content = BTreeMap<Vec<u8>, Vec<u8>>;
 
+/// A root bucket that the new cluster rewrites.
+struct Rewritten {
+    name: &'static [u8],
+    before: Content,
+    /// The content after the user's edits.
+    edited: Content,
+}
+
 impl ForceNewCluster {
     /// Continues with member `id`, which wrote the WAL of `base`. Returns `None` if the database
     /// lacks its name or peer URLs.
@@ -65,29 +73,27 @@ impl ForceNewCluster {
         let mut read = |name: &'static [u8]| -> Result<_, Error> {
             let before = stored(base, name)?;
             let edited = after(&before, all.remove(name))?;
-            Ok((name, before, edited))
+            Ok(Rewritten {
+                name,
+                before,
+                edited,
+            })
         };
-        let (members, removed, meta) = (read(MEMBERS)?, read(REMOVED)?, read(META_BUCKET)?);
-        let cluster = self.alone(&members.2);
-        let alone = cluster.members_in_database().collect();
-        let mut new_meta = meta.2.clone();
+        let members = read(MEMBERS)?;
+        let removed = read(REMOVED)?;
+        let meta = read(META_BUCKET)?;
+        let cluster = self.alone(&members.edited);
+        let new_members = cluster.members_in_database().collect();
+        let mut new_meta = meta.edited.clone();
         new_meta.extend(cluster.meta());
         let mut uncounted = StatsCorrection::default();
-        for ((name, before, edited), now) in [
-            (members, alone),
+        for (rewritten, now) in [
+            (members, new_members),
             (removed, Content::new()),
             (meta, new_meta),
         ] {
-            let mut stored = edited;
-            let is_stored =
-                |key: &[u8], deleted| self.stores(&[name.to_vec(), key.to_vec()], deleted);
-            stored.retain(|key, _| is_stored(key, false) || before.contains_key(key));
-            for (key, value) in &before {
-                if !is_stored(key, !stored.contains_key(key)) {
-                    stored.insert(key.clone(), value.clone());
-                }
-            }
-            uncounted.note(&before, &stored, &now);
+            uncounted.note(&rewritten.before, &self.with_stored_edits(&rewritten), &now);
+            let Rewritten { name, before, .. } = rewritten;
             let source = match bucket(base, name)? {
                 Some(_) => Source::Existing,
                 None => Source::New,
@@ -97,20 +103,45 @@ impl ForceNewCluster {
         Ok((Box::new(all.into_iter().map(Ok)), cluster, uncounted))
     }
 
+    /// Returns the content of a bucket after those edits that the new cluster does not override.
+    fn with_stored_edits(&self, bucket: &Rewritten) -> Content {
+        let Rewritten {
+            name,
+            before,
+            edited,
+        } = bucket;
+        let mut content = before.clone();
+        for key in before.keys().chain(edited.keys()) {
+            let value = edited.get(key);
+            let is_deletion = value.is_none();
+            if !self.stores(&[name.to_vec(), key.clone()], is_deletion) {
+                continue;
+            }
+            match value {
+                Some(value) => content.insert(key.clone(), value.clone()),
+                None => content.remove(key),
+            };
+        }
+        content
+    }
+
+    /// Returns the new cluster. `members` is the edited content of that bucket.
     fn alone(&self, members: &Content) -> NewCluster {
         let id = self.own.id;
         let edited = members.get(&member_key(id));
         let edited = edited.and_then(|json| Member::from_json(id, json));
         let edited = edited.unwrap_or_default();
-        let or = |edited: String, own: &String| match edited.is_empty() {
-            true => own.clone(),
-            false => edited,
+        let name = if edited.name.is_empty() {
+            self.own.name.clone()
+        } else {
+            edited.name
         };
-        let peer_urls = match edited.peer_urls.is_empty() {
-            true => self.own.peer_urls.clone(),
-            false => edited.peer_urls,
+        let peer_urls = if edited.peer_urls.is_empty() {
+            self.own.peer_urls.clone()
+        } else {
+            edited.peer_urls
         };
-        NewCluster::alone(or(edited.name, &self.own.name), peer_urls, &self.token)
+        NewCluster::alone(name, peer_urls, &self.token)
     }
 }
 
@@ -182,8 +213,12 @@ fn after(before: &Content, edit: Option<Edit<'_>>) -> Result<Content, Error> {
     };
     for change in edit.edits {
         match change? {
-            (key, Edit::Put(value)) => drop(content.insert(key.into_owned(), value.into_owned())),
-            (key, Edit::Delete | Edit::Bucket(_)) => drop(content.remove(&*key)),
+            (key, Edit::Put(value)) => {
+                content.insert(key.into_owned(), value.into_owned());
+            }
+            (key, Edit::Delete | Edit::Bucket(_)) => {
+                content.remove(&*key);
+            }
         }
     }
     Ok(content)

@@ -73,8 +73,10 @@ impl NewCluster {
         }
         let mut pairs = members.iter().zip(members.iter().skip(1));
         if let Some((one, other)) = pairs.find(|(one, other)| one.id == other.id) {
-            let names = (one.name.clone(), other.name.clone());
-            return Err(ClusterError::SameAddresses(names.0, names.1));
+            return Err(ClusterError::SameAddresses(
+                one.name.clone(),
+                other.name.clone(),
+            ));
         }
         match members.iter().find(|member| member.name == own) {
             Some(&Member { id, .. }) => Ok(NewCluster { members, own: id }),

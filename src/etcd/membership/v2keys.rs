@@ -132,12 +132,17 @@ impl Store {
         };
         match bytes(request, METHOD) {
             b"DELETE" if is_set(PREVIOUS_INDEX) => {}
-            b"DELETE" => self.delete(path, is_set(RECURSIVE)),
+            b"DELETE" => {
+                self.0.remove(path);
+                if is_set(RECURSIVE) {
+                    self.delete_below(path);
+                }
+            }
             _ if is_set(IS_DIRECTORY) => {}
-            b"POST" => drop(
-                self.0
-                    .insert([path, b"/", &index.to_be_bytes()].concat(), key),
-            ),
+            b"POST" => {
+                let child = [path, b"/", &index.to_be_bytes()].concat();
+                self.0.insert(child, key);
+            }
             b"PUT" if old.map_or(!needs_old, |_| !needs_none) => {
                 self.0.insert(path.to_vec(), key);
             }
@@ -145,11 +150,10 @@ impl Store {
         }
     }
 
-    fn delete(&mut self, path: &[u8], recursive: bool) {
-        self.0.remove(path);
+    fn delete_below(&mut self, path: &[u8]) {
         // `0` is the byte after `/`.
         let below = [path, b"/"].concat()..[path, b"0"].concat();
-        while recursive && let Some((key, _)) = self.0.range(below.clone()).next() {
+        while let Some((key, _)) = self.0.range(below.clone()).next() {
             let key = key.clone();
             self.0.remove(&key);
         }

@@ -95,8 +95,8 @@ pub fn children_after<'a>(
     children.waiting = None;
     if !was_first {
         let key = index.get(snapshot, position).map(|kv| kv.key);
-        let end = key.and_then(|key| Some(children.entry(position, key)?.1));
-        children.next = end.unwrap_or(position + 1);
+        let entry = key.and_then(|key| children.entry(position, key));
+        children.next = entry.map_or(position + 1, |(_, end)| end);
     }
     children
 }
@@ -279,8 +279,8 @@ impl Find<'_> {
     /// Returns the key for `segment` in this directory; `None` if no such key can exist here.
     fn key(&self, segment: &[u8]) -> Option<Vec<u8>> {
         // Without a leading slash, the first segment is never empty.
-        let is_there = !self.above.is_empty() || !segment.is_empty();
-        is_there.then(|| [self.above, segment].concat())
+        let can_exist = !self.above.is_empty() || !segment.is_empty();
+        can_exist.then(|| [self.above, segment].concat())
     }
 
     fn directory(&self, segment: &[u8]) -> Option<NodeKind> {
@@ -288,10 +288,9 @@ impl Find<'_> {
         key.push(b'/');
         let first = self.index.find(self.snapshot, &key).unwrap_or_else(|at| at);
         let found: KeyValue<'_> = self.index.get(self.snapshot, first)?;
-        found.key.starts_with(&key).then_some({
-            let prefix = key.len();
-            NodeKind::Directory(Directory::Inner { first, prefix })
-        })
+        let prefix = key.len();
+        let directory = NodeKind::Directory(Directory::Inner { first, prefix });
+        found.key.starts_with(&key).then_some(directory)
     }
 
     fn file(&self, segment: &[u8]) -> Option<NodeKind> {

@@ -83,7 +83,10 @@ impl Tree for EtcdTree {
         let record = snapshot.element_at(offset)?;
         // A record that was damaged after the index was built appears as an empty file.
         let kv = KeyValue::from_bytes(record.value).unwrap_or_default();
-        let (start, prefix) = bounds(directory);
+        let Offsets {
+            step: start,
+            segment: prefix,
+        } = Offsets::below(directory);
         let step = kv.key.get(start..).unwrap_or_default();
         let has_slash = kv.key.first() == Some(&b'/');
         let slash = kv.key.iter().skip(prefix).position(|&byte| byte == b'/');
@@ -101,9 +104,10 @@ impl Tree for EtcdTree {
         Ok(Element {
             flags: if is_directory { BUCKET_FLAG } else { 0 },
             key,
-            value: match is_directory {
-                true => &[],
-                false => self.index.decrypted(offset, kv).value,
+            value: if is_directory {
+                &[]
+            } else {
+                self.index.decrypted(offset, kv).value
             },
             offset,
             value_offset: record.value_offset,
@@ -188,7 +192,7 @@ impl Tree for EtcdTree {
         let record = snapshot.element_at(entry.offset).ok()?;
         let key = KeyValue::from_bytes(record.value).ok()?.key;
         let first = self.index.find(snapshot, key).ok()?;
-        let prefix = bounds(directory).0 + entry.key.len();
+        let prefix = Offsets::below(directory).step + entry.key.len();
         Some(Directory::Inner { first, prefix })
     }
 
@@ -319,7 +323,7 @@ impl Tree for EtcdTree {
             let mut there = self.index.range(snapshot, ObjectKey::of(key)?.resource);
             Some(self.index.read(snapshot, there.next()?)?.value)
         };
-        let neighbor = before.is_none().then(neighbor).flatten();
+        let neighbor = if before.is_none() { neighbor() } else { None };
         finish(key, value, before, neighbor)
     }
 
@@ -341,12 +345,24 @@ fn record(snapshot: &Snapshot, offset: u64) -> Option<KeyValue<'_>> {
     KeyValue::from_bytes(snapshot.element_at(offset).ok()?.value).ok()
 }
 
-/// Returns the offsets, in the keys below a directory, at which the next step and segment start.
-fn bounds(directory: Directory) -> (usize, usize) {
-    match directory {
-        Directory::Root => (0, 1),
-        Directory::NoSlash => (0, 0),
-        Directory::Inner { prefix, .. } => (prefix.saturating_sub(1), prefix),
+/// The offsets in a key at which its next path step and its next segment start.
+struct Offsets {
+    step: usize,
+    segment: usize,
+}
+
+impl Offsets {
+    fn below(directory: Directory) -> Offsets {
+        let segment = match directory {
+            Directory::Root => 1,
+            Directory::NoSlash => 0,
+            Directory::Inner { prefix, .. } => prefix,
+        };
+        // A step begins with the slash before its segment, if there is one.
+        Offsets {
+            step: segment.saturating_sub(1),
+            segment,
+        }
     }
 }
 

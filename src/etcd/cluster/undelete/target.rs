@@ -33,9 +33,10 @@ impl Target {
         let content = object.and_then(|object| match object.directory {
             "namespaces" => Some(Content::Namespace {
                 // OpenShift stores the objects of one namespace below two roots.
-                roots: match object.is_kubernetes() {
-                    true => ROOTS.map(str::to_owned).to_vec(),
-                    false => vec![object.root.to_owned()],
+                roots: if object.is_kubernetes() {
+                    ROOTS.map(str::to_owned).to_vec()
+                } else {
+                    vec![object.root.to_owned()]
                 },
                 name: object.name.to_owned(),
             }),
@@ -88,19 +89,26 @@ impl Target {
 
     /// Returns true if `key` is the target's own key or part of its content.
     pub fn contains(&self, key: &[u8]) -> bool {
-        key == self.key
-            || match &self.content {
-                Content::None => false,
-                Content::Prefix(prefix) => key.starts_with(prefix),
-                Content::Namespace { roots, name } => {
-                    // Comparing one segment first spares most keys the parsing.
-                    key.rsplit(|&byte| byte == b'/').nth(1) == Some(name.as_bytes())
-                        && roots.iter().any(|root| {
-                            let object = ObjectKey::split_at(key, root.len());
-                            let object = object.filter(|it| it.root == root && it.names_object());
-                            object.is_some_and(|object| object.namespace == Some(name))
-                        })
-                }
-            }
+        if key == self.key {
+            return true;
+        }
+        match &self.content {
+            Content::None => false,
+            Content::Prefix(prefix) => key.starts_with(prefix),
+            Content::Namespace { roots, name } => is_in_namespace(key, roots, name),
+        }
     }
+}
+
+/// Returns true if `key` is that of an object in `namespace`, below one of `roots`.
+fn is_in_namespace(key: &[u8], roots: &[String], namespace: &str) -> bool {
+    // Comparing one segment first spares most keys the parsing.
+    if key.rsplit(|&byte| byte == b'/').nth(1) != Some(namespace.as_bytes()) {
+        return false;
+    }
+    roots.iter().any(|root| {
+        ObjectKey::split_at(key, root.len()).is_some_and(|object| {
+            object.root == root && object.names_object() && object.namespace == Some(namespace)
+        })
+    })
 }

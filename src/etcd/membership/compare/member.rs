@@ -26,6 +26,14 @@ pub struct Position {
     pub index: u64,
 }
 
+/// The entries that a snapshot from the leader has replaced. They may never have been committed.
+#[derive(Clone, Copy)]
+struct Superseded {
+    /// The index of the last valid entry before them.
+    after: u64,
+    last: u64,
+}
+
 /// The readable parts of one member's data directory.
 pub struct MemberState<'a> {
     /// The WAL.
@@ -41,9 +49,7 @@ pub struct MemberState<'a> {
     pub recoverable: u64,
     /// The raft index of the state on the pages, for a database whose B+tree is unreadable.
     pub index_on_pages: Option<u64>,
-    /// The entries after the first index, up to the second, which a snapshot from the leader has
-    /// replaced. They may never have been committed.
-    superseded: Option<(u64, u64)>,
+    superseded: Option<Superseded>,
 }
 
 impl<'a> MemberState<'a> {
@@ -51,10 +57,11 @@ impl<'a> MemberState<'a> {
     pub fn new(wal: Option<Wal<'a>>, database: Option<&'a Snapshot>, health: Health) -> Self {
         let wal = wal.filter(|wal| wal.metadata.member != 0);
         let superseded = wal.as_ref().and_then(|wal| {
-            let valid = wal.superseded_after(0)?;
+            let after = wal.superseded_after(0)?;
             let last = wal.range()?.last;
             let is_continued = wal.term(last) >= wal.term(wal.snapshot);
-            Some((valid, if is_continued { wal.snapshot } else { last }))
+            let last = if is_continued { wal.snapshot } else { last };
+            Some(Superseded { after, last })
         });
         MemberState {
             wal,
@@ -110,7 +117,7 @@ impl<'a> MemberState<'a> {
     }
 
     fn is_superseded(&self, index: u64) -> bool {
-        let contains = |(after, last)| after < index && index <= last;
+        let contains = |Superseded { after, last }| after < index && index <= last;
         self.superseded.is_some_and(contains)
     }
 

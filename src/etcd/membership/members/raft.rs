@@ -27,7 +27,7 @@ pub fn from_wal(wal: &Wal<'_>, index: u64, minor: Option<u32>) -> Option<Members
     let stored = snapshot.and_then(|s| Some((Membership::of_v2_store(s.v2_store)?, s.index)));
     let bootstrap = || (first == 1).then(|| (Membership::default(), 0));
     let (mut members, start) = stored.or_else(bootstrap).filter(|_| index <= last)?;
-    apply_changes(&mut members, wal, (start, index), minor);
+    apply_changes(&mut members, wal, start, index, minor);
     Some(members).filter(|members| members.iter().next().is_some())
 }
 
@@ -53,8 +53,14 @@ pub fn former_members(database: &Cluster, wal: &Wal<'_>, index: u64) -> Vec<Memb
 /// Returns the content of bucket `members` after the entry `index`.
 fn in_bucket(database: &Cluster, wal: &Wal<'_>, index: u64) -> Membership {
     let mut members = Membership::of_database(database);
-    let range = (database.consistent_index.unwrap_or(0), index);
-    apply_changes(&mut members, wal, range, minor_version_of(database));
+    let applied = database.consistent_index.unwrap_or(0);
+    apply_changes(
+        &mut members,
+        wal,
+        applied,
+        index,
+        minor_version_of(database),
+    );
     members
 }
 
@@ -131,10 +137,15 @@ pub fn corrects(database: &Cluster, wal: &Wal<'_>) -> bool {
     known.members != Membership::of_database(database).members
 }
 
-/// Applies the ConfChange entries after `range.0`, up to and including `range.1`.
-fn apply_changes(members: &mut Membership, wal: &Wal<'_>, range: (u64, u64), minor: Option<u32>) {
-    let entries = wal.after(range.0);
-    for entry in entries.take_while(|entry| entry.index <= range.1) {
+/// Applies the ConfChange entries after the index `applied`, up to and including `last`.
+fn apply_changes(
+    members: &mut Membership,
+    wal: &Wal<'_>,
+    applied: u64,
+    last: u64,
+    minor: Option<u32>,
+) {
+    for entry in wal.after(applied).take_while(|entry| entry.index <= last) {
         if let EntryData::ConfChange(data) = entry.content {
             members.change(data, minor);
         }

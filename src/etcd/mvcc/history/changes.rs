@@ -155,20 +155,20 @@ impl<'a> Changes<'a> {
         };
         let is_certain = !is_guess(previous.key.revision);
         if version == 1 || version == 0 && previous.key.is_tombstone && is_certain {
-            let deleted = match previous.key.is_tombstone {
-                true => self.previous(position).map(|(_, deleted)| deleted),
-                false => None,
-            };
-            return Before::Absent(deleted.map(|deleted| deleted.kv.value));
+            let deleted = self
+                .previous(position)
+                .filter(|_| previous.key.is_tombstone);
+            return Before::Absent(deleted.map(|(_, deleted)| deleted.kv.value));
         }
         // A damaged page can hide the changes in between. Version 0 is unknown, or a tombstone's.
         let is_adjacent = match (version, previous.kv.version) {
             (0, _) | (_, 0) => self.damaged == 0,
             (version, previous) => previous.checked_add(1) == Some(version),
         };
-        match is_certain && is_adjacent && !previous.key.is_tombstone {
-            true => Before::Value(previous.kv.value),
-            false => Before::Unknown,
+        if is_certain && is_adjacent && !previous.key.is_tombstone {
+            Before::Value(previous.kv.value)
+        } else {
+            Before::Unknown
         }
     }
 
