@@ -24,7 +24,7 @@ pub(crate) fn wait_briefly(timeout: Duration, mut is_done: impl FnMut() -> bool)
 }
 
 #[cfg(feature = "shuttle")]
-pub(crate) fn wait_briefly(_patience: Duration, mut is_done: impl FnMut() -> bool) -> bool {
+pub(crate) fn wait_briefly(_timeout: Duration, mut is_done: impl FnMut() -> bool) -> bool {
     is_done() || {
         shuttle::thread::yield_now();
         is_done()
@@ -38,7 +38,7 @@ pub(crate) fn lock_within<T>(mutex: &Mutex<T>, timeout: Duration) -> Option<Mute
 }
 
 #[cfg(feature = "shuttle")]
-pub(crate) fn lock_within<T>(mutex: &Mutex<T>, _patience: Duration) -> Option<MutexGuard<'_, T>> {
+pub(crate) fn lock_within<T>(mutex: &Mutex<T>, _timeout: Duration) -> Option<MutexGuard<'_, T>> {
     mutex.try_lock()
 }
 

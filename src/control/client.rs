@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::codec::hex;
 use crate::control::identity::{self, Secret, Unreachable};
 use crate::control::protocol::{
-    LONGEST_ANSWER, MountPhase, Refusal, STRICT_UNMOUNT, receive, send, texts,
+    MAX_ANSWER_LEN, MountPhase, Refusal, STRICT_UNMOUNT, receive, send, texts,
 };
 use crate::control::request::ControlRequest;
 use crate::host::mount::mountinfo::Mount;
@@ -84,13 +84,13 @@ const EXIT_TIMEOUT: Timespec = Timespec {
 };
 
 impl Client {
-    /// Connects to the daemon of `mount`. Each step may take `patience`, if given.
+    /// Connects to the daemon of `mount`. Each step may take `timeout`, if given.
     ///
     /// # Errors
     /// There is no daemon, it does not answer, or another process answers.
-    pub fn connect(mount: &Mount, patience: Option<Duration>) -> Result<Client, Unreachable> {
-        let secret = identity::learn(mount, patience)?;
-        let mut client = Client::with(&secret, patience)?;
+    pub fn connect(mount: &Mount, timeout: Option<Duration>) -> Result<Client, Unreachable> {
+        let secret = identity::learn(mount, timeout)?;
+        let mut client = Client::with(&secret, timeout)?;
         // The secret authenticates the daemon; a process that stole it would have to run as this
         // user.
         let peer = getsockopt(&client.requests, PeerCredentials).map_err(io::Error::from)?;
@@ -106,7 +106,7 @@ impl Client {
     }
 
     /// Connects to the process that knows `secret`.
-    pub(super) fn with(secret: &Secret, patience: Option<Duration>) -> Result<Client, Unreachable> {
+    pub(super) fn with(secret: &Secret, timeout: Option<Duration>) -> Result<Client, Unreachable> {
         let stream = UnixStream::connect_addr(&secret.address()?).map_err(|e| match e.kind() {
             io::ErrorKind::ConnectionRefused => Unreachable::Nobody,
             _ => Unreachable::Io(e),
@@ -117,21 +117,21 @@ impl Client {
             discard: false,
             process: None,
         };
-        client.give_up_after(patience)?;
-        client.greet(secret)?;
+        client.give_up_after(timeout)?;
+        client.authenticate(secret)?;
         Ok(client)
     }
 
     /// Authenticates both sides by the secret.
-    fn greet(&mut self, secret: &Secret) -> Result<(), Unreachable> {
+    fn authenticate(&mut self, secret: &Secret) -> Result<(), Unreachable> {
         let ours = identity::nonce()?;
         self.send(&json!({ "hello": hex::encode(&ours) }))?;
         let answer = self.answer()?;
         let theirs = answer["nonce"].as_str().and_then(hex::decode);
         let theirs = theirs.and_then(|theirs| theirs.try_into().ok());
         let proof = answer["proof"].as_str().unwrap_or_default();
-        let Some(theirs) =
-            theirs.filter(|theirs| secret.is_proved(proof, identity::Side::Server, &ours, theirs))
+        let Some(theirs) = theirs
+            .filter(|theirs| secret.verify_proof(proof, identity::Side::Server, &ours, theirs))
         else {
             return Err(Unreachable::Impostor);
         };
@@ -144,9 +144,9 @@ impl Client {
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn give_up_after(&mut self, patience: Option<Duration>) -> io::Result<()> {
-        self.requests.set_read_timeout(patience)?;
-        self.requests.set_write_timeout(patience)
+    pub fn give_up_after(&mut self, timeout: Option<Duration>) -> io::Result<()> {
+        self.requests.set_read_timeout(timeout)?;
+        self.requests.set_write_timeout(timeout)
     }
 
     /// Asks the process to unmount what is mounted at `point`.
@@ -199,7 +199,7 @@ impl Client {
             let answer = self.answer()?;
             match MountPhase::of(&answer) {
                 Some(phase) => each(phase),
-                None => return self.understand(&answer),
+                None => return self.parse_report(&answer),
             }
         }
     }
@@ -244,7 +244,7 @@ impl Client {
     }
 
     /// Parses the report in a reply. It is a failure if a requested discard did not happen.
-    fn understand(&self, answer: &Value) -> io::Result<Report> {
+    fn parse_report(&self, answer: &Value) -> io::Result<Report> {
         let report = &answer["report"];
         let (Some(failed), Some(message)) =
             (report["failed"].as_bool(), report["message"].as_str())
@@ -310,7 +310,7 @@ impl Client {
     }
 
     pub(super) fn answer(&mut self) -> io::Result<Value> {
-        receive(&mut self.answers, LONGEST_ANSWER)?.ok_or(io::ErrorKind::UnexpectedEof.into())
+        receive(&mut self.answers, MAX_ANSWER_LEN)?.ok_or(io::ErrorKind::UnexpectedEof.into())
     }
 }
 

@@ -32,8 +32,8 @@ use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::process::procfs::{self, LEARN};
 
 /// The number of checks that a killed process is gone, and the interval between them.
-const CHECKS: u32 = 50;
-const CHECK_AFTER: Duration = Duration::from_millis(10);
+const EXIT_CHECKS: u32 = 50;
+const EXIT_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Length of a secret and of a nonce, in bytes.
 const BYTES: usize = 32;
@@ -95,22 +95,22 @@ impl Secret {
     }
 
     /// Returns true if `proof` is the valid proof for `side`.
-    pub fn is_proved(&self, proof: &str, side: Side, client: &Nonce, server: &Nonce) -> bool {
+    pub fn verify_proof(&self, proof: &str, side: Side, client: &Nonce, server: &Nonce) -> bool {
         let Some(proof) = hex::decode(proof) else {
             return false;
         };
-        let mac = self.started(&[role(side), client, server]);
+        let mac = self.keyed_mac(&[role(side), client, server]);
         mac.is_some_and(|mac| mac.verify_slice(&proof).is_ok())
     }
 
-    fn started(&self, parts: &[&[u8]]) -> Option<Hmac<Sha256>> {
+    fn keyed_mac(&self, parts: &[&[u8]]) -> Option<Hmac<Sha256>> {
         let mut mac = Hmac::<Sha256>::new_from_slice(&self.0).ok()?;
         parts.iter().for_each(|part| mac.update(part));
         Some(mac)
     }
 
     fn mac(&self, parts: &[&[u8]]) -> Vec<u8> {
-        let mac = self.started(parts);
+        let mac = self.keyed_mac(parts);
         mac.map_or(Vec::new(), |mac| mac.finalize().into_bytes().to_vec())
     }
 }
@@ -139,14 +139,14 @@ pub enum Unreachable {
     Io(io::Error),
 }
 
-/// Asks a mount for its secret. Waits at most `patience`, if that is given.
+/// Asks a mount for its secret. Waits at most `timeout`, if that is given.
 ///
 /// A helper process sends the request: if the daemon is stopped, the requester cannot even be
 /// killed until the daemon resumes.
 ///
 /// # Errors
 /// The mount does not answer, or not with a secret.
-pub fn learn(mount: &Mount, patience: Option<Duration>) -> Result<Secret, Unreachable> {
+pub fn learn(mount: &Mount, timeout: Option<Duration>) -> Result<Secret, Unreachable> {
     // In a process group of its own: a Ctrl-Z must not stop it while it has the mount open.
     let mut child = Command::new("/proc/self/exe")
         .arg0("boltfs")
@@ -163,35 +163,35 @@ pub fn learn(mount: &Mount, patience: Option<Duration>) -> Result<Secret, Unreac
         .spawn()
         .map_err(Unreachable::Io)?;
     let mut answer = child.stdout.take();
-    let (told, heard) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     let read = move || {
         let mut text = String::new();
         let read = answer
             .as_mut()
             .map(|answer| answer.take(4096).read_to_string(&mut text));
-        let _ = told.send(read.transpose().map(|_| text));
+        let _ = sender.send(read.transpose().map(|_| text));
     };
     thread::Builder::new()
         .name("learn".to_owned())
         .spawn(read)
         .map_err(Unreachable::Io)?;
-    let answer = match patience {
-        Some(patience) => heard.recv_timeout(patience),
-        None => heard.recv().map_err(|_| RecvTimeoutError::Disconnected),
+    let answer = match timeout {
+        Some(timeout) => receiver.recv_timeout(timeout),
+        None => receiver.recv().map_err(|_| RecvTimeoutError::Disconnected),
     };
     match answer {
         Ok(answer) => {
             let _ = child.wait();
-            understood(&answer.map_err(Unreachable::Io)?)
+            parse_answer(&answer.map_err(Unreachable::Io)?)
         }
         Err(_) => {
             let _ = child.kill();
             // It has the mount open until it is gone. The kernel may hold it for a while.
-            for _ in 0..CHECKS {
+            for _ in 0..EXIT_CHECKS {
                 if !matches!(child.try_wait(), Ok(None)) {
                     break;
                 }
-                thread::sleep(CHECK_AFTER);
+                thread::sleep(EXIT_CHECK_INTERVAL);
             }
             Err(Unreachable::Silent)
         }
@@ -202,7 +202,7 @@ fn number(id: Option<u32>) -> String {
     id.map_or(String::new(), |id| id.to_string())
 }
 
-fn understood(answer: &str) -> Result<Secret, Unreachable> {
+fn parse_answer(answer: &str) -> Result<Secret, Unreachable> {
     let mut words = answer.split_whitespace();
     let (word, value) = (words.next(), words.next().unwrap_or_default());
     match word {
@@ -228,13 +228,13 @@ fn understood(answer: &str) -> Result<Secret, Unreachable> {
 
 /// The body of the helper that [`learn`] starts: reads the secret, and returns the line to print.
 pub fn ask(arguments: &[OsString]) -> String {
-    match asked(arguments) {
+    match read_secret(arguments) {
         Ok(answer) => answer,
         Err(e) => format!("error {}", e.raw_os_error()),
     }
 }
 
-fn asked(arguments: &[OsString]) -> Result<String, Errno> {
+fn read_secret(arguments: &[OsString]) -> Result<String, Errno> {
     let [point, id, user, group] = arguments else {
         return Err(Errno::INVAL);
     };
@@ -283,31 +283,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_who_knows_the_secret_can_prove_it_and_each_side_for_itself() {
+    fn a_proof_is_valid_only_for_its_secret_side_and_nonces() {
         let (secret, other) = (Secret::new().unwrap(), Secret::new().unwrap());
         let (client, server) = (nonce().unwrap(), nonce().unwrap());
         let proof = secret.proof(Side::Server, &client, &server);
-        assert!(secret.is_proved(&proof, Side::Server, &client, &server));
-        assert!(!secret.is_proved(&proof, Side::Client, &client, &server));
-        assert!(!secret.is_proved(&proof, Side::Server, &server, &client));
-        assert!(!other.is_proved(&proof, Side::Server, &client, &server));
+        assert!(secret.verify_proof(&proof, Side::Server, &client, &server));
+        assert!(!secret.verify_proof(&proof, Side::Client, &client, &server));
+        assert!(!secret.verify_proof(&proof, Side::Server, &server, &client));
+        assert!(!other.verify_proof(&proof, Side::Server, &client, &server));
         for nonsense in ["", "zz", "a", &proof[..62], "é"] {
-            assert!(!secret.is_proved(nonsense, Side::Server, &client, &server));
+            assert!(!secret.verify_proof(nonsense, Side::Server, &client, &server));
         }
     }
 
     #[test]
-    fn answers_are_taken_for_what_they_are() {
+    fn the_answers_of_the_helper_are_parsed() {
         let secret = Secret::new().unwrap();
-        let told = understood(&format!("secret {}", hex::encode(secret.bytes())));
-        assert!(told.is_ok_and(|told| told == secret));
-        assert!(matches!(understood("error 107"), Err(Unreachable::Dead)));
+        let parsed = parse_answer(&format!("secret {}", hex::encode(secret.bytes())));
+        assert!(parsed.is_ok_and(|parsed| parsed == secret));
+        assert!(matches!(parse_answer("error 107"), Err(Unreachable::Dead)));
         assert!(matches!(
-            understood("covered 0"),
+            parse_answer("covered 0"),
             Err(Unreachable::Covered(None))
         ));
         for nonsense in ["", "secret", "secret 00", "error x", "what"] {
-            assert!(matches!(understood(nonsense), Err(Unreachable::Io(_))));
+            assert!(matches!(parse_answer(nonsense), Err(Unreachable::Io(_))));
         }
     }
 }

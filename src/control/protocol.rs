@@ -40,10 +40,10 @@ use crate::store::commit::report::Report;
 pub const STRICT_UNMOUNT: &str = "unmount --strict";
 
 /// Longest request, in bytes.
-pub const LONGEST_REQUEST: u64 = 64 * 1024;
+pub const MAX_REQUEST_LEN: u64 = 64 * 1024;
 
 /// Longest answer, in bytes: the path of a change can consist of thousands of long keys.
-pub const LONGEST_ANSWER: u64 = 1 << 30;
+pub const MAX_ANSWER_LEN: u64 = 1 << 30;
 
 /// Sends these messages, or none of them.
 pub fn send(stream: &mut impl Write, messages: &[&Value]) -> io::Result<()> {
@@ -52,7 +52,7 @@ pub fn send(stream: &mut impl Write, messages: &[&Value]) -> io::Result<()> {
 }
 
 /// Sends a message that may be dropped. Never blocks on the peer, which may be stopped.
-pub fn mention(stream: &UnixStream, message: &Value) {
+pub fn try_send(stream: &UnixStream, message: &Value) {
     let line = format!("{message}\n");
     // The kernel accepts a line this short whole or not at all.
     let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::codec::hex;
 use crate::control::identity::{self, Secret};
 use crate::control::protocol::{
-    LONGEST_REQUEST, MountPhase, Refusal, STRICT_UNMOUNT, mention, receive, report_to_json, send,
+    MAX_REQUEST_LEN, MountPhase, Refusal, STRICT_UNMOUNT, receive, report_to_json, send, try_send,
 };
 use crate::control::request::ControlRequest;
 use crate::control::shutdown::{Decided, ShutdownState, UnmountRequest, Waiter};
@@ -53,7 +53,7 @@ pub trait Respond: Send + Sync {
     fn unmounted(&self);
 
     /// Commits or discards, and returns the report. `listener` gets the progress.
-    fn obey(&self, order: ControlRequest, listener: Listener) -> Report;
+    fn execute(&self, request: ControlRequest, listener: Listener) -> Report;
 
     /// Returns the status of the mount, with the first `most` pending changes.
     ///
@@ -98,7 +98,7 @@ pub enum ChangesError {
 
 struct Shared {
     secret: Secret,
-    ending: ShutdownState,
+    shutdown_state: ShutdownState,
     respond: Box<dyn Respond>,
     /// File descriptors for replies and for the commit.
     reserve: Reserve,
@@ -137,7 +137,7 @@ impl Server {
         let listener = Arc::new(socket.listener);
         let shared = Arc::new(Shared {
             secret: socket.secret,
-            ending: ShutdownState::default(),
+            shutdown_state: ShutdownState::default(),
             respond,
             reserve: Reserve::new()?,
         });
@@ -160,10 +160,10 @@ impl Server {
         let _ = shutdown(&self.listener, Shutdown::Read);
         let _ = self.acceptor.join();
         self.shared.reserve.release();
-        let wish = self.shared.ending.conclude();
+        let intent = self.shared.shutdown_state.conclude();
         Waiters {
             shared: self.shared,
-            wish,
+            intent,
         }
     }
 }
@@ -172,25 +172,25 @@ impl Server {
 #[derive(Clone)]
 pub struct Waiters {
     shared: Arc<Shared>,
-    wish: UnmountRequest,
+    intent: UnmountRequest,
 }
 
 impl Waiters {
     /// Returns the request of the client that unmounted: commit, discard or keep.
-    pub fn wish(&self) -> UnmountRequest {
-        self.wish
+    pub fn intent(&self) -> UnmountRequest {
+        self.intent
     }
 
     /// Sends the current phase to all waiting clients.
-    pub fn tell_phase(&self, phase: MountPhase) {
-        self.shared.ending.tell(&phase.to_json());
+    pub fn send_phase(&self, phase: MountPhase) {
+        self.shared.shutdown_state.broadcast(&phase.to_json());
     }
 
     /// Sends the report to all waiting clients, and to later ones. Returns true if any got it.
-    pub fn tell(self, report: &Report) -> bool {
+    pub fn send_report(self, report: &Report) -> bool {
         self.shared
-            .ending
-            .end(report_to_json(report, self.wish.discard))
+            .shutdown_state
+            .end(report_to_json(report, self.intent.discard))
     }
 }
 
@@ -205,15 +205,15 @@ fn accept_each(listener: &UnixListener, shared: &Arc<Shared>) {
                 let shared = Arc::clone(shared);
                 let serve = move || {
                     let _lent = shared.reserve.lend();
-                    let conversation = Conversation {
+                    let connection = Connection {
                         stream: &stream,
                         number,
                         shared: &shared,
                     };
-                    if let Err(e) = conversation.hold() {
+                    if let Err(e) = connection.serve() {
                         log::debug!("control connection {number}: {e}");
                     }
-                    shared.ending.leave(number);
+                    shared.shutdown_state.leave(number);
                 };
                 if let Err(e) = thread::Builder::new()
                     .name("control".to_owned())
@@ -237,14 +237,14 @@ fn accept_each(listener: &UnixListener, shared: &Arc<Shared>) {
     }
 }
 
-struct Conversation<'a> {
+struct Connection<'a> {
     stream: &'a Arc<UnixStream>,
     number: u64,
     shared: &'a Shared,
 }
 
-impl Conversation<'_> {
-    fn hold(&self) -> io::Result<()> {
+impl Connection<'_> {
+    fn serve(&self) -> io::Result<()> {
         let user = getsockopt(self.stream, PeerCredentials)?.uid();
         if user != 0 && user != rustix::process::geteuid().as_raw() {
             return Err(io::Error::other(format!("refused user {user}")));
@@ -252,8 +252,8 @@ impl Conversation<'_> {
         self.stream.set_write_timeout(Some(SEND_TIMEOUT))?;
         let mut answers: &UnixStream = self.stream;
         let mut requests = BufReader::new(&**self.stream);
-        self.greet(&mut requests)?;
-        while let Some(request) = receive(&mut requests, LONGEST_REQUEST)? {
+        self.authenticate(&mut requests)?;
+        while let Some(request) = receive(&mut requests, MAX_REQUEST_LEN)? {
             // The request of a client that has exited is void.
             if !is_connected(self.stream) {
                 return Ok(());
@@ -263,7 +263,7 @@ impl Conversation<'_> {
                 "unmount" | STRICT_UNMOUNT => self.unmount(&request)?,
                 "unmounted" => {
                     let itself = request["itself"] == true;
-                    self.shared.ending.unmounted(self.number, itself);
+                    self.shared.shutdown_state.unmounted(self.number, itself);
                     if itself {
                         self.shared.respond.unmounted();
                     }
@@ -284,8 +284,8 @@ impl Conversation<'_> {
                 }
                 _ => {
                     let answer = match ControlRequest::of(wanted) {
-                        Some(order) => {
-                            let report = self.shared.respond.obey(order, self.listener());
+                        Some(request) => {
+                            let report = self.shared.respond.execute(request, self.listener());
                             report_to_json(&report, false)
                         }
                         None => json!({ "error": "no such request" }),
@@ -298,11 +298,11 @@ impl Conversation<'_> {
     }
 
     /// Authenticates both sides by the secret.
-    fn greet(&self, requests: &mut BufReader<&UnixStream>) -> io::Result<()> {
+    fn authenticate(&self, requests: &mut BufReader<&UnixStream>) -> io::Result<()> {
         let secret = &self.shared.secret;
         let bad = || io::Error::from(io::ErrorKind::InvalidData);
         let mut next =
-            || receive(requests, LONGEST_REQUEST)?.ok_or(io::ErrorKind::UnexpectedEof.into());
+            || receive(requests, MAX_REQUEST_LEN)?.ok_or(io::ErrorKind::UnexpectedEof.into());
         let hello: io::Result<Value> = next();
         let theirs = hello?["hello"].as_str().and_then(hex::decode);
         let theirs = theirs.ok_or_else(bad)?;
@@ -316,7 +316,7 @@ impl Conversation<'_> {
         )?;
         let proof = next()?;
         let proof = proof["proof"].as_str().unwrap_or_default();
-        if secret.is_proved(proof, identity::Side::Client, &theirs, &ours) {
+        if secret.verify_proof(proof, identity::Side::Client, &theirs, &ours) {
             Ok(())
         } else {
             Err(io::Error::other("refused: it does not know the secret"))
@@ -325,14 +325,16 @@ impl Conversation<'_> {
 
     fn unmount(&self, request: &Value) -> io::Result<()> {
         let Shared {
-            ending, respond, ..
+            shutdown_state,
+            respond,
+            ..
         } = self.shared;
         let mut answers: &UnixStream = self.stream;
         if let Some(command) = respond.command().filter(|_| respond.is_alive()) {
             return send(&mut answers, &[&json!({ "command": command })]);
         }
         let point = request["point"].as_str().unwrap_or_default();
-        let wish = UnmountRequest {
+        let intent = UnmountRequest {
             discard: request["discard"] == true,
             policy: CommitPolicy {
                 force: request["force"] == true,
@@ -341,45 +343,45 @@ impl Conversation<'_> {
             keep: false,
         };
         let by = self.number;
-        let mut decided = ending.decide();
+        let mut decided = shutdown_state.decide();
         // The request of a client that has exited meanwhile is void.
         if !is_connected(self.stream) {
             return Ok(());
         }
-        if !wish.discard
-            && let Some(refusal) = respond.refusal(wish.policy)
+        if !intent.discard
+            && let Some(refusal) = respond.refusal(intent.policy)
         {
             let refusal = json!({ "refused": refusal.to_json() });
             return send(&mut answers, &[&refusal]);
         }
-        let waiter = |wish| Waiter {
+        let waiter = |intent| Waiter {
             number: self.number,
             stream: Arc::clone(self.stream),
-            wish,
+            intent,
             unmounted: false,
         };
         let unmounted = json!({ "unmounted": { "namespace": namespace() } });
-        match respond.unmount(point, request["lazy"] == true && !wish.discard) {
+        match respond.unmount(point, request["lazy"] == true && !intent.discard) {
             Attempt::Unmounted => {
                 // The unmount can take long, and the client may have given up meanwhile.
-                let wish = match is_connected(self.stream) {
-                    true => wish,
+                let intent = match is_connected(self.stream) {
+                    true => intent,
                     false => UnmountRequest::KEEP,
                 };
-                decided.get_or_insert(Decided { by, wish });
+                decided.get_or_insert(Decided { by, intent });
                 // Added before the mount can conclude, so that this client gets the report.
-                let sent = ending.add(waiter(UnmountRequest::default()), &unmounted);
+                let sent = shutdown_state.add(waiter(UnmountRequest::default()), &unmounted);
                 drop(decided);
                 respond.unmounted();
                 if respond.is_alive() {
-                    ending.tell(&MountPhase::InUse.to_json());
+                    shutdown_state.broadcast(&MountPhase::InUse.to_json());
                 }
                 sent
             }
-            Attempt::Ended => ending.add(waiter(UnmountRequest::default()), &unmounted),
-            Attempt::NotHere => ending.add(waiter(wish), &json!({ "yours": true })),
+            Attempt::Ended => shutdown_state.add(waiter(UnmountRequest::default()), &unmounted),
+            Attempt::NotHere => shutdown_state.add(waiter(intent), &json!({ "yours": true })),
             Attempt::Detached(users) => {
-                decided.get_or_insert(Decided { by, wish });
+                decided.get_or_insert(Decided { by, intent });
                 send(&mut answers, &[&json!({ "detached": users })])
             }
             Attempt::Refused(refusal) => {
@@ -394,7 +396,7 @@ impl Conversation<'_> {
         let stream = Arc::clone(self.stream);
         Arc::new(move |doing, percent| {
             let phase = MountPhase::Progress { doing, percent };
-            mention(&stream, &phase.to_json());
+            try_send(&stream, &phase.to_json());
         })
     }
 

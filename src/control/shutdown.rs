@@ -11,7 +11,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value;
 
-use crate::control::protocol::{mention, send};
+use crate::control::protocol::{send, try_send};
 use crate::host::process::procfs::is_connected;
 use crate::store::commit::policy::CommitPolicy;
 
@@ -43,7 +43,7 @@ impl UnmountRequest {
 pub(super) struct Decided {
     /// The client's connection number.
     pub by: u64,
-    pub wish: UnmountRequest,
+    pub intent: UnmountRequest,
 }
 
 /// A connection that gets the report.
@@ -51,7 +51,7 @@ pub(super) struct Waiter {
     pub number: u64,
     pub stream: Arc<UnixStream>,
     /// Counts only if the client unmounts by itself, in another mount namespace.
-    pub wish: UnmountRequest,
+    pub intent: UnmountRequest,
     /// The client has unmounted by itself.
     pub unmounted: bool,
 }
@@ -99,7 +99,7 @@ impl ShutdownState {
         if let Some(waiter) = waiter {
             waiter.unmounted = itself;
             if !itself {
-                waiter.wish = UnmountRequest::default();
+                waiter.intent = UnmountRequest::default();
             }
         }
     }
@@ -111,9 +111,9 @@ impl ShutdownState {
     }
 
     /// Sends `message` to all waiting clients, without blocking.
-    pub fn tell(&self, message: &Value) {
+    pub fn broadcast(&self, message: &Value) {
         for waiter in &self.state.lock().waiters {
-            mention(&waiter.stream, message);
+            try_send(&waiter.stream, message);
         }
     }
 
@@ -122,19 +122,19 @@ impl ShutdownState {
         let decided = self.decided.lock();
         let state = self.state.lock();
         let mut waiters = state.waiters.iter();
-        if let Some(Decided { by, wish }) = *decided {
+        if let Some(Decided { by, intent }) = *decided {
             // A command that has given up drops nothing.
             let mut is_heard = || waiters.any(|w| w.number == by && is_connected(&w.stream));
-            return match wish.discard && !is_heard() {
+            return match intent.discard && !is_heard() {
                 true => UnmountRequest::KEEP,
-                false => wish,
+                false => intent,
             };
         }
         let counts = |w: &&Waiter| w.unmounted || is_connected(&w.stream);
-        let wishes = waiters.filter(counts).map(|w| w.wish);
-        wishes.fold(UnmountRequest::default(), |all, wish| UnmountRequest {
-            discard: all.discard || wish.discard,
-            policy: all.policy.union(wish.policy),
+        let intents = waiters.filter(counts).map(|w| w.intent);
+        intents.fold(UnmountRequest::default(), |all, intent| UnmountRequest {
+            discard: all.discard || intent.discard,
+            policy: all.policy.union(intent.policy),
             keep: false,
         })
     }
@@ -142,11 +142,12 @@ impl ShutdownState {
     /// Sends the report to all waiting clients, and to later ones. Returns true if any got it.
     pub fn end(&self, report: Value) -> bool {
         let mut state = self.state.lock();
-        let mut heard = false;
+        let mut delivered = false;
         for waiter in std::mem::take(&mut state.waiters) {
-            heard |= is_connected(&waiter.stream) && send(&mut &*waiter.stream, &[&report]).is_ok();
+            delivered |=
+                is_connected(&waiter.stream) && send(&mut &*waiter.stream, &[&report]).is_ok();
         }
         state.report = Some(report);
-        heard
+        delivered
     }
 }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::client::{Answer, Client, Unmount};
 use super::identity::{self, Secret, Unreachable};
-use super::protocol::{MountPhase, Refusal, mention};
+use super::protocol::{MountPhase, Refusal, try_send};
 use super::request::ControlRequest;
 use super::server::{Attempt, ChangesError, EachChange, Respond, Server, Socket};
 use super::shutdown::UnmountRequest;
@@ -23,7 +23,7 @@ use crate::store::commit::report::Report;
 
 /// A mount that ends when it is unmounted, or is in use.
 #[derive(Default)]
-struct Plain {
+struct FakeMount {
     unmounted: AtomicBool,
     in_use: AtomicBool,
     elsewhere: AtomicBool,
@@ -33,7 +33,7 @@ struct Plain {
     begun: AtomicBool,
 }
 
-impl Respond for Arc<Plain> {
+impl Respond for Arc<FakeMount> {
     fn command(&self) -> Option<Value> {
         None
     }
@@ -62,7 +62,7 @@ impl Respond for Arc<Plain> {
         }
     }
     fn unmounted(&self) {}
-    fn obey(&self, order: ControlRequest, listener: Listener) -> Report {
+    fn execute(&self, order: ControlRequest, listener: Listener) -> Report {
         listener(Phase::Copying, 7);
         report(order.word())
     }
@@ -92,11 +92,11 @@ fn report(message: &str) -> Report {
 struct Mounted {
     secret: Secret,
     server: Server,
-    mount: Arc<Plain>,
+    mount: Arc<FakeMount>,
 }
 
 fn start() -> Mounted {
-    let (secret, mount) = (Secret::new().unwrap(), Arc::new(Plain::default()));
+    let (secret, mount) = (Secret::new().unwrap(), Arc::new(FakeMount::default()));
     let socket = Socket::bind(secret.clone()).unwrap();
     let server = Server::start(socket, Box::new(Arc::clone(&mount))).unwrap();
     Mounted {
@@ -124,7 +124,7 @@ fn ask(client: &mut Client, discard: bool) -> Answer {
         .unwrap()
 }
 
-fn heard(client: &mut Client) -> Report {
+fn read_report(client: &mut Client) -> Report {
     client.report(&mut |_| ()).unwrap()
 }
 
@@ -141,13 +141,13 @@ fn a_command_before_the_server_waits_for_it() {
     });
     let waits = connected.recv_timeout(Duration::from_millis(100));
     assert_eq!(waits, Err(mpsc::RecvTimeoutError::Timeout));
-    let server = Server::start(socket, Box::new(Arc::<Plain>::default())).unwrap();
+    let server = Server::start(socket, Box::new(Arc::<FakeMount>::default())).unwrap();
     assert!(early.join().unwrap());
     server.end();
 }
 
 #[test]
-fn whoever_unmounts_decides_and_all_are_told() {
+fn the_first_unmount_decides_and_all_clients_get_the_report() {
     for first_discards in [true, false] {
         let mounted = start();
         let (mut first, mut second) = (mounted.connect(), mounted.connect());
@@ -160,14 +160,14 @@ fn whoever_unmounts_decides_and_all_are_told() {
             Answer::Unmounted(_)
         ));
         let waiters = mounted.server.end();
-        assert_eq!(waiters.wish().discard, first_discards);
+        assert_eq!(waiters.intent().discard, first_discards);
         let phase = MountPhase::Committing { reads_all: true };
-        waiters.tell_phase(phase);
-        assert!(waiters.tell(&report("a\nb \"c\"")));
+        waiters.send_phase(phase);
+        assert!(waiters.send_report(&report("a\nb \"c\"")));
         let mut phases = Vec::new();
-        let told = first.report(&mut |phase| phases.push(phase)).unwrap();
-        assert_eq!((told, phases), (report("a\nb \"c\""), vec![phase]));
-        let second = heard(&mut second);
+        let received = first.report(&mut |phase| phases.push(phase)).unwrap();
+        assert_eq!((received, phases), (report("a\nb \"c\""), vec![phase]));
+        let second = read_report(&mut second);
         if first_discards {
             assert_eq!(second, report("a\nb \"c\""));
         } else {
@@ -181,7 +181,7 @@ fn whoever_unmounts_decides_and_all_are_told() {
 
 /// A wish that was refused, or whose owner has gone before it was heard, decides nothing.
 #[test]
-fn a_wish_counts_only_if_it_was_carried_out() {
+fn a_refused_unmount_decides_nothing() {
     let mounted = start();
     mounted.mount.in_use.store(true, Ordering::SeqCst);
     let mut refused = mounted.connect();
@@ -208,21 +208,21 @@ fn a_wish_counts_only_if_it_was_carried_out() {
     let mut plain = mounted.connect();
     assert!(matches!(ask(&mut plain, false), Answer::Unmounted(_)));
     let waiters = mounted.server.end();
-    assert_eq!(waiters.wish(), UnmountRequest::default());
-    waiters.tell(&report("committed"));
-    assert_eq!(heard(&mut plain), report("committed"));
+    assert_eq!(waiters.intent(), UnmountRequest::default());
+    waiters.send_report(&report("committed"));
+    assert_eq!(read_report(&mut plain), report("committed"));
 }
 
 /// A person types Ctrl-C while the unmount takes long, or right after it.
 // Proves T39.
 #[test]
-fn of_a_command_that_has_given_up_nothing_is_committed_or_dropped() {
+fn a_cancelled_unmount_keeps_the_edits() {
     for discard in [true, false] {
         let mounted = start();
         let slow = mounted.mount.slow.lock();
         let mut client = mounted.connect();
-        let wish = json!({ "request": "unmount", "point": "/mnt", "discard": discard });
-        client.send(&wish).unwrap();
+        let intent = json!({ "request": "unmount", "point": "/mnt", "discard": discard });
+        client.send(&intent).unwrap();
         while !mounted.mount.begun.load(Ordering::SeqCst) {
             thread::yield_now();
         }
@@ -232,7 +232,7 @@ fn of_a_command_that_has_given_up_nothing_is_committed_or_dropped() {
             thread::yield_now();
         }
         assert_eq!(
-            mounted.server.end().wish(),
+            mounted.server.end().intent(),
             UnmountRequest::KEEP,
             "{discard}"
         );
@@ -241,7 +241,7 @@ fn of_a_command_that_has_given_up_nothing_is_committed_or_dropped() {
     let mut client = mounted.connect();
     assert!(matches!(ask(&mut client, true), Answer::Unmounted(_)));
     drop(client);
-    assert_eq!(mounted.server.end().wish(), UnmountRequest::KEEP);
+    assert_eq!(mounted.server.end().intent(), UnmountRequest::KEEP);
 }
 
 /// Where the mount is in the tree of the command alone, the command has to be there, or to have
@@ -249,7 +249,7 @@ fn of_a_command_that_has_given_up_nothing_is_committed_or_dropped() {
 #[test]
 fn a_command_that_has_to_unmount_by_itself_decides_if_it_does() {
     // Columns: the command's report, whether it stays connected, and whether it decides.
-    for (said, stays, decides) in [
+    for (unmounted_itself, stays, decides) in [
         (Some(true), true, true),
         (Some(true), false, true),
         (Some(false), true, false),
@@ -260,7 +260,7 @@ fn a_command_that_has_to_unmount_by_itself_decides_if_it_does() {
         mounted.mount.elsewhere.store(true, Ordering::SeqCst);
         let mut client = mounted.connect();
         assert_eq!(ask(&mut client, true), Answer::Yours);
-        if let Some(itself) = said {
+        if let Some(itself) = unmounted_itself {
             client.unmounted(itself);
             // Answered after what came before it.
             client.status(0).unwrap();
@@ -269,15 +269,15 @@ fn a_command_that_has_to_unmount_by_itself_decides_if_it_does() {
             drop(client);
         }
         assert_eq!(
-            mounted.server.end().wish().discard,
+            mounted.server.end().intent().discard,
             decides,
-            "{said:?} {stays}"
+            "{unmounted_itself:?} {stays}"
         );
     }
 }
 
 #[test]
-fn a_mount_that_has_ended_is_answered_for_with_its_report_alone() {
+fn an_ended_mount_replies_only_with_its_report() {
     let mounted = start();
     let (mut asking, mut late) = (mounted.connect(), mounted.connect());
     let mut phases = Vec::new();
@@ -295,10 +295,10 @@ fn a_mount_that_has_ended_is_answered_for_with_its_report_alone() {
         assert_eq!(refused.to_string(), "it was unmounted");
     }
     assert!(asking.status(1).is_err());
-    assert!(mounted.server.end().tell(&report("done")));
+    assert!(mounted.server.end().send_report(&report("done")));
     assert!(matches!(ask(&mut late, true), Answer::Unmounted(_)));
     assert!(
-        heard(&mut late)
+        read_report(&mut late)
             .message
             .text
             .starts_with("NOT DISCARDED, because ")
@@ -308,7 +308,7 @@ fn a_mount_that_has_ended_is_answered_for_with_its_report_alone() {
 /// Whoever has the name and not the secret is believed by neither side.
 // Proves T31.
 #[test]
-fn the_name_alone_is_worth_nothing() {
+fn a_peer_without_the_secret_is_rejected() {
     let (secret, other) = (Secret::new().unwrap(), Secret::new().unwrap());
     let squatted = UnixListener::bind_addr(&secret.address().unwrap()).unwrap();
     let squatter = thread::spawn(move || {
@@ -340,7 +340,7 @@ fn the_name_alone_is_worth_nothing() {
 }
 
 #[test]
-fn who_does_not_answer_in_time_is_given_up() {
+fn a_silent_server_times_out() {
     let secret = Secret::new().unwrap();
     let _silent = UnixListener::bind_addr(&secret.address().unwrap()).unwrap();
     let started = Instant::now();
@@ -350,7 +350,7 @@ fn who_does_not_answer_in_time_is_given_up() {
 }
 
 #[test]
-fn nonsense_is_answered_with_an_error_and_an_end_without_report_is_one() {
+fn an_unknown_request_and_a_missing_report_are_errors() {
     let mounted = start();
     let mut client = mounted.connect();
     client.send(&json!({ "request": "dance" })).unwrap();
@@ -371,10 +371,10 @@ fn changes_come_with_their_values() {
     let mounted = start();
     let mut client = mounted.connect();
     assert_eq!(client.status(7).unwrap(), json!({ "most": 7 }));
-    let mut told = Vec::new();
+    let mut received = Vec::new();
     let end = client.changes(&mut |change, sides| {
         let lens = sides.map(|side| side.map(|side| side.length()));
-        told.push((change.clone(), lens));
+        received.push((change.clone(), lens));
         Ok(())
     });
     assert_eq!(end.unwrap_err().to_string(), "page 7^[[2J");
@@ -383,7 +383,7 @@ fn changes_come_with_their_values() {
         (json!(1), [Some(5 << 20), None]),
         (json!(2), [None, None]),
     ];
-    assert_eq!(told, wanted);
+    assert_eq!(received, wanted);
     // The conversation goes on.
     assert_eq!(client.status(0).unwrap(), json!({ "most": 0 }));
     mounted.server.end();
@@ -391,18 +391,18 @@ fn changes_come_with_their_values() {
 
 /// A command that was stopped reads nothing.
 #[test]
-fn nobody_waits_to_say_how_far_a_commit_has_come() {
+fn sending_progress_never_blocks() {
     let (ours, theirs) = UnixStream::pair().unwrap();
     ours.set_write_timeout(Some(Duration::from_secs(600)))
         .unwrap();
     let message = json!({ "phase": "copying", "percent": 7 });
     for _ in 0..10_000 {
-        mention(&ours, &message);
+        try_send(&ours, &message);
     }
     drop(ours);
     let whole = BufReader::new(theirs).lines().map(Result::unwrap);
     let whole: Vec<Value> = whole
         .map(|line| serde_json::from_str(&line).unwrap())
         .collect();
-    assert!(whole.len() > 10 && whole.iter().all(|told| *told == message));
+    assert!(whole.len() > 10 && whole.iter().all(|received| *received == message));
 }

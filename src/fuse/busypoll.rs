@@ -21,9 +21,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// How long a thread polls for the next request.
-const MOMENT: Duration = Duration::from_micros(50);
+const POLL_TIME: Duration = Duration::from_micros(50);
 /// If two requests were answered within this time, the next one is expected soon.
-const CLOSE: Duration = Duration::from_micros(150);
+const BURST_GAP: Duration = Duration::from_micros(150);
 /// The time for which the first idle thread stays away from `read(2)`. The next thread stays away
 /// eight times as long, and the last one sixteen times: the fewer threads take turns, the faster
 /// they are. If a request takes long unexpectedly, the next request may have to wait this long.
@@ -38,7 +38,7 @@ pub struct BusyPoll {
     /// When a request was answered last, in nanoseconds after `start`.
     answered: AtomicU64,
     /// A thread is polling.
-    asking: AtomicBool,
+    is_polling: AtomicBool,
     /// Number of threads that are away.
     away: Mutex<usize>,
     needed: Condvar,
@@ -53,7 +53,7 @@ impl BusyPoll {
             device: device.filter(|_| processors > 1),
             start: Instant::now(),
             answered: AtomicU64::new(0),
-            asking: AtomicBool::new(false),
+            is_polling: AtomicBool::new(false),
             away: Mutex::new(0),
             needed: Condvar::new(),
         }
@@ -75,34 +75,34 @@ impl BusyPoll {
         let now = self.start.elapsed();
         let nanos = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
         let before = Duration::from_nanos(self.answered.swap(nanos, Ordering::Relaxed));
-        if now.saturating_sub(before) > CLOSE {
+        if now.saturating_sub(before) > BURST_GAP {
             return;
         }
-        if self.asking.swap(true, Ordering::Acquire) {
+        if self.is_polling.swap(true, Ordering::Acquire) {
             let mut away = self.away.lock();
-            let long = AWAY * (1 << (3 * *away).min(4));
+            let time_away = AWAY * (1 << (3 * *away).min(4));
             *away += 1;
             // Checks periodically whether the mount has ended, which waits for all threads.
             while self.needed.wait_for(&mut away, AWAY).timed_out()
-                && self.start.elapsed().saturating_sub(now) < long
+                && self.start.elapsed().saturating_sub(now) < time_away
                 && !has_ended(device)
             {}
             *away -= 1;
             return;
         }
-        let mut asked = [PollFd::new(device, PollFlags::IN)];
+        let mut fds = [PollFd::new(device, PollFlags::IN)];
         // The end of the connection is an answer too.
-        while poll(&mut asked, Some(&Timespec::default())) == Ok(0) {
-            if self.start.elapsed().saturating_sub(now) > MOMENT {
+        while poll(&mut fds, Some(&Timespec::default())) == Ok(0) {
+            if self.start.elapsed().saturating_sub(now) > POLL_TIME {
                 break;
             }
         }
-        self.asking.store(false, Ordering::Release);
+        self.is_polling.store(false, Ordering::Release);
     }
 }
 
 /// Returns true if the kernel has ended the connection.
 fn has_ended(device: &OwnedFd) -> bool {
-    let mut asked = [PollFd::new(device, PollFlags::empty())];
-    poll(&mut asked, Some(&Timespec::default())) != Ok(0)
+    let mut fds = [PollFd::new(device, PollFlags::empty())];
+    poll(&mut fds, Some(&Timespec::default())) != Ok(0)
 }

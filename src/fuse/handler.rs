@@ -69,10 +69,10 @@ pub struct Fuse {
     pub(super) vfs: Arc<Vfs>,
     pub(super) control: Arc<dyn Control>,
     pub(super) prefetch: Arc<Prefetch>,
-    pub(super) lanes: Arc<Workers>,
+    pub(super) workers: Arc<Workers>,
     readers: Readers,
     device: Arc<OwnedFd>,
-    looked_at: Arc<AtomicBool>,
+    accessed: Arc<AtomicBool>,
 }
 
 impl Fuse {
@@ -83,10 +83,10 @@ impl Fuse {
     pub fn new(vfs: Arc<Vfs>, control: Arc<dyn Control>, device: Arc<OwnedFd>) -> io::Result<Fuse> {
         Ok(Fuse {
             prefetch: Arc::new(Prefetch::new(vfs.clone())),
-            lanes: Arc::new(Workers::start(&vfs, Arc::clone(&device))?),
+            workers: Arc::new(Workers::start(&vfs, Arc::clone(&device))?),
             readers: Readers::default(),
             device,
-            looked_at: Arc::default(),
+            accessed: Arc::default(),
             vfs,
             control,
         })
@@ -98,17 +98,17 @@ impl Fuse {
     }
 
     /// Returns the flag that is set by the first lookup or listing.
-    pub fn looked_at(&self) -> Arc<AtomicBool> {
-        self.looked_at.clone()
+    pub fn accessed(&self) -> Arc<AtomicBool> {
+        self.accessed.clone()
     }
 
     /// Answers a lookup or a listing in the directory `node`.
-    pub(super) fn look_into(&self, node: INodeNo, answer: impl FnOnce(&Vfs) + Send + 'static) {
+    pub(super) fn read_directory(&self, node: INodeNo, answer: impl FnOnce(&Vfs) + Send + 'static) {
         // Written once: all threads read it.
-        if !self.looked_at.load(Ordering::Relaxed) {
-            self.looked_at.store(true, Ordering::Relaxed);
+        if !self.accessed.load(Ordering::Relaxed) {
+            self.accessed.store(true, Ordering::Relaxed);
         }
-        self.look(node, answer);
+        self.read_node(node, answer);
     }
 
     /// Makes an edit and replies. If the edit has to wait, a worker thread does both.
@@ -118,7 +118,7 @@ impl Fuse {
         answer: impl FnOnce(&Vfs, Result<T>) + Send + 'static,
     ) {
         match edit(&self.vfs) {
-            Err(Error::Busy) => self.lanes.edit(move |vfs| answer(vfs, edit(vfs))),
+            Err(Error::Busy) => self.workers.edit(move |vfs| answer(vfs, edit(vfs))),
             result => answer(&self.vfs, result),
         }
     }
@@ -126,7 +126,7 @@ impl Fuse {
     /// Completes an edit that creates the file `name` in `dir`. The kernel does not know if that
     /// replaces another name of the same key. At its next GETATTR of that file it gets ESTALE, and
     /// looks the name up again.
-    pub(super) fn making<T>(
+    pub(super) fn creating<T>(
         &self,
         dir: INodeNo,
         name: Vec<u8>,
@@ -157,9 +157,9 @@ impl Fuse {
 
     /// Answers a request that reads `node`. For a file of `.boltfs` a worker does it, since the
     /// content may have to be generated first.
-    pub(super) fn look(&self, node: INodeNo, answer: impl FnOnce(&Vfs) + Send + 'static) {
+    pub(super) fn read_node(&self, node: INodeNo, answer: impl FnOnce(&Vfs) + Send + 'static) {
         if is_fixed(ino(node)) {
-            self.lanes.fixed(answer)
+            self.workers.fixed(answer)
         } else {
             self.readers.answer(&self.vfs, answer);
         }
@@ -170,18 +170,18 @@ impl Fuse {
 ///
 /// Must not be called from a thread that answers requests: the kernel takes locks for it that a
 /// process may hold while it waits for an answer.
-pub fn forget(kernel: &Notifier, forgotten: &Invalidations) {
-    for (dir, name) in &forgotten.names {
+pub fn forget(kernel: &Notifier, invalidations: &Invalidations) {
+    for (dir, name) in &invalidations.names {
         // ENOENT: the kernel does not know the name, so it has nothing to forget.
         let _ = kernel.inval_entry(INodeNo(dir.0), OsStr::from_bytes(name));
     }
-    forget_content(kernel, forgotten);
+    forget_content(kernel, invalidations);
 }
 
 /// Invalidates the kernel's cached content and attributes of these nodes, after writeback of mapped
 /// files. As with [`forget`], an event loop must not call this.
-pub fn forget_content(kernel: &Notifier, forgotten: &Invalidations) {
-    write_out(kernel, forgotten.nodes.iter().map(|node| node.0));
+pub fn forget_content(kernel: &Notifier, invalidations: &Invalidations) {
+    write_out(kernel, invalidations.nodes.iter().map(|node| node.0));
 }
 
 /// Writes back the dirty mapped pages of these files, and waits for the replies. syncfs(2) does not

@@ -29,8 +29,8 @@ static IS_EXITING: RwLock<bool> = RwLock::new(false);
 /// the process exits, while the event loops still run.
 pub fn end_notifications() {
     // After a failed session, no event loop may be left to answer.
-    const PATIENCE: Duration = Duration::from_secs(10);
-    if let Some(mut is_exiting) = IS_EXITING.try_write_for(PATIENCE) {
+    const TIMEOUT: Duration = Duration::from_secs(10);
+    if let Some(mut is_exiting) = IS_EXITING.try_write_for(TIMEOUT) {
         *is_exiting = true;
     }
 }

@@ -17,14 +17,18 @@ use std::time::SystemTime;
 pub struct Guarded {
     fuse: Fuse,
     poll: BusyPoll,
-    roll: Arc<ReadyBarrier>,
+    barrier: Arc<ReadyBarrier>,
 }
 
 impl Guarded {
     /// Wraps `fuse`. The event loops wait for requests with `poll`, and each reports to the barrier
-    /// `roll`.
-    pub fn new(fuse: Fuse, poll: BusyPoll, roll: Arc<ReadyBarrier>) -> Guarded {
-        Guarded { fuse, poll, roll }
+    /// `barrier`.
+    pub fn new(fuse: Fuse, poll: BusyPoll, barrier: Arc<ReadyBarrier>) -> Guarded {
+        Guarded {
+            fuse,
+            poll,
+            barrier,
+        }
     }
 
     /// As [`Fuse::prefetch`].
@@ -61,7 +65,7 @@ impl Filesystem for Guarded {
     }
 
     fn statfs(&self, req: &Request, node: INodeNo, reply: ReplyStatfs) {
-        self.roll.answer();
+        self.barrier.arrive();
         let answer = || self.fuse.statfs(req, node, reply);
         vfs::answering(|| guarded(&self.fuse.vfs, answer));
         self.poll.await_next();

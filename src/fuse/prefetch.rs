@@ -59,23 +59,23 @@ use std::sync::{Arc, OnceLock};
 use std::thread;
 
 /// Longest file that is stored, in bytes: its content must lie in one folio.
-const LONGEST: usize = 4096;
+const MAX_FILE_LEN: usize = 4096;
 /// Number of files that are stored for a reader at once: at first, and at most. It doubles as long
 /// as the reader continues where the last files ended. So for a reader that stops, at most about as
 /// many files were stored as it has read, each in one page of the kernel's cache.
-const FEWEST: usize = 64;
-const MOST: usize = 8192;
+const MIN_WINDOW: usize = 64;
+const MAX_WINDOW: usize = 8192;
 /// Files and bytes of one batch at most.
-const BATCH: usize = 1024;
-const BYTES: usize = 512 << 10;
+const MAX_BATCH_FILES: usize = 1024;
+const MAX_BATCH_BYTES: usize = 512 << 10;
 /// Most jobs that wait. The files of further pages are not stored.
-const WAITING: usize = 16;
+const MAX_JOBS: usize = 16;
 /// After this many files in a row that the kernel does not know, the rest of the job is dropped.
-const UNKNOWN: usize = 8;
+const MAX_UNKNOWN: usize = 8;
 /// Files that may be struck while jobs wait.
-const STRUCK: usize = 4096;
+const MAX_STRUCK: usize = 4096;
 /// Ends of jobs that are remembered, one for each reader that may be under way.
-const READERS: usize = 8;
+const MAX_READERS: usize = 8;
 
 /// The kind of access to a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -93,7 +93,7 @@ pub struct Prefetch {
     /// Signals a new job, or the end.
     wake: Condvar,
     /// A store is over.
-    over: Condvar,
+    store_done: Condvar,
     /// The version of the protocol that the kernel speaks.
     protocol: OnceLock<(u32, u32)>,
     memory: OnceLock<Memory>,
@@ -102,7 +102,7 @@ pub struct Prefetch {
 #[derive(Default)]
 struct State {
     /// The thread runs.
-    on: bool,
+    is_running: bool,
     /// Pages of the database whose files were stored already, or must not be stored.
     spent: PageSet,
     /// Files that were read first on their page, and that page.
@@ -114,7 +114,7 @@ struct State {
     /// The file that is being stored.
     storing: Option<Ino>,
     /// The store was made to fail.
-    killed: bool,
+    aborted: bool,
 }
 
 /// Bytes that can be taken away from the kernel while it waits to copy them.
@@ -131,18 +131,18 @@ impl Memory {
             "boltfs-prefetch",
             flags,
         )?));
-        file.set_len(BYTES as u64)?;
+        file.set_len(MAX_BATCH_BYTES as u64)?;
         let map = Map::shared(Arc::clone(&file))?;
         Ok(Memory { file, map })
     }
 
     /// Takes them away.
-    fn cut(&self) -> io::Result<()> {
+    fn truncate(&self) -> io::Result<()> {
         self.file.set_len(0)
     }
 
     fn fill(&self, bytes: &[u8]) -> io::Result<()> {
-        self.file.set_len(BYTES as u64)?;
+        self.file.set_len(MAX_BATCH_BYTES as u64)?;
         self.file.write_all_at(bytes, 0)
     }
 }
@@ -164,7 +164,7 @@ impl Prefetch {
             vfs,
             state: Mutex::default(),
             wake: Condvar::new(),
-            over: Condvar::new(),
+            store_done: Condvar::new(),
             protocol: OnceLock::new(),
             memory: OnceLock::new(),
         }
@@ -189,7 +189,7 @@ impl Prefetch {
         let memory = Memory::new()?;
         let _ = self.memory.set(memory);
         let this = Arc::clone(self);
-        self.state.lock().on = true;
+        self.state.lock().is_running = true;
         let name = "prefetch".to_owned();
         let started = thread::Builder::new()
             .name(name)
@@ -199,7 +199,7 @@ impl Prefetch {
 
     /// Ends the thread.
     pub(super) fn stop(&self) {
-        self.state.lock().on = false;
+        self.state.lock().is_running = false;
         self.wake.notify_all();
     }
 
@@ -209,32 +209,32 @@ impl Prefetch {
             return;
         };
         let mut state = self.state.lock();
-        if !state.on && state.storing.is_none() {
+        if !state.is_running && state.storing.is_none() {
             return;
         }
         let is_first = state.spent.insert(page);
-        if is_first && how == Touch::Read && state.jobs.len() < WAITING {
+        if is_first && how == Touch::Read && state.jobs.len() < MAX_JOBS {
             state.jobs.push_back((ino, page));
             self.wake.notify_one();
         }
         if state.busy || !state.jobs.is_empty() {
             state.struck.insert(ino);
-            if state.struck.len() > STRUCK {
+            if state.struck.len() > MAX_STRUCK {
                 // There are so many that the job is not worth finishing. They are forgotten at its
                 // end.
                 state.jobs.clear();
             }
         }
-        self.kill(&mut state, ino);
+        self.abort_store(&mut state, ino);
     }
 
-    fn kill(&self, state: &mut State, ino: Ino) {
+    fn abort_store(&self, state: &mut State, ino: Ino) {
         if state.storing == Some(ino)
-            && !state.killed
+            && !state.aborted
             && let Some(memory) = self.memory.get()
         {
-            state.killed = true;
-            if let Err(e) = memory.cut() {
+            state.aborted = true;
+            if let Err(e) = memory.truncate() {
                 // A memory file can always be cut.
                 log::error!("a prefetch cannot be stopped: {e}");
             }
@@ -256,7 +256,7 @@ impl Prefetch {
         let wait = move || {
             let mut state = this.state.lock();
             while state.storing == Some(ino) {
-                this.over.wait(&mut state);
+                this.store_done.wait(&mut state);
             }
             drop(state);
             change();
@@ -272,11 +272,11 @@ impl Prefetch {
         while let Some((first, page)) = self.next_job() {
             let known = readers.iter().position(|&(next, _)| next == first);
             let before = known.and_then(|at| readers.remove(at));
-            let most = before.map_or(FEWEST, |(_, files)| (files * 2).min(MOST));
-            let (next, stored) = self.work(device, (first, page), most);
+            let window = before.map_or(MIN_WINDOW, |(_, files)| (files * 2).min(MAX_WINDOW));
+            let (next, stored) = self.work(device, (first, page), window);
             if let Some(next) = next {
-                readers.push_front((next, most));
-                readers.truncate(READERS);
+                readers.push_front((next, window));
+                readers.truncate(MAX_READERS);
             }
             if let Err(e) = stored {
                 // This happens after an unmount. In any other case the thread can end as well,
@@ -287,21 +287,23 @@ impl Prefetch {
         }
     }
 
-    /// Stores `most` files from the one of `job` on, or fewer if another job waits. Returns the
+    /// Stores `window` files from the one of `job` on, or fewer if another job waits. Returns the
     /// first one that was not stored.
     fn work(
         &self,
         device: &OwnedFd,
         job: (Ino, u64),
-        most: usize,
+        window: usize,
     ) -> (Option<Ino>, io::Result<()>) {
-        let (mut at, mut left) = (job, most);
+        let (mut at, mut left) = (job, window);
         loop {
-            let batch = self.batch(at.0, at.1, left.min(BATCH));
+            let batch = self.batch(at.0, at.1, left.min(MAX_BATCH_FILES));
             let stored = self.store(device, &batch);
             left = left.saturating_sub(batch.files.len());
             match batch.next {
-                Some(next) if left > 0 && matches!(stored, Ok(true)) && self.may_go_on(next.1) => {
+                Some(next)
+                    if left > 0 && matches!(stored, Ok(true)) && self.reserve_next_page(next.1) =>
+                {
                     at = next;
                 }
                 next => return (next.map(|(ino, _)| ino), stored.map(drop)),
@@ -310,17 +312,17 @@ impl Prefetch {
     }
 
     /// Reserves `page` for the current job, unless the page is spent or another job waits.
-    fn may_go_on(&self, page: u64) -> bool {
+    fn reserve_next_page(&self, page: u64) -> bool {
         let mut state = self.state.lock();
-        let is_alone = state.jobs.is_empty() && state.struck.len() <= STRUCK;
-        state.on && is_alone && state.spent.insert(page)
+        let is_alone = state.jobs.is_empty() && state.struck.len() <= MAX_STRUCK;
+        state.is_running && is_alone && state.spent.insert(page)
     }
 
     fn next_job(&self) -> Option<(Ino, u64)> {
         let mut state = self.state.lock();
         state.busy = false;
         loop {
-            if !state.on {
+            if !state.is_running {
                 return None;
             }
             if let Some(job) = state.jobs.pop_front() {
@@ -334,18 +336,18 @@ impl Prefetch {
 
     /// The files from `first` on that may be stored: on its page, which is reserved for this job,
     /// and on following ones that nobody has touched.
-    fn batch(&self, first: Ino, page: u64, most: usize) -> Batch {
+    fn batch(&self, first: Ino, page: u64, window: usize) -> Batch {
         let mut batch = Batch::default();
         let mut at = page;
         let map = self.vfs.snapshot().map();
         let losses = map.losses();
-        let listed = self.vfs.siblings(first, LONGEST, &mut |file| {
-            let is_full = batch.bytes.len() + file.content.len() > BYTES;
+        let listed = self.vfs.siblings(first, MAX_FILE_LEN, &mut |file| {
+            let is_full = batch.bytes.len() + file.content.len() > MAX_BATCH_BYTES;
             if file.place != at {
                 // A batch has whole pages, since the rest of a page that was begun would never be
                 // stored.
                 if is_full
-                    || batch.files.len() >= most
+                    || batch.files.len() >= window
                     || !self.state.lock().spent.insert(file.place)
                 {
                     batch.next = Some((file.ino, file.place));
@@ -386,7 +388,7 @@ impl Prefetch {
         for (ino, _, range) in &batch.files {
             {
                 let mut state = self.state.lock();
-                if !state.on {
+                if !state.is_running {
                     return Ok(false);
                 }
                 if state.struck.contains(ino) {
@@ -397,16 +399,16 @@ impl Prefetch {
                     continue;
                 }
                 state.storing = Some(*ino);
-                state.killed = false;
+                state.aborted = false;
             }
             let stored = notify::store(device, *ino, memory.map.get(range.clone()).unwrap_or(&[]));
-            let killed = {
+            let aborted = {
                 let mut state = self.state.lock();
                 state.storing = None;
-                state.killed
+                state.aborted
             };
-            self.over.notify_all();
-            if killed {
+            self.store_done.notify_all();
+            if aborted {
                 lead.lost();
                 memory.fill(&batch.bytes)?;
             } else {
@@ -419,7 +421,7 @@ impl Prefetch {
                 Err(Errno::FAULT | Errno::INTR | Errno::AGAIN | Errno::NOMEM) => {}
                 Err(e) => return Err(e.into()),
             }
-            if unknown == UNKNOWN {
+            if unknown == MAX_UNKNOWN {
                 return Ok(false);
             }
         }

@@ -13,16 +13,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 /// The most readers that the event loops serve at the same time.
-const MOST: usize = EVENT_LOOPS - 2;
+const MAX_INLINE_READERS: usize = EVENT_LOOPS - 2;
 
 /// Number of readers that are being served now.
 #[derive(Default)]
 pub(super) struct Readers(AtomicUsize);
 
 /// A reader's slot, released on drop.
-struct Place<'a>(&'a AtomicUsize);
+struct Slot<'a>(&'a AtomicUsize);
 
-impl Drop for Place<'_> {
+impl Drop for Slot<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -32,12 +32,12 @@ impl Readers {
     /// Answers a reader, here or on a thread of its own.
     pub fn answer(&self, vfs: &Arc<Vfs>, answer: impl FnOnce(&Vfs) + Send + 'static) {
         let before = self.0.fetch_add(1, Ordering::Relaxed);
-        let _place = Place(&self.0);
-        if before < MOST {
+        let _slot = Slot(&self.0);
+        if before < MAX_INLINE_READERS {
             return answer(vfs);
         }
         let answer = Arc::new(Mutex::new(Some(answer)));
-        let apart = {
+        let on_own_thread = {
             let (answer, vfs) = (Arc::clone(&answer), Arc::clone(vfs));
             move || {
                 if let Some(answer) = answer.lock().take() {
@@ -46,7 +46,7 @@ impl Readers {
             }
         };
         // If no thread can be started, the reader is served here after all.
-        if thread::Builder::new().spawn(apart).is_err()
+        if thread::Builder::new().spawn(on_own_thread).is_err()
             && let Some(answer) = answer.lock().take()
         {
             answer(vfs);

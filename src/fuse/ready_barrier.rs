@@ -18,19 +18,19 @@ pub struct ReadyBarrier {
 
 struct State {
     /// Number of threads that must arrive.
-    wanted: usize,
-    present: HashSet<ThreadId>,
+    expected: usize,
+    arrived: HashSet<ThreadId>,
     /// The barrier is open.
-    is_over: bool,
+    is_open: bool,
 }
 
 impl ReadyBarrier {
     /// Creates a barrier for this many threads.
-    pub fn new(wanted: usize) -> Arc<ReadyBarrier> {
+    pub fn new(expected: usize) -> Arc<ReadyBarrier> {
         let state = State {
-            wanted,
-            present: HashSet::new(),
-            is_over: false,
+            expected,
+            arrived: HashSet::new(),
+            is_open: false,
         };
         Arc::new(ReadyBarrier {
             state: Mutex::new(state),
@@ -39,40 +39,40 @@ impl ReadyBarrier {
     }
 
     /// To be called before a `statfs` is answered.
-    pub(super) fn answer(&self) {
+    pub(super) fn arrive(&self) {
         let mut state = self.state.lock();
-        if state.is_over {
+        if state.is_open {
             return;
         }
-        state.present.insert(thread::current().id());
+        state.arrived.insert(thread::current().id());
         if state.is_complete() {
-            state.is_over = true;
+            state.is_open = true;
             self.changed.notify_all();
         }
-        while !state.is_over {
+        while !state.is_open {
             self.changed.wait(&mut state);
         }
     }
 
-    /// Waits at most `patience` for all threads. Returns true if all have arrived.
-    pub fn await_all(&self, patience: Duration) -> bool {
+    /// Waits at most `timeout` for all threads. Returns true if all have arrived.
+    pub fn await_all(&self, timeout: Duration) -> bool {
         let mut state = self.state.lock();
         if !state.is_complete() {
-            self.changed.wait_for(&mut state, patience);
+            self.changed.wait_for(&mut state, timeout);
         }
         state.is_complete()
     }
 
     /// Opens the barrier, even if threads are missing.
     pub fn end(&self) {
-        self.state.lock().is_over = true;
+        self.state.lock().is_open = true;
         self.changed.notify_all();
     }
 }
 
 impl State {
     fn is_complete(&self) -> bool {
-        self.present.len() >= self.wanted
+        self.arrived.len() >= self.expected
     }
 }
 
@@ -81,34 +81,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_thread_alone_does_not_answer_for_two() {
-        let roll = ReadyBarrier::new(2);
-        let answer = || {
-            let roll = Arc::clone(&roll);
-            thread::spawn(move || roll.answer())
+    fn the_barrier_waits_for_all_threads() {
+        let barrier = ReadyBarrier::new(2);
+        let arrive = || {
+            let barrier = Arc::clone(&barrier);
+            thread::spawn(move || barrier.arrive())
         };
-        let first = answer();
-        assert!(!roll.await_all(Duration::from_millis(50)));
+        let first = arrive();
+        assert!(!barrier.await_all(Duration::from_millis(50)));
         assert!(!first.is_finished());
-        let second = answer();
-        assert!(roll.await_all(Duration::from_secs(60)));
+        let second = arrive();
+        assert!(barrier.await_all(Duration::from_secs(60)));
         first.join().unwrap();
         second.join().unwrap();
     }
 
     #[test]
     fn nobody_waits_after_the_end() {
-        let roll = ReadyBarrier::new(2);
+        let barrier = ReadyBarrier::new(2);
         let waiting = {
-            let roll = Arc::clone(&roll);
-            thread::spawn(move || roll.answer())
+            let barrier = Arc::clone(&barrier);
+            thread::spawn(move || barrier.arrive())
         };
-        while roll.state.lock().present.is_empty() {
+        while barrier.state.lock().arrived.is_empty() {
             thread::yield_now();
         }
-        roll.end();
+        barrier.end();
         waiting.join().unwrap();
-        roll.answer();
-        assert!(!roll.await_all(Duration::ZERO));
+        barrier.arrive();
+        assert!(!barrier.await_all(Duration::ZERO));
     }
 }

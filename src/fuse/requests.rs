@@ -45,25 +45,25 @@ impl Filesystem for Fuse {
             answer::entry(vfs, parent, found, reply);
         };
         if takes_long {
-            self.lanes.fixed(answer);
+            self.workers.fixed(answer);
         } else {
-            self.look_into(parent, answer);
+            self.read_directory(parent, answer);
         }
     }
 
     /// FORGET may arrive late, after the kernel has looked the node up again.
     fn forget(&self, _req: &Request, node: INodeNo, _nlookup: u64) {
         if let Some(leftover) = self.vfs.leftover(ino(node)) {
-            self.lanes.drop_if_unknown(leftover);
+            self.workers.drop_if_unknown(leftover);
         }
     }
 
     fn getattr(&self, _req: &Request, node: INodeNo, _fh: Option<FileHandle>, reply: ReplyAttr) {
         let answer = move |vfs: &Vfs| answer::attr(vfs, node, vfs.getattr(ino(node)), reply);
-        if self.lanes.is_stale(ino(node)) {
-            self.lanes.after_notices(answer);
+        if self.workers.is_stale(ino(node)) {
+            self.workers.after_notices(answer);
         } else {
-            self.look(node, answer);
+            self.read_node(node, answer);
         }
     }
 
@@ -96,11 +96,11 @@ impl Filesystem for Fuse {
             mtime,
             drop_ids,
         };
-        let (vfs, lanes) = (self.vfs.clone(), self.lanes.clone());
+        let (vfs, workers) = (self.vfs.clone(), self.workers.clone());
         // The change may run on a thread of its own.
         let change = move || {
             guarded(&vfs, || match vfs.setattr(ino(node), set) {
-                Err(Error::Busy) => lanes.edit(move |vfs| {
+                Err(Error::Busy) => workers.edit(move |vfs| {
                     answer::attr(vfs, node, vfs.setattr(ino(node), set), reply);
                 }),
                 result => answer::attr(&vfs, node, result, reply),
@@ -129,7 +129,7 @@ impl Filesystem for Fuse {
         let mode = mode & !umask;
         let (name, Owner { uid, gid }) = (name.as_bytes().to_vec(), owner);
         self.edit(
-            self.making(parent, name, move |vfs, name| {
+            self.creating(parent, name, move |vfs, name| {
                 vfs.create(ino(parent), name, mode, uid, gid)
             }),
             move |vfs, made| answer::entry(vfs, parent, made, reply),
@@ -184,7 +184,7 @@ impl Filesystem for Fuse {
         let (name, new_name) = (name.as_bytes().to_vec(), new_name.as_bytes().to_vec());
         self.edit_empty(
             parent,
-            self.making(new_parent, new_name, move |vfs, new_name| {
+            self.creating(new_parent, new_name, move |vfs, new_name| {
                 vfs.rename(ino(parent), &name, ino(new_parent), new_name, mode)
             }),
             reply,
@@ -218,7 +218,7 @@ impl Filesystem for Fuse {
         reply: ReplyData,
     ) {
         self.prefetch.touch(ino(node), Touch::Read);
-        self.look(node, move |vfs| {
+        self.read_node(node, move |vfs| {
             let mut reply = Some(reply);
             let read = vfs.read(ino(node), offset, size as usize, |bytes| {
                 if let Some(reply) = reply.take() {
@@ -267,7 +267,7 @@ impl Filesystem for Fuse {
             SetIdBits::Keep
         };
         let write = move |vfs: &Vfs, data: &[u8]| vfs.write_with(ino(node), offset, data, set_ids);
-        let lanes = self.lanes.clone();
+        let workers = self.workers.clone();
         let answer = move |vfs: &Vfs, len: usize, written| match written {
             Ok(()) => reply.written(len as u32), // at most MAX_TRANSFER
             Err(e) if write_flags.contains(WriteFlags::FUSE_WRITE_CACHE) => {
@@ -275,7 +275,7 @@ impl Filesystem for Fuse {
                 reply.error(answer::failed(vfs, node, e));
             }
             Err(e) => {
-                lanes.forget_refused(ino(node));
+                workers.forget_refused(ino(node));
                 reply.error(answer::failed(vfs, node, e));
             }
         };
@@ -283,7 +283,7 @@ impl Filesystem for Fuse {
             Err(Error::Busy) => {
                 let data = data.to_vec();
                 let retry = move |vfs: &Vfs| answer(vfs, data.len(), write(vfs, &data));
-                self.lanes.edit(retry);
+                self.workers.edit(retry);
             }
             written => answer(&self.vfs, data.len(), written),
         }
@@ -297,7 +297,7 @@ impl Filesystem for Fuse {
         _datasync: bool,
         reply: ReplyEmpty,
     ) {
-        self.lanes.sync(node, reply);
+        self.workers.sync(node, reply);
     }
 
     fn fsyncdir(
@@ -308,7 +308,7 @@ impl Filesystem for Fuse {
         _datasync: bool,
         reply: ReplyEmpty,
     ) {
-        self.lanes.sync(node, reply);
+        self.workers.sync(node, reply);
     }
 
     fn readdir(
@@ -319,7 +319,7 @@ impl Filesystem for Fuse {
         offset: u64,
         mut reply: ReplyDirectory,
     ) {
-        self.look_into(node, move |vfs| {
+        self.read_directory(node, move |vfs| {
             let mut any = false;
             let listed = vfs.readdir(ino(node), offset, &mut |e| {
                 let name = OsStr::from_bytes(e.name);
@@ -343,7 +343,7 @@ impl Filesystem for Fuse {
         offset: u64,
         mut reply: ReplyDirectoryPlus,
     ) {
-        self.look_into(node, move |vfs| {
+        self.read_directory(node, move |vfs| {
             let mut any = false;
             let listed = vfs.readdir(ino(node), offset, &mut |e| {
                 let (name, attr) = (OsStr::from_bytes(e.name), file_attr(&e.attr));
@@ -375,7 +375,7 @@ impl Filesystem for Fuse {
     /// The kernel asks this only if it does not verify permissions itself, in a mount for root
     /// alone. Root may do everything but execute a file without an execute bit.
     fn access(&self, _req: &Request, node: INodeNo, mask: AccessFlags, reply: ReplyEmpty) {
-        self.look(node, move |vfs| {
+        self.read_node(node, move |vfs| {
             let may = if mask.contains(AccessFlags::X_OK) {
                 vfs.verify_executable(ino(node))
             } else {

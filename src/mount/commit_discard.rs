@@ -87,7 +87,7 @@ impl CommitDiscardHandler {
     }
 
     /// Runs a request from the control socket, and reports progress to `listener`.
-    pub fn obey(&self, request: ControlRequest, listener: Listener) -> Report {
+    pub fn execute(&self, request: ControlRequest, listener: Listener) -> Report {
         let done = self.run_request(request, Some(listener));
         match done {
             Ok(message) => Report::done(message),
@@ -147,10 +147,10 @@ impl CommitDiscardHandler {
             // discarded too.
             fuse::forget_content(kernel, &vfs.to_forget());
         }
-        let forgotten = vfs.discard()?;
+        let invalidations = vfs.discard()?;
         vfs.take_refused_mappings();
         if let Some(kernel) = self.kernel.get() {
-            fuse::forget(kernel, &forgotten);
+            fuse::forget(kernel, &invalidations);
         }
         Ok(finish::discarded(count))
     }
@@ -176,7 +176,7 @@ impl Control for CommitDiscardHandler {
     }
 
     fn secret(&self, user: u32) -> Option<&[u8]> {
-        let may = user == 0 || user == rustix::process::geteuid().as_raw();
-        may.then(|| self.secret.bytes())
+        let is_allowed = user == 0 || user == rustix::process::geteuid().as_raw();
+        is_allowed.then(|| self.secret.bytes())
     }
 }

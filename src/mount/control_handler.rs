@@ -152,8 +152,8 @@ impl Respond for ControlHandler {
         let _ = self.events.send(Event::Unmounted);
     }
 
-    fn obey(&self, request: ControlRequest, listener: Listener) -> Report {
-        self.commits.obey(request, listener)
+    fn execute(&self, request: ControlRequest, listener: Listener) -> Report {
+        self.commits.execute(request, listener)
     }
 
     fn status(&self, most: usize) -> Result<Value, String> {
@@ -179,19 +179,19 @@ impl Respond for ControlHandler {
     }
 
     fn changes(&self, each: &mut EachChange<'_>) -> Result<Value, ChangesError> {
-        let mut broken = None;
-        let mut tell = |change: Change<'_>| {
-            if broken.is_none() {
-                let told = shown_change::to_json(&change.pending);
+        let mut send_error = None;
+        let mut send = |change: Change<'_>| {
+            if send_error.is_none() {
+                let json = shown_change::to_json(&change.pending);
                 let values = change.values();
-                broken = each(told, values.each_ref().map(Option::as_deref)).err();
+                send_error = each(json, values.each_ref().map(Option::as_deref)).err();
             }
         };
         self.write_back_mappings();
         // The client may be slow. A snapshot of the staged tree does not block edits.
         let snapshot = self.vfs.staged_snapshot();
-        let all = self.vfs.pending_at(&snapshot, Selection::All, &mut tell);
-        match broken {
+        let all = self.vfs.pending_at(&snapshot, Selection::All, &mut send);
+        match send_error {
             Some(e) => Err(ChangesError::Io(e)),
             None => match all {
                 Ok(()) => Ok(json!({})),

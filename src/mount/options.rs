@@ -94,7 +94,7 @@ impl MountOptions {
 
     fn set(&mut self, option: &[u8]) -> Result<(), OptionError> {
         let shown = || String::from_utf8_lossy(option).into_owned();
-        let wrong = |wanted| OptionError::Value {
+        let invalid = |wanted| OptionError::Value {
             option: shown(),
             wanted,
         };
@@ -115,18 +115,18 @@ impl MountOptions {
             (b"noraw", None) => self.view.raw = false,
             (b"values", _) => {
                 let values = text().and_then(Values::of_name);
-                self.view.values = values.ok_or_else(|| wrong("give json or binary"))?;
+                self.view.values = values.ok_or_else(|| invalid("give json or binary"))?;
             }
             (b"etcd", None) => self.view.keys_only = true,
             (b"noetcd", None) => self.view.keys_only = false,
             (b"k8s", _) => {
                 let objects = value.and_then(ObjectFormat::of_name);
                 self.view.objects =
-                    objects.ok_or_else(|| wrong("give yaml, json, raw or apply"))?;
+                    objects.ok_or_else(|| invalid("give yaml, json, raw or apply"))?;
             }
             (b"names", _) => {
                 let names = value.and_then(Style::of_option);
-                self.view.names = names.ok_or_else(|| wrong("give names=hex or names=text"))?;
+                self.view.names = names.ok_or_else(|| invalid("give names=hex or names=text"))?;
             }
             (b"strict", None) => self.policy.strict = true,
             (b"nostrict", None) => self.policy.strict = false,
@@ -138,7 +138,7 @@ impl MountOptions {
             (b"prefetch", None) => self.no_prefetch = false,
             (b"meta", Some(b"0")) => self.meta = Some(0),
             (b"meta", Some(b"1")) => self.meta = Some(1),
-            (b"meta", _) => return Err(wrong("give the meta page: meta=0 or meta=1")),
+            (b"meta", _) => return Err(invalid("give the meta page: meta=0 or meta=1")),
             (b"backup", Some(file @ [_, ..])) => {
                 self.backup = Some(PathBuf::from(OsString::from_vec(file.to_vec())));
             }
@@ -146,14 +146,16 @@ impl MountOptions {
                 self.view.key_files.push(OsStr::from_bytes(file).into());
             }
             (b"encryption-config", _) => {
-                return Err(wrong("give the cluster's key file: encryption-config=FILE"));
+                return Err(invalid(
+                    "give the cluster's key file: encryption-config=FILE",
+                ));
             }
             (b"wal-dir", Some(dir @ [_, ..])) => {
                 self.view.wal.dir = Some(OsStr::from_bytes(dir).into());
             }
-            (b"wal-dir", _) => return Err(wrong("give etcd's WAL directory: wal-dir=DIR")),
-            (b"backup", _) => return Err(wrong("give the file: backup=FILE")),
-            (b"uid" | b"gid" | b"umask", _) => self.set_owner(name, text()).map_err(wrong)?,
+            (b"wal-dir", _) => return Err(invalid("give etcd's WAL directory: wal-dir=DIR")),
+            (b"backup", _) => return Err(invalid("give the file: backup=FILE")),
+            (b"uid" | b"gid" | b"umask", _) => self.set_owner(name, text()).map_err(invalid)?,
             (b"remount", None) => return Err(OptionError::Remount),
             (name, _) if is_for_mount(name) => {}
             _ => return Err(OptionError::Unknown(shown())),
@@ -241,8 +243,8 @@ mod tests {
         assert_eq!(parse("etcd,noetcd"), Ok(MountOptions::default()));
         assert_eq!(parse("k8s=json").unwrap().view.objects, ObjectFormat::Json);
         assert!(matches!(parse("k8s=xml"), Err(OptionError::Value { .. })));
-        for wrong in ["meta", "meta=", "meta=2", "meta=01"] {
-            assert!(matches!(parse(wrong), Err(OptionError::Value { .. })));
+        for invalid in ["meta", "meta=", "meta=2", "meta=01"] {
+            assert!(matches!(parse(invalid), Err(OptionError::Value { .. })));
         }
     }
 
@@ -256,7 +258,7 @@ mod tests {
         };
         assert_eq!(owner("uid=12,gid=root,umask=027"), Ok(wanted));
         assert_eq!(owner("uid=root").unwrap().uid, Some(0));
-        for wrong in [
+        for invalid in [
             "uid=",
             "uid",
             "uid=nobody-of-this-name",
@@ -265,9 +267,9 @@ mod tests {
             "umask=1777",
             "umask",
         ] {
-            let refused = parse(wrong);
+            let refused = parse(invalid);
             assert!(
-                matches!(&refused, Err(OptionError::Value { option, .. }) if option == wrong),
+                matches!(&refused, Err(OptionError::Value { option, .. }) if option == invalid),
                 "{refused:?}"
             );
         }

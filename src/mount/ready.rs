@@ -96,9 +96,9 @@ fn await_answers(
         }
         // The probe has failed, or has exited without a reply from every thread.
         let is_over = probe.try_wait()?.is_some() && !barrier.await_all(POLL);
-        if is_over && let Some(mut said) = probe.stderr.take() {
+        if is_over && let Some(mut stderr) = probe.stderr.take() {
             let mut text = String::new();
-            said.read_to_string(&mut text)?;
+            stderr.read_to_string(&mut text)?;
             return Err(io::Error::other(text.trim().to_owned()));
         }
         if is_over || started.elapsed() > ANSWER_TIMEOUT {
@@ -140,17 +140,17 @@ fn ask_at(point: &Path, number: &str) -> io::Result<()> {
         return Err(io::Error::other("another mount was put over it"));
     }
     thread::scope(|scope| {
-        let question = || {
+        let spawn_request = || {
             let ask = || rustix::fs::fstatfs(&place).map(drop);
             thread::Builder::new().spawn_scoped(scope, ask)
         };
         // If a thread cannot be started, return before the last request: no request is answered
         // until all have arrived.
-        let questions: io::Result<Vec<_>> = (1..EVENT_LOOPS).map(|_| question()).collect();
-        let questions = questions?;
+        let requests: io::Result<Vec<_>> = (1..EVENT_LOOPS).map(|_| spawn_request()).collect();
+        let requests = requests?;
         rustix::fs::fstatfs(&place)?;
-        for question in questions {
-            let answer = question.join();
+        for request in requests {
+            let answer = request.join();
             answer.map_err(|_| io::Error::other("a thread has failed"))??;
         }
         Ok(())

@@ -61,7 +61,7 @@ struct Live {
     /// `None` if the control server could not be started. Commands then cannot reach this mount.
     server: Option<Server>,
     command: Option<Running>,
-    looked_at: Arc<AtomicBool>,
+    accessed: Arc<AtomicBool>,
 }
 
 /// Mounts `store` as planned, and serves it until an unmount, a signal, or the exit of its command.
@@ -99,9 +99,9 @@ pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended>
     );
     drop(checking);
     // A shell whose terminal was closed can exit as if the user had typed `exit`.
-    let is_gone = can_ask && !io::stdin().is_terminal();
+    let terminal_closed = can_ask && !io::stdin().is_terminal();
     let exit = exit.map(|exit| Exit {
-        hung_up: exit.hung_up || is_gone,
+        hung_up: exit.hung_up || terminal_closed,
         ..exit
     });
     if let (Mode::Command(command), Some(exit)) = (mode, exit)
@@ -109,7 +109,7 @@ pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended>
             .iter()
             .any(|word| word.to_string_lossy().contains(command::MOUNT))
         && exit.status < command::NOT_RUN
-        && !live.looked_at.load(Ordering::Relaxed)
+        && !live.accessed.load(Ordering::Relaxed)
     {
         say(&not_accessed_note(store));
     }
@@ -139,13 +139,13 @@ fn go_live(
         own_mount,
         commits,
         socket,
-        looked_at,
+        accessed,
         no_prefetch,
         events,
         event_rx,
     } = session;
     let command_pid = matches!(mode, Mode::Command(_)).then(Arc::<OnceLock<u32>>::default);
-    let answers = ControlHandler {
+    let handler = ControlHandler {
         vfs: store.vfs(),
         store: Arc::clone(store),
         own_mount: Arc::clone(&own_mount),
@@ -154,7 +154,7 @@ fn go_live(
         no_prefetch,
         events: events.clone(),
     };
-    let server = listen(plan, socket, answers).map_err(undo.after("cannot serve the mount"))?;
+    let server = listen(plan, socket, handler).map_err(undo.after("cannot serve the mount"))?;
     let signalled = events.clone();
     blocked
         .wait_each(move |signal| {
@@ -164,7 +164,7 @@ fn go_live(
     let command = match mode {
         Mode::Background => {
             print_keys_location(plan, store);
-            background::is_live().map_err(undo.after("the parent process has exited"))?;
+            background::detach_and_report().map_err(undo.after("the parent process has exited"))?;
             logging::start_syslog();
             logging::record_event(&mounted_on(plan));
             None
@@ -193,7 +193,7 @@ fn go_live(
         commits,
         server,
         command,
-        looked_at,
+        accessed,
     })
 }
 
@@ -225,9 +225,9 @@ fn mounted_on(plan: &MountPlan) -> String {
 fn listen(
     plan: &MountPlan,
     socket: io::Result<Socket>,
-    answers: ControlHandler,
+    handler: ControlHandler,
 ) -> io::Result<Option<Server>> {
-    match socket.and_then(|socket| Server::start(socket, Box::new(answers))) {
+    match socket.and_then(|socket| Server::start(socket, Box::new(handler))) {
         Ok(server) => Ok(Some(server)),
         Err(e) if ready::is_out_of_files(&e) => Err(e),
         Err(e) => {
@@ -263,23 +263,23 @@ fn conclude(
     if let SessionEnd::Failed(e) = &end {
         log::error!("the FUSE session ended early: {e}");
         store.stop_edits();
-        live.own_mount.take_away();
+        live.own_mount.detach_everywhere();
     }
     // Once the FUSE connection is closed, the kernel fails every request itself. So no process
     // blocks on this mount during the commit.
-    live.own_mount.let_go();
+    live.own_mount.close_connection();
     live.commits.end();
     let waiters = live.server.map(Server::end);
-    let wish = waiters.as_ref().map(Waiters::wish).unwrap_or_default();
+    let intent = waiters.as_ref().map(Waiters::intent).unwrap_or_default();
     let end = match decided {
         Some(end) => end,
-        None if wish.keep => FinalAction::Keep,
-        None if wish.discard => FinalAction::Discard,
-        None => FinalAction::Commit(wish.policy),
+        None if intent.keep => FinalAction::Keep,
+        None if intent.discard => FinalAction::Discard,
+        None => FinalAction::Commit(intent.policy),
     };
     let reads_all = damage::first_commit_reads_all(store);
     if let Some(waiters) = &waiters {
-        waiters.tell_phase(MountPhase::Committing { reads_all });
+        waiters.send_phase(MountPhase::Committing { reads_all });
     }
     let waiting = SlowNotice::new();
     if !in_background && matches!(end, FinalAction::Commit(_)) {
@@ -289,7 +289,7 @@ fn conclude(
     let (here, there) = (waiting.listener(store.target()), waiters.clone());
     let listener: Listener = Arc::new(move |doing, percent| {
         if let Some(waiters) = &there {
-            waiters.tell_phase(MountPhase::Progress { doing, percent });
+            waiters.send_phase(MountPhase::Progress { doing, percent });
         }
         if !in_background {
             here(doing, percent);
@@ -299,8 +299,8 @@ fn conclude(
         .progress
         .during(listener, || finish::finish(store, end));
     drop(waiting);
-    let heard = waiters.is_some_and(|waiters| waiters.tell(&report));
-    if !(heard && in_background) {
+    let delivered = waiters.is_some_and(|waiters| waiters.send_report(&report));
+    if !(delivered && in_background) {
         say(&report.message);
     }
     logging::record_end(report.failed, &report.message);

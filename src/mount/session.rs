@@ -30,7 +30,7 @@ pub struct Session {
     /// The control socket. It is bound before any process can read the secret.
     pub socket: io::Result<Socket>,
     /// True once a process has accessed the content of the mount.
-    pub looked_at: Arc<AtomicBool>,
+    pub accessed: Arc<AtomicBool>,
     /// The reason why prefetching is off, if it is.
     pub no_prefetch: Option<String>,
     /// Sends the events that end the mount.
@@ -79,13 +79,13 @@ pub fn begin(
     store: &Arc<Store>,
     in_background: bool,
 ) -> Result<(Mount, Session)> {
-    let _turn = plan.point.take_turn()?;
+    let _turn = plan.point.lock_for_mounting()?;
     // Without spare descriptors the mount could succeed, but could not be inspected or removed.
     drop(ready::spare_files().map_err(|e| {
         let what = format!("cannot mount: {}", ready::describe_error(&e));
         Failure::new(what, "Raise the limit: ulimit -n 1024")
     })?);
-    let mut own_queues = syscall::device_opens();
+    let mut own_queues = syscall::can_open_device();
     loop {
         let (device, mount) = syscall::mount(plan)?;
         let undo = Undo {
@@ -126,7 +126,7 @@ fn start(
     let poll = BusyPoll::new(Some(Arc::clone(&connection)));
     let fuse = Fuse::new(store.vfs(), commits.clone(), Arc::clone(&connection))
         .map_err(undo.after("cannot start a thread"))?;
-    let looked_at = fuse.looked_at();
+    let accessed = fuse.accessed();
     let barrier = ReadyBarrier::new(EVENT_LOOPS);
     let filesystem = Guarded::new(fuse, poll, Arc::clone(&barrier));
     let prefetch = filesystem.prefetch();
@@ -162,7 +162,7 @@ fn start(
         own_mount,
         commits,
         socket,
-        looked_at,
+        accessed,
         events,
         event_rx,
     })
@@ -176,7 +176,7 @@ fn no_prefetch(
 ) -> Option<String> {
     let why = if !plan.prefetch {
         "-o noprefetch".to_owned()
-    } else if limits::are_files_few() {
+    } else if limits::is_open_file_limit_low() {
         "few open files are allowed (ulimit -n)".to_owned()
     } else {
         let started = prefetch.start(connection, !plan.read_only);

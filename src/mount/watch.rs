@@ -151,7 +151,7 @@ fn unmount_everywhere(own_mount: &OwnMount, store: &Store) -> bool {
         own_mount.flush();
         store.stop_edits();
         was_busy = true;
-        own_mount.take_away_from(place);
+        own_mount.detach_or_warn(place);
     }
     was_busy
 }

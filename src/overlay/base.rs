@@ -123,12 +123,12 @@ impl Base {
         if ino.is_in_tree() {
             return self.dir_of_tree(ino);
         }
-        let known = {
+        let cached = {
             let dirs = self.dirs.read();
             let slot = dirs.by_ino.get(&ino).copied();
             slot.and_then(|slot| Some((slot, dirs.slots.get(slot as usize)?.bucket)))
         };
-        if let Some((slot, at)) = known {
+        if let Some((slot, at)) = cached {
             return Ok(Some(BaseDir {
                 slot,
                 bucket: self.snapshot.bucket(at),
@@ -195,9 +195,11 @@ impl Base {
             return Ok(Some(root));
         }
         let mut visited = Vec::new();
-        let found = dir.bucket.get_knowing(key, self.known(&mut visited))?;
+        let found = dir
+            .bucket
+            .get_knowing(key, self.is_known_sorted(&mut visited))?;
         if found.is_none() {
-            self.set_known(dir, &visited);
+            self.mark_sorted(dir, &visited);
             self.verify_absent(dir, key)?;
         }
         Ok(found)
@@ -212,25 +214,26 @@ impl Base {
         let mut visited = Vec::new();
         // An edit of a key tree is appended to the records.
         let key = if dir.keys.is_some() { LAST_RECORD } else { key };
-        dir.bucket.verify_path(key, self.known(&mut visited))?;
-        self.set_known(dir, &visited);
+        dir.bucket
+            .verify_path(key, self.is_known_sorted(&mut visited))?;
+        self.mark_sorted(dir, &visited);
         Ok(())
     }
 
     /// Returns a function that checks whether a page is known to be sorted, and adds the other
     /// pages to `visited`.
-    fn known<'v>(&'v self, visited: &'v mut Vec<u64>) -> impl FnMut(u64) -> bool + 'v {
+    fn is_known_sorted<'v>(&'v self, visited: &'v mut Vec<u64>) -> impl FnMut(u64) -> bool + 'v {
         move |pgid| {
-            let known = self.in_order_slot(pgid).load(Ordering::Relaxed) == pgid;
-            if !known {
+            let cached = self.in_order_slot(pgid).load(Ordering::Relaxed) == pgid;
+            if !cached {
                 visited.push(pgid);
             }
-            known
+            cached
         }
     }
 
     /// Records that the pages `visited` in a search of `dir` are sorted.
-    fn set_known(&self, dir: &BaseDir<'_>, visited: &[u64]) {
+    fn mark_sorted(&self, dir: &BaseDir<'_>, visited: &[u64]) {
         // An inline bucket's page has no page ID.
         if !dir.bucket.at().is_inline() {
             for &pgid in visited {
@@ -249,13 +252,13 @@ impl Base {
     /// # Errors
     /// Damage in the bucket, if the key could be in the damaged part.
     pub fn find_long(&self, dir: &BaseDir<'_>, name: &[u8], hash: u64) -> Result<Option<Vec<u8>>> {
-        let known = self
+        let cached = self
             .dirs
             .read()
             .slots
             .get(dir.slot as usize)
             .and_then(|d| d.long_names.clone());
-        let index = match known {
+        let index = match cached {
             Some(index) => index,
             None => {
                 let index = self
@@ -304,12 +307,12 @@ impl Base {
             return Ok(Elements::Keys(after));
         }
         let element = self.snapshot.element_at(offset)?;
-        let known = {
+        let cached = {
             let dirs = self.dirs.read();
             let slot = dirs.slots.get(dir.slot as usize);
             slot.filter(|d| d.disordered).map(|d| d.order.clone())
         };
-        let order = match known {
+        let order = match cached {
             // A seek finds the place again.
             None => return Ok(Elements::Walk(dir.bucket.iter_after(&element))),
             Some(Some(order)) => order,
@@ -337,8 +340,8 @@ impl Base {
     fn set_value_disordered(&self, value_offset: u64) {
         let dirs = &mut *self.dirs.write();
         dirs.disordered.insert(value_offset);
-        let known = dirs.slots.iter_mut();
-        for dir in known.filter(|d| d.bucket.value_offset == value_offset) {
+        let cached = dirs.slots.iter_mut();
+        for dir in cached.filter(|d| d.bucket.value_offset == value_offset) {
             dir.disordered = true;
         }
     }
@@ -346,8 +349,8 @@ impl Base {
     /// Finds `key` among the misplaced keys of `dir`, which a B+tree search misses. Returns `None`
     /// if the bucket is not known to have such keys.
     pub fn displaced<'a>(&'a self, dir: &BaseDir<'a>, key: &[u8]) -> Option<Element<'a>> {
-        let known = self.of_disordered(dir, |d| d.clone())?;
-        let displaced = match known {
+        let cached = self.of_disordered(dir, |d| d.clone())?;
+        let displaced = match cached {
             Some(displaced) => displaced,
             None => {
                 let map = self.snapshot().map();

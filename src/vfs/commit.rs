@@ -240,9 +240,9 @@ impl Vfs {
     /// too much would have to be read back from the journal, or if reading fails.
     pub fn quick_pending_count(&self) -> Option<u64> {
         /// Bytes that can be read without a noticeable wait.
-        const MOST: usize = 64 << 20;
+        const MAX_READ: usize = 64 << 20;
         let to_read = self.new_bytes(|content| content.in_memory().is_none());
-        (to_read <= MOST).then(|| self.pending_count().ok())?
+        (to_read <= MAX_READ).then(|| self.pending_count().ok())?
     }
 
     /// Returns the total size in bytes of the values that the next commit writes.
@@ -300,19 +300,19 @@ impl Vfs {
         // No edit may come between the comparison and the removal.
         let _long = self.edit_lock.take_long();
         let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
-        let mut none = true;
+        let mut is_unchanged = true;
         self.differences(&last, &staged, Selection::All, &mut |_| {
-            none = false;
+            is_unchanged = false;
             ControlFlow::Break(())
         })?;
-        if none {
+        if is_unchanged {
             let staged = self.align_with_commit(&staged, last.appended());
             self.end_journal(None, &staged);
             if !Arc::ptr_eq(&staged, last.staged()) {
                 *self.committed.write() = Arc::new(last.with_staged(staged));
             }
         }
-        Ok(none)
+        Ok(is_unchanged)
     }
 
     /// Returns the [`journal::mark`] of the value that the last commit, or the base, has for the

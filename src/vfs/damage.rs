@@ -28,23 +28,27 @@ fn lost_files(staged: &Staged) -> impl Iterator<Item = Ino> {
 impl Vfs {
     /// Returns the damage found so far, one line for each location, in order of discovery.
     pub fn damage(&self) -> Vec<String> {
-        let known = self.findings.lock();
-        known.lines.iter().map(|(_, line)| line.clone()).collect()
+        let findings = self.findings.lock();
+        findings
+            .lines
+            .iter()
+            .map(|(_, line)| line.clone())
+            .collect()
     }
 
     /// Returns the content of `.boltfs/damage`, which is empty if a check found no damage.
     pub(super) fn damage_text(&self) -> String {
-        let known = self.findings.lock();
-        let lines = known.lines.iter().map(|(_, line)| visible::line(line));
+        let findings = self.findings.lock();
+        let lines = findings.lines.iter().map(|(_, line)| visible::line(line));
         let mut text: String = lines.map(|line| line.into_owned() + "\n").collect();
         let all = format!(
             "boltfs check {}, after the unmount",
             visible::line(&self.options.about.database)
         );
-        if known.more > 0 {
-            text.push_str(&format!("{} more places: {all}\n", known.more));
+        if findings.more > 0 {
+            text.push_str(&format!("{} more places: {all}\n", findings.more));
         }
-        if !known.checked {
+        if !findings.checked {
             text.push_str(&format!(
                 "Not all of the database was looked at yet. To do so: {all}\n"
             ));
@@ -61,20 +65,20 @@ impl Vfs {
         found: impl Iterator<Item = (Option<u64>, String)>,
         more: u64,
     ) -> bool {
-        let mut known = self.findings.lock();
-        if std::mem::replace(&mut known.checked, true) {
+        let mut findings = self.findings.lock();
+        if std::mem::replace(&mut findings.checked, true) {
             return false;
         }
         let found: Vec<_> = found.collect();
         let pages: BTreeSet<u64> = found.iter().filter_map(|(page, _)| *page).collect();
         // A check describes a page in more detail than the request that ran into it.
-        known
+        findings
             .lines
             .retain(|(page, _)| page.is_none_or(|page| !pages.contains(&page)));
-        known.lines.extend(found);
-        known.pages.extend(pages);
-        known.more = more;
-        known.version += 1;
+        findings.lines.extend(found);
+        findings.pages.extend(pages);
+        findings.more = more;
+        findings.version += 1;
         true
     }
 
@@ -112,9 +116,9 @@ impl Vfs {
              repeat the change",
             self.shown_path(&path)
         );
-        let mut known = self.findings.lock();
-        if known.refused_mappings.len() < MAX_REPORTED {
-            known.refused_mappings.insert(line);
+        let mut findings = self.findings.lock();
+        if findings.refused_mappings.len() < MAX_REPORTED {
+            findings.refused_mappings.insert(line);
         }
     }
 
@@ -145,9 +149,9 @@ impl Vfs {
             "damage in {line}. Reading that part gives an input/output error; everything else can \
              be read. Full list: boltfs check {database}"
         );
-        let mut known = self.findings.lock();
-        known.add(Some(page), line);
-        if known.met == MAX_REPORTED {
+        let mut findings = self.findings.lock();
+        findings.add(Some(page), line);
+        if findings.met == MAX_REPORTED {
             log::warn!("further damage is not logged. Full list: boltfs check {database}");
         }
     }
@@ -202,8 +206,8 @@ impl Vfs {
                 continue;
             };
             let is_new = {
-                let mut known = self.findings.lock();
-                known.lost.len() < MAX_REPORTED && known.lost.insert(ino)
+                let mut findings = self.findings.lock();
+                findings.lost.len() < MAX_REPORTED && findings.lost.insert(ino)
             };
             if is_new {
                 let path = self.shown_path(&path);
@@ -232,9 +236,9 @@ impl Vfs {
     }
 
     fn is_first(&self, page: u64) -> bool {
-        let mut known = self.findings.lock();
-        let is_new = known.met < MAX_REPORTED && known.pages.insert(page);
-        known.met += usize::from(is_new);
+        let mut findings = self.findings.lock();
+        let is_new = findings.met < MAX_REPORTED && findings.pages.insert(page);
+        findings.met += usize::from(is_new);
         is_new
     }
 

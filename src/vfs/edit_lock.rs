@@ -23,13 +23,13 @@ thread_local! {
 ///
 /// This is for the FUSE worker threads: there are few, and readers need them.
 pub fn answering<T>(answer: impl FnOnce() -> T) -> T {
-    struct Before(bool);
-    impl Drop for Before {
+    struct Restore(bool);
+    impl Drop for Restore {
         fn drop(&mut self) {
             NON_BLOCKING.set(self.0);
         }
     }
-    let _before = Before(NON_BLOCKING.replace(true));
+    let _restore = Restore(NON_BLOCKING.replace(true));
     answer()
 }
 
@@ -38,7 +38,7 @@ pub fn answering<T>(answer: impl FnOnce() -> T) -> T {
 pub(super) struct EditLock {
     state: Mutex<EditLockState>,
     /// Signals the end of a long operation.
-    over: Condvar,
+    long_done: Condvar,
 }
 
 /// The flags that the mutex protects.
@@ -89,7 +89,7 @@ impl EditLock {
             if NON_BLOCKING.get() {
                 return Err(Error::Busy);
             }
-            state = self.over.wait(state);
+            state = self.long_done.wait(state);
         }
         Ok(EditGuard {
             edit_lock: self,
@@ -101,7 +101,7 @@ impl EditLock {
     pub fn take_long(&self) -> LongEditGuard<'_> {
         let mut state = self.state.lock();
         while state.long {
-            state = self.over.wait(state);
+            state = self.long_done.wait(state);
         }
         state.long = true;
         LongEditGuard { edit_lock: self }
@@ -130,7 +130,7 @@ impl EditLock {
         let mut state = self.state.lock();
         state.stopped = true;
         while state.long {
-            state = self.over.wait(state);
+            state = self.long_done.wait(state);
         }
     }
 
@@ -161,7 +161,7 @@ impl<'a> EditGuard<'a> {
         std::mem::forget(long);
         let mut state = edit_lock.state.lock();
         state.long = false;
-        edit_lock.over.notify_all();
+        edit_lock.long_done.notify_all();
         Ok((EditGuard { edit_lock, state }, done))
     }
 }
@@ -169,6 +169,6 @@ impl<'a> EditGuard<'a> {
 impl Drop for LongEditGuard<'_> {
     fn drop(&mut self) {
         self.edit_lock.state.lock().long = false;
-        self.edit_lock.over.notify_all();
+        self.edit_lock.long_done.notify_all();
     }
 }

@@ -25,7 +25,7 @@ const DATABASE: &str = "snap/db";
 /// `/var/lib/etcd`.
 const MAX_DEPTH: usize = 4;
 /// Time limit of the search. Reading `/proc` can block on a process.
-const PATIENCE: Duration = Duration::from_secs(10);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The advice if files of a running etcd are missing, and its process cannot be examined.
 pub const IF_HIDDEN: &str = "If that was deleted, do not stop etcd, which has the last copy open: \
@@ -44,7 +44,7 @@ pub fn refuse(given: &Path) -> Result<()> {
         let mut writers = procfs::exclusive_lockers().into_iter();
         writers.find_map(|pid| Rescue::of(pid, &place))
     };
-    match timeout::within(PATIENCE, search).flatten() {
+    match timeout::within(SEARCH_TIMEOUT, search).flatten() {
         Some(rescue) => Err(rescue.failure()),
         None => Ok(()),
     }

@@ -16,12 +16,12 @@ use crate::host::process::timeout;
 
 /// Opens a file only to identify it; the file need not be readable.
 #[cfg(target_os = "linux")]
-const LOOK: OFlags = OFlags::PATH;
+const IDENTIFY_ONLY: OFlags = OFlags::PATH;
 #[cfg(not(target_os = "linux"))]
-const LOOK: OFlags = OFlags::NONBLOCK;
+const IDENTIFY_ONLY: OFlags = OFlags::NONBLOCK;
 
 /// How long to wait between two tries, as bbolt does.
-const RETRY: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A file that can be locked.
 pub trait Lockable {
@@ -40,11 +40,11 @@ pub trait Lockable {
 /// closed.
 ///
 /// # Errors
-/// Another process still holds the lock after `patience`; the message names the process. The wait
+/// Another process still holds the lock after `timeout`; the message names the process. The wait
 /// can be longer if the lock is about to be released, as by a process that was killed.
-pub fn take(file: &dyn Lockable, patience: Duration) -> Result<()> {
+pub fn take(file: &dyn Lockable, timeout: Duration) -> Result<()> {
     let start = Instant::now();
-    let mut limit = patience;
+    let mut limit = timeout;
     loop {
         let free = file.try_lock().map_err(|e| {
             Failure::new(
@@ -56,16 +56,16 @@ pub fn take(file: &dyn Lockable, patience: Duration) -> Result<()> {
             return Ok(());
         }
         let waited = start.elapsed();
-        if waited >= patience {
-            match soon_free(file) {
-                Some(soon) if waited < limit.max(soon) => limit = limit.max(soon),
+        if waited >= timeout {
+            match grace_period(file) {
+                Some(grace) if waited < limit.max(grace) => limit = limit.max(grace),
                 _ => {
                     deleted::refuse(file.path())?;
-                    return Err(in_use(file, patience).with_kind(FailureKind::InUse));
+                    return Err(in_use(file, timeout).with_kind(FailureKind::InUse));
                 }
             }
         }
-        std::thread::sleep(RETRY);
+        std::thread::sleep(RETRY_INTERVAL);
     }
 }
 
@@ -76,8 +76,8 @@ const SHORT_COMMANDS: [&str; 10] = [
 
 /// Returns how long to wait for the lock on `file` without `--wait`; `None` if its holder may keep
 /// it indefinitely.
-fn soon_free(file: &dyn Lockable) -> Option<Duration> {
-    let (ending, mut others): (Vec<_>, Vec<_>) = takers(file.file())
+fn grace_period(file: &dyn Lockable) -> Option<Duration> {
+    let (ending, mut others): (Vec<_>, Vec<_>) = locking_pids(file.file())
         .into_iter()
         .partition(|&pid| procfs::is_ending(pid));
     // Checked last: a holder may have exited in the meantime.
@@ -104,9 +104,11 @@ fn soon_free(file: &dyn Lockable) -> Option<Duration> {
 /// Returns true if the lock is held only by daemons whose mounts are detached. They commit and
 /// exit.
 fn is_unmounted(file: &dyn Lockable) -> bool {
-    let wanted = Wanted::of(file);
-    match timeout::within(LOOKING, move || look(&wanted)) {
-        Some(Found::Held(held)) => !held.is_empty() && held.iter().all(|p| p.is_hidden_mount),
+    let locked = LockedFile::of(file);
+    match timeout::within(SEARCH_TIMEOUT, move || find_owner(&locked)) {
+        Some(LockOwner::Held(held)) => {
+            !held.is_empty() && held.iter().all(|p| p.is_detached_daemon)
+        }
         _ => false,
     }
 }
@@ -114,37 +116,37 @@ fn is_unmounted(file: &dyn Lockable) -> bool {
 /// Returns true if a process is known to hold a lock on the file at `path`, which need not be
 /// readable. Takes no lock itself, not even for a moment.
 pub fn is_held(path: &Path) -> bool {
-    let file = rustix::fs::open(path, LOOK | OFlags::NOFOLLOW, Mode::empty());
-    file.is_ok_and(|file| !takers(&File::from(file)).is_empty())
+    let file = rustix::fs::open(path, IDENTIFY_ONLY | OFlags::NOFOLLOW, Mode::empty());
+    file.is_ok_and(|file| !locking_pids(&File::from(file)).is_empty())
 }
 
 /// Lists the processes that took a lock on `file`. One may have exited and left its lock to a
 /// child.
-fn takers(file: &File) -> Vec<u32> {
+fn locking_pids(file: &File) -> Vec<u32> {
     let table = fs::read_to_string("/proc/locks").unwrap_or_default();
-    number(file).map_or(Vec::new(), |number| lockers(&table, &number))
+    lock_id(file).map_or(Vec::new(), |lock_id| parse_lockers(&table, &lock_id))
 }
 
 /// Lists the visible processes that hold a lock on `file`.
 pub fn holders_of(file: &dyn Lockable) -> Vec<u32> {
-    let holders = number(file.file()).map(|number| holders(&number));
+    let holders = lock_id(file.file()).map(|lock_id| holders(&lock_id));
     let holders = holders.into_iter().flatten();
     holders.map(|holder| holder.pid).collect()
 }
 
 fn in_use(file: &dyn Lockable, waited: Duration) -> Failure {
     let shown = file.path().maybe_quote();
-    let wanted = Wanted::of(file);
+    let locked = LockedFile::of(file);
     // The search touches no file, but reading `/proc` can block on a process.
-    let found = timeout::within(LOOKING, move || look(&wanted)).unwrap_or_default();
+    let found = timeout::within(SEARCH_TIMEOUT, move || find_owner(&locked)).unwrap_or_default();
     let processes = match found {
-        Found::Mounted { point } => {
+        LockOwner::Mounted { point } => {
             return Failure::new(
                 format!("{shown} is mounted on {point} already"),
                 format!("Work there, or unmount it first: boltfs umount {point}"),
             );
         }
-        Found::Elsewhere { point, pid } => {
+        LockOwner::Elsewhere { point, pid } => {
             return Failure::new(
                 format!(
                     "{shown} is mounted on {point} already, by boltfs (pid {pid}), in another \
@@ -153,7 +155,7 @@ fn in_use(file: &dyn Lockable, waited: Duration) -> Failure {
                 format!("To commit its edits and end it: kill {pid}"),
             );
         }
-        Found::Held(processes) => processes,
+        LockOwner::Held(processes) => processes,
     };
     // The caller has used up a moment of the time that was asked for.
     let wait = match waited.as_millis().div_ceil(1000) {
@@ -161,8 +163,8 @@ fn in_use(file: &dyn Lockable, waited: Duration) -> Failure {
         1 => "It still has the lock after 1 second.".to_owned(),
         n => format!("It still has the lock after {n} seconds."),
     };
-    let what = format!("{shown} is in use by {}", named(&processes));
-    if processes.iter().any(|process| process.is_hidden_mount) {
+    let what = format!("{shown} is in use by {}", describe_processes(&processes));
+    if processes.iter().any(|process| process.is_detached_daemon) {
         let next = format!(
             "It was unmounted. Its daemon commits and exits as soon as no process uses the mount \
              any more. {wait}"
@@ -178,8 +180,8 @@ fn in_use(file: &dyn Lockable, waited: Duration) -> Failure {
     } else {
         format!("Stop that process first. {wait}")
     };
-    let look = format!("To look meanwhile: boltfs -r --snapshot {shown} MOUNTPOINT");
-    Failure::new(what, next).with_alternative(look)
+    let alternative = format!("To look meanwhile: boltfs -r --snapshot {shown} MOUNTPOINT");
+    Failure::new(what, next).with_alternative(alternative)
 }
 
 /// Returns true if `database` is etcd's, has no WAL segment at the default place, and the open
@@ -194,29 +196,29 @@ fn may_hold_deleted_wal(database: &Path, holders: &[Process]) -> bool {
     database.ends_with("member/snap/db") && holders.iter().all(is_hidden) && !has_segment()
 }
 
-fn named(processes: &[Process]) -> String {
+fn describe_processes(processes: &[Process]) -> String {
     if processes.is_empty() {
         return "a process that cannot be seen from here".to_owned();
     }
-    let named = processes
+    let names = processes
         .iter()
         .map(|p| format!("{} (pid {})", p.name, p.pid));
-    named.collect::<Vec<_>>().join(", ")
+    names.collect::<Vec<_>>().join(", ")
 }
 
 /// Time limit of the search for the holder of a lock.
-const LOOKING: Duration = Duration::from_secs(2);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The identity of a locked database.
-struct Wanted {
+struct LockedFile {
     /// As in `/proc/locks`: `fd:01:5678`.
-    number: String,
+    lock_id: String,
     /// The canonical path.
     path: PathBuf,
 }
 
 /// The holder of a lock.
-enum Found {
+enum LockOwner {
     /// A boltfs daemon, with this mount point.
     Mounted { point: String },
     /// A boltfs daemon, with a mount in another mount namespace.
@@ -225,9 +227,9 @@ enum Found {
     Held(Vec<Process>),
 }
 
-impl Default for Found {
-    fn default() -> Found {
-        Found::Held(Vec::new())
+impl Default for LockOwner {
+    fn default() -> LockOwner {
+        LockOwner::Held(Vec::new())
     }
 }
 
@@ -236,14 +238,14 @@ struct Process {
     pid: u32,
     name: String,
     /// The process is a boltfs daemon whose mount is detached.
-    is_hidden_mount: bool,
+    is_detached_daemon: bool,
 }
 
-impl Wanted {
-    fn of(file: &dyn Lockable) -> Wanted {
+impl LockedFile {
+    fn of(file: &dyn Lockable) -> LockedFile {
         let path = file.path();
-        Wanted {
-            number: number(file.file()).unwrap_or_default(),
+        LockedFile {
+            lock_id: lock_id(file.file()).unwrap_or_default(),
             path: path.canonicalize().unwrap_or_else(|_| path.to_owned()),
         }
     }
@@ -251,7 +253,7 @@ impl Wanted {
 
 /// Returns the file's `MAJOR:MINOR:INODE` as in `/proc/locks`. The device number comes from the
 /// mount table; stat(2) may report another one, as on btrfs.
-fn number(file: &File) -> Option<String> {
+fn lock_id(file: &File) -> Option<String> {
     let status = rustix::fs::fstat(file).ok()?;
     let mount = procfs::mount_of(file).and_then(|id| {
         let table = mountinfo::table().ok()?;
@@ -266,16 +268,16 @@ fn number(file: &File) -> Option<String> {
 
 /// Finds the holder of the lock. Never touches a file that another process has open, which may be
 /// on a file system that hangs.
-fn look(wanted: &Wanted) -> Found {
+fn find_owner(locked: &LockedFile) -> LockOwner {
     let table = mountinfo::table().unwrap_or_default();
-    let holders = holders(&wanted.number);
+    let holders = holders(&locked.lock_id);
     // A mount of a copy has no lock: then another program has it.
     if holders
         .iter()
         .all(|holder| procfs::name(holder.pid) == "boltfs")
-        && let Some(point) = mounted_at(&table, &wanted.path)
+        && let Some(point) = mounted_at(&table, &locked.path)
     {
-        return Found::Mounted { point };
+        return LockOwner::Mounted { point };
     }
     let mut held = Vec::new();
     for Holder { pid, path } in holders {
@@ -285,20 +287,20 @@ fn look(wanted: &Wanted) -> Found {
         {
             // Search by the path that the daemon opened: ours may be another hard link.
             if let Some(point) = mounted_at(&table, path) {
-                return Found::Mounted { point };
+                return LockOwner::Mounted { point };
             }
             let theirs = mountinfo::of_process(pid).unwrap_or_default();
             if let Some(point) = mounted_at(&theirs, path) {
-                return Found::Elsewhere { point, pid };
+                return LockOwner::Elsewhere { point, pid };
             }
         }
         held.push(Process {
             pid,
-            is_hidden_mount: name == "boltfs" && procfs::serves_fuse(pid),
+            is_detached_daemon: name == "boltfs" && procfs::serves_fuse(pid),
             name,
         });
     }
-    Found::Held(held)
+    LockOwner::Held(held)
 }
 
 /// Returns the mount point of the database at `path`, if boltfs has it mounted.
@@ -310,17 +312,17 @@ fn mounted_at(table: &[Mount], path: &Path) -> Option<String> {
 }
 
 /// Lists the processes that hold a lock on the file with this `/proc/locks` identity.
-fn holders(number: &str) -> Vec<Holder> {
+fn holders(lock_id: &str) -> Vec<Holder> {
     let table = fs::read_to_string("/proc/locks").unwrap_or_default();
-    let takers = lockers(&table, number);
-    let mut holders = procfs::holders(takers.iter().copied(), number);
+    let pids = parse_lockers(&table, lock_id);
+    let mut holders = procfs::holders(pids.iter().copied(), lock_id);
     if holders.is_empty() {
         // The process that took a lock may have ended and left it to a child.
-        holders = procfs::holders(procfs::all(), number);
+        holders = procfs::holders(procfs::all(), lock_id);
     }
     if holders.is_empty() {
         // The holder belongs to another user, whose open files are not visible.
-        let alive = takers.into_iter().filter(|&pid| procfs::is_alive(pid));
+        let alive = pids.into_iter().filter(|&pid| procfs::is_alive(pid));
         holders = alive.map(|pid| Holder { pid, path: None }).collect();
     }
     holders.sort_unstable();
@@ -330,13 +332,13 @@ fn holders(number: &str) -> Vec<Holder> {
 
 /// Parses the PIDs of one file's FLOCK lines in `/proc/locks`. A line reads `1: FLOCK  ADVISORY
 /// WRITE 1234 fd:01:5678 0 EOF`; a waiter has `->` after the number.
-fn lockers(table: &str, number: &str) -> Vec<u32> {
+fn parse_lockers(table: &str, lock_id: &str) -> Vec<u32> {
     table
         .lines()
         .filter_map(|line| {
             let fields: Vec<_> = line.split_whitespace().collect();
             match fields[..] {
-                [_, "FLOCK", _, _, pid, file, ..] if file == number => pid.parse().ok(),
+                [_, "FLOCK", _, _, pid, file, ..] if file == lock_id => pid.parse().ok(),
                 _ => None,
             }
         })
@@ -357,9 +359,9 @@ mod tests {
 
     #[test]
     fn only_holders_of_this_files_flock_are_named() {
-        assert_eq!(lockers(TABLE, "fd:01:77"), [12]);
-        assert_eq!(lockers(TABLE, "fd:01:78"), [14]);
-        assert_eq!(lockers(TABLE, "00:2a:77"), [15]);
-        assert!(lockers(TABLE, "00:2a:78").is_empty());
+        assert_eq!(parse_lockers(TABLE, "fd:01:77"), [12]);
+        assert_eq!(parse_lockers(TABLE, "fd:01:78"), [14]);
+        assert_eq!(parse_lockers(TABLE, "00:2a:77"), [15]);
+        assert!(parse_lockers(TABLE, "00:2a:78").is_empty());
     }
 }

@@ -18,7 +18,7 @@ use crate::view::side_file;
 /// A file that is being written, and does not have its final name yet.
 pub struct NewFile {
     file: File,
-    place: PathBuf,
+    destination: PathBuf,
     /// The temporary name, if the file has one.
     hidden: Option<PathBuf>,
 }
@@ -35,7 +35,7 @@ pub enum Replace<'a> {
 }
 
 /// Bytes to copy between two progress reports.
-const PART: u64 = 32 << 20;
+const PROGRESS_STEP: u64 = 32 << 20;
 
 /// The reason why a new file does not have its name, or may lose it.
 #[derive(Debug)]
@@ -47,21 +47,21 @@ pub enum PutError {
 }
 
 impl NewFile {
-    /// Creates a file, with mode 0600, that will be named `place`.
+    /// Creates a file, with mode 0600, that will be named `destination`.
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn start(place: &Path) -> io::Result<NewFile> {
-        let (file, hidden) = match without_name(directory(place))? {
+    pub fn start(destination: &Path) -> io::Result<NewFile> {
+        let (file, hidden) = match create_unnamed(directory(destination))? {
             Some(file) => (file, None),
             None => {
-                let hidden = hidden_name(place)?;
-                (locked(&hidden)?, Some(hidden))
+                let hidden = hidden_name(destination)?;
+                (create_locked(&hidden)?, Some(hidden))
             }
         };
         Ok(NewFile {
             file,
-            place: place.to_owned(),
+            destination: destination.to_owned(),
             hidden,
         })
     }
@@ -95,10 +95,10 @@ impl NewFile {
         range: Range<u64>,
         each: &mut dyn FnMut(u64, u64),
     ) -> io::Result<()> {
-        let from = opened_anew(source)?;
+        let from = reopen(source)?;
         let mut at = range.start;
         while let Some(Range { start, end }) = next_data(&from, at, range.end)? {
-            at = end.min(start.saturating_add(PART));
+            at = end.min(start.saturating_add(PROGRESS_STEP));
             copy_range(&from, &self.file, start, at)?;
             each(at, range.end);
         }
@@ -151,40 +151,41 @@ impl NewFile {
     ///
     /// # Errors
     /// [`PutError`]; of kind `AlreadyExists` where there is a file that it may not replace.
-    pub fn put(mut self, over: Replace<'_>) -> Result<(), PutError> {
+    pub fn put(mut self, replace_rule: Replace<'_>) -> Result<(), PutError> {
         self.file.sync_all().map_err(PutError::Not)?;
-        self.link(over).map_err(PutError::Not)?;
+        self.link(replace_rule).map_err(PutError::Not)?;
         // The replaced file has the hidden name now, and is removed; `drop` tries again on failure.
         let hidden = self.hidden.take();
         self.hidden = hidden.filter(|hidden| {
-            matches!(over, Replace::This(_)) && fs::remove_file(hidden).is_err_and(is_there)
+            matches!(replace_rule, Replace::This(_))
+                && fs::remove_file(hidden).is_err_and(is_still_present)
         });
-        File::open(directory(&self.place))
+        File::open(directory(&self.destination))
             .and_then(|directory| directory.sync_all())
             .map_err(PutError::Unknown)
     }
 
-    fn link(&mut self, over: Replace<'_>) -> io::Result<()> {
+    fn link(&mut self, replace_rule: Replace<'_>) -> io::Result<()> {
         if self.hidden.is_none() {
-            if let Replace::Nothing = over {
-                return self.name(&self.place);
+            if let Replace::Nothing = replace_rule {
+                return self.name(&self.destination);
             }
-            let hidden = hidden_name(&self.place)?;
-            remove_stale(&self.place)?;
+            let hidden = hidden_name(&self.destination)?;
+            remove_stale(&self.destination)?;
             self.name(&hidden)?;
             self.hidden = Some(hidden);
         }
         let Some(hidden) = &self.hidden else {
             return Err(io::ErrorKind::NotFound.into());
         };
-        match over {
-            Replace::Anything => fs::rename(hidden, &self.place),
-            Replace::This(old) => replace(old, &self.place, hidden),
-            Replace::Nothing => match rename(hidden, &self.place, RenameFlags::NOREPLACE)? {
+        match replace_rule {
+            Replace::Anything => fs::rename(hidden, &self.destination),
+            Replace::This(old) => replace(old, &self.destination, hidden),
+            Replace::Nothing => match rename(hidden, &self.destination, RenameFlags::NOREPLACE)? {
                 true => Ok(()),
                 // A link refuses an existing name as well.
                 false => {
-                    fs::hard_link(hidden, &self.place)?;
+                    fs::hard_link(hidden, &self.destination)?;
                     fs::remove_file(hidden)
                 }
             },
@@ -212,7 +213,7 @@ impl Drop for NewFile {
     }
 }
 
-fn is_there(e: io::Error) -> bool {
+fn is_still_present(e: io::Error) -> bool {
     e.kind() != io::ErrorKind::NotFound
 }
 
@@ -227,25 +228,25 @@ fn rename(from: &Path, to: &Path, flags: RenameFlags) -> io::Result<bool> {
 
 /// Replaces `old` by the file `new`. Another program may put a file there at any moment, so the two
 /// paths are exchanged, and the file that comes out is verified to be `old`.
-fn replace(old: &File, place: &Path, new: &Path) -> io::Result<()> {
+fn replace(old: &File, destination: &Path, new: &Path) -> io::Result<()> {
     let is_old =
-        |path| Ok::<_, io::Error>(number(&fs::metadata(path)?) == number(&old.metadata()?));
-    let is_exchanged = rename(new, place, RenameFlags::EXCHANGE)?;
-    if is_old(if is_exchanged { new } else { place })? {
+        |path| Ok::<_, io::Error>(file_id(&fs::metadata(path)?) == file_id(&old.metadata()?));
+    let is_exchanged = rename(new, destination, RenameFlags::EXCHANGE)?;
+    if is_old(if is_exchanged { new } else { destination })? {
         return match is_exchanged {
             true => Ok(()),
-            false => fs::rename(new, place),
+            false => fs::rename(new, destination),
         };
     }
     if is_exchanged {
-        rename(new, place, RenameFlags::EXCHANGE)?;
+        rename(new, destination, RenameFlags::EXCHANGE)?;
     }
     let what = "another file was put there meanwhile";
     Err(io::Error::new(io::ErrorKind::AlreadyExists, what))
 }
 
 /// Returns device and inode number.
-fn number(metadata: &fs::Metadata) -> (u64, u64) {
+fn file_id(metadata: &fs::Metadata) -> (u64, u64) {
     (metadata.dev(), metadata.ino())
 }
 
@@ -258,11 +259,11 @@ pub fn directory_to_fill(partial: &Path) -> io::Result<File> {
     loop {
         match fs::DirBuilder::new().mode(0o700).create(partial) {
             Err(e) if e.kind() != io::ErrorKind::AlreadyExists => return Err(e),
-            made => {
+            created => {
                 let mut options = OpenOptions::new();
                 options.custom_flags((OFlags::NOFOLLOW | OFlags::DIRECTORY).bits().cast_signed());
                 let directory = options.read(true).open(partial)?;
-                match (lock(&directory, partial)?, made) {
+                match (lock(&directory, partial)?, created) {
                     (true, Ok(())) => return Ok(directory),
                     (true, Err(_)) => fs::remove_dir_all(partial)?,
                     (false, _) => {}
@@ -310,7 +311,7 @@ fn copy_range(from: &File, to: &File, start: u64, end: u64) -> io::Result<()> {
 /// Creates an unnamed file in `directory`. Returns `None` if the file system does not support that,
 /// or if `/proc` is missing, which is needed to name the file later.
 #[cfg(target_os = "linux")]
-fn without_name(directory: &Path) -> io::Result<Option<File>> {
+fn create_unnamed(directory: &Path) -> io::Result<Option<File>> {
     use rustix::fs::Mode;
 
     if !Path::new("/proc/self/fd").exists() {
@@ -326,7 +327,7 @@ fn without_name(directory: &Path) -> io::Result<Option<File>> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn without_name(_directory: &Path) -> io::Result<Option<File>> {
+fn create_unnamed(_directory: &Path) -> io::Result<Option<File>> {
     Ok(None)
 }
 
@@ -344,7 +345,7 @@ pub fn share_blocks(_to: &File, _from: &File) -> bool {
 
 /// Reopens the file with an offset of its own, even if it was unlinked.
 #[cfg(target_os = "linux")]
-fn opened_anew(file: &File) -> io::Result<File> {
+fn reopen(file: &File) -> io::Result<File> {
     match File::open(path_of_descriptor(file)) {
         // Without /proc they share the position, which only one thread uses here.
         Err(e) if e.kind() == io::ErrorKind::NotFound => file.try_clone(),
@@ -354,16 +355,16 @@ fn opened_anew(file: &File) -> io::Result<File> {
 
 /// Duplicates the descriptor. The offset is shared, and only one thread uses it.
 #[cfg(not(target_os = "linux"))]
-fn opened_anew(file: &File) -> io::Result<File> {
+fn reopen(file: &File) -> io::Result<File> {
     file.try_clone()
 }
 
 /// Creates and locks the file `hidden`, so that no other process removes it as a leftover.
-fn locked(hidden: &Path) -> io::Result<File> {
+fn create_locked(hidden: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(true).mode(0o600);
     loop {
-        remove_left(hidden)?;
+        remove_leftover(hidden)?;
         let file = match options.open(hidden) {
             Ok(file) => file,
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => continue,
@@ -388,21 +389,21 @@ fn lock(file: &File, hidden: &Path) -> io::Result<bool> {
         Ok(()) => {}
     }
     match fs::symlink_metadata(hidden) {
-        Ok(there) => Ok(number(&there) == number(&file.metadata()?)),
+        Ok(there) => Ok(file_id(&there) == file_id(&file.metadata()?)),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(e) => Err(e),
     }
 }
 
-/// Removes the temporary file that a killed process may have left next to `place`.
+/// Removes the temporary file that a killed process may have left next to `destination`.
 ///
 /// # Errors
 /// [`io::ErrorKind::ResourceBusy`] if another process is writing it; any I/O error.
-pub fn remove_stale(place: &Path) -> io::Result<()> {
-    remove_left(&hidden_name(place)?)
+pub fn remove_stale(destination: &Path) -> io::Result<()> {
+    remove_leftover(&hidden_name(destination)?)
 }
 
-fn remove_left(hidden: &Path) -> io::Result<()> {
+fn remove_leftover(hidden: &Path) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed());
     let opened = match options.read(true).open(hidden) {
@@ -424,18 +425,18 @@ fn remove_left(hidden: &Path) -> io::Result<()> {
     }
 }
 
-fn directory(place: &Path) -> &Path {
-    match place.parent() {
+fn directory(destination: &Path) -> &Path {
+    match destination.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),
     }
 }
 
-/// Returns the name that a new file for `place`, and then the replaced file, has for a moment.
-pub fn hidden_name(place: &Path) -> io::Result<PathBuf> {
-    let name = place.file_name().ok_or(io::ErrorKind::InvalidInput)?;
+/// Returns the name that a new file for `destination`, and then the replaced file, has for a moment.
+pub fn hidden_name(destination: &Path) -> io::Result<PathBuf> {
+    let name = destination.file_name().ok_or(io::ErrorKind::InvalidInput)?;
     let hidden = side_file::name(".", name, ".boltfs-new");
-    Ok(place.with_file_name(hidden))
+    Ok(destination.with_file_name(hidden))
 }
 
 #[cfg(test)]
@@ -446,22 +447,22 @@ mod tests {
     fn a_hidden_file_belongs_to_one_process_until_that_has_ended() {
         let directory = std::env::temp_dir().join(format!("boltfs-hidden-{}", std::process::id()));
         fs::create_dir_all(&directory).unwrap();
-        let place = directory.join("db");
-        let hidden = hidden_name(&place).unwrap();
-        let file = locked(&hidden).unwrap();
-        for refused in [locked(&hidden).map(drop), remove_stale(&place)] {
+        let destination = directory.join("db");
+        let hidden = hidden_name(&destination).unwrap();
+        let file = create_locked(&hidden).unwrap();
+        for refused in [create_locked(&hidden).map(drop), remove_stale(&destination)] {
             let e = refused.unwrap_err();
             assert_eq!(e.kind(), io::ErrorKind::ResourceBusy);
             assert!(e.to_string().starts_with("another process is writing /"));
         }
         // As if it was killed.
         drop(file);
-        drop(locked(&hidden).unwrap());
-        remove_stale(&place).unwrap();
+        drop(create_locked(&hidden).unwrap());
+        remove_stale(&destination).unwrap();
         assert!(!hidden.exists());
-        remove_stale(&place).unwrap();
+        remove_stale(&destination).unwrap();
         fs::create_dir(&hidden).unwrap();
-        let e = remove_stale(&place).unwrap_err().to_string();
+        let e = remove_stale(&destination).unwrap_err().to_string();
         assert!(e.contains("db.boltfs-new is in the way: "), "{e}");
         fs::remove_dir_all(&directory).unwrap();
     }
@@ -470,20 +471,20 @@ mod tests {
     fn only_the_file_that_was_meant_is_replaced() {
         let directory = std::env::temp_dir().join(format!("boltfs-over-{}", std::process::id()));
         fs::create_dir_all(&directory).unwrap();
-        let (place, other) = (directory.join("db"), directory.join("other"));
-        fs::write(&place, "old").unwrap();
-        let old = File::open(&place).unwrap();
+        let (destination, other) = (directory.join("db"), directory.join("other"));
+        fs::write(&destination, "old").unwrap();
+        let old = File::open(&destination).unwrap();
         let put = |content: &str| {
-            let new = NewFile::start(&place).unwrap();
+            let new = NewFile::start(&destination).unwrap();
             fs::write(path_of_descriptor(new.file()), content).unwrap();
             new.put(Replace::This(&old))
         };
         put("new").unwrap();
-        assert_eq!(fs::read(&place).unwrap(), b"new");
+        assert_eq!(fs::read(&destination).unwrap(), b"new");
         fs::write(&other, "of somebody else").unwrap();
-        fs::rename(&other, &place).unwrap();
+        fs::rename(&other, &destination).unwrap();
         assert!(matches!(put("newer"), Err(PutError::Not(_))));
-        assert_eq!(fs::read(&place).unwrap(), b"of somebody else");
+        assert_eq!(fs::read(&destination).unwrap(), b"of somebody else");
         assert_eq!(fs::read_dir(&directory).unwrap().count(), 1);
         fs::remove_dir_all(&directory).unwrap();
     }

@@ -16,22 +16,22 @@ use crate::host::file::xattr::{self, POSIX_ACL};
 pub fn mode(file: &File) -> io::Result<u32> {
     let mode = file.metadata()?.mode();
     match xattr::read(file, POSIX_ACL) {
-        Ok(Some(list)) => Ok(narrowed(mode, &list)),
+        Ok(Some(acl)) => Ok(restrict_to_acl(mode, &acl)),
         Ok(None) => Ok(mode),
         Err(e) if xattr::is_unsupported(e) => Ok(mode),
         Err(e) => Err(e.into()),
     }
 }
 
-/// Removes from `mode` what the ACL `list` denies. An ACL is a version, 2, and entries of a tag
+/// Removes from `mode` what the ACL `acl` denies. An ACL is a version, 2, and entries of a tag
 /// (u16), permissions (u16) and a user or group (u32), little-endian (linux/posix_acl_xattr.h).
-fn narrowed(mode: u32, list: &[u8]) -> u32 {
+fn restrict_to_acl(mode: u32, acl: &[u8]) -> u32 {
     const NAMED_USER: u16 = 0x02;
     const GROUP: u16 = 0x04;
     const NAMED_GROUP: u16 = 0x08;
     let (mut group, mut other) = (mode >> 3 & 7, mode & 7);
     let mask = group;
-    let Some((&[2, 0, 0, 0], entries)) = list.split_first_chunk() else {
+    let Some((&[2, 0, 0, 0], entries)) = acl.split_first_chunk() else {
         return mode & !0o077;
     };
     for entry in entries.chunks_exact(8) {
@@ -55,14 +55,14 @@ mod tests {
     use super::*;
 
     /// A list of these tags and permissions.
-    fn list(entries: &[(u16, u16)]) -> Vec<u8> {
-        let mut list = vec![2, 0, 0, 0];
+    fn acl(entries: &[(u16, u16)]) -> Vec<u8> {
+        let mut acl = vec![2, 0, 0, 0];
         for (tag, allowed) in entries {
-            list.extend(tag.to_le_bytes());
-            list.extend(allowed.to_le_bytes());
-            list.extend(7u32.to_le_bytes());
+            acl.extend(tag.to_le_bytes());
+            acl.extend(allowed.to_le_bytes());
+            acl.extend(7u32.to_le_bytes());
         }
-        list
+        acl
     }
 
     #[test]
@@ -72,7 +72,7 @@ mod tests {
         const OTHER: u16 = 0x20;
         let of = |mode, named: (u16, u16), group| {
             let entries = [(USER, 6), named, (0x04, group), (MASK, 6), (OTHER, 4)];
-            narrowed(mode, &list(&entries))
+            restrict_to_acl(mode, &acl(&entries))
         };
         // One user may read: nobody else may.
         assert_eq!(of(0o100_660, (0x02, 4), 0), 0o100_600);
@@ -84,8 +84,8 @@ mod tests {
         // The mask counts for those who are named.
         assert_eq!(of(0o604, (0x02, 6), 6), 0o600);
         for unknown in [&b""[..], &[3, 0, 0, 0], &[2, 0]] {
-            assert_eq!(narrowed(0o666, unknown), 0o600);
+            assert_eq!(restrict_to_acl(0o666, unknown), 0o600);
         }
-        assert_eq!(narrowed(0o666, &[2, 0, 0, 0, 4, 0]), 0o666);
+        assert_eq!(restrict_to_acl(0o666, &[2, 0, 0, 0, 4, 0]), 0o666);
     }
 }

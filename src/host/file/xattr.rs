@@ -7,7 +7,7 @@ use rustix::fs::XattrFlags;
 use rustix::io::Errno;
 
 /// Longest extended attribute, in bytes (linux/limits.h).
-const LONGEST: usize = 64 << 10;
+const MAX_VALUE_LEN: usize = 64 << 10;
 
 /// The extended attribute that holds the POSIX ACL.
 pub const POSIX_ACL: &str = "system.posix_acl_access";
@@ -35,7 +35,7 @@ pub fn read_at(path: &Path, name: &str) -> Result<Option<Vec<u8>>, Errno> {
 }
 
 fn value(get: impl FnOnce(&mut [u8]) -> Result<usize, Errno>) -> Result<Option<Vec<u8>>, Errno> {
-    let mut value = vec![0; LONGEST];
+    let mut value = vec![0; MAX_VALUE_LEN];
     match get(&mut value) {
         Ok(length) => {
             value.truncate(length);
@@ -68,7 +68,7 @@ pub fn remove(file: &File, name: &str) -> Result<(), Errno> {
 /// Copies the attributes of `from` other than its ACL, as far as this user may. Returns those that
 /// could not be copied, with the reason.
 pub fn copy_others(from: &File, to: &File) -> Vec<(String, Errno)> {
-    let mut names = vec![0; LONGEST];
+    let mut names = vec![0; MAX_VALUE_LEN];
     let length = rustix::fs::flistxattr(from, &mut names[..]).unwrap_or(0);
     names.truncate(length);
     let names = names.split(|&byte| byte == 0);

@@ -73,7 +73,7 @@ fn verify_free(given: &Path, point: &Path) -> Result<()> {
 
 /// How long to wait for another boltfs that is mounting on the same directory. The limit is for
 /// other programs that lock the directory.
-const MOUNTING: Duration = Duration::from_secs(5);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A directory to mount on. It is held open, so a later rename or link does not change it.
 #[derive(Debug)]
@@ -105,13 +105,13 @@ impl MountPoint {
     ///
     /// # Errors
     /// Another process has just mounted here.
-    pub fn take_turn(&self) -> Result<Option<File>> {
+    pub fn lock_for_mounting(&self) -> Result<Option<File>> {
         // A user who may not read the directory goes without the lock.
         let directory = File::open(self.handle()).ok();
         let started = Instant::now();
         while let Some(directory) = &directory
             && matches!(directory.try_lock(), Err(TryLockError::WouldBlock))
-            && started.elapsed() < MOUNTING
+            && started.elapsed() < LOCK_TIMEOUT
         {
             thread::sleep(Duration::from_millis(10));
         }

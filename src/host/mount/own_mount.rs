@@ -55,7 +55,7 @@ impl OwnMount {
     }
 
     /// Closes our descriptor of the connection, so that the kernel can end it.
-    pub fn let_go(&self) {
+    pub fn close_connection(&self) {
         *self.connection.lock() = None;
     }
 
@@ -144,14 +144,14 @@ impl OwnMount {
     }
 
     /// Detaches the mount everywhere, and warns where that fails.
-    pub fn take_away(&self) {
+    pub fn detach_everywhere(&self) {
         for place in self.places().unwrap_or_default() {
-            self.take_away_from(&place);
+            self.detach_or_warn(&place);
         }
     }
 
     /// Detaches the mount at `place`, or warns that it stays.
-    pub fn take_away_from(&self, place: &Mount) {
+    pub fn detach_or_warn(&self, place: &Mount) {
         match self.detach(place) {
             Ok(()) | Err(Refused::NotMounted) => {}
             Err(e) => log::warn!(

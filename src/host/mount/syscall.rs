@@ -63,7 +63,7 @@ const FUSERMOUNT: &str = "fusermount3";
 pub fn mount(plan: &MountPlan) -> Result<(OwnedFd, Mount)> {
     let before = mountinfo::table().map_err(|e| no_table(&e))?;
     let device = if rustix::process::geteuid().is_root() {
-        match direct(plan) {
+        match mount_directly(plan) {
             // Root without the right to mount (in a container): the setuid helper may have it.
             Err(Errno::PERM) => through_fusermount(plan)?,
             other => other.map_err(|e| no_fuse(plan, e))?,
@@ -71,7 +71,7 @@ pub fn mount(plan: &MountPlan) -> Result<(OwnedFd, Mount)> {
     } else {
         through_fusermount(plan)?
     };
-    match made(plan, &before) {
+    match find_new_mount(plan, &before) {
         Ok(mount) => Ok((device, mount)),
         Err(failure) => {
             drop(device);
@@ -82,7 +82,7 @@ pub fn mount(plan: &MountPlan) -> Result<(OwnedFd, Mount)> {
 
 /// Finds the new mount, and verifies that it is on the checked directory: `fusermount3` resolves
 /// the path again, and the directory may have been moved. A mount elsewhere is removed.
-fn made(plan: &MountPlan, before: &[Mount]) -> Result<Mount> {
+fn find_new_mount(plan: &MountPlan, before: &[Mount]) -> Result<Mount> {
     let table = mountinfo::table().map_err(|e| no_table(&e))?;
     let ours =
         |mount: &&Mount| mount.is_ours() && mount.source == plan.source && !before.contains(mount);
@@ -113,20 +113,20 @@ fn made(plan: &MountPlan, before: &[Mount]) -> Result<Mount> {
     ))
 }
 
-/// Raises the kernel's read-ahead from 128 KiB to `most` bytes, which reads a large value twice as
+/// Raises the kernel's read-ahead from 128 KiB to `max_bytes` bytes, which reads a large value twice as
 /// fast. Only root may do so; a failure is harmless.
 ///
 /// Must be called after the reply to `INIT`, which resets the value.
-pub fn read_ahead(device: Device, most: u32) {
+pub fn read_ahead(device: Device, max_bytes: u32) {
     let setting = format!("/sys/class/bdi/{device}/read_ahead_kb");
-    let kib = most >> 10;
+    let kib = max_bytes >> 10;
     if let Err(e) = std::fs::write(&setting, kib.to_string()) {
         log::debug!("{setting}: {e}");
     }
 }
 
 /// Mounts with mount(2).
-fn direct(plan: &MountPlan) -> Result<OwnedFd, Errno> {
+fn mount_directly(plan: &MountPlan) -> Result<OwnedFd, Errno> {
     let device = open_device()?;
     let mut flags = MountFlags::NOSUID | MountFlags::NODEV;
     flags.set(MountFlags::RDONLY, plan.read_only);
@@ -164,7 +164,7 @@ fn open_device() -> Result<OwnedFd, Errno> {
 }
 
 /// Returns true if `/dev/fuse` can be opened, so that each event loop can have its own queue.
-pub fn device_opens() -> bool {
+pub fn can_open_device() -> bool {
     open_device().is_ok()
 }
 
@@ -389,10 +389,10 @@ impl std::fmt::Display for Refused {
 ///
 /// # Errors
 /// The mount stays.
-pub fn unmount(point: &Path, manner: UnmountMode) -> Result<(), Refused> {
+pub fn unmount(point: &Path, mode: UnmountMode) -> Result<(), Refused> {
     let mut flags = UnmountFlags::NOFOLLOW;
-    flags.set(UnmountFlags::DETACH, manner == UnmountMode::Lazy);
-    flags.set(UnmountFlags::FORCE, manner == UnmountMode::Force);
+    flags.set(UnmountFlags::DETACH, mode == UnmountMode::Lazy);
+    flags.set(UnmountFlags::FORCE, mode == UnmountMode::Force);
     match rustix::mount::unmount(point, flags) {
         Ok(()) => return Ok(()),
         Err(Errno::PERM) => {}
@@ -401,7 +401,7 @@ pub fn unmount(point: &Path, manner: UnmountMode) -> Result<(), Refused> {
         Err(e) => return Err(Refused::Other(describe(e).to_owned())),
     }
     let mut args = vec![OsString::from("-u")];
-    if manner == UnmountMode::Lazy {
+    if mode == UnmountMode::Lazy {
         args.push(OsString::from("-z"));
     }
     args.push(OsString::from("--"));

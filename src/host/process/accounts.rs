@@ -7,24 +7,24 @@ use nix::unistd::{Group, User};
 
 /// Returns the UID for a user name or number.
 pub fn user(text: &str) -> Option<u32> {
-    find(text, "/etc/passwd", known_user)
+    find(text, "/etc/passwd", user_from_nss)
 }
 
 /// Returns the GID for a group name or number.
 pub fn group(text: &str) -> Option<u32> {
-    find(text, "/etc/group", known_group)
+    find(text, "/etc/group", group_from_nss)
 }
 
-fn find(text: &str, file: &str, known: fn(&str) -> Option<u32>) -> Option<u32> {
+fn find(text: &str, file: &str, from_nss: fn(&str) -> Option<u32>) -> Option<u32> {
     if let Ok(number) = text.parse() {
         return Some(number);
     }
     let lines = fs::read_to_string(file).unwrap_or_default();
-    listed(&lines, text).or_else(|| known(text))
+    find_in_lines(&lines, text).or_else(|| from_nss(text))
 }
 
 /// Finds a number in the lines of passwd(5) or group(5): `NAME:PASSWORD:NUMBER:…`.
-fn listed(lines: &str, name: &str) -> Option<u32> {
+fn find_in_lines(lines: &str, name: &str) -> Option<u32> {
     lines.lines().find_map(|line| {
         let mut fields = line.split(':');
         let is_it = fields.next() == Some(name);
@@ -35,23 +35,23 @@ fn listed(lines: &str, name: &str) -> Option<u32> {
 
 /// Asks NSS, which may know more names than the file.
 #[cfg(not(target_feature = "crt-static"))]
-fn known_user(name: &str) -> Option<u32> {
+fn user_from_nss(name: &str) -> Option<u32> {
     Some(User::from_name(name).ok()??.uid.as_raw())
 }
 
 #[cfg(not(target_feature = "crt-static"))]
-fn known_group(name: &str) -> Option<u32> {
+fn group_from_nss(name: &str) -> Option<u32> {
     Some(Group::from_name(name).ok()??.gid.as_raw())
 }
 
 /// A statically linked binary cannot load NSS modules, which need the system's C library.
 #[cfg(target_feature = "crt-static")]
-fn known_user(_name: &str) -> Option<u32> {
+fn user_from_nss(_name: &str) -> Option<u32> {
     None
 }
 
 #[cfg(target_feature = "crt-static")]
-fn known_group(_name: &str) -> Option<u32> {
+fn group_from_nss(_name: &str) -> Option<u32> {
     None
 }
 
@@ -71,7 +71,7 @@ mod tests {
             ("x", None),
             ("", None),
         ] {
-            assert_eq!(listed(lines, name), number, "{name}");
+            assert_eq!(find_in_lines(lines, name), number, "{name}");
         }
     }
 

@@ -49,15 +49,15 @@ pub fn start(args: &[OsString], point: Option<&Path>) -> Result<u8> {
         .stdout(theirs);
     let mut child = command.spawn().map_err(cannot)?;
     drop(command);
-    let mut said = Vec::new();
+    let mut received = Vec::new();
     let mut buffer = [0u8; 16];
-    while said != LIVE {
+    while received != LIVE {
         match status.read(&mut buffer) {
             Ok(0) => {
                 let status = child.wait().map_err(cannot)?;
                 return not_live(status, remove_dead(point, &before));
             }
-            Ok(n) => said.extend_from_slice(buffer.get(..n).unwrap_or_default()),
+            Ok(n) => received.extend_from_slice(buffer.get(..n).unwrap_or_default()),
             Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
             Err(e) => return Err(cannot(e)),
         }
@@ -139,7 +139,7 @@ pub fn leave_callers_files() {
 ///
 /// # Errors
 /// The parent was interrupted and no longer waits; the mount must be removed.
-pub fn is_live() -> io::Result<()> {
+pub fn detach_and_report() -> io::Result<()> {
     // Fails only for a process group leader, which is detached from the terminal already.
     let _ = rustix::process::setsid();
     std::env::set_current_dir("/")?;

@@ -31,7 +31,7 @@ pub fn execute(open_files: &OsStr, command: &[OsString]) -> (u8, io::Error) {
     let Some((program, args)) = command.split_first() else {
         return (NOT_FOUND, io::ErrorKind::InvalidInput.into());
     };
-    limits::give_back_open_files(&open_files.to_string_lossy());
+    limits::restore_open_files(&open_files.to_string_lossy());
     let e = match SigSet::all().thread_unblock() {
         Ok(()) => Command::new(program).args(args).exec(),
         Err(e) => e.into(),

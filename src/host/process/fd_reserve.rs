@@ -10,9 +10,9 @@ use std::io;
 use parking_lot::Mutex;
 
 /// Descriptors that one unmount needs at a time: the connection, the mount, and a file in `/proc`.
-const FILES: usize = 3;
+const UNMOUNT_FDS: usize = 3;
 /// Descriptors that an edit needs: a journal, its map, and briefly its directory.
-const ROOM: usize = 4;
+const EDIT_FDS: usize = 4;
 
 /// The reserved descriptors.
 pub struct Reserve(Mutex<State>);
@@ -34,8 +34,8 @@ impl Reserve {
     /// The limit of open files is too low.
     pub fn new() -> io::Result<Reserve> {
         let mut state = State::default();
-        state.fill(FILES + ROOM)?;
-        state.files.truncate(FILES);
+        state.fill(UNMOUNT_FDS + EDIT_FDS)?;
+        state.files.truncate(UNMOUNT_FDS);
         Ok(Reserve(Mutex::new(state)))
     }
 
@@ -68,7 +68,7 @@ impl Drop for Lent<'_> {
         state.lent -= 1;
         if state.lent == 0 {
             // If the reserve cannot be refilled now, the next attempt may succeed.
-            let _ = state.fill(FILES);
+            let _ = state.fill(UNMOUNT_FDS);
         }
     }
 }
@@ -81,13 +81,13 @@ mod tests {
     fn files_are_kept_back_again_when_nobody_needs_them() {
         let reserve = Reserve::new().unwrap();
         let kept = || reserve.0.lock().files.len();
-        assert_eq!(kept(), FILES);
+        assert_eq!(kept(), UNMOUNT_FDS);
         let (first, second) = (reserve.lend(), reserve.lend());
         assert_eq!(kept(), 0);
         drop(first);
         assert_eq!(kept(), 0);
         drop(second);
-        assert_eq!(kept(), FILES);
+        assert_eq!(kept(), UNMOUNT_FDS);
         reserve.release();
         drop(reserve.lend());
         assert_eq!(kept(), 0);

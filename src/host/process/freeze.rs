@@ -21,14 +21,14 @@ use crate::host::process::procfs;
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The interval of polling for a stopped thread.
-const LOOK: Duration = Duration::from_micros(200);
+const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// Paused processes. They resume on drop.
 pub struct Frozen {
     threads: Vec<Stopped>,
     since: Instant,
     /// SIGTSTP (Ctrl-Z) was not blocked before.
-    could_stop: bool,
+    unblock_on_drop: bool,
     /// Only the tracing thread can resume them.
     _same_thread: PhantomData<*const ()>,
 }
@@ -52,7 +52,7 @@ impl Frozen {
         let mut frozen = Frozen {
             threads: Vec::new(),
             since: Instant::now(),
-            could_stop: !before.contains(Signal::SIGTSTP),
+            unblock_on_drop: !before.contains(Signal::SIGTSTP),
             _same_thread: PhantomData,
         };
         for &pid in pids {
@@ -67,24 +67,24 @@ impl Frozen {
     }
 
     fn stop(&mut self, pid: u32) -> io::Result<()> {
-        let patience = Instant::now() + STOP_TIMEOUT;
-        let mut asked = Vec::new();
+        let deadline = Instant::now() + STOP_TIMEOUT;
+        let mut requested = Vec::new();
         loop {
             // A thread that still runs can start another one.
             let new: Vec<_> = threads(pid)
-                .filter(|thread| !asked.contains(thread))
+                .filter(|thread| !requested.contains(thread))
                 .collect();
             if new.is_empty() {
                 return Ok(());
             }
             let mut stopping = Vec::new();
             for &thread in &new {
-                stopping.extend(ask(thread)?.then_some(thread));
+                stopping.extend(request_stop(thread)?.then_some(thread));
             }
             for thread in stopping {
-                self.threads.extend(await_stop(pid, thread, patience)?);
+                self.threads.extend(await_stop(pid, thread, deadline)?);
             }
-            asked.extend(new);
+            requested.extend(new);
         }
     }
 }
@@ -94,7 +94,7 @@ impl Drop for Frozen {
         for Stopped { thread, signal } in &self.threads {
             let _ = ptrace::detach(*thread, *signal);
         }
-        if self.could_stop {
+        if self.unblock_on_drop {
             let _ = SigSet::from(Signal::SIGTSTP).thread_unblock();
         }
     }
@@ -111,10 +111,10 @@ fn threads(pid: u32) -> impl Iterator<Item = Pid> {
 }
 
 /// Asks a thread to stop; `false` if it has ended.
-fn ask(thread: Pid) -> io::Result<bool> {
-    let asked =
+fn request_stop(thread: Pid) -> io::Result<bool> {
+    let requested =
         ptrace::seize(thread, ptrace::Options::empty()).and_then(|()| ptrace::interrupt(thread));
-    match asked {
+    match requested {
         Err(Errno::ESRCH) => Ok(false),
         // Nobody may trace a thread that is ending.
         Err(Errno::EPERM) if has_ended(thread) => Ok(false),
@@ -130,17 +130,17 @@ fn has_ended(thread: Pid) -> bool {
 }
 
 /// Waits until a thread has stopped; `None` if it has ended.
-fn await_stop(pid: u32, thread: Pid, patience: Instant) -> io::Result<Option<Stopped>> {
-    let how = WaitPidFlag::__WALL | WaitPidFlag::WNOHANG;
+fn await_stop(pid: u32, thread: Pid, deadline: Instant) -> io::Result<Option<Stopped>> {
+    let flags = WaitPidFlag::__WALL | WaitPidFlag::WNOHANG;
     loop {
-        let signal = match waitpid(thread, Some(how)) {
-            Ok(WaitStatus::StillAlive) if Instant::now() > patience => {
+        let signal = match waitpid(thread, Some(flags)) {
+            Ok(WaitStatus::StillAlive) if Instant::now() > deadline => {
                 let name = procfs::name(pid);
                 let what = format!("{name} (pid {pid}) does not stop");
                 return Err(io::Error::other(what));
             }
             Ok(WaitStatus::StillAlive) => {
-                thread::sleep(LOOK);
+                thread::sleep(POLL_INTERVAL);
                 continue;
             }
             Ok(WaitStatus::Stopped(_, signal)) => Some(signal),
@@ -159,12 +159,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_has_ended_need_not_be_stopped() {
+    fn a_zombie_needs_no_stopping() {
         let mut child = Command::new("true").spawn().unwrap();
         // Without reaping it: it stays a zombie, which nobody may trace.
         let pid = Pid::from_raw(child.id().try_into().unwrap());
-        let how = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
-        nix::sys::wait::waitid(nix::sys::wait::Id::Pid(pid), how).unwrap();
+        let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
+        nix::sys::wait::waitid(nix::sys::wait::Id::Pid(pid), flags).unwrap();
         assert_eq!(
             ptrace::seize(pid, ptrace::Options::empty()),
             Err(Errno::EPERM)

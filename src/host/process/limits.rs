@@ -24,14 +24,14 @@ pub fn raise_open_files() {
 }
 
 /// Returns true if the limit is so low that optimizations must not use descriptors.
-pub fn are_files_few() -> bool {
+pub fn is_open_file_limit_low() -> bool {
     const FEW: u64 = 64;
     getrlimit(Resource::Nofile)
         .current
         .is_some_and(|most| most < FEW)
 }
 
-/// Returns the original limit, for [`give_back_open_files`] in a child: a number, or an empty
+/// Returns the original limit, for [`restore_open_files`] in a child: a number, or an empty
 /// string for no limit.
 pub fn open_files_before() -> String {
     let before = BEFORE.get().copied().flatten();
@@ -39,7 +39,7 @@ pub fn open_files_before() -> String {
 }
 
 /// Restores the limit that [`open_files_before`] returned.
-pub fn give_back_open_files(before: &str) {
+pub fn restore_open_files(before: &str) {
     let limit = getrlimit(Resource::Nofile);
     let limit = Rlimit {
         current: before.parse().ok(),

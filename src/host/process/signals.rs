@@ -62,8 +62,8 @@ pub struct Interrupt(Arc<Mutex<Listener>>);
 #[derive(Default)]
 struct Listener {
     /// The first signal that arrived without a handler.
-    noted: Option<Signal>,
-    takes: Option<Box<dyn Fn(Signal) + Send>>,
+    pending: Option<Signal>,
+    handler: Option<Box<dyn Fn(Signal) + Send>>,
 }
 
 impl Interrupt {
@@ -73,12 +73,12 @@ impl Interrupt {
     /// No thread can be started.
     pub fn listen() -> io::Result<Interrupt> {
         let interrupt = Interrupt::default();
-        let noting = interrupt.clone();
+        let shared = interrupt.clone();
         block()?.wait_each(move |signal| {
-            let mut listener = noting.0.lock();
-            match &listener.takes {
-                Some(takes) => takes(signal),
-                None => listener.noted = listener.noted.or(Some(signal)),
+            let mut listener = shared.0.lock();
+            match &listener.handler {
+                Some(handler) => handler(signal),
+                None => listener.pending = listener.pending.or(Some(signal)),
             }
         })?;
         Ok(interrupt)
@@ -89,18 +89,18 @@ impl Interrupt {
     /// # Errors
     /// The error names the signal.
     pub fn check(&self) -> io::Result<()> {
-        match self.0.lock().noted {
+        match self.0.lock().pending {
             Some(signal) => Err(io::Error::other(format!("interrupted by {signal}"))),
             None => Ok(()),
         }
     }
 
-    /// Calls `takes` for a recorded signal, and for each later one.
-    pub fn set_handler(&self, takes: impl Fn(Signal) + Send + 'static) {
+    /// Calls `handler` for a recorded signal, and for each later one.
+    pub fn set_handler(&self, handler: impl Fn(Signal) + Send + 'static) {
         let mut listener = self.0.lock();
-        if let Some(signal) = listener.noted.take() {
-            takes(signal);
+        if let Some(signal) = listener.pending.take() {
+            handler(signal);
         }
-        listener.takes = Some(Box::new(takes));
+        listener.handler = Some(Box::new(handler));
     }
 }

@@ -32,7 +32,7 @@ pub fn within<T: Send + 'static>(
 /// Builds the notice when it is due; `None` prints nothing.
 type Message = Box<dyn FnOnce() -> Option<String> + Send>;
 
-enum News {
+enum Event {
     /// A new wait begins.
     Waiting(Message),
     /// The progress of work on the database at this path, in percent.
@@ -42,25 +42,27 @@ enum News {
 /// Explains a wait that takes longer than [`A_WHILE`]. Nothing is printed after it is dropped.
 pub struct SlowNotice {
     /// `None` when it is dropped.
-    news: Option<Sender<News>>,
-    teller: Option<JoinHandle<()>>,
+    events: Option<Sender<Event>>,
+    printer: Option<JoinHandle<()>>,
 }
 
 impl SlowNotice {
     /// Creates a notice without a wait.
     pub fn new() -> SlowNotice {
-        let (news, next) = mpsc::channel();
+        let (events, receiver) = mpsc::channel();
         // If the thread cannot be started, only the notices are missing.
         SlowNotice {
-            news: Some(news),
-            teller: thread::Builder::new().spawn(move || tell(&next)).ok(),
+            events: Some(events),
+            printer: thread::Builder::new()
+                .spawn(move || print_notices(&receiver))
+                .ok(),
         }
     }
 
     /// Begins a wait that `message` explains.
     pub fn wait_for(&self, message: impl FnOnce() -> Option<String> + Send + 'static) {
-        if let Some(news) = &self.news {
-            let _ = news.send(News::Waiting(Box::new(message)));
+        if let Some(events) = &self.events {
+            let _ = events.send(Event::Waiting(Box::new(message)));
         }
     }
 
@@ -68,25 +70,25 @@ impl SlowNotice {
     /// dropped before `self`.
     pub fn listener(&self, path: &Path) -> Listener {
         let path: Arc<Path> = path.into();
-        let news = self.news.clone().filter(|_| io::stderr().is_terminal());
-        Arc::new(move |doing, percent| {
-            if let Some(news) = &news {
-                let _ = news.send(News::Progress(Arc::clone(&path), doing, percent));
+        let events = self.events.clone().filter(|_| io::stderr().is_terminal());
+        Arc::new(move |phase, percent| {
+            if let Some(events) = &events {
+                let _ = events.send(Event::Progress(Arc::clone(&path), phase, percent));
             }
         })
     }
 }
 
-fn tell(next: &Receiver<News>) {
+fn print_notices(receiver: &Receiver<Event>) {
     let mut waiting: Option<Message> = None;
     let mut line: Option<ProgressLine> = None;
     loop {
         let timeout = waiting.as_ref().map_or(Duration::MAX, |_| A_WHILE);
-        match next.recv_timeout(timeout) {
-            Ok(News::Waiting(message)) => waiting = Some(message),
-            Ok(News::Progress(path, doing, percent)) => line
+        match receiver.recv_timeout(timeout) {
+            Ok(Event::Waiting(message)) => waiting = Some(message),
+            Ok(Event::Progress(path, phase, percent)) => line
                 .get_or_insert_with(|| ProgressLine::new(&path))
-                .show(doing, percent),
+                .show(phase, percent),
             Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) => {
                 if let Some(message) = waiting.take().and_then(|message| message()) {
@@ -99,10 +101,10 @@ fn tell(next: &Receiver<News>) {
 
 impl Drop for SlowNotice {
     fn drop(&mut self) {
-        self.news = None;
-        if let Some(teller) = self.teller.take() {
+        self.events = None;
+        if let Some(printer) = self.printer.take() {
             // A notice must not be printed after the outcome.
-            let _ = teller.join();
+            let _ = printer.join();
         }
     }
 }

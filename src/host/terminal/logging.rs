@@ -21,7 +21,7 @@ const SOCKET: &str = "/dev/log";
 const FACILITY: u8 = 3;
 
 /// Log daemons cut longer lines, or drop them.
-const LONGEST: usize = 8000;
+const MAX_LINE_LEN: usize = 8000;
 
 /// The severity of a syslog message.
 #[derive(Debug, Clone, Copy)]
@@ -74,9 +74,9 @@ pub fn start(verbose: u8) {
     builder.parse_default_env();
     builder.format(|out, record| writeln!(out, "boltfs: {}", visible(&plain(&text(record)))));
     let terminal = builder.build();
-    let most = terminal.filter();
+    let max_level = terminal.filter();
     if log::set_boxed_logger(Box::new(TerminalAndSyslog { terminal })).is_ok() {
-        log::set_max_level(most);
+        log::set_max_level(max_level);
     }
 }
 
@@ -190,7 +190,7 @@ impl Syslog {
 fn datagram(pid: u32, severity: Severity, message: &str) -> String {
     let message = plain(message);
     let line = line(&message);
-    let end = (0..=line.len().min(LONGEST))
+    let end = (0..=line.len().min(MAX_LINE_LEN))
         .rev()
         .find(|&end| line.is_char_boundary(end));
     let line = line.get(..end.unwrap_or(0)).unwrap_or_default();
@@ -209,7 +209,7 @@ mod tests {
         assert_eq!(line, "<29>boltfs[12]: note: look");
         let acts = datagram(12, Severity::Notice, "a\x1b[2J\rb\nc: d");
         assert_eq!(acts, "<29>boltfs[12]: a^[[2J^Mb c: d");
-        let long = datagram(12, Severity::Error, &"ä".repeat(LONGEST));
-        assert_eq!(long.len(), "<27>boltfs[12]: ".len() + LONGEST);
+        let long = datagram(12, Severity::Error, &"ä".repeat(MAX_LINE_LEN));
+        assert_eq!(long.len(), "<27>boltfs[12]: ".len() + MAX_LINE_LEN);
     }
 }

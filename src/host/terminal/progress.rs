@@ -52,14 +52,14 @@ impl Phase {
 
     /// Returns the name of the phase, as it is printed and sent.
     pub fn word(self) -> &'static str {
-        let found = Phase::WORDS.iter().find(|(doing, _)| *doing == self);
+        let found = Phase::WORDS.iter().find(|(phase, _)| *phase == self);
         found.map_or("working on", |(_, word)| word)
     }
 
     /// Parses the name of a phase.
     pub fn of(word: &str) -> Option<Phase> {
-        let found = Phase::WORDS.iter().find(|(_, its)| *its == word);
-        found.map(|(doing, _)| *doing)
+        let found = Phase::WORDS.iter().find(|(_, name)| *name == word);
+        found.map(|(phase, _)| *phase)
     }
 }
 
@@ -88,35 +88,35 @@ impl Progress {
     /// Returns a reporter that shows progress on the terminal, for the database at `path`.
     pub fn shown(path: &Path) -> Progress {
         let line = Mutex::new(ProgressLine::new(path));
-        let listener: Listener = Arc::new(move |doing, percent| {
-            line.lock().show(doing, percent);
+        let listener: Listener = Arc::new(move |phase, percent| {
+            line.lock().show(phase, percent);
         });
         Progress(Mutex::new(Some(listener)))
     }
 
     /// Returns a callback that takes the completed and the total amount of work. Each percentage is
     /// reported once.
-    pub fn of(&self, doing: Phase) -> impl FnMut(u64, u64) + '_ {
-        let mut told = None;
+    pub fn of(&self, phase: Phase) -> impl FnMut(u64, u64) + '_ {
+        let mut reported = None;
         move |done, all| {
             let percent = percent(done, all);
-            if told != Some(percent) {
-                told = Some(percent);
+            if reported != Some(percent) {
+                reported = Some(percent);
                 let listener = self.0.lock().clone();
                 if let Some(listener) = listener {
-                    listener(doing, percent);
+                    listener(phase, percent);
                 }
             }
         }
     }
 
     /// Returns a callback to call once for each of `all` completed items.
-    pub fn each(&self, doing: Phase, all: u64) -> impl Fn() + '_ {
-        let (done, tell) = (Cell::new(0), RefCell::new(self.of(doing)));
+    pub fn each(&self, phase: Phase, all: u64) -> impl Fn() + '_ {
+        let (done, report) = (Cell::new(0), RefCell::new(self.of(phase)));
         move || {
             done.set(done.get() + 1);
             if done.get() % 1024 == 0 {
-                tell.borrow_mut()(done.get(), all);
+                report.borrow_mut()(done.get(), all);
             }
         }
     }
@@ -128,8 +128,8 @@ fn percent(done: u64, all: u64) -> u8 {
 }
 
 /// Progress is shown only for work that takes longer than this.
-const PATIENCE: Duration = Duration::from_millis(500);
-const REFRESH: Duration = Duration::from_millis(100);
+const INITIAL_DELAY: Duration = Duration::from_millis(500);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// True while a progress line is on the terminal.
 type Shown = Mutex<bool>;
@@ -163,7 +163,7 @@ impl ProgressLine {
     /// Creates the line for the database at `path`, on standard error if that is a terminal.
     pub(in crate::host) fn new(path: &Path) -> ProgressLine {
         let on_terminal = io::stderr().is_terminal();
-        let first = on_terminal.then(|| Instant::now() + PATIENCE);
+        let first = on_terminal.then(|| Instant::now() + INITIAL_DELAY);
         ProgressLine::on(path, io::stderr(), first, &SHOWN)
     }
 }
@@ -180,14 +180,14 @@ impl<W: Write> ProgressLine<W> {
     }
 
     /// Updates the line.
-    pub(in crate::host) fn show(&mut self, doing: Phase, percent: u8) {
+    pub(in crate::host) fn show(&mut self, phase: Phase, percent: u8) {
         let now = Instant::now();
         if self.next.is_some_and(|next| next <= now) {
-            self.next = Some(now + REFRESH);
-            let doing = doing.word();
+            self.next = Some(now + REFRESH_INTERVAL);
+            let phase = phase.word();
             let mut shown = self.shown.lock();
             *shown = true;
-            let _ = write!(self.out, "\r\x1b[K{doing} {}: {percent} %", self.name)
+            let _ = write!(self.out, "\r\x1b[K{phase} {}: {percent} %", self.name)
                 .and_then(|()| self.out.flush());
         }
     }
@@ -206,24 +206,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_percentage_is_told_once_and_only_while_somebody_listens() {
+    fn each_percentage_is_reported_once_and_only_to_a_listener() {
         let progress = Progress::default();
         progress.of(Phase::Copying)(1, 2);
-        let told = Arc::new(Mutex::new(Vec::new()));
-        let listener = Arc::clone(&told);
-        let listener: Listener = Arc::new(move |doing, percent| {
-            listener.lock().push((doing, percent));
+        let reported = Arc::new(Mutex::new(Vec::new()));
+        let listener = Arc::clone(&reported);
+        let listener: Listener = Arc::new(move |phase, percent| {
+            listener.lock().push((phase, percent));
         });
         progress.during(listener, || {
-            let mut tell = progress.of(Phase::Checking);
+            let mut report = progress.of(Phase::Checking);
             for done in [0, 1, 1000, 1001, 2000, 2001] {
-                tell(done, 2000);
+                report(done, 2000);
             }
         });
         progress.of(Phase::Hashing)(1, 2);
         let wanted = [0, 50, 100].map(|percent| (Phase::Checking, percent));
-        assert_eq!(*told.lock(), wanted);
-        assert_eq!(Arc::strong_count(&told), 1);
+        assert_eq!(*reported.lock(), wanted);
+        assert_eq!(Arc::strong_count(&reported), 1);
     }
 
     #[test]
@@ -247,7 +247,7 @@ mod tests {
         assert_eq!(out, b"\r\x1b[Kchecking a[2Jb: 42 %");
         assert_eq!(message, b"\r\x1b[K");
 
-        for next in [None, Some(Instant::now() + REFRESH * 100)] {
+        for next in [None, Some(Instant::now() + REFRESH_INTERVAL * 100)] {
             let mut out = Vec::new();
             ProgressLine::on(path, &mut out, next, &SHOWN).show(Phase::Checking, 42);
             assert!(out.is_empty());

@@ -52,10 +52,10 @@ impl<'a> ChangeValue<'a> {
         if sent.is_null() {
             return Ok(None);
         }
-        let broken = || io::Error::from(io::ErrorKind::InvalidData);
+        let malformed = || io::Error::from(io::ErrorKind::InvalidData);
         if let Some(len) = sent["sent"].as_u64() {
             if len > LARGEST_SENT as u64 {
-                return Err(broken());
+                return Err(malformed());
             }
             let mut bytes = Vec::new();
             from.take(len).read_to_end(&mut bytes)?;
@@ -64,10 +64,10 @@ impl<'a> ChangeValue<'a> {
             }
             return Ok(Some(ChangeValue::Whole(Cow::Owned(bytes))));
         }
-        let len = sent["len"].as_u64().ok_or_else(broken)?;
-        let sha256 = sent["sha256"].as_str().ok_or_else(broken)?;
+        let len = sent["len"].as_u64().ok_or_else(malformed)?;
+        let sha256 = sent["sha256"].as_str().ok_or_else(malformed)?;
         if sha256.len() != 64 || !sha256.bytes().all(|b| b.is_ascii_hexdigit()) {
-            return Err(broken());
+            return Err(malformed());
         }
         let sha256 = sha256.to_owned();
         Ok(Some(ChangeValue::Long { len, sha256 }))
@@ -127,8 +127,8 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_cannot_make_us_take_more_than_a_value() {
-        for told in [
+    fn a_malformed_header_is_rejected() {
+        for header in [
             json!({ "sent": LARGEST_SENT + 1 }),
             json!({ "sent": 4 }),
             json!({ "sent": -1 }),
@@ -138,8 +138,8 @@ mod tests {
             json!({ "len": 7, "sha256": "\u{1b}[2J" }),
         ] {
             assert!(
-                ChangeValue::read(&told, &mut &b"abc"[..]).is_err(),
-                "{told}"
+                ChangeValue::read(&header, &mut &b"abc"[..]).is_err(),
+                "{header}"
             );
         }
     }

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 /// Values up to this length, in bytes, are rendered for each read. That is cheaper than a cache
 /// lookup, even if deep nesting expands one to 2 MiB of text.
-const SMALL: usize = 4 << 10;
+const MAX_UNCACHED_VALUE: usize = 4 << 10;
 /// Texts up to this length, in bytes, are not cached: they are read in one or two chunks.
-const SHORT: usize = 64 << 10;
+const MAX_UNCACHED_TEXT: usize = 64 << 10;
 /// Cache capacity in bytes.
 const CAPACITY: usize = 16 << 20;
 
@@ -39,7 +39,7 @@ fn id(element: &Element<'_>, form: Form) -> TextId {
 impl TextCache {
     /// Returns the rendered length in bytes of the value of `element`.
     pub fn len(&self, element: &Element<'_>, form: Form) -> u64 {
-        if element.value.len() > SMALL
+        if element.value.len() > MAX_UNCACHED_VALUE
             && let Some(text) = self.get(element, form)
         {
             return text.len() as u64;
@@ -69,7 +69,7 @@ impl TextCache {
         reply: impl FnOnce(&[u8]) -> T,
     ) -> T {
         let value = element.value;
-        if value.len() > SMALL
+        if value.len() > MAX_UNCACHED_VALUE
             && let Some(text) = self.get(element, form)
         {
             return reply(cut(&text, offset, size));
@@ -80,7 +80,7 @@ impl TextCache {
             Cow::Borrowed(bytes) => reply(cut(bytes, offset, size)),
             Cow::Owned(text) => {
                 let answer = reply(cut(&text, offset, size));
-                if value.len() > SMALL && text.len() > SHORT {
+                if value.len() > MAX_UNCACHED_VALUE && text.len() > MAX_UNCACHED_TEXT {
                     self.put(element, form, text.into());
                 }
                 answer
@@ -149,18 +149,18 @@ mod tests {
 
     #[test]
     fn a_long_value_is_shown_once_for_all_its_pieces() {
-        let value = format!("[{}1]", "1,".repeat(SHORT)).into_bytes();
+        let value = format!("[{}1]", "1,".repeat(MAX_UNCACHED_TEXT)).into_bytes();
         let whole = Form::Text.shown(&value).into_owned();
         assert!(whole.len() > value.len());
         let cache = TextCache::default();
         let mut pieces = Vec::new();
         let mut first = None;
-        for offset in (0..whole.len()).step_by(SHORT / 2) {
+        for offset in (0..whole.len()).step_by(MAX_UNCACHED_TEXT / 2) {
             cache.read(
                 &element(&value),
                 Form::Text,
                 offset as u64,
-                SHORT / 2,
+                MAX_UNCACHED_TEXT / 2,
                 |bytes| {
                     pieces.extend_from_slice(bytes);
                     if offset > 0 {
@@ -186,7 +186,7 @@ mod tests {
         let (long, short) = (deep(5000), vec![b'['; 60_000]);
         for (value, kept) in [(&long, true), (&short, false)] {
             let len = Form::Text.shown_len(value);
-            assert_eq!(len > SHORT as u64, kept);
+            assert_eq!(len > MAX_UNCACHED_TEXT as u64, kept);
             assert_eq!(
                 cache.read(&element(value), Form::Text, 0, 10, <[u8]>::len),
                 10

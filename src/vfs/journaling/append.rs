@@ -105,18 +105,18 @@ impl Vfs {
         ops: impl FnOnce(&mut Names<'_>) -> Ops,
         verify: impl Fn() -> Result<()>,
     ) -> Result<Option<(Arc<ContentReader>, u64)>> {
-        let mut journaled = self.journal.lock();
-        let journaled = &mut *journaled;
-        let Some(journal) = &mut journaled.journal else {
+        let mut active = self.journal.lock();
+        let active = &mut *active;
+        let Some(journal) = &mut active.journal else {
             return verify().map(|()| None);
         };
         let staged = self.read_staged();
         let mut names = Names {
             vfs: self,
             tree: self.merged(&staged),
-            dirs: &journaled.dirs,
+            dirs: &active.dirs,
             new: Vec::new(),
-            older: &journaled.older,
+            older: &active.older,
             stored: Vec::new(),
             known: None,
         };
@@ -134,21 +134,21 @@ impl Vfs {
         for (ino, directory) in new {
             let appended = journal.append_with(&[directory], need);
             appended.map_err(Error::Journal)?;
-            let number = journaled.dirs.len() as u64 + 1;
-            journaled.dirs.insert(ino, number);
+            let number = active.dirs.len() as u64 + 1;
+            active.dirs.insert(ino, number);
         }
         let all: Vec<_> = stored.into_iter().chain(ops).collect();
         journal.append_with(&all, need).map_err(Error::Journal)?;
         if let Some(known) = known {
-            journaled.older.remove(&known);
+            active.older.remove(&known);
         }
         Ok(Some((Arc::clone(journal.content_reader()), journal.end())))
     }
 
     /// Returns the reader for content that is journaled now; `None` without a journal.
     pub(in crate::vfs) fn content_reader(&self) -> Option<Arc<ContentReader>> {
-        let journaled = self.journal.lock();
-        journaled
+        let active = self.journal.lock();
+        active
             .journal
             .as_ref()
             .map(|j| Arc::clone(j.content_reader()))

@@ -51,13 +51,13 @@ pub struct Replaced {
 /// and no other lock may be held meanwhile.
 pub(in crate::vfs) struct JournalFile {
     pub path: PathBuf,
-    pub place: Mutex<Box<dyn JournalStorage>>,
+    pub storage: Mutex<Box<dyn JournalStorage>>,
 }
 
 /// The journal of a mount.
 #[derive(Default)]
 pub(in crate::vfs) struct ActiveJournal {
-    pub place: Option<Arc<JournalFile>>,
+    pub file: Option<Arc<JournalFile>>,
     pub journal: Option<Journal>,
     /// No file could be created, so the journal is lost when this process exits.
     pub in_memory: bool,
@@ -76,17 +76,17 @@ pub(in crate::vfs) struct ActiveJournal {
 }
 
 impl JournalFile {
-    pub fn new(place: Box<dyn JournalStorage>) -> JournalFile {
+    pub fn new(storage: Box<dyn JournalStorage>) -> JournalFile {
         JournalFile {
-            path: place.path().to_owned(),
-            place: Mutex::new(place),
+            path: storage.path().to_owned(),
+            storage: Mutex::new(storage),
         }
     }
 
     /// Creates the file, and begins a journal in it or moves `moved` to it.
     pub fn start(&self, origin: Origin, moved: Option<Mover>) -> io::Result<Option<Journal>> {
-        let mut place = self.place.lock();
-        let disk = place.create()?;
+        let mut storage = self.storage.lock();
+        let disk = storage.create()?;
         let begun = match moved {
             None => Journal::start(disk, origin).map(Some),
             Some(mover) => mover.copy_to(&*disk).map(|()| {
@@ -94,7 +94,7 @@ impl JournalFile {
                 None
             }),
         };
-        begun.inspect_err(|_| drop(place.remove()))
+        begun.inspect_err(|_| drop(storage.remove()))
     }
 
     /// Writes the whole journal to a new file, which replaces the one that could not be synced.
@@ -102,7 +102,10 @@ impl JournalFile {
     /// # Errors
     /// An I/O error. The next sync then fails too, and the caller must retry.
     pub fn renew(&self, mover: Mover) -> io::Result<()> {
-        let replaced = self.place.lock().replace(&mut |disk| mover.copy_to(disk))?;
+        let replaced = self
+            .storage
+            .lock()
+            .replace(&mut |disk| mover.copy_to(disk))?;
         // The old file is unlinked: records appended to it would be lost in a crash.
         let name = match replaced.named {
             Ok(()) => NewName::Durable,
@@ -135,9 +138,9 @@ impl ActiveJournal {
     pub fn note_on_disk(&mut self) {
         self.in_memory = false;
         if std::mem::take(&mut self.warned_in_memory)
-            && let Some(site) = &self.place
+            && let Some(file) = &self.file
         {
-            let path = site.path.maybe_quote();
+            let path = file.path.maybe_quote();
             log::warn!("the journal can be written again: {path} holds every edit");
         }
     }

@@ -48,30 +48,30 @@ impl Vfs {
         }
     }
 
-    /// Journals all further edits in `place`.
-    pub fn keep_journal(&self, place: Box<dyn JournalStorage>, resumed: Option<Resumed>) {
+    /// Journals all further edits in `storage`.
+    pub fn keep_journal(&self, storage: Box<dyn JournalStorage>, resumed: Option<Resumed>) {
         let origin = Some(self.origin(self.snapshot().meta()));
-        let mut journaled = ActiveJournal {
-            place: Some(Arc::new(JournalFile::new(place))),
+        let mut active = ActiveJournal {
+            file: Some(Arc::new(JournalFile::new(storage))),
             origin,
             ..ActiveJournal::default()
         };
         if let Some(Resumed { journal, replayed }) = resumed {
-            journaled.recovered = Some(journal.end());
-            journaled.journal = Some(journal);
-            journaled.dirs = replayed
+            active.recovered = Some(journal.end());
+            active.journal = Some(journal);
+            active.dirs = replayed
                 .dirs
                 .into_iter()
                 .map(|(number, ino)| (ino, number))
                 .collect();
         }
-        *self.journal.lock() = journaled;
+        *self.journal.lock() = active;
     }
 
     /// Returns true if a journal should be on disk but is not.
     pub(in crate::vfs) fn lacks_journal(&self) -> bool {
-        let journaled = self.journal.lock();
-        journaled.place.is_some() && (journaled.journal.is_none() || journaled.in_memory)
+        let active = self.journal.lock();
+        active.file.is_some() && (active.journal.is_none() || active.in_memory)
     }
 
     /// Starts a journal, or moves it from memory to disk, and waits for the disk. The caller holds
@@ -86,15 +86,15 @@ impl Vfs {
             // Accept a removal: it can free space, and losing it only brings the removed data back.
             Err(e) if is_full(&e) && need == Need::Takes => Err(Error::Journal(e)),
             Err(e) => {
-                let mut journaled = self.journal.lock();
-                if journaled.journal.is_none() {
-                    let Some(origin) = journaled.origin else {
+                let mut active = self.journal.lock();
+                if active.journal.is_none() {
+                    let Some(origin) = active.origin else {
                         return Err(Error::Journal(e));
                     };
-                    journaled.journal = Some(Journal::in_memory(origin).map_err(Error::Journal)?);
-                    journaled.in_memory = true;
+                    active.journal = Some(Journal::in_memory(origin).map_err(Error::Journal)?);
+                    active.in_memory = true;
                 }
-                journaled.warn_in_memory(&e);
+                active.warn_in_memory(&e);
                 Ok(())
             }
         }
@@ -102,23 +102,23 @@ impl Vfs {
 
     /// Ensures that a journal with all edits is on disk. The caller holds the edit lock.
     fn journal_to_disk(&self) -> io::Result<()> {
-        let (site, origin, moved) = {
-            let journaled = self.journal.lock();
-            let moved = journaled.out_of_memory();
-            if journaled.journal.is_some() && moved.is_none() {
+        let (file, origin, moved) = {
+            let active = self.journal.lock();
+            let moved = active.out_of_memory();
+            if active.journal.is_some() && moved.is_none() {
                 return Ok(());
             }
-            (journaled.place.clone(), journaled.origin, moved)
+            (active.file.clone(), active.origin, moved)
         };
-        let (Some(site), Some(origin)) = (site, origin) else {
+        let (Some(file), Some(origin)) = (file, origin) else {
             return Ok(());
         };
-        let begun = site.start(origin, moved)?;
-        let mut journaled = self.journal.lock();
+        let begun = file.start(origin, moved)?;
+        let mut active = self.journal.lock();
         if let Some(journal) = begun {
-            journaled.journal = Some(journal);
+            active.journal = Some(journal);
         }
-        journaled.note_on_disk();
+        active.note_on_disk();
         Ok(())
     }
 
@@ -141,10 +141,10 @@ impl Vfs {
     /// The I/O error; `None` if there is no file.
     fn sync_file(&self) -> std::result::Result<(), Option<io::Error>> {
         let syncing = {
-            let journaled = self.journal.lock();
-            match &journaled.journal {
+            let active = self.journal.lock();
+            match &active.journal {
                 None => return Ok(()),
-                Some(_) if journaled.in_memory => return Err(None),
+                Some(_) if active.in_memory => return Err(None),
                 Some(journal) => journal.syncing(),
             }
         };
@@ -153,25 +153,25 @@ impl Vfs {
 
     /// Makes the journal durable by rewriting it to a new file. The caller holds the edit lock.
     fn rewrite_journal(&self) -> io::Result<()> {
-        let (site, mover) = {
-            let journaled = self.journal.lock();
-            match (&journaled.place, &journaled.journal) {
-                (Some(site), Some(journal)) if !journaled.in_memory => {
-                    (Arc::clone(site), journal.mover())
+        let (file, mover) = {
+            let active = self.journal.lock();
+            match (&active.file, &active.journal) {
+                (Some(file), Some(journal)) if !active.in_memory => {
+                    (Arc::clone(file), journal.mover())
                 }
                 _ => {
-                    drop(journaled);
+                    drop(active);
                     // fsync has no error for "not allowed".
                     let on_disk = self.journal_to_disk();
                     return on_disk.map_err(|_| Errno::IO.into());
                 }
             }
         };
-        site.renew(mover)?;
+        file.renew(mover)?;
         log::warn!(
             "the disk failed to sync {}; the journal was rewritten to a new file, which took its \
              place",
-            site.path.maybe_quote()
+            file.path.maybe_quote()
         );
         Ok(())
     }
@@ -190,9 +190,9 @@ impl Vfs {
         };
         let unwritten = |e| bolt::Error::io("write the journal", e);
         {
-            let mut journaled = self.journal.lock();
-            let in_memory = journaled.in_memory;
-            match &mut journaled.journal {
+            let mut active = self.journal.lock();
+            let in_memory = active.in_memory;
+            match &mut active.journal {
                 Some(journal) if !in_memory => {
                     journal.append_commit(commit, bytes).map_err(unwritten)?
                 }
@@ -209,25 +209,25 @@ impl Vfs {
     /// Removes the journal after its edits were committed as the state with `meta`, or dropped.
     /// Later edits start from `staged`.
     pub(in crate::vfs) fn end_journal(&self, meta: Option<&Meta>, staged: &Staged) {
-        let (journal, site) = {
-            let mut journaled = self.journal.lock();
+        let (journal, file) = {
+            let mut active = self.journal.lock();
             if let Some(meta) = meta {
-                journaled.origin = Some(self.origin(meta));
-                journaled.committed = Some(meta.txid);
+                active.origin = Some(self.origin(meta));
+                active.committed = Some(meta.txid);
             }
-            journaled.dirs.clear();
-            journaled.recovered = None;
+            active.dirs.clear();
+            active.recovered = None;
             let files = staged.nodes().filter(|(_, node)| node.content.is_some());
-            journaled.older = files.map(|(ino, _)| ino).collect();
-            let site = journaled.place.clone().filter(|_| !journaled.in_memory);
-            journaled.in_memory = false;
-            (journaled.journal.take(), site)
+            active.older = files.map(|(ino, _)| ino).collect();
+            let file = active.file.clone().filter(|_| !active.in_memory);
+            active.in_memory = false;
+            (active.journal.take(), file)
         };
         let Some(journal) = journal else {
             return;
         };
-        if let Some(site) = site
-            && let Err(e) = site.place.lock().remove()
+        if let Some(file) = file
+            && let Err(e) = file.storage.lock().remove()
         {
             log::warn!("the journal cannot be removed ({e}); its edits are done with");
         }
@@ -254,17 +254,17 @@ impl Vfs {
     /// An I/O error. The journal may then still hold all edits.
     pub fn keep_recovered(&self) -> io::Result<Option<PathBuf>> {
         let (syncing, path) = {
-            let mut journaled = self.journal.lock();
+            let mut active = self.journal.lock();
             let ActiveJournal {
-                place: Some(place),
+                file: Some(file),
                 journal: Some(journal),
                 recovered: Some(end),
                 ..
-            } = &mut *journaled
+            } = &mut *active
             else {
                 return Ok(None);
             };
-            (journal.shorten(*end)?, place.path.clone())
+            (journal.shorten(*end)?, file.path.clone())
         };
         syncing.sync()?;
         Ok(Some(path))
@@ -281,8 +281,8 @@ impl Vfs {
     /// power failure. Reads the whole journal and syncs it.
     pub fn journal_state(&self) -> JournalState {
         let expected = {
-            let journaled = self.journal.lock();
-            let on_disk = journaled.journal.as_ref().filter(|_| !journaled.in_memory);
+            let active = self.journal.lock();
+            let on_disk = active.journal.as_ref().filter(|_| !active.in_memory);
             on_disk.map(Journal::expected)
         };
         match expected.map(|expected| expected.is_whole()) {
@@ -300,8 +300,8 @@ impl Vfs {
 
     /// Returns true if a journal on disk has all edits since the last commit.
     pub fn has_journal(&self) -> bool {
-        let journaled = self.journal.lock();
-        journaled.journal.is_some() && !journaled.in_memory
+        let active = self.journal.lock();
+        active.journal.is_some() && !active.in_memory
     }
 
     /// Returns the ID of the last transaction that this mount committed.
@@ -311,13 +311,10 @@ impl Vfs {
 
     /// Returns the path of the journal while it is on disk.
     pub fn journal_path(&self) -> Option<PathBuf> {
-        let journaled = self.journal.lock();
-        let place = journaled.place.as_ref()?;
-        journaled
-            .journal
-            .as_ref()
-            .filter(|_| !journaled.in_memory)?;
-        Some(place.path.clone())
+        let active = self.journal.lock();
+        let file = active.file.as_ref()?;
+        active.journal.as_ref().filter(|_| !active.in_memory)?;
+        Some(file.path.clone())
     }
 }
 

@@ -68,7 +68,7 @@ impl Vfs {
             // Reading the journal can wait for the disk, so it is done without a lock.
             let mut copy = COPY.take();
             copy.clear();
-            let read = part.read(&mut copy).map_err(unreadable);
+            let read = part.read(&mut copy).map_err(load_error);
             let start = part.start();
             let answer = read.map(|()| reply(cut(&copy, offset.saturating_sub(start), size)));
             COPY.set(copy);
@@ -122,9 +122,9 @@ impl Vfs {
         let mut ready = None;
         if by_pieces {
             let reserved = plan.prepare(ino, |content| content.reserve_pieces(data.len()));
-            reserved.unwrap_or(Ok(())).map_err(unreadable)?;
+            reserved.unwrap_or(Ok(())).map_err(load_error)?;
         } else {
-            (plan, ready) = self.make_room(plan, ino, end)?;
+            (plan, ready) = self.load_for_edit(plan, ino, end)?;
         }
         let plan = self.record_content(plan, ino)?;
         let mut edit = plan.record(|names| {
@@ -240,7 +240,7 @@ impl Vfs {
         if size > 0 {
             let len = self.content_len(&plan.tree(), ino)?;
             (plan, ready) = if size > len {
-                self.make_room(plan, ino, size as usize)?
+                self.load_for_edit(plan, ino, size as usize)?
             } else {
                 self.truncated_copy(plan, ino, size as usize)?
             };
@@ -294,8 +294,8 @@ impl Vfs {
     }
 
     /// Returns up to `size` bytes of the rendered value of the base file `ino`, with capacity for
-    /// `room` bytes.
-    fn shown_content(&self, ino: Ino, size: usize, room: usize) -> Result<Content> {
+    /// `capacity` bytes.
+    fn shown_content(&self, ino: Ino, size: usize, capacity: usize) -> Result<Content> {
         let shown = self.steady(|| match self.base.element(ino)? {
             Some(element) => {
                 let mut shown = self.form(ino).shown(element.value).into_owned();
@@ -305,7 +305,7 @@ impl Vfs {
             None => Ok(Vec::new()),
         })?;
         let mut content = Content::from(shown);
-        content.load(room).map_err(unreadable)?;
+        content.load(capacity).map_err(load_error)?;
         Ok(content)
     }
 
@@ -331,7 +331,7 @@ impl Vfs {
         let Some(content) = content else {
             return Ok(plan);
         };
-        let read = || content.bytes().map_err(unreadable);
+        let read = || content.bytes().map_err(load_error);
         let (plan, bytes) = if content.in_memory().is_none() && content.len() > MAX_LOCKED_READ {
             plan.while_long(read)?
         } else {
@@ -363,7 +363,7 @@ impl Vfs {
 
     /// Loads the content of the file `ino` into memory, with room for `len` bytes. If nothing is
     /// staged, or the content is shared, this makes a copy that will take its place.
-    fn make_room<'a>(&self, plan: Plan<'a>, ino: Ino, len: usize) -> Result<Ready<'a>> {
+    fn load_for_edit<'a>(&self, plan: Plan<'a>, ino: Ino, len: usize) -> Result<Ready<'a>> {
         let Some(content) = staged_content(&plan, ino) else {
             let shown = self.shown_content(ino, usize::MAX, len)?;
             return Ok((plan, Some(shown)));
@@ -376,7 +376,7 @@ impl Vfs {
             None
         };
         match prepared {
-            Some(held) => held.map(|()| (plan, None)).map_err(unreadable),
+            Some(held) => held.map(|()| (plan, None)).map_err(load_error),
             None => self.copy_of(plan, ino, move |content| content.loaded_copy(len)),
         }
     }
@@ -408,7 +408,7 @@ impl Vfs {
         let Some(content) = staged_content(&plan, ino) else {
             return Ok((plan, None));
         };
-        let step = || copy(&content).map(Some).map_err(unreadable);
+        let step = || copy(&content).map(Some).map_err(load_error);
         if content.in_memory().is_none() && content.len() > MAX_LOCKED_READ {
             plan.while_long(step)
         } else {
@@ -426,7 +426,7 @@ fn staged_content(plan: &Plan<'_>, ino: Ino) -> Option<Arc<Content>> {
 }
 
 /// Converts an error from loading content into memory.
-fn unreadable(e: ReadError) -> Error {
+fn load_error(e: ReadError) -> Error {
     match e {
         ReadError::NoMemory => Error::NoMemory,
         ReadError::Lost(e) => Error::LostEdit(e),

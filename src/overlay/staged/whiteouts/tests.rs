@@ -38,7 +38,7 @@ fn key(rng: &mut Rng) -> Vec<u8> {
 }
 
 #[test]
-fn it_is_a_set_in_order() {
+fn whiteouts_behave_like_a_btree_set() {
     for seed in 0..6 {
         let mut rng = Rng::new(seed + 1);
         let (mut set, mut plain) = (Whiteouts::default(), BTreeSet::new());
@@ -68,7 +68,7 @@ fn it_is_a_set_in_order() {
 }
 
 #[test]
-fn what_is_taken_out_is_not_there() {
+fn removed_keys_are_absent() {
     let keys: Vec<_> = (0..1000_u32).map(u32::to_be_bytes).collect();
     let mut set = Whiteouts::default();
     keys.iter().for_each(|key| set.insert(key));

@@ -24,7 +24,7 @@ impl Vfs {
     /// As [`rmdir`](Self::rmdir).
     pub fn drop_bucket(&self, dir: Ino, name: &[u8]) -> Result<bool> {
         let (dir, entry_ref) = (self.dir_to_edit(dir, name), EntryRef::Name(name));
-        let has_journal = self.journal.lock().place.is_some();
+        let has_journal = self.journal.lock().file.is_some();
         if has_journal || dir.is_in_tree() || entry_ref.is_fixed(dir) {
             return Ok(false);
         }
