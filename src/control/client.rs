@@ -127,14 +127,11 @@ impl Client {
         let ours = identity::nonce()?;
         self.send(&json!({ "hello": hex::encode(&ours) }))?;
         let answer = self.answer()?;
-        let theirs = answer["nonce"].as_str().and_then(hex::decode);
-        let theirs = theirs.and_then(|theirs| theirs.try_into().ok());
+        let theirs = identity::parse_nonce(&answer["nonce"]).ok_or(Unreachable::Impostor)?;
         let proof = answer["proof"].as_str().unwrap_or_default();
-        let Some(theirs) = theirs
-            .filter(|theirs| secret.verify_proof(proof, identity::Side::Server, &ours, theirs))
-        else {
+        if !secret.verify_proof(proof, identity::Side::Server, &ours, &theirs) {
             return Err(Unreachable::Impostor);
-        };
+        }
         let proof = secret.proof(identity::Side::Client, &ours, &theirs);
         Ok(self.send(&json!({ "proof": proof }))?)
     }
@@ -216,7 +213,7 @@ impl Client {
         drop((requests, answers));
         if let Some(process) = process {
             let mut ended = [PollFd::new(&process, PollFlags::IN)];
-            // It may take longer if it still has to answer other clients.
+            // The daemon may take longer if it still has to answer other clients.
             let _ = poll(&mut ended, Some(&EXIT_TIMEOUT));
         }
     }
@@ -243,7 +240,7 @@ impl Client {
         self.report(each)
     }
 
-    /// Parses the report in a reply. It is a failure if a requested discard did not happen.
+    /// Parses the report in a reply. The result is a failure if a requested discard did not happen.
     fn parse_report(&self, answer: &Value) -> io::Result<Report> {
         let report = &answer["report"];
         let (Some(failed), Some(message)) =

@@ -24,6 +24,7 @@ use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 use rustix::process::Signal;
 use rustix::rand::{GetRandomFlags, getrandom};
+use serde_json::Value;
 use sha2::Sha256;
 
 use crate::codec::hex;
@@ -51,6 +52,11 @@ pub fn nonce() -> io::Result<Nonce> {
         BYTES => Ok(bytes),
         _ => Err(io::ErrorKind::UnexpectedEof.into()),
     }
+}
+
+/// Parses a nonce that the peer has sent in hex.
+pub fn parse_nonce(value: &Value) -> Option<Nonce> {
+    hex::decode(value.as_str()?)?.try_into().ok()
 }
 
 /// The role in the handshake. The proof of one side is not valid for the other.
@@ -105,7 +111,9 @@ impl Secret {
 
     fn keyed_mac(&self, parts: &[&[u8]]) -> Option<Hmac<Sha256>> {
         let mut mac = Hmac::<Sha256>::new_from_slice(&self.0).ok()?;
-        parts.iter().for_each(|part| mac.update(part));
+        for part in parts {
+            mac.update(part);
+        }
         Some(mac)
     }
 
@@ -186,7 +194,7 @@ pub fn learn(mount: &Mount, timeout: Option<Duration>) -> Result<Secret, Unreach
         }
         Err(_) => {
             let _ = child.kill();
-            // It has the mount open until it is gone. The kernel may hold it for a while.
+            // The helper keeps the mount busy until it is gone, which the kernel may delay.
             for _ in 0..EXIT_CHECKS {
                 if !matches!(child.try_wait(), Ok(None)) {
                     break;
@@ -202,9 +210,11 @@ fn number(id: Option<u32>) -> String {
     id.map_or(String::new(), |id| id.to_string())
 }
 
+/// Parses the line that [`ask`] returns.
 fn parse_answer(answer: &str) -> Result<Secret, Unreachable> {
     let mut words = answer.split_whitespace();
-    let (word, value) = (words.next(), words.next().unwrap_or_default());
+    let word = words.next();
+    let value = words.next().unwrap_or_default();
     match word {
         Some("secret") => match hex::decode(value).and_then(|bytes| bytes.try_into().ok()) {
             Some(bytes) => Ok(Secret(bytes)),
@@ -226,7 +236,7 @@ fn parse_answer(answer: &str) -> Result<Secret, Unreachable> {
     }
 }
 
-/// The body of the helper that [`learn`] starts: reads the secret, and returns the line to print.
+/// Reads the secret, in the helper that [`learn`] starts, and returns the line to print.
 pub fn ask(arguments: &[OsString]) -> String {
     match read_secret(arguments) {
         Ok(answer) => answer,

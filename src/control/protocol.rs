@@ -165,13 +165,22 @@ impl MountPhase {
     }
 }
 
-/// Serializes a report. `discarded`: the edits were dropped on request.
-pub fn report_to_json(report: &Report, discarded: bool) -> Value {
+/// The kind of request that has produced a report.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReportOrigin {
+    /// An unmount that was to drop the edits.
+    DiscardingUnmount,
+    /// Any other unmount, or a request that leaves the database mounted.
+    Other,
+}
+
+/// Serializes a report.
+pub fn report_to_json(report: &Report, origin: ReportOrigin) -> Value {
     json!({
         "report": {
             "failed": report.failed,
             "message": report.message.to_string(),
-            "discarded": discarded,
+            "discarded": origin == ReportOrigin::DiscardingUnmount,
         }
     })
 }

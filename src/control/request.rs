@@ -47,8 +47,12 @@ impl fmt::Display for ControlRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.word())?;
         if let ControlRequest::Commit(policy) = self {
-            f.write_str(if policy.force { " --force" } else { "" })?;
-            f.write_str(if policy.strict { " --strict" } else { "" })?;
+            if policy.force {
+                f.write_str(" --force")?;
+            }
+            if policy.strict {
+                f.write_str(" --strict")?;
+            }
         }
         Ok(())
     }

@@ -17,7 +17,8 @@ use serde_json::{Value, json};
 use crate::codec::hex;
 use crate::control::identity::{self, Secret};
 use crate::control::protocol::{
-    MAX_REQUEST_LEN, MountPhase, Refusal, STRICT_UNMOUNT, receive, report_to_json, send, try_send,
+    MAX_REQUEST_LEN, MountPhase, Refusal, ReportOrigin, STRICT_UNMOUNT, receive, report_to_json,
+    send, try_send,
 };
 use crate::control::request::ControlRequest;
 use crate::control::shutdown::{Decided, ShutdownState, UnmountRequest, Waiter};
@@ -49,7 +50,7 @@ pub trait Respond: Send + Sync {
     /// detached.
     fn unmount(&self, point: &str, lazy: bool) -> Attempt;
 
-    /// To be called after an unmount: the kernel is about to end the session.
+    /// Notes that a client has unmounted: the kernel is about to end the session.
     fn unmounted(&self);
 
     /// Commits or discards, and returns the report. `listener` gets the progress.
@@ -142,7 +143,8 @@ impl Server {
             reserve: Reserve::new()?,
         });
         let acceptor = {
-            let (listener, shared) = (Arc::clone(&listener), Arc::clone(&shared));
+            let listener = Arc::clone(&listener);
+            let shared = Arc::clone(&shared);
             thread::Builder::new()
                 .name("control".to_owned())
                 .spawn(move || accept_each(&listener, &shared))?
@@ -188,12 +190,18 @@ impl Waiters {
 
     /// Sends the report to all waiting clients, and to later ones. Returns true if any got it.
     pub fn send_report(self, report: &Report) -> bool {
+        let origin = if self.intent.discard {
+            ReportOrigin::DiscardingUnmount
+        } else {
+            ReportOrigin::Other
+        };
         self.shared
             .shutdown_state
-            .end(report_to_json(report, self.intent.discard))
+            .end(report_to_json(report, origin))
     }
 }
 
+/// Serves each client on a thread of its own, until the listener is shut down.
 fn accept_each(listener: &UnixListener, shared: &Arc<Shared>) {
     let mut number = 0;
     let mut lent = None;
@@ -237,6 +245,7 @@ fn accept_each(listener: &UnixListener, shared: &Arc<Shared>) {
     }
 }
 
+/// The connection of one client.
 struct Connection<'a> {
     stream: &'a Arc<UnixStream>,
     number: u64,
@@ -244,13 +253,13 @@ struct Connection<'a> {
 }
 
 impl Connection<'_> {
+    /// Answers the requests of one client until it disconnects.
     fn serve(&self) -> io::Result<()> {
         let user = getsockopt(self.stream, PeerCredentials)?.uid();
         if user != 0 && user != rustix::process::geteuid().as_raw() {
             return Err(io::Error::other(format!("refused user {user}")));
         }
         self.stream.set_write_timeout(Some(SEND_TIMEOUT))?;
-        let mut answers: &UnixStream = self.stream;
         let mut requests = BufReader::new(&**self.stream);
         self.authenticate(&mut requests)?;
         while let Some(request) = receive(&mut requests, MAX_REQUEST_LEN)? {
@@ -258,8 +267,8 @@ impl Connection<'_> {
             if !is_connected(self.stream) {
                 return Ok(());
             }
-            let wanted = request["request"].as_str().unwrap_or_default();
-            match wanted {
+            let name = request["request"].as_str().unwrap_or_default();
+            match name {
                 "unmount" | STRICT_UNMOUNT => self.unmount(&request)?,
                 "unmounted" => {
                     let itself = request["itself"] == true;
@@ -269,11 +278,11 @@ impl Connection<'_> {
                     }
                 }
                 _ if !self.shared.respond.is_alive() => {
-                    send(&mut answers, &[&json!({ "error": "it was unmounted" })])?;
+                    self.reply(&json!({ "error": "it was unmounted" }))?;
                 }
                 "damage" => {
                     let damage = self.shared.respond.damage_to_confirm();
-                    send(&mut answers, &[&json!({ "damage": damage })])?;
+                    self.reply(&json!({ "damage": damage }))?;
                 }
                 "status" => self.status(&request)?,
                 "changes" => {
@@ -283,37 +292,35 @@ impl Connection<'_> {
                     self.stream.set_write_timeout(Some(SEND_TIMEOUT))?;
                 }
                 _ => {
-                    let answer = match ControlRequest::of(wanted) {
+                    let answer = match ControlRequest::of(name) {
                         Some(request) => {
                             let report = self.shared.respond.execute(request, self.listener());
-                            report_to_json(&report, false)
+                            report_to_json(&report, ReportOrigin::Other)
                         }
                         None => json!({ "error": "no such request" }),
                     };
-                    send(&mut answers, &[&answer])?;
+                    self.reply(&answer)?;
                 }
             }
         }
         Ok(())
     }
 
+    fn reply(&self, message: &Value) -> io::Result<()> {
+        let mut stream: &UnixStream = self.stream;
+        send(&mut stream, &[message])
+    }
+
     /// Authenticates both sides by the secret.
     fn authenticate(&self, requests: &mut BufReader<&UnixStream>) -> io::Result<()> {
         let secret = &self.shared.secret;
-        let bad = || io::Error::from(io::ErrorKind::InvalidData);
-        let mut next =
-            || receive(requests, MAX_REQUEST_LEN)?.ok_or(io::ErrorKind::UnexpectedEof.into());
-        let hello: io::Result<Value> = next();
-        let theirs = hello?["hello"].as_str().and_then(hex::decode);
-        let theirs = theirs.ok_or_else(bad)?;
-        let theirs = theirs.try_into().map_err(|_| bad())?;
+        let mut next = || -> io::Result<Value> {
+            receive(requests, MAX_REQUEST_LEN)?.ok_or(io::ErrorKind::UnexpectedEof.into())
+        };
+        let theirs = identity::parse_nonce(&next()?["hello"]).ok_or(io::ErrorKind::InvalidData)?;
         let ours = identity::nonce()?;
         let proof = secret.proof(identity::Side::Server, &theirs, &ours);
-        let mut answers: &UnixStream = self.stream;
-        send(
-            &mut answers,
-            &[&json!({ "nonce": hex::encode(&ours), "proof": proof })],
-        )?;
+        self.reply(&json!({ "nonce": hex::encode(&ours), "proof": proof }))?;
         let proof = next()?;
         let proof = proof["proof"].as_str().unwrap_or_default();
         if secret.verify_proof(proof, identity::Side::Client, &theirs, &ours) {
@@ -323,15 +330,16 @@ impl Connection<'_> {
         }
     }
 
+    /// Unmounts for this client. The decision is locked from before the unmount until the client's
+    /// request is recorded, so the mount cannot conclude without it.
     fn unmount(&self, request: &Value) -> io::Result<()> {
         let Shared {
             shutdown_state,
             respond,
             ..
         } = self.shared;
-        let mut answers: &UnixStream = self.stream;
         if let Some(command) = respond.command().filter(|_| respond.is_alive()) {
-            return send(&mut answers, &[&json!({ "command": command })]);
+            return self.reply(&json!({ "command": command }));
         }
         let point = request["point"].as_str().unwrap_or_default();
         let intent = UnmountRequest {
@@ -352,7 +360,7 @@ impl Connection<'_> {
             && let Some(refusal) = respond.refusal(intent.policy)
         {
             let refusal = json!({ "refused": refusal.to_json() });
-            return send(&mut answers, &[&refusal]);
+            return self.reply(&refusal);
         }
         let waiter = |intent| Waiter {
             number: self.number,
@@ -364,9 +372,10 @@ impl Connection<'_> {
         match respond.unmount(point, request["lazy"] == true && !intent.discard) {
             Attempt::Unmounted => {
                 // The unmount can take long, and the client may have given up meanwhile.
-                let intent = match is_connected(self.stream) {
-                    true => intent,
-                    false => UnmountRequest::KEEP,
+                let intent = if is_connected(self.stream) {
+                    intent
+                } else {
+                    UnmountRequest::KEEP
                 };
                 decided.get_or_insert(Decided { by, intent });
                 // Added before the mount can conclude, so that this client gets the report.
@@ -382,11 +391,11 @@ impl Connection<'_> {
             Attempt::NotHere => shutdown_state.add(waiter(intent), &json!({ "yours": true })),
             Attempt::Detached(users) => {
                 decided.get_or_insert(Decided { by, intent });
-                send(&mut answers, &[&json!({ "detached": users })])
+                self.reply(&json!({ "detached": users }))
             }
             Attempt::Refused(refusal) => {
                 let refusal = json!({ "refused": refusal.to_json() });
-                send(&mut answers, &[&refusal])
+                self.reply(&refusal)
             }
         }
     }
@@ -410,8 +419,7 @@ impl Connection<'_> {
             Ok(status) => json!({ "status": status }),
             Err(why) => json!({ "error": why }),
         };
-        let mut answers: &UnixStream = self.stream;
-        send(&mut answers, &[&answer])
+        self.reply(&answer)
     }
 }
 

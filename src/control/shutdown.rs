@@ -56,6 +56,8 @@ pub(super) struct Waiter {
     pub unmounted: bool,
 }
 
+/// The state that the clients of an ending mount share.
+///
 /// Lock order: `decided`, then `state`. `decided` is held while a mount is unmounted, `state` for
 /// no longer than it takes to send a line.
 #[derive(Default)]
@@ -124,11 +126,11 @@ impl ShutdownState {
         let mut waiters = state.waiters.iter();
         if let Some(Decided { by, intent }) = *decided {
             // A command that has given up drops nothing.
-            let mut is_heard = || waiters.any(|w| w.number == by && is_connected(&w.stream));
-            return match intent.discard && !is_heard() {
-                true => UnmountRequest::KEEP,
-                false => intent,
-            };
+            let is_client = |w: &Waiter| w.number == by && is_connected(&w.stream);
+            if intent.discard && !waiters.any(is_client) {
+                return UnmountRequest::KEEP;
+            }
+            return intent;
         }
         let counts = |w: &&Waiter| w.unmounted || is_connected(&w.stream);
         let intents = waiters.filter(counts).map(|w| w.intent);

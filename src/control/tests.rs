@@ -1,4 +1,4 @@
-//! Both sides of a conversation against each other.
+//! Tests the client and the server of the control socket against each other.
 
 use std::io::{self, BufRead, BufReader};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -27,7 +27,7 @@ struct FakeMount {
     unmounted: AtomicBool,
     in_use: AtomicBool,
     elsewhere: AtomicBool,
-    /// Held by who wants an unmount to take long.
+    /// A test holds this lock to make an unmount block.
     slow: Mutex<()>,
     /// An unmount has begun.
     begun: AtomicBool,
@@ -112,23 +112,33 @@ impl Mounted {
     }
 }
 
-fn ask(client: &mut Client, discard: bool) -> Answer {
-    client
-        .unmount(
-            "/mnt",
-            Unmount {
-                discard,
-                ..Unmount::default()
-            },
-        )
-        .unwrap()
+/// Requests an unmount that commits.
+fn unmount(client: &mut Client) -> Answer {
+    client.unmount("/mnt", Unmount::default()).unwrap()
+}
+
+/// Requests an unmount that drops the edits.
+fn unmount_discarding(client: &mut Client) -> Answer {
+    let options = Unmount {
+        discard: true,
+        ..Unmount::default()
+    };
+    client.unmount("/mnt", options).unwrap()
+}
+
+fn wait_until_set(flag: &AtomicBool) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !flag.load(Ordering::SeqCst) {
+        assert!(Instant::now() < deadline, "the server did not get this far");
+        thread::yield_now();
+    }
 }
 
 fn read_report(client: &mut Client) -> Report {
     client.report(&mut |_| ()).unwrap()
 }
 
-/// As a script does that sees the first file of a mount which is still about to start.
+/// A script can see the files of a mount, and connect, before the server has started.
 #[test]
 fn a_command_before_the_server_waits_for_it() {
     let secret = Secret::new().unwrap();
@@ -151,14 +161,13 @@ fn the_first_unmount_decides_and_all_clients_get_the_report() {
     for first_discards in [true, false] {
         let mounted = start();
         let (mut first, mut second) = (mounted.connect(), mounted.connect());
-        assert!(matches!(
-            ask(&mut first, first_discards),
-            Answer::Unmounted(Some(_))
-        ));
-        assert!(matches!(
-            ask(&mut second, !first_discards),
-            Answer::Unmounted(_)
-        ));
+        let (first_answer, second_answer) = if first_discards {
+            (unmount_discarding(&mut first), unmount(&mut second))
+        } else {
+            (unmount(&mut first), unmount_discarding(&mut second))
+        };
+        assert!(matches!(first_answer, Answer::Unmounted(Some(_))));
+        assert!(matches!(second_answer, Answer::Unmounted(_)));
         let waiters = mounted.server.end();
         assert_eq!(waiters.intent().discard, first_discards);
         let phase = MountPhase::Committing { reads_all: true };
@@ -173,13 +182,13 @@ fn the_first_unmount_decides_and_all_clients_get_the_report() {
         } else {
             assert!(second.failed && second.message.text.starts_with("NOT DISCARDED, because "));
         }
-        // The name is given up with the mount.
+        // The socket is closed with the mount.
         let late = Client::with(&mounted.secret, None);
         assert!(matches!(late, Err(Unreachable::Nobody)));
     }
 }
 
-/// A wish that was refused, or whose owner has gone before it was heard, decides nothing.
+/// The options of a refused unmount do not apply to a later one.
 #[test]
 fn a_refused_unmount_decides_nothing() {
     let mounted = start();
@@ -206,14 +215,14 @@ fn a_refused_unmount_decides_nothing() {
     }
     mounted.mount.in_use.store(false, Ordering::SeqCst);
     let mut plain = mounted.connect();
-    assert!(matches!(ask(&mut plain, false), Answer::Unmounted(_)));
+    assert!(matches!(unmount(&mut plain), Answer::Unmounted(_)));
     let waiters = mounted.server.end();
     assert_eq!(waiters.intent(), UnmountRequest::default());
     waiters.send_report(&report("committed"));
     assert_eq!(read_report(&mut plain), report("committed"));
 }
 
-/// A person types Ctrl-C while the unmount takes long, or right after it.
+/// The user types Ctrl-C while the unmount takes long, or right after it.
 // Proves T39.
 #[test]
 fn a_cancelled_unmount_keeps_the_edits() {
@@ -223,14 +232,10 @@ fn a_cancelled_unmount_keeps_the_edits() {
         let mut client = mounted.connect();
         let intent = json!({ "request": "unmount", "point": "/mnt", "discard": discard });
         client.send(&intent).unwrap();
-        while !mounted.mount.begun.load(Ordering::SeqCst) {
-            thread::yield_now();
-        }
+        wait_until_set(&mounted.mount.begun);
         drop(client);
         drop(slow);
-        while !mounted.mount.unmounted.load(Ordering::SeqCst) {
-            thread::yield_now();
-        }
+        wait_until_set(&mounted.mount.unmounted);
         assert_eq!(
             mounted.server.end().intent(),
             UnmountRequest::KEEP,
@@ -239,13 +244,16 @@ fn a_cancelled_unmount_keeps_the_edits() {
     }
     let mounted = start();
     let mut client = mounted.connect();
-    assert!(matches!(ask(&mut client, true), Answer::Unmounted(_)));
+    assert!(matches!(
+        unmount_discarding(&mut client),
+        Answer::Unmounted(_)
+    ));
     drop(client);
     assert_eq!(mounted.server.end().intent(), UnmountRequest::KEEP);
 }
 
-/// Where the mount is in the tree of the command alone, the command has to be there, or to have
-/// unmounted.
+/// If the mount is only in the command's mount namespace, its request counts while it is connected,
+/// or once it has unmounted.
 #[test]
 fn a_command_that_has_to_unmount_by_itself_decides_if_it_does() {
     // Columns: the command's report, whether it stays connected, and whether it decides.
@@ -259,10 +267,10 @@ fn a_command_that_has_to_unmount_by_itself_decides_if_it_does() {
         let mounted = start();
         mounted.mount.elsewhere.store(true, Ordering::SeqCst);
         let mut client = mounted.connect();
-        assert_eq!(ask(&mut client, true), Answer::Yours);
+        assert_eq!(unmount_discarding(&mut client), Answer::Yours);
         if let Some(itself) = unmounted_itself {
             client.unmounted(itself);
-            // Answered after what came before it.
+            // The reply shows that the server has handled the earlier message.
             client.status(0).unwrap();
         }
         if !stays {
@@ -286,7 +294,7 @@ fn an_ended_mount_replies_only_with_its_report() {
     assert_eq!(done.unwrap(), report("discard"));
     assert_eq!(phases, [MountPhase::Progress { doing, percent }]);
     let mut first = mounted.connect();
-    assert!(matches!(ask(&mut first, false), Answer::Unmounted(_)));
+    assert!(matches!(unmount(&mut first), Answer::Unmounted(_)));
     for order in [
         ControlRequest::Commit(CommitPolicy::default()),
         ControlRequest::Discard,
@@ -296,7 +304,10 @@ fn an_ended_mount_replies_only_with_its_report() {
     }
     assert!(asking.status(1).is_err());
     assert!(mounted.server.end().send_report(&report("done")));
-    assert!(matches!(ask(&mut late, true), Answer::Unmounted(_)));
+    assert!(matches!(
+        unmount_discarding(&mut late),
+        Answer::Unmounted(_)
+    ));
     assert!(
         read_report(&mut late)
             .message
@@ -305,7 +316,7 @@ fn an_ended_mount_replies_only_with_its_report() {
     );
 }
 
-/// Whoever has the name and not the secret is believed by neither side.
+/// Neither side trusts a peer that knows only the socket's name.
 // Proves T31.
 #[test]
 fn a_peer_without_the_secret_is_rejected() {
@@ -318,7 +329,7 @@ fn a_peer_without_the_secret_is_rejected() {
         let proof = other.proof(identity::Side::Server, &nonce, &nonce);
         let answer = json!({ "nonce": hex::encode(&nonce), "proof": proof });
         super::protocol::send(&mut answers, &[&answer]).unwrap();
-        // It hears nothing but the greeting.
+        // The client sends nothing after the greeting.
         io::read_to_string(&stream).unwrap().lines().count()
     });
     let believed = Client::with(&secret, None);
@@ -326,8 +337,7 @@ fn a_peer_without_the_secret_is_rejected() {
     assert_eq!(squatter.join().unwrap(), 1);
 
     let mounted = start();
-    let mut stream =
-        std::os::unix::net::UnixStream::connect_addr(&mounted.secret.address().unwrap()).unwrap();
+    let mut stream = UnixStream::connect_addr(&mounted.secret.address().unwrap()).unwrap();
     let requests = [
         json!({ "hello": hex::encode(&identity::nonce().unwrap()) }),
         json!({ "proof": "00" }),
@@ -358,7 +368,7 @@ fn an_unknown_request_and_a_missing_report_are_errors() {
         client.answer().unwrap(),
         json!({ "error": "no such request" })
     );
-    ask(&mut client, false);
+    unmount(&mut client);
     let waiters = mounted.server.end();
     client.shut_down();
     drop(waiters);
@@ -384,7 +394,7 @@ fn changes_come_with_their_values() {
         (json!(2), [None, None]),
     ];
     assert_eq!(received, wanted);
-    // The conversation goes on.
+    // The connection stays usable.
     assert_eq!(client.status(0).unwrap(), json!({ "most": 0 }));
     mounted.server.end();
 }

@@ -59,15 +59,14 @@ impl BusyPoll {
         }
     }
 
-    /// To be called before a request that may take long: another thread may be needed meanwhile.
+    /// Wakes the threads that are away. Must be called before a request that may take long.
     pub(super) fn takes_long(&self) {
         if *self.away.lock() > 0 {
             self.needed.notify_all();
         }
     }
 
-    /// To be called after an answer. Returns when there is a request, or when none came for a
-    /// moment.
+    /// Waits briefly for the next request. Must be called after each answer.
     pub(super) fn await_next(&self) {
         let Some(device) = &self.device else {
             return;
@@ -79,15 +78,7 @@ impl BusyPoll {
             return;
         }
         if self.is_polling.swap(true, Ordering::Acquire) {
-            let mut away = self.away.lock();
-            let time_away = AWAY * (1 << (3 * *away).min(4));
-            *away += 1;
-            // Checks periodically whether the mount has ended, which waits for all threads.
-            while self.needed.wait_for(&mut away, AWAY).timed_out()
-                && self.start.elapsed().saturating_sub(now) < time_away
-                && !has_ended(device)
-            {}
-            *away -= 1;
+            self.stay_away(device, now);
             return;
         }
         let mut fds = [PollFd::new(device, PollFlags::IN)];
@@ -98,6 +89,19 @@ impl BusyPoll {
             }
         }
         self.is_polling.store(false, Ordering::Release);
+    }
+
+    /// Sleeps while another thread polls. `since` is the time of this thread's last answer.
+    fn stay_away(&self, device: &OwnedFd, since: Duration) {
+        let mut away = self.away.lock();
+        let time_away = AWAY * (1 << (3 * *away).min(4));
+        *away += 1;
+        // Checks periodically whether the mount has ended, which waits for all threads.
+        while self.needed.wait_for(&mut away, AWAY).timed_out()
+            && self.start.elapsed().saturating_sub(since) < time_away
+            && !has_ended(device)
+        {}
+        *away -= 1;
     }
 }
 

@@ -1,13 +1,14 @@
 //! The FUSE file system object, and the kernel capabilities that it needs.
 
 use super::answer;
-use super::convert::ino;
+use super::convert::{errno, ino};
 use super::notify;
+use super::panics::guarded;
 use super::prefetch::Prefetch;
 use super::readers::Readers;
 use super::workers::Workers;
 use crate::vfs::{Error, Invalidations, Result, Vfs, is_fixed};
-use fuser::{INodeNo, InitFlags, KernelConfig, Notifier, ReplyEmpty};
+use fuser::{INodeNo, InitFlags, KernelConfig, Notifier, ReplyEmpty, ReplyWrite};
 use std::ffi::OsStr;
 use std::io;
 use std::os::fd::OwnedFd;
@@ -58,7 +59,7 @@ pub trait Control: Send + Sync {
     /// The command failed. The control file has the message.
     fn command(&self, command: &[u8]) -> Result<()>;
 
-    /// The secret of this mount, for a user who may have it.
+    /// Returns the secret of this mount, if `user` may have it.
     fn secret(&self, _user: u32) -> Option<&[u8]> {
         None
     }
@@ -144,6 +145,7 @@ impl Fuse {
         }
     }
 
+    /// Like [`edit`](Self::edit), for a request whose reply has no data.
     pub(super) fn edit_empty(
         &self,
         at: INodeNo,
@@ -153,6 +155,24 @@ impl Fuse {
         self.edit(edit, move |vfs, result| {
             answer::empty(vfs, at, result, reply)
         });
+    }
+
+    /// Runs a command that was written to `.boltfs/control`. It gets a thread of its own, since an
+    /// event loop must not call [`forget`].
+    pub(super) fn run_command(&self, command: Vec<u8>, reply: ReplyWrite) {
+        let vfs = self.vfs.clone();
+        let control = self.control.clone();
+        let run = move || {
+            guarded(&vfs, || match control.command(&command) {
+                Ok(()) => reply.written(command.len() as u32),
+                Err(e) => reply.error(errno(e)),
+            });
+        };
+        // If no thread can be started the reply is dropped, which answers the request with an
+        // error.
+        if let Err(e) = std::thread::Builder::new().spawn(run) {
+            log::warn!("cannot carry out a command: {e}");
+        }
     }
 
     /// Answers a request that reads `node`. For a file of `.boltfs` a worker does it, since the

@@ -4,7 +4,7 @@
 //! too, and each costs a round trip. So after the first READ on a leaf page, a thread of its own
 //! hands the kernel the files that follow (`FUSE_NOTIFY_STORE`).
 //!
-//! # Why nobody ever reads, or writes back, old bytes because of it
+//! # Why stale bytes are never read or written back
 //!
 //! A store locks the one page-cache folio of the file, copies our bytes into it, and marks it
 //! valid. It does so without asking whether the folio was valid before. A writer that fills a folio
@@ -43,11 +43,13 @@
 //! answer requests never wait for it: who must (5) does so on a thread of its own, and what the
 //! store waits for, a READ or WRITE of the same file, is answered meanwhile.
 
-use super::{kernel_allowlist, notify};
+use super::kernel_allowlist::{self, Version};
+use super::notify;
 use crate::bolt::{Map, PageSet};
 use crate::overlay::Ino;
 use crate::vfs::Vfs;
 use parking_lot::{Condvar, Mutex};
+use rustix::fs::MemfdFlags;
 use rustix::io::Errno;
 use std::collections::{HashSet, VecDeque};
 use std::fs::File;
@@ -86,6 +88,14 @@ pub(super) enum Touch {
     Write,
 }
 
+/// A file from which storing starts or continues.
+#[derive(Clone, Copy)]
+struct Start {
+    ino: Ino,
+    /// The file's [page](Vfs::place_of).
+    page: u64,
+}
+
 /// The prefetch thread, and the state that it shares with the event loops.
 pub struct Prefetch {
     vfs: Arc<Vfs>,
@@ -95,7 +105,7 @@ pub struct Prefetch {
     /// A store is over.
     store_done: Condvar,
     /// The version of the protocol that the kernel speaks.
-    protocol: OnceLock<(u32, u32)>,
+    protocol: OnceLock<Version>,
     memory: OnceLock<Memory>,
 }
 
@@ -105,8 +115,8 @@ struct State {
     is_running: bool,
     /// Pages of the database whose files were stored already, or must not be stored.
     spent: PageSet,
-    /// Files that were read first on their page, and that page.
-    jobs: VecDeque<(Ino, u64)>,
+    /// Files that were read first on their page.
+    jobs: VecDeque<Start>,
     /// A job is being worked on.
     busy: bool,
     /// Files of the jobs and of the one being worked on that were read or written meanwhile.
@@ -126,17 +136,14 @@ struct Memory {
 
 impl Memory {
     fn new() -> io::Result<Memory> {
-        let flags = rustix::fs::MemfdFlags::CLOEXEC;
-        let file = Arc::new(File::from(rustix::fs::memfd_create(
-            "boltfs-prefetch",
-            flags,
-        )?));
+        let memfd = rustix::fs::memfd_create("boltfs-prefetch", MemfdFlags::CLOEXEC)?;
+        let file = Arc::new(File::from(memfd));
         file.set_len(MAX_BATCH_BYTES as u64)?;
         let map = Map::shared(Arc::clone(&file))?;
         Ok(Memory { file, map })
     }
 
-    /// Takes them away.
+    /// Invalidates the mapped bytes, so that the kernel gets EFAULT when it copies them.
     fn truncate(&self) -> io::Result<()> {
         self.file.set_len(0)
     }
@@ -150,11 +157,11 @@ impl Memory {
 /// The files of one batch.
 #[derive(Default)]
 struct Batch {
-    /// Each with its page and the place of its content in `bytes`.
-    files: Vec<(Ino, u64, Range<usize>)>,
+    /// The files, each with the range of its content in `bytes`.
+    files: Vec<(Ino, Range<usize>)>,
     bytes: Vec<u8>,
-    /// The file after the last one, and its page.
-    next: Option<(Ino, u64)>,
+    /// The file after the last one.
+    next: Option<Start>,
 }
 
 impl Prefetch {
@@ -172,7 +179,7 @@ impl Prefetch {
 
     /// Notes the version of the protocol that the kernel speaks.
     pub(super) fn kernel(&self, major: u32, minor: u32) {
-        let _ = self.protocol.set((major, minor));
+        let _ = self.protocol.set(Version::new(major, minor));
     }
 
     /// Starts to store through `device`, a descriptor of the connection to the kernel. A mount with
@@ -183,8 +190,8 @@ impl Prefetch {
     /// prefetch.
     pub fn start(self: &Arc<Prefetch>, device: Arc<OwnedFd>, has_writers: bool) -> io::Result<()> {
         let protocol = self.protocol.get().copied().unwrap_or_default();
-        if has_writers && let Some(doubt) = kernel_allowlist::doubt(protocol) {
-            return Err(io::Error::other(doubt));
+        if has_writers && let Some(reason) = kernel_allowlist::unverified_reason(protocol) {
+            return Err(io::Error::other(reason));
         }
         let memory = Memory::new()?;
         let _ = self.memory.set(memory);
@@ -203,7 +210,8 @@ impl Prefetch {
         self.wake.notify_all();
     }
 
-    /// To be called before a request on `ino` is answered.
+    /// Strikes `ino`, and queues a job if this is the first read on its page. Must be called before
+    /// a request on `ino` is answered.
     pub(super) fn touch(&self, ino: Ino, how: Touch) {
         let Some(page) = self.vfs.place_of(ino) else {
             return;
@@ -214,7 +222,7 @@ impl Prefetch {
         }
         let is_first = state.spent.insert(page);
         if is_first && how == Touch::Read && state.jobs.len() < MAX_JOBS {
-            state.jobs.push_back((ino, page));
+            state.jobs.push_back(Start { ino, page });
             self.wake.notify_one();
         }
         if state.busy || !state.jobs.is_empty() {
@@ -228,6 +236,7 @@ impl Prefetch {
         self.abort_store(&mut state, ino);
     }
 
+    /// Makes the store of `ino` fail, if one is under way (rule 4 in the module documentation).
     fn abort_store(&self, state: &mut State, ino: Ino) {
         if state.storing == Some(ino)
             && !state.aborted
@@ -241,8 +250,8 @@ impl Prefetch {
         }
     }
 
-    /// To be called before the length of `ino` is changed. Runs `change` at once, or, if a store is
-    /// under way, on a thread that waits for its end.
+    /// Runs `change`, which resizes `ino`: at once, or, if a store of the file is under way, on a
+    /// thread that waits for its end.
     pub(super) fn before_resize(
         self: &Arc<Prefetch>,
         ino: Ino,
@@ -269,11 +278,11 @@ impl Prefetch {
     fn run(&self, device: &OwnedFd) {
         // Where readers are expected to continue, and how many files were stored for them last.
         let mut readers: VecDeque<(Ino, usize)> = VecDeque::new();
-        while let Some((first, page)) = self.next_job() {
-            let known = readers.iter().position(|&(next, _)| next == first);
+        while let Some(job) = self.next_job() {
+            let known = readers.iter().position(|&(next, _)| next == job.ino);
             let before = known.and_then(|at| readers.remove(at));
             let window = before.map_or(MIN_WINDOW, |(_, files)| (files * 2).min(MAX_WINDOW));
-            let (next, stored) = self.work(device, (first, page), window);
+            let (next, stored) = self.work(device, job, window);
             if let Some(next) = next {
                 readers.push_front((next, window));
                 readers.truncate(MAX_READERS);
@@ -289,24 +298,22 @@ impl Prefetch {
 
     /// Stores `window` files from the one of `job` on, or fewer if another job waits. Returns the
     /// first one that was not stored.
-    fn work(
-        &self,
-        device: &OwnedFd,
-        job: (Ino, u64),
-        window: usize,
-    ) -> (Option<Ino>, io::Result<()>) {
-        let (mut at, mut left) = (job, window);
+    fn work(&self, device: &OwnedFd, job: Start, window: usize) -> (Option<Ino>, io::Result<()>) {
+        let mut at = job;
+        let mut left = window;
         loop {
-            let batch = self.batch(at.0, at.1, left.min(MAX_BATCH_FILES));
+            let batch = self.batch(at, left.min(MAX_BATCH_FILES));
             let stored = self.store(device, &batch);
             left = left.saturating_sub(batch.files.len());
             match batch.next {
                 Some(next)
-                    if left > 0 && matches!(stored, Ok(true)) && self.reserve_next_page(next.1) =>
+                    if left > 0
+                        && matches!(stored, Ok(true))
+                        && self.reserve_next_page(next.page) =>
                 {
                     at = next;
                 }
-                next => return (next.map(|(ino, _)| ino), stored.map(drop)),
+                next => return (next.map(|next| next.ino), stored.map(drop)),
             }
         }
     }
@@ -318,7 +325,8 @@ impl Prefetch {
         state.is_running && is_alone && state.spent.insert(page)
     }
 
-    fn next_job(&self) -> Option<(Ino, u64)> {
+    /// Waits for a job. Returns `None` once the thread must end.
+    fn next_job(&self) -> Option<Start> {
         let mut state = self.state.lock();
         state.busy = false;
         loop {
@@ -334,35 +342,36 @@ impl Prefetch {
         }
     }
 
-    /// The files from `first` on that may be stored: on its page, which is reserved for this job,
-    /// and on following ones that nobody has touched.
-    fn batch(&self, first: Ino, page: u64, window: usize) -> Batch {
+    /// Collects the files from `first` on that may be stored: on its page, which is reserved for
+    /// this job, and on following pages that no request has touched.
+    fn batch(&self, first: Start, window: usize) -> Batch {
         let mut batch = Batch::default();
-        let mut at = page;
+        let mut page = first.page;
         let map = self.vfs.snapshot().map();
         let losses = map.losses();
-        let listed = self.vfs.siblings(first, MAX_FILE_LEN, &mut |file| {
+        let listed = self.vfs.siblings(first.ino, MAX_FILE_LEN, &mut |file| {
             let is_full = batch.bytes.len() + file.content.len() > MAX_BATCH_BYTES;
-            if file.place != at {
+            if file.place != page {
                 // A batch has whole pages, since the rest of a page that was begun would never be
                 // stored.
                 if is_full
                     || batch.files.len() >= window
                     || !self.state.lock().spent.insert(file.place)
                 {
-                    batch.next = Some((file.ino, file.place));
+                    batch.next = Some(Start {
+                        ino: file.ino,
+                        page: file.place,
+                    });
                     return false;
                 }
-                at = file.place;
+                page = file.place;
             }
             if is_full {
                 return false;
             }
             let start = batch.bytes.len();
             batch.bytes.extend_from_slice(file.content);
-            batch
-                .files
-                .push((file.ino, file.place, start..batch.bytes.len()));
+            batch.files.push((file.ino, start..batch.bytes.len()));
             true
         });
         match listed {
@@ -385,7 +394,7 @@ impl Prefetch {
         memory.fill(&batch.bytes)?;
         let mut unknown = 0;
         let mut lead = Lead::default();
-        for (ino, _, range) in &batch.files {
+        for (ino, range) in &batch.files {
             {
                 let mut state = self.state.lock();
                 if !state.is_running {
@@ -395,7 +404,7 @@ impl Prefetch {
                     lead.lost();
                     continue;
                 }
-                if lead.is_behind() {
+                if lead.skip_next() {
                     continue;
                 }
                 state.storing = Some(*ino);
@@ -442,7 +451,7 @@ struct Lead {
 }
 
 impl Lead {
-    /// The reader was at this file already.
+    /// Records that the reader reached this file first.
     fn lost(&mut self) {
         if self.skip == 0 {
             self.skipped = (self.skipped * 2).clamp(2, 64);
@@ -451,7 +460,7 @@ impl Lead {
         self.stored = 0;
     }
 
-    /// The reader was not at this file yet.
+    /// Records that the store reached this file first.
     fn kept(&mut self) {
         self.stored += 1;
         if self.stored == 32 {
@@ -459,8 +468,8 @@ impl Lead {
         }
     }
 
-    /// Leaves a file out, if one is to be left out.
-    fn is_behind(&mut self) -> bool {
+    /// Returns true if the next file is to be left out, and counts it.
+    fn skip_next(&mut self) -> bool {
         let behind = self.skip > 0;
         self.skip = self.skip.saturating_sub(1);
         behind

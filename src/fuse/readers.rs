@@ -36,9 +36,11 @@ impl Readers {
         if before < MAX_INLINE_READERS {
             return answer(vfs);
         }
+        // Shared, so that the closure is not lost if the thread cannot be started.
         let answer = Arc::new(Mutex::new(Some(answer)));
         let on_own_thread = {
-            let (answer, vfs) = (Arc::clone(&answer), Arc::clone(vfs));
+            let answer = Arc::clone(&answer);
+            let vfs = Arc::clone(vfs);
             move || {
                 if let Some(answer) = answer.lock().take() {
                     guarded(&vfs, || answer(&vfs));

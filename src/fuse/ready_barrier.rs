@@ -38,7 +38,7 @@ impl ReadyBarrier {
         })
     }
 
-    /// To be called before a `statfs` is answered.
+    /// Blocks until the barrier is open. Must be called before a `statfs` is answered.
     pub(super) fn arrive(&self) {
         let mut state = self.state.lock();
         if state.is_open {
@@ -78,6 +78,8 @@ impl State {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Instant;
+
     use super::*;
 
     #[test]
@@ -103,7 +105,9 @@ mod tests {
             let barrier = Arc::clone(&barrier);
             thread::spawn(move || barrier.arrive())
         };
+        let deadline = Instant::now() + Duration::from_secs(60);
         while barrier.state.lock().arrived.is_empty() {
+            assert!(Instant::now() < deadline, "the thread did not arrive");
             thread::yield_now();
         }
         barrier.end();

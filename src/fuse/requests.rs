@@ -86,17 +86,17 @@ impl Filesystem for Fuse {
         drop_ids: bool,
         reply: ReplyAttr,
     ) {
-        let (atime, mtime) = (atime.map(set_time), mtime.map(set_time));
         let set = SetAttr {
             mode,
             uid,
             gid,
             size,
-            atime,
-            mtime,
+            atime: atime.map(set_time),
+            mtime: mtime.map(set_time),
             drop_ids,
         };
-        let (vfs, workers) = (self.vfs.clone(), self.workers.clone());
+        let vfs = self.vfs.clone();
+        let workers = self.workers.clone();
         // The change may run on a thread of its own.
         let change = move || {
             guarded(&vfs, || match vfs.setattr(ino(node), set) {
@@ -127,7 +127,8 @@ impl Filesystem for Fuse {
             return reply.error(errno(Error::NotPermitted));
         }
         let mode = mode & !umask;
-        let (name, Owner { uid, gid }) = (name.as_bytes().to_vec(), owner);
+        let name = name.as_bytes().to_vec();
+        let Owner { uid, gid } = owner;
         self.edit(
             self.creating(parent, name, move |vfs, name| {
                 vfs.create(ino(parent), name, mode, uid, gid)
@@ -147,7 +148,8 @@ impl Filesystem for Fuse {
         reply: ReplyEntry,
     ) {
         let mode = mode & !umask;
-        let (name, Owner { uid, gid }) = (name.as_bytes().to_vec(), owner);
+        let name = name.as_bytes().to_vec();
+        let Owner { uid, gid } = owner;
         self.edit(
             move |vfs| vfs.mkdir(ino(parent), &name, mode, uid, gid),
             move |vfs, made| answer::entry(vfs, parent, made, reply),
@@ -181,7 +183,8 @@ impl Filesystem for Fuse {
             RenameFlags::RENAME_EXCHANGE => RenameMode::Exchange,
             _ => return reply.error(errno(Error::Invalid)),
         };
-        let (name, new_name) = (name.as_bytes().to_vec(), new_name.as_bytes().to_vec());
+        let name = name.as_bytes().to_vec();
+        let new_name = new_name.as_bytes().to_vec();
         self.edit_empty(
             parent,
             self.creating(new_parent, new_name, move |vfs, new_name| {
@@ -199,7 +202,7 @@ impl Filesystem for Fuse {
         _drop_ids: bool,
         reply: ReplyOpen,
     ) {
-        reply.error(Errno::ENOSYS); // see the head of this file
+        reply.error(Errno::ENOSYS); // see the documentation of `fuse`
     }
 
     fn opendir(&self, _req: &Request, _node: INodeNo, _flags: OpenFlags, reply: ReplyOpen) {
@@ -244,21 +247,7 @@ impl Filesystem for Fuse {
         reply: ReplyWrite,
     ) {
         if crate::vfs::is_control(ino(node)) {
-            // On a thread of its own: see `forget`.
-            let (vfs, control) = (self.vfs.clone(), self.control.clone());
-            let command = data.to_vec();
-            let carry_out = move || {
-                guarded(&vfs, || match control.command(&command) {
-                    Ok(()) => reply.written(command.len() as u32),
-                    Err(e) => reply.error(errno(e)),
-                });
-            };
-            // If no thread can be started the reply is dropped, which answers the request with an
-            // error.
-            if let Err(e) = std::thread::Builder::new().spawn(carry_out) {
-                log::warn!("cannot carry out a command: {e}");
-            }
-            return;
+            return self.run_command(data.to_vec(), reply);
         }
         self.prefetch.touch(ino(node), Touch::Write);
         let set_ids = if write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
@@ -346,7 +335,8 @@ impl Filesystem for Fuse {
         self.read_directory(node, move |vfs| {
             let mut any = false;
             let listed = vfs.readdir(ino(node), offset, &mut |e| {
-                let (name, attr) = (OsStr::from_bytes(e.name), file_attr(&e.attr));
+                let name = OsStr::from_bytes(e.name);
+                let attr = file_attr(&e.attr);
                 let full = reply.add(attr.ino, e.cookie, name, &ttl(&e.attr), &attr, GENERATION);
                 any |= !full;
                 !full
@@ -421,7 +411,8 @@ impl Filesystem for Fuse {
             XattrFlags::REPLACE => SetXattr::Replace,
             _ => SetXattr::Any,
         };
-        let (name, value) = (name.as_bytes().to_vec(), value.to_vec());
+        let name = name.as_bytes().to_vec();
+        let value = value.to_vec();
         self.edit_empty(
             node,
             move |vfs| vfs.setxattr(ino(node), &name, &value, how),

@@ -5,11 +5,12 @@
 //!
 //! - *edits*: edits that were [`Busy`](crate::vfs::Error::Busy) at first. They wait for the end of
 //!   a commit or a discard, or for the start of a journal.
-//! - *syncs*: fsync, which waits for the disk. One sync serves all who asked before it began.
+//! - *syncs*: fsync, which waits for the disk. One sync serves all requests that came before it
+//!   began.
 //! - *fixed*: requests on `.boltfs` and the files in it, and look-ups in a tree of keys. They wait
 //!   until what is pending was compared, and read back from the journal for that, or until the
 //!   index of the keys was made.
-//! - *kernel*: questions to the kernel whether it knows a node, which wait for the turn to edit;
+//! - *kernel*: probes of whether the kernel still has an inode, which wait for the edit lock;
 //!   notices to forget content, which wait for requests on the file; and requests for the
 //!   attributes of such a file, which wait for that notice.
 //!
@@ -26,7 +27,7 @@ use parking_lot::Mutex;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
-use std::sync::mpsc::{self, Sender};
+use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread;
 
 type Job = Box<dyn FnOnce(&Vfs) + Send>;
@@ -58,39 +59,24 @@ impl Workers {
     /// # Errors
     /// A thread cannot be started.
     pub fn start(vfs: &Arc<Vfs>, device: Arc<OwnedFd>) -> io::Result<Workers> {
-        let run = |vfs: &Arc<Vfs>, first: Job, _: &dyn Fn() -> Option<Job>| {
-            guarded(vfs, || first(vfs));
-        };
-        let sync = |vfs: &Arc<Vfs>, first, more: &dyn Fn() -> Option<_>| {
-            let asked: Vec<_> = std::iter::once(first)
-                .chain(std::iter::from_fn(more))
-                .collect();
-            guarded(vfs, || answer_syncs(vfs, asked));
-        };
         let stale = Arc::<Mutex<Vec<Ino>>>::default();
-        let (own_device, own_stale) = (Arc::clone(&device), Arc::clone(&stale));
-        let ask = move |vfs: &Arc<Vfs>, notice, _: &dyn Fn() -> Option<Notice>| match notice {
-            Notice::Leftover(leftover) => {
-                if notify::is_unknown(&device, leftover.ino) {
-                    guarded(vfs, || vfs.drop_leftover(leftover));
-                }
-            }
-            Notice::Forget(ino) => {
-                notify::forget_content(&device, ino);
-                let mut stale = stale.lock();
-                if let Some(index) = stale.iter().position(|&other| other == ino) {
-                    stale.swap_remove(index);
-                }
-            }
-            Notice::Answer(job) => guarded(vfs, || job(vfs)),
+        let run_job = |vfs: &Vfs, job: Job, _: &Receiver<Job>| guarded(vfs, || job(vfs));
+        let run_syncs = |vfs: &Vfs, first, queue: &Receiver<_>| {
+            let requests: Vec<_> = std::iter::once(first).chain(queue.try_iter()).collect();
+            guarded(vfs, || answer_syncs(vfs, requests));
+        };
+        let run_notice = {
+            let device = Arc::clone(&device);
+            let stale = Arc::clone(&stale);
+            move |vfs: &Vfs, notice, _: &Receiver<Notice>| deliver(vfs, &device, &stale, notice)
         };
         Ok(Workers {
-            edits: lane("edits", vfs, run)?,
-            syncs: lane("syncs", vfs, sync)?,
-            fixed: lane("fixed", vfs, run)?,
-            kernel: lane("kernel", vfs, ask)?,
-            device: own_device,
-            stale: own_stale,
+            edits: lane("edits", vfs, run_job)?,
+            syncs: lane("syncs", vfs, run_syncs)?,
+            fixed: lane("fixed", vfs, run_job)?,
+            kernel: lane("kernel", vfs, run_notice)?,
+            device,
+            stale,
         })
     }
 
@@ -144,25 +130,45 @@ impl Workers {
 fn lane<T: Send + 'static>(
     name: &str,
     vfs: &Arc<Vfs>,
-    work: impl Fn(&Arc<Vfs>, T, &dyn Fn() -> Option<T>) + Send + 'static,
+    work: impl Fn(&Vfs, T, &Receiver<T>) + Send + 'static,
 ) -> io::Result<Sender<T>> {
     let (sender, jobs) = mpsc::channel();
     let vfs = Arc::clone(vfs);
     let serve = move || {
         while let Ok(first) = jobs.recv() {
-            work(&vfs, first, &|| jobs.try_recv().ok());
+            work(&vfs, first, &jobs);
         }
     };
     thread::Builder::new().name(name.to_owned()).spawn(serve)?;
     Ok(sender)
 }
 
-fn answer_syncs(vfs: &Vfs, asked: Vec<(INodeNo, ReplyEmpty)>) {
-    let Some(&(at, _)) = asked.first() else {
+/// Runs one job of the lane that talks to the kernel.
+fn deliver(vfs: &Vfs, device: &OwnedFd, stale: &Mutex<Vec<Ino>>, notice: Notice) {
+    match notice {
+        Notice::Leftover(leftover) => {
+            if notify::is_unknown(device, leftover.ino) {
+                guarded(vfs, || vfs.drop_leftover(leftover));
+            }
+        }
+        Notice::Forget(ino) => {
+            notify::forget_content(device, ino);
+            let mut stale = stale.lock();
+            if let Some(index) = stale.iter().position(|&other| other == ino) {
+                stale.swap_remove(index);
+            }
+        }
+        Notice::Answer(job) => guarded(vfs, || job(vfs)),
+    }
+}
+
+/// Answers all `requests` with the result of one sync.
+fn answer_syncs(vfs: &Vfs, requests: Vec<(INodeNo, ReplyEmpty)>) {
+    let Some(&(at, _)) = requests.first() else {
         return;
     };
     let synced = vfs.sync().map_err(|e| failed(vfs, at, e));
-    for (_, reply) in asked {
+    for (_, reply) in requests {
         match synced {
             Ok(()) => reply.ok(),
             Err(errno) => reply.error(errno),

@@ -48,8 +48,10 @@ impl FailureKind {
 }
 
 impl Failure {
-    /// `what`: one statement without a full stop. `next`: whole sentences that say what to do. If
-    /// they start with a line feed, `what` may end in a list, and gets no full stop.
+    /// Creates a failure.
+    ///
+    /// `what` is one statement without a full stop. `next` has whole sentences that say what to do.
+    /// If they start with a line feed, `what` may end in a list, and gets no full stop.
     pub fn new(what: impl Into<String>, next: impl Into<String>) -> Self {
         Failure {
             what: what.into(),
@@ -101,14 +103,13 @@ pub fn plain(text: &str) -> Cow<'_, str> {
     let mut shown = Cow::Borrowed(parts.next().unwrap_or_default());
     for part in parts {
         let shown = shown.to_mut();
-        match part.trim_start_matches(|c: char| c.is_ascii_digit()) {
-            rest if rest.starts_with(')') && rest.len() < part.len() => {
-                shown.push_str(rest.strip_prefix(')').unwrap_or(rest));
-            }
-            _ => {
-                shown.push_str(MARK);
-                shown.push_str(part);
-            }
+        let after_digits = part.trim_start_matches(|c: char| c.is_ascii_digit());
+        let has_digits = after_digits.len() < part.len();
+        if has_digits && let Some(rest) = after_digits.strip_prefix(')') {
+            shown.push_str(rest);
+        } else {
+            shown.push_str(MARK);
+            shown.push_str(part);
         }
     }
     shown
@@ -124,8 +125,10 @@ impl fmt::Display for Failure {
             write!(f, "{}.", what.trim_end().trim_end_matches('.'))?;
         }
         for advice in [&self.next, &self.alternative] {
-            let is_apart = advice.is_empty() || advice.starts_with('\n');
-            write!(f, "{}{}", if is_apart { "" } else { " " }, plain(advice))?;
+            if !advice.is_empty() && !advice.starts_with('\n') {
+                f.write_str(" ")?;
+            }
+            f.write_str(&plain(advice))?;
         }
         Ok(())
     }

@@ -32,6 +32,14 @@ pub struct CommitDiscardHandler {
     secret: Secret,
 }
 
+/// A request that has failed.
+struct Failed {
+    /// The error of the write to `.boltfs/control`.
+    error: Error,
+    /// The explanation for the user.
+    message: Message,
+}
+
 impl CommitDiscardHandler {
     /// Creates the handler for `own_mount`, the mount of `store`. Call [`live`](Self::live) once
     /// the mount is established.
@@ -88,10 +96,9 @@ impl CommitDiscardHandler {
 
     /// Runs a request from the control socket, and reports progress to `listener`.
     pub fn execute(&self, request: ControlRequest, listener: Listener) -> Report {
-        let done = self.run_request(request, Some(listener));
-        match done {
+        match self.run_request(request, Some(listener)) {
             Ok(message) => Report::done(message),
-            Err((_, why)) => Report::failed(why),
+            Err(failed) => Report::failed(failed.message),
         }
     }
 
@@ -100,28 +107,34 @@ impl CommitDiscardHandler {
         &self,
         request: ControlRequest,
         listener: Option<Listener>,
-    ) -> Result<Message, (Error, Message)> {
+    ) -> Result<Message, Failed> {
         let is_over = self.is_over.lock();
         if *is_over {
-            return Err((Error::EditsStopped, "the mount has ended".to_owned().into()));
+            return Err(Failed {
+                error: Error::EditsStopped,
+                message: "the mount has ended".to_owned().into(),
+            });
         }
         let work = || match request {
             ControlRequest::Commit(policy) => self.commit(policy),
-            ControlRequest::Discard => self.discard().map(Message::from).map_err(|e| {
-                let why = format!("nothing was discarded: {e}");
-                (e, why.into())
+            ControlRequest::Discard => self.discard().map(Message::from).map_err(|error| Failed {
+                message: format!("nothing was discarded: {error}").into(),
+                error,
             }),
         };
         let done = match listener {
             Some(listener) => self.store.progress.during(listener, work),
             None => work(),
         };
-        let (Ok(outcome) | Err((_, outcome))) = &done;
+        let (Ok(outcome)
+        | Err(Failed {
+            message: outcome, ..
+        })) = &done;
         self.store.vfs().set_outcome(&outcome.to_string());
         done
     }
 
-    fn commit(&self, policy: CommitPolicy) -> Result<Message, (Error, Message)> {
+    fn commit(&self, policy: CommitPolicy) -> Result<Message, Failed> {
         self.write_back_mappings();
         let mut report = finish::commit(&self.store, policy);
         if let Some(kernel) = self.kernel.get() {
@@ -130,7 +143,10 @@ impl CommitDiscardHandler {
         if report.failed {
             report.message.text.push_str(&self.still_pending());
             log::error!("{}", report.message);
-            return Err((Error::NotCommitted, report.message));
+            return Err(Failed {
+                error: Error::NotCommitted,
+                message: report.message,
+            });
         }
         if !log::log_enabled!(log::Level::Info) {
             logging::record_end(report.failed, &report.message);
@@ -163,7 +179,7 @@ impl Control for CommitDiscardHandler {
             Some(request) => self
                 .run_request(request, None)
                 .map(drop)
-                .map_err(|(e, _)| e),
+                .map_err(|failed| failed.error),
             None => {
                 let outcome = format!(
                     "unknown command {word:?}: write commit [--strict] [--force], or discard"

@@ -134,13 +134,16 @@ impl Respond for ControlHandler {
                 return Attempt::Refused(Refusal::Failed(why));
             }
         };
-        let asked = |place: &Mount| place.point.display().to_string() == point;
+        let is_requested = |place: &Mount| place.point.display().to_string() == point;
         let place = match &places[..] {
             [] if self.own_mount.is_alive() => return Attempt::NotHere,
             [] => return Attempt::Ended,
             [place] => place,
             [place, ..] => {
-                let other = places.iter().find(|place| !asked(place)).unwrap_or(place);
+                let other = places
+                    .iter()
+                    .find(|place| !is_requested(place))
+                    .unwrap_or(place);
                 let other = other.point.display().to_string();
                 return Attempt::Refused(Refusal::Elsewhere(other));
             }
@@ -190,13 +193,11 @@ impl Respond for ControlHandler {
         self.write_back_mappings();
         // The client may be slow. A snapshot of the staged tree does not block edits.
         let snapshot = self.vfs.staged_snapshot();
-        let all = self.vfs.pending_at(&snapshot, Selection::All, &mut send);
-        match send_error {
-            Some(e) => Err(ChangesError::Io(e)),
-            None => match all {
-                Ok(()) => Ok(json!({})),
-                Err(e) => Err(ChangesError::Unreadable(e.to_string())),
-            },
+        let listed = self.vfs.pending_at(&snapshot, Selection::All, &mut send);
+        if let Some(e) = send_error {
+            return Err(ChangesError::Io(e));
         }
+        listed.map_err(|e| ChangesError::Unreadable(e.to_string()))?;
+        Ok(json!({}))
     }
 }

@@ -181,21 +181,25 @@ impl MountOptions {
 
 /// Splits a list into options, and removes the backslashes and quotes that protect commas.
 fn split(list: &[u8]) -> Vec<Vec<u8>> {
-    let mut options = vec![Vec::new()];
+    let mut options = Vec::new();
+    let mut option = Vec::new();
     let mut quoted = false;
     let mut bytes = list.iter().copied().peekable();
     while let Some(byte) = bytes.next() {
-        let protected = bytes.next_if(|&next| byte == b'\\' && matches!(next, b',' | b'\\' | b'"'));
-        match (byte, protected, options.last_mut()) {
-            (_, Some(protected), Some(option)) => option.push(protected),
-            (b',', None, _) if !quoted => options.push(Vec::new()),
+        let escaped = bytes.next_if(|&next| byte == b'\\' && matches!(next, b',' | b'\\' | b'"'));
+        if let Some(escaped) = escaped {
+            option.push(escaped);
+            continue;
+        }
+        match byte {
+            b',' if !quoted => options.push(std::mem::take(&mut option)),
+            b'"' if quoted => quoted = false,
             // Quotes count only around a whole value. Elsewhere they are part of a file name.
-            (b'"', None, Some(option)) if !quoted && option.ends_with(b"=") => quoted = true,
-            (b'"', None, _) if quoted => quoted = false,
-            (_, None, Some(option)) => option.push(byte),
-            (_, _, None) => {}
+            b'"' if option.ends_with(b"=") => quoted = true,
+            _ => option.push(byte),
         }
     }
+    options.push(option);
     options.retain(|option| !option.is_empty());
     options
 }

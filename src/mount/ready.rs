@@ -77,7 +77,7 @@ pub fn probe_threads(
         return Err(e);
     }
     // Wait for the probe: while it runs, the mount is busy.
-    failure_of(probe.wait_with_output()?)
+    probe_result(probe.wait_with_output()?)
 }
 
 fn await_answers(
@@ -109,12 +109,13 @@ fn await_answers(
     Ok(())
 }
 
-fn failure_of(asked: Output) -> io::Result<()> {
-    if asked.status.success() {
+/// Converts the exit of the probe process to its error, if any.
+fn probe_result(output: Output) -> io::Result<()> {
+    if output.status.success() {
         Ok(())
     } else {
         Err(io::Error::other(
-            String::from_utf8_lossy(&asked.stderr).trim().to_owned(),
+            String::from_utf8_lossy(&output.stderr).trim().to_owned(),
         ))
     }
 }
@@ -122,10 +123,10 @@ fn failure_of(asked: Output) -> io::Result<()> {
 /// Runs the probe process: sends one concurrent `statfs` request for each FUSE thread. Prints any
 /// error, and returns the exit status.
 pub fn ask(args: &[OsString]) -> u8 {
-    let [point, number] = args else {
+    let [point, mount_id] = args else {
         return 2;
     };
-    match ask_at(Path::new(point), &number.to_string_lossy()) {
+    match ask_at(Path::new(point), &mount_id.to_string_lossy()) {
         Ok(()) => 0,
         Err(e) => {
             let _ = writeln!(io::stderr(), "{}", describe_error(&e));
@@ -134,9 +135,9 @@ pub fn ask(args: &[OsString]) -> u8 {
     }
 }
 
-fn ask_at(point: &Path, number: &str) -> io::Result<()> {
+fn ask_at(point: &Path, mount_id: &str) -> io::Result<()> {
     let place = mountpoint::open_place(point)?;
-    if procfs::mount_of(&place).map(|id| id.to_string()).as_deref() != Some(number) {
+    if procfs::mount_of(&place).map(|id| id.to_string()).as_deref() != Some(mount_id) {
         return Err(io::Error::other("another mount was put over it"));
     }
     thread::scope(|scope| {

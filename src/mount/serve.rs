@@ -105,9 +105,7 @@ pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended>
         ..exit
     });
     if let (Mode::Command(command), Some(exit)) = (mode, exit)
-        && !command
-            .iter()
-            .any(|word| word.to_string_lossy().contains(command::MOUNT))
+        && !mentions_mount_variable(command)
         && exit.status < command::NOT_RUN
         && !live.accessed.load(Ordering::Relaxed)
     {
@@ -115,7 +113,7 @@ pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended>
     }
     let mut decided =
         exit.and_then(|exit| on_command_exit::decide(exit, can_ask, store, &live.event_rx));
-    // Whoever ends the mount in another way is not at this terminal.
+    // A user who ends the mount in another way is not at this terminal.
     if decided.is_none() && has_user && (exit.is_some() || interrupted) {
         decided = on_command_exit::confirm_damage(store, &live.event_rx);
     }
@@ -178,7 +176,9 @@ fn go_live(
             None
         }
         Mode::Command(command) => {
-            let ended = move |status| drop(events.send(Event::Command(status)));
+            let ended = move |status| {
+                let _ = events.send(Event::Command(status));
+            };
             let running = Running::start(command, plan.point.path(), ended)
                 .map_err(undo.after("cannot start a process"))?;
             if let Some(pid) = command_pid {
@@ -216,7 +216,8 @@ fn print_keys_location(plan: &MountPlan, store: &Store) {
 }
 
 fn mounted_on(plan: &MountPlan) -> String {
-    let (source, point) = (plan.source.maybe_quote(), plan.point.path().maybe_quote());
+    let source = plan.source.maybe_quote();
+    let point = plan.point.path().maybe_quote();
     format!("{source} is mounted on {point}")
 }
 
@@ -239,6 +240,13 @@ fn listen(
             Ok(None)
         }
     }
+}
+
+/// Returns true if the command line names the environment variable with the mount point.
+fn mentions_mount_variable(command: &[OsString]) -> bool {
+    command
+        .iter()
+        .any(|word| word.to_string_lossy().contains(command::MOUNT))
 }
 
 /// Returns the note for a command that never accessed the mount. Users expect the command to run
@@ -271,8 +279,8 @@ fn conclude(
     live.commits.end();
     let waiters = live.server.map(Server::end);
     let intent = waiters.as_ref().map(Waiters::intent).unwrap_or_default();
-    let end = match decided {
-        Some(end) => end,
+    let action = match decided {
+        Some(action) => action,
         None if intent.keep => FinalAction::Keep,
         None if intent.discard => FinalAction::Discard,
         None => FinalAction::Commit(intent.policy),
@@ -282,22 +290,23 @@ fn conclude(
         waiters.send_phase(MountPhase::Committing { reads_all });
     }
     let waiting = SlowNotice::new();
-    if !in_background && matches!(end, FinalAction::Commit(_)) {
+    if !in_background && matches!(action, FinalAction::Commit(_)) {
         let target = store.target().to_owned();
         waiting.wait_for(move || Some(timeout::committing(&target, reads_all)));
     }
-    let (here, there) = (waiting.listener(store.target()), waiters.clone());
+    let show_on_terminal = waiting.listener(store.target());
+    let clients = waiters.clone();
     let listener: Listener = Arc::new(move |doing, percent| {
-        if let Some(waiters) = &there {
+        if let Some(waiters) = &clients {
             waiters.send_phase(MountPhase::Progress { doing, percent });
         }
         if !in_background {
-            here(doing, percent);
+            show_on_terminal(doing, percent);
         }
     });
     let report = store
         .progress
-        .during(listener, || finish::finish(store, end));
+        .during(listener, || finish::finish(store, action));
     drop(waiting);
     let delivered = waiters.is_some_and(|waiters| waiters.send_report(&report));
     if !(delivered && in_background) {

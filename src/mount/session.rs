@@ -79,7 +79,7 @@ pub fn begin(
     store: &Arc<Store>,
     in_background: bool,
 ) -> Result<(Mount, Session)> {
-    let _turn = plan.point.lock_for_mounting()?;
+    let _lock = plan.point.lock_for_mounting()?;
     // Without spare descriptors the mount could succeed, but could not be inspected or removed.
     drop(ready::spare_files().map_err(|e| {
         let what = format!("cannot mount: {}", ready::describe_error(&e));
@@ -152,13 +152,13 @@ fn start(
         let has_one_queue = own_queues && is_unsupported(&e);
         // Removes the mount in either case.
         let failure = undo.after("cannot serve the mount")(e);
-        return Err(match has_one_queue {
-            true => NotServed::OneQueue,
-            false => NotServed::Failed(failure),
-        });
+        if has_one_queue {
+            return Err(NotServed::OneQueue);
+        }
+        return Err(NotServed::Failed(failure));
     }
     Ok(Session {
-        no_prefetch: no_prefetch(plan, &prefetch, connection),
+        no_prefetch: start_prefetch(plan, &prefetch, connection),
         own_mount,
         commits,
         socket,
@@ -169,7 +169,7 @@ fn start(
 }
 
 /// Starts prefetching small files, or returns the reason why it is off.
-fn no_prefetch(
+fn start_prefetch(
     plan: &MountPlan,
     prefetch: &Arc<Prefetch>,
     connection: Arc<OwnedFd>,

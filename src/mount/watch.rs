@@ -55,9 +55,8 @@ pub fn until_end(
     mount: &Mount,
     own_mount: &OwnMount,
     store: &Store,
-    command: Option<Running>,
+    mut command: Option<Running>,
 ) -> MountEnd {
-    let mut command = command;
     let mut exit = None;
     let mut hung_up = false;
     let mut interrupted = false;

@@ -89,16 +89,17 @@ fn grace_period(file: &dyn Lockable) -> Option<Duration> {
     if !others.iter().all(is_short) {
         return is_unmounted(file).then_some(Duration::from_secs(10));
     }
-    Some(Duration::from_secs(
-        match (ending.is_empty(), others.is_empty()) {
-            // The kernel is still flushing the memory of a killed process.
-            (false, _) => 30,
-            // A command that prints into `less` may take any time.
-            (_, false) => 10,
-            // The holder has exited, and another process was faster.
-            _ => 1,
-        },
-    ))
+    let seconds = if !ending.is_empty() {
+        // The kernel is still flushing the memory of a killed process.
+        30
+    } else if !others.is_empty() {
+        // A command that prints into `less` may take any time.
+        10
+    } else {
+        // The holder has exited, and another process was faster.
+        1
+    };
+    Some(Duration::from_secs(seconds))
 }
 
 /// Returns true if the lock is held only by daemons whose mounts are detached. They commit and
@@ -134,6 +135,7 @@ pub fn holders_of(file: &dyn Lockable) -> Vec<u32> {
     holders.map(|holder| holder.pid).collect()
 }
 
+/// Returns the error for a database whose lock is still held after `waited`.
 fn in_use(file: &dyn Lockable, waited: Duration) -> Failure {
     let shown = file.path().maybe_quote();
     let locked = LockedFile::of(file);
@@ -157,7 +159,7 @@ fn in_use(file: &dyn Lockable, waited: Duration) -> Failure {
         }
         LockOwner::Held(processes) => processes,
     };
-    // The caller has used up a moment of the time that was asked for.
+    // Rounded up: the caller has already spent a fraction of `--wait`.
     let wait = match waited.as_millis().div_ceil(1000) {
         0 => "(--wait SECONDS waits for the lock.)".to_owned(),
         1 => "It still has the lock after 1 second.".to_owned(),
@@ -272,9 +274,8 @@ fn find_owner(locked: &LockedFile) -> LockOwner {
     let table = mountinfo::table().unwrap_or_default();
     let holders = holders(&locked.lock_id);
     // A mount of a copy has no lock: then another program has it.
-    if holders
-        .iter()
-        .all(|holder| procfs::name(holder.pid) == "boltfs")
+    let is_boltfs = |holder: &Holder| procfs::name(holder.pid) == "boltfs";
+    if holders.iter().all(is_boltfs)
         && let Some(point) = mounted_at(&table, &locked.path)
     {
         return LockOwner::Mounted { point };

@@ -155,16 +155,18 @@ impl NewFile {
         self.file.sync_all().map_err(PutError::Not)?;
         self.link(replace_rule).map_err(PutError::Not)?;
         // The replaced file has the hidden name now, and is removed; `drop` tries again on failure.
-        let hidden = self.hidden.take();
-        self.hidden = hidden.filter(|hidden| {
-            matches!(replace_rule, Replace::This(_))
-                && fs::remove_file(hidden).is_err_and(is_still_present)
-        });
+        if let Some(hidden) = self.hidden.take()
+            && matches!(replace_rule, Replace::This(_))
+            && fs::remove_file(&hidden).is_err_and(|e| e.kind() != io::ErrorKind::NotFound)
+        {
+            self.hidden = Some(hidden);
+        }
         File::open(directory(&self.destination))
             .and_then(|directory| directory.sync_all())
             .map_err(PutError::Unknown)
     }
 
+    /// Moves or links the file to its destination, as `replace_rule` allows.
     fn link(&mut self, replace_rule: Replace<'_>) -> io::Result<()> {
         if self.hidden.is_none() {
             if let Replace::Nothing = replace_rule {
@@ -181,14 +183,14 @@ impl NewFile {
         match replace_rule {
             Replace::Anything => fs::rename(hidden, &self.destination),
             Replace::This(old) => replace(old, &self.destination, hidden),
-            Replace::Nothing => match rename(hidden, &self.destination, RenameFlags::NOREPLACE)? {
-                true => Ok(()),
-                // A link refuses an existing name as well.
-                false => {
-                    fs::hard_link(hidden, &self.destination)?;
-                    fs::remove_file(hidden)
+            Replace::Nothing => {
+                if rename(hidden, &self.destination, RenameFlags::NOREPLACE)? {
+                    return Ok(());
                 }
-            },
+                // A link refuses an existing name as well.
+                fs::hard_link(hidden, &self.destination)?;
+                fs::remove_file(hidden)
+            }
         }
     }
 
@@ -213,10 +215,6 @@ impl Drop for NewFile {
     }
 }
 
-fn is_still_present(e: io::Error) -> bool {
-    e.kind() != io::ErrorKind::NotFound
-}
-
 /// Renames with `flags`. Returns `false` if the file system does not support them.
 fn rename(from: &Path, to: &Path, flags: RenameFlags) -> io::Result<bool> {
     match rustix::fs::renameat_with(CWD, from, CWD, to, flags) {
@@ -233,10 +231,10 @@ fn replace(old: &File, destination: &Path, new: &Path) -> io::Result<()> {
         |path| Ok::<_, io::Error>(file_id(&fs::metadata(path)?) == file_id(&old.metadata()?));
     let is_exchanged = rename(new, destination, RenameFlags::EXCHANGE)?;
     if is_old(if is_exchanged { new } else { destination })? {
-        return match is_exchanged {
-            true => Ok(()),
-            false => fs::rename(new, destination),
-        };
+        if !is_exchanged {
+            fs::rename(new, destination)?;
+        }
+        return Ok(());
     }
     if is_exchanged {
         rename(new, destination, RenameFlags::EXCHANGE)?;
@@ -257,19 +255,21 @@ fn file_id(metadata: &fs::Metadata) -> (u64, u64) {
 /// [`io::ErrorKind::ResourceBusy`] if another process is writing it; any I/O error.
 pub fn directory_to_fill(partial: &Path) -> io::Result<File> {
     loop {
-        match fs::DirBuilder::new().mode(0o700).create(partial) {
-            Err(e) if e.kind() != io::ErrorKind::AlreadyExists => return Err(e),
-            created => {
-                let mut options = OpenOptions::new();
-                options.custom_flags((OFlags::NOFOLLOW | OFlags::DIRECTORY).bits().cast_signed());
-                let directory = options.read(true).open(partial)?;
-                match (lock(&directory, partial)?, created) {
-                    (true, Ok(())) => return Ok(directory),
-                    (true, Err(_)) => fs::remove_dir_all(partial)?,
-                    (false, _) => {}
-                }
-            }
+        let is_leftover = match fs::DirBuilder::new().mode(0o700).create(partial) {
+            Ok(()) => false,
+            Err(e) if e.kind() == io::ErrorKind::AlreadyExists => true,
+            Err(e) => return Err(e),
+        };
+        let mut options = OpenOptions::new();
+        options.custom_flags((OFlags::NOFOLLOW | OFlags::DIRECTORY).bits().cast_signed());
+        let directory = options.read(true).open(partial)?;
+        if !lock(&directory, partial)? {
+            continue;
         }
+        if !is_leftover {
+            return Ok(directory);
+        }
+        fs::remove_dir_all(partial)?;
     }
 }
 
@@ -403,6 +403,7 @@ pub fn remove_stale(destination: &Path) -> io::Result<()> {
     remove_leftover(&hidden_name(destination)?)
 }
 
+/// Removes the file `hidden`, unless another process has it locked.
 fn remove_leftover(hidden: &Path) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed());
@@ -432,7 +433,7 @@ fn directory(destination: &Path) -> &Path {
     }
 }
 
-/// Returns the name that a new file for `destination`, and then the replaced file, has for a moment.
+/// Returns the name that a new file for `destination`, and then the replaced file, has briefly.
 pub fn hidden_name(destination: &Path) -> io::Result<PathBuf> {
     let name = destination.file_name().ok_or(io::ErrorKind::InvalidInput)?;
     let hidden = side_file::name(".", name, ".boltfs-new");
@@ -445,9 +446,8 @@ mod tests {
 
     #[test]
     fn a_hidden_file_belongs_to_one_process_until_that_has_ended() {
-        let directory = std::env::temp_dir().join(format!("boltfs-hidden-{}", std::process::id()));
-        fs::create_dir_all(&directory).unwrap();
-        let destination = directory.join("db");
+        let directory = tempfile::tempdir().unwrap();
+        let destination = directory.path().join("db");
         let hidden = hidden_name(&destination).unwrap();
         let file = create_locked(&hidden).unwrap();
         for refused in [create_locked(&hidden).map(drop), remove_stale(&destination)] {
@@ -464,14 +464,13 @@ mod tests {
         fs::create_dir(&hidden).unwrap();
         let e = remove_stale(&destination).unwrap_err().to_string();
         assert!(e.contains("db.boltfs-new is in the way: "), "{e}");
-        fs::remove_dir_all(&directory).unwrap();
     }
 
     #[test]
     fn only_the_file_that_was_meant_is_replaced() {
-        let directory = std::env::temp_dir().join(format!("boltfs-over-{}", std::process::id()));
-        fs::create_dir_all(&directory).unwrap();
-        let (destination, other) = (directory.join("db"), directory.join("other"));
+        let directory = tempfile::tempdir().unwrap();
+        let destination = directory.path().join("db");
+        let other = directory.path().join("other");
         fs::write(&destination, "old").unwrap();
         let old = File::open(&destination).unwrap();
         let put = |content: &str| {
@@ -486,6 +485,5 @@ mod tests {
         assert!(matches!(put("newer"), Err(PutError::Not(_))));
         assert_eq!(fs::read(&destination).unwrap(), b"of somebody else");
         assert_eq!(fs::read_dir(&directory).unwrap().count(), 1);
-        fs::remove_dir_all(&directory).unwrap();
     }
 }

@@ -29,7 +29,8 @@ fn restrict_to_acl(mode: u32, acl: &[u8]) -> u32 {
     const NAMED_USER: u16 = 0x02;
     const GROUP: u16 = 0x04;
     const NAMED_GROUP: u16 = 0x08;
-    let (mut group, mut other) = (mode >> 3 & 7, mode & 7);
+    let mut group = mode >> 3 & 7;
+    let mut other = mode & 7;
     let mask = group;
     let Some((&[2, 0, 0, 0], entries)) = acl.split_first_chunk() else {
         return mode & !0o077;
@@ -42,7 +43,10 @@ fn restrict_to_acl(mode: u32, acl: &[u8]) -> u32 {
         match u16::from_le_bytes([tag_low, tag_high]) {
             GROUP => group &= allowed,
             // The user may be a member of the group.
-            NAMED_USER => (group, other) = (group & allowed, other & allowed),
+            NAMED_USER => {
+                group &= allowed;
+                other &= allowed;
+            }
             NAMED_GROUP => other &= allowed,
             _ => {}
         }
@@ -54,7 +58,7 @@ fn restrict_to_acl(mode: u32, acl: &[u8]) -> u32 {
 mod tests {
     use super::*;
 
-    /// A list of these tags and permissions.
+    /// Builds an ACL of these tags and permissions.
     fn acl(entries: &[(u16, u16)]) -> Vec<u8> {
         let mut acl = vec![2, 0, 0, 0];
         for (tag, allowed) in entries {
@@ -76,7 +80,7 @@ mod tests {
         };
         // One user may read: nobody else may.
         assert_eq!(of(0o100_660, (0x02, 4), 0), 0o100_600);
-        // One user is kept out, whatever group he is in.
+        // One user is kept out, regardless of their groups.
         assert_eq!(of(0o664, (0x02, 0), 6), 0o600);
         // A group is kept out: somebody in the file's own group as well may read.
         assert_eq!(of(0o664, (0x08, 0), 6), 0o660);

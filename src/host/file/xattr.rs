@@ -77,14 +77,17 @@ pub fn copy_others(from: &File, to: &File) -> Vec<(String, Errno)> {
     let is_wanted = |name: &&str| {
         !name.is_empty() && ![POSIX_ACL, "security.ima", "security.evm"].contains(name)
     };
-    let missing = names.filter(is_wanted).filter_map(|name| {
-        let value = read(from, name).ok()??;
-        if read(to, name).is_ok_and(|there| there.as_deref() == Some(&value)) {
-            return None;
+    let mut failed = Vec::new();
+    for name in names.filter(is_wanted) {
+        let Ok(Some(value)) = read(from, name) else {
+            continue;
+        };
+        let is_copied = read(to, name).is_ok_and(|there| there.as_deref() == Some(&value));
+        if !is_copied && let Err(e) = write(to, name, &value) {
+            failed.push((name.to_owned(), e));
         }
-        Some((name.to_owned(), write(to, name, &value).err()?))
-    });
-    missing.collect()
+    }
+    failed
 }
 
 /// Returns true if the error means that the file system has no extended attributes.

@@ -43,6 +43,7 @@ pub fn users(mount: &Mount) -> Vec<User> {
         .collect()
 }
 
+/// Returns how the process uses `mount`, if it does.
 fn use_of(pid: u32, mount: &Mount) -> Option<String> {
     for (link, does) in [
         ("cwd", "has its working directory in it"),
@@ -71,17 +72,19 @@ pub fn mapped(device: Device) -> BTreeSet<u64> {
     pids.flat_map(|pid| mapped_by(pid, device)).collect()
 }
 
-/// A line reads `7f5c1000-7f5c2000 rw-s 00000000 00:2f 1234 /mnt/b/k`.
+/// Lists the inodes on `device` that a process has mapped. A line of `/proc/PID/maps` reads
+/// `7f5c1000-7f5c2000 rw-s 00000000 00:2f 1234 /mnt/b/k`.
 fn mapped_by(pid: u32, device: Device) -> Vec<u64> {
     let maps = fs::read_to_string(format!("/proc/{pid}/maps")).unwrap_or_default();
     let device = format!("{:02x}:{:02x}", device.major, device.minor);
-    let lines = maps.lines().map(|line| line.split_whitespace().skip(3));
-    lines
-        .filter_map(|mut fields| {
-            let is_there = fields.next() == Some(&device);
-            fields.next().filter(|_| is_there)?.parse().ok()
-        })
-        .collect()
+    let inode_in = |line: &str| {
+        let mut fields = line.split_whitespace().skip(3);
+        if fields.next()? != device {
+            return None;
+        }
+        fields.next()?.parse().ok()
+    };
+    maps.lines().filter_map(inode_in).collect()
 }
 
 /// Returns the ID of the mount that a link in `/proc` leads to. `O_PATH` sends no FUSE request.

@@ -12,6 +12,9 @@ use rustix::io::Errno;
 /// The file system type of boltfs mounts, also of those made by root.
 pub const FSTYPE: &str = "fuse.boltfs";
 
+/// The number of symbolic links that the kernel follows in one path.
+const MAX_SYMLINKS: usize = 40;
+
 /// The device number that identifies a file system while it is mounted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Device {
@@ -53,16 +56,18 @@ impl Mount {
     /// Returns true if `other` is probably the same mount. Mount ID and device number alone are
     /// reused at once.
     pub fn is_same(&self, other: &Mount) -> bool {
-        let key = |mount: &Mount| (mount.id, mount.device, mount.point.clone());
-        key(self) == key(other) && self.source == other.source
+        self.id == other.id
+            && self.device == other.device
+            && self.point == other.point
+            && self.source == other.source
     }
 
-    /// The user that mounted it (`user_id=`), for a FUSE mount.
+    /// Returns the user who mounted it (`user_id=`), for a FUSE mount.
     pub fn user_id(&self) -> Option<u32> {
         self.number("user_id=")
     }
 
-    /// The group of the user that mounted it (`group_id=`), for a FUSE mount.
+    /// Returns the group of the user who mounted it (`group_id=`), for a FUSE mount.
     pub fn group_id(&self) -> Option<u32> {
         self.number("group_id=")
     }
@@ -74,7 +79,7 @@ impl Mount {
     }
 }
 
-/// All mounts this process sees, later ones (which hide earlier ones at the same place) last.
+/// Lists all mounts that this process sees. A mount comes after those that it covers.
 ///
 /// # Errors
 /// `/proc/self/mountinfo` cannot be read.
@@ -82,7 +87,7 @@ pub fn table() -> io::Result<Vec<Mount>> {
     Ok(parse(&fs::read("/proc/self/mountinfo")?))
 }
 
-/// All mounts that another process sees.
+/// Lists all mounts that another process sees.
 ///
 /// # Errors
 /// The table cannot be read: the process may have exited, or belong to another user.
@@ -105,8 +110,10 @@ pub fn at(point: &Path) -> io::Result<Option<Mount>> {
 /// The mount table cannot be read.
 pub fn find(mount: &Mount) -> io::Result<Option<Mount>> {
     let same = |now: &Mount| {
-        let new = (now.id, now.device, &now.fstype, &now.source);
-        new == (mount.id, mount.device, &mount.fstype, &mount.source)
+        now.id == mount.id
+            && now.device == mount.device
+            && now.fstype == mount.fstype
+            && now.source == mount.source
     };
     Ok(table()?.into_iter().find(same))
 }
@@ -123,7 +130,7 @@ fn parse(table: &[u8]) -> Vec<Mount> {
         .collect()
 }
 
-/// A line is `ID PARENT MAJ:MIN ROOT POINT OPTIONS [TAG...] - TYPE SOURCE SUPER_OPTIONS`.
+/// Parses `ID PARENT MAJ:MIN ROOT POINT OPTIONS [TAG...] - TYPE SOURCE SUPER_OPTIONS`.
 fn parse_line(line: &[u8]) -> Option<Mount> {
     let mut fields = line.split(|&byte| byte == b' ');
     let id = text(fields.next()?).parse().ok()?;
@@ -154,7 +161,8 @@ fn text(field: &[u8]) -> String {
     String::from_utf8_lossy(field).into_owned()
 }
 
-/// Blanks, line ends and backslashes are written as `\` and three octal digits.
+/// Decodes a path, in which blanks, line ends and backslashes are written as `\` and three octal
+/// digits.
 fn path(field: &[u8]) -> PathBuf {
     let mut bytes = Vec::with_capacity(field.len());
     let mut rest = field;
@@ -185,8 +193,7 @@ fn path(field: &[u8]) -> PathBuf {
 /// An ancestor cannot be resolved.
 pub fn resolve(path: &Path) -> io::Result<PathBuf> {
     let mut path = path.to_path_buf();
-    // As many links as the kernel follows.
-    for _ in 0..40 {
+    for _ in 0..MAX_SYMLINKS {
         let Some(Component::Normal(name)) = path.components().next_back() else {
             return path.canonicalize();
         };
@@ -231,7 +238,9 @@ pub fn locate(given: &Path, table: &[Mount]) -> io::Result<PathLocation> {
     while let Some(part) = ahead.pop() {
         match Path::new(&part).components().next() {
             Some(Component::Normal(name)) => at.push(name),
-            Some(Component::ParentDir) => drop(at.pop()),
+            Some(Component::ParentDir) => {
+                at.pop();
+            }
             Some(Component::RootDir) => at = PathBuf::from("/"),
             _ => continue,
         }
@@ -240,27 +249,24 @@ pub fn locate(given: &Path, table: &[Mount]) -> io::Result<PathLocation> {
         }
         match fs::read_link(&at) {
             Ok(target) => {
-                // As many links as the kernel follows.
                 links += 1;
-                if links > 40 {
+                if links > MAX_SYMLINKS {
                     return Err(Errno::LOOP.into());
                 }
                 at.pop();
                 ahead.extend(target.components().rev().map(owned));
             }
-            // No link.
+            // Not a symbolic link.
             Err(e) if Errno::from_io_error(&e) == Some(Errno::INVAL) => {}
             // The last component need not exist: the mount table decides.
             Err(e) if e.kind() == io::ErrorKind::NotFound && ahead.is_empty() => {}
             Err(e) => return Err(e),
         }
     }
-    Ok(
-        match innermost(&at, table).filter(|mount| mount.is_ours()) {
-            Some(mount) => PathLocation::Ours(Box::new(mount.clone())),
-            None => PathLocation::Elsewhere(at),
-        },
-    )
+    match innermost(&at, table) {
+        Some(mount) if mount.is_ours() => Ok(PathLocation::Ours(Box::new(mount.clone()))),
+        _ => Ok(PathLocation::Elsewhere(at)),
+    }
 }
 
 /// Returns the mount that contains a canonical path; the topmost, if mounts are stacked.

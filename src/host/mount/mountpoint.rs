@@ -27,8 +27,8 @@ pub fn check(given: &Path, database: &Path) -> Result<MountPoint> {
     let held = MountPoint::hold(&point).map_err(|e| unusable(given, &e))?;
     verify_free(given, &point)?;
     // Use the descriptor: the path may lead elsewhere by now.
-    let kind = rustix::fs::fstat(&held.directory).map_err(|e| unusable(given, &e.into()))?;
-    if !FileType::from_raw_mode(kind.st_mode).is_dir() {
+    let stat = rustix::fs::fstat(&held.directory).map_err(|e| unusable(given, &e.into()))?;
+    if !FileType::from_raw_mode(stat.st_mode).is_dir() {
         return Err(Failure::new(
             format!("{shown} is not a directory"),
             "Give a directory to mount on, after the database: boltfs DB MOUNTPOINT",
@@ -63,9 +63,10 @@ fn verify_free(given: &Path, point: &Path) -> Result<()> {
             "Mount on another directory.",
         ));
     }
-    let what = match is_dead(point) {
-        true => format!("{shown} still carries a mount of {source} whose process has died"),
-        false => format!("{source} is mounted on {shown} already"),
+    let what = if is_dead(point) {
+        format!("{shown} still carries a mount of {source} whose process has died")
+    } else {
+        format!("{source} is mounted on {shown} already")
     };
     let next = format!("Unmount it first: boltfs umount {}", point.maybe_quote());
     Err(Failure::new(what, next))

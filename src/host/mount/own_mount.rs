@@ -104,12 +104,12 @@ impl OwnMount {
     /// The mount stays. A mount that covers ours is left alone.
     pub fn unmount(&self, place: &Mount) -> Result<(), Refused> {
         // Closed first: an open descriptor would make the unmount fail with EBUSY.
-        drop(self.hold(place).map_err(|hidden| self.refused(&hidden))?);
+        drop(self.hold(place)?);
         match syscall::unmount(&place.point, UnmountMode::Plain) {
             // The mount table has changed in between.
             Err(Refused::NotMounted) if self.is_alive() => {
                 let hidden = self.hold(place).err();
-                Err(hidden.map_or(Refused::Busy, |hidden| self.refused(&hidden)))
+                Err(hidden.map_or(Refused::Busy, Refused::from))
             }
             other => other,
         }
@@ -120,7 +120,7 @@ impl OwnMount {
     /// # Errors
     /// The mount stays.
     pub fn detach(&self, place: &Mount) -> Result<(), Refused> {
-        let root = self.hold(place).map_err(|hidden| self.refused(&hidden))?;
+        let root = self.hold(place)?;
         syscall::detach(root.as_fd(), &place.point)
     }
 
@@ -161,12 +161,14 @@ impl OwnMount {
             ),
         }
     }
+}
 
-    fn refused(&self, hidden: &Hidden) -> Refused {
+impl From<Hidden> for Refused {
+    fn from(hidden: Hidden) -> Refused {
         match hidden {
             Hidden::Ended => Refused::NotMounted,
             Hidden::Behind(id) => Refused::Covered(id.and_then(point_of)),
-            Hidden::Other(why) => Refused::Other(why.clone()),
+            Hidden::Other(why) => Refused::Other(why),
         }
     }
 }

@@ -71,32 +71,27 @@ pub fn mount(plan: &MountPlan) -> Result<(OwnedFd, Mount)> {
     } else {
         through_fusermount(plan)?
     };
-    match find_new_mount(plan, &before) {
-        Ok(mount) => Ok((device, mount)),
-        Err(failure) => {
-            drop(device);
-            Err(failure)
-        }
-    }
+    let mount = find_new_mount(plan, &before)?;
+    Ok((device, mount))
 }
 
 /// Finds the new mount, and verifies that it is on the checked directory: `fusermount3` resolves
 /// the path again, and the directory may have been moved. A mount elsewhere is removed.
 fn find_new_mount(plan: &MountPlan, before: &[Mount]) -> Result<Mount> {
     let table = mountinfo::table().map_err(|e| no_table(&e))?;
-    let ours =
+    let is_new =
         |mount: &&Mount| mount.is_ours() && mount.source == plan.source && !before.contains(mount);
-    let here = plan
+    let is_unmoved = plan
         .point
         .path_now()
         .is_ok_and(|now| now == plan.point.path());
-    let there = |mount: &&Mount| here && mount.point == plan.point.path();
-    if let Some(mount) = table.iter().filter(ours).rfind(there) {
+    let is_on_point = |mount: &&Mount| is_unmoved && mount.point == plan.point.path();
+    if let Some(mount) = table.iter().filter(is_new).rfind(is_on_point) {
         return Ok(mount.clone());
     }
     let shown = plan.point.path().maybe_quote();
     let mut left = Vec::new();
-    for mount in table.iter().filter(ours) {
+    for mount in table.iter().filter(is_new) {
         let refused = unmount(&mount.point, UnmountMode::Lazy).is_err();
         if refused || mountinfo::is_there(mount) {
             left.push(mount.point.maybe_quote().to_string());
@@ -448,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_mounted_is_told_as_such() {
+    fn unmounting_a_plain_directory_reports_not_mounted() {
         let refused = unmount(Path::new("/proc/self"), UnmountMode::Plain).unwrap_err();
         assert_eq!(refused, Refused::NotMounted);
     }

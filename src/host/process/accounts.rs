@@ -27,9 +27,10 @@ fn find(text: &str, file: &str, from_nss: fn(&str) -> Option<u32>) -> Option<u32
 fn find_in_lines(lines: &str, name: &str) -> Option<u32> {
     lines.lines().find_map(|line| {
         let mut fields = line.split(':');
-        let is_it = fields.next() == Some(name);
-        let number = fields.nth(1)?;
-        is_it.then(|| number.parse().ok()).flatten()
+        if fields.next()? != name {
+            return None;
+        }
+        fields.nth(1)?.parse().ok()
     })
 }
 

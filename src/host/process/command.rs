@@ -47,9 +47,10 @@ pub fn execute(open_files: &OsStr, command: &[OsString]) -> (u8, io::Error) {
 /// Returns the path of this binary. Through `/proc` it is the running one, even if the file was
 /// replaced.
 fn own_program() -> io::Result<PathBuf> {
-    match cfg!(target_os = "linux") {
-        true => Ok(PathBuf::from("/proc/self/exe")),
-        false => std::env::current_exe(),
+    if cfg!(target_os = "linux") {
+        Ok(PathBuf::from("/proc/self/exe"))
+    } else {
+        std::env::current_exe()
     }
 }
 
@@ -92,7 +93,8 @@ impl Running {
         }
         let mut child = child.args(command).spawn()?;
         let pid = Pid::from_raw(child.id().cast_signed());
-        let wait = move || ended(child.wait().unwrap_or(ExitStatus::from_raw(0x7f00)));
+        let not_found = ExitStatus::from_raw(i32::from(NOT_FOUND) << 8);
+        let wait = move || ended(child.wait().unwrap_or(not_found));
         let waiting = thread::Builder::new()
             .name("command".to_owned())
             .spawn(wait);

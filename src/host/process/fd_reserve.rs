@@ -25,7 +25,9 @@ struct State {
 }
 
 /// A guard during which the reserved descriptors are free for other uses.
-pub struct Lent<'a>(&'a Reserve);
+pub struct Lent<'a> {
+    reserve: &'a Reserve,
+}
 
 impl Reserve {
     /// Reserves the descriptors, and verifies that a few more can be opened.
@@ -44,7 +46,7 @@ impl Reserve {
         let mut state = self.0.lock();
         state.lent += 1;
         state.files.clear();
-        Lent(self)
+        Lent { reserve: self }
     }
 
     /// Frees the descriptors permanently.
@@ -64,7 +66,7 @@ impl State {
 
 impl Drop for Lent<'_> {
     fn drop(&mut self) {
-        let mut state = self.0.0.lock();
+        let mut state = self.reserve.0.lock();
         state.lent -= 1;
         if state.lent == 0 {
             // If the reserve cannot be refilled now, the next attempt may succeed.

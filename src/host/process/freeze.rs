@@ -79,7 +79,9 @@ impl Frozen {
             }
             let mut stopping = Vec::new();
             for &thread in &new {
-                stopping.extend(request_stop(thread)?.then_some(thread));
+                if request_stop(thread)? {
+                    stopping.push(thread);
+                }
             }
             for thread in stopping {
                 self.threads.extend(await_stop(pid, thread, deadline)?);

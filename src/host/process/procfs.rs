@@ -48,11 +48,8 @@ pub fn is_ending(pid: u32) -> bool {
     let fields = stat(format!("/proc/{pid}/stat")).unwrap_or_default();
     // proc(5): the state is field 3, the flags are field 9.
     let flags = fields.split_whitespace().nth(9 - 3);
-    if flags.is_some_and(|flags| {
-        flags
-            .parse()
-            .is_ok_and(|flags: u64| flags & PF_EXITING != 0)
-    }) {
+    let flags = flags.and_then(|flags| flags.parse::<u64>().ok());
+    if flags.is_some_and(|flags| flags & PF_EXITING != 0) {
         return true;
     }
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
@@ -76,7 +73,8 @@ fn stat(path: impl AsRef<Path>) -> Option<String> {
     let stat = fs::read(path).ok()?;
     let stat = String::from_utf8_lossy(&stat);
     // The name, in brackets, may hold anything.
-    Some(stat.rsplit_once(") ")?.1.to_owned())
+    let (_, fields) = stat.rsplit_once(") ")?;
+    Some(fields.to_owned())
 }
 
 /// A mount daemon, as `/proc` shows it.
@@ -191,7 +189,8 @@ pub(in crate::host) fn shares_mounts(pid: u32) -> bool {
     theirs.is_some() && theirs == fs::read_link("/proc/self/ns/mnt").ok()
 }
 
-/// A line reads `lock: 1: FLOCK  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`.
+/// Returns true if a line of `fdinfo` is a flock(2) on the file with this identity. Such a line
+/// reads `lock: 1: FLOCK  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`.
 fn is_lock(line: &str, number: &str) -> bool {
     let fields: Vec<_> = line.split_whitespace().collect();
     matches!(fields[..], ["lock:", _, "FLOCK", _, _, _, file, ..] if file == number)
@@ -245,13 +244,14 @@ mod tests {
 
     #[test]
     fn a_process_is_found_by_what_it_holds() {
-        let path = std::env::temp_dir().join(format!("boltfs-open-{}", std::process::id()));
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("db");
         let file = fs::File::create(&path).unwrap();
         file.lock().unwrap();
         let own = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.as_raw_fd())).unwrap();
         let lock = own.lines().find(|line| line.contains("FLOCK")).unwrap();
         let number = lock.split_whitespace().nth(6).unwrap();
-        // It has the lock after us, though we took it.
+        // The child inherits the lock that this process took.
         let mut child = Command::new("sleep")
             .arg("60")
             .stdin(Stdio::from(file))
@@ -263,7 +263,6 @@ mod tests {
         let none = super::holders(all(), "00:00:1");
         child.kill().unwrap();
         child.wait().unwrap();
-        fs::remove_file(&path).unwrap();
 
         let pid = child.id();
         let path = Some(path);

@@ -12,12 +12,13 @@ use crate::host::failure::{Failure, FailureKind, Result};
 /// Something is missing; the message says how to add it.
 pub fn check() -> Result<()> {
     let is_device = |at| fs::metadata(at).is_ok_and(|at| at.file_type().is_char_device());
-    let needed = [
-        (Path::new("/proc/self").exists(), "/proc"),
-        (is_device("/dev/null"), "/dev/null"),
-    ];
-    let missing = needed.iter().filter(|(is_there, _)| !is_there);
-    let missing: Vec<_> = missing.map(|&(_, name)| name).collect();
+    let mut missing = Vec::new();
+    if !Path::new("/proc/self").exists() {
+        missing.push("/proc");
+    }
+    if !is_device("/dev/null") {
+        missing.push("/dev/null");
+    }
     if missing.is_empty() {
         return Ok(());
     }

@@ -4,10 +4,10 @@
 use std::io;
 use std::sync::Arc;
 
+use nix::sys::signal::{SigSet, Signal};
 use parking_lot::Mutex;
 
 use crate::host::process::limits;
-use nix::sys::signal::{SigSet, Signal};
 
 /// The signals that unmount and commit.
 const TERMINATING_SIGNALS: [Signal; 4] = [

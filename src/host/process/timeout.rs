@@ -23,10 +23,13 @@ pub fn within<T: Send + 'static>(
     limit: Duration,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
-    let (done, end) = mpsc::channel();
-    let work = move || drop(done.send(work()));
-    thread::Builder::new().spawn(work).ok()?;
-    end.recv_timeout(limit).ok()
+    let (sender, receiver) = mpsc::channel();
+    let run = move || {
+        // The caller may have stopped waiting.
+        let _ = sender.send(work());
+    };
+    thread::Builder::new().spawn(run).ok()?;
+    receiver.recv_timeout(limit).ok()
 }
 
 /// Builds the notice when it is due; `None` prints nothing.
@@ -79,6 +82,7 @@ impl SlowNotice {
     }
 }
 
+/// Prints the progress, and the notices that become due, until the channel is closed.
 fn print_notices(receiver: &Receiver<Event>) {
     let mut waiting: Option<Message> = None;
     let mut line: Option<ProgressLine> = None;

@@ -191,9 +191,9 @@ fn datagram(pid: u32, severity: Severity, message: &str) -> String {
     let message = plain(message);
     let line = line(&message);
     let end = (0..=line.len().min(MAX_LINE_LEN))
-        .rev()
-        .find(|&end| line.is_char_boundary(end));
-    let line = line.get(..end.unwrap_or(0)).unwrap_or_default();
+        .rfind(|&end| line.is_char_boundary(end))
+        .unwrap_or(0);
+    let line = line.get(..end).unwrap_or_default();
     let priority = FACILITY * 8 + severity as u8;
     format!("<{priority}>boltfs[{pid}]: {line}")
 }

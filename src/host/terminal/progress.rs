@@ -74,14 +74,14 @@ impl Progress {
     /// Runs `work`, with its progress reported to `listener`.
     pub fn during<T>(&self, listener: Listener, work: impl FnOnce() -> T) -> T {
         /// Removes the listener on drop, even if the work panics.
-        struct Listening<'a>(&'a Progress);
+        struct Listening<'a>(&'a Mutex<Option<Listener>>);
         impl Drop for Listening<'_> {
             fn drop(&mut self) {
-                *self.0.0.lock() = None;
+                *self.0.lock() = None;
             }
         }
         *self.0.lock() = Some(listener);
-        let _listening = Listening(self);
+        let _listening = Listening(&self.0);
         work()
     }
 
@@ -112,7 +112,8 @@ impl Progress {
 
     /// Returns a callback to call once for each of `all` completed items.
     pub fn each(&self, phase: Phase, all: u64) -> impl Fn() + '_ {
-        let (done, report) = (Cell::new(0), RefCell::new(self.of(phase)));
+        let done = Cell::new(0);
+        let report = RefCell::new(self.of(phase));
         move || {
             done.set(done.get() + 1);
             if done.get() % 1024 == 0 {
@@ -237,7 +238,7 @@ mod tests {
         drop(line);
         assert_eq!(out, b"\r\x1b[Kchecking a[2Jb: 42 %\r\x1b[K");
 
-        // A message makes room for itself.
+        // A message erases the line first.
         let mut out = Vec::new();
         let mut line = ProgressLine::on(path, &mut out, Some(Instant::now()), &SHOWN);
         line.show(Phase::Checking, 42);
