@@ -77,11 +77,10 @@ fn entries(command: &Command) -> Vec<Entry> {
     let inside: Vec<_> = inside
         .map(|(word, about)| (format!("{name} {word}"), about))
         .collect();
-    match inside.is_empty() {
-        true => {
-            let about = command.get_about().map(ToString::to_string);
-            vec![(name.to_owned(), about.unwrap_or_default())]
-        }
-        false => inside,
+    if inside.is_empty() {
+        let about = command.get_about().map(ToString::to_string);
+        vec![(name.to_owned(), about.unwrap_or_default())]
+    } else {
+        inside
     }
 }

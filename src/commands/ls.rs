@@ -172,9 +172,10 @@ impl List<'_> {
             }
             (false, true) if entry.is_bucket() => writeln!(self.out, "{:>12}  {shown}", "-"),
             (false, true) => {
-                let length = match self.request.human_readable {
-                    true => size(entry.attr.size),
-                    false => entry.attr.size.to_string(),
+                let length = if self.request.human_readable {
+                    size(entry.attr.size)
+                } else {
+                    entry.attr.size.to_string()
                 };
                 writeln!(self.out, "{length:>12}  {shown}")
             }

@@ -150,9 +150,10 @@ impl NameArgs {
     pub fn run(self) -> Result<u8> {
         let names = inputs(&self.keys)?.into_iter().map(|typed| {
             let key = self.form.form().parse(&typed)?;
-            match key.is_empty() {
-                true => Err(Failure::new("a key has at least one byte", "Give a key.")),
-                false => Ok(self.style.style().encode(&key, Parent::Other)),
+            if key.is_empty() {
+                Err(Failure::new("a key has at least one byte", "Give a key."))
+            } else {
+                Ok(self.style.style().encode(&key, Parent::Other))
             }
         });
         print_lines(&names.collect::<Result<Vec<_>>>()?)?;

@@ -95,9 +95,10 @@ impl StatsArgs {
             names,
             stats: &stats,
         };
-        let text = match self.json {
-            true => format!("{:#}\n", report.json()),
-            false => report.text(),
+        let text = if self.json {
+            format!("{:#}\n", report.json())
+        } else {
+            report.text()
         };
         print(&text)?;
         Ok(match stats.damaged {
@@ -205,9 +206,10 @@ impl StatsReport<'_> {
     /// Returns the length that the file would have after compaction, in bytes.
     fn compacted(&self) -> Option<u64> {
         let len = self.stats.compacted(self.snapshot.page_size())?;
-        let trailer = match snapshot_hash::is_snapshot(self.snapshot) {
-            true => snapshot_hash::LEN as u64,
-            false => 0,
+        let trailer = if snapshot_hash::is_snapshot(self.snapshot) {
+            snapshot_hash::LEN as u64
+        } else {
+            0
         };
         Some(len + trailer).filter(|_| self.is_whole_file())
     }
@@ -235,9 +237,10 @@ impl StatsReport<'_> {
                 "(outside nested buckets)".to_owned(),
             ));
         }
-        let all = match self.is_whole_file() {
-            true => "(all)".to_owned(),
-            false => format!("(all of {})", self.name(&[])),
+        let all = if self.is_whole_file() {
+            "(all)".to_owned()
+        } else {
+            format!("(all of {})", self.name(&[]))
         };
         table.push((self.cells(&self.stats.total, false), all));
         let mut text = right_aligned(&table);
@@ -265,9 +268,10 @@ impl StatsReport<'_> {
     fn cells(&self, totals: &Totals, is_inline: bool) -> [String; 6] {
         let allocated = u128::from(totals.pages()) * self.snapshot.page_size() as u128;
         let fill = (u128::from(totals.used) * 100).checked_div(allocated);
-        let pages = match is_inline {
-            true => "inline".to_owned(),
-            false => totals.pages().to_string(),
+        let pages = if is_inline {
+            "inline".to_owned()
+        } else {
+            totals.pages().to_string()
         };
         [
             totals.keys.to_string(),

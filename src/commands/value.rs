@@ -56,9 +56,10 @@ impl ValueArgs {
             Some(number) => self.bits_of(number)?,
             None => self.float.unwrap_or_default().to_bits(),
         };
-        let order = match self.little_endian {
-            true => ByteOrder::LittleEndian,
-            false => ByteOrder::BigEndian,
+        let order = if self.little_endian {
+            ByteOrder::LittleEndian
+        } else {
+            ByteOrder::BigEndian
         };
         let mut out = io::stdout().lock();
         if out.is_terminal() {

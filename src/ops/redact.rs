@@ -225,9 +225,10 @@ impl Redaction<'_> {
     fn content<'a>(&'a self, bucket: Bucket<'a>, place: Place<'a>) -> Edits<'a> {
         Box::new(bucket.iter().map(move |element| {
             let element = element?;
-            let edit = match element.is_bucket() {
-                true => self.bucket(bucket, &element, &place)?,
-                false => Edit::Put(self.value(&element, &place)),
+            let edit = if element.is_bucket() {
+                self.bucket(bucket, &element, &place)?
+            } else {
+                Edit::Put(self.value(&element, &place))
             };
             Ok((Cow::Borrowed(element.key), edit))
         }))
@@ -265,9 +266,10 @@ impl Redaction<'_> {
                     self.found[index].set(true);
                     is_named = true;
                 }
-                match is_named {
-                    true => Some(redact::all(element.value)),
-                    false => self.stray(element),
+                if is_named {
+                    Some(redact::all(element.value))
+                } else {
+                    self.stray(element)
                 }
             }
         };

@@ -62,10 +62,7 @@ impl DecodeArgs {
                 "See the keys: etcdctl get --prefix / --keys-only",
             ));
         }
-        let form = match self.json {
-            true => Form::Json,
-            false => Form::Yaml,
-        };
+        let form = if self.json { Form::Json } else { Form::Yaml };
         let (many, mut out, mut status) = (pairs.len() > 1, io::stdout().lock(), 0);
         for pair in &pairs {
             match shown(&keys, pair, form) {

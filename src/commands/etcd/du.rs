@@ -64,9 +64,10 @@ impl DuArgs {
                 format!("See what there is: {}", self.file.command("etcd du")),
             ));
         }
-        let mut text = match self.json {
-            true => format!("{:#}\n", usage_json(&found)),
-            false => usage_text(&found),
+        let mut text = if self.json {
+            format!("{:#}\n", usage_json(&found))
+        } else {
+            usage_text(&found)
         };
         if !self.json && found.total.old > 0 {
             let saved = size(found.total.old_bytes);

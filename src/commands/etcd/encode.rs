@@ -98,9 +98,10 @@ impl EncodeArgs {
 /// Reads a manifest file; `-` is standard input. `next` is the advice if that fails.
 pub(super) fn read_manifest(path: &Path, next: &str) -> Result<Vec<u8>> {
     let mut content = Vec::new();
-    let read = match path == Path::new("-") {
-        true => io::stdin().lock().read_to_end(&mut content).map(drop),
-        false => fs::read(path).map(|read| content = read),
+    let read = if path == Path::new("-") {
+        io::stdin().lock().read_to_end(&mut content).map(drop)
+    } else {
+        fs::read(path).map(|read| content = read)
     };
     read.map_err(|e| Failure::new(format!("cannot read {}: {e}", path.maybe_quote()), next))?;
     Ok(content)

@@ -251,9 +251,10 @@ impl<W: Write> Listing<'_, W> {
             return writeln!(self.out, "{}", change.as_json(self.args.patch));
         }
         writeln!(self.out, "{}", change.as_line())?;
-        match self.args.patch {
-            true => change.print_patch(&mut self.out, before(), self.keys),
-            false => Ok(()),
+        if self.args.patch {
+            change.print_patch(&mut self.out, before(), self.keys)
+        } else {
+            Ok(())
         }
     }
 

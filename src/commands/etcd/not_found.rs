@@ -48,12 +48,13 @@ impl Past {
     /// Appends to `what` the revision of the deletion, and how to get the previous values.
     /// `pronoun` is `it` or `they`.
     fn describe(&self, deleted: &Deleted, what: &str, pronoun: &str) -> String {
-        let when = match deleted.is_guess {
-            true => format!(
+        let when = if deleted.is_guess {
+            format!(
                 "near revision {}, as far as the WAL shows",
                 deleted.revision
-            ),
-            false => format!("at revision {}", deleted.revision),
+            )
+        } else {
+            format!("at revision {}", deleted.revision)
         };
         match deleted.before {
             Some(before) => {

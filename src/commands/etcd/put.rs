@@ -91,8 +91,9 @@ impl PutArgs {
 /// Accepts the name of a namespace. In `boltfs put`, -n is a dry run, so a file name may follow it.
 fn namespace(name: &str) -> std::result::Result<String, &'static str> {
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    match name.chars().all(is_allowed) && !name.starts_with('-') {
-        true => Ok(name.to_owned()),
-        false => Err("this is not the name of a namespace; for a dry run, use --dry-run"),
+    if name.chars().all(is_allowed) && !name.starts_with('-') {
+        Ok(name.to_owned())
+    } else {
+        Err("this is not the name of a namespace; for a dry run, use --dry-run")
     }
 }

@@ -137,9 +137,10 @@ fn status_text(cluster: &Cluster, index: &Index) -> String {
         cluster.cluster_version.as_ref(),
     );
     fact(&mut text, "leases", Some(cluster.leases));
-    let auth = match cluster.auth {
-        true => "on: clients must authenticate",
-        false => "off",
+    let auth = if cluster.auth {
+        "on: clients must authenticate"
+    } else {
+        "off"
     };
     fact(&mut text, "auth", Some(auth));
     for member in &cluster.members {
@@ -214,9 +215,10 @@ fn entries(count: u64) -> String {
 fn only_in_wal(count: u64, wal: &WalSummary) -> String {
     let (from, to) = (wal.revision_in_database, wal.revision_after_replay);
     let counts = format!("{}, {}", entries(count), plural::count(wal.writes, "write"));
-    match from == to {
-        true => counts,
-        false => format!("{counts}: the database ends at revision {from}, not {to}"),
+    if from == to {
+        counts
+    } else {
+        format!("{counts}: the database ends at revision {from}, not {to}")
     }
 }
 

@@ -43,9 +43,10 @@ pub fn run_diff(given: &Path, values: Option<Values>, stat: bool) -> Result<u8> 
     let mut printer = Printer::new(view.form_in_buckets(), stat);
     let received = client.changes(&mut |value, sides| {
         let change = shown_change::from_json(value).ok_or(io::ErrorKind::InvalidData)?;
-        match printer.show(&change, sides) {
-            true => Ok(()),
-            false => Err(io::ErrorKind::Interrupted.into()),
+        if printer.show(&change, sides) {
+            Ok(())
+        } else {
+            Err(io::ErrorKind::Interrupted.into())
         }
     });
     if !printer.has_failed() {

@@ -33,9 +33,10 @@ const MIN_FREE_SPACE: u64 = 128 << 10;
 /// Returns the free bytes on the disk that the mount at `point` commits to.
 fn free_space(point: &Path) -> Option<u64> {
     let s = rustix::fs::statvfs(point).ok()?;
-    let blocks = match rustix::process::geteuid().is_root() {
-        true => s.f_bfree,
-        false => s.f_bavail,
+    let blocks = if rustix::process::geteuid().is_root() {
+        s.f_bfree
+    } else {
+        s.f_bavail
     };
     Some(blocks.saturating_mul(s.f_frsize))
 }

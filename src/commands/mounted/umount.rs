@@ -215,9 +215,10 @@ fn busy(mount: &Mount, seen: &[String]) -> Failure {
     // Unmounting must start with the last one, which has no mounts inside it.
     if let Some(inner) = all.iter().rev().find(is_inside) {
         let [point, inside] = [mount, inner].map(|mount| mount.point.maybe_quote());
-        let next = match inner.is_ours() {
-            true => format!("boltfs umount {inside}"),
-            false => unmount_command(&inner.point),
+        let next = if inner.is_ours() {
+            format!("boltfs umount {inside}")
+        } else {
+            unmount_command(&inner.point)
         };
         return Failure::new(
             format!("{point} stays mounted, because {inside} is mounted inside it"),

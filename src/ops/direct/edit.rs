@@ -119,9 +119,10 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
 pub fn remove(store: &Store, paths: &[OsString], recursive: bool, missing: bool) -> Result<()> {
     let mut found: Vec<PathEntry> = Vec::new();
     for path in paths {
-        found.extend(match missing {
-            true => matches(store, path)?,
-            false => find(store, path)?,
+        found.extend(if missing {
+            matches(store, path)?
+        } else {
+            find(store, path)?
         });
     }
     for entry in found {

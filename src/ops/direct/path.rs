@@ -176,9 +176,10 @@ pub fn find_each(
         has_match = true;
         each(entry)
     })?;
-    match has_match {
-        true => Ok(()),
-        false => Err(missing(store, given)),
+    if has_match {
+        Ok(())
+    } else {
+        Err(missing(store, given))
     }
 }
 

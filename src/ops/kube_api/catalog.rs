@@ -167,10 +167,7 @@ impl Entry {
             }
         }
         // Objects of another group, such as `extensions`, are still listed as they are stored.
-        match offered.is_empty() {
-            true => served,
-            false => offered,
-        }
+        if offered.is_empty() { served } else { offered }
     }
 }
 

@@ -220,12 +220,13 @@ impl Api {
             let scope = target
                 .namespace
                 .map_or(String::new(), |it| format!(" -n {it}"));
-            let command = match group == target.group && entry.versions.contains_key(version) {
-                true => format!(
+            let command = if group == target.group && entry.versions.contains_key(version) {
+                format!(
                     "kubectl get {}.{version}.{group} {name}{scope}",
                     target.plural
-                ),
-                false => format!("boltfs etcd get DB {}", visible::key(key.as_bytes())),
+                )
+            } else {
+                format!("boltfs etcd get DB {}", visible::key(key.as_bytes()))
             };
             let message = format!(
                 "{name:?} is stored as {api_version}, and boltfs cannot convert it to {}. Read it \

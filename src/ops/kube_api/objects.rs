@@ -129,9 +129,10 @@ impl Objects {
 
     /// Fails if the file has lost bytes since it was opened: the memory map shows zeros there.
     pub(super) fn verify_intact(&self) -> Result<(), Status> {
-        match self.snapshot.map().has_lost_since(0) {
-            true => Err(lost()),
-            false => Ok(()),
+        if self.snapshot.map().has_lost_since(0) {
+            Err(lost())
+        } else {
+            Ok(())
         }
     }
 

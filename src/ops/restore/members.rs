@@ -139,9 +139,10 @@ pub fn refuse_earlier_ids(cluster: &NewCluster, earlier: Vec<&u64>) -> Result<()
 
 fn no_name<'a>(path: &Path, names: impl Iterator<Item = &'a str>) -> Failure {
     let names: Vec<_> = names.collect();
-    let what = match names.is_empty() {
-        true => format!("{} has no member that ever started", path.maybe_quote()),
-        false => format!("the cluster has several members: {}", names.join(", ")),
+    let what = if names.is_empty() {
+        format!("{} has no member that ever started", path.maybe_quote())
+    } else {
+        format!("the cluster has several members: {}", names.join(", "))
     };
     Failure::new(what, "Say whose directory this is: --name NAME")
 }

@@ -103,9 +103,10 @@ pub fn locate(given: &Path, wal_dir: Option<&Path>) -> Result<DataDir> {
 /// Describes the data directory at `path`, or the one whose `member` that is.
 pub fn data_dir_at(path: &Path) -> DataDir {
     let is_member = !path.join("member").exists() && path.join("snap").is_dir();
-    match is_member {
-        true => DataDir::of_member(path),
-        false => DataDir::of_member(&path.join("member")),
+    if is_member {
+        DataDir::of_member(path)
+    } else {
+        DataDir::of_member(&path.join("member"))
     }
 }
 

@@ -338,9 +338,10 @@ impl Restore {
     }
 
     pub(super) fn refuse_v2_keys(&self, directory: &DataDir, count: u64) -> Result<()> {
-        match count == 0 || self.force {
-            true => Ok(()),
-            false => Err(notices::refuse_to_drop_v2_keys(directory.member(), count)),
+        if count == 0 || self.force {
+            Ok(())
+        } else {
+            Err(notices::refuse_to_drop_v2_keys(directory.member(), count))
         }
     }
 

@@ -57,9 +57,10 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     let exported = complete(exported, &store, writes, request.wait)?;
     let staged = exported.stage()?;
     let is_whole = exported.origin.buckets.is_empty() && exported.origin.is_current(&store);
-    let database = match is_whole {
-        true => Compared::default(),
-        false => compare(&exported, &store, request.merge)?,
+    let database = if is_whole {
+        Compared::default()
+    } else {
+        compare(&exported, &store, request.merge)?
     };
     // An apply that was killed after its commit has left nothing to do.
     if !database.has_all {
@@ -147,9 +148,10 @@ fn compare(exported: &Worktree, store: &Store, merge: bool) -> Result<Compared> 
             ),
         ));
     }
-    match conflicts.is_empty() {
-        true => Ok(found),
-        false => Err(conflict(store, &exported.directory, &conflicts)),
+    if conflicts.is_empty() {
+        Ok(found)
+    } else {
+        Err(conflict(store, &exported.directory, &conflicts))
     }
 }
 

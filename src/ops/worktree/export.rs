@@ -305,9 +305,10 @@ impl Export<'_> {
     }
 
     fn key(&mut self, entry: &PathEntry, directory: &File, path: &Path) -> Result<()> {
-        let mode = match self.how.source.view.read_only {
-            true => 0o400,
-            false => entry.attr.attrs.mode & 0o777 | 0o600,
+        let mode = if self.how.source.view.read_only {
+            0o400
+        } else {
+            entry.attr.attrs.mode & 0o777 | 0o600
         };
         let name = OsStr::from_bytes(&entry.name);
         let failed = |e: io::Error| cannot(&path.join(name), &e);

@@ -77,9 +77,10 @@ impl Worktree {
             force: true,
             ..origin.source(wait)
         };
-        let destination = match to_commit {
-            true => Destination::Database { backup: None },
-            false => Destination::DryRun,
+        let destination = if to_commit {
+            Destination::Database { backup: None }
+        } else {
+            Destination::DryRun
         };
         let wanted = || Origin::read(&metadata_dir).ok()?.base;
         let base = source.open_state_to_edit(&destination, &wanted)?;

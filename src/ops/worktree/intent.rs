@@ -40,9 +40,10 @@ impl<'a> CommitIntent<'a> {
         let (mut origin, metadata_dir) = (exported.origin.clone(), &exported.metadata_dir);
         let before = exported.base.vfs().snapshot().meta().txid;
         if origin.base != Some(before) {
-            origin = match origin.is_current(store) {
-                true => origin.at(store),
-                false => origin.with_unknown_state(),
+            origin = if origin.is_current(store) {
+                origin.at(store)
+            } else {
+                origin.with_unknown_state()
             };
             origin = origin.with_base(Some(before));
             origin.write(metadata_dir)?;
@@ -89,9 +90,10 @@ impl<'a> CommitIntent<'a> {
         // The base copy of a partial export cannot be rebuilt: the database does not record which
         // buckets were moved into the export or are new in it.
         let can_renew = !has_more && origin.buckets.is_empty();
-        let next = match can_renew && origin.behind().at(store).write(metadata_dir).is_ok() {
-            true => "Make room on its disk before the next boltfs apply",
-            false => "Export it again before you change more",
+        let next = if can_renew && origin.behind().at(store).write(metadata_dir).is_ok() {
+            "Make room on its disk before the next boltfs apply"
+        } else {
+            "Export it again before you change more"
         };
         say(&format!(
             "the changes are committed, but that could not be recorded in {}. {next}: {}",

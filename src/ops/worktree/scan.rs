@@ -330,9 +330,10 @@ impl<'a> Scanner<'a> {
         let mut names = names_in(directory, is_top_level, self.stamps)?;
         let holds_buckets = is_top_level && !self.vfs.options().view.keys_only;
         names.all.retain(|(name, there)| {
-            let is_kept = match there.is_directory {
-                true => is_vcs_dir(directory, name),
-                false => holds_buckets && is_ignored(name),
+            let is_kept = if there.is_directory {
+                is_vcs_dir(directory, name)
+            } else {
+                holds_buckets && is_ignored(name)
             };
             if !is_kept {
                 return true;
@@ -419,9 +420,10 @@ fn names_in(directory: &Path, is_top_level: bool, stamps: &StatCache) -> Result<
             is_known: false,
             is_directory,
             is_untouched: is_file && stamps.has(&metadata),
-            identity: match is_directory {
-                true => identity(&metadata),
-                false => Identity::default(),
+            identity: if is_directory {
+                identity(&metadata)
+            } else {
+                Identity::default()
             },
         };
         all.push((name.into_encoded_bytes(), there));

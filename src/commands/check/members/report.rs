@@ -172,9 +172,10 @@ impl MembersReport<'_> {
             .filter(is_level)
             .map(|n| self.shown(n))
             .collect();
-        let level = match level.is_empty() {
-            true => String::new(),
-            false => format!(", level with {}", level.join(", ")),
+        let level = if level.is_empty() {
+            String::new()
+        } else {
+            format!(", level with {}", level.join(", "))
         };
         format!("Continue with {shown}: it is furthest ahead by last term and index{level}.")
     }

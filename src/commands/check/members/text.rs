@@ -76,15 +76,16 @@ fn table(report: &MembersReport<'_>) -> Vec<String> {
 pub(super) fn wal_line(report: &MembersReport<'_>, found: &WalDivergence) -> String {
     let [ahead, behind] = found.members.map(|number| report.shown(number));
     let (index, [newer, older]) = (found.index, found.terms);
-    match found.is_split {
-        true => format!(
+    if found.is_split {
+        format!(
             "{ahead} and {behind} have diverged: their WALs have different entries at index \
              {index} (terms {newer} and {older}), which raft cannot reconcile."
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "{behind} has uncommitted entries of term {older} from index {index} on, where {ahead} \
              has term {newer}. No client had an answer to them, and raft discards them."
-        ),
+        )
     }
 }
 

@@ -77,9 +77,10 @@ fn shell(get: &GetArgs) -> String {
 
 /// Quotes a path for a shell, so that it is not taken for an option either.
 fn quoted(path: &Path) -> String {
-    match path.as_os_str().as_bytes().starts_with(b"-") {
-        true => Path::new(".").join(path).maybe_quote().to_string(),
-        false => path.maybe_quote().to_string(),
+    if path.as_os_str().as_bytes().starts_with(b"-") {
+        Path::new(".").join(path).maybe_quote().to_string()
+    } else {
+        path.maybe_quote().to_string()
     }
 }
 
@@ -101,13 +102,15 @@ fn objects(get: &GetArgs, words: &[OsString], snapshot: &Snapshot, index: &Index
     let mut namespaces = BTreeSet::new();
     let (mut kinds, mut names) = (Vec::new(), Vec::new());
     for word in joined(snapshot, index, words) {
-        let word = match word.as_bytes().starts_with(b"/") {
-            true => from_key(word.as_bytes(), &roots, snapshot, index, &mut namespaces),
-            false => word.into_owned(),
+        let word = if word.as_bytes().starts_with(b"/") {
+            from_key(word.as_bytes(), &roots, snapshot, index, &mut namespaces)
+        } else {
+            word.into_owned()
         };
-        match word.as_bytes().contains(&b'/') {
-            true => names.push(word),
-            false => kinds.push(word),
+        if word.as_bytes().contains(&b'/') {
+            names.push(word)
+        } else {
+            kinds.push(word)
         }
     }
     if namespaces.is_empty() {

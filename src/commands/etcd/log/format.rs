@@ -31,9 +31,10 @@ pub struct Change<'a> {
 
 impl Change<'_> {
     fn verb(&self) -> &'static str {
-        match self.record.is_tombstone {
-            true => "delete",
-            false => "put",
+        if self.record.is_tombstone {
+            "delete"
+        } else {
+            "put"
         }
     }
 
@@ -49,9 +50,10 @@ impl Change<'_> {
         if !self.range_end.is_empty() {
             text.push_str(&format!(" up to {}", visible::key(self.range_end)));
         }
-        let (after, doubt) = match self.author.is_exact {
-            true => ("", ""),
-            false => ("after ", "?"),
+        let (after, doubt) = if self.author.is_exact {
+            ("", "")
+        } else {
+            ("after ", "?")
         };
         if let Some(time) = self.author.time {
             text.push_str(&format!("  {after}{time}"));
