@@ -129,11 +129,14 @@ pub fn suggestion(word: &str, arguments: &[OsString]) -> Option<String> {
     let has_word = |guess: &&Guess| guess.words.split(' ').any(|known| known == word);
     let mut forms = GUESSES.iter().filter(has_word);
     let filled = |guess: &Guess| Some(format!("To {}: {}", guess.purpose, fill(guess, arguments)?));
-    forms.clone().find_map(filled).or_else(|| {
-        let only_help = || Some(ONLY_HELP.iter().find(|(known, _)| *known == word)?.1);
-        let command = forms.next().map(|guess| guess.command).or_else(only_help)?;
-        Some(see_help(command))
-    })
+    if let Some(suggestion) = forms.clone().find_map(filled) {
+        return Some(suggestion);
+    }
+    if let Some(guess) = forms.next() {
+        return Some(see_help(guess.command));
+    }
+    let (_, command) = ONLY_HELP.iter().find(|(known, _)| *known == word)?;
+    Some(see_help(command))
 }
 
 /// Returns a sentence that suggests the help of `command`, or the main help if that is empty.

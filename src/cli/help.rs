@@ -26,7 +26,10 @@ Buckets are directories, keys are files, and JSON values are indented:
     boltfs umount mnt";
 
 /// The name of a command and its one-line description.
-type Entry = (String, String);
+struct Entry {
+    name: String,
+    about: String,
+}
 
 /// Returns the definition of the command line, including its help.
 pub fn definition() -> Command {
@@ -34,14 +37,14 @@ pub fn definition() -> Command {
     let groups = groups(&boltfs);
     let (mut words, mut lines) = (String::new(), String::new());
     for (group, entries) in &groups {
-        let all: Vec<_> = entries.iter().map(|(word, _)| &**word).collect();
+        let all: Vec<_> = entries.iter().map(|entry| &*entry.name).collect();
         let all = all.join(", ");
         // Print the shared first word only once: `etcd status|get|…`.
         let all = all.replace(&format!(", {group} "), "|");
         words.push_str(&format!("\n{group:8}{all}"));
         lines.push_str(&format!("\n\n{group}:"));
-        for (word, about) in entries {
-            lines.push_str(&format!("\n  {word:13}  {about}"));
+        for Entry { name, about } in entries {
+            lines.push_str(&format!("\n  {name:13}  {about}"));
         }
     }
     boltfs
@@ -54,13 +57,8 @@ fn groups(boltfs: &Command) -> Vec<(&'static str, Vec<Entry>)> {
     let mut all = boltfs.get_subcommands();
     let mut groups = Vec::new();
     for &(group, count) in commands::Command::GROUPS {
-        groups.push((
-            group,
-            all.by_ref()
-                .take(count)
-                .flat_map(entries)
-                .collect::<Vec<_>>(),
-        ));
+        let entries: Vec<_> = all.by_ref().take(count).flat_map(entries).collect();
+        groups.push((group, entries));
     }
     // Commands defined in `cli` itself (`generate`) join the last group.
     let others: Vec<_> = all.flat_map(entries).collect();
@@ -73,14 +71,19 @@ fn groups(boltfs: &Command) -> Vec<(&'static str, Vec<Entry>)> {
 /// Returns the entry for a command, or the entries for its subcommands.
 fn entries(command: &Command) -> Vec<Entry> {
     let name = command.get_name();
-    let inside = command.get_subcommands().flat_map(entries);
-    let inside: Vec<_> = inside
-        .map(|(word, about)| (format!("{name} {word}"), about))
-        .collect();
-    if inside.is_empty() {
+    if !command.has_subcommands() {
         let about = command.get_about().map(ToString::to_string);
-        vec![(name.to_owned(), about.unwrap_or_default())]
-    } else {
-        inside
+        return vec![Entry {
+            name: name.to_owned(),
+            about: about.unwrap_or_default(),
+        }];
     }
+    command
+        .get_subcommands()
+        .flat_map(entries)
+        .map(|entry| Entry {
+            name: format!("{name} {}", entry.name),
+            about: entry.about,
+        })
+        .collect()
 }

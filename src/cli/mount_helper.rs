@@ -84,7 +84,10 @@ fn parse(helper: Helper, args: impl IntoIterator<Item = OsString>) -> Result<Req
             };
             match (flag, helper) {
                 (b'o', Helper::Mount) => request.options.push(value()?),
-                (b't', _) => drop(value()?),
+                // The type is always ours, so the value is only skipped.
+                (b't', _) => {
+                    value()?;
+                }
                 (b'N', _) => return Err("-N (another namespace) is not supported".to_owned()),
                 (b'n', _) | (b'r', Helper::Umount) => continue,
                 (b'v', _) => request.verbose = true,

@@ -336,7 +336,8 @@ fn closest<'a>(word: &str, boltfs: &'a Command) -> Option<&'a Command> {
     };
     let commands = boltfs.get_subcommands();
     let ranked = commands.filter_map(|command| Some((rank(command.get_name())?, command)));
-    ranked.min_by_key(|ranked| ranked.0).map(|ranked| ranked.1)
+    let (_, command) = ranked.min_by_key(|&(rank, _)| rank)?;
+    Some(command)
 }
 
 /// Returns the Levenshtein distance between `a` and `b`.

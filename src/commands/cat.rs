@@ -135,23 +135,33 @@ impl Cat<'_> {
     /// Prints the values of `entries`, whose total size is `bytes`. Short values that need no
     /// message are read in one batch.
     fn values(&mut self, entries: &[PathEntry], bytes: u64) {
-        let inos: Vec<_> = entries.iter().map(|entry| entry.attr.ino).collect();
-        let is_plain = !self.is_terminal && !self.decoded && bytes <= PIECE as u64;
-        let mut values = Vec::with_capacity(if is_plain { bytes as usize } else { 0 });
-        let ends = is_plain.then(|| self.vfs.read_many(&inos, &mut values));
-        let is_plaintext = |ends: &Vec<usize>| {
-            let starts = [0].into_iter().chain(ends.iter().copied());
-            let mut each = starts.zip(ends).map(|(start, &end)| &values[start..end]);
-            each.all(|value| undecryptable(self.vfs, value).is_none())
-        };
-        if ends.flatten().filter(is_plaintext).is_none() {
+        let Some(values) = self.read_batch(entries, bytes) else {
             for entry in entries {
                 let printed = self.value(entry);
                 self.report(printed);
             }
-        } else if self.written.is_ok() {
+            return;
+        };
+        if self.written.is_ok() {
             self.written = self.out.write_all(&values);
         }
+    }
+
+    /// Returns the values of `entries`, joined; `None` if they must be printed one by one.
+    fn read_batch(&self, entries: &[PathEntry], bytes: u64) -> Option<Vec<u8>> {
+        if self.is_terminal || self.decoded || bytes > PIECE as u64 {
+            return None;
+        }
+        let inos: Vec<_> = entries.iter().map(|entry| entry.attr.ino).collect();
+        let mut values = Vec::with_capacity(bytes as usize);
+        let mut start = 0;
+        for end in self.vfs.read_many(&inos, &mut values)? {
+            if undecryptable(self.vfs, &values[start..end]).is_some() {
+                return None;
+            }
+            start = end;
+        }
+        Some(values)
     }
 
     /// Prints a message after the values that precede it.
@@ -234,7 +244,8 @@ fn note_on_key(vfs: &Vfs, entry: &PathEntry) -> Option<String> {
     let Ok(Decoded::Key(key)) = vfs.options().view.names.decode(&entry.name, Parent::Other) else {
         return None;
     };
-    let (line, text) = (key_line(&key)?, content(vfs, entry).ok()??);
+    let line = key_line(&key)?;
+    let text = content(vfs, entry).ok()??;
     let name = String::from_utf8_lossy(&entry.name);
     (!text.ends_with(line.as_bytes())).then(|| format!("{name}: {}", line.trim_end()))
 }

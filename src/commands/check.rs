@@ -94,10 +94,11 @@ impl CheckArgs {
             meta: self.meta,
             allow_truncated: true,
         };
-        if !matches!(
+        let is_one_database = matches!(
             kinds[..],
             [PathKind::DataDir | PathKind::Denied | PathKind::NoDirectory]
-        ) {
+        );
+        if !is_one_database {
             if path.is_dir() {
                 deleted::refuse(path)?;
             }

@@ -9,6 +9,7 @@ use os_display::Quotable;
 
 use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::commands::args::KeyFileArgs;
+use crate::commands::exit::{FAILURE, SUCCESS};
 use crate::datadir::key_files::read_keys;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
@@ -62,13 +63,13 @@ impl JournalArgs {
             })?;
         let mut printer = Printer {
             out: io::stdout().lock(),
-            words: OperationPrinter::new(Style::default()),
+            operations: OperationPrinter::new(Style::default()),
         };
         let status = match &self.save {
             Some(to) => self.save(&map, to)?,
             None => match printer.journal(&map) {
                 Ok(status) => status,
-                Err(e) => return printed(Err(e)).map(|()| 0),
+                Err(e) => return printed(Err(e)).map(|()| SUCCESS),
             },
         };
         let shown = path.maybe_quote();
@@ -131,13 +132,17 @@ impl JournalArgs {
 
 /// Names the journal of `path`, for a user who passed the database instead.
 fn journal_of(path: &Path) -> String {
-    let found = uncommitted::find(path).map(|found| found.journal);
-    let journal = found.clone().unwrap_or_else(|| journal::path_of(path));
-    let shown = journal.maybe_quote();
-    match (found.is_some(), is_database(path)) {
-        (true, _) => format!("Its journal is {shown}."),
-        (false, true) => format!("Its journal would be {shown}, and there is none."),
-        (false, false) => format!("The journal of a database DB is DB{}.", journal::SUFFIX),
+    if let Some(found) = uncommitted::find(path) {
+        return format!("Its journal is {}.", found.journal.maybe_quote());
+    }
+    if is_database(path) {
+        let journal = journal::path_of(path);
+        format!(
+            "Its journal would be {}, and there is none.",
+            journal.maybe_quote()
+        )
+    } else {
+        format!("The journal of a database DB is DB{}.", journal::SUFFIX)
     }
 }
 
@@ -148,7 +153,7 @@ fn is_database(path: &Path) -> bool {
 
 struct Printer<'a> {
     out: StdoutLock<'a>,
-    words: OperationPrinter,
+    operations: OperationPrinter,
 }
 
 impl Printer<'_> {
@@ -163,7 +168,7 @@ impl Printer<'_> {
                 "DAMAGED at its start: the transaction that these edits are based on is unknown"
             )?;
             self.after_damage(found)?;
-            return Ok(Some(1));
+            return Ok(Some(FAILURE));
         };
         let origin = reader.origin();
         let shown = if origin.raw {
@@ -192,12 +197,12 @@ impl Printer<'_> {
                 "DAMAGED at byte {at}: the {rest} bytes from there on are not recovered"
             )?;
             self.after_damage(reader.search_rest())?;
-            return Ok(Some(1));
+            return Ok(Some(FAILURE));
         }
         if rest > 0 {
             writeln!(self.out, "{rest} bytes at the end are not complete")?;
         }
-        Ok(Some(0))
+        Ok(Some(SUCCESS))
     }
 
     fn after_damage(&mut self, mut found: Search<'_>) -> io::Result<()> {
@@ -215,8 +220,9 @@ impl Printer<'_> {
     }
 
     fn op(&mut self, mark: &str, op: &Op<'_>) -> io::Result<()> {
+        /// Number of bytes that are shown of each write.
         const START: usize = 200;
-        if let Some(line) = self.words.describe(op) {
+        if let Some(line) = self.operations.describe(op) {
             writeln!(self.out, "{mark}{}", visible(&line))?;
         }
         if let Op::Write { data, .. } = op {

@@ -9,6 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{ArgAction, Args};
 use serde_json::{Value, json};
 
+use super::exit::{FAILURE, SUCCESS};
 use super::source_args::{SnapshotArgs, SourceArgs};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
@@ -89,23 +90,23 @@ impl LsArgs {
             colours: wants_colours(),
             written: Ok(()),
         };
-        let mut status = 0;
-        let mut note = |failure: Failure| {
+        let mut status = SUCCESS;
+        let mut report = |failure: Failure| {
             say(&failure);
-            status = 1;
+            status = FAILURE;
         };
         let mut found = Vec::new();
         for path in &self.paths {
             match find(&store, path) {
                 Ok(entries) => found.extend(entries),
-                Err(failure) => note(failure),
+                Err(failure) => report(failure),
             }
         }
         if self.paths.is_empty() {
             found.push(root(&store)?);
         }
         for entry in found {
-            list.all_of(&store, entry, &mut note);
+            list.all_of(&store, entry, &mut report);
         }
         let List {
             written, mut out, ..
@@ -126,7 +127,7 @@ struct List<'a> {
 
 impl List<'_> {
     /// Prints a key, or the contents of a bucket.
-    fn all_of(&mut self, store: &Store, entry: PathEntry, note: &mut dyn FnMut(Failure)) {
+    fn all_of(&mut self, store: &Store, entry: PathEntry, report: &mut dyn FnMut(Failure)) {
         if !entry.is_bucket() || self.request.directory {
             self.entry(&entry);
             return;
@@ -148,7 +149,7 @@ impl List<'_> {
                 inside.reverse();
             }
             if let Err(e) = listed {
-                note(refused(store, &bucket.shown(), &e));
+                report(refused(store, &bucket.shown(), &e));
             }
         }
     }
@@ -156,31 +157,35 @@ impl List<'_> {
     fn entry(&mut self, entry: &PathEntry) {
         let path = entry.shown();
         // Escape for a terminal only: another command needs the exact path.
-        let shown = match self.out.get_ref().is_terminal() {
+        let shown = if !self.out.get_ref().is_terminal() {
+            Cow::Borrowed(&*path)
+        } else if self.colours && entry.is_bucket() {
             // The colour that ls(1) gives directories.
-            true if self.colours && entry.is_bucket() => {
-                Cow::Owned(format!("\x1b[1;34m{}\x1b[m", line(&path)))
-            }
-            true => line(&path),
-            false => Cow::Borrowed(&*path),
+            Cow::Owned(format!("\x1b[1;34m{}\x1b[m", line(&path)))
+        } else {
+            line(&path)
         };
-        self.written = match (self.request.json, self.request.long) {
-            (true, _) => {
-                let object = as_json(self.vfs, entry)
-                    .unwrap_or_else(|e| json!({ "path": entry.path, "error": e.to_string() }));
-                writeln!(self.out, "{object}")
-            }
-            (false, true) if entry.is_bucket() => writeln!(self.out, "{:>12}  {shown}", "-"),
-            (false, true) => {
-                let length = if self.request.human_readable {
-                    size(entry.attr.size)
-                } else {
-                    entry.attr.size.to_string()
-                };
-                writeln!(self.out, "{length:>12}  {shown}")
-            }
-            (false, false) => writeln!(self.out, "{shown}"),
+        self.written = if self.request.json {
+            let object = as_json(self.vfs, entry)
+                .unwrap_or_else(|e| json!({ "path": entry.path, "error": e.to_string() }));
+            writeln!(self.out, "{object}")
+        } else if self.request.long {
+            let length = self.length(entry);
+            writeln!(self.out, "{length:>12}  {shown}")
+        } else {
+            writeln!(self.out, "{shown}")
         };
+    }
+
+    /// Returns the first column of `-l`.
+    fn length(&self, entry: &PathEntry) -> String {
+        if entry.is_bucket() {
+            "-".to_owned()
+        } else if self.request.human_readable {
+            size(entry.attr.size)
+        } else {
+            entry.attr.size.to_string()
+        }
     }
 }
 

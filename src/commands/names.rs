@@ -31,7 +31,7 @@ enum Form {
 impl Form {
     fn parse(self, typed: &[u8]) -> Result<Vec<u8>> {
         let text = String::from_utf8_lossy(typed);
-        let wrong = |what: &str, next: &str| {
+        let invalid = |what: &str, next: &str| {
             Failure::new(format!("{} is not {what}", line(&text)), next.to_owned())
         };
         match self {
@@ -39,12 +39,12 @@ impl Form {
             Form::Hex => {
                 let digits = text.strip_prefix("0x").unwrap_or(&text);
                 hex::decode(digits.to_ascii_lowercase())
-                    .ok_or_else(|| wrong("a key in hex", "Give pairs of digits, such as 0a1b."))
+                    .ok_or_else(|| invalid("a key in hex", "Give pairs of digits, such as 0a1b."))
             }
             Form::Number => {
                 let number: Result<u64, _> = text.parse();
                 let number =
-                    number.map_err(|_| wrong("a number", "Give an integer, such as 14."))?;
+                    number.map_err(|_| invalid("a number", "Give an integer, such as 14."))?;
                 Ok(number.to_be_bytes().to_vec())
             }
         }
@@ -83,10 +83,12 @@ pub struct FormArgs {
 
 impl FormArgs {
     fn form(&self) -> Form {
-        match (self.int, self.hex) {
-            (true, _) => Form::Number,
-            (_, true) => Form::Hex,
-            _ => Form::Bytes,
+        if self.int {
+            Form::Number
+        } else if self.hex {
+            Form::Hex
+        } else {
+            Form::Bytes
         }
     }
 }
@@ -151,10 +153,9 @@ impl NameArgs {
         let names = inputs(&self.keys)?.into_iter().map(|typed| {
             let key = self.form.form().parse(&typed)?;
             if key.is_empty() {
-                Err(Failure::new("a key has at least one byte", "Give a key."))
-            } else {
-                Ok(self.style.style().encode(&key, Parent::Other))
+                return Err(Failure::new("a key has at least one byte", "Give a key."));
             }
+            Ok(self.style.style().encode(&key, Parent::Other))
         });
         print_lines(&names.collect::<Result<Vec<_>>>()?)?;
         Ok(SUCCESS)

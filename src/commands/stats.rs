@@ -116,16 +116,19 @@ fn find<'a>(
 ) -> Result<(Vec<Vec<u8>>, Bucket<'a>)> {
     let shown = given.maybe_quote();
     let see = format!("See its buckets: boltfs stats {}", database.maybe_quote());
-    let no = |what: &str| Failure::new(format!("{} {what}", database.maybe_quote()), see.clone());
-    let damaged = |e| no(&format!("is damaged on the way to {shown}: {e}"));
+    let failure =
+        |what: &str| Failure::new(format!("{} {what}", database.maybe_quote()), see.clone());
+    let damaged = |e| failure(&format!("is damaged on the way to {shown}: {e}"));
     let (mut names, mut at) = (Vec::new(), snapshot.root());
     let given = given.as_os_str().as_encoded_bytes();
     for name in given.split(|&b| b == b'/').filter(|name| !name.is_empty()) {
-        let none = || no(&format!("has no bucket {shown}"));
-        let key = key_of(at, name, names.is_empty()).ok_or_else(none)?;
-        let element = at.get(&key).map_err(damaged)?.ok_or_else(none)?;
+        let missing = || failure(&format!("has no bucket {shown}"));
+        let key = key_of(at, name, Parent::root_if(names.is_empty())).ok_or_else(missing)?;
+        let element = at.get(&key).map_err(damaged)?.ok_or_else(missing)?;
         if !element.is_bucket() {
-            return Err(no(&format!("has a key {shown}, which is not a bucket")));
+            return Err(failure(&format!(
+                "has a key {shown}, which is not a bucket"
+            )));
         }
         at = at.sub_bucket(&element).map_err(damaged)?;
         names.push(key);
@@ -134,14 +137,13 @@ fn find<'a>(
 }
 
 /// Returns the key in `bucket` whose file name is `name`.
-fn key_of(bucket: Bucket<'_>, name: &[u8], at_root: bool) -> Option<Vec<u8>> {
-    match name::decode(name, Parent::root_if(at_root)).ok()? {
+fn key_of(bucket: Bucket<'_>, name: &[u8], parent: Parent) -> Option<Vec<u8>> {
+    match name::decode(name, parent).ok()? {
         Decoded::Key(key) => Some(key),
         Decoded::Hashed { prefix, .. } => {
             let elements = bucket.iter_from(&prefix).flatten();
             let mut elements = elements.take_while(|element| element.key.starts_with(&prefix));
-            let found = elements
-                .find(|element| name::encode(element.key, Parent::root_if(at_root)) == name);
+            let found = elements.find(|element| name::encode(element.key, parent) == name);
             found.map(|element| element.key.to_vec())
         }
     }
@@ -217,8 +219,8 @@ impl StatsReport<'_> {
     /// Returns the buckets, largest first: by pages, then by bytes.
     fn rows(&self) -> Vec<&Row<'_>> {
         let mut rows: Vec<_> = self.stats.rows.iter().collect();
-        let room = |totals: &Totals| (totals.pages(), totals.key_bytes + totals.value_bytes);
-        rows.sort_by_key(|row| std::cmp::Reverse(room(&row.totals)));
+        let weight = |totals: &Totals| (totals.pages(), totals.key_bytes + totals.value_bytes);
+        rows.sort_by_key(|row| std::cmp::Reverse(weight(&row.totals)));
         rows
     }
 
@@ -229,11 +231,17 @@ impl StatsReport<'_> {
         let mut table = vec![(head.map(str::to_owned), "bucket".to_owned())];
         for row in shown {
             let name = self.name(&[row.name]);
-            table.push((self.cells(&row.totals, row.is_inline), name));
+            let pages = if row.is_inline {
+                "inline".to_owned()
+            } else {
+                row.totals.pages().to_string()
+            };
+            table.push((self.cells(&row.totals, pages), name));
         }
-        if self.stats.own.keys > 0 && !rows.is_empty() {
+        let Stats { own, total, .. } = self.stats;
+        if own.keys > 0 && !rows.is_empty() {
             table.push((
-                self.cells(&self.stats.own, false),
+                self.cells(own, own.pages().to_string()),
                 "(outside nested buckets)".to_owned(),
             ));
         }
@@ -242,7 +250,7 @@ impl StatsReport<'_> {
         } else {
             format!("(all of {})", self.name(&[]))
         };
-        table.push((self.cells(&self.stats.total, false), all));
+        table.push((self.cells(total, total.pages().to_string()), all));
         let mut text = right_aligned(&table);
         if !others.is_empty() {
             let more = count(others.len() as u64, "smaller bucket");
@@ -265,14 +273,10 @@ impl StatsReport<'_> {
         text
     }
 
-    fn cells(&self, totals: &Totals, is_inline: bool) -> [String; 6] {
+    /// Returns the cells of a row of the table, with `pages` in the column of that name.
+    fn cells(&self, totals: &Totals, pages: String) -> [String; 6] {
         let allocated = u128::from(totals.pages()) * self.snapshot.page_size() as u128;
         let fill = (u128::from(totals.used) * 100).checked_div(allocated);
-        let pages = if is_inline {
-            "inline".to_owned()
-        } else {
-            totals.pages().to_string()
-        };
         [
             totals.keys.to_string(),
             size(totals.key_bytes),

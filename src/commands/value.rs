@@ -77,9 +77,9 @@ impl ValueArgs {
     fn bits_of(&self, number: i128) -> Result<u64> {
         let end = 1i128 << (8 * self.bytes);
         if !(-end / 2..end).contains(&number) {
-            let room = count(self.bytes.into(), "byte");
+            let length = count(self.bytes.into(), "byte");
             return Err(Failure::new(
-                format!("{number} does not fit into {room}"),
+                format!("{number} does not fit into {length}"),
                 format!("Give a number from {} to {}.", -end / 2, end - 1),
             ));
         }

@@ -9,7 +9,7 @@ fn of(line: &str) -> Meaning {
 }
 
 #[track_caller]
-fn told(line: &str) -> String {
+fn message_for(line: &str) -> String {
     match of(line) {
         Meaning::Mistake(text) => text,
         other => panic!("{line} means {other:?}"),
@@ -32,10 +32,11 @@ fn slips_are_counted() {
 }
 
 #[test]
-fn a_word_near_a_command_is_told() {
+fn a_word_near_a_command_gets_a_suggestion() {
     let meant = |line| {
-        let told = told(line);
-        told.rsplit_once(": ").unwrap().1.to_owned()
+        let message = message_for(line);
+        let (_, command) = message.rsplit_once(": ").unwrap();
+        command.to_owned()
     };
     assert_eq!(meant("unmount mnt"), "boltfs umount mnt");
     assert_eq!(meant("-v unmount mnt"), "boltfs umount -v mnt");
@@ -61,8 +62,8 @@ fn a_word_near_a_command_is_told() {
     ] {
         assert_eq!(of(fine), Meaning::Run(words(fine)), "{fine}");
     }
-    assert!(told("db mnt --").starts_with("no command after --"));
-    assert!(told("-r --").starts_with("no command after --"));
+    assert!(message_for("db mnt --").starts_with("no command after --"));
+    assert!(message_for("-r --").starts_with("no command after --"));
 }
 
 #[test]
@@ -83,8 +84,8 @@ fn a_word_that_means_one_thing_is_done() {
     };
     assert_eq!(args[..3], words("--dry-run Cargo.toml --"));
     assert_eq!(args.last().unwrap(), ".etcd/registry/a");
-    assert!(told("undo Cargo.toml").ends_with("boltfs repair --help"));
-    assert!(told("src").contains("the database before it is missing"));
+    assert!(message_for("undo Cargo.toml").ends_with("boltfs repair --help"));
+    assert!(message_for("src").contains("the database before it is missing"));
 }
 
 #[test]
@@ -100,15 +101,15 @@ fn options_may_stand_before_a_command() {
         assert_eq!(of(line), Meaning::Run(words(wanted)), "{line}");
     }
     assert_eq!(
-        told("-r check db"),
+        message_for("-r check db"),
         "`boltfs check` has no option -r, which is for a mount. See: boltfs check --help"
     );
 }
 
 #[test]
-fn a_path_that_goes_on_behind_the_database_is_told() {
+fn a_path_that_goes_on_behind_the_database_gets_a_suggestion() {
     assert_eq!(
-        told("cat --raw Cargo.toml/members/7"),
+        message_for("cat --raw Cargo.toml/members/7"),
         "Cargo.toml is a file; put a space before the path inside it. Try: boltfs cat --raw \
          Cargo.toml members/7"
     );
@@ -130,9 +131,9 @@ fn help_and_version_are_commands() {
 }
 
 #[test]
-fn a_mount_point_before_its_database_is_told() {
+fn a_mount_point_before_its_database_gets_a_suggestion() {
     assert_eq!(
-        told("-r src Cargo.toml"),
+        message_for("-r src Cargo.toml"),
         "src is a directory, and Cargo.toml is a file; the database comes first: boltfs -r \
          Cargo.toml src"
     );

@@ -141,8 +141,8 @@ impl Verdict {
             .map(|fault| format!("error: {}", fault.cause));
         lines.extend(fit(causes.collect(), SHOWN_FAULTS, "--json"));
         // One line is left for a warning of a lower module.
-        let room = MAX_LINES.saturating_sub(lines.len() + self.next_step.len() + 1);
-        lines.extend(plan.findings(room, "--json"));
+        let free_lines = MAX_LINES.saturating_sub(lines.len() + self.next_step.len() + 1);
+        lines.extend(plan.findings(free_lines, "--json"));
         lines.extend_from_slice(&self.next_step);
         lines.join("\n") + "\n"
     }

@@ -81,16 +81,14 @@ impl FileCheck {
         }
         let (findings, etcd) = (&self.found.report.findings, &self.etcd);
         let mut lines: Vec<String> = findings.iter().map(ToString::to_string).collect();
-        match findings.dropped() {
-            0 => {}
-            n => lines.push(format!("… and {n} more")),
+        if findings.dropped() > 0 {
+            lines.push(format!("… and {} more", findings.dropped()));
         }
         let hints = self.found.hints.iter();
         lines.extend(hints.map(|hint| format!("warning: {}: {}", hint.place, hint.text)));
         lines.extend(etcd.findings.iter().map(ToString::to_string));
-        match etcd.omitted() {
-            0 => {}
-            n => lines.push(format!("… and {n} more in etcd's records")),
+        if etcd.omitted() > 0 {
+            lines.push(format!("… and {} more in etcd's records", etcd.omitted()));
         }
         let shown = path.maybe_quote();
         lines.push(format!(
@@ -118,8 +116,8 @@ impl FileCheck {
         findings.retain(|(severity, _)| *severity != Severity::Note);
         findings.sort_by_key(|(severity, _)| *severity != Severity::Error);
         let findings = findings.into_iter().map(|(_, text)| text).collect();
-        let room = MAX_LINES.saturating_sub(self.advice.len() + 2).max(1);
-        let mut lines = fit(findings, room, "--json");
+        let free_lines = MAX_LINES.saturating_sub(self.advice.len() + 2).max(1);
+        let mut lines = fit(findings, free_lines, "--json");
         lines.push(format!("{}: {}.", path.maybe_quote(), self.verdict()));
         lines.extend_from_slice(&self.advice);
         lines.join("\n") + "\n"

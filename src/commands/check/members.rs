@@ -45,7 +45,9 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     // Each member is judged with all its requests; `Tail` decides about the last ones.
     let mut options = options.clone();
     options.wal.include_uncommitted = true;
-    let (mut members, mut verdicts, mut plans) = (Vec::new(), Vec::new(), Vec::new());
+    let mut members = Vec::new();
+    let mut verdicts = Vec::new();
+    let mut plans = Vec::new();
     for ((path, files), database) in paths.iter().zip(&files).zip(&databases) {
         let files = files.as_ref().map_err(Failure::clone);
         let examined = files.and_then(|files| examine(path, files, database, &options));
@@ -59,9 +61,13 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
         plans.push(examined.plan);
     }
     identity::verify(paths, &found, &members)?;
-    let checked = files.iter().zip(&verdicts).map(|(files, verdict)| {
-        (files.as_ref().ok()).filter(|_| !matches!(verdict, Verdict::Unchecked(_)))
-    });
+    let checked = files
+        .iter()
+        .zip(&verdicts)
+        .map(|(files, verdict)| match verdict {
+            Verdict::Unchecked(_) => None,
+            Verdict::Sound | Verdict::Damaged(_) => files.as_ref().ok(),
+        });
     let planner = Planner {
         paths,
         files: checked.collect(),
@@ -140,10 +146,12 @@ fn examine<'a>(
     let database = database.get_or_init(|| found.database.or_else(damaged).filter(is_etcd));
     let causes = Vec::from_iter(found.faults.iter().map(|fault| fault.cause.clone()));
     let is_complete = found.plan.as_ref().is_none_or(|plan| plan.is_complete());
-    let (health, verdict) = match (causes.is_empty(), is_complete) {
-        (true, _) => (Health::Intact, Verdict::Sound),
-        (false, true) => (Health::Repairable, Verdict::Damaged(causes)),
-        (false, false) => (Health::Lossy, Verdict::Damaged(causes)),
+    let (health, verdict) = if causes.is_empty() {
+        (Health::Intact, Verdict::Sound)
+    } else if is_complete {
+        (Health::Repairable, Verdict::Damaged(causes))
+    } else {
+        (Health::Lossy, Verdict::Damaged(causes))
     };
     Ok(Examined {
         state: MemberState::new(wal, database.as_ref(), health),

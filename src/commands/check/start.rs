@@ -54,12 +54,9 @@ impl Start {
             });
         }
         if let Some(failure) = self.failure() {
-            return Vec::from_iter(
-                on_records
-                    .filter(|_| has_bad_records)
-                    .into_iter()
-                    .chain(failure),
-            );
+            let mut advice = Vec::from_iter(on_records.filter(|_| has_bad_records));
+            advice.extend(failure);
+            return advice;
         }
         let shown = self.path.maybe_quote();
         let mut starts = on_records.unwrap_or(format!("etcd will start from {shown}."));
@@ -189,12 +186,15 @@ impl Start {
     fn cure(&self, alarm: &Alarm) -> String {
         const DISARM: &str = "etcdctl alarm disarm";
         let compact = self.wal.command("etcd compact", &self.path);
-        match (alarm.kind, self.outlook.peers.others.is_empty()) {
-            (AlarmKind::NoSpace, true) => format!("To free space and clear the alarm: {compact}"),
-            (AlarmKind::NoSpace, false) => format!(
+        let is_alone = self.outlook.peers.others.is_empty();
+        match alarm.kind {
+            AlarmKind::NoSpace if is_alone => {
+                format!("To free space and clear the alarm: {compact}")
+            }
+            AlarmKind::NoSpace => format!(
                 "Free space on each member, start them, and run {DISARM}. On this member: {compact}"
             ),
-            (AlarmKind::Corrupt, false) => format!(
+            AlarmKind::Corrupt if !is_alone => format!(
                 "Replace the member whose data differs (the alarm names {:x}), and run {DISARM}. \
                  To find that member: boltfs check DIR1 DIR2 …",
                 alarm.member

@@ -1,7 +1,7 @@
 //! `etcdctl get KEY | boltfs etcd decode`: decodes values from a running etcd.
 
 use std::fs::File;
-use std::io::{self, IsTerminal, Read};
+use std::io::{self, IsTerminal, Read, Write};
 use std::path::PathBuf;
 
 use base64::Engine as _;
@@ -11,6 +11,7 @@ use os_display::Quotable;
 use serde_json::Value;
 
 use crate::commands::args::KeyFileArgs;
+use crate::commands::exit::{FAILURE, SUCCESS};
 use crate::datadir::key_files::read_keys;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
@@ -20,7 +21,7 @@ use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::view::{text, visible};
 
 /// Maximum input size, in bytes.
-const LONGEST: u64 = 1 << 30;
+const MAX_INPUT: u64 = 1 << 30;
 
 /// Decode the output of `etcdctl get`, Kubernetes objects as YAML
 ///
@@ -63,32 +64,33 @@ impl DecodeArgs {
             ));
         }
         let form = if self.json { Form::Json } else { Form::Yaml };
-        let (many, mut out, mut status) = (pairs.len() > 1, io::stdout().lock(), 0);
+        let has_headings = pairs.len() > 1 && form == Form::Yaml;
+        let mut out = io::stdout().lock();
+        let mut status = SUCCESS;
         for pair in &pairs {
             match shown(&keys, pair, form) {
                 Ok(text) if out.is_terminal() && !text::is_text(&text) => {
                     let what = format!("{} is binary", pair.name());
                     say(&Failure::new(what, "Redirect the output, or add: | xxd"));
-                    status = 1;
+                    status = FAILURE;
                 }
                 Ok(mut text) => {
                     if out.is_terminal() {
                         let plain = String::from_utf8_lossy(&text);
                         text = visible::visible(&plain).as_bytes().to_vec();
                     }
-                    let head = format!("---\n# {}\n", visible::key(&pair.key));
-                    let head = if many && form == Form::Yaml {
-                        &*head
+                    let heading = if has_headings {
+                        format!("---\n# {}\n", visible::key(&pair.key))
                     } else {
-                        ""
+                        String::new()
                     };
-                    let written = io::Write::write_all(&mut out, head.as_bytes());
-                    printed(written.and_then(|()| io::Write::write_all(&mut out, &text)))?;
+                    let written = out.write_all(heading.as_bytes());
+                    printed(written.and_then(|()| out.write_all(&text)))?;
                 }
                 Err(e) => {
                     let what = format!("{} is {e}", pair.name());
                     say(&Failure::new(what, e.advice().unwrap_or_default()));
-                    status = 1;
+                    status = FAILURE;
                 }
             }
         }
@@ -116,14 +118,16 @@ impl Pair {
 fn read(request: &DecodeArgs) -> Result<Vec<u8>> {
     let mut input = Vec::new();
     let read = match &request.file {
-        Some(path) => File::open(path).and_then(|file| file.take(LONGEST).read_to_end(&mut input)),
+        Some(path) => {
+            File::open(path).and_then(|file| file.take(MAX_INPUT).read_to_end(&mut input))
+        }
         None if io::stdin().is_terminal() => {
             return Err(Failure::new(
                 "no input: standard input is a terminal",
                 "Type: etcdctl get KEY | boltfs etcd decode",
             ));
         }
-        None => io::stdin().lock().take(LONGEST).read_to_end(&mut input),
+        None => io::stdin().lock().take(MAX_INPUT).read_to_end(&mut input),
     };
     read.map_err(|e| {
         let from = request.file.as_ref();

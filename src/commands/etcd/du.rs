@@ -117,21 +117,21 @@ fn usage_text(found: &Usage) -> String {
     if !found.largest.is_empty() {
         text.push_str("\nLargest keys\n");
     }
-    for one in &found.largest {
+    for usage in &found.largest {
         text.push_str(&format!(
             "{:>10}  {}\n",
-            size(one.amount.live_bytes),
-            visible::key(&one.key)
+            size(usage.amount.live_bytes),
+            visible::key(&usage.key)
         ));
     }
     if !found.most_written.is_empty() {
         text.push_str("\nMost revisions\n");
     }
-    for one in &found.most_written {
-        let (records, bytes) = (one.amount.records(), size(one.amount.bytes()));
+    for usage in &found.most_written {
+        let (records, bytes) = (usage.amount.records(), size(usage.amount.bytes()));
         text.push_str(&format!(
             "{records:>10}  {} ({bytes})\n",
-            visible::key(&one.key)
+            visible::key(&usage.key)
         ));
     }
     text
@@ -172,7 +172,7 @@ fn table(mut rows: Vec<(Amount, String)>, total: Option<Amount>) -> String {
 }
 
 fn usage_json(found: &Usage) -> Value {
-    let with = |mut value: Value, amount: &Amount| {
+    let with_amount = |mut value: Value, amount: &Amount| {
         value["live"] = amount.live.into();
         value["live_bytes"] = amount.live_bytes.into();
         value["old"] = amount.old.into();
@@ -181,20 +181,20 @@ fn usage_json(found: &Usage) -> Value {
     };
     let groups = found.groups.iter().map(|group| {
         let names = json!({"directory": group.directory, "namespace": group.namespace});
-        with(names, &group.amount)
+        with_amount(names, &group.amount)
     });
-    let ones = |list: &[KeyUsage]| {
-        let list = list.iter().map(|one| {
-            let key = String::from_utf8_lossy(&one.key);
-            with(json!({"key": key, "version": one.version}), &one.amount)
+    let keys = |list: &[KeyUsage]| {
+        let list = list.iter().map(|usage| {
+            let key = String::from_utf8_lossy(&usage.key);
+            with_amount(json!({"key": key, "version": usage.version}), &usage.amount)
         });
         list.collect::<Vec<_>>()
     };
     json!({
-        "total": with(json!({}), &found.total),
+        "total": with_amount(json!({}), &found.total),
         "groups": groups.collect::<Vec<_>>(),
-        "largest": ones(&found.largest),
-        "most_written": ones(&found.most_written),
+        "largest": keys(&found.largest),
+        "most_written": keys(&found.most_written),
         "damaged": found.damaged,
     })
 }

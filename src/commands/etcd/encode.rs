@@ -8,19 +8,18 @@ use clap::Args;
 use os_display::Quotable;
 
 use crate::commands::args::KeyFileArgs;
+use crate::commands::exit::SUCCESS;
 use crate::datadir::key_files::read_keys;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
+use crate::k8s::display::{self, Saved};
 use crate::k8s::format::json;
 use crate::k8s::node::Node;
 use crate::k8s::placement::{self, Identity, KeyParts, Location};
 use crate::k8s::resources::{ROOTS, directory_of};
 use crate::k8s::server_defaults::{Finished, finish};
 use crate::k8s::validation_error::{FieldPath, ValidationError};
-use crate::k8s::{
-    display::{self, Saved},
-    object, requirements, scalar,
-};
+use crate::k8s::{object, requirements, scalar};
 use crate::view::visible::line;
 
 /// Encode YAML in etcd's storage format, for `etcdctl put`
@@ -62,7 +61,7 @@ impl EncodeArgs {
             return Err(Failure::new(what, next));
         }
         let keys = read_keys(&self.encryption.key_files)?;
-        let content = read_manifest(&self.file, "Check the path.")?;
+        let content = read_manifest(&self.file)?;
         let refused = |why: &dyn std::fmt::Display| {
             let next = "Nothing was printed. Correct it; `boltfs etcd decode` shows the format.";
             Failure::new(
@@ -79,7 +78,9 @@ impl EncodeArgs {
                 .ok_or_else(|| refused(&"it needs apiVersion, kind and metadata.name"))?,
         };
         let value = completed(&key, value, &object);
-        if let Some(why) = problem(&key, &value, is_given).filter(|_| !self.force) {
+        if !self.force
+            && let Some(why) = problem(&key, &value, is_given)
+        {
             return Err(Failure::new(
                 format!("{shown}: {}", line(&why)),
                 "Nothing was printed. --force encodes the object anyway.",
@@ -91,20 +92,25 @@ impl EncodeArgs {
         })?;
         let mut out = io::stdout().lock();
         printed(out.write_all(&encrypted).and_then(|()| out.flush()))?;
-        Ok(0)
+        Ok(SUCCESS)
     }
 }
 
-/// Reads a manifest file; `-` is standard input. `next` is the advice if that fails.
-pub(super) fn read_manifest(path: &Path, next: &str) -> Result<Vec<u8>> {
-    let mut content = Vec::new();
-    let read = if path == Path::new("-") {
-        io::stdin().lock().read_to_end(&mut content).map(drop)
+/// Reads a manifest file; `-` is standard input.
+pub(super) fn read_manifest(path: &Path) -> Result<Vec<u8>> {
+    let content = if path == Path::new("-") {
+        let mut content = Vec::new();
+        io::stdin()
+            .lock()
+            .read_to_end(&mut content)
+            .map(|_| content)
     } else {
-        fs::read(path).map(|read| content = read)
+        fs::read(path)
     };
-    read.map_err(|e| Failure::new(format!("cannot read {}: {e}", path.maybe_quote()), next))?;
-    Ok(content)
+    content.map_err(|e| {
+        let what = format!("cannot read {}: {e}", path.maybe_quote());
+        Failure::new(what, "Check the path.")
+    })
 }
 
 /// Encodes a YAML or JSON object as kube-apiserver would store it.

@@ -20,6 +20,7 @@ use crate::datadir::key_files::read_keys_for;
 use crate::etcd::cluster::manifests::{ManifestScope, Manifests};
 use crate::etcd::cluster::selector::ResourceSelector;
 use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::KeyValue;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::k8s::object_key::Roots;
@@ -67,33 +68,36 @@ impl GetArgs {
         report_unmatched(&self, &selection, &snapshot, &index);
         let is_text = matches!(output, Output::Yaml | Output::Json);
         let is_namespace = self.namespace.is_some() && !selection.has_kinds;
-        let is_printed = match self.apply || is_namespace && is_text {
-            _ if selection.positions.is_empty() && output != Output::Raw => false,
-            true => self.print_manifests(&selection, &snapshot, &index, output)?,
-            false => {
-                let keys = (&selection.positions[..], selection.is_one);
-                self.print(keys, &selection.roots, &snapshot, &index, output)?
+        let is_printed = if selection.positions.is_empty() && output != Output::Raw {
+            false
+        } else if self.apply || (is_namespace && is_text) {
+            self.print_manifests(&selection, &snapshot, &index, output)?
+        } else {
+            let found = read_all(&snapshot, &index, &selection.positions);
+            match &found[..] {
+                [kv] if selection.is_one && !output.is_listing() => {
+                    values::print_named(&index, kv, output)?;
+                    true
+                }
+                found => self.print(found, &selection.roots, &index, output)?,
             }
         };
         let is_all = is_printed && selection.is_complete() && index.damaged() == 0 && !is_unknown;
         Ok(u8::from(!is_all || is_inexact))
     }
 
-    /// Prints the keys at `positions` as they are stored. Returns false if the format can show none
-    /// of them.
+    /// Prints the keys `found` as they are stored. Returns false if the format can show none of
+    /// them, or if encrypted values were left out.
     fn print(
         &self,
-        (positions, is_one): (&[usize], bool),
+        found: &[KeyValue<'_>],
         roots: &Roots,
-        snapshot: &Snapshot,
         index: &Index,
         output: Output,
     ) -> Result<bool> {
-        let found = positions.iter().filter_map(|&at| index.read(snapshot, at));
-        let found: Vec<_> = found.collect();
         match output {
-            Output::Table => values::print_table(&found, roots, self.namespace.is_some()),
-            _ => values::print(index, &found, is_one, output),
+            Output::Table => values::print_table(found, roots, self.namespace.is_some()),
+            _ => values::print(index, found, output),
         }
     }
 
@@ -118,15 +122,10 @@ impl GetArgs {
         if found.is_empty() {
             say(&"there are no Kubernetes objects");
         }
-        let is_listing = matches!(output, Output::Keys | Output::Table);
+        let is_listing = output.is_listing();
         if is_listing {
-            self.print(
-                (&found.positions, false),
-                scope.roots,
-                snapshot,
-                index,
-                output,
-            )?;
+            let listed = read_all(snapshot, index, &found.positions);
+            self.print(&listed, scope.roots, index, output)?;
         } else {
             manifests::print(&found, snapshot, index, output.form())?;
         }
@@ -137,6 +136,18 @@ impl GetArgs {
         }
         Ok(is_whole && !found.positions.is_empty())
     }
+}
+
+/// Reads the keys at `positions` of the index. Unreadable records are skipped.
+fn read_all<'a>(
+    snapshot: &'a Snapshot,
+    index: &'a Index,
+    positions: &[usize],
+) -> Vec<KeyValue<'a>> {
+    positions
+        .iter()
+        .filter_map(|&position| index.read(snapshot, position))
+        .collect()
 }
 
 /// Explains each argument that selects nothing.
@@ -152,7 +163,7 @@ fn report_unmatched(get: &GetArgs, selection: &Selection, snapshot: &Snapshot, i
     }
     for key in &selection.missing {
         let of_kind = namespace.filter(|_| selection.has_kinds);
-        say(&missing((snapshot, &past), index, key, get.prefix, of_kind));
+        say(&missing(snapshot, &past, index, key, get.prefix, of_kind));
         let kind = key.split(|&byte| byte == b'/').next().unwrap_or_default();
         let is_meant_as_kind = (namespace.is_some() || get.all_namespaces) && !kind.is_empty();
         if is_meant_as_kind && ResourceSelector::read(snapshot, index, kind, None).is_none() {

@@ -108,22 +108,19 @@ impl LogArgs {
             .map_err(|e| Failure::new(e.to_string(), check.clone()))?;
         // Only a kind needs the live keys, for the CRDs among them.
         let may_be_kind = |key: &OsString| !key.as_encoded_bytes().starts_with(b"/");
-        let index = self
-            .keys
-            .iter()
-            .any(may_be_kind)
-            .then(|| index(&snapshot, None));
-        let index = index
-            .transpose()?
-            .map(|index| index.with_keys(&snapshot, &keys));
-        let names = index
-            .iter()
-            .flat_map(|index| joined(&snapshot, index, &self.keys));
-        let names: Vec<_> = names.collect();
+        let index = if self.keys.iter().any(may_be_kind) {
+            Some(index(&snapshot, None)?.with_keys(&snapshot, &keys))
+        } else {
+            None
+        };
+        let names = match &index {
+            Some(index) => joined(&snapshot, index, &self.keys),
+            None => Vec::new(),
+        };
         let namespace = self.namespace.as_deref();
         let mut listing = Listing {
             args: &self,
-            selection: Selection::new(&self.keys, &names, namespace, (&snapshot, index.as_ref())),
+            selection: Selection::new(&self.keys, &names, namespace, &snapshot, index.as_ref()),
             keys: &keys,
             out: BufWriter::new(io::stdout().lock()),
             listed: 0,
@@ -212,7 +209,8 @@ impl<W: Write> Listing<'_, W> {
             let is_selected = self.selection.has(record.kv.key);
             if self.is_full() {
                 break;
-            } else if !is_selected && self.args.since.is_none() {
+            }
+            if !is_selected && self.args.since.is_none() {
                 continue;
             }
             let author = changes.authorship(position);
@@ -252,10 +250,9 @@ impl<W: Write> Listing<'_, W> {
         }
         writeln!(self.out, "{}", change.as_line())?;
         if self.args.patch {
-            change.print_patch(&mut self.out, before(), self.keys)
-        } else {
-            Ok(())
+            change.print_patch(&mut self.out, before(), self.keys)?;
         }
+        Ok(())
     }
 
     /// Explains an empty listing, and warns of the changes that `--since` cannot date.

@@ -96,7 +96,8 @@ pub(super) fn below(key: &[u8], by_prefix: bool) -> Vec<u8> {
 
 /// Explains a missing key: when it or the keys below it were deleted, or which key may be meant.
 pub(super) fn missing(
-    (snapshot, past): (&Snapshot, &Past),
+    snapshot: &Snapshot,
+    past: &Past,
     index: &Index,
     key: &[u8],
     by_prefix: bool,
@@ -108,17 +109,19 @@ pub(super) fn missing(
     if let Some(asked) = asked.filter(|_| !by_prefix) {
         let place = namespace.map(|name| format!(" in namespace {}", line(name)));
         let shown = format!("{shown}{}", place.unwrap_or_default());
-        return match (
-            past.deleted(|other| asked.matches(other), index),
-            key.contains(&b'/'),
-        ) {
-            (Some(deleted), true) => past.describe(&deleted, &format!("{shown} was deleted"), "it"),
-            (Some(deleted), false) => {
+        let is_one_object = key.contains(&b'/');
+        return match past.deleted(|other| asked.matches(other), index) {
+            Some(deleted) if is_one_object => {
+                past.describe(&deleted, &format!("{shown} was deleted"), "it")
+            }
+            Some(deleted) => {
                 let what = format!("all {shown} were deleted, the last");
                 past.describe(&deleted, &what, "they")
             }
-            (None, true) => past.or_older(format!("there is no {shown} at revision {revision}")),
-            (None, false) => past.or_older(format!("there are no {shown} at revision {revision}")),
+            None => {
+                let verb = if is_one_object { "is" } else { "are" };
+                past.or_older(format!("there {verb} no {shown} at revision {revision}"))
+            }
         };
     }
     if let Some(deleted) = past.deleted(|other| other == key, index) {

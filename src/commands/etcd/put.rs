@@ -59,7 +59,7 @@ impl PutArgs {
         // Read before locking: the objects may come from a command that holds the database's lock.
         let mut manifests = Vec::new();
         for path in &self.manifests {
-            let content = read_manifest(path, "Check the path.")?;
+            let content = read_manifest(path)?;
             let shown = path.maybe_quote().to_string();
             manifests.extend(Manifest::parse_all(&shown, &content)?);
         }

@@ -84,9 +84,13 @@ impl ShellArgs {
         let (snapshot, rebuilt) = state_for(opened, self.revision)?;
         let index = index(&snapshot, self.revision)?;
         let roots = roots(&snapshot, &index, self.etcd_prefix.as_deref())?;
-        let unnamed = rebuilt.as_ref().and_then(|it| it.unnamed(index.revision()));
+        let unnamed = rebuilt
+            .as_ref()
+            .and_then(|range| range.unnamed(index.revision()));
         let mut get_command = self.file.command("etcd get");
-        get_command.extend(self.revision.map(|it| format!(" --revision {it}")));
+        if let Some(revision) = self.revision {
+            get_command.push_str(&format!(" --revision {revision}"));
+        }
         let objects = Objects {
             snapshot,
             index,

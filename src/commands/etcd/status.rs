@@ -7,9 +7,11 @@ use jiff::ZonedDateTime;
 use serde_json::{Value, json};
 
 use super::database_args::{DatabaseArgs, open_with_wal};
+use crate::commands::exit::SUCCESS;
 use crate::datadir::state::WalSummary;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::Revision;
 use crate::host::failure::Result;
 use crate::host::terminal::stdout::print;
 use crate::ops::key_index::index;
@@ -39,22 +41,26 @@ impl StatusArgs {
     pub fn run(self) -> Result<u8> {
         let opened = open_with_wal(&self.file)?;
         let snapshot = &opened.snapshot;
-        let (cluster, index) = (Cluster::read(snapshot), index(snapshot, None)?);
-        let size = opened.file.file().metadata();
-        let size = size.map_or(snapshot.file_len(), |metadata| metadata.len());
+        let cluster = Cluster::read(snapshot);
+        let index = index(snapshot, None)?;
+        let metadata = opened.file.file().metadata();
+        let bytes = metadata.map_or(snapshot.file_len(), |metadata| metadata.len());
         let v2_keys = opened.member.as_ref().map(|member| member.v2_keys);
         let text = if self.json {
             let mut json = status_json(&cluster, &index);
-            json["bytes"] = size.into();
+            json["bytes"] = bytes.into();
             json["defaultQuotaBytes"] = QUOTA.into();
             json["log"] = opened.wal.as_ref().map_or(Value::Null, wal_json);
             json["v2Keys"] = v2_keys.into();
             format!("{json:#}\n")
         } else {
             let mut text = status_text(&cluster, &index);
-            let (size, quota) = (self::size(size), self::size(QUOTA));
-            let size = format!("{size} (etcd's default --quota-backend-bytes is {quota})");
-            fact(&mut text, "size", Some(size));
+            let sizes = format!(
+                "{} (etcd's default --quota-backend-bytes is {})",
+                size(bytes),
+                size(QUOTA)
+            );
+            fact(&mut text, "size", Some(sizes));
             let v2_keys = v2_keys.filter(|&count| count > 0);
             let v2_keys = v2_keys.map(|count| format!("{count}, not in the database"));
             fact(&mut text, "v2 keys", v2_keys);
@@ -67,13 +73,13 @@ impl StatusArgs {
             text
         };
         print(&text)?;
-        Ok(0)
+        Ok(SUCCESS)
     }
 }
 
 fn status_json(cluster: &Cluster, index: &Index) -> Value {
     let hex = |id: &u64| format!("{id:x}");
-    let revision = |revision: Option<crate::etcd::mvcc::record::Revision>| revision.map(|r| r.main);
+    let revision = |revision: Option<Revision>| revision.map(|r| r.main);
     let members = cluster.members.iter().map(|member| {
         json!({
             "id": hex(&member.id),
@@ -184,10 +190,8 @@ fn changed(wal: &WalSummary) -> Option<ZonedDateTime> {
 /// Adds the lines about the WAL.
 fn add_wal(text: &mut String, wal: &WalSummary) {
     let (first, last) = (wal.first_entry, wal.last_entry);
-    let (files, bytes) = (
-        plural::count(wal.segments as u64, "segment"),
-        size(wal.bytes),
-    );
+    let files = plural::count(wal.segments as u64, "segment");
+    let bytes = size(wal.bytes);
     let all = format!("entries {first} to {last}, {files}, {bytes}");
     fact(text, "WAL", Some(all));
     let unapplied = last.saturating_sub(wal.applied);
@@ -226,10 +230,28 @@ fn only_in_wal(count: u64, wal: &WalSummary) -> String {
 mod tests {
     use super::*;
 
+    /// Returns a WAL whose `writes` lead from revision 12 to `revision_after_replay`.
+    fn wal(writes: u64, revision_after_replay: i64) -> WalSummary {
+        WalSummary {
+            first_entry: 1,
+            last_entry: 20,
+            committed: 20,
+            applied: 18,
+            revision_in_database: 12,
+            revision_after_replay,
+            writes,
+            left_out: 0,
+            segments: 1,
+            bytes: 0,
+            changed: None,
+            is_cut: false,
+        }
+    }
+
     #[test]
     fn revisions_are_named_only_if_they_differ() {
-        assert_eq!(only_in_wal(1, 0, (12, 12)), "1 entry, 0 writes");
+        assert_eq!(only_in_wal(1, &wal(0, 12)), "1 entry, 0 writes");
         let behind = "2 entries, 1 write: the database ends at revision 12, not 13";
-        assert_eq!(only_in_wal(2, 1, (12, 13)), behind);
+        assert_eq!(only_in_wal(2, &wal(1, 13)), behind);
     }
 }

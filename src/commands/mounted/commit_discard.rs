@@ -4,9 +4,9 @@
 use std::io;
 use std::path::Path;
 
-use super::{confirm, connect};
 use os_display::Quotable;
 
+use super::{confirm, connect};
 use crate::control::protocol::MountPhase;
 use crate::control::request::ControlRequest;
 use crate::host::failure::{Failure, Result};

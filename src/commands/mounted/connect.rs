@@ -12,6 +12,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount, PathLocation};
 use crate::host::mount::mountpoint::no_table;
 use crate::host::mount::own_mount;
+use crate::host::process::procfs;
 use crate::host::process::timeout::{SlowNotice, unanswered};
 use crate::journal;
 use crate::ops::worktree::status;
@@ -85,7 +86,7 @@ pub fn require_mount_point(given: &Path, mount: &Mount, command: &str) -> Result
     ))
 }
 
-/// Formats an OS error without the "(os error N)" suffix.
+/// Formats an OS error without the "(os error N)" suffix, in the same words with every C library.
 pub fn describe_error(e: &io::Error) -> String {
     match e.raw_os_error() {
         Some(number) => nix::errno::Errno::from_raw(number).desc().to_owned(),
@@ -127,8 +128,16 @@ fn not_mounted(given: &Path, command: &str, point: &Path, table: &[Mount]) -> Fa
     Failure::new(what, next)
 }
 
+/// The description of a mount whose daemon has died.
+pub struct DeadMount {
+    /// The state of the mount and of its database.
+    pub what: String,
+    /// The way to recover the edits.
+    pub next: String,
+}
+
 /// Describes a mount whose daemon has died, and how to recover its edits.
-pub fn dead(mount: &Mount) -> (String, String) {
+pub fn dead(mount: &Mount) -> DeadMount {
     let (point, source) = (mount.point.maybe_quote(), mount.source.maybe_quote());
     let what =
         format!("the process that served {point} has died; {source} is as its last commit left it");
@@ -150,7 +159,7 @@ pub fn dead(mount: &Mount) -> (String, String) {
             journal::SUFFIX
         )
     };
-    (what, next)
+    DeadMount { what, next }
 }
 
 /// Returns the `--output` file of a mount whose daemon has died, if its journal can be found.
@@ -175,7 +184,7 @@ pub fn ended(mount: &Mount) -> Option<Failure> {
 
 /// Returns the failure for a stale mount, whose daemon has died.
 fn stale_mount(mount: &Mount) -> Failure {
-    let (what, next) = dead(mount);
+    let DeadMount { what, next } = dead(mount);
     let point = mount.point.maybe_quote();
     Failure::new(what, format!("Remove it: boltfs umount {point}. {next}"))
 }
@@ -191,7 +200,7 @@ pub enum ForeignMount {
 
 /// Returns the owner of `mount` if this user may not contact its daemon. Uses only the mount table.
 fn foreign_owner(mount: &Mount) -> Option<ForeignMount> {
-    let me = nix::unistd::geteuid().as_raw();
+    let me = rustix::process::geteuid().as_raw();
     let user = mount.user_id().filter(|&user| user != me && me != 0)?;
     Some(ForeignMount::User(user))
 }
@@ -316,7 +325,7 @@ impl NoAnswer {
 /// Returns the failure for a daemon that is stopped or does not answer.
 pub fn silent(mount: &Mount) -> Failure {
     let point = mount.point.maybe_quote();
-    match crate::host::process::procfs::serving(mount) {
+    match procfs::serving(mount) {
         Some(serving) if serving.stopped => Failure::new(
             format!(
                 "the process that serves {point}, boltfs (pid {}), is stopped",

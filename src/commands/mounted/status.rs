@@ -9,6 +9,7 @@ use os_display::Quotable;
 use serde_json::{Value, json};
 
 use super::connect::{self, ForeignMount, NoAnswer};
+use crate::commands::exit::{FAILURE, SUCCESS};
 use crate::control::client::Client;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
@@ -54,11 +55,11 @@ fn mounts(given: Option<&Path>) -> Result<Vec<Mount>> {
 /// Prints `.boltfs/info` and the pending changes of these mounts, as a JSON array. Returns the exit
 /// status: 1 if a mount does not answer, which then has an `error`.
 fn run_json(mounts: &[Mount]) -> Result<u8> {
-    let mut status = 0;
+    let mut status = SUCCESS;
     let states = mounts.iter().map(|mount| match ask_for_all_changes(mount) {
         Ok(state) => state,
         Err(e) => {
-            status = 1;
+            status = FAILURE;
             json!({
                 "mountpoint": mount.point.to_string_lossy(),
                 "database": mount.source.to_string_lossy(),
@@ -86,21 +87,23 @@ pub fn run_status(given: Option<&Path>, as_json: bool) -> Result<u8> {
     if mounts.is_empty() {
         let _ = writeln!(out, "No database is mounted by boltfs.");
     }
-    let mut status = 0;
+    let mut status = SUCCESS;
     for (number, mount) in mounts.iter().enumerate() {
         if number > 0 {
             let _ = writeln!(out);
         }
         match ask(mount, given.is_none().then_some(A_WHILE)) {
-            Ok(answer) => drop(print(&mut out, mount, &answer)),
+            Ok(answer) => {
+                let _ = print(&mut out, mount, &answer);
+            }
             Err(NoAnswer::Foreign(owner)) if given.is_none() => {
-                drop(print_foreign(&mut out, mount, owner));
+                let _ = print_foreign(&mut out, mount, owner);
             }
             Err(e) if given.is_some() => return Err(e.into_failure(mount)),
             // Continue with the other mounts.
             Err(e) => {
                 let _ = writeln!(out, "{}", line(&e.into_failure(mount).to_string()));
-                status = 1;
+                status = FAILURE;
             }
         }
     }
@@ -261,11 +264,9 @@ fn print_mount(out: &mut dyn Write, info: &Value) -> io::Result<()> {
         writeln!(out, "  commits into {output}")?;
     }
     let journal = info["journal"].as_str().map(Path::new);
-    let length = journal.and_then(|journal| journal.metadata().ok());
-    if let Some(length) = length
-        .map(|there| there.len())
-        .filter(|&n| n >= LONG_JOURNAL)
-    {
+    let metadata = journal.and_then(|journal| journal.metadata().ok());
+    let length = metadata.map_or(0, |metadata| metadata.len());
+    if length >= LONG_JOURNAL {
         writeln!(
             out,
             "  its journal has {}: a commit or a discard empties it",

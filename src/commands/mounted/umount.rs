@@ -11,7 +11,7 @@ use std::time::Duration;
 use os_display::Quotable;
 
 use super::confirm;
-use super::connect::{self, NoAnswer};
+use super::connect::{self, DeadMount, NoAnswer};
 use crate::control::client::{Answer, Client, Unmount};
 use crate::control::protocol::{MountPhase, Refusal};
 use crate::control::server::namespace;
@@ -267,15 +267,15 @@ fn detached(mount: &Mount, users: &[String]) -> Report {
 fn abort(mount: &Mount) -> Failure {
     let (point, source) = (mount.point.maybe_quote(), mount.source.maybe_quote());
     let what = format!("the process that serves {point} does not answer");
-    let mut cut = syscall::unmount(&mount.point, UnmountMode::Force);
+    let mut unmounted = syscall::unmount(&mount.point, UnmountMode::Force);
     for _ in 0..ATTEMPTS {
-        if cut != Err(Refused::Busy) {
+        if unmounted != Err(Refused::Busy) {
             break;
         }
         thread::sleep(RETRY_AFTER);
-        cut = syscall::unmount(&mount.point, UnmountMode::Force);
+        unmounted = syscall::unmount(&mount.point, UnmountMode::Force);
     }
-    match cut {
+    match unmounted {
         Ok(()) | Err(Refused::NotMounted) => Failure::new(
             format!("{what}, and was cut off"),
             format!(
@@ -292,7 +292,7 @@ fn abort(mount: &Mount) -> Failure {
 
 /// Removes a stale mount, whose daemon has died. With `discard`, also removes its journal.
 fn remove_dead(mount: &Mount, discard: bool) -> Result<Report> {
-    let (what, next) = connect::dead(mount);
+    let DeadMount { what, next } = connect::dead(mount);
     let journal = discard.then(|| {
         let default = journal::path_of(&mount.source);
         match connect::output_of(mount) {

@@ -15,8 +15,8 @@ use crate::open::{self, Options};
 
 /// The command that creates a new cluster with the state of the chosen member.
 pub(super) struct Repair {
-    /// The number of the directory that the command replaces. That is another one than the chosen
-    /// member's if only the other one still says whose it is.
+    /// The number of the directory that the command replaces. This is not the chosen member's
+    /// if that one has lost its member ID with its WAL.
     pub directory: usize,
     /// The command line.
     pub command: String,
@@ -41,8 +41,8 @@ impl Planner<'_> {
         }
         // The WAL may reach back to the state of another member, which then fills the holes.
         let helped = self.plan(member, &self.others(member), self.options);
-        let helped = helped.ok().flatten().map_or(0, |plan| worth(&plan));
-        helped.max(worth(alone))
+        let helped = helped.ok().flatten().map_or(0, |plan| intact_index(&plan));
+        helped.max(intact_index(alone))
     }
 
     /// Returns the repair for `choice`. `plans` are those of the damaged members, without inputs.
@@ -71,13 +71,13 @@ impl Planner<'_> {
         if !plan.lacks_member_name() {
             return Ok(self.planned(choice.member, &agreeing, plan, &options));
         }
-        // Only a WAL says whose a directory is, so a member that has its WAL takes over the state.
+        // Only the WAL records the member ID, so a member that has its WAL takes over the state.
         for &host in &agreeing {
             let mut from = vec![choice.member];
             from.extend(agreeing.iter().filter(|&&other| other != host));
             if let Some(hosted) = self.plan(host, &from, &options)?
                 && !hosted.lacks_member_name()
-                && worth(&hosted) >= worth(plan)
+                && intact_index(&hosted) >= intact_index(plan)
             {
                 return Ok(self.planned(host, &from, &hosted, &options));
             }
@@ -190,7 +190,7 @@ fn caveat(refusal: &Refusal) -> Option<&'static str> {
 }
 
 /// Returns the raft index of `plan`, less one for each earlier write that may be lost.
-fn worth(plan: &Plan) -> u64 {
+fn intact_index(plan: &Plan) -> u64 {
     let report = &plan.report;
     if plan.is_true_state() {
         return plan.index;

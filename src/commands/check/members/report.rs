@@ -229,13 +229,12 @@ impl MembersReport<'_> {
         let parts: Vec<_> = parts
             .map(|(n, what)| format!("{} {what}", subject(*n, "request")))
             .collect();
-        let effect = match (tail.is_needed(), tail.uncommitted) {
-            (false, _) => "The command below leaves them out",
-            (true, 0) => "Without --include-uncommitted, acknowledged writes can be lost",
-            (true, _) => {
-                "--include-uncommitted applies them all; without it, acknowledged writes \
-                 can be lost"
-            }
+        let effect = if !tail.is_needed() {
+            "The command below leaves them out"
+        } else if tail.uncommitted == 0 {
+            "Without --include-uncommitted, acknowledged writes can be lost"
+        } else {
+            "--include-uncommitted applies them all; without it, acknowledged writes can be lost"
         };
         let shown = self.shown(choice.member);
         (!parts.is_empty()).then(|| {

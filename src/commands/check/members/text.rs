@@ -34,8 +34,8 @@ pub(super) fn text(report: &MembersReport<'_>) -> String {
         findings.extend(first.map(|reason| format!("{}: {reason}", report.shown(number))));
     }
     let advice = report.advice();
-    let room = MAX_LINES.saturating_sub(USUAL_TABLE + advice.len()).max(1);
-    let lines = [table(report), fit(findings, room, "--json"), advice];
+    let free_lines = MAX_LINES.saturating_sub(USUAL_TABLE + advice.len()).max(1);
+    let lines = [table(report), fit(findings, free_lines, "--json"), advice];
     lines.concat().join("\n") + "\n"
 }
 

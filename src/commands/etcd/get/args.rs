@@ -26,6 +26,11 @@ pub enum Output {
 }
 
 impl Output {
+    /// Returns true if the format lists keys, without their values.
+    pub fn is_listing(self) -> bool {
+        matches!(self, Output::Keys | Output::Table)
+    }
+
     /// Returns the syntax in which objects are printed.
     pub(super) fn form(self) -> Form {
         match self {

@@ -25,15 +25,20 @@ pub(super) fn referral(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Opt
         !get.prefix && !first.starts_with(b"/") && !is_key(snapshot, index, first) && has_cluster()
     });
     let first = first.and_then(|first| first.to_str()).unwrap_or_default();
-    let feature = match &get.output {
-        _ if first == "describe" => "describe".to_owned(),
-        _ if first.split(',').any(|kind| kind == "all") => "the category all".to_owned(),
-        Some(Format::Kubectl(format)) => format!("-o {}", format.split('=').next()?),
-        _ if get.selector.is_some() => "-l".to_owned(),
-        _ if get.field_selector.is_some() => "--field-selector".to_owned(),
-        _ => return None,
-    };
     let is_describe = first == "describe";
+    let feature = if is_describe {
+        "describe".to_owned()
+    } else if first.split(',').any(|kind| kind == "all") {
+        "the category all".to_owned()
+    } else if let Some(Format::Kubectl(format)) = &get.output {
+        format!("-o {}", format.split('=').next()?)
+    } else if get.selector.is_some() {
+        "-l".to_owned()
+    } else if get.field_selector.is_some() {
+        "--field-selector".to_owned()
+    } else {
+        return None;
+    };
     let words = get.keys.get(usize::from(is_describe)..)?;
     let mut line = shell(get);
     line.push_str(if is_describe { " describe" } else { " get" });
@@ -44,11 +49,9 @@ pub(super) fn referral(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Opt
         ("-o", format(get).filter(|_| !is_describe)),
     ];
     for (option, value) in options {
-        arguments.extend(
-            value
-                .into_iter()
-                .flat_map(|value| [option, value].map(OsString::from)),
-        );
+        if let Some(value) = value {
+            arguments.extend([option, value].map(OsString::from));
+        }
     }
     for argument in arguments {
         line.push_str(&format!(" {}", argument.maybe_quote()));
@@ -108,9 +111,9 @@ fn objects(get: &GetArgs, words: &[OsString], snapshot: &Snapshot, index: &Index
             word.into_owned()
         };
         if word.as_bytes().contains(&b'/') {
-            names.push(word)
+            names.push(word);
         } else {
-            kinds.push(word)
+            kinds.push(word);
         }
     }
     if namespaces.is_empty() {
@@ -128,11 +131,12 @@ fn objects(get: &GetArgs, words: &[OsString], snapshot: &Snapshot, index: &Index
         None if names.is_empty() => vec!["-A"],
         None => Vec::new(),
     };
-    let kinds = match words.iter().any(|word| word.as_bytes().starts_with(b"/")) {
-        true if !kinds.is_empty() => vec![kinds.join(OsStr::new(","))],
-        _ if words.is_empty() => vec!["all".into()],
-        _ => kinds,
-    };
+    let has_keys = words.iter().any(|word| word.as_bytes().starts_with(b"/"));
+    if has_keys && !kinds.is_empty() {
+        kinds = vec![kinds.join(OsStr::new(","))];
+    } else if words.is_empty() {
+        kinds = vec!["all".into()];
+    }
     let scope = scope.into_iter().map(OsString::from);
     kinds.into_iter().chain(names).chain(scope).collect()
 }

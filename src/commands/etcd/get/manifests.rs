@@ -42,7 +42,9 @@ pub(super) fn print(
 /// Reports the omitted objects, by kind and reason. Returns true if all of them were omitted on
 /// purpose, and none because boltfs cannot print it.
 pub(super) fn report_omissions(manifests: &Manifests) -> bool {
-    let (mut recreated, mut finished, mut is_whole) = (Vec::new(), Vec::new(), true);
+    let mut recreated = Vec::new();
+    let mut finished = Vec::new();
+    let mut is_whole = true;
     for ((why, kind), keys) in &manifests.left_out {
         let reason = match why {
             OmissionReason::Recreated => {

@@ -55,17 +55,21 @@ impl Selection {
                 Some(position) => position..position + 1,
                 None => index.range(snapshot, &below(key, get.prefix)),
             };
-            let of_kind = (range.is_empty() && !get.prefix)
-                .then(|| ResourceSelector::read(snapshot, index, key, namespace))
-                .flatten();
+            let of_kind = if range.is_empty() && !get.prefix {
+                ResourceSelector::read(snapshot, index, key, namespace)
+            } else {
+                None
+            };
             let found = match &of_kind {
                 Some(of_kind) => of_kind.positions(snapshot, index),
                 None => range.clone().filter(is_inside).collect(),
             };
-            match (found.is_empty(), range.is_empty()) {
-                (true, true) => selection.missing.push(key.to_vec()),
-                (true, false) => selection.elsewhere.push(key.to_vec()),
-                (false, _) => {}
+            if found.is_empty() {
+                if range.is_empty() {
+                    selection.missing.push(key.to_vec());
+                } else {
+                    selection.elsewhere.push(key.to_vec());
+                }
             }
             selection.has_kinds |= of_kind.is_some();
             let names_objects = exact.is_some() || of_kind.is_some();

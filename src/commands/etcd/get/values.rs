@@ -41,29 +41,34 @@ pub(super) fn print_table(
     Ok(!text.is_empty())
 }
 
-/// Prints values or keys. `is_one` is true if the user has named exactly one key. Returns false if
-/// encrypted values were left out.
-pub(super) fn print(
-    index: &Index,
-    found: &[KeyValue<'_>],
-    is_one: bool,
-    output: Output,
-) -> Result<bool> {
+/// Prints the value of the one key that the user has named.
+pub(super) fn print_named(index: &Index, kv: &KeyValue<'_>, output: Output) -> Result<()> {
+    if output != Output::Raw
+        && let Some(failure) = undecryptable(index, kv)
+    {
+        return Err(failure);
+    }
     let mut out = BufWriter::new(io::stdout().lock());
-    let written = match found {
-        [kv] if is_one && output != Output::Keys => {
-            if let Some(failure) = undecryptable(index, kv).filter(|_| output != Output::Raw) {
-                return Err(failure);
-            }
-            print_one(&mut out, kv, output)?
-        }
-        found if output == Output::Raw => return Err(too_many(found.len())),
-        found => print_all(&mut out, found, output),
-    };
+    let written = print_one(&mut out, kv, output)?;
+    printed(written.and_then(|()| out.flush()))
+}
+
+/// Prints values or keys. Returns false if encrypted values were left out.
+pub(super) fn print(index: &Index, found: &[KeyValue<'_>], output: Output) -> Result<bool> {
+    if output == Output::Raw {
+        return Err(too_many(found.len()));
+    }
+    let mut out = BufWriter::new(io::stdout().lock());
+    let written = print_all(&mut out, found, output);
     printed(written.and_then(|()| out.flush()))?;
-    let in_json = found.iter().filter(|_| output == Output::Json);
-    let mut encrypted = in_json.filter_map(|kv| undecryptable(index, kv));
-    Ok(encrypted.next().inspect(say).is_none())
+    // The other formats describe an encrypted value in its place.
+    if output == Output::Json
+        && let Some(failure) = found.iter().find_map(|kv| undecryptable(index, kv))
+    {
+        say(&failure);
+        return Ok(false);
+    }
+    Ok(true)
 }
 
 fn too_many(count: usize) -> Failure {

@@ -45,7 +45,9 @@ impl Change<'_> {
             revision if revision.sub >= UNORDERED_SUB => revision.main.to_string(),
             revision => revision.to_string(),
         };
-        let (verb, size, key) = (self.verb(), self.kv.value.len(), visible::key(self.kv.key));
+        let verb = self.verb();
+        let size = self.kv.value.len();
+        let key = visible::key(self.kv.key);
         let mut text = format!("{revision:>10}  {verb:6} {size:>8}  {key}");
         if !self.range_end.is_empty() {
             text.push_str(&format!(" up to {}", visible::key(self.range_end)));
@@ -70,7 +72,7 @@ impl Change<'_> {
     /// Returns the change as a JSON object. `with_value` adds the stored bytes, in base64.
     pub fn as_json(&self, with_value: bool) -> serde_json::Value {
         let Change { record, author, .. } = self;
-        let is_about = record.is_tombstone || author.time.is_some() && !author.is_exact;
+        let is_approximate = record.is_tombstone || (author.time.is_some() && !author.is_exact);
         let mut object = json!({
             "revision": record.revision.main,
             "revisionIsCertain": !is_guess(record.revision),
@@ -78,7 +80,7 @@ impl Change<'_> {
             "key": String::from_utf8_lossy(self.kv.key),
             "bytes": self.kv.value.len(),
             "time": author.time.map(|time| time.to_string()),
-            "timeIsAbout": is_about,
+            "timeIsAbout": is_approximate,
             "manager": author.manager,
             "managerIsCertain": author.manager.is_some() && author.is_exact,
         });

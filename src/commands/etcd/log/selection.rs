@@ -25,7 +25,8 @@ impl<'a> Selection<'a> {
         prefixes: &'a [OsString],
         names: &'a [Cow<'a, OsStr>],
         namespace: Option<&'a str>,
-        (snapshot, index): (&Snapshot, Option<&Index>),
+        snapshot: &Snapshot,
+        index: Option<&Index>,
     ) -> Selection<'a> {
         let objects = names.iter().filter_map(|name| {
             ResourceSelector::read(snapshot, index?, name.as_encoded_bytes(), namespace)
@@ -44,14 +45,16 @@ impl<'a> Selection<'a> {
     /// Returns true if the changes of `key` are listed.
     pub fn has(&self, key: &[u8]) -> bool {
         let has_prefix = self.prefixes.is_empty() || self.prefixes().any(|p| key.starts_with(p));
-        has_prefix && self.is_in_namespace(key) || self.objects.iter().any(|name| name.matches(key))
+        (has_prefix && self.is_in_namespace(key))
+            || self.objects.iter().any(|name| name.matches(key))
     }
 
     /// Returns true if a change of `keys` may affect a selected key.
     pub fn overlaps(&self, keys: KeyRange<'_>) -> bool {
         let is_by_name = !self.objects.is_empty() || self.namespace.is_some();
+        let is_range = !keys.end.is_empty();
         self.has(keys.key)
-            || !keys.end.is_empty() && (is_by_name || self.prefixes().any(|p| keys.contains(p)))
+            || (is_range && (is_by_name || self.prefixes().any(|p| keys.contains(p))))
     }
 
     fn prefixes(&self) -> impl Iterator<Item = &[u8]> {
