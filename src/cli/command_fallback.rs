@@ -8,7 +8,7 @@ use crate::host::failure::Failure;
 use crate::host::terminal::logging::say;
 use crate::ops::direct::Source;
 use crate::ops::worktree::apply::ApplyRequest;
-use crate::ops::worktree::run_command::{CommandRequest, run_command};
+use crate::ops::worktree::run_command::{CommandOutcome, CommandRequest, run_command};
 use crate::overlay::ViewOptions;
 use crate::store::commit::policy::CommitPolicy;
 
@@ -84,8 +84,8 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
 /// Runs the command. Returns its exit status, or [`FAILURE_WITH_COMMAND`] if boltfs failed.
 pub fn run(request: &CommandRequest) -> u8 {
     match run_command(request) {
-        Ok((status, false)) => status,
-        Ok((_, true)) => FAILURE_WITH_COMMAND,
+        Ok(CommandOutcome::Exited(status)) => status,
+        Ok(CommandOutcome::NotCommitted) => FAILURE_WITH_COMMAND,
         Err(failure) => {
             say(&failure);
             FAILURE_WITH_COMMAND

@@ -8,7 +8,7 @@ use crate::commands::args::{LockArgs, NameStyleArgs, ViewArgs};
 use crate::commands::mounted;
 use crate::commands::source_args::SnapshotArgs;
 use crate::host::failure::Result;
-use crate::ops::diff::databases::run_diff_of;
+use crate::ops::diff::databases::DatabaseDiff;
 use crate::ops::worktree::status;
 
 /// Show pending changes, or compare two databases
@@ -56,15 +56,17 @@ impl DiffArgs {
         let (old, stat) = (&self.old, self.stat);
         let view = self.names.applied_to(self.view.view());
         match &self.new {
-            Some(new) => run_diff_of(
-                old,
-                new,
-                &view,
-                stat,
-                self.lock.wait,
-                self.snapshot.snapshot,
-            )
-            .map_err(|failure| self.snapshot.advise(failure)),
+            Some(new) => {
+                let diff = DatabaseDiff {
+                    old,
+                    new,
+                    view: &view,
+                    stat,
+                    wait: self.lock.wait,
+                    snapshot: self.snapshot.snapshot,
+                };
+                diff.run().map_err(|failure| self.snapshot.advise(failure))
+            }
             None if status::is_exported(old) => status::run_diff(old, self.view.values, stat),
             None => mounted::run_diff(old, self.view.values, stat),
         }

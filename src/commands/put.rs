@@ -13,7 +13,7 @@ use crate::bolt::limits::MAX_VALUE;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::prompt;
-use crate::ops::direct::edit::put;
+use crate::ops::direct::edit::{MissingBucket, put};
 use crate::ops::direct::steps::read_all;
 use crate::view::visible::line;
 
@@ -51,18 +51,19 @@ impl PutArgs {
     pub fn run(self) -> Result<u8> {
         // Read before locking: the value may come from a command that holds the database's lock.
         let value = read_value(self.file.as_deref())?;
-        self.edit.run(&self.source, |store| {
-            put(store, &self.path, value, self.parents)
-        })
+        let missing = if self.parents {
+            MissingBucket::Create
+        } else {
+            MissingBucket::SuggestParents
+        };
+        self.edit
+            .run(&self.source, |store| put(store, &self.path, value, missing))
     }
 }
 
 fn read_value(file: Option<&Path>) -> Result<Vec<u8>> {
-    let mut value = Vec::new();
-    // One extra byte reveals a value that is too long.
-    let most = MAX_VALUE.saturating_add(1);
     let read = match file.filter(|file| *file != Path::new("-")) {
-        Some(file) => File::open(file).and_then(read_all).map(|read| value = read),
+        Some(file) => File::open(file).and_then(read_all),
         None => {
             if is_closed(&io::stdin()) {
                 let next = "Pass the value on standard input or in a file (/dev/null if empty).";
@@ -72,9 +73,13 @@ fn read_value(file: Option<&Path>) -> Result<Vec<u8>> {
             if input.is_terminal() {
                 say(&"type the value, and end it with Ctrl-D");
             }
-            let read = input.take(most).read_to_end(&mut value).map(drop);
+            // One extra byte reveals a value that is too long.
+            let mut value = Vec::new();
+            let read = input
+                .take(MAX_VALUE.saturating_add(1))
+                .read_to_end(&mut value);
             prompt::reattach_stdin();
-            read
+            read.map(|_| value)
         }
     };
     let shown = file.map_or("standard input".into(), Path::to_string_lossy);
@@ -84,8 +89,7 @@ fn read_value(file: Option<&Path>) -> Result<Vec<u8>> {
             what,
             "Give a file, or the value on standard input: printf VALUE | boltfs put …",
         )
-    })?;
-    Ok(value)
+    })
 }
 
 /// Returns true if standard input was closed at startup. Rust's runtime then opens `/dev/null` for

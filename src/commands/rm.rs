@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::source_args::{EditArgs, SourceArgs};
 use crate::host::failure::Result;
-use crate::ops::direct::edit::remove;
+use crate::ops::direct::edit::{RemoveOptions, remove};
 
 /// Delete keys
 ///
@@ -40,8 +40,11 @@ impl RmArgs {
     /// # Errors
     /// The database cannot be opened, or a deletion is refused. Nothing was changed.
     pub fn run(self) -> Result<u8> {
-        self.edit.run(&self.source, |store| {
-            remove(store, &self.paths, self.recursive, self.missing)
-        })
+        let options = RemoveOptions {
+            recursive: self.recursive,
+            ignore_missing: self.missing,
+        };
+        self.edit
+            .run(&self.source, |store| remove(store, &self.paths, options))
     }
 }

@@ -44,6 +44,15 @@ pub struct Source {
     pub snapshot: bool,
 }
 
+/// The purpose for which a database is opened.
+#[derive(Clone, Copy)]
+enum Intent<'a> {
+    /// Only reading, which a truncated file allows too.
+    Look,
+    /// Edits that go to this destination.
+    Edit(&'a Destination),
+}
+
 impl Source {
     /// Opens the database read-only.
     ///
@@ -59,7 +68,7 @@ impl Source {
     /// # Errors
     /// As [`Source::open_to_look`].
     pub fn open_to_copy(&self) -> Result<(Store, bool)> {
-        let (opened, view) = self.lock(&Destination::DryRun, true)?;
+        let (opened, view) = self.lock(Intent::Look)?;
         let is_inexact = opened.is_inexact();
         let store = opened.into_store(view, Destination::DryRun, Path::new(""))?;
         // Warns if a journal has uncommitted edits, which are not shown.
@@ -99,7 +108,7 @@ impl Source {
         inspect: impl FnOnce(&mut Opened) -> Result<T>,
     ) -> Result<(Store, T)> {
         let destination = destination.resolve(&self.find()?, None)?;
-        let (mut opened, view) = self.lock(&destination, false)?;
+        let (mut opened, view) = self.lock(Intent::Edit(&destination))?;
         let result = inspect(&mut opened)?;
         let store = opened.into_store(view, destination, Path::new(""))?;
         recovery::refuse_if_journal_exists(store.path())?;
@@ -117,13 +126,18 @@ impl Source {
     }
 
     fn open(&self, destination: Destination, wanted: &Wanted<'_>) -> Result<Store> {
-        let (mut opened, view) = self.lock(&destination, false)?;
+        let (mut opened, view) = self.lock(Intent::Edit(&destination))?;
         opened.snapshot = at_transaction(opened.snapshot, wanted());
         opened.into_store(view, destination, Path::new(""))
     }
 
     /// Opens and locks the database. Also returns the view for its file system.
-    fn lock(&self, destination: &Destination, read_only: bool) -> Result<(Opened, ViewOptions)> {
+    fn lock(&self, intent: Intent<'_>) -> Result<(Opened, ViewOptions)> {
+        let read_only = matches!(intent, Intent::Look);
+        let destination = match intent {
+            Intent::Look => &Destination::DryRun,
+            Intent::Edit(destination) => destination,
+        };
         let view = ViewOptions {
             read_only,
             ..self.view.clone()

@@ -2,11 +2,13 @@
 //! incidents or makes a [`Plan`], and stages the plan's values byte for byte.
 
 use std::collections::{HashMap, HashSet};
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use os_display::Quotable;
 
+use super::direct::commit::commit;
 use super::direct::steps::{make_bucket, store_value};
 use super::direct::{Source, refused};
 use crate::bolt::Snapshot;
@@ -26,10 +28,12 @@ use crate::keyspace::{HistorySource, OpenError, Program};
 use crate::open::{self, Access, Opened, WalMode, verify_etcd};
 use crate::overlay::{Ino, Kind, ViewOptions};
 use crate::store::commit::destination::Destination;
+use crate::store::commit::policy::CommitPolicy;
+use crate::store::commit::report::Report;
 use crate::store::open_store::Store;
 use crate::store::{damage, database};
 use crate::vfs::{self, RenameMode, SetXattr, Vfs};
-use crate::view::visible;
+use crate::view::{plural, visible};
 
 /// The most `member.old-DATE` directories that are read. Each commit leaves one.
 const MAX_OLD_MEMBERS: usize = 8;
@@ -44,7 +48,7 @@ pub struct Undelete<'a> {
     /// Incidents, each by the revision of its first write.
     pub incidents: &'a [i64],
     /// Keys, directories of keys, or objects as kubectl names them.
-    pub names: &'a [std::ffi::OsString],
+    pub names: &'a [OsString],
     /// The namespace of the objects.
     pub namespace: Option<&'a str>,
     /// The revision whose values are taken, if not the last one before the deletion.
@@ -60,6 +64,23 @@ pub struct Found<T> {
     pub older_sources: String,
     /// The `member.old-DATE` directories before the commit, oldest first.
     old_members: Vec<PathBuf>,
+}
+
+/// A locked database in which the values of a plan are staged.
+pub struct StagedUndelete {
+    store: Store,
+    /// The plan, to be shown before the commit.
+    pub found: Found<Arc<Plan>>,
+}
+
+impl StagedUndelete {
+    /// Commits the staged values in one transaction.
+    ///
+    /// # Errors
+    /// As [`commit`]. A failed commit is in the report.
+    pub fn commit(&self, policy: CommitPolicy) -> Result<Report> {
+        commit(&self.store, policy)
+    }
 }
 
 /// A database with the revisions that its WAL can rebuild, and their range.
@@ -117,7 +138,7 @@ impl Undelete<'_> {
     ///
     /// # Errors
     /// A database cannot be opened, or nothing can be planned. Nothing was changed.
-    pub fn stage(&self, destination: &Destination) -> Result<(Store, Found<Arc<Plan>>)> {
+    pub fn stage(&self, destination: &Destination) -> Result<StagedUndelete> {
         let source = Source {
             view: ViewOptions {
                 raw: true,
@@ -138,7 +159,7 @@ impl Undelete<'_> {
             older_sources: found.older_sources,
             old_members: found.old_members,
         };
-        Ok((store, found))
+        Ok(StagedUndelete { store, found })
     }
 
     fn plan(&self, opened: &mut Opened) -> Result<Found<Plan>> {
@@ -329,7 +350,7 @@ impl Undelete<'_> {
                     .iter()
                     .map(|key| visible::key(key).to_string())
                     .collect();
-                let keys = crate::view::plural::names(&keys);
+                let keys = plural::names(&keys);
                 format!("Add -n NAMESPACE, or give one of the keys: {keys}")
             }
             PlanError::OtherNamespace(..) => {

@@ -223,12 +223,12 @@ fn unreadable(path: &Path, e: &Error) -> Failure {
 
 fn incomplete(path: &Path, e: &Error) -> Failure {
     let shown = path.maybe_quote();
-    let room = match e {
+    let advice = match e {
         Error::Io { source, .. } => space_advice(source),
         _ => None,
     };
     Failure::new(
         format!("{shown} has all of its content, but some deleted data remains: {e}"),
-        room.map_or_else(|| format!("Try again: boltfs wipe {shown}"), str::to_owned),
+        advice.map_or_else(|| format!("Try again: boltfs wipe {shown}"), str::to_owned),
     )
 }

@@ -8,7 +8,7 @@ use clap::Args;
 
 use super::database_args::{DatabaseArgs, open_as_recorded};
 use crate::commands::args::KeyFileArgs;
-use crate::commands::exit::{TROUBLE, reported};
+use crate::commands::exit::{SUCCESS, TROUBLE, reported};
 use crate::commands::source_args::EditArgs;
 use crate::etcd::cluster::undelete::{Finding, Plan, Subject, Summary, TargetOutcome};
 use crate::host::failure::{Failure, Result};
@@ -16,7 +16,6 @@ use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::print;
 use crate::k8s::object_key::ObjectKey;
 use crate::ops::direct::Source;
-use crate::ops::direct::commit::commit;
 use crate::ops::undelete::Undelete;
 use crate::overlay::ViewOptions;
 use crate::store::commit::destination::Destination;
@@ -119,7 +118,8 @@ impl UndeleteArgs {
             let what = "an incident is undone in all of its namespaces";
             return Err(Failure::new(what, "Omit -n, or name the objects."));
         }
-        let (store, found) = undelete.stage(&self.edit.destination())?;
+        let staged = undelete.stage(&self.edit.destination())?;
+        let found = &staged.found;
         let plan = &found.result;
         for target in &plan.targets {
             report_target(target, &undelete);
@@ -142,11 +142,11 @@ impl UndeleteArgs {
                 say(&format!("note: {text}{keys}"));
             }
         }
-        if reported(commit(&store, self.edit.policy())?) != 0 {
+        if reported(staged.commit(self.edit.policy())?) != SUCCESS {
             return Ok(TROUBLE);
         }
         let locations = plan.locations.iter();
-        let commands = locations.filter_map(|(key, at)| undelete.show(&found, key, at));
+        let commands = locations.filter_map(|(key, at)| undelete.show(found, key, at));
         for command in commands.take(MAX_SHOWN) {
             say(&format!("to see an old value: {command}"));
         }
@@ -292,7 +292,8 @@ fn summary(plan: &Plan) -> String {
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     for key in plan.puts.keys() {
         if let Some(object) = ObjectKey::of(key).filter(ObjectKey::is_kubernetes) {
-            *counts.entry(object.plural_and_group().0).or_default() += 1;
+            let (resource, _) = object.plural_and_group();
+            *counts.entry(resource).or_default() += 1;
         }
     }
     let counts = counts.iter();

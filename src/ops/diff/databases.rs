@@ -1,7 +1,7 @@
 //! `boltfs diff DB1 DB2`: compares two databases.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,40 +25,60 @@ use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
 use crate::view::visible::line;
 
-/// Prints the differences between `old` and `new`; with `stat`, only a summary. Two etcd databases
-/// are compared by keys and objects, not by MVCC records. With `snapshot`, temporary copies are
-/// compared. Returns the exit status.
-///
-/// # Errors
-/// A database cannot be opened or read.
-pub fn run_diff_of(
-    old: &Path,
-    new: &Path,
-    view: &ViewOptions,
-    stat: bool,
-    wait: Duration,
-    snapshot: bool,
-) -> Result<u8> {
-    let open = |database: PathBuf| {
+/// The parameters of a comparison of two databases.
+#[derive(Debug, Clone, Copy)]
+pub struct DatabaseDiff<'a> {
+    /// The first database, as given.
+    pub old: &'a Path,
+    /// The second database, as given.
+    pub new: &'a Path,
+    /// The options for showing keys and values.
+    pub view: &'a ViewOptions,
+    /// Print only a summary.
+    pub stat: bool,
+    /// How long to wait for the lock of each database.
+    pub wait: Duration,
+    /// Compare temporary copies, since the databases may be in use.
+    pub snapshot: bool,
+}
+
+impl DatabaseDiff<'_> {
+    /// Prints the differences. Two etcd databases are compared by keys and objects, not by MVCC
+    /// records. Returns the exit status.
+    ///
+    /// # Errors
+    /// A database cannot be opened or read.
+    pub fn run(&self) -> Result<u8> {
+        let stores = [self.open(self.old)?, self.open(self.new)?];
+        let printer = Printer::new(self.view.form_in_buckets(), self.stat);
+        print_differences(&stores, self.view, printer)
+    }
+
+    fn open(&self, database: &Path) -> Result<Store> {
         // `--wal-dir` is for the side that has no WAL of its own.
-        let directory = DataDir::of_database(&database::find(&database)?);
+        let directory = DataDir::of_database(&database::find(database)?);
         let lacks_wal = directory.is_some_and(|found| !found.has_wal());
-        let mut wal = view.wal.clone();
-        wal.dir = wal.dir.filter(|_| lacks_wal);
+        let mut wal = self.view.wal.clone();
+        if !lacks_wal {
+            wal.dir = None;
+        }
         let source = Source {
             force: false,
-            database,
+            database: database.to_owned(),
             view: ViewOptions {
                 wal,
-                key_files: with_backup_folders(&view.key_files, &[old, new]),
-                ..as_stored(view)
+                key_files: with_backup_folders(&self.view.key_files, &[self.old, self.new]),
+                ..as_stored(self.view)
             },
-            wait,
-            snapshot,
+            wait: self.wait,
+            snapshot: self.snapshot,
         };
         source.open_to_look()
-    };
-    let stores = [open(old.to_owned())?, open(new.to_owned())?];
+    }
+}
+
+/// Prints etcd's keys, if both stores have them, and then the other buckets.
+fn print_differences(stores: &[Store; 2], view: &ViewOptions, mut printer: Printer) -> Result<u8> {
     let damaged = |e: vfs::Error| {
         let [old, new] = stores.each_ref().map(|store| store.path().maybe_quote());
         Failure::new(
@@ -67,7 +87,7 @@ pub fn run_diff_of(
         )
     };
     let [old, new] = stores.each_ref().map(Store::vfs);
-    let mut printer = Printer::new(view.form_in_buckets(), stat);
+
     let progress = Progress::shown(stores[1].path());
     let mut compared = counter(&progress, &new);
     let trees = stores.each_ref().map(|store| as_objects(store, view));
@@ -162,7 +182,11 @@ fn print_bucket(
     printer: &mut Printer,
 ) -> vfs::Result<()> {
     let [a, b] = pair.each_ref().map(Option::as_ref);
-    if !is_same_entry(trees, [a, b])? && !show(trees, [a, b], printer)? || b.is_none() {
+    if !is_same_entry(trees, [a, b])? && !show(trees, [a, b], printer)? {
+        return Ok(());
+    }
+    // The content of a deleted bucket is not listed.
+    if b.is_none() {
         return Ok(());
     }
     differences_with_progress(trees, pair, compared, &mut |a, b| {

@@ -30,7 +30,7 @@ fn list(changes: &[ShownChange]) -> String {
         let text = format!(
             "  {kind:<7}  {path:<path_width$}  {:<20}  {}",
             sizes(change),
-            warnings(change).join(", ")
+            details(change).join(", ")
         );
         lines.push_str(text.trim_end());
         lines.push('\n');
@@ -46,14 +46,15 @@ fn sizes(change: &ShownChange) -> String {
     }
 }
 
-fn warnings(change: &ShownChange) -> Vec<String> {
-    let mut warnings = Vec::new();
+/// Returns the last column: the origin of a move, a changed sequence, and the warnings.
+fn details(change: &ShownChange) -> Vec<String> {
+    let mut details = Vec::new();
     if let Some(from) = &change.from {
-        warnings.push(format!("from {from}"));
+        details.push(format!("from {from}"));
     }
     if let Some([old, new]) = change.sequence {
-        warnings.push(format!("sequence {old} → {new}"));
+        details.push(format!("sequence {old} → {new}"));
     }
-    warnings.extend(change.warnings.iter().cloned());
-    warnings
+    details.extend(change.warnings.iter().cloned());
+    details
 }

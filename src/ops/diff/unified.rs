@@ -68,7 +68,8 @@ impl<W: Write> Diff<W> {
                     let how = "are shown alike and stored differently";
                     return self.bytes(change, how, &old, &new);
                 }
-                self.header(&change.path, a.is_some(), b.is_some())?;
+                let path = change.path.as_str();
+                self.header(a.as_ref().and(Some(path)), b.as_ref().and(Some(path)))?;
                 self.hunks(&lines)
             }
         }
@@ -128,23 +129,27 @@ impl<W: Write> Diff<W> {
 
     /// Returns the fields in which two values differ, if they can be decoded.
     fn changed_fields(&self, sides: [&Option<ChangeValue<'_>>; 2]) -> Option<Vec<Changed>> {
-        let [old, new] = sides.map(|side| match side {
-            Some(ChangeValue::Whole(bytes)) => Some(Some(&**bytes)),
-            Some(ChangeValue::Long { .. }) => None,
-            None => Some(None),
-        });
-        (self.form != Form::Raw).then(|| fields::changed([old?, new?]))?
+        if self.form == Form::Raw {
+            return None;
+        }
+        let mut values = [None, None];
+        for (value, side) in values.iter_mut().zip(sides) {
+            match side {
+                Some(ChangeValue::Whole(bytes)) => *value = Some(&**bytes),
+                Some(ChangeValue::Long { .. }) => return None,
+                None => {}
+            }
+        }
+        fields::changed(values)
     }
 
-    fn header(&mut self, path: &str, old: bool, new: bool) -> io::Result<()> {
-        // As diff(1) does: a tab marks the end of a name with spaces.
-        let end = if path.contains(' ') { "\t" } else { "" };
-        let name = |side, there| {
-            if there {
-                format!("{side}/{path}{end}")
-            } else {
-                "/dev/null".to_owned()
-            }
+    /// Writes the names of the old and the new file; `None` for one that does not exist.
+    fn header(&mut self, old: Option<&str>, new: Option<&str>) -> io::Result<()> {
+        let name = |side, path: Option<&str>| match path {
+            // As diff(1) does: a tab marks the end of a name with spaces.
+            Some(path) if path.contains(' ') => format!("{side}/{path}\t"),
+            Some(path) => format!("{side}/{path}"),
+            None => "/dev/null".to_owned(),
         };
         self.line(Part::Header, &format!("--- {}", name('a', old)))?;
         self.line(Part::Header, &format!("+++ {}", name('b', new)))
@@ -257,15 +262,34 @@ mod tests {
         }
     }
 
+    /// Returns a writer of text values, without colours.
+    fn plain() -> Diff<Vec<u8>> {
+        Diff {
+            out: Vec::new(),
+            form: Form::Text,
+            colours: false,
+        }
+    }
+
+    fn raw() -> Diff<Vec<u8>> {
+        Diff {
+            form: Form::Raw,
+            ..plain()
+        }
+    }
+
+    fn in_colour() -> Diff<Vec<u8>> {
+        Diff {
+            colours: true,
+            ..plain()
+        }
+    }
+
     fn shown_with(
         change: &ShownChange,
         values: [Option<&[u8]>; 2],
-        raw: bool,
-        colours: bool,
+        mut diff: Diff<Vec<u8>>,
     ) -> String {
-        let out = Vec::new();
-        let form = if raw { Form::Raw } else { Form::Text };
-        let mut diff = Diff { out, form, colours };
         diff.show(change, values.map(|value| value.map(ChangeValue::of)))
             .unwrap();
         String::from_utf8(diff.out).unwrap()
@@ -273,7 +297,7 @@ mod tests {
 
     fn shown(path: &str, old: Option<&str>, new: Option<&str>) -> String {
         let values = [old, new].map(|value| value.map(str::as_bytes));
-        shown_with(&change("", path), values, false, false)
+        shown_with(&change("", path), values, plain())
     }
 
     #[test]
@@ -305,12 +329,12 @@ mod tests {
     fn json_is_shown_indented_unless_raw() {
         let values = [Some(&br#"{"a":1,"b":2}"#[..]), Some(br#"{"a":1,"b":3}"#)];
         assert_eq!(
-            shown_with(&change("", "k"), values, false, false),
+            shown_with(&change("", "k"), values, plain()),
             "--- a/k\n+++ b/k\n@@ -1,4 +1,4 @@\n {\n   \"a\": 1,\n-  \"b\": 2\n+  \"b\": 3\n }\n"
         );
         let no_end = "\n\\ No newline at end of file\n";
         assert_eq!(
-            shown_with(&change("", "k"), values, true, false),
+            shown_with(&change("", "k"), values, raw()),
             format!(
                 "--- a/k\n+++ b/k\n@@ -1 +1 @@\n-{{\"a\":1,\"b\":2}}{no_end}\
                  +{{\"a\":1,\"b\":3}}{no_end}"
@@ -324,9 +348,9 @@ mod tests {
     }
 
     #[test]
-    fn short_values_that_are_no_text_are_shown_in_hex() {
+    fn short_values_that_are_binary_are_shown_in_hex() {
         let shown_bytes = |old: Option<&[u8]>, new: Option<&[u8]>| {
-            shown_with(&change("", "k"), [old, new], false, false)
+            shown_with(&change("", "k"), [old, new], plain())
         };
         assert_eq!(
             shown("k", Some("abc"), Some("\0")),
@@ -350,7 +374,7 @@ mod tests {
             "Values a/k and b/k differ: 1 byte; empty\n\
              -00000000: fc                                       .\n"
         );
-        let coloured = shown_with(&change("", "k"), [Some(b"\x1b\xff"), None], false, true);
+        let coloured = shown_with(&change("", "k"), [Some(b"\x1b\xff"), None], in_colour());
         assert!(
             coloured.contains("\x1b[31m-00000000: 1bff "),
             "{coloured:?}"
@@ -358,9 +382,9 @@ mod tests {
     }
 
     #[test]
-    fn long_values_that_are_no_text_are_told_by_length_and_hash() {
+    fn long_values_that_are_binary_are_described_by_length_and_hash() {
         let long = [0; MAX_HEX + 1];
-        let found = shown_with(&change("", "k"), [Some(&long), Some(b"\0")], false, false);
+        let found = shown_with(&change("", "k"), [Some(&long), Some(b"\0")], plain());
         let (first, rest) = found.split_once('\n').unwrap();
         let wanted = "Values a/k and b/k differ: 257 bytes, sha256 ";
         assert!(
@@ -378,7 +402,7 @@ mod tests {
         let text = shown("k", Some("a\r\n"), Some("\x1b[2Ja\rb\x0c\n"));
         assert_eq!(text, "--- a/k\n+++ b/k\n@@ -1 +1 @@\n-a^M\n+^[[2Ja^Mb^L\n");
         let values = [None, Some(&b"\x1b]0;x\n"[..])];
-        let coloured = shown_with(&change("", "k"), values, false, true);
+        let coloured = shown_with(&change("", "k"), values, in_colour());
         let plain = coloured.replace("\x1b[1m", "").replace("\x1b[36m", "");
         let plain = plain.replace("\x1b[32m", "").replace("\x1b[m", "");
         assert!(
@@ -388,8 +412,8 @@ mod tests {
     }
 
     #[test]
-    fn buckets_are_told_in_words() {
-        let shown = |change: &ShownChange| shown_with(change, [None, None], false, false);
+    fn buckets_are_described_in_words() {
+        let shown = |change: &ShownChange| shown_with(change, [None, None], plain());
         assert_eq!(shown(&change("added", "n/")), "Bucket b/n/ is new\n");
         assert_eq!(
             shown(&change("deleted", "o/")),

@@ -55,10 +55,8 @@ pub fn differences_with_progress(
                 (Some(old), Some(new)) => {
                     (&old.name, old.is_bucket()).cmp(&(&new.name, new.is_bucket()))
                 }
-                (old, _) => match old {
-                    Some(_) => Ordering::Less,
-                    None => Ordering::Greater,
-                },
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
             };
             let a = olds.next_if(|_| order.is_le());
             let b = news.next_if(|_| order.is_ge());

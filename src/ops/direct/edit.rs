@@ -14,21 +14,45 @@ use crate::store::open_store::Store;
 use crate::vfs::{Error, RenameMode};
 use crate::view::visible::line;
 
-/// Stages `value` under `path`. With `parents`, creates missing buckets.
+/// The treatment of a missing bucket on the way to a new key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MissingBucket {
+    /// Create it.
+    Create,
+    /// Fail, and name the option `--parents`.
+    SuggestParents,
+    /// Fail; the command has no option that creates it.
+    Refuse,
+}
+
+/// The options of `boltfs rm`.
+#[derive(Debug, Clone, Copy)]
+pub struct RemoveOptions {
+    /// Also delete buckets, with their contents.
+    pub recursive: bool,
+    /// Accept a path that matches nothing.
+    pub ignore_missing: bool,
+}
+
+/// Stages `value` under `path`.
 ///
 /// # Errors
 /// A bucket is missing or damaged, or `path` cannot be the path of a key.
-pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, parents: bool) -> Result<()> {
+pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, missing: MissingBucket) -> Result<()> {
     let vfs = store.vfs();
     let path = resolve_etcd_key(store, path);
     let shown = path.to_string_lossy();
     let cannot = |e: Error| cannot_create(store, &shown, &e);
     let names = names(&path);
-    let parents = parents || is_in_tree(store, &names);
+    let missing = if is_in_tree(store, &names) {
+        MissingBucket::Create
+    } else {
+        missing
+    };
     let Some((name, above)) = names.split_last() else {
         return Err(cannot(Error::IsDirectory));
     };
-    let bucket = walk(store, above, Some(parents));
+    let bucket = walk(store, above, missing);
     let bucket = bucket.map_err(|failure| match stored_as(store, &path) {
         Some(next) => Failure::new(failure.what(), next),
         None => failure,
@@ -41,15 +65,14 @@ fn is_in_tree(store: &Store, names: &[&[u8]]) -> bool {
     tree_name(store).is_some_and(|tree| names.first() == Some(&tree.as_bytes()))
 }
 
-/// Returns the bucket at this path. `parents` is the option `--parents`, which creates missing
-/// buckets; `None` if the command has no such option.
-fn walk(store: &Store, names: &[&[u8]], parents: Option<bool>) -> Result<PathEntry> {
+/// Returns the bucket at this path.
+fn walk(store: &Store, names: &[&[u8]], missing: MissingBucket) -> Result<PathEntry> {
     let vfs = store.vfs();
     let mut bucket = root(store)?;
     for name in names {
         let at = bucket.attr.ino;
         let found = match vfs.lookup(at, name) {
-            Err(Error::NotFound) if parents == Some(true) => make_bucket(&vfs, at, name),
+            Err(Error::NotFound) if missing == MissingBucket::Create => make_bucket(&vfs, at, name),
             found => found,
         };
         let shown = bucket.path_of(name);
@@ -57,9 +80,11 @@ fn walk(store: &Store, names: &[&[u8]], parents: Option<bool>) -> Result<PathEnt
             Ok(attr) => bucket.inside(name, attr),
             Err(Error::NotFound) => {
                 let what = format!("there is no bucket {}", line(&shown));
-                let next = match parents {
-                    Some(_) => "Create it with the option --parents.".to_owned(),
-                    None => list_advice(store),
+                let next = match missing {
+                    MissingBucket::Create | MissingBucket::SuggestParents => {
+                        "Create it with the option --parents.".to_owned()
+                    }
+                    MissingBucket::Refuse => list_advice(store),
                 };
                 return Err(Failure::new(what, next));
             }
@@ -86,7 +111,12 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
     let (bucket, name) = match names.split_last() {
         None => (root(store)?, &entry.name[..]),
         Some((name, above)) => {
-            let above = walk(store, above, is_in_tree(store, &names).then_some(true))?;
+            let missing = if is_in_tree(store, &names) {
+                MissingBucket::Create
+            } else {
+                MissingBucket::Refuse
+            };
+            let above = walk(store, above, missing)?;
             match vfs.lookup(above.attr.ino, name) {
                 Ok(attr) if above.inside(name, attr).is_bucket() => {
                     (above.inside(name, attr), &entry.name[..])
@@ -97,7 +127,7 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
         }
     };
     let is_root = entry.name.is_empty();
-    if is_root || entry.is_bucket() && bucket.shown().starts_with(&entry.shown()) {
+    if is_root || (entry.is_bucket() && bucket.shown().starts_with(&entry.shown())) {
         let shown = entry.shown();
         let what = format!("{} cannot be moved into itself", line(&shown));
         return Err(Failure::new(what, "Give another destination."));
@@ -112,14 +142,14 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
     }
 }
 
-/// Stages the deletion of all entries that `paths` match. With `missing`, a path may match nothing.
+/// Stages the deletion of all entries that `paths` match.
 ///
 /// # Errors
 /// A path matches nothing, the root, damaged content, or a bucket without `recursive`.
-pub fn remove(store: &Store, paths: &[OsString], recursive: bool, missing: bool) -> Result<()> {
+pub fn remove(store: &Store, paths: &[OsString], options: RemoveOptions) -> Result<()> {
     let mut found: Vec<PathEntry> = Vec::new();
     for path in paths {
-        found.extend(if missing {
+        found.extend(if options.ignore_missing {
             matches(store, path)?
         } else {
             find(store, path)?
@@ -134,7 +164,7 @@ pub fn remove(store: &Store, paths: &[OsString], recursive: bool, missing: bool)
                 "Name the buckets: '*' matches all of them.",
             ));
         }
-        if entry.is_bucket() && !recursive {
+        if entry.is_bucket() && !options.recursive {
             let what = format!("{shown} is a bucket");
             let next = "To delete it with its contents, add --recursive.";
             return Err(Failure::new(what, next));

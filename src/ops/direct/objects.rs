@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 
-use super::edit::put;
+use super::edit::{MissingBucket, put};
 use super::path::tree_name;
 use crate::etcd::cluster::layout::Layout;
 use crate::etcd::mvcc::index::Index;
@@ -112,7 +112,7 @@ pub fn put_objects(
         let tree = tree_name(store).unwrap_or_default().as_bytes();
         let path = [tree, b"/", &names::path(key.as_bytes(), KeyKind::Leaf)].concat();
         let text = display::write(&manifest.object, Form::Yaml);
-        put(store, OsStr::from_bytes(&path), text, true)?;
+        put(store, OsStr::from_bytes(&path), text, MissingBucket::Create)?;
     }
     Ok(())
 }

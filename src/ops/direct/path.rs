@@ -186,12 +186,15 @@ pub fn find_each(
 fn each_match(store: &Store, given: &OsStr, each: &mut dyn FnMut(PathEntry) -> bool) -> Result<()> {
     let (vfs, path) = (store.vfs(), resolve_etcd_key(store, given));
     let names = names(&path);
-    let mut buckets = vec![root(store)?];
+    let root = root(store)?;
     if names.is_empty() {
-        buckets.pop().map(&mut *each);
+        each(root);
+        return Ok(());
     }
+    let mut buckets = vec![root];
     // Damage in one bucket must not hide the matches in the next ones.
-    let (mut go_on, mut result) = (true, Ok(()));
+    let mut result = Ok(());
+    let mut go_on = true;
     for (depth, name) in names.iter().enumerate() {
         for above in std::mem::take(&mut buckets) {
             let stepped = step(&vfs, &above, name, &mut |entry| {
@@ -238,7 +241,9 @@ fn step(
     each: &mut dyn FnMut(PathEntry) -> bool,
 ) -> vfs::Result<()> {
     match vfs.lookup(above.attr.ino, name) {
-        Ok(attr) => drop(each(above.inside(name, attr))),
+        Ok(attr) => {
+            each(above.inside(name, attr));
+        }
         Err(Error::NotFound | Error::NameTooLong) => {
             let Some(pattern) = KeyPattern::new(name, vfs.options().view.names) else {
                 return Ok(());

@@ -29,13 +29,13 @@ use crate::vfs::{self, Error, RenameMode, SetAttr, SetXattr, Vfs};
 #[derive(Debug, Clone)]
 pub enum Step {
     /// Create a bucket, unless it exists.
-    Make(PathBuf),
+    MakeBucket(PathBuf),
     /// Store the value that this key has in the store where the step was first staged.
     Store(PathBuf),
     /// Delete a key, or a bucket with its contents, if it exists.
     Remove(PathBuf),
     /// Set the sequence of a bucket.
-    Number {
+    SetSequence {
         /// The bucket.
         path: PathBuf,
         /// The new sequence.
@@ -59,7 +59,7 @@ impl Step {
     pub fn perform(&self, store: &Store, first: &Store) -> Result<()> {
         let vfs = store.vfs();
         match self {
-            Step::Make(path) => {
+            Step::MakeBucket(path) => {
                 let (dir, name) = parent_and_name(store, path)?;
                 match make_bucket(&vfs, dir, name) {
                     Ok(_) | Err(Error::Exists) => Ok(()),
@@ -76,7 +76,7 @@ impl Step {
                 Some(entry) => remove_all(store, entry).map_err(|e| cannot(store, path, &e)),
                 None => Ok(()),
             },
-            Step::Number { path, number } => {
+            Step::SetSequence { path, number } => {
                 let entry = find_exact(store, path.as_os_str())?;
                 let entry = entry.ok_or_else(|| cannot(store, path, &Error::NotFound))?;
                 let digits = number.to_string();
@@ -149,8 +149,8 @@ pub fn store_value(vfs: &Vfs, dir: Ino, name: &[u8], value: Arc<Content>) -> vfs
         }
         Err(Error::NotFound) => {
             let options = vfs.options();
-            let (mode, uid, gid) = (options.file_mode, options.uid, options.gid);
-            vfs.create(dir, name, mode.into(), uid, gid)?.ino
+            let mode = options.file_mode.into();
+            vfs.create(dir, name, mode, options.uid, options.gid)?.ino
         }
         Err(e) => return Err(e),
     };

@@ -61,13 +61,11 @@ impl Reply {
     fn of(mut listing: Listing) -> Result<Reply, Status> {
         let mut reply = Reply::new(StatusCode::OK, "");
         reply.start = listing.next_chunk()?;
-        reply
-            .warnings
-            .extend(listing.unconverted.iter().map(|stored| {
-                format!(
-                    "some objects are served as {stored}, as stored: boltfs cannot convert them"
-                )
-            }));
+        if let Some(stored) = &listing.unconverted {
+            reply.warnings.push(format!(
+                "some objects are served as {stored}, as stored: boltfs cannot convert them"
+            ));
+        }
         reply.rest = (!listing.is_finished()).then(|| Box::new(listing));
         Ok(reply)
     }
@@ -114,8 +112,12 @@ impl Api {
         if Api::needs_body(request) {
             return access_review(body);
         }
-        let segments = request.uri.path().split('/').filter(|it| !it.is_empty());
-        let segments = segments.map(|it| percent_decode_str(it).decode_utf8_lossy());
+        let segments = request
+            .uri
+            .path()
+            .split('/')
+            .filter(|segment| !segment.is_empty());
+        let segments = segments.map(|segment| percent_decode_str(segment).decode_utf8_lossy());
         let segments: Vec<_> = segments.collect();
         let path: Vec<&str> = segments.iter().map(|segment| &**segment).collect();
         let target = Target::of(&path);
@@ -132,7 +134,10 @@ impl Api {
         };
         let entry = self.entry(&target).ok_or_else(Status::unknown_path)?;
         let query = Query::parse(request.uri.query().unwrap_or_default());
-        let accept = request.headers.get(ACCEPT).and_then(|it| it.to_str().ok());
+        let accept = request
+            .headers
+            .get(ACCEPT)
+            .and_then(|value| value.to_str().ok());
         let table = table_version(accept.unwrap_or_default())?;
         let mut key = entry.prefix.clone();
         key.extend(target.namespace.map(|namespace| format!("{namespace}/")));
@@ -203,14 +208,17 @@ impl Api {
         })?;
         let stored = objects.read(position)?;
         if table.is_some() {
-            let (one, form) = (position..position + 1, (Shape::List, table));
-            return Reply::of(Listing::new(
-                (objects, entry),
+            let one = position..position + 1;
+            let listing = Listing::new(
+                objects,
+                entry,
                 target.version,
                 one,
                 query,
-                form,
-            )?);
+                Shape::List,
+                table,
+            )?;
+            return Reply::of(listing);
         }
         // A typed client would read another version as an empty object, so this is an error.
         let object = entry.convert(stored, &join(target.group, target.version));
@@ -219,7 +227,7 @@ impl Api {
             let (group, version) = split(api_version);
             let scope = target
                 .namespace
-                .map_or(String::new(), |it| format!(" -n {it}"));
+                .map_or(String::new(), |name| format!(" -n {name}"));
             let command = if group == target.group && entry.versions.contains_key(version) {
                 format!(
                     "kubectl get {}.{version}.{group} {name}{scope}",
@@ -251,10 +259,8 @@ impl Api {
         query: &Query,
         table: Option<&'static str>,
     ) -> Result<Reply, Status> {
-        let (revision, asked) = (
-            self.objects.index.revision(),
-            query.number("resourceVersion")?,
-        );
+        let revision = self.objects.index.revision();
+        let asked = query.number("resourceVersion")?;
         if query.text("resourceVersionMatch") == "Exact" && asked != Some(revision) {
             let message = format!("only revision {revision} is served. For another: --revision");
             return Err(Status::new(StatusCode::GONE, message));
@@ -264,17 +270,30 @@ impl Api {
             let message = "sendInitialEvents is not supported";
             return Err(Status::new(StatusCode::UNPROCESSABLE_ENTITY, message));
         }
-        let (shape, positions) = match (query.flag("watch"), asked) {
-            (false, _) => (Shape::List, self.objects.range(prefix)),
-            // Without a revision to continue from, a watch starts with the existing objects.
-            (true, None | Some(0)) => (Shape::Events, self.objects.range(prefix)),
-            (true, Some(_)) => (Shape::Events, 0..0),
+        let shape = if query.flag("watch") {
+            Shape::Events
+        } else {
+            Shape::List
+        };
+        // Without a revision to continue from, a watch starts with the existing objects.
+        let continues_watch = shape == Shape::Events && !matches!(asked, None | Some(0));
+        let positions = if continues_watch {
+            0..0
+        } else {
+            self.objects.range(prefix)
         };
         let timeout = query
             .number("timeoutSeconds")?
             .filter(|&seconds| seconds > 0);
-        let source = (&self.objects, entry);
-        let listing = Listing::new(source, target.version, positions, query, (shape, table))?;
+        let listing = Listing::new(
+            &self.objects,
+            entry,
+            target.version,
+            positions,
+            query,
+            shape,
+            table,
+        )?;
         let mut reply = Reply::of(listing)?;
         if shape == Shape::Events {
             reply.idle = Some(timeout.map_or(Duration::MAX, Duration::from_secs));

@@ -65,12 +65,18 @@ impl Server {
     /// Serves `api` on this thread until `end` completes, and then closes every connection.
     pub fn serve_until<T>(self, api: Api, secret: Secret, end: impl Future<Output = T>) -> T {
         self.runtime
-            .spawn(accept(self.listener, Arc::new((api, secret))));
+            .spawn(accept(self.listener, Arc::new(Shared { api, secret })));
         self.runtime.block_on(end)
     }
 }
 
-async fn accept(listener: TcpListener, shared: Arc<(Api, Secret)>) {
+/// The state that all connections share.
+struct Shared {
+    api: Api,
+    secret: Secret,
+}
+
+async fn accept(listener: TcpListener, shared: Arc<Shared>) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             sleep(ACCEPT_PAUSE).await;
@@ -81,7 +87,7 @@ async fn accept(listener: TcpListener, shared: Arc<(Api, Secret)>) {
         let shared = Arc::clone(&shared);
         let service = service_fn(move |request| {
             let shared = Arc::clone(&shared);
-            async move { Ok::<_, Infallible>(respond(&shared.0, &shared.1, request).await) }
+            async move { Ok::<_, Infallible>(respond(&shared.api, &shared.secret, request).await) }
         });
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())

@@ -66,11 +66,13 @@ impl Listing {
     /// # Errors
     /// A parameter of `query` is invalid.
     pub fn new(
-        (objects, entry): (&Arc<Objects>, &Arc<Entry>),
+        objects: &Arc<Objects>,
+        entry: &Arc<Entry>,
         version: &str,
         mut positions: Range<usize>,
         query: &Query,
-        (shape, table): (Shape, Option<&'static str>),
+        shape: Shape,
+        table: Option<&'static str>,
     ) -> Result<Listing, Status> {
         let api_version = join(&entry.resource.group, version);
         // The index never changes, so a position serves as the token of the next page.
@@ -123,8 +125,10 @@ impl Listing {
             self.open(&mut out);
         }
         while out.len() < CHUNK || self.written == 0 {
-            let is_full = self.limit == Some(self.written);
-            let Some(position) = (!is_full).then(|| self.positions.next()).flatten() else {
+            if self.limit == Some(self.written) {
+                break;
+            }
+            let Some(position) = self.positions.next() else {
                 break;
             };
             self.write_if_selected(&mut out, position)?;
@@ -172,7 +176,7 @@ impl Listing {
         let cells = self
             .table
             .as_ref()
-            .map(|it| it.columns.cells(&stored, it.now));
+            .map(|table| table.columns.cells(&stored, table.now));
         let object = self.entry.convert(stored, &self.api_version);
         let object = object.unwrap_or_else(|stored| {
             self.unconverted = Some(stored.text_at(&["apiVersion"]).to_owned());

@@ -89,11 +89,11 @@ impl Reporter<'_> {
         }
     }
 
-    /// Puts as many findings between `head` and `tail` as there is room for.
+    /// Puts as many findings between `head` and `tail` as fit on the screen.
     fn summary(&self, head: String, tail: Vec<String>, rest: &str) -> Vec<String> {
         // One line is left for a warning of a lower module.
-        let room = MAX_LINES.saturating_sub(tail.len() + 2);
-        [vec![head], self.plan.findings(room, rest), tail].concat()
+        let free_lines = MAX_LINES.saturating_sub(tail.len() + 2);
+        [vec![head], self.plan.findings(free_lines, rest), tail].concat()
     }
 
     fn notes(&self) -> Vec<String> {

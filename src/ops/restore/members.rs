@@ -122,8 +122,8 @@ impl MemberOptions {
 ///
 /// # Errors
 /// There is such a member.
-pub fn refuse_earlier_ids(cluster: &NewCluster, earlier: Vec<&u64>) -> Result<()> {
-    match cluster.members().iter().find(|m| earlier.contains(&&m.id)) {
+pub fn refuse_earlier_ids(cluster: &NewCluster, earlier: &[u64]) -> Result<()> {
+    match cluster.members().iter().find(|m| earlier.contains(&m.id)) {
         None => Ok(()),
         Some(member) => Err(Failure::new(
             format!(

@@ -7,7 +7,7 @@ use os_display::Quotable;
 
 use super::installed::{Installed, Purpose};
 use super::replaced;
-use super::steps::{Restore, Source, locate_wal, same};
+use super::steps::{Restore, Source, len_without_hash, locate_wal, same};
 use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::plan;
 use crate::datadir::recovered::Recovered;
@@ -99,9 +99,11 @@ impl Restore {
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         self.refuse_v2_keys(&files.directory, plan.v2_keys)?;
         let is_own = target.member() == files.directory.member();
-        let other = (!is_own && target.database().exists())
-            .then(|| open::to_replace(&target.database(), self.wait))
-            .transpose()?;
+        let other = if is_own {
+            None
+        } else {
+            self.lock_replaced(&target)?
+        };
         let locked = other
             .as_ref()
             .or(files.database.as_ref().filter(|_| is_own));
@@ -112,7 +114,7 @@ impl Restore {
             is_alone: plan.other_members == 0,
             own: Some(plan.member_id),
             opened: Opened::alone(recovered.file.clone(), recovered.snapshot.clone()),
-            len: super::steps::len_without_hash(&recovered.snapshot),
+            len: len_without_hash(&recovered.snapshot),
             notes: Vec::new(),
             checksum: Some(recovered.checksum),
             served: replaced::served_by_source(&files.directory, plan),
@@ -120,7 +122,7 @@ impl Restore {
             purpose,
         };
         let progress = Progress::shown(&self.source);
-        self.install((&self.source, source), (&target, locked), &progress)
+        self.install(&self.source, source, &target, locked, &progress)
     }
 
     /// Restores the state of a damaged data directory, if the state is provably its last one.

@@ -1,5 +1,5 @@
-//! The data directory that a restore replaces: what clients may have seen of it, and what would be
-//! lost with it.
+//! The data directory that a restore replaces: the revisions that clients may have seen of it, and
+//! the data that would be lost with it.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;

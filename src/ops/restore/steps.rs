@@ -98,9 +98,11 @@ impl Restore {
         let path = database::find(&self.source)?;
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         let is_own = target.database() == path;
-        let other = (!is_own && target.database().exists())
-            .then(|| open::to_replace(&target.database(), self.wait))
-            .transpose()?;
+        let other = if is_own {
+            None
+        } else {
+            self.lock_replaced(&target)?
+        };
         let progress = Progress::shown(&path);
         let source = self.read_source(&path, &target, &progress)?;
         let own = source
@@ -109,16 +111,27 @@ impl Restore {
             .as_ref()
             .unwrap_or(&source.opened.file);
         let locked = other.or_else(|| is_own.then(|| own.clone()));
-        let installed = self.install((&path, source), (&target, locked.as_ref()), &progress)?;
+        let installed = self.install(&path, source, &target, locked.as_ref(), &progress)?;
         Ok(installed.message)
+    }
+
+    /// Locks the database of `target`, if there is one.
+    pub(super) fn lock_replaced(&self, target: &DataDir) -> Result<Option<DbFile>> {
+        let database = target.database();
+        if !database.exists() {
+            return Ok(None);
+        }
+        open::to_replace(&database, self.wait).map(Some)
     }
 
     /// Makes `target` a data directory with the state `source`, which was read from `path`.
     /// `locked` is the database that is replaced.
     pub(super) fn install(
         &self,
-        (path, mut source): (&Path, Source),
-        (target, locked): (&DataDir, Option<&DbFile>),
+        path: &Path,
+        mut source: Source,
+        target: &DataDir,
+        locked: Option<&DbFile>,
         progress: &Progress,
     ) -> Result<Installed> {
         let layout = Layout::of(target)?;
@@ -137,8 +150,9 @@ impl Restore {
         let cluster = self.members.new_cluster(path, &restored, source.own)?;
         if !self.force {
             open::refuse_untested(path, state)?;
-            let ids = old.members.iter().map(|member| &member.id);
-            refuse_earlier_ids(&cluster, ids.chain(&replaced.member_ids).collect())?;
+            let mut ids: Vec<_> = old.members.iter().map(|member| member.id).collect();
+            ids.extend(&replaced.member_ids);
+            refuse_earlier_ids(&cluster, &ids)?;
         }
         // With --initial-cluster the operator rebuilds all members.
         let is_split = cluster.members().len() == 1 && !source.is_alone;
@@ -358,7 +372,8 @@ impl Restore {
 pub(super) fn locate_wal(given: &Path, target: &DataDir) -> Result<DataDir> {
     let has_segments = |wal: &Path| WalFiles::open(wal).map(|files| !files.is_empty());
     let directory = replaced::data_dir_at(given);
-    if same(directory.member(), target.member()) && target.has_wal() || same(given, target.wal()) {
+    let is_target = same(directory.member(), target.member()) && target.has_wal();
+    if is_target || same(given, target.wal()) {
         return Ok(target.clone());
     }
     if directory.has_wal() {
@@ -377,6 +392,7 @@ pub(super) fn locate_wal(given: &Path, target: &DataDir) -> Result<DataDir> {
     ))
 }
 
+/// Returns true if both paths exist, and lead to the same place.
 pub(super) fn same(one: &Path, other: &Path) -> bool {
     one.canonicalize()
         .is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))

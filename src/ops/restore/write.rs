@@ -32,6 +32,7 @@ pub fn write(
     cluster: &NewCluster,
     progress: &Progress,
 ) -> Result<Kept, CommitError> {
+    // Everything is written under a hidden name. Until `finish`, the data directory is unchanged.
     let new = NewMember::start(layout, state.file, 0, progress)?;
     let disk = new.database();
     if let Some(len) = state.len {
@@ -63,13 +64,13 @@ pub fn failed(e: &CommitError) -> Failure {
              before you start etcd.",
         ),
         CommitError::NotCommitted(why) => {
-            let room = match why {
+            let advice = match why {
                 Error::Io { source, .. } => space_advice(source),
                 _ => None,
             };
             let next = format!(
                 "The data directory is unchanged. {}",
-                room.unwrap_or_default()
+                advice.unwrap_or_default()
             );
             Failure::new(why.to_string(), next.trim_end()).with_kind(kind_of(why))
         }

@@ -17,7 +17,7 @@ use crate::keyspace::wal::WalOptions;
 use crate::ops::direct::commit::commit;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::database;
+use crate::store::database::{self, OpenMode};
 use crate::store::open_store::Store;
 use crate::view::plural;
 
@@ -46,7 +46,12 @@ pub struct ApplyRequest {
 /// database was changed meanwhile. Nothing was committed.
 pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     let writes = request.destination.writes_database();
-    let mut exported = Worktree::open_to_apply(directory, writes, request.wait)?;
+    let mode = if writes {
+        OpenMode::Write
+    } else {
+        OpenMode::Read
+    };
+    let mut exported = Worktree::open_to_apply(directory, mode, request.wait)?;
     exported
         .origin
         .move_database(find_database(&exported, request)?);
@@ -54,7 +59,7 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     source.view.wal = request.wal.clone();
     source.force = request.policy.force;
     let store = source.open_to_edit(&request.destination)?;
-    let exported = complete(exported, &store, writes, request.wait)?;
+    let exported = complete(exported, &store, mode, request.wait)?;
     let staged = exported.stage()?;
     let is_whole = exported.origin.buckets.is_empty() && exported.origin.is_current(&store);
     let database = if is_whole {
@@ -161,20 +166,22 @@ fn unknown_outcome(exported: &Worktree, store: &Store, doubtful: &[String]) -> F
     let (directory, database) = (exported.directory.maybe_quote(), store.path().maybe_quote());
     let (origin, paths) = (&exported.origin, plural::names(doubtful));
     let unrecorded = format!("there was no room in {directory} to record its last boltfs apply");
-    let what = match (origin.is_behind, origin.buckets.is_empty()) {
-        (false, _) => format!(
+    let what = if !origin.is_behind {
+        format!(
             "the last boltfs apply of {directory} was interrupted, and another program has changed \
              {database} since: it is unknown which of them has changed {paths}"
-        ),
-        (true, true) => format!(
+        )
+    } else if origin.buckets.is_empty() {
+        format!(
             "{unrecorded}. That apply or another program has changed {database}: it is unknown \
              which of them has changed {paths}"
-        ),
+        )
+    } else {
         // A bucket that was never exported looks the same as one that the apply has created.
-        (true, false) => format!(
+        format!(
             "{unrecorded}. It holds only a part of {database}, so boltfs cannot tell which of its \
              edits are already committed"
-        ),
+        )
     };
     let next = format!(
         "Nothing was changed. Export again, and repeat your edits there: boltfs export {database} \

@@ -56,11 +56,11 @@ pub fn export_to(source: &Source, directory: &Path, buckets: &[OsString]) -> Res
     // Up to here there is nothing to clean up, so signals keep their default action.
     let interrupt = Interrupt::listen().map_err(|e| cannot(directory, &e))?;
     let _locked = directory_to_fill(&partial).map_err(|e| cannot(directory, &e))?;
-    let how = ExportOptions {
+    let options = ExportOptions {
         source,
         interrupt: &interrupt,
     };
-    let done = export(&store, &how, &wanted, &partial).and_then(|counts| {
+    let done = export(&store, &options, &wanted, &partial).and_then(|counts| {
         let renamed = interrupt
             .check()
             .and_then(|()| fs::rename(&partial, directory));
@@ -68,7 +68,7 @@ pub fn export_to(source: &Source, directory: &Path, buckets: &[OsString]) -> Res
         Ok(counts)
     });
     match done {
-        Ok([buckets, keys]) => Ok(Exported {
+        Ok(Counts { buckets, keys }) => Ok(Exported {
             buckets,
             keys,
             is_inexact,
@@ -106,8 +106,22 @@ struct ExportOptions<'a> {
     interrupt: &'a Interrupt,
 }
 
-/// Resolves `buckets`. Returns the path of each, and its keys from the root down.
-fn wanted(store: &Store, buckets: &[OsString]) -> Result<Vec<(String, Vec<Vec<u8>>)>> {
+/// The numbers of buckets and keys that were written.
+#[derive(Clone, Copy, Default)]
+struct Counts {
+    buckets: u64,
+    keys: u64,
+}
+
+/// A bucket that the user has selected.
+struct WantedBucket {
+    path: String,
+    /// The keys of the buckets from the root down to this one.
+    keys: Vec<Vec<u8>>,
+}
+
+/// Resolves the paths and patterns `buckets`.
+fn wanted(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBucket>> {
     let vfs = store.vfs();
     let mut wanted = Vec::new();
     for given in buckets {
@@ -130,7 +144,7 @@ fn wanted(store: &Store, buckets: &[OsString]) -> Result<Vec<(String, Vec<Vec<u8
             };
             let keys: vfs::Result<_> = ends.map(key).collect();
             let keys = keys.map_err(|e| refused(store, &shown, &e))?;
-            wanted.push((path, keys));
+            wanted.push(WantedBucket { path, keys });
         }
     }
     Ok(wanted)
@@ -139,10 +153,10 @@ fn wanted(store: &Store, buckets: &[OsString]) -> Result<Vec<(String, Vec<Vec<u8
 /// Writes everything to `partial`. Returns the numbers of buckets and keys.
 fn export(
     store: &Store,
-    how: &ExportOptions<'_>,
-    wanted: &[(String, Vec<Vec<u8>>)],
+    options: &ExportOptions<'_>,
+    wanted: &[WantedBucket],
     partial: &Path,
-) -> Result<[u64; 2]> {
+) -> Result<Counts> {
     let made = DirBuilder::new()
         .mode(0o700)
         .create(partial.join(DIRECTORY));
@@ -150,14 +164,14 @@ fn export(
     let metadata_dir = metadata_dir.map_err(|e| cannot(partial, &e))?;
     let keys: Vec<_> = match wanted {
         [] => vec![Vec::new()],
-        wanted => wanted.iter().map(|(_, keys)| keys.clone()).collect(),
+        wanted => wanted.iter().map(|bucket| bucket.keys.clone()).collect(),
     };
-    let elements = write_base(store, &metadata_dir, BASE, &keys, how.interrupt)?;
+    let elements = write_base(store, &metadata_dir, BASE, &keys, options.interrupt)?;
     // Export from the base copy, so that the files match it even if the database changes now.
     let mut base = Source {
         database: metadata_dir.path().join(BASE),
         snapshot: false,
-        ..how.source.clone()
+        ..options.source.clone()
     };
     // The base copy already includes the writes of the WAL.
     base.view.wal = Default::default();
@@ -168,17 +182,17 @@ fn export(
         store: &base,
         vfs: &base.vfs(),
         stamps: StatCache::default(),
-        counts: [0; 2],
+        counts: Counts::default(),
         written: &written,
-        how,
+        options,
     };
     export.all(partial)?;
     let txid = base.vfs().snapshot().meta().txid;
     let written = export.stamps.write(&metadata_dir, txid);
     written.map_err(|e| cannot(metadata_dir.path(), &e))?;
-    let buckets: Vec<_> = wanted.iter().map(|(path, _)| path.clone()).collect();
+    let buckets: Vec<_> = wanted.iter().map(|bucket| bucket.path.clone()).collect();
     let counts = export.counts;
-    Origin::of(store, how.source, &buckets, txid).write(&metadata_dir)?;
+    Origin::of(store, options.source, &buckets, txid).write(&metadata_dir)?;
     Ok(counts)
 }
 
@@ -249,27 +263,26 @@ struct Export<'a> {
     store: &'a Store,
     vfs: &'a Vfs,
     stamps: StatCache,
-    /// Numbers of buckets and keys written so far.
-    counts: [u64; 2],
+    counts: Counts,
     /// Progress callback, called for each bucket and key.
     written: &'a dyn Fn(),
-    how: &'a ExportOptions<'a>,
+    options: &'a ExportOptions<'a>,
 }
 
 impl Export<'_> {
     fn all(&mut self, directory: &Path) -> Result<()> {
         let mut buckets = vec![(root(self.store)?, directory.to_owned())];
         while let Some((bucket, directory)) = buckets.pop() {
-            let there = self.directory(&bucket, &directory)?;
+            let opened = self.directory(&bucket, &directory)?;
             let mut failed = None;
             let listed = each_inside(self.vfs, &bucket, &mut |entry| {
                 if entry.is_bucket() {
-                    self.counts[0] += 1;
+                    self.counts.buckets += 1;
                     let path = directory.join(OsStr::from_bytes(&entry.name));
                     buckets.push((entry, path));
                 } else {
-                    self.counts[1] += 1;
-                    failed = self.key(&entry, &there, &directory).err();
+                    self.counts.keys += 1;
+                    failed = self.key(&entry, &opened, &directory).err();
                 }
                 (self.written)();
                 failed.is_none()
@@ -305,16 +318,16 @@ impl Export<'_> {
     }
 
     fn key(&mut self, entry: &PathEntry, directory: &File, path: &Path) -> Result<()> {
-        let mode = if self.how.source.view.read_only {
+        let mode = if self.options.source.view.read_only {
             0o400
         } else {
             entry.attr.attrs.mode & 0o777 | 0o600
         };
         let name = OsStr::from_bytes(&entry.name);
         let failed = |e: io::Error| cannot(&path.join(name), &e);
-        self.how.interrupt.check().map_err(failed)?;
-        let how = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
-        let file = openat(directory, name, how, Mode::from_raw_mode(mode.into()));
+        self.options.interrupt.check().map_err(failed)?;
+        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+        let file = openat(directory, name, flags, Mode::from_raw_mode(mode.into()));
         let mut file = File::from(file.map_err(|e| failed(e.into()))?);
         let written = each_piece(self.vfs, entry, &mut |piece| file.write_all(piece));
         let written = written.map_err(|e| refused(self.store, &entry.shown(), &e))?;

@@ -16,6 +16,7 @@ use crate::host::terminal::logging::say;
 use crate::ops::direct::Source;
 use crate::ops::direct::steps::unreadable;
 use crate::store::commit::destination::Destination;
+use crate::store::database::OpenMode;
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
 
@@ -36,7 +37,7 @@ impl Worktree {
     /// # Errors
     /// `boltfs export` has not created the directory.
     pub fn open(directory: &Path) -> Result<Worktree> {
-        let exported = Worktree::of(directory, find(directory)?, false, Duration::ZERO)?;
+        let exported = Worktree::of(directory, find(directory)?, OpenMode::Read, Duration::ZERO)?;
         if exported.origin.is_behind {
             say(&format!(
                 "note: the last applied changes are still shown as pending: there was no room \
@@ -52,22 +53,22 @@ impl Worktree {
         Ok(exported)
     }
 
-    /// Opens `directory` to apply it. With `to_commit`, the base copy is writable. Waits at most
-    /// `wait` for a concurrent apply.
+    /// Opens `directory` to apply it. `mode` is that of the base copy. Waits at most `wait` for a
+    /// concurrent apply.
     ///
     /// # Errors
     /// As [`Worktree::open`], or another user has exported the directory.
-    pub fn open_to_apply(directory: &Path, to_commit: bool, wait: Duration) -> Result<Worktree> {
+    pub fn open_to_apply(directory: &Path, mode: OpenMode, wait: Duration) -> Result<Worktree> {
         let metadata_dir = find(directory)?;
         metadata_dir.verify_owner()?;
-        Worktree::of(directory, metadata_dir, to_commit, wait)
+        Worktree::of(directory, metadata_dir, mode, wait)
     }
 
     /// Like [`Worktree::open_to_apply`], with the metadata directory already open and verified.
     pub fn of(
         directory: &Path,
         metadata_dir: MetadataDir,
-        to_commit: bool,
+        mode: OpenMode,
         wait: Duration,
     ) -> Result<Worktree> {
         let origin = read_origin(&metadata_dir, directory)?;
@@ -77,10 +78,9 @@ impl Worktree {
             force: true,
             ..origin.source(wait)
         };
-        let destination = if to_commit {
-            Destination::Database { backup: None }
-        } else {
-            Destination::DryRun
+        let destination = match mode {
+            OpenMode::Write => Destination::Database { backup: None },
+            OpenMode::Read => Destination::DryRun,
         };
         let wanted = || Origin::read(&metadata_dir).ok()?.base;
         let base = source.open_state_to_edit(&destination, &wanted)?;

@@ -51,7 +51,7 @@ impl<'a> CommitIntent<'a> {
         let base_error = exported.base.commit(CommitPolicy::FORCE).err();
         if base_error.is_some() {
             origin.behind().write(metadata_dir)?;
-        } else if let Err(e) = write_buckets(buckets, metadata_dir, [before, base_now(exported)]) {
+        } else if let Err(e) = write_buckets(buckets, metadata_dir, before, base_now(exported)) {
             log::warn!("{}: {e}", metadata_dir.path().maybe_quote());
         }
         Ok(CommitIntent {

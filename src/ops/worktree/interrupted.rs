@@ -15,6 +15,7 @@ use crate::host::failure::{Failure, Result};
 use crate::ops::direct::compare::{differences, is_same_entry};
 use crate::ops::direct::path::lookup;
 use crate::ops::direct::refused;
+use crate::store::database::OpenMode;
 use crate::store::open_store::Store;
 use crate::vfs;
 
@@ -27,19 +28,20 @@ use crate::vfs;
 pub fn complete(
     exported: Worktree,
     store: &Store,
-    to_commit: bool,
+    mode: OpenMode,
     wait: Duration,
 ) -> Result<Worktree> {
     let origin = &exported.origin;
     let is_current = origin.is_current(store);
-    let origin = match origin.is_behind {
-        // The last apply did not commit.
-        true if is_current && !origin.buckets.is_empty() => return Ok(exported),
-        true if is_current => {
-            renew(&exported, store)?;
-            origin.with_base(None).at(store)
+    let origin = if origin.is_behind && is_current {
+        if !origin.buckets.is_empty() {
+            // The last apply did not commit.
+            return Ok(exported);
         }
-        _ => match outcome(&exported, store)? {
+        renew(&exported, store)?;
+        origin.with_base(None).at(store)
+    } else {
+        match outcome(&exported, store)? {
             Outcome::NotCommitted => return Ok(exported),
             Outcome::Unknown(doubtful) => {
                 return Ok(Worktree {
@@ -48,11 +50,11 @@ pub fn complete(
                 });
             }
             Outcome::Committed => origin.with_base(None).with_unknown_state(),
-        },
+        }
     };
     origin.write(&exported.metadata_dir)?;
     drop(exported.base);
-    Worktree::of(&exported.directory, exported.metadata_dir, to_commit, wait)
+    Worktree::of(&exported.directory, exported.metadata_dir, mode, wait)
 }
 
 /// Rebuilds the base copy from the whole of `store`.
@@ -88,7 +90,8 @@ fn outcome(exported: &Worktree, store: &Store) -> Result<Outcome> {
     let base = exported.base.vfs();
     let last = base.snapshot();
     let is_behind = exported.origin.is_behind;
-    if exported.origin.is_current(store) || last.newer().is_none() && !is_behind {
+    let was_interrupted = last.newer().is_some() || is_behind;
+    if exported.origin.is_current(store) || !was_interrupted {
         return Ok(Outcome::NotCommitted);
     }
     let now = store.vfs();
@@ -96,7 +99,9 @@ fn outcome(exported: &Worktree, store: &Store) -> Result<Outcome> {
     let last = Snapshot::open(last.map().clone(), OpenOptions::default());
     let last = last.map_err(|e| refused(&exported.base, "/", &e.into()))?;
     let after = exported.shown(last)?;
-    let (mut has_all, mut has_none, mut doubtful) = (true, true, Vec::new());
+    let mut has_all = true;
+    let mut has_none = true;
+    let mut doubtful = Vec::new();
     let mut compare = || -> vfs::Result<()> {
         // Without the second state, any difference may come from the apply or another program.
         let other = if is_behind { &now } else { &after };
@@ -115,9 +120,11 @@ fn outcome(exported: &Worktree, store: &Store) -> Result<Outcome> {
         })
     };
     compare().map_err(|e| refused(store, "/", &e))?;
-    Ok(match (has_none, has_all) {
-        (true, _) => Outcome::NotCommitted,
-        (_, true) if !is_behind => Outcome::Committed,
-        _ => Outcome::Unknown(doubtful),
+    Ok(if has_none {
+        Outcome::NotCommitted
+    } else if has_all && !is_behind {
+        Outcome::Committed
+    } else {
+        Outcome::Unknown(doubtful)
     })
 }

@@ -266,24 +266,26 @@ pub fn conflict(store: &Store, directory: &Path, conflicts: &[Conflict]) -> Fail
     };
     let shown = shown.maybe_quote();
     let is_there = lookup(&store.vfs(), first.as_ref()).is_ok_and(|found| found.is_some());
-    let see = match first.ends_with('/') {
-        true if keys_only => format!("boltfs export --etcd {database} NEW"),
-        true => format!("boltfs export {database} NEW {shown}"),
-        false => format!("boltfs cat {database} {shown}"),
+    let see = if !first.ends_with('/') {
+        format!("boltfs cat {database} {shown}")
+    } else if keys_only {
+        format!("boltfs export --etcd {database} NEW")
+    } else {
+        format!("boltfs export {database} NEW {shown}")
     };
     let ours = directory.join(first);
     let ours = ours.maybe_quote();
-    let next = match (moved_to, is_there) {
+    let next = match moved_to {
         // A moved bucket can never match the database, so the move must be undone.
-        (Some(to), _) => format!(
+        Some(to) => format!(
             "Move {} back to {ours}, apply, and continue in a new export: boltfs export \
              {database} NEW",
             directory.join(to).maybe_quote()
         ),
-        (None, true) => {
+        None if is_there => {
             format!("Make {ours} match the database (see {see}), apply, and then edit it again")
         }
-        (None, false) => format!(
+        None => format!(
             "Move {ours} out of the directory, as it was deleted in the database, apply, and put \
              back what you need after that"
         ),

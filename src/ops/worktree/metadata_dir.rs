@@ -135,7 +135,7 @@ impl MetadataDir {
     /// # Errors
     /// Another user owns the directory, `origin` or the base copy.
     pub fn verify_owner(&self) -> Result<()> {
-        let me = nix::unistd::geteuid().as_raw();
+        let me = rustix::process::geteuid().as_raw();
         let files = [ORIGIN, BASE].map(|name| self.open(name));
         let this = self.open.try_clone().map(File::from);
         let all = files.into_iter().chain([this]).flatten();

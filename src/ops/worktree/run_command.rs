@@ -36,12 +36,21 @@ pub struct CommandRequest {
     pub apply: ApplyRequest,
 }
 
+/// The outcome of a command that has run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CommandOutcome {
+    /// The command has exited with this status. If it is 0, any edits are committed.
+    Exited(u8),
+    /// The command has exited with 0, but its edits were not committed.
+    NotCommitted,
+}
+
 /// Exports the database to a temporary directory, runs the command, and commits its changes if it
-/// exits with 0. Returns the command's exit status, and whether the commit has failed.
+/// exits with 0.
 ///
 /// # Errors
 /// The export fails, or the command cannot be started.
-pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
+pub fn run_command(request: &CommandRequest) -> Result<CommandOutcome> {
     let path = database::find(&request.source.database)?;
     let view = &request.source.view;
     if view.keys_only && !read_keys_for(&path, &view.key_files)?.is_empty() {
@@ -78,20 +87,14 @@ pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
     let Exit { status, hung_up } = Exit::of(status);
     if request.source.view.read_only {
         let has_edited = export.drops_edits();
-        return Ok((status, has_edited && status == 0));
+        return Ok(if has_edited && status == 0 {
+            CommandOutcome::NotCommitted
+        } else {
+            CommandOutcome::Exited(status)
+        });
     }
     if status == 0 {
-        let applied = run_apply(&export.directory, &request.apply);
-        let has_failed = !matches!(applied, Ok(0));
-        if let Err(failure) = applied {
-            say(&failure);
-        }
-        // In etcd's key tree the top level can hold any file, so none was ignored.
-        let is_all = request.source.view.keys_only || !has_unknown(&export.directory);
-        if has_failed || !is_all {
-            export.keep();
-        }
-        return Ok((status, has_failed));
+        return Ok(apply(export, request));
     }
     if hung_up || io::stdin().is_terminal() {
         // Keep the edits: a shell exits with the status of its last command, even after an hour of
@@ -107,7 +110,26 @@ pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
             path.maybe_quote()
         ));
     }
-    Ok((status, false))
+    Ok(CommandOutcome::Exited(status))
+}
+
+/// Commits the edits in `export`. The directory is kept if it has anything that was not committed.
+fn apply(export: TempExport, request: &CommandRequest) -> CommandOutcome {
+    let applied = run_apply(&export.directory, &request.apply);
+    let has_failed = !matches!(applied, Ok(0));
+    if let Err(failure) = applied {
+        say(&failure);
+    }
+    // In etcd's key tree the top level can hold any file, so none was ignored.
+    let is_all = request.source.view.keys_only || !has_unknown(&export.directory);
+    if has_failed || !is_all {
+        export.keep();
+    }
+    if has_failed {
+        CommandOutcome::NotCommitted
+    } else {
+        CommandOutcome::Exited(0)
+    }
 }
 
 /// Prefix of the names of the temporary directories.
@@ -191,7 +213,7 @@ fn edits(directory: &Path) -> Result<String> {
 fn lock(private: &Path) -> Option<File> {
     let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let file = File::from(rustix::fs::open(private, flags, Mode::empty()).ok()?);
-    let is_mine = file.metadata().ok()?.uid() == nix::unistd::geteuid().as_raw();
+    let is_mine = file.metadata().ok()?.uid() == rustix::process::geteuid().as_raw();
     let locked = flock(&file, FlockOperation::NonBlockingLockExclusive);
     (is_mine && locked.is_ok()).then_some(file)
 }
@@ -205,7 +227,10 @@ fn clean_up_stale(temporary: &Path) {
             .file_name()
             .as_encoded_bytes()
             .starts_with(NAME.as_bytes());
-        let Some(_lock) = is_ours.then(|| lock(&private)).flatten() else {
+        if !is_ours {
+            continue;
+        }
+        let Some(_lock) = lock(&private) else {
             continue;
         };
         let inside = fs::read_dir(&private).into_iter().flatten().flatten();

@@ -12,7 +12,7 @@ use os_display::Quotable;
 use super::ignored::{is_ignored, is_known, is_vcs_dir};
 use super::metadata_dir::DIRECTORY;
 use super::sequence_xattr::number_of;
-use super::stat_cache::{Buckets, Identity, StatCache, identity};
+use super::stat_cache::{Buckets, Identity, StatCache};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::ops::direct::compare::sequence;
@@ -38,21 +38,23 @@ pub struct Staged {
 /// The directory cannot be read, or contains something that a database cannot hold.
 pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Staged> {
     let places = stamps.buckets.iter();
-    let mut walk = Scanner {
+    let mut scanner = Scanner {
         store,
         vfs: &store.vfs(),
         stamps,
-        places: places.map(|(is, path)| (*is, &**path)).collect(),
+        places: places
+            .map(|(identity, path)| (*identity, &**path))
+            .collect(),
         moved: HashMap::new(),
         staged: Staged {
             steps: Vec::new(),
             buckets: Vec::new(),
         },
     };
-    walk.take_moved(directory)?;
-    walk.all(directory)?;
-    if walk.moved.is_empty() {
-        return Ok(walk.staged);
+    scanner.take_moved(directory)?;
+    scanner.scan(directory)?;
+    if scanner.moved.is_empty() {
+        return Ok(scanner.staged);
     }
     Err(Failure::new(
         format!("{} was changed while it was read", directory.maybe_quote()),
@@ -77,7 +79,7 @@ struct Pair {
     bucket: PathEntry,
     directory: PathBuf,
     /// The bucket's path before any move; `None` for a new bucket.
-    was: Option<PathBuf>,
+    old_path: Option<PathBuf>,
     /// The directory was exported for this bucket. The files of another directory can be unmodified
     /// and still have other values.
     is_own: bool,
@@ -101,9 +103,9 @@ impl Listing {
             let found = self.all.binary_search_by(|(other, _)| other[..].cmp(name));
             self.next = found.ok()?;
         }
-        let (_, there) = self.all.get_mut(self.next)?;
+        let (_, on_disk) = self.all.get_mut(self.next)?;
         self.next += 1;
-        Some(there)
+        Some(on_disk)
     }
 }
 
@@ -139,14 +141,15 @@ impl<'a> Scanner<'a> {
         if self.vfs.options().view.keys_only {
             return Ok(());
         }
-        let is_there = |(identity, path): &(Identity, PathBuf)| {
-            let there = directory.join(path).symlink_metadata();
-            identity.1 == 0 || there.is_ok_and(|there| self::identity(&there) == *identity)
+        let is_in_place = |(identity, path): &(Identity, PathBuf)| {
+            let on_disk = directory.join(path).symlink_metadata();
+            !identity.is_unique()
+                || on_disk.is_ok_and(|on_disk| Identity::of(&on_disk) == *identity)
         };
-        if self.stamps.buckets.iter().all(is_there) {
+        if self.stamps.buckets.iter().all(is_in_place) {
             return Ok(());
         }
-        let mut moved = self.moved(directory)?;
+        let mut moved = self.find_moved(directory)?;
         // Deepest first, so that the paths of the others stay valid.
         moved.sort_by_key(|(_, path)| std::cmp::Reverse(path.components().count()));
         let mut names = (0u64..).map(|number| format!("boltfs-moved-{number}"));
@@ -172,9 +175,9 @@ impl<'a> Scanner<'a> {
     /// Returns the buckets whose directory has a new name or parent, with their old paths. A
     /// directory that went along with its parent does not count as moved; one at its old path in a
     /// new parent does.
-    fn moved(&self, directory: &Path) -> Result<Vec<(Identity, &'a Path)>> {
-        let mut around = HashMap::from([(Path::new(""), Identity::default())]);
-        around.extend(
+    fn find_moved(&self, directory: &Path) -> Result<Vec<(Identity, &'a Path)>> {
+        let mut by_path = HashMap::from([(Path::new(""), Identity::default())]);
+        by_path.extend(
             self.places
                 .iter()
                 .map(|(identity, path)| (*path, *identity)),
@@ -182,47 +185,53 @@ impl<'a> Scanner<'a> {
         let mut moved = Vec::new();
         let mut directories = vec![(directory.to_owned(), Identity::default())];
         while let Some((at, bucket)) = directories.pop() {
-            for (name, there) in self.names(&at, at == directory, None)?.all {
+            for (name, on_disk) in self.list(&at, at == directory, None)?.all {
                 let name = OsStr::from_bytes(&name);
-                let was = self.places.get(&there.identity).copied();
-                if let Some(was) = was.filter(|_| there.identity.1 != 0)
-                    && (was.file_name() != Some(name)
-                        || was.parent().and_then(|was| around.get(was)) != Some(&bucket))
+                let old_path = self.places.get(&on_disk.identity).copied();
+                if let Some(old_path) = old_path.filter(|_| on_disk.identity.is_unique())
+                    && (old_path.file_name() != Some(name)
+                        || old_path.parent().and_then(|old_path| by_path.get(old_path))
+                            != Some(&bucket))
                 {
-                    moved.push((there.identity, was));
+                    moved.push((on_disk.identity, old_path));
                 }
-                if there.is_directory {
-                    directories.push((at.join(name), there.identity));
+                if on_disk.is_directory {
+                    directories.push((at.join(name), on_disk.identity));
                 }
             }
         }
         Ok(moved)
     }
 
-    fn all(&mut self, directory: &Path) -> Result<()> {
+    fn scan(&mut self, directory: &Path) -> Result<()> {
         let mut pairs = vec![Pair {
             bucket: root(self.store)?,
             directory: directory.to_owned(),
-            was: Some(PathBuf::new()),
+            old_path: Some(PathBuf::new()),
             is_own: true,
         }];
         while let Some(pair) = pairs.pop() {
             let is_root = pair.bucket.name.is_empty();
-            let mut names = self.names(&pair.directory, is_root, Some(&pair.bucket))?;
+            let mut names = self.list(&pair.directory, is_root, Some(&pair.bucket))?;
             if !pair.is_own {
-                for (_, there) in &mut names.all {
-                    there.is_untouched = false;
+                for (_, on_disk) in &mut names.all {
+                    on_disk.is_untouched = false;
                 }
             }
-            self.known(&pair, &mut names, &mut pairs)?;
-            self.added(&pair, names, &mut pairs)?;
+            self.compare_existing(&pair, &mut names, &mut pairs)?;
+            self.stage_added(&pair, names, &mut pairs)?;
         }
         Ok(())
     }
 
     /// Compares the existing entries of a bucket with its directory. Adds nested buckets to
     /// `pairs`.
-    fn known(&mut self, pair: &Pair, names: &mut Listing, pairs: &mut Vec<Pair>) -> Result<()> {
+    fn compare_existing(
+        &mut self,
+        pair: &Pair,
+        names: &mut Listing,
+        pairs: &mut Vec<Pair>,
+    ) -> Result<()> {
         let is_root = pair.bucket.name.is_empty();
         let mut touched = self.touched(&pair.bucket, names)?;
         if is_root {
@@ -231,20 +240,21 @@ impl<'a> Scanner<'a> {
         }
         for entry in touched {
             let path = pair.directory.join(OsStr::from_bytes(&entry.name));
-            let there = names.get(&entry.name).filter(|there| {
+            let on_disk = names.get(&entry.name).filter(|on_disk| {
                 // Another bucket may have been moved to this path.
-                let is_other = there.is_directory && self.moved.contains_key(&there.identity);
-                there.is_directory == entry.is_bucket() && !is_other
+                let is_other = on_disk.is_directory && self.moved.contains_key(&on_disk.identity);
+                on_disk.is_directory == entry.is_bucket() && !is_other
             });
-            let Some(there) = there else {
+            let Some(on_disk) = on_disk else {
                 self.perform(Step::Remove(entry.path.into()))?;
                 continue;
             };
-            there.is_known = true;
+            on_disk.is_known = true;
             if entry.is_bucket() {
-                let was = pair.was.as_ref();
-                let was = was.map(|was| was.join(OsStr::from_bytes(&entry.name)));
-                self.pair(entry, path, was, there.identity, pairs)?;
+                let old_path = pair.old_path.as_ref();
+                let old_path =
+                    old_path.map(|old_path| old_path.join(OsStr::from_bytes(&entry.name)));
+                self.push_pair(entry, path, old_path, on_disk.identity, pairs)?;
             } else if !self.is_same(&entry, &path)? {
                 self.store_file(entry.path.into(), &path)?;
             }
@@ -253,75 +263,77 @@ impl<'a> Scanner<'a> {
     }
 
     /// Stages the entries that only the directory has.
-    fn added(&mut self, pair: &Pair, names: Listing, pairs: &mut Vec<Pair>) -> Result<()> {
-        let new = names.all.into_iter().filter(|(_, there)| !there.is_known);
-        for (name, there) in new {
+    fn stage_added(&mut self, pair: &Pair, names: Listing, pairs: &mut Vec<Pair>) -> Result<()> {
+        let new = names
+            .all
+            .into_iter()
+            .filter(|(_, on_disk)| !on_disk.is_known);
+        for (name, on_disk) in new {
             let name = OsStr::from_bytes(&name);
             let path = Path::new(&pair.bucket.path).join(name);
             let file = pair.directory.join(name);
-            if !there.is_directory {
+            if !on_disk.is_directory {
                 self.store_file(path, &file)?;
                 continue;
             }
-            let moved = self.moved.remove(&there.identity);
-            let was = moved.as_ref().and(self.places.get(&there.identity));
-            let was = was.map(|was| was.to_path_buf());
+            let moved = self.moved.remove(&on_disk.identity);
+            let old_path = moved.as_ref().and(self.places.get(&on_disk.identity));
+            let old_path = old_path.map(|old_path| old_path.to_path_buf());
             self.perform(match moved {
                 Some(from) => Step::Move {
                     from: from.into(),
                     to: path.clone(),
                 },
-                None => Step::Make(path.clone()),
+                None => Step::MakeBucket(path.clone()),
             })?;
             if let Some(made) = find_exact(self.store, path.as_os_str())? {
-                self.pair(made, file, was, there.identity, pairs)?;
+                self.push_pair(made, file, old_path, on_disk.identity, pairs)?;
             }
         }
         Ok(())
     }
 
-    /// Adds a bucket that was at `was` and its directory to `pairs`.
-    fn pair(
+    /// Adds a bucket that was at `old_path` and its directory to `pairs`.
+    fn push_pair(
         &mut self,
         bucket: PathEntry,
         directory: PathBuf,
-        was: Option<PathBuf>,
+        old_path: Option<PathBuf>,
         identity: Identity,
         pairs: &mut Vec<Pair>,
     ) -> Result<()> {
-        self.number(&bucket, &directory)?;
+        self.stage_sequence(&bucket, &directory)?;
         let buckets = &mut self.staged.buckets;
         buckets.push((identity, bucket.path.clone().into()));
         let place = self.places.get(&identity).copied();
         pairs.push(Pair {
             bucket,
             directory,
-            is_own: place.is_some() && place == was.as_deref(),
-            was,
+            is_own: place.is_some() && place == old_path.as_deref(),
+            old_path,
         });
         Ok(())
     }
 
     /// Stages the sequence from the directory's extended attribute, which `cp -a` preserves too.
-    fn number(&mut self, bucket: &PathEntry, directory: &Path) -> Result<()> {
+    fn stage_sequence(&mut self, bucket: &PathEntry, directory: &Path) -> Result<()> {
         let damaged = |e| refused(self.store, &bucket.shown(), &e);
-        let is = sequence(self.vfs, bucket).map_err(damaged)?;
+        let current = sequence(self.vfs, bucket).map_err(damaged)?;
         // On a new bucket even 0 is staged: it shows that the copy has not lost the sequence.
         let is_new = bucket.attr.ino.is_staged();
         match number_of(directory)? {
-            Some(number) if is.is_some_and(|is| is != number || is_new) => {
-                self.perform(Step::Number {
+            Some(number) if current.is_some_and(|current| current != number || is_new) => self
+                .perform(Step::SetSequence {
                     path: bucket.path.clone().into(),
                     number,
-                })
-            }
+                }),
             _ => Ok(()),
         }
     }
 
     /// Lists a directory without the ignored entries. `bucket` is the bucket that it is compared
     /// with, if known.
-    fn names(
+    fn list(
         &self,
         directory: &Path,
         is_top_level: bool,
@@ -329,24 +341,24 @@ impl<'a> Scanner<'a> {
     ) -> Result<Listing> {
         let mut names = names_in(directory, is_top_level, self.stamps)?;
         let holds_buckets = is_top_level && !self.vfs.options().view.keys_only;
-        names.all.retain(|(name, there)| {
-            let is_kept = if there.is_directory {
+        names.all.retain(|(name, on_disk)| {
+            let may_ignore = if on_disk.is_directory {
                 is_vcs_dir(directory, name)
             } else {
                 holds_buckets && is_ignored(name)
             };
-            if !is_kept {
+            if !may_ignore {
                 return true;
             }
             // A database may have a bucket of that name.
             let has_it = match bucket {
                 Some(bucket) => self.vfs.lookup(bucket.attr.ino, name).is_ok(),
-                None => self.places.contains_key(&there.identity),
+                None => self.places.contains_key(&on_disk.identity),
             };
-            if has_it || self.moved.contains_key(&there.identity) {
+            if has_it || self.moved.contains_key(&on_disk.identity) {
                 return true;
             }
-            if !there.is_directory && !is_known(name) && bucket.is_some() {
+            if !on_disk.is_directory && !is_known(name) && bucket.is_some() {
                 let file = directory.join(OsStr::from_bytes(name));
                 let file = file.maybe_quote();
                 say(&format!("note: {file} is ignored, as it is in no bucket"));
@@ -363,8 +375,8 @@ impl<'a> Scanner<'a> {
         let listed = self.vfs.readdir(bucket.attr.ino, 0, &mut |entry| {
             let is_dots = entry.name == b"." || entry.name == b"..";
             let is_file = !is_dots && entry.attr.kind == Kind::File;
-            match names.get(entry.name).filter(|there| there.is_untouched) {
-                Some(there) if is_file => there.is_known = true,
+            match names.get(entry.name).filter(|on_disk| on_disk.is_untouched) {
+                Some(on_disk) if is_file => on_disk.is_known = true,
                 _ if is_dots => {}
                 _ => touched.push(bucket.inside(entry.name, entry.attr)),
             }
@@ -416,17 +428,17 @@ fn names_in(directory: &Path, is_top_level: bool, stamps: &StatCache) -> Result<
                 "A database cannot hold it: remove it.",
             ));
         }
-        let there = DirEntry {
+        let on_disk = DirEntry {
             is_known: false,
             is_directory,
             is_untouched: is_file && stamps.has(&metadata),
             identity: if is_directory {
-                identity(&metadata)
+                Identity::of(&metadata)
             } else {
                 Identity::default()
             },
         };
-        all.push((name.into_encoded_bytes(), there));
+        all.push((name.into_encoded_bytes(), on_disk));
     }
     all.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
     Ok(Listing { all, next: 0 })

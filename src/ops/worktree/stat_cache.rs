@@ -17,24 +17,48 @@ const FILES: &str = "files";
 const BUCKETS: &str = "buckets";
 
 /// Inode number and ctime of a file, in nanoseconds.
-type Stamp = (u64, i64);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Stamp {
+    inode: u64,
+    ctime: i64,
+}
 
 /// Returns the stamp of a file. It uses ctime because, unlike mtime, no tool can set that.
 fn stamp(metadata: &Metadata) -> Stamp {
     let seconds = metadata.ctime().wrapping_mul(1_000_000_000);
-    (metadata.ino(), seconds.wrapping_add(metadata.ctime_nsec()))
+    Stamp {
+        inode: metadata.ino(),
+        ctime: seconds.wrapping_add(metadata.ctime_nsec()),
+    }
 }
 
-/// Identifies a directory across renames: its inode number and birth time.
-pub type Identity = (u64, u64);
+/// The identity of a directory across renames.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct Identity {
+    inode: u64,
+    /// The birth time in nanoseconds since the epoch; 0 if the file system records none.
+    born: u64,
+}
 
-/// Returns the identity of a directory. The time is 0 if the file system records no birth time; a
-/// later directory with the same inode number then looks the same.
-pub fn identity(metadata: &Metadata) -> Identity {
-    let made = metadata.created().ok();
-    let made = made.and_then(|made| made.duration_since(UNIX_EPOCH).ok());
-    let made = made.and_then(|made| u64::try_from(made.as_nanos()).ok());
-    (metadata.ino(), made.unwrap_or(0))
+impl Identity {
+    /// Returns the identity of the directory with this `metadata`.
+    pub fn of(metadata: &Metadata) -> Identity {
+        let born = metadata
+            .created()
+            .ok()
+            .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
+            .and_then(|age| u64::try_from(age.as_nanos()).ok());
+        Identity {
+            inode: metadata.ino(),
+            born: born.unwrap_or(0),
+        }
+    }
+
+    /// Returns false without a birth time: a later directory that gets the same inode number then
+    /// has the same identity.
+    pub fn is_unique(self) -> bool {
+        self.born != 0
+    }
 }
 
 /// The buckets of an exported directory, each with its path from the root down.
@@ -56,7 +80,7 @@ impl StatCache {
 
     /// Adds a bucket.
     pub fn add_bucket(&mut self, metadata: &Metadata, path: &str) {
-        self.buckets.push((identity(metadata), path.into()));
+        self.buckets.push((Identity::of(metadata), path.into()));
     }
 
     /// Returns true if a file is unmodified since the export. It may belong to another key, if its
@@ -73,14 +97,20 @@ impl StatCache {
         let number = |bytes: &[u8]| bytes.try_into().map_or(0, u64::from_le_bytes);
         let files = pairs.iter().map(|pair| {
             let (inode, time) = pair.split_at(8);
-            (number(inode), number(time).cast_signed())
+            Stamp {
+                inode: number(inode),
+                ctime: number(time).cast_signed(),
+            }
         });
         let mut files: Vec<_> = files.collect();
         files.sort_unstable();
         let buckets = metadata_dir.read(BUCKETS).unwrap_or_default();
         let buckets: Value = serde_json::from_slice(&buckets).unwrap_or_default();
         let bucket = |value: &Value| {
-            let identity = (value[0].as_u64()?, value[1].as_u64()?);
+            let identity = Identity {
+                inode: value[0].as_u64()?,
+                born: value[1].as_u64()?,
+            };
             Some((identity, value[2].as_str()?.into()))
         };
         let buckets = buckets_at(&buckets, txid).and_then(Value::as_array);
@@ -97,18 +127,18 @@ impl StatCache {
     /// # Errors
     /// The cache cannot be written.
     pub fn write(&self, metadata_dir: &MetadataDir, txid: u64) -> io::Result<()> {
-        write_buckets(&self.buckets, metadata_dir, [txid; 2])?;
+        write_buckets(&self.buckets, metadata_dir, txid, txid)?;
         let mut out = BufWriter::new(metadata_dir.create(FILES)?);
-        for (inode, time) in &self.files {
+        for Stamp { inode, ctime } in &self.files {
             out.write_all(&inode.to_le_bytes())?;
-            out.write_all(&time.to_le_bytes())?;
+            out.write_all(&ctime.to_le_bytes())?;
         }
         let file = out.into_inner().map_err(io::IntoInnerError::into_error)?;
         // The clock of a file system advances every few milliseconds.
-        let last = self.files.iter().map(|(_, time)| *time).max();
+        let last = self.files.iter().map(|stamp| stamp.ctime).max();
         for _ in 0..100 {
             file.set_modified(std::time::SystemTime::now())?;
-            if Some(stamp(&file.metadata()?).1) > last {
+            if Some(stamp(&file.metadata()?).ctime) > last {
                 return Ok(());
             }
             thread::sleep(Duration::from_millis(1));
@@ -134,16 +164,17 @@ fn buckets_at(file: &Value, txid: u64) -> Option<&Value> {
 pub fn write_buckets(
     buckets: &Buckets,
     metadata_dir: &MetadataDir,
-    [before, now]: [u64; 2],
+    before: u64,
+    now: u64,
 ) -> io::Result<()> {
     let buckets = buckets.iter();
-    let buckets = buckets.map(|((inode, made), path)| json!([inode, made, path.to_str()]));
+    let buckets = buckets.map(|(id, path)| json!([id.inode, id.born, path.to_str()]));
     let buckets: Vec<Value> = buckets.collect();
     let mut file = json!({ "txid": now, "buckets": buckets });
     if before != now {
-        let there = metadata_dir.read(BUCKETS).unwrap_or_default();
-        let there: Value = serde_json::from_slice(&there).unwrap_or_default();
-        file["before"] = json!({ "txid": before, "buckets": buckets_at(&there, before) });
+        let recorded = metadata_dir.read(BUCKETS).unwrap_or_default();
+        let recorded: Value = serde_json::from_slice(&recorded).unwrap_or_default();
+        file["before"] = json!({ "txid": before, "buckets": buckets_at(&recorded, before) });
     }
     metadata_dir.replace(BUCKETS, file.to_string().as_bytes())
 }

@@ -43,8 +43,13 @@ pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
     let exported = Worktree::open(directory)?;
     exported.stage()?;
     let mut changes = Vec::new();
+    let mut json_changes = Vec::new();
     let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
-        changes.push(shown_change::to_json(&change.pending));
+        if as_json {
+            json_changes.push(shown_change::to_json(&change.pending));
+        } else {
+            changes.push(ShownChange::from(&change.pending));
+        }
     });
     listed.map_err(|e| refused(&exported.base, "the changes", &e.into()))?;
     let origin = &exported.origin;
@@ -55,14 +60,13 @@ pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
             "database": origin.database().to_string_lossy(),
             "txid": origin.txid(),
             "buckets": origin.buckets,
-            "changes": changes,
+            "changes": json_changes,
         });
         print(&format!("{state:#}\n"))?;
         return Ok(0);
     }
     let txid = origin.txid();
     let mut out = format!("{shown} was exported from {database} at transaction {txid}\n");
-    let changes: Vec<ShownChange> = changes.iter().filter_map(shown_change::from_json).collect();
     if changes.is_empty() {
         out.push_str("Nothing was changed in it.\n");
     } else {
