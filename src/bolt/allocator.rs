@@ -16,7 +16,7 @@ pub struct Allocator {
     avoid: PageSet,
     /// For each run length, the page below which no such run is free. The bound only rises, because
     /// nothing is returned to `available`, and it also holds for longer runs.
-    no_room_below: BTreeMap<u64, u64>,
+    no_fit_below: BTreeMap<u64, u64>,
 }
 
 impl Allocator {
@@ -29,7 +29,7 @@ impl Allocator {
             available,
             hwm,
             avoid,
-            no_room_below: BTreeMap::new(),
+            no_fit_below: BTreeMap::new(),
         }
     }
 
@@ -45,16 +45,16 @@ impl Allocator {
 
     /// Allocates a run of `count` pages (at least one) and returns its first page.
     pub fn allocate(&mut self, count: u64) -> u64 {
-        let floors = self.no_room_below.range(..=count).map(|(_, &page)| page);
+        let floors = self.no_fit_below.range(..=count).map(|(_, &page)| page);
         let from = floors.max().unwrap_or(0);
         match self.available.first_fit(count, from) {
             Some(first) => {
                 self.available.remove_run(first, count);
-                self.no_room_below.insert(count, first + count);
+                self.no_fit_below.insert(count, first + count);
                 first
             }
             None => {
-                self.no_room_below.insert(count, u64::MAX);
+                self.no_fit_below.insert(count, u64::MAX);
                 while let Some(page) = self.avoid.next_from(self.hwm)
                     && page - self.hwm < count
                 {
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lowest_fit_then_the_end() {
+    fn the_lowest_fit_is_used_before_the_file_grows() {
         let mut a = Allocator::new(
             [3, 5, 6, 7, 9, 10].into_iter().collect(),
             12,
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_to_be_avoided_is_stepped_over() {
+    fn avoided_pages_are_skipped() {
         let avoid = [4, 11, 14].into_iter().collect();
         let mut a = Allocator::new([3, 4, 5].into_iter().collect(), 10, avoid);
         assert_eq!(
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn every_answer_is_the_lowest_fit() {
+    fn every_allocation_is_the_lowest_fit() {
         let mut state = 7u64;
         let mut random = move |n: u64| {
             state = state.wrapping_mul(6364136223846793005).wrapping_add(1);

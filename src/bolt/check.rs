@@ -9,9 +9,9 @@
 //! bucket of each finding.
 
 mod account;
+mod atomic_set;
 mod changed;
 mod inspect;
-mod marks;
 mod preflight;
 mod report;
 mod walk;
@@ -26,7 +26,7 @@ use super::meta::{MetaError, NO_FREELIST};
 use super::pageset::PageSet;
 use super::snapshot::Snapshot;
 pub use changed::{check_changed, check_changed_since};
-use preflight::{Ground, StoredList};
+use preflight::{StoredFreelist, WalkContext};
 pub use report::{
     Counts, DescribeTrailing, Finding, Findings, KEPT, Kind, Place, Severity, show_key, show_pages,
     show_path,
@@ -36,9 +36,9 @@ use walk::{Task, Walker};
 /// Runs of pages between two reports of progress.
 const TICK: u64 = 1024;
 /// Databases of fewer pages are not worth a second thread.
-const WORTH_THREADS: u64 = 2048;
+const MIN_PAGES_FOR_THREADS: u64 = 2048;
 /// Number of tasks per thread, so that no thread waits long for the last one.
-const PARTS: usize = 32;
+const TASKS_PER_THREAD: usize = 32;
 
 /// Options for [`check`].
 #[derive(Debug, Clone, Copy, Default)]
@@ -167,44 +167,44 @@ fn check_once(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Pr
     let mut findings = Findings::default();
     preflight::metas(snapshot, &mut findings);
     preflight::extent(snapshot, options.trailing, &mut findings);
-    let list = StoredList::read(snapshot, &mut findings);
+    let list = StoredFreelist::read(snapshot, &mut findings);
     let before = findings.clone();
 
-    let mut ground = Ground::new(snapshot, &list);
+    let mut context = WalkContext::new(snapshot, &list);
     let threads = match options.threads {
-        0 if ground.pages < WORTH_THREADS => 1,
+        0 if context.pages < MIN_PAGES_FOR_THREADS => 1,
         0 => processors(),
         n => n,
     };
     let (mut counts, mut walks) = (None, 1);
     if threads > 1 {
-        counts = walk_together(&ground, threads, progress);
+        counts = walk_in_parallel(&context, threads, progress);
         if counts.is_none() {
             walks += 1;
-            ground = Ground::new(snapshot, &list);
+            context = WalkContext::new(snapshot, &list);
         }
     }
     let mut dangling = PageSet::new();
     let mut counts = counts.unwrap_or_else(|| {
-        let mut walker = Walker::new(&ground);
+        let mut walker = Walker::new(&context);
         walker.findings = before;
-        let counts = walk_alone(&mut walker, progress);
+        let counts = walk_serially(&mut walker, progress);
         findings = std::mem::take(&mut walker.findings);
         dangling = std::mem::take(&mut walker.dangling);
         name_first_users(snapshot, &list, &mut findings, progress);
         counts
     });
 
-    let reachable = ground.claimed.to_set();
-    let free = free_pages(&ground, &reachable, &list, &mut findings, &mut counts);
+    let reachable = context.claimed.to_set();
+    let free = free_pages(&context, &reachable, &list, &mut findings, &mut counts);
     let own = list.run.clone();
     let own = own.filter(|&pgid| !reachable.contains(pgid)).collect();
     let free = FreePages::proven(*snapshot.meta(), free, own);
-    let free = free.with_plain_leaves(ground.plain_leaves.to_set());
+    let free = free.with_plain_leaves(context.plain_leaves.to_set());
     let mut report = Report {
-        free: (!findings.hide_pages()).then_some(free),
-        unshared: !findings.share_pages(),
-        freelist_ok: !findings.condemn_freelist(),
+        free: (!findings.hides_pages()).then_some(free),
+        unshared: !findings.shares_pages(),
+        freelist_ok: !findings.condemns_freelist(),
         findings,
         counts,
         reachable,
@@ -232,10 +232,10 @@ pub fn other_meta(snapshot: &Snapshot, progress: &mut dyn FnMut(Progress)) -> Ot
             Ok(_) => preflight::open_slot(snapshot, slot)?,
         };
         // Its freelist does not matter for reading.
-        let list = StoredList::default();
-        let ground = Ground::new(&other, &list);
-        let mut walker = Walker::new(&ground);
-        walk_alone(&mut walker, progress);
+        let list = StoredFreelist::default();
+        let context = WalkContext::new(&other, &list);
+        let mut walker = Walker::new(&context);
+        walk_serially(&mut walker, progress);
         Ok(OtherState::Walked {
             txid: other.meta().txid,
             errors: walker.findings.count(Severity::Error),
@@ -248,35 +248,35 @@ pub fn other_meta(snapshot: &Snapshot, progress: &mut dyn FnMut(Progress)) -> Ot
     }
 }
 
-fn walk_alone(walker: &mut Walker<'_, '_>, progress: &mut dyn FnMut(Progress)) -> Counts {
+fn walk_serially(walker: &mut Walker<'_, '_>, progress: &mut dyn FnMut(Progress)) -> Counts {
     walker.enter_root();
-    let ground = walker.ground;
-    walker.run(&mut ticker(ground, progress));
+    let context = walker.context;
+    walker.run(&mut ticker(context, progress));
     walker.counts
 }
 
 /// Walks with several threads. `None` if there is anything to report.
-fn walk_together<'a>(
-    ground: &Ground<'a>,
+fn walk_in_parallel<'a>(
+    context: &WalkContext<'a>,
     threads: usize,
     progress: &mut dyn FnMut(Progress),
 ) -> Option<Counts> {
-    let mut first = Walker::new(ground);
+    let mut first = Walker::new(context);
     first.enter_root();
-    let parts: Vec<Mutex<Option<Task<'a>>>> = first
-        .split(threads * PARTS)
+    let tasks: Vec<Mutex<Option<Task<'a>>>> = first
+        .split(threads * TASKS_PER_THREAD)
         .into_iter()
         .map(|task| Mutex::new(Some(task)))
         .collect();
     let next = AtomicUsize::new(0);
     let work = |walker: &mut Walker<'_, 'a>, tick: &mut dyn FnMut()| {
-        while let Some(part) = parts.get(next.fetch_add(1, Relaxed)) {
+        while let Some(part) = tasks.get(next.fetch_add(1, Relaxed)) {
             let task = part.lock().ok().and_then(|mut part| part.take());
             if let Some(task) = task {
                 walker.run_task(task, tick);
             }
             if !walker.findings.is_empty() {
-                ground.stop.store(true, Relaxed);
+                context.stop.store(true, Relaxed);
             }
         }
     };
@@ -284,13 +284,13 @@ fn walk_together<'a>(
         let others: Vec<_> = (1..threads)
             .map(|_| {
                 scope.spawn(|| {
-                    let mut walker = Walker::new(ground);
+                    let mut walker = Walker::new(context);
                     work(&mut walker, &mut || {});
                     walker
                 })
             })
             .collect();
-        work(&mut first, &mut ticker(ground, progress));
+        work(&mut first, &mut ticker(context, progress));
         let mut walkers = vec![Some(first)];
         walkers.extend(others.into_iter().map(|other| other.join().ok()));
         walkers
@@ -312,15 +312,18 @@ fn walk_together<'a>(
     Some(counts)
 }
 
-fn ticker<'p>(ground: &'p Ground<'_>, progress: &'p mut dyn FnMut(Progress)) -> impl FnMut() + 'p {
+fn ticker<'p>(
+    context: &'p WalkContext<'_>,
+    progress: &'p mut dyn FnMut(Progress),
+) -> impl FnMut() + 'p {
     let mut shown = 0;
     move || {
-        let done = ground.done.load(Relaxed);
+        let done = context.done.load(Relaxed);
         if done >= shown + TICK {
             shown = done;
             progress(Progress {
                 done,
-                pages: ground.pages,
+                pages: context.pages,
             });
         }
     }
@@ -329,7 +332,7 @@ fn ticker<'p>(ground: &'p Ground<'_>, progress: &'p mut dyn FnMut(Progress)) -> 
 /// Names the first user in each finding about a page with two users. This takes another walk.
 fn name_first_users(
     snapshot: &Snapshot,
-    list: &StoredList,
+    list: &StoredFreelist,
     findings: &mut Findings,
     progress: &mut dyn FnMut(Progress),
 ) {
@@ -360,14 +363,14 @@ fn name_first_users(
 /// Walks the tree to fill in the bucket that first reaches each page of `wanted`.
 fn first_users(
     snapshot: &Snapshot,
-    list: &StoredList,
+    list: &StoredFreelist,
     wanted: HashMap<u64, Option<Place>>,
     progress: &mut dyn FnMut(Progress),
 ) -> HashMap<u64, Option<Place>> {
-    let ground = Ground::new(snapshot, list);
-    let mut walker = Walker::new(&ground);
+    let context = WalkContext::new(snapshot, list);
+    let mut walker = Walker::new(&context);
     walker.wanted = wanted;
-    walk_alone(&mut walker, progress);
+    walk_serially(&mut walker, progress);
     walker.wanted
 }
 
@@ -378,30 +381,30 @@ pub(super) fn places_of(
     pages: impl Iterator<Item = u64>,
 ) -> HashMap<u64, Option<Place>> {
     let wanted = pages.map(|pgid| (pgid, None)).collect();
-    first_users(snapshot, &StoredList::default(), wanted, &mut |_| {})
+    first_users(snapshot, &StoredFreelist::default(), wanted, &mut |_| {})
 }
 
 /// Computes the unreachable pages and compares them with the stored freelist.
 fn free_pages(
-    ground: &Ground<'_>,
+    context: &WalkContext<'_>,
     reachable: &PageSet,
-    list: &StoredList,
+    list: &StoredFreelist,
     findings: &mut Findings,
     counts: &mut Counts,
 ) -> PageSet {
-    let mut free = reachable.absent_in(2, ground.pages);
-    let run = &ground.list_run;
+    let mut free = reachable.absent_in(2, context.pages);
+    let run = &context.freelist_run;
     free.remove_run(run.start, run.end - run.start);
     counts.free = free.len();
     counts.freelist = run.end - run.start;
-    if ground.snapshot.meta().freelist == NO_FREELIST || list.unreadable {
+    if context.snapshot.meta().freelist == NO_FREELIST || list.unreadable {
         return free;
     }
     let mut leaked = PageSet::new();
     leaked.extend(free.iter().filter(|&pgid| !list.listed.contains(pgid)));
     counts.leaked = leaked.len();
     if !leaked.is_empty() {
-        let damaged = findings.hide_pages();
+        let damaged = findings.hides_pages();
         findings.add(Kind::Leak, || {
             let n = leaked.len();
             let why = if damaged {

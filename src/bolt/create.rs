@@ -55,7 +55,7 @@ pub(super) fn create_file(path: &Path) -> io::Result<DbFile> {
     let mut file = options.open(path)?;
     // If another program was faster to lock the empty file, the file is left to that program.
     file.try_lock()?;
-    let page_size = u32::try_from(map::unit()).unwrap_or(4096);
+    let page_size = u32::try_from(map::os_page_size()).unwrap_or(4096);
     let written = file
         .write_all(&empty_database(page_size))
         .and_then(|()| file.sync_all())

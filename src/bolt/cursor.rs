@@ -32,7 +32,7 @@ pub struct Cursor<'a> {
     /// The last key returned, which is the greatest as long as they ascend.
     greatest: &'a [u8],
     /// All keys returned so far. Set when the first key is out of order.
-    answered: Option<HashSet<&'a [u8]>>,
+    returned: Option<HashSet<&'a [u8]>>,
     /// Number of pages that may still be entered. An intact bucket has no more pages than the
     /// database, but a corrupted one could lead through the same pages forever.
     budget: u64,
@@ -66,7 +66,7 @@ impl<'a> Cursor<'a> {
             bounds: Vec::with_capacity(4),
             disordered: false,
             greatest: &[],
-            answered: None,
+            returned: None,
             budget: bucket.snapshot().meta().hwm,
             failed: None,
         };
@@ -165,7 +165,7 @@ impl<'a> Cursor<'a> {
 
     /// Returns true if the cursor has met a key that is out of order, or that a lookup would miss.
     pub fn is_disordered(&self) -> bool {
-        self.disordered || self.answered.is_some()
+        self.disordered || self.returned.is_some()
     }
 
     /// Returns the next element in page order.
@@ -179,7 +179,7 @@ impl<'a> Cursor<'a> {
                 if *next == page.count()
                     && let Err(e) = page.verify_count()
                 {
-                    *next += 1; // told once
+                    *next += 1; // report it only once
                     return Some(Err(e));
                 }
                 self.stack.pop();
@@ -206,10 +206,10 @@ impl<'a> Cursor<'a> {
     fn keys_before(&self) -> HashSet<&'a [u8]> {
         let mut keys = HashSet::new();
         let mut walk = Cursor::first(self.bucket);
-        while let Some(answer) = walk.step()
+        while let Some(item) = walk.step()
             && !walk.place().eq(self.place())
         {
-            keys.extend(answer.map(|element| element.key));
+            keys.extend(item.map(|element| element.key));
         }
         keys
     }
@@ -226,21 +226,21 @@ impl<'a> Iterator for Cursor<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            let answer = self.step()?;
-            if let Ok(element) = &answer {
-                if self.answered.is_none() && element.key > self.greatest {
+            let item = self.step()?;
+            if let Ok(element) = &item {
+                if self.returned.is_none() && element.key > self.greatest {
                     self.greatest = element.key;
                 } else {
-                    let before = self.answered.take();
+                    let before = self.returned.take();
                     let mut keys = before.unwrap_or_else(|| self.keys_before());
                     let is_new = keys.insert(element.key);
-                    self.answered = Some(keys);
+                    self.returned = Some(keys);
                     if !is_new {
                         continue;
                     }
                 }
             }
-            return Some(answer);
+            return Some(item);
         }
     }
 }

@@ -23,7 +23,7 @@ pub struct Db {
     snapshot: Snapshot,
     proof: Option<Proof>,
     /// True if the outcome of the last commit is unknown. No further transaction may follow.
-    unknown: bool,
+    must_reopen: bool,
 }
 
 /// The source of the proof of which pages are free in the current state.
@@ -46,7 +46,7 @@ impl Db {
         let cannot = |e| Error::io(format!("create {}", path.display()), e);
         let file = create_file(path).map_err(cannot)?;
         let map = file.map().map_err(cannot)?;
-        Db::with(file, map)
+        Db::from_map(file, map)
     }
 
     /// Opens a database for reading and writing.
@@ -73,17 +73,17 @@ impl Db {
             return Err(cannot(io::ErrorKind::WouldBlock.into()));
         }
         let map = file.map().map_err(cannot)?;
-        Db::with(file, map)
+        Db::from_map(file, map)
     }
 
     /// Opens the current state in `map`, the content of the locked `file`.
-    fn with(file: DbFile, map: Map) -> Result<Db> {
+    fn from_map(file: DbFile, map: Map) -> Result<Db> {
         let snapshot = Snapshot::open(map, OpenOptions::default())?;
         Ok(Db {
             file,
             snapshot,
             proof: None,
-            unknown: false,
+            must_reopen: false,
         })
     }
 
@@ -97,18 +97,18 @@ impl Db {
         check(&self.snapshot, Default::default(), &mut |_| ())
     }
 
-    /// Runs a read-only transaction. `look` receives the root bucket.
+    /// Runs a read-only transaction. `read` receives the root bucket.
     ///
     /// # Errors
-    /// Any error from `look`, or an I/O error if the file was truncated or unreadable meanwhile.
-    pub fn view<T>(&self, look: impl for<'t> FnOnce(Bucket<'t>) -> Result<T>) -> Result<T> {
+    /// Any error from `read`, or an I/O error if the file was truncated or unreadable meanwhile.
+    pub fn view<T>(&self, read: impl for<'t> FnOnce(Bucket<'t>) -> Result<T>) -> Result<T> {
         let map = self.snapshot.map();
         let losses = map.losses();
-        let seen = look(self.snapshot.root());
+        let result = read(self.snapshot.root());
         if map.has_lost_since(losses) {
             Err(Error::lost())
         } else {
-            seen
+            result
         }
     }
 
@@ -125,13 +125,13 @@ impl Db {
         &mut self,
         change: impl for<'t, 'a> FnOnce(&mut BucketMut<'t, 'a>) -> Result<T>,
     ) -> Result<T, CommitError> {
-        if self.unknown {
+        if self.must_reopen {
             let why = io::Error::other("after the last transaction it has to be opened again");
             return Err(Error::io("change the database", why).into());
         }
         let losses = self.snapshot.map().losses();
         let mut staged = Staged::default();
-        let answer = change(&mut BucketMut {
+        let result = change(&mut BucketMut {
             base: Some(self.snapshot.root()),
             staged: &mut staged,
             is_root: true,
@@ -139,17 +139,17 @@ impl Db {
         if self.snapshot.map().has_lost_since(losses) {
             return Err(Error::lost().into());
         }
-        if staged.is_idle() {
-            return Ok(answer);
+        if staged.is_unchanged() {
+            return Ok(result);
         }
         let proof = self.proof.take();
         let proof = proof.unwrap_or_else(|| Proof::Checked(Box::new(self.check())));
         let done = self.commit(&staged, &proof);
-        self.unknown = matches!(done, Err(CommitError::Unknown { .. }));
+        self.must_reopen = matches!(done, Err(CommitError::Unknown { .. }));
         match done {
             Ok(done) => {
                 let txid = done.meta.txid;
-                let moved = self.move_on(done).map_err(CommitError::from);
+                let moved = self.switch_to(done).map_err(CommitError::from);
                 moved.map_err(|e| e.after_commit(txid))?;
             }
             Err(e) => {
@@ -157,7 +157,7 @@ impl Db {
                 return Err(e);
             }
         }
-        Ok(answer)
+        Ok(result)
     }
 
     fn commit(&self, staged: &Staged, proof: &Proof) -> Result<Committed, CommitError> {
@@ -176,12 +176,12 @@ impl Db {
     }
 
     /// Switches to the newly committed state.
-    fn move_on(&mut self, done: Committed) -> Result<()> {
-        self.unknown = true;
+    fn switch_to(&mut self, done: Committed) -> Result<()> {
+        self.must_reopen = true;
         let map = self.file.map();
         let map = map.map_err(|e| Error::io("map the file", e))?;
         self.snapshot = Snapshot::open(map, OpenOptions::default())?;
-        self.unknown = false;
+        self.must_reopen = false;
         self.proof = done.free.map(Proof::Inherited);
         Ok(())
     }
@@ -191,7 +191,7 @@ impl Db {
 #[derive(Default)]
 struct Staged {
     /// True if the bucket is new and replaces whatever was at its key.
-    fresh: bool,
+    is_new: bool,
     sequence: Option<u64>,
     entries: BTreeMap<Vec<u8>, Entry>,
 }
@@ -204,9 +204,10 @@ enum Entry {
 
 impl Staged {
     /// Returns true if nothing changes.
-    fn is_idle(&self) -> bool {
-        let idle = |entry: &Entry| matches!(entry, Entry::Bucket(staged) if staged.is_idle());
-        !self.fresh && self.sequence.is_none() && self.entries.values().all(idle)
+    fn is_unchanged(&self) -> bool {
+        let is_unchanged =
+            |entry: &Entry| matches!(entry, Entry::Bucket(staged) if staged.is_unchanged());
+        !self.is_new && self.sequence.is_none() && self.entries.values().all(is_unchanged)
     }
 
     fn edits(&self) -> Edits<'_> {
@@ -214,9 +215,9 @@ impl Staged {
             let edit = match entry {
                 Entry::Deleted => Edit::Delete,
                 Entry::Value(value) => Edit::Put(Cow::Borrowed(value)),
-                Entry::Bucket(staged) if staged.is_idle() => return None,
+                Entry::Bucket(staged) if staged.is_unchanged() => return None,
                 Entry::Bucket(staged) => Edit::Bucket(BucketEdit {
-                    source: if staged.fresh {
+                    source: if staged.is_new {
                         Source::New
                     } else {
                         Source::Existing
@@ -240,25 +241,25 @@ pub struct BucketMut<'t, 'a> {
 }
 
 /// The result of looking up a key.
-enum There<'s> {
+enum Lookup<'s> {
     Nothing,
     Value(&'s [u8]),
     Bucket,
 }
 
 impl<'a> BucketMut<'_, 'a> {
-    fn there(&self, key: &[u8]) -> Result<There<'_>> {
+    fn look_up(&self, key: &[u8]) -> Result<Lookup<'_>> {
         match self.staged.entries.get(key) {
-            Some(Entry::Deleted) => return Ok(There::Nothing),
-            Some(Entry::Value(value)) => return Ok(There::Value(value)),
-            Some(Entry::Bucket(_)) => return Ok(There::Bucket),
+            Some(Entry::Deleted) => return Ok(Lookup::Nothing),
+            Some(Entry::Value(value)) => return Ok(Lookup::Value(value)),
+            Some(Entry::Bucket(_)) => return Ok(Lookup::Bucket),
             None => {}
         }
         let element = self.base.map(|base| base.get(key)).transpose()?.flatten();
         Ok(match element {
-            None => There::Nothing,
-            Some(element) if element.is_bucket() => There::Bucket,
-            Some(element) => There::Value(element.value),
+            None => Lookup::Nothing,
+            Some(element) if element.is_bucket() => Lookup::Bucket,
+            Some(element) => Lookup::Value(element.value),
         })
     }
 
@@ -267,9 +268,9 @@ impl<'a> BucketMut<'_, 'a> {
     /// # Errors
     /// [`Error::Page`] if a page on the path to the key is corrupted.
     pub fn value(&self, key: &[u8]) -> Result<Option<&[u8]>> {
-        Ok(match self.there(key)? {
-            There::Value(value) => Some(value),
-            There::Nothing | There::Bucket => None,
+        Ok(match self.look_up(key)? {
+            Lookup::Value(value) => Some(value),
+            Lookup::Nothing | Lookup::Bucket => None,
         })
     }
 
@@ -283,7 +284,7 @@ impl<'a> BucketMut<'_, 'a> {
             return Err(Error::edit(key, EditError::KeyInRoot));
         }
         limits::verify(key, value.len(), true).map_err(|why| Error::edit(key, why))?;
-        if let There::Bucket = self.there(key)? {
+        if let Lookup::Bucket = self.look_up(key)? {
             return Err(Error::edit(key, EditError::IsBucket));
         }
         let entry = Entry::Value(value.to_vec());
@@ -296,10 +297,10 @@ impl<'a> BucketMut<'_, 'a> {
     /// # Errors
     /// [`Error::Edit`] if the key is a bucket. [`Error::Page`] on corruption.
     pub fn delete(&mut self, key: &[u8]) -> Result<()> {
-        match self.there(key)? {
-            There::Bucket => return Err(Error::edit(key, EditError::IsBucket)),
-            There::Nothing => return Ok(()),
-            There::Value(_) => {}
+        match self.look_up(key)? {
+            Lookup::Bucket => return Err(Error::edit(key, EditError::IsBucket)),
+            Lookup::Nothing => return Ok(()),
+            Lookup::Value(_) => {}
         }
         self.staged.entries.insert(key.to_vec(), Entry::Deleted);
         Ok(())
@@ -310,7 +311,7 @@ impl<'a> BucketMut<'_, 'a> {
     /// # Errors
     /// [`Error::Page`] on corruption.
     pub fn bucket(&mut self, name: &[u8]) -> Result<Option<BucketMut<'_, 'a>>> {
-        if !matches!(self.there(name)?, There::Bucket) {
+        if !matches!(self.look_up(name)?, Lookup::Bucket) {
             return Ok(None);
         }
         let entry = self.staged.entries.entry(name.to_vec());
@@ -318,7 +319,7 @@ impl<'a> BucketMut<'_, 'a> {
         let Entry::Bucket(staged) = entry else {
             return Ok(None);
         };
-        let base = match self.base.filter(|_| !staged.fresh) {
+        let base = match self.base.filter(|_| !staged.is_new) {
             Some(base) => base.bucket(name)?,
             None => None,
         };
@@ -337,16 +338,16 @@ impl<'a> BucketMut<'_, 'a> {
         if name.is_empty() {
             return Err(Error::edit(name, EditError::EmptyKey));
         }
-        if !matches!(self.there(name)?, There::Nothing) {
+        if !matches!(self.look_up(name)?, Lookup::Nothing) {
             return Err(Error::edit(name, EditError::Exists));
         }
-        let fresh = Entry::Bucket(Staged {
-            fresh: true,
+        let entry = Entry::Bucket(Staged {
+            is_new: true,
             ..Staged::default()
         });
-        self.staged.entries.insert(name.to_vec(), fresh);
-        let made = self.bucket(name)?;
-        made.ok_or_else(|| Error::edit(name, EditError::NoBucket))
+        self.staged.entries.insert(name.to_vec(), entry);
+        let created = self.bucket(name)?;
+        created.ok_or_else(|| Error::edit(name, EditError::NoBucket))
     }
 
     /// Returns the sub-bucket with this name, creating it if it does not exist.
@@ -354,11 +355,11 @@ impl<'a> BucketMut<'_, 'a> {
     /// # Errors
     /// [`Error::Edit`] if the name is a plain key or is empty. [`Error::Page`] on corruption.
     pub fn create_bucket_if_missing(&mut self, name: &[u8]) -> Result<BucketMut<'_, 'a>> {
-        if !matches!(self.there(name)?, There::Bucket) {
+        if !matches!(self.look_up(name)?, Lookup::Bucket) {
             return self.create_bucket(name);
         }
-        let there = self.bucket(name)?;
-        there.ok_or_else(|| Error::edit(name, EditError::NoBucket))
+        let existing = self.bucket(name)?;
+        existing.ok_or_else(|| Error::edit(name, EditError::NoBucket))
     }
 
     /// Deletes a sub-bucket and all its content.
@@ -366,7 +367,7 @@ impl<'a> BucketMut<'_, 'a> {
     /// # Errors
     /// [`Error::Edit`] if there is no such bucket. [`Error::Page`] on corruption.
     pub fn delete_bucket(&mut self, name: &[u8]) -> Result<()> {
-        if !matches!(self.there(name)?, There::Bucket) {
+        if !matches!(self.look_up(name)?, Lookup::Bucket) {
             return Err(Error::edit(name, EditError::NoBucket));
         }
         self.staged.entries.insert(name.to_vec(), Entry::Deleted);

@@ -159,12 +159,12 @@ impl DbFile {
     }
 
     /// Returns the file that holds the end of the content.
-    fn last(&self) -> &File {
+    fn tail_file(&self) -> &File {
         self.layer.as_ref().map_or(&*self.file, |layer| &layer.file)
     }
 
     /// Fails if the file has a layer, and so must not be modified.
-    fn verify_whole(&self) -> io::Result<()> {
+    fn verify_not_layered(&self) -> io::Result<()> {
         match self.layer {
             None => Ok(()),
             Some(_) => Err(io::ErrorKind::ReadOnlyFilesystem.into()),
@@ -179,9 +179,9 @@ impl DbFile {
         if self.is_contained {
             return Ok(true);
         }
-        let mine = self.file.metadata()?;
+        let opened = self.file.metadata()?;
         match std::fs::metadata(&self.path) {
-            Ok(there) => Ok((there.dev(), there.ino()) == (mine.dev(), mine.ino())),
+            Ok(at_path) => Ok((at_path.dev(), at_path.ino()) == (opened.dev(), opened.ino())),
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(e) => Err(e),
         }
@@ -190,7 +190,7 @@ impl DbFile {
 
 impl Disk for DbFile {
     fn size(&self) -> io::Result<u64> {
-        Ok(self.last().metadata()?.len())
+        Ok(self.tail_file().metadata()?.len())
     }
 
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
@@ -201,12 +201,12 @@ impl Disk for DbFile {
     }
 
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
-        self.verify_whole()?;
+        self.verify_not_layered()?;
         FileExt::write_all_at(&*self.file, buf, offset)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.verify_whole()?;
+        self.verify_not_layered()?;
         self.file.set_len(len)
     }
 

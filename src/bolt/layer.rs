@@ -25,9 +25,9 @@ impl Layer {
                 _ => (&self.file, u64::MAX),
             };
             let count = (end - at).min(rest.len() as u64) as usize;
-            let (piece, behind) = rest.split_at_mut(count);
+            let (piece, remainder) = rest.split_at_mut(count);
             file.read_exact_at(piece, at)?;
-            (rest, at) = (behind, at + count as u64);
+            (rest, at) = (remainder, at + count as u64);
         }
         Ok(())
     }

@@ -7,7 +7,7 @@
 
 use super::file::{DbFile, Disk};
 use super::layer::Layer;
-use super::map::{Map, unit};
+use super::map::{Map, os_page_size};
 use super::snapshot::Snapshot;
 use std::fs::File;
 use std::io;
@@ -16,7 +16,7 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 /// Bytes that are copied at a time.
-const PART: u64 = 1 << 20;
+const CHUNK: u64 = 1 << 20;
 
 /// A writable view of a database that leaves the original file unchanged.
 #[derive(Debug)]
@@ -80,7 +80,7 @@ impl Disk for Layered {
 
 /// Starts a layer in `file`, which is empty, over the state `base` of the database `source`.
 fn start(file: File, source: &DbFile, base: &Snapshot) -> io::Result<Layer> {
-    let (len, unit) = (source.size()?, unit() as u64);
+    let (len, unit) = (source.size()?, os_page_size() as u64);
     let in_use = base.meta().bytes_in_use().unwrap_or(len).min(len);
     let below = match source.layer() {
         Some((_, below)) => below,
@@ -97,13 +97,13 @@ fn start(file: File, source: &DbFile, base: &Snapshot) -> io::Result<Layer> {
 }
 
 fn copy(source: &DbFile, to: &File, range: Range<u64>) -> io::Result<()> {
-    let mut part = Vec::new();
+    let mut chunk = Vec::new();
     let mut at = range.start;
     while at < range.end {
-        part.resize((range.end - at).min(PART) as usize, 0);
-        source.read_exact_at(&mut part, at)?;
-        to.write_all_at(&part, at)?;
-        at += part.len() as u64;
+        chunk.resize((range.end - at).min(CHUNK) as usize, 0);
+        source.read_exact_at(&mut chunk, at)?;
+        to.write_all_at(&chunk, at)?;
+        at += chunk.len() as u64;
     }
     Ok(())
 }

@@ -86,7 +86,7 @@ impl Map {
     /// Any error from `mmap(2)`, or the range lies outside `over`.
     #[allow(unsafe_code)]
     pub(super) fn layered(file: Arc<File>, over: &File, below: Range<u64>) -> io::Result<Map> {
-        let unit = unit() as u64;
+        let unit = os_page_size() as u64;
         let is_inside = below.start <= below.end && below.end <= over.metadata()?.len();
         if !is_inside || !below.start.is_multiple_of(unit) || !below.end.is_multiple_of(unit) {
             return Err(io::ErrorKind::InvalidInput.into());
@@ -147,10 +147,10 @@ impl Map {
     pub fn steady<T>(&self, mut read: impl FnMut() -> T) -> T {
         loop {
             let before = self.losses();
-            let answer = read();
+            let result = read();
             // Each repeat needs a new loss, so the loop terminates.
             if !self.has_lost_since(before) {
-                return answer;
+                return result;
             }
         }
     }
@@ -175,7 +175,8 @@ impl Map {
         // A failed fstat is no evidence of a loss.
         let metadata = map.file.as_ref().and_then(|file| file.metadata().ok());
         let len = metadata.map_or(u64::MAX, |m| m.len());
-        map.watch.found(usize::try_from(len).unwrap_or(usize::MAX));
+        map.watch
+            .record_file_len(usize::try_from(len).unwrap_or(usize::MAX));
         self.losses() != losses
     }
 
@@ -199,8 +200,8 @@ impl Map {
         let Bytes::Mapped(map) = &self.0 else {
             return None;
         };
-        let whole = map.watch.whole.load(Ordering::Acquire);
-        (whole < map.bytes.len()).then_some(whole as u64)
+        let intact_len = map.watch.intact_len.load(Ordering::Acquire);
+        (intact_len < map.bytes.len()).then_some(intact_len as u64)
     }
 }
 
@@ -236,7 +237,7 @@ impl Drop for Mapped {
 }
 
 /// The previous SIGBUS action.
-static BEFORE: OnceLock<libc::sigaction> = OnceLock::new();
+static PREVIOUS_ACTION: OnceLock<libc::sigaction> = OnceLock::new();
 
 /// Installs a SIGBUS handler that keeps the process alive when a mapped file loses bytes. A fault
 /// in a [`Map`] replaces the lost bytes with zeros, and the reader gets an error. Any other SIGBUS
@@ -253,7 +254,7 @@ pub fn survive_lost_bytes() {
     ONCE.call_once(|| unsafe {
         let mut before: libc::sigaction = std::mem::zeroed();
         libc::sigaction(libc::SIGBUS, ptr::null(), &raw mut before);
-        let _ = BEFORE.set(before);
+        let _ = PREVIOUS_ACTION.set(before);
         let mut action: libc::sigaction = std::mem::zeroed();
         action.sa_sigaction = on_sigbus as *const () as usize;
         action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK;
@@ -263,7 +264,7 @@ pub fn survive_lost_bytes() {
 }
 
 /// Returns the OS page size in bytes, to which mappings are aligned.
-pub(super) fn unit() -> usize {
+pub(super) fn os_page_size() -> usize {
     note_page_size();
     page_size()
 }
@@ -297,10 +298,10 @@ unsafe extern "C" fn on_sigbus(
         let ours = (*info).si_code > 0 // not sent by kill(2): there is an address
             && watches()
                 .find(|watch| watch.covers(address))
-                .is_some_and(|watch| give_up(watch, address));
+                .is_some_and(|watch| replace_with_zeros(watch, address));
         *errno = saved;
         if !ours {
-            not_ours(signal, info, context);
+            forward_signal(signal, info, context);
         }
     }
 }
@@ -311,7 +312,7 @@ unsafe extern "C" fn on_sigbus(
 /// # Safety
 /// To be called by the handler, for a map that has this address.
 #[allow(unsafe_code)]
-unsafe fn give_up(watch: &Watch, address: usize) -> bool {
+unsafe fn replace_with_zeros(watch: &Watch, address: usize) -> bool {
     let start = watch.start.load(Ordering::SeqCst);
     let end = start + watch.len.load(Ordering::SeqCst);
     let page = address - address % page_size();
@@ -329,7 +330,7 @@ unsafe fn give_up(watch: &Watch, address: usize) -> bool {
         let is_inside = known && (offset < size || !watch.is_cut(size));
         let is_hole = || is_hole(file, offset..watch.needed().min(offset + page_size()));
         // Record the loss before mapping the zeros.
-        let len = if is_inside && (is_hole() || watch.cannot_read(offset)) {
+        let len = if is_inside && (is_hole() || watch.record_unreadable(offset)) {
             page_size()
         } else {
             watch.cut_to(if known { size.min(offset) } else { offset });
@@ -379,12 +380,16 @@ fn is_hole(_file: libc::c_int, _range: Range<usize>) -> bool {
 /// # Safety
 /// To be called by the handler, with its own arguments.
 #[allow(unsafe_code)]
-unsafe fn not_ours(signal: libc::c_int, info: *mut libc::siginfo_t, context: *mut libc::c_void) {
+unsafe fn forward_signal(
+    signal: libc::c_int,
+    info: *mut libc::siginfo_t,
+    context: *mut libc::c_void,
+) {
     // SAFETY: a handler installed with SA_SIGINFO takes these arguments; one without takes only the
     // first. If there was no handler, the default action is restored, and the repeated fault kills
     // the process.
     unsafe {
-        let before = BEFORE.get();
+        let before = PREVIOUS_ACTION.get();
         match before {
             Some(before)
                 if before.sa_sigaction != libc::SIG_DFL

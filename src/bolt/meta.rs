@@ -171,7 +171,7 @@ impl Metas {
             (Ok(a), _) if valid_page_size(a.page_size) => a.page_size,
             (_, Some(b)) => b,
             (Ok(a), None) => return Err(OpenError::PageSize(a.page_size)),
-            (Err(e), None) => return Err(why_not(file, *e)),
+            (Err(e), None) => return Err(diagnose(file, *e)),
         };
         let at = |slot: usize| {
             file.get(slot * page_size as usize..)
@@ -230,7 +230,7 @@ fn second_meta(file: &[u8]) -> Option<u32> {
 }
 
 /// Diagnoses a file without a valid meta page.
-fn why_not(file: &[u8], first: MetaError) -> OpenError {
+fn diagnose(file: &[u8], first: MetaError) -> OpenError {
     let record = file.get(HEADER..HEADER + META_LEN);
     if record.and_then(|r| u32_at(r, 0)) == Some(MAGIC.swap_bytes()) {
         return OpenError::BigEndian;

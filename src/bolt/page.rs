@@ -226,25 +226,29 @@ impl<'a> Page<'a> {
             return false;
         };
         let within = |(start, len): (u64, u64)| start + len <= self.bytes.len() as u64;
-        let Some((start, len)) = self.place(next, h).filter(|&place| within(place)) else {
+        let Some((start, len)) = self
+            .data_range(next, h)
+            .filter(|&data_range| within(data_range))
+        else {
             return false;
         };
         let Some(last) = self.count.checked_sub(1) else {
             let before = start - next as u64;
             return before > 0 && before.is_multiple_of(HEADER as u64) && len > 0;
         };
-        let place = |index| {
+        let data_range = |index| {
             self.element(index)
                 .ok()
-                .and_then(|(at, h)| self.place(at, h))
+                .and_then(|(at, h)| self.data_range(at, h))
         };
-        let is_behind = |(at, _): (u64, u64)| at >= (next + HEADER) as u64;
-        place(0).is_some_and(is_behind) && place(last).is_some_and(|(at, len)| at + len == start)
+        let is_after_next_header = |(at, _): (u64, u64)| at >= (next + HEADER) as u64;
+        data_range(0).is_some_and(is_after_next_header)
+            && data_range(last).is_some_and(|(at, len)| at + len == start)
     }
 
     /// Returns the start in `bytes` and the length of the data of the element header `h` at `at`,
     /// or `None` if no writer could have produced that header.
-    fn place(&self, at: usize, h: &[u8; HEADER]) -> Option<(u64, u64)> {
+    fn data_range(&self, at: usize, h: &[u8; HEADER]) -> Option<(u64, u64)> {
         let [flags, pos, ksize, vsize] = match (self.leaf, words(h)) {
             (true, words) => words,
             (false, [pos, ksize, ..]) => [0, pos, ksize, 0],

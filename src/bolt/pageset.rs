@@ -26,7 +26,7 @@ impl PageSet {
         PageSet::default()
     }
 
-    fn place(pgid: u64) -> (usize, usize, u64) {
+    fn locate(pgid: u64) -> (usize, usize, u64) {
         let bit = 1 << (pgid % 64);
         let word = (pgid % BLOCK / 64) as usize;
         ((pgid / BLOCK) as usize, word, bit)
@@ -34,7 +34,7 @@ impl PageSet {
 
     /// Adds a page; `false` if it was a member already.
     pub fn insert(&mut self, pgid: u64) -> bool {
-        let (block, word, bit) = Self::place(pgid);
+        let (block, word, bit) = Self::locate(pgid);
         if block >= self.blocks.len() {
             self.blocks.resize_with(block + 1, || None);
         }
@@ -56,7 +56,7 @@ impl PageSet {
 
     /// Removes a page. Returns `false` if it was not a member.
     pub fn remove(&mut self, pgid: u64) -> bool {
-        let (block, word, bit) = Self::place(pgid);
+        let (block, word, bit) = Self::locate(pgid);
         let Some(Some(words)) = self.blocks.get_mut(block) else {
             return false;
         };
@@ -75,7 +75,7 @@ impl PageSet {
 
     /// Returns true if the page is a member.
     pub fn contains(&self, pgid: u64) -> bool {
-        let (block, word, bit) = Self::place(pgid);
+        let (block, word, bit) = Self::locate(pgid);
         let words = self.blocks.get(block).and_then(Option::as_ref);
         words.is_some_and(|words| words[word] & bit != 0)
     }
@@ -106,7 +106,7 @@ impl PageSet {
     /// Returns the first page from `from` on whose bit is set in `pick(word)`. `empty` is the
     /// result of `pick` for an unallocated block.
     fn scan(&self, from: u64, pick: impl Fn(u64) -> u64, empty: u64) -> Option<u64> {
-        let (first, mut word, bit) = Self::place(from);
+        let (first, mut word, bit) = Self::locate(from);
         let mut mask = !(bit - 1); // the bits from `from` on, in the first word
         for (block, words) in self.blocks.iter().enumerate().skip(first) {
             match words {

@@ -16,7 +16,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
 
 /// Buckets nested deeper than this are not rebuilt.
-const MOST_LEVELS: usize = 512;
+const MAX_NESTING: usize = 512;
 
 /// The steps needed to repair one state.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -59,7 +59,7 @@ impl Plan {
             let Place::Bucket(path) = &finding.place else {
                 continue;
             };
-            let is_wanted = finding.kind.misshapes_bucket() && path.len() <= MOST_LEVELS;
+            let is_wanted = finding.kind.misshapes_bucket() && path.len() <= MAX_NESTING;
             if is_wanted && !keep.contains(&path[..]) && seen.insert(path) {
                 plan.buckets.push(path.clone());
             }
@@ -87,12 +87,12 @@ impl Plan {
             renew_freelist: self.freelist || self.go_back,
             ..CommitOptions::proven_by(report)
         };
-        let mut whole = Rebuild::default();
+        let mut rebuild = Rebuild::default();
         for path in &self.buckets {
-            whole.add(path);
+            rebuild.add(path);
         }
         let changes = Changes {
-            edits: whole.edits(base.root()),
+            edits: rebuild.edits(base.root()),
             moved: HashSet::new(),
         };
         let done = commit(disk, base, None, changes, &options)?;
@@ -104,8 +104,8 @@ impl Plan {
         };
         let page = previous.to_page(base.slot());
         let offset = u64::from(base.slot()) * base.page_size() as u64;
-        let mended = disk.write_all_at(&page, offset).and_then(|()| disk.sync());
-        match mended {
+        let written = disk.write_all_at(&page, offset).and_then(|()| disk.sync());
+        match written {
             Ok(()) => Ok(done),
             Err(e) => Err(CommitError::Unknown {
                 why: Error::io(format!("write meta page {}", base.slot()), e),
@@ -136,8 +136,8 @@ impl Rebuild {
     fn edits<'a>(self, bucket: Bucket<'a>) -> Edits<'a> {
         if !self.whole {
             let edits = self.below.into_iter().map(move |(name, inner)| {
-                let there = bucket.get(&name)?;
-                let inner = match there.filter(|e| e.is_bucket()) {
+                let element = bucket.get(&name)?;
+                let inner = match element.filter(|e| e.is_bucket()) {
                     Some(element) => inner.edits(bucket.sub_bucket(&element)?),
                     None => none(),
                 };

@@ -26,6 +26,7 @@
 
 mod catalog;
 mod content;
+mod element_set;
 mod fill;
 mod likely;
 mod log;
@@ -33,7 +34,6 @@ mod mixture;
 mod old;
 mod orphans;
 pub(in crate::bolt) mod pages;
-mod places;
 mod plan;
 mod report;
 mod roots;

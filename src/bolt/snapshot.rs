@@ -50,8 +50,8 @@ impl Snapshot {
     /// As [`open`](Self::open).
     #[cfg(feature = "cli")]
     pub(crate) fn as_if(map: Map, meta: Meta, slot: u8) -> Result<Snapshot> {
-        let there = Metas::find(&map).ok();
-        let mut metas = there
+        let stored = Metas::find(&map).ok();
+        let mut metas = stored
             .filter(|metas| metas.page_size == meta.page_size)
             .unwrap_or(Metas {
                 page_size: meta.page_size,
@@ -92,9 +92,9 @@ impl Snapshot {
         let meta = metas.get(slot).ok_or(OpenError::NoSuchMeta(slot))?;
         let have = map.len() as u64;
         // Far larger than any real file, and small enough that page arithmetic cannot overflow.
-        const MOST_PAGES: u64 = 1 << 40;
+        const MAX_PAGES: u64 = 1 << 40;
         let need = match meta.bytes_in_use() {
-            Some(need) if (3..=MOST_PAGES).contains(&meta.hwm) => need,
+            Some(need) if (3..=MAX_PAGES).contains(&meta.hwm) => need,
             _ => return Err(OpenError::HighWaterMark(meta.hwm).into()),
         };
         if meta.root < 2 || meta.root >= meta.hwm {
@@ -175,7 +175,7 @@ impl Snapshot {
     }
 
     /// Verifies that none of these bytes, all of them in the map, is known to be lost.
-    fn verify_there(&self, pgid: u64, start: usize, len: usize) -> Result<()> {
+    fn verify_not_lost(&self, pgid: u64, start: usize, len: usize) -> Result<()> {
         let end = start.saturating_add(len);
         if !self.map.has_lost(start..end) {
             return Ok(());
@@ -200,17 +200,17 @@ impl Snapshot {
         if pgid < 2 || pgid >= hwm {
             return err(Damage::OutOfRange { hwm });
         }
-        let ps = self.page_size();
-        // pgid < hwm <= 2^40 and ps <= 2^24: no overflow.
-        let start = pgid as usize * ps;
+        let page_size = self.page_size();
+        // pgid < hwm <= 2^40 and page_size <= 2^24: no overflow.
+        let start = pgid as usize * page_size;
         let rest = self.map.get(start..self.in_use).unwrap_or_default();
-        self.verify_there(pgid, start, rest.len().min(ps))?;
+        self.verify_not_lost(pgid, start, rest.len().min(page_size))?;
         let Some(header) = Header::read(rest) else {
             return err(Damage::PastEndOfFile);
         };
         if header.id != pgid {
             let zero = rest
-                .get(..ps)
+                .get(..page_size)
                 .is_some_and(|page| page.iter().all(|&b| b == 0));
             let found = header.id;
             return err(if zero {
@@ -224,9 +224,9 @@ impl Snapshot {
                 overflow: header.overflow,
             });
         }
-        match rest.get(..(header.overflow as usize + 1) * ps) {
+        match rest.get(..(header.overflow as usize + 1) * page_size) {
             Some(run) => self
-                .verify_there(pgid, start, run.len())
+                .verify_not_lost(pgid, start, run.len())
                 .map(|()| (header, run)),
             None => err(Damage::PastEndOfFile),
         }
@@ -296,10 +296,10 @@ impl Snapshot {
         if at < 2 * self.page_size() || at >= pages.len() {
             return Err(outside());
         }
-        self.verify_there(pgid, at, HEADER)?;
+        self.verify_not_lost(pgid, at, HEADER)?;
         let element = page::element_at(pages, offset).ok_or_else(outside)?;
         let key = element.value_offset as usize - element.key.len();
-        self.verify_there(pgid, key, element.key.len() + element.value.len())?;
+        self.verify_not_lost(pgid, key, element.key.len() + element.value.len())?;
         Ok(element)
     }
 }
@@ -342,7 +342,7 @@ impl<'a> Bucket<'a> {
         let end = start.checked_add(len);
         let value = end.and_then(|end| self.snapshot.map.get(start..end));
         let value = value.ok_or_else(|| Error::page(pgid, Damage::BucketValue { len }))?;
-        self.snapshot.verify_there(pgid, start, len)?;
+        self.snapshot.verify_not_lost(pgid, start, len)?;
         inline_page(pgid, value, offset)
     }
 

@@ -88,7 +88,7 @@ pub struct Stats<'a> {
     /// Every page that was reached.
     pub reached: PageSet,
     /// Number of pages that the B+trees would take after compaction.
-    pages_anew: u64,
+    compacted_pages: u64,
 }
 
 impl Stats<'_> {
@@ -97,7 +97,7 @@ impl Stats<'_> {
     pub fn compacted(&self, page_size: usize) -> Option<u64> {
         /// Both meta pages and the freelist.
         const OTHERS: u64 = 3;
-        let pages = self.pages_anew + OTHERS;
+        let pages = self.compacted_pages + OTHERS;
         (self.damaged == 0).then(|| (pages * page_size as u64).max(MIN_FILE))
     }
 }
@@ -118,11 +118,11 @@ struct Frame<'a> {
     /// Number of enclosing inline buckets.
     inline: u32,
     /// Bytes left for inline buckets on this page. Elements of a hostile page may overlap.
-    room: usize,
+    inline_budget: usize,
 }
 
 /// A bucket on the way to the current page.
-struct Nest<'a> {
+struct OpenBucket<'a> {
     name: &'a [u8],
     measure: Measure,
 }
@@ -137,7 +137,7 @@ struct Candidate<'a> {
 struct Walk<'a> {
     snapshot: &'a Snapshot,
     frames: Vec<Frame<'a>>,
-    nests: Vec<Nest<'a>>,
+    open_buckets: Vec<OpenBucket<'a>>,
     stats: Stats<'a>,
     largest: Vec<Candidate<'a>>,
     /// The buckets on the paths in [`Walk::largest`], as (parent index, name).
@@ -156,12 +156,12 @@ impl<'a> Walk<'a> {
             damage: Vec::new(),
             damaged: 0,
             reached: PageSet::new(),
-            pages_anew: 0,
+            compacted_pages: 0,
         };
         let mut walk = Walk {
             snapshot: bucket.snapshot(),
             frames: Vec::new(),
-            nests: Vec::new(),
+            open_buckets: Vec::new(),
             stats,
             largest: Vec::new(),
             names: Vec::new(),
@@ -202,7 +202,7 @@ impl<'a> Walk<'a> {
     /// Returns the totals of the row that the current page belongs to.
     fn totals(&mut self) -> &mut Totals {
         match self.stats.rows.last_mut() {
-            Some(row) if self.nests.len() > 1 => &mut row.totals,
+            Some(row) if self.open_buckets.len() > 1 => &mut row.totals,
             _ => &mut self.stats.own,
         }
     }
@@ -228,8 +228,8 @@ impl<'a> Walk<'a> {
         totals.keys += 1;
         totals.key_bytes = totals.key_bytes.saturating_add(key as u64);
         totals.value_bytes = totals.value_bytes.saturating_add(value as u64);
-        if let Some(nest) = self.nests.last_mut() {
-            nest.measure.item(key, value, false);
+        if let Some(bucket) = self.open_buckets.last_mut() {
+            bucket.measure.item(key, value, false);
         }
         let is_large = |least: &Candidate<'_>| least.len < value;
         if self.largest.len() < LARGEST || self.largest.last().is_some_and(is_large) {
@@ -242,17 +242,17 @@ impl<'a> Walk<'a> {
 
     /// Enters a bucket, possibly the one where the walk starts.
     fn open(&mut self, name: &'a [u8], at: BucketRef) {
-        if self.nests.len() == 1 {
+        if self.open_buckets.len() == 1 {
             self.stats.rows.push(Row {
                 name,
                 is_inline: at.is_inline(),
                 totals: Totals::default(),
             });
-        } else if self.nests.len() > 1 {
+        } else if self.open_buckets.len() > 1 {
             self.totals().buckets += 1;
         }
         let measure = Measure::new(self.snapshot.page_size());
-        self.nests.push(Nest { name, measure });
+        self.open_buckets.push(OpenBucket { name, measure });
         self.names.push((self.at, name));
         self.at = self.names.len() - 1;
         let entered = match at.is_inline() {
@@ -267,13 +267,13 @@ impl<'a> Walk<'a> {
 
     /// Leaves the innermost bucket.
     fn close(&mut self) {
-        let Some(Nest { name, measure }) = self.nests.pop() else {
+        let Some(OpenBucket { name, measure }) = self.open_buckets.pop() else {
             return;
         };
-        let anew = measure.finish(!self.nests.is_empty());
-        self.stats.pages_anew += anew.pages;
-        if let Some(above) = self.nests.last_mut() {
-            above.measure.item(name.len(), anew.value, true);
+        let compacted = measure.finish(!self.open_buckets.is_empty());
+        self.stats.compacted_pages += compacted.pages;
+        if let Some(above) = self.open_buckets.last_mut() {
+            above.measure.item(name.len(), compacted.value, true);
         }
         let left = self.at;
         self.at = self.names.get(left).map_or(0, |&(above, _)| above);
@@ -289,10 +289,10 @@ impl<'a> Walk<'a> {
         let mut inline = 1;
         if let Some(above) = self.frames.last_mut() {
             inline += above.inline;
-            let room = above.room.checked_sub(len);
-            let room = room.filter(|_| inline <= MAX_INLINE);
+            let inline_budget = above.inline_budget.checked_sub(len);
+            let inline_budget = inline_budget.filter(|_| inline <= MAX_INLINE);
             let damage = Damage::BucketValue { len: at.value_len };
-            above.room = room.ok_or_else(|| Error::page(page.pgid(), damage))?;
+            above.inline_budget = inline_budget.ok_or_else(|| Error::page(page.pgid(), damage))?;
         }
         let totals = self.totals();
         totals.inline_buckets += 1;
@@ -308,7 +308,7 @@ impl<'a> Walk<'a> {
             next: 0,
             is_root,
             inline,
-            room: page.bytes().len(),
+            inline_budget: page.bytes().len(),
         });
         if let Err(e) = page.verify_count() {
             self.damaged(e);

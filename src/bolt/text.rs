@@ -35,11 +35,11 @@ pub fn is_mostly_text(key: &[u8]) -> bool {
 }
 
 /// Appends a key, escaping its first `head` bytes, bytes that are always escaped, and non-text
-/// bytes. Writes at most `room` bytes and never splits a character or an escape. Returns true if
+/// bytes. Writes at most `max_len` bytes and never splits a character or an escape. Returns true if
 /// the whole key fit.
-pub fn push_escaped(out: &mut Vec<u8>, key: &[u8], head: usize, room: usize) -> bool {
+pub fn push_escaped(out: &mut Vec<u8>, key: &[u8], head: usize, max_len: usize) -> bool {
     const UPPER: &[u8; 16] = b"0123456789ABCDEF";
-    let end = out.len().saturating_add(room);
+    let end = out.len().saturating_add(max_len);
     let mut push = |bytes: &[u8], is_escaped: bool| {
         if is_escaped {
             bytes.iter().all(|&b| {

@@ -25,9 +25,9 @@ use std::io;
 use std::ops::Range;
 
 /// Chunk size in bytes for reads and writes.
-const PART: usize = 1 << 20;
+const CHUNK: usize = 1 << 20;
 
-static ZEROS: [u8; PART] = [0; PART];
+static ZEROS: [u8; CHUNK] = [0; CHUNK];
 
 /// The amount of non-zero data in a database that nothing refers to.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -96,8 +96,8 @@ fn has_slack(page: &Page<'_>) -> Result<bool> {
             false => page.child(index)?.key.len(),
         };
     }
-    let behind = page.bytes().get(used..).unwrap_or_default();
-    Ok(content != used || !is_zero(behind))
+    let padding = page.bytes().get(used..).unwrap_or_default();
+    Ok(content != used || !is_zero(padding))
 }
 
 fn is_zero(bytes: &[u8]) -> bool {
@@ -194,11 +194,11 @@ fn scan(
     tick: &mut dyn FnMut(u64),
     found: &mut dyn FnMut(u64, &[u8]) -> io::Result<()>,
 ) -> io::Result<u64> {
-    let (mut buffer, mut done) = (vec![0; PART], 0);
+    let (mut buffer, mut done) = (vec![0; CHUNK], 0);
     for range in ranges {
         let mut at = range.start;
         while at < range.end {
-            let part = &mut buffer[..(range.end - at).min(PART as u64) as usize];
+            let part = &mut buffer[..(range.end - at).min(CHUNK as u64) as usize];
             disk.read_exact_at(part, at)?;
             if !is_zero(part) {
                 found(at, part)?;

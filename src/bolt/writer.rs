@@ -30,7 +30,7 @@ use std::sync::{Arc, Weak};
 
 pub use commit::commit;
 pub(super) use measure::Measure;
-pub(super) use truncation_probe::Witness;
+pub(super) use truncation_probe::TruncationProbe;
 pub(super) use whole::write_from;
 #[doc(hidden)]
 pub use whole::{Shape, write_whole};

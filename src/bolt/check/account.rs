@@ -1,24 +1,24 @@
 //! Page accounting during a check: which pages are used, which twice, and by which bucket.
 
 use super::report::{Kind, Place, Severity};
-use super::walk::{Nest, Walker};
+use super::walk::{BucketFrame, Walker};
 
 impl Walker<'_, '_> {
     /// Marks a page as used. Returns `false` if it was already marked.
     pub(super) fn claim(&mut self, pgid: u64) -> bool {
-        if !self.ground.claimed.insert(pgid) {
+        if !self.context.claimed.insert(pgid) {
             return false;
         }
-        if self.ground.listed.contains(pgid) {
-            self.bucket(Kind::FreelistLive, pgid, || {
+        if self.context.listed.contains(pgid) {
+            self.report(Kind::FreelistLive, pgid, || {
                 format!(
                     "page {pgid} is in use and the freelist lists it as free: bbolt's next write \
                      may destroy it"
                 )
             });
         }
-        if self.ground.list_run.contains(&pgid) {
-            self.bucket(Kind::FreelistLive, pgid, || {
+        if self.context.freelist_run.contains(&pgid) {
+            self.report(Kind::FreelistLive, pgid, || {
                 format!("page {pgid} is also used by the freelist: bbolt's next write frees it")
             });
         }
@@ -30,12 +30,12 @@ impl Walker<'_, '_> {
     }
 
     /// Reports that the run starting at `pgid` was reached twice.
-    pub(super) fn note_shared(&mut self, pgid: u64) {
+    pub(super) fn report_second_visit(&mut self, pgid: u64) {
         // Searching a deep stack for each of many findings would take too long.
         let cycle = !self.findings.is_full(Severity::Error)
             && self.stack.iter().any(|f| f.page.pgid() == pgid);
         if cycle {
-            self.bucket(Kind::Cycle, pgid, || {
+            self.report(Kind::Cycle, pgid, || {
                 format!(
                     "page {pgid} leads back to itself; the keys that belong here cannot be read"
                 )
@@ -46,7 +46,7 @@ impl Walker<'_, '_> {
     }
 
     pub(super) fn shared(&mut self, page: u64, pgid: u64) {
-        self.bucket(Kind::Shared, page, || {
+        self.report(Kind::Shared, page, || {
             if page == pgid {
                 format!("page {page} is used in two places")
             } else {
@@ -57,19 +57,19 @@ impl Walker<'_, '_> {
 
     /// Records that the current leaf page is at `level`, and reports uneven depth.
     pub(super) fn leaf_at(&mut self, pgid: u64, level: u32) {
-        let Some(nest) = self.nests.last_mut() else {
+        let Some(bucket) = self.buckets.last_mut() else {
             return;
         };
-        if nest.leaf_level == 0 {
-            nest.leaf_level = level;
-            if nest.split {
-                nest.leaf_level = *self.leaf_levels.entry(nest.root).or_insert(level);
+        if bucket.leaf_level == 0 {
+            bucket.leaf_level = level;
+            if bucket.split {
+                bucket.leaf_level = *self.leaf_levels.entry(bucket.root).or_insert(level);
             }
         }
-        let first = nest.leaf_level;
-        if first != level && !nest.uneven {
-            nest.uneven = true;
-            self.bucket(Kind::UnevenDepth, pgid, || {
+        let first = bucket.leaf_level;
+        if first != level && !bucket.uneven {
+            bucket.uneven = true;
+            self.report(Kind::UnevenDepth, pgid, || {
                 format!(
                     "leaf page {pgid} is at level {level}, others are at {first}: bbolt can read \
                      it, its next write may lose keys"
@@ -79,31 +79,31 @@ impl Walker<'_, '_> {
     }
 
     /// Adds a finding about the current bucket.
-    pub(super) fn bucket(&mut self, kind: Kind, pgid: u64, text: impl FnOnce() -> String) {
-        let nests = &self.nests;
+    pub(super) fn report(&mut self, kind: Kind, pgid: u64, text: impl FnOnce() -> String) {
+        let buckets = &self.buckets;
         self.findings
-            .add(kind, || (path(nests), Some(pgid), text()));
+            .add(kind, || (path(buckets), Some(pgid), text()));
     }
 
     fn place(&self) -> Place {
-        path(&self.nests)
+        path(&self.buckets)
     }
 
     pub(super) fn in_root(&self) -> bool {
-        self.nests.last().is_some_and(|nest| nest.depth == 0)
+        self.buckets.last().is_some_and(|bucket| bucket.depth == 0)
     }
 }
 
 /// Returns the path of the innermost bucket. Names are truncated if they would take far more memory
 /// than is ever shown of them.
-fn path(nests: &[Nest<'_>]) -> Place {
+fn path(buckets: &[BucketFrame<'_>]) -> Place {
     const WHOLE: usize = 64 << 10;
     const ALL_WHOLE: usize = 1 << 20;
     const HEAD: usize = 64;
     let mut bytes = 0;
-    let kept = nests.iter().skip(1).map(|nest| {
+    let kept = buckets.iter().skip(1).map(|bucket| {
         let limit = if bytes < ALL_WHOLE { WHOLE } else { HEAD };
-        let name = nest.name.get(..limit).unwrap_or(nest.name);
+        let name = bucket.name.get(..limit).unwrap_or(bucket.name);
         bytes += name.len();
         name.to_vec()
     });

@@ -5,10 +5,10 @@
 //! subtrees below shared pages were checked with the base. Both B+trees are walked from the root
 //! only as far as they differ.
 
-use super::preflight::{Ground, StoredList};
+use super::preflight::{StoredFreelist, WalkContext};
 use super::report::{Findings, Severity, show_pages};
 use super::walk::Walker;
-use super::{Report, WORTH_THREADS, processors, walk_alone, walk_together};
+use super::{MIN_PAGES_FOR_THREADS, Report, processors, walk_in_parallel, walk_serially};
 use crate::bolt::free::FreePages;
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::Snapshot;
@@ -55,11 +55,21 @@ fn check(
     new: u64,
 ) -> Result<PageSet, String> {
     let mut findings = Findings::default();
-    let list = StoredList::read(now, &mut findings);
-    judge(&findings)?;
-    let threads = if new < WORTH_THREADS { 1 } else { processors() };
+    let list = StoredFreelist::read(now, &mut findings);
+    fail_on_error(&findings)?;
+    let threads = if new < MIN_PAGES_FOR_THREADS {
+        1
+    } else {
+        processors()
+    };
     let (new, kept) = walk(now, &list, known, None, threads)?;
-    let (old, found) = walk(base, &StoredList::default(), &kept, leaves_of_base, threads)?;
+    let (old, found) = walk(
+        base,
+        &StoredFreelist::default(),
+        &kept,
+        leaves_of_base,
+        threads,
+    )?;
     let twice = without(&kept, &found);
     if !twice.is_empty() {
         return Err(format!("used in two places: {}", show_pages(&twice)));
@@ -80,26 +90,26 @@ fn check(
 /// of them that are in `known`.
 fn walk(
     snapshot: &Snapshot,
-    list: &StoredList,
+    list: &StoredFreelist,
     known: &PageSet,
     checked_leaves: Option<&PageSet>,
     threads: usize,
 ) -> Result<(PageSet, PageSet), String> {
-    let ground = || Ground {
+    let context = || WalkContext {
         checked_leaves,
-        ..Ground::over(snapshot, list, Some(known))
+        ..WalkContext::skipping(snapshot, list, Some(known))
     };
-    let mut walked = ground();
-    if threads == 1 || walk_together(&walked, threads, &mut |_| {}).is_none() {
-        walked = ground();
+    let mut walked = context();
+    if threads == 1 || walk_in_parallel(&walked, threads, &mut |_| {}).is_none() {
+        walked = context();
         let mut walker = Walker::new(&walked);
-        walk_alone(&mut walker, &mut |_| {});
-        judge(&walker.findings)?;
+        walk_serially(&mut walker, &mut |_| {});
+        fail_on_error(&walker.findings)?;
     }
     Ok((walked.claimed.to_set(), walked.kept.to_set()))
 }
 
-fn judge(findings: &Findings) -> Result<(), String> {
+fn fail_on_error(findings: &Findings) -> Result<(), String> {
     let mut errors = findings
         .iter()
         .filter(|found| found.severity() == Severity::Error);

@@ -1,11 +1,11 @@
 //! Checks of a single page: its elements must be in bounds, disjoint, sorted, and within the key
 //! range that the parent branch page assigns.
 
-use super::super::error::{Error, Result};
-use super::super::limits::{MAX_ELEMENT, MAX_KEY};
-use super::super::page::{BUCKET_FLAG, HEADER, MAX_COUNT, Page};
 use super::report::{Kind, show_key};
-use super::walk::{Bounds, Seen, Walker};
+use super::walk::{Bounds, PageFacts, Walker};
+use crate::bolt::error::{Error, Result};
+use crate::bolt::limits::{MAX_ELEMENT, MAX_KEY};
+use crate::bolt::page::{BUCKET_FLAG, HEADER, MAX_COUNT, Page};
 
 /// The layout of a page's data area.
 struct Layout {
@@ -33,7 +33,7 @@ struct Scan<'a> {
     /// True if an element was unreadable (and reported), so its extent is unknown.
     broken: bool,
     /// A key with unknown flags, and the flags.
-    strange: Option<(&'a [u8], u32)>,
+    unknown_flags: Option<(&'a [u8], u32)>,
     /// A key whose item ends too far from its header.
     too_far: Option<&'a [u8]>,
     /// A plain key that is too long.
@@ -58,7 +58,7 @@ fn start(page: &Page<'_>, part: &[u8]) -> usize {
 
 impl<'a> Walker<'_, 'a> {
     /// Runs all checks on `page`.
-    pub(super) fn inspect(&mut self, page: &Page<'a>, bounds: Bounds<'a>) -> Seen {
+    pub(super) fn inspect(&mut self, page: &Page<'a>, bounds: Bounds<'a>) -> PageFacts {
         let mut scan = self.scan(page);
         self.counts.keys += scan.plain;
         self.counts.height = self.counts.height.max(bounds.level);
@@ -68,7 +68,7 @@ impl<'a> Walker<'_, 'a> {
         if let Err(e) = page.verify_count() {
             scan.broken = true;
             let (last, below) = (scan.keys.last, bounds.below);
-            self.bucket(Kind::Unreadable, page.pgid(), || {
+            self.report(Kind::Unreadable, page.pgid(), || {
                 let to = below.map_or(String::new(), |key| {
                     format!(", to before {},", show_key(key))
                 });
@@ -80,22 +80,22 @@ impl<'a> Walker<'_, 'a> {
                 }
             });
         }
-        self.order(page.pgid(), &scan.keys, &bounds);
-        self.elements(page, &scan);
-        self.shape(page, &bounds);
+        self.check_order(page.pgid(), &scan.keys, &bounds);
+        self.check_elements(page, &scan);
+        self.check_shape(page, &bounds);
         if !scan.broken {
-            self.extent(page, scan.layout.used, bounds.inline);
+            self.check_extent(page, scan.layout.used, bounds.inline);
         }
-        Seen {
+        PageFacts {
             buckets: scan.buckets,
             unsorted: scan.keys.out_of_order > 0,
-            overlap: !scan.layout.packed && self.unpacked(page, scan.broken),
+            overlap: !scan.layout.packed && self.check_unpacked(page, scan.broken),
         }
     }
 
     /// Checks the first and last key of an already checked page, whose parent may be new.
     pub(super) fn inspect_ends(&mut self, pgid: u64, bounds: &Bounds<'a>) {
-        let Ok(page) = self.ground.snapshot.page(pgid) else {
+        let Ok(page) = self.context.snapshot.page(pgid) else {
             return;
         };
         let mut keys = Keys::default();
@@ -105,7 +105,7 @@ impl<'a> Walker<'_, 'a> {
                 keys.next(index, key);
             }
         }
-        self.order(pgid, &keys, bounds);
+        self.check_order(pgid, &keys, bounds);
     }
 
     /// Reads all elements, and reports those that cannot be read.
@@ -121,7 +121,7 @@ impl<'a> Walker<'_, 'a> {
             buckets: 0,
             plain: 0,
             broken: false,
-            strange: None,
+            unknown_flags: None,
             too_far: None,
             too_long: None,
         };
@@ -130,7 +130,7 @@ impl<'a> Walker<'_, 'a> {
                 Ok(item) => item,
                 Err(e) => {
                     scan.broken = true;
-                    self.lost_element(page, e, scan.keys.last);
+                    self.report_lost_element(page, e, scan.keys.last);
                     continue;
                 }
             };
@@ -145,7 +145,7 @@ impl<'a> Walker<'_, 'a> {
                 None => {}
             }
             if let Some(flags) = flags.filter(|flags| flags & !BUCKET_FLAG != 0) {
-                scan.strange = scan.strange.or(Some((key, flags)));
+                scan.unknown_flags = scan.unknown_flags.or(Some((key, flags)));
             }
             let start = start(page, key);
             scan.layout.item(start, len);
@@ -158,33 +158,33 @@ impl<'a> Walker<'_, 'a> {
     }
 
     /// Verifies flags and limits (P8), and that the root has no plain keys.
-    fn elements(&mut self, page: &Page<'a>, scan: &Scan<'a>) {
+    fn check_elements(&mut self, page: &Page<'a>, scan: &Scan<'a>) {
         let (pgid, count, plain) = (page.pgid(), page.count(), scan.plain);
-        if let Some((key, flags)) = scan.strange {
-            self.bucket(Kind::ElementFlags, pgid, || {
+        if let Some((key, flags)) = scan.unknown_flags {
+            self.report(Kind::ElementFlags, pgid, || {
                 let key = show_key(key);
                 format!("page {pgid}: {key} has flags {flags:#x}, bbolt knows only 0 and 1")
             });
         }
         if let Some(key) = scan.too_far {
-            self.bucket(Kind::Oversize, pgid, || {
+            self.report(Kind::Oversize, pgid, || {
                 let key = show_key(key);
                 format!("page {pgid}: {key} reaches past 2 GiB; bbolt fails when it reads it")
             });
         }
         if let Some(key) = scan.too_long {
-            self.bucket(Kind::Oversize, pgid, || {
+            self.report(Kind::Oversize, pgid, || {
                 let (name, len) = (show_key(key), key.len());
                 format!("page {pgid}: {name} has {len} bytes, bbolt takes keys up to {MAX_KEY}")
             });
         }
         if count > MAX_COUNT {
-            self.bucket(Kind::Oversize, pgid, || {
+            self.report(Kind::Oversize, pgid, || {
                 format!("page {pgid} has {count} elements, bbolt can write {MAX_COUNT}")
             });
         }
         if plain > 0 && self.in_root() {
-            self.bucket(Kind::RootKey, pgid, || {
+            self.report(Kind::RootKey, pgid, || {
                 format!(
                     "page {pgid} holds {plain} plain key{} where only buckets belong; `bbolt \
                      stats` and `bbolt compact` crash on that",
@@ -195,12 +195,12 @@ impl<'a> Walker<'_, 'a> {
     }
 
     /// Verifies P4 to P6.
-    fn shape(&mut self, page: &Page<'a>, bounds: &Bounds<'a>) {
+    fn check_shape(&mut self, page: &Page<'a>, bounds: &Bounds<'a>) {
         let pgid = page.pgid();
         match (page.is_leaf(), page.count()) {
             (true, count) => {
                 if count == 0 && bounds.level > 1 {
-                    self.bucket(Kind::EmptyLeaf, pgid, || {
+                    self.report(Kind::EmptyLeaf, pgid, || {
                         format!(
                             "leaf page {pgid} is empty: bbolt can read it, its next write may \
                              damage the file"
@@ -209,7 +209,7 @@ impl<'a> Walker<'_, 'a> {
                 }
                 self.leaf_at(pgid, bounds.level);
             }
-            (false, 1) => self.bucket(Kind::LoneChild, pgid, || {
+            (false, 1) => self.report(Kind::LoneChild, pgid, || {
                 format!(
                     "branch page {pgid} has one child only: bbolt can read it, its next write may \
                      fail or damage the file"
@@ -219,8 +219,8 @@ impl<'a> Walker<'_, 'a> {
         }
     }
 
-    fn lost_element(&mut self, page: &Page<'a>, e: Error, last: Option<&[u8]>) {
-        self.bucket(Kind::Unreadable, page.pgid(), || {
+    fn report_lost_element(&mut self, page: &Page<'a>, e: Error, last: Option<&[u8]>) {
+        self.report(Kind::Unreadable, page.pgid(), || {
             let what = if page.is_leaf() {
                 "this element"
             } else {
@@ -234,10 +234,10 @@ impl<'a> Walker<'_, 'a> {
     }
 
     /// Verifies P1 to P3 and P7.
-    fn order(&mut self, pgid: u64, keys: &Keys<'_>, bounds: &Bounds<'_>) {
+    fn check_order(&mut self, pgid: u64, keys: &Keys<'_>, bounds: &Bounds<'_>) {
         if let Some((index, key, previous)) = keys.offender {
             let more = keys.out_of_order - 1;
-            self.bucket(Kind::KeyOrder, pgid, || {
+            self.report(Kind::KeyOrder, pgid, || {
                 let (a, b) = (show_key(key), show_key(previous));
                 let relation = if key == previous { "again" } else { "after" };
                 let more = match more {
@@ -251,21 +251,21 @@ impl<'a> Walker<'_, 'a> {
             });
         }
         if let Some(index) = keys.empty {
-            self.bucket(Kind::EmptyKey, pgid, || {
+            self.report(Kind::EmptyKey, pgid, || {
                 format!("page {pgid} has an empty key (element {index}); bbolt's next write fails")
             });
         }
-        if let (Some(lowest), Some(said)) = (keys.first, bounds.first) {
-            match lowest.cmp(said) {
-                std::cmp::Ordering::Less => self.bucket(Kind::KeyOrder, pgid, || {
-                    let (a, b) = (show_key(lowest), show_key(said));
+        if let (Some(lowest), Some(branch_key)) = (keys.first, bounds.first) {
+            match lowest.cmp(branch_key) {
+                std::cmp::Ordering::Less => self.report(Kind::KeyOrder, pgid, || {
+                    let (a, b) = (show_key(lowest), show_key(branch_key));
                     format!(
                         "page {pgid} starts with {a}, the branch above says {b}: it may be an \
                          older copy of the page, and look-ups miss keys on it"
                     )
                 }),
-                std::cmp::Ordering::Greater => self.bucket(Kind::BranchKey, pgid, || {
-                    let (a, b) = (show_key(lowest), show_key(said));
+                std::cmp::Ordering::Greater => self.report(Kind::BranchKey, pgid, || {
+                    let (a, b) = (show_key(lowest), show_key(branch_key));
                     format!(
                         "page {pgid} starts with {a}, the branch above says {b}: bbolt can read \
                          it, its next write may damage the file"
@@ -277,7 +277,7 @@ impl<'a> Walker<'_, 'a> {
         if let (Some(highest), Some(below)) = (keys.highest, bounds.below)
             && highest >= below
         {
-            self.bucket(Kind::KeyOrder, pgid, || {
+            self.report(Kind::KeyOrder, pgid, || {
                 let (a, b) = (show_key(highest), show_key(below));
                 format!(
                     "page {pgid} holds {a}, and its neighbour begins with {b}: it may be an older \
@@ -288,11 +288,11 @@ impl<'a> Walker<'_, 'a> {
     }
 
     /// Verifies that the run or inline page is as long as its content needs, and zero-padded.
-    fn extent(&mut self, page: &Page<'a>, used: usize, inline: bool) {
+    fn check_extent(&mut self, page: &Page<'a>, used: usize, inline: bool) {
         let (pgid, len) = (page.pgid(), page.bytes().len());
         if inline {
             if used < len {
-                self.bucket(Kind::BucketValue, pgid, || {
+                self.report(Kind::BucketValue, pgid, || {
                     format!(
                         "its inline page on page {pgid} has {len} bytes, and content for {used}"
                     )
@@ -300,19 +300,19 @@ impl<'a> Walker<'_, 'a> {
             }
             return;
         }
-        let ps = self.ground.snapshot.page_size();
+        let page_size = self.context.snapshot.page_size();
         // Old boltdb took one page more where the content fills its pages exactly.
-        if len / ps > used / ps + 1 {
-            self.bucket(Kind::Surplus, pgid, || {
-                let (pages, need) = (len / ps, used.div_ceil(ps));
+        if len / page_size > used / page_size + 1 {
+            self.report(Kind::Surplus, pgid, || {
+                let (pages, need) = (len / page_size, used.div_ceil(page_size));
                 format!("page {pgid} claims {pages} pages, its content needs {need}")
             });
         }
         // Nothing is stored there, so every writer leaves zeros. (Reading all of it would cost more
         // than the rest of the check. A shortened value shows right after its end.)
-        let behind = page.bytes().get(used..).unwrap_or_default();
-        if behind.iter().take(64).any(|&b| b != 0) {
-            self.bucket(Kind::Gaps, pgid, || {
+        let padding = page.bytes().get(used..).unwrap_or_default();
+        if padding.iter().take(64).any(|&b| b != 0) {
+            self.report(Kind::Gaps, pgid, || {
                 format!(
                     "page {pgid} has data after its last item: a size on it may have been \
                      altered, and a value be shorter than it was"
@@ -323,7 +323,7 @@ impl<'a> Walker<'_, 'a> {
 
     /// Checks data that is not stored in element order. Returns `true` if elements overlap.
     /// `broken` means that unreadable elements explain the gaps.
-    fn unpacked(&mut self, page: &Page<'a>, broken: bool) -> bool {
+    fn check_unpacked(&mut self, page: &Page<'a>, broken: bool) -> bool {
         let pgid = page.pgid();
         let mut items: Vec<(usize, usize)> = (0..page.count())
             .filter_map(|index| item(page, index).ok())
@@ -332,14 +332,14 @@ impl<'a> Walker<'_, 'a> {
         items.sort_unstable();
         let overlap = items.windows(2).any(|pair| pair[1].0 < pair[0].1);
         if overlap {
-            self.bucket(Kind::Overlap, pgid, || {
+            self.report(Kind::Overlap, pgid, || {
                 format!(
                     "page {pgid} has elements that share bytes: a size or a position on it was \
                      altered, and a key or value is wrong"
                 )
             });
         } else if !broken {
-            self.bucket(Kind::Gaps, pgid, || {
+            self.report(Kind::Gaps, pgid, || {
                 format!(
                     "page {pgid} does not hold its data contiguously, as bbolt writes it: \
                      a size on it may have been altered, and a value be shorter than it was"

@@ -3,18 +3,18 @@
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use super::super::meta::{Meta, NO_FREELIST};
-use super::super::page::{Header, META};
-use super::super::pageset::PageSet;
-use super::super::snapshot::{OpenOptions, Snapshot};
-use super::marks::Marks;
+use super::atomic_set::AtomicPageSet;
 use super::report::{DescribeTrailing, Findings, Kind, Place, show_pages};
+use crate::bolt::meta::{Meta, NO_FREELIST};
+use crate::bolt::page::{Header, META};
+use crate::bolt::pageset::PageSet;
+use crate::bolt::snapshot::{OpenOptions, Snapshot};
 
 /// Maximum number of bytes read past the high-water mark: one growth step of bbolt.
 const TRAILING: usize = 16 << 20;
 
 /// The state shared by all threads of one check.
-pub(super) struct Ground<'a> {
+pub(super) struct WalkContext<'a> {
     pub(super) snapshot: &'a Snapshot,
     /// Pages that are below the high-water mark and begin inside the file. Memory is allocated by
     /// this number and not by the high-water mark, which may be damaged.
@@ -22,49 +22,49 @@ pub(super) struct Ground<'a> {
     /// The ids of the stored freelist that are pages of the database.
     pub(super) listed: &'a PageSet,
     /// The stored freelist's own pages.
-    pub(super) list_run: Range<u64>,
+    pub(super) freelist_run: Range<u64>,
     /// Every page of every run that was reached.
-    pub(super) claimed: Marks,
+    pub(super) claimed: AtomicPageSet,
     /// The first page of every run that was reached.
-    pub(super) started: Marks,
+    pub(super) started: AtomicPageSet,
     /// Roots of subtrees that were already checked, and are not entered.
     pub(super) known: Option<&'a PageSet>,
     /// The pages of `known` that were reached.
-    pub(super) kept: Marks,
+    pub(super) kept: AtomicPageSet,
     /// The childless leaves of this state, if an earlier check found it consistent. The walk then
     /// only computes reachability, and reads neither these leaves nor `known`.
     pub(super) checked_leaves: Option<&'a PageSet>,
     /// The leaves that were read, and have no overflow pages and no nested buckets.
-    pub(super) plain_leaves: Marks,
+    pub(super) plain_leaves: AtomicPageSet,
     /// Runs reached so far.
     pub(super) done: AtomicU64,
     /// A thread found something that only a walk by one thread can report.
     pub(super) stop: AtomicBool,
 }
 
-impl<'a> Ground<'a> {
-    pub(super) fn new(snapshot: &'a Snapshot, list: &'a StoredList) -> Ground<'a> {
-        Ground::over(snapshot, list, None)
+impl<'a> WalkContext<'a> {
+    pub(super) fn new(snapshot: &'a Snapshot, list: &'a StoredFreelist) -> WalkContext<'a> {
+        WalkContext::skipping(snapshot, list, None)
     }
 
     /// Like [`new`](Self::new), but skips the subtrees in `known`.
-    pub(super) fn over(
+    pub(super) fn skipping(
         snapshot: &'a Snapshot,
-        list: &'a StoredList,
+        list: &'a StoredFreelist,
         known: Option<&'a PageSet>,
-    ) -> Ground<'a> {
+    ) -> WalkContext<'a> {
         let pages = pages_in_file(snapshot);
-        Ground {
+        WalkContext {
             snapshot,
             pages,
             listed: &list.listed,
-            list_run: list.run.clone(),
-            claimed: Marks::new(pages),
-            started: Marks::new(pages),
+            freelist_run: list.run.clone(),
+            claimed: AtomicPageSet::new(pages),
+            started: AtomicPageSet::new(pages),
             known,
-            kept: Marks::new(pages),
+            kept: AtomicPageSet::new(pages),
             checked_leaves: None,
-            plain_leaves: Marks::new(pages),
+            plain_leaves: AtomicPageSet::new(pages),
             done: AtomicU64::new(0),
             stop: AtomicBool::new(false),
         }
@@ -79,7 +79,7 @@ pub(super) fn pages_in_file(snapshot: &Snapshot) -> u64 {
 
 /// The stored freelist, verified as far as possible without the tree.
 #[derive(Default)]
-pub(super) struct StoredList {
+pub(super) struct StoredFreelist {
     /// The listed IDs that are valid pages of the database.
     pub(super) listed: PageSet,
     /// The pages that hold the freelist.
@@ -88,9 +88,9 @@ pub(super) struct StoredList {
     pub(super) unreadable: bool,
 }
 
-impl StoredList {
-    pub(super) fn read(snapshot: &Snapshot, findings: &mut Findings) -> StoredList {
-        let mut list = StoredList::default();
+impl StoredFreelist {
+    pub(super) fn read(snapshot: &Snapshot, findings: &mut Findings) -> StoredFreelist {
+        let mut list = StoredFreelist::default();
         let (pages, hwm) = (pages_in_file(snapshot), snapshot.meta().hwm);
         let pgid = snapshot.meta().freelist;
         if pgid == NO_FREELIST {
@@ -123,27 +123,27 @@ impl StoredList {
             }
         };
         list.run = pgid..pgid + 1 + u64::from(header.overflow);
-        let mut wrong = WrongIds::default();
+        let mut invalid = InvalidIds::default();
         for id in ids {
             if id < 2 || id >= hwm {
-                wrong.outside += 1;
-                wrong.first_outside = wrong.first_outside.or(Some(id));
+                invalid.outside += 1;
+                invalid.first_outside = invalid.first_outside.or(Some(id));
             } else if id >= pages {
                 // The page is missing because the file is truncated, which has its own finding.
             } else if !list.listed.insert(id) {
-                wrong.twice.insert(id);
+                invalid.twice.insert(id);
             } else if list.run.contains(&id) {
-                wrong.own.insert(id);
+                invalid.own.insert(id);
             }
         }
-        wrong.tell(pgid, hwm, findings);
+        invalid.report(pgid, hwm, findings);
         list
     }
 }
 
 /// Invalid IDs found in a stored freelist.
 #[derive(Default)]
-struct WrongIds {
+struct InvalidIds {
     /// Number of IDs outside the database.
     outside: u64,
     first_outside: Option<u64>,
@@ -153,10 +153,10 @@ struct WrongIds {
     own: PageSet,
 }
 
-impl WrongIds {
+impl InvalidIds {
     /// Reports the invalid IDs of the freelist on page `pgid`. `hwm` is the high-water mark.
-    fn tell(&self, pgid: u64, hwm: u64, findings: &mut Findings) {
-        let WrongIds {
+    fn report(&self, pgid: u64, hwm: u64, findings: &mut Findings) {
+        let InvalidIds {
             outside,
             first_outside,
             twice,

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use super::super::pageset::PageSet;
-use super::super::snapshot::Snapshot;
-use super::super::text::{escaped_head, is_mostly_text, is_text, push_escaped};
+use crate::bolt::pageset::PageSet;
+use crate::bolt::snapshot::Snapshot;
+use crate::bolt::text::{escaped_head, is_mostly_text, is_text, push_escaped};
 
 /// A function that identifies data after the pages in use. Returns the kind of finding and the rest
 /// of a sentence about the file, or `None` if the data is not recognised.
@@ -349,7 +349,7 @@ impl Findings {
     }
 
     /// See [`Kind::condemns_freelist`].
-    pub(super) fn condemn_freelist(&self) -> bool {
+    pub(super) fn condemns_freelist(&self) -> bool {
         self.condemns_freelist
     }
 
@@ -359,12 +359,12 @@ impl Findings {
     }
 
     /// See [`Kind::shares_pages`].
-    pub(super) fn share_pages(&self) -> bool {
+    pub(super) fn shares_pages(&self) -> bool {
         self.shares_pages
     }
 
     /// See [`Kind::hides_pages`].
-    pub(super) fn hide_pages(&self) -> bool {
+    pub(super) fn hides_pages(&self) -> bool {
         self.hides_pages
     }
 }

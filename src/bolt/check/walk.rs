@@ -7,13 +7,13 @@
 use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::super::bucket::{BUCKET_HEADER, BucketRef, inline_page};
-use super::super::error::{Damage, Error};
-use super::super::page::{Element, Header, Page};
-use super::super::pageset::PageSet;
-use super::super::snapshot::MAX_LEVELS;
-use super::preflight::Ground;
+use super::preflight::WalkContext;
 use super::report::{Counts, Findings, Kind, Place, show_key};
+use crate::bolt::bucket::{BUCKET_HEADER, BucketRef, inline_page};
+use crate::bolt::error::{Damage, Error};
+use crate::bolt::page::{Element, Header, Page};
+use crate::bolt::pageset::PageSet;
+use crate::bolt::snapshot::MAX_LEVELS;
 
 /// Maximum nesting of inline buckets that is followed. bbolt never nests them.
 const MAX_INLINE: u32 = 256;
@@ -30,12 +30,12 @@ pub(super) struct Frame<'a> {
     next: usize,
     bounds: Bounds<'a>,
     /// The result of `inspect` for the page.
-    seen: Seen,
+    facts: PageFacts,
 }
 
 /// A bucket on the way to the current page.
 #[derive(Clone, Copy)]
-pub(super) struct Nest<'a> {
+pub(super) struct BucketFrame<'a> {
     pub(super) name: &'a [u8],
     /// Root page, 0 for an inline bucket.
     pub(super) root: u64,
@@ -54,7 +54,7 @@ pub(super) struct Nest<'a> {
 /// A part of the tree for one thread.
 pub(super) struct Task<'a> {
     frame: Frame<'a>,
-    nest: Nest<'a>,
+    bucket: BucketFrame<'a>,
 }
 
 /// The constraints that a page's ancestors impose on it.
@@ -82,7 +82,7 @@ impl Bounds<'_> {
 
 /// Facts about a page that are needed to walk its children.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Seen {
+pub(super) struct PageFacts {
     /// Number of elements with the bucket flag.
     pub(super) buckets: usize,
     /// The keys are unsorted, so they give no valid bounds for the children.
@@ -92,9 +92,9 @@ pub(super) struct Seen {
 }
 
 pub(super) struct Walker<'g, 'a> {
-    pub(super) ground: &'g Ground<'a>,
+    pub(super) context: &'g WalkContext<'a>,
     pub(super) stack: Vec<Frame<'a>>,
-    pub(super) nests: Vec<Nest<'a>>,
+    pub(super) buckets: Vec<BucketFrame<'a>>,
     pub(super) findings: Findings,
     pub(super) counts: Counts,
     /// By root page, the leaf level of each bucket that several threads share.
@@ -106,11 +106,11 @@ pub(super) struct Walker<'g, 'a> {
 }
 
 impl<'g, 'a> Walker<'g, 'a> {
-    pub(super) fn new(ground: &'g Ground<'a>) -> Walker<'g, 'a> {
+    pub(super) fn new(context: &'g WalkContext<'a>) -> Walker<'g, 'a> {
         Walker {
-            ground,
+            context,
             stack: Vec::new(),
-            nests: Vec::new(),
+            buckets: Vec::new(),
             findings: Findings::default(),
             counts: Counts::default(),
             leaf_levels: HashMap::new(),
@@ -122,14 +122,14 @@ impl<'g, 'a> Walker<'g, 'a> {
     /// Returns the number of pages in the file, including those past the high-water mark and a
     /// partial last page.
     fn pages_in_file(&self) -> u64 {
-        let snapshot = self.ground.snapshot;
+        let snapshot = self.context.snapshot;
         snapshot.file_len().div_ceil(snapshot.page_size() as u64)
     }
 
     /// Enters the root bucket. Follow with [`run`](Self::run) or [`split`](Self::split).
     pub(super) fn enter_root(&mut self) {
-        let root = self.ground.snapshot.root_ref().root;
-        self.nests.push(Nest {
+        let root = self.context.snapshot.root_ref().root;
+        self.buckets.push(BucketFrame {
             name: &[],
             root,
             depth: 0,
@@ -139,7 +139,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             split: false,
         });
         if !self.enter(root, Bounds::ROOT) {
-            self.nests.pop();
+            self.buckets.pop();
         }
     }
 
@@ -154,45 +154,48 @@ impl<'g, 'a> Walker<'g, 'a> {
 
     /// Walks one task of a split.
     pub(super) fn run_task(&mut self, task: Task<'a>, tick: &mut dyn FnMut()) {
-        self.nests.push(task.nest);
+        self.buckets.push(task.bucket);
         self.stack.push(task.frame);
-        while !self.stack.is_empty() && !self.ground.stop.load(Relaxed) {
+        while !self.stack.is_empty() && !self.context.stop.load(Relaxed) {
             if self.step() {
                 tick();
             }
         }
-        self.nests.clear();
+        self.buckets.clear();
         self.stack.clear();
     }
 
     /// Splits the pending work into at least `want` tasks, if the upper levels of the tree allow
     /// it. Tasks lose their bucket paths, so findings must be reproduced by an unsplit walk.
     pub(super) fn split(&mut self, want: usize) -> Vec<Task<'a>> {
-        let mut parts = std::collections::VecDeque::new();
+        let mut tasks = std::collections::VecDeque::new();
         let take_top = |this: &mut Self| {
             let frame = this.stack.pop()?;
-            let nest = this.nests.last_mut()?;
-            nest.split = true;
-            Some(Task { frame, nest: *nest })
+            let bucket = this.buckets.last_mut()?;
+            bucket.split = true;
+            Some(Task {
+                frame,
+                bucket: *bucket,
+            })
         };
-        parts.extend(take_top(self));
+        tasks.extend(take_top(self));
         let mut left = want; // parts that lead to no further ones must not keep us for ever
-        while parts.len() < want && left > 0 {
-            let Some(Task { frame, nest }) = parts.pop_front() else {
+        while tasks.len() < want && left > 0 {
+            let Some(Task { frame, bucket }) = tasks.pop_front() else {
                 break;
             };
             left -= 1;
-            self.nests = vec![nest];
+            self.buckets = vec![bucket];
             self.stack = vec![frame];
             while !self.stack.is_empty() {
                 self.step();
                 if self.stack.len() > 1 {
-                    parts.extend(take_top(self));
-                    self.nests.truncate(1);
+                    tasks.extend(take_top(self));
+                    self.buckets.truncate(1);
                 }
             }
         }
-        parts.into()
+        tasks.into()
     }
 
     /// Visits the next child of the top page. Returns `true` if a page was entered.
@@ -203,7 +206,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         let index = frame.next;
         if index >= frame.page.count() {
             if frame.bounds.level == 1 {
-                self.nests.pop();
+                self.buckets.pop();
             }
             self.stack.pop();
             return false;
@@ -216,7 +219,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 return false;
             };
             let next = frame.page.child(index + 1).ok().map(|c| c.key);
-            let below = if frame.seen.unsorted {
+            let below = if frame.facts.unsorted {
                 None
             } else {
                 next.or(frame.bounds.below)
@@ -241,12 +244,12 @@ impl<'g, 'a> Walker<'g, 'a> {
     }
 
     fn enter_bucket(&mut self, element: &Element<'a>, frame: &Frame<'a>) {
-        let Some(&outer) = self.nests.last() else {
+        let Some(&outer) = self.buckets.last() else {
             return;
         };
         let pgid = frame.page.pgid();
         let at = BucketRef::read(element, pgid);
-        self.nests.push(Nest {
+        self.buckets.push(BucketFrame {
             name: element.key,
             root: at.as_ref().map_or(0, |at| at.root),
             depth: outer.depth + 1,
@@ -258,14 +261,14 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.counts.depth = self.counts.depth.max(outer.depth + 1);
         let entered = match at {
             Err(e) => {
-                self.bucket(Kind::Unreadable, pgid, || e.to_string());
+                self.report(Kind::Unreadable, pgid, || e.to_string());
                 false
             }
             Ok(at) if at.is_inline() => self.enter_inline(element, frame, outer.inline + 1),
             Ok(at) => {
                 self.counts.buckets += 1;
                 if at.value_len != BUCKET_HEADER {
-                    self.bucket(Kind::BucketValue, pgid, || {
+                    self.report(Kind::BucketValue, pgid, || {
                         format!(
                             "its value on page {pgid} has {} bytes, {BUCKET_HEADER} belong there",
                             at.value_len
@@ -273,7 +276,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                     });
                 }
                 if outer.inline > 0 {
-                    self.bucket(Kind::Hidden, pgid, || {
+                    self.report(Kind::Hidden, pgid, || {
                         format!(
                             "has its pages (from page {} on) below an inline bucket, where bbolt \
                              does not look for pages in use: its next write may destroy them",
@@ -285,41 +288,41 @@ impl<'g, 'a> Walker<'g, 'a> {
             }
         };
         if !entered {
-            self.nests.pop();
+            self.buckets.pop();
         }
     }
 
     fn enter_inline(&mut self, element: &Element<'a>, frame: &Frame<'a>, inline: u32) -> bool {
         let (pgid, value) = (frame.page.pgid(), element.value);
         self.counts.inline_buckets += 1;
-        if frame.seen.overlap {
+        if frame.facts.overlap {
             return false;
         }
         if inline > MAX_INLINE {
             let e = Error::page(pgid, Damage::TooDeep);
             self.findings.leave_unfollowed();
-            self.bucket(Kind::Unreadable, pgid, || e.to_string());
+            self.report(Kind::Unreadable, pgid, || e.to_string());
             return false;
         }
-        if let Some(nest) = self.nests.last_mut() {
-            nest.inline = inline;
+        if let Some(bucket) = self.buckets.last_mut() {
+            bucket.inline = inline;
         }
         if inline > 1 {
-            self.bucket(Kind::Inline, pgid, || {
+            self.report(Kind::Inline, pgid, || {
                 format!("is inside an inline bucket (on page {pgid}), which bbolt never writes")
             });
         }
         let page = match inline_page(pgid, value, element.value_offset) {
             Ok(page) => page,
             Err(e) => {
-                self.bucket(Kind::Unreadable, pgid, || format!("its inline page: {e}"));
+                self.report(Kind::Unreadable, pgid, || format!("its inline page: {e}"));
                 return false;
             }
         };
         let image = page.bytes();
-        let limit = self.ground.snapshot.page_size() / 4;
+        let limit = self.context.snapshot.page_size() / 4;
         if image.len() > limit {
-            self.bucket(Kind::Inline, pgid, || {
+            self.report(Kind::Inline, pgid, || {
                 format!(
                     "is inline on page {pgid} with {} bytes, bbolt keeps at most {limit} inline",
                     image.len()
@@ -329,7 +332,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         if let Some(header) = Header::read(image)
             && (header.id, header.overflow) != (0, 0)
         {
-            self.bucket(Kind::Inline, pgid, || {
+            self.report(Kind::Inline, pgid, || {
                 format!(
                     "its inline page on page {pgid} has number {} and {} overflow pages, both \
                      must be 0",
@@ -341,22 +344,22 @@ impl<'g, 'a> Walker<'g, 'a> {
             inline: true,
             ..Bounds::ROOT
         };
-        let seen = self.inspect(&page, bounds);
-        if seen.buckets == 0 {
+        let facts = self.inspect(&page, bounds);
+        if facts.buckets == 0 {
             return false;
         }
         self.stack.push(Frame {
             page,
             next: 0,
             bounds,
-            seen,
+            facts,
         });
         true
     }
 
     /// Enters the run at `pgid`: claims its pages, inspects it, and pushes it if it has children.
     fn enter(&mut self, pgid: u64, bounds: Bounds<'a>) -> bool {
-        let hwm = self.ground.snapshot.meta().hwm;
+        let hwm = self.context.snapshot.meta().hwm;
         if pgid < 2 || pgid >= hwm {
             if (hwm..hwm.saturating_add(DANGLING)).contains(&pgid) {
                 self.dangling.insert(pgid);
@@ -366,14 +369,18 @@ impl<'g, 'a> Walker<'g, 'a> {
             if (hwm..in_file).contains(&pgid) {
                 self.dangling.insert_run(hwm, (in_file - hwm).min(DANGLING));
             }
-            return self.lost(pgid, bounds, &Error::page(pgid, Damage::OutOfRange { hwm }));
+            return self.report_lost_page(
+                pgid,
+                bounds,
+                &Error::page(pgid, Damage::OutOfRange { hwm }),
+            );
         }
-        if pgid >= self.ground.pages {
-            return self.lost(pgid, bounds, &Error::page(pgid, Damage::PastEndOfFile));
+        if pgid >= self.context.pages {
+            return self.report_lost_page(pgid, bounds, &Error::page(pgid, Damage::PastEndOfFile));
         }
         let new = self.claim(pgid);
-        if !self.ground.started.insert(pgid) {
-            self.note_shared(pgid);
+        if !self.context.started.insert(pgid) {
+            self.report_second_visit(pgid);
             return false;
         }
         if !new {
@@ -382,12 +389,12 @@ impl<'g, 'a> Walker<'g, 'a> {
         if self.skip_known(pgid, &bounds) {
             return false;
         }
-        self.ground.done.fetch_add(1, Relaxed);
+        self.context.done.fetch_add(1, Relaxed);
         if bounds.level as usize > MAX_LEVELS {
             self.findings.leave_unfollowed();
-            return self.lost(pgid, bounds, &Error::page(pgid, Damage::TooDeep));
+            return self.report_lost_page(pgid, bounds, &Error::page(pgid, Damage::TooDeep));
         }
-        let page = match self.ground.snapshot.page(pgid) {
+        let page = match self.context.snapshot.page(pgid) {
             Ok(page) => page,
             Err(e) => {
                 if let Error::Page {
@@ -400,14 +407,14 @@ impl<'g, 'a> Walker<'g, 'a> {
                     let count = end.saturating_sub(hwm).min(DANGLING);
                     self.dangling.insert_run(hwm, count);
                 }
-                return self.lost(pgid, bounds, &e);
+                return self.report_lost_page(pgid, bounds, &e);
             }
         };
         self.claim_rest(pgid, &page);
-        let seen = self.inspect(&page, bounds);
-        if page.is_leaf() && seen.buckets == 0 {
+        let facts = self.inspect(&page, bounds);
+        if page.is_leaf() && facts.buckets == 0 {
             if page.overflow() == 0 {
-                self.ground.plain_leaves.insert(pgid);
+                self.context.plain_leaves.insert(pgid);
             }
             return false;
         }
@@ -415,20 +422,20 @@ impl<'g, 'a> Walker<'g, 'a> {
             page,
             next: 0,
             bounds,
-            seen,
+            facts,
         });
         true
     }
 
     /// Returns true if an earlier check has covered the page `pgid` and all below it.
     fn skip_known(&mut self, pgid: u64, bounds: &Bounds<'a>) -> bool {
-        let ground = self.ground;
+        let context = self.context;
         let is_in = |set: Option<&PageSet>| set.is_some_and(|set| set.contains(pgid));
-        if !is_in(ground.known) {
-            return is_in(ground.checked_leaves);
+        if !is_in(context.known) {
+            return is_in(context.checked_leaves);
         }
-        ground.kept.insert(pgid);
-        if ground.checked_leaves.is_none() {
+        context.kept.insert(pgid);
+        if context.checked_leaves.is_none() {
             self.inspect_ends(pgid, bounds);
         }
         true
@@ -456,8 +463,8 @@ impl<'g, 'a> Walker<'g, 'a> {
     }
 
     /// Reports that page `pgid` cannot be entered because of `e`, and returns `false`.
-    fn lost(&mut self, pgid: u64, bounds: Bounds<'a>, e: &Error) -> bool {
-        self.bucket(Kind::Unreadable, pgid, || {
+    fn report_lost_page(&mut self, pgid: u64, bounds: Bounds<'a>, e: &Error) -> bool {
+        self.report(Kind::Unreadable, pgid, || {
             let keys = match (bounds.first, bounds.below) {
                 (Some(a), Some(b)) => {
                     format!("; the keys from {} to before {}", show_key(a), show_key(b))

@@ -15,7 +15,7 @@ use crate::bolt::file::Disk;
 use crate::bolt::limits::MIN_FILE;
 use crate::bolt::meta::{Meta, Metas};
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
-use crate::bolt::writer::{CommitError, Shape, Witness, write_from};
+use crate::bolt::writer::{CommitError, Shape, TruncationProbe, write_from};
 
 /// Rewrites `base`, the current state of the database on `disk`, at the start of the file and
 /// truncates the rest. Pages are filled to `fill` percent, 50 to 100. `each` is called twice,
@@ -38,17 +38,17 @@ pub fn compact_in_place(
         return Err(Error::Contradiction(text).into());
     }
     let mut first = base.meta().hwm;
-    let mut now = move_to(disk, base, first, fill, each)?;
-    let txid = now.meta().txid;
+    let mut current = move_to(disk, base, first, fill, each)?;
+    let txid = current.meta().txid;
     let mut finish = || -> Result<Meta, CommitError> {
         // The freelist comes last, and takes one page if nothing is free.
-        while now.meta().freelist - first + 3 > first {
-            first = now.meta().hwm;
-            now = move_to(disk, &now, first, fill, each)?;
+        while current.meta().freelist - first + 3 > first {
+            first = current.meta().hwm;
+            current = move_to(disk, &current, first, fill, each)?;
         }
-        let done = *move_to(disk, &now, 2, fill, each)?.meta();
+        let done = *move_to(disk, &current, 2, fill, each)?.meta();
         let cut = |e| Error::io("truncate the file", e);
-        disk.set_len(len(&done)?).map_err(cut)?;
+        disk.set_len(needed_len(&done)?).map_err(cut)?;
         disk.sync().map_err(cut)?;
         Ok(done)
     };
@@ -56,7 +56,7 @@ pub fn compact_in_place(
 }
 
 /// Returns the file length in bytes that this state needs.
-fn len(meta: &Meta) -> Result<u64> {
+fn needed_len(meta: &Meta) -> Result<u64> {
     let in_use = meta.bytes_in_use().ok_or(Error::Limit(Limit::FileSize))?;
     Ok(in_use.max(MIN_FILE))
 }
@@ -80,15 +80,15 @@ fn move_to(
             fill,
         };
         let content = content(source.root());
-        let (meta, witnesses) = write_from(disk, shape, first, content, each)?;
-        let need = len(&meta)?;
+        let (meta, probes) = write_from(disk, shape, first, content, each)?;
+        let need = needed_len(&meta)?;
         if size()? < need {
             let growing = |e| Error::io(format!("grow the file to {need} bytes"), e);
             disk.set_len(need).map_err(growing)?;
         }
         let syncing = |e| Error::io("make the new pages durable (sync)", e);
         disk.sync().map_err(syncing)?;
-        verify_alone(disk, source, &witnesses)?;
+        verify_unchanged(disk, source, &probes)?;
         Ok(meta)
     };
     let meta = write().inspect_err(|_| {
@@ -103,13 +103,13 @@ fn move_to(
         shows: None,
         txid: meta.txid,
     };
-    put_meta(disk, meta, slot).map_err(unknown)?;
+    write_meta(disk, meta, slot).map_err(unknown)?;
     let renew = || -> Result<Snapshot> {
         let older = Meta {
             txid: meta.txid - 1,
             ..meta
         };
-        put_meta(disk, older, 1 - slot)?;
+        write_meta(disk, older, 1 - slot)?;
         let map = disk.map().map_err(|e| Error::io("map the file", e))?;
         Snapshot::open(map, OpenOptions::default())
     };
@@ -125,7 +125,7 @@ fn next_transaction(source: &Snapshot) -> Result<u64> {
     Ok(if is_free(next - 1) { next - 1 } else { next })
 }
 
-fn put_meta(disk: &dyn Disk, meta: Meta, slot: u8) -> Result<()> {
+fn write_meta(disk: &dyn Disk, meta: Meta, slot: u8) -> Result<()> {
     let writing = |e| Error::io(format!("write meta page {slot}"), e);
     let offset = u64::from(slot) * u64::from(meta.page_size);
     disk.write_all_at(&meta.to_page(slot), offset)
@@ -134,16 +134,16 @@ fn put_meta(disk: &dyn Disk, meta: Meta, slot: u8) -> Result<()> {
 }
 
 /// Verifies that no other program has modified or truncated the file, so the data read is valid.
-fn verify_alone(
+fn verify_unchanged(
     disk: &dyn Disk,
     source: &Snapshot,
-    witnesses: &[Witness],
+    probes: &[TruncationProbe],
 ) -> Result<(), CommitError> {
     let map = disk.map().map_err(|e| Error::io("map the file", e))?;
     let is_same = Metas::find(&map).is_ok_and(|metas| metas == *source.metas());
     let mut is_cut = source.map().has_lost_since(0);
-    for witness in witnesses {
-        is_cut |= !witness.is_there(disk)?;
+    for probe in probes {
+        is_cut |= !probe.is_intact(disk)?;
     }
     let what = match (is_same, is_cut) {
         (true, false) => return Ok(()),

@@ -76,7 +76,7 @@ fn a_page_that_cannot_be_read_is_told_to_all_maps_of_the_file() {
     let Bytes::Mapped(mapped) = &maps[0].0 else {
         panic!("it is mapped");
     };
-    assert!(mapped.watch.cannot_read(4096));
+    assert!(mapped.watch.record_unreadable(4096));
     assert!(maps.iter().all(|map| map.has_lost_since(0)));
     assert!(maps[0].has_lost(4096..4097) && !maps[1].has_lost(0..8192));
     assert!(!other.has_lost_since(0));

@@ -25,12 +25,12 @@ pub struct Watch {
     /// Number of bytes that this file must have.
     needed: AtomicUsize,
     /// Length of the prefix that is still readable, apart from `unreadable`. Only decreases.
-    pub whole: AtomicUsize,
+    pub intact_len: AtomicUsize,
     /// Number of recorded losses. Incremented after the loss itself is stored.
     pub losses: AtomicUsize,
     /// Offsets of pages that are inside the file and could not be read from the disk, each with
     /// [`TAKEN`]. The first 0 ends the list.
-    unreadable: [AtomicUsize; MOST_UNREADABLE],
+    unreadable: [AtomicUsize; MAX_UNREADABLE],
     next: OnceLock<&'static Watch>,
 }
 
@@ -41,7 +41,7 @@ const CLAIMED: usize = 1;
 /// Marks a used slot in `unreadable`. Page-aligned offsets never have this bit set.
 const TAKEN: usize = 1;
 /// Number of single pages that a disk may fail to read before the rest of the file counts as lost.
-const MOST_UNREADABLE: usize = 256;
+const MAX_UNREADABLE: usize = 256;
 
 /// No descriptor: the file cannot be queried.
 pub const NO_FILE: i32 = -1;
@@ -56,7 +56,7 @@ impl Watch {
         watch.len.store(bytes.len(), Ordering::SeqCst);
         watch.file.store(file.as_raw_fd(), Ordering::SeqCst);
         watch.needed.store(needed, Ordering::SeqCst);
-        watch.whole.store(bytes.len(), Ordering::SeqCst);
+        watch.intact_len.store(bytes.len(), Ordering::SeqCst);
         watch.losses.store(0, Ordering::SeqCst);
         for page in &watch.unreadable {
             page.store(0, Ordering::SeqCst);
@@ -81,9 +81,9 @@ impl Watch {
             len: AtomicUsize::new(0),
             file: AtomicI32::new(NO_FILE),
             needed: AtomicUsize::new(0),
-            whole: AtomicUsize::new(0),
+            intact_len: AtomicUsize::new(0),
             losses: AtomicUsize::new(0),
-            unreadable: [const { AtomicUsize::new(0) }; MOST_UNREADABLE],
+            unreadable: [const { AtomicUsize::new(0) }; MAX_UNREADABLE],
             next: OnceLock::new(),
         }));
         let mut last = &FIRST;
@@ -114,7 +114,7 @@ impl Watch {
     }
 
     /// Records that the file currently has `len` bytes.
-    pub fn found(&self, len: usize) {
+    pub fn record_file_len(&self, len: usize) {
         if self.is_cut(len) {
             self.cut_to(len);
         }
@@ -122,18 +122,18 @@ impl Watch {
 
     /// Records that only the first `len` bytes remain.
     pub fn cut_to(&self, len: usize) {
-        if self.whole.fetch_min(len, Ordering::SeqCst) > len {
+        if self.intact_len.fetch_min(len, Ordering::SeqCst) > len {
             self.losses.fetch_add(1, Ordering::SeqCst);
         }
     }
 
     /// Records a read error on the page at `offset`. Returns `false` if the list is full.
-    pub fn cannot_read(&self, offset: usize) -> bool {
+    pub fn record_unreadable(&self, offset: usize) -> bool {
         let new = offset | TAKEN;
-        for place in &self.unreadable {
-            match place.compare_exchange(0, new, Ordering::SeqCst, Ordering::SeqCst) {
+        for slot in &self.unreadable {
+            match slot.compare_exchange(0, new, Ordering::SeqCst, Ordering::SeqCst) {
                 Ok(_) => {
-                    self.tell();
+                    self.count_loss();
                     return true;
                 }
                 Err(known) if known == new => return true,
@@ -144,7 +144,7 @@ impl Watch {
     }
 
     /// Counts a loss, also on other maps of the same file: their readers may use this map too.
-    fn tell(&self) {
+    fn count_loss(&self) {
         let file = self.file.load(Ordering::SeqCst);
         self.losses.fetch_add(1, Ordering::SeqCst);
         for other in watches().filter(|other| !std::ptr::eq(*other, self)) {
@@ -158,13 +158,13 @@ impl Watch {
         if self.losses.load(Ordering::Acquire) == 0 {
             return false;
         }
-        range.end > self.whole.load(Ordering::Acquire)
+        range.end > self.intact_len.load(Ordering::Acquire)
             || self
                 .unreadable
                 .iter()
-                .map(|place| place.load(Ordering::Acquire))
-                .take_while(|&place| place != 0)
-                .map(|place| place & !TAKEN)
+                .map(|slot| slot.load(Ordering::Acquire))
+                .take_while(|&slot| slot != 0)
+                .map(|slot| slot & !TAKEN)
                 .any(|page| page < range.end && range.start < page + page_size())
     }
 }

@@ -11,9 +11,9 @@ use crate::bolt::salvage::tree::{Item, Items, top_page};
 use crate::bolt::snapshot::Snapshot;
 
 /// Maximum number of bucket paths that a [`Difference`] lists.
-const LISTED: usize = 1000;
+const MAX_LISTED: usize = 1000;
 /// Maximum number of names in a listed path.
-const DEEPEST: usize = 64;
+const MAX_DEPTH: usize = 64;
 
 /// One step through two versions of a bucket.
 pub(super) enum Pair<'a> {
@@ -54,7 +54,7 @@ impl<'a> Side<'a> {
     fn next_key(&self) -> Option<&'a [u8]> {
         match self.items.peek()? {
             Item::Element(element) => Some(element.key),
-            Item::Subtree(link) => link.named(),
+            Item::Subtree(link) => link.branch_key(),
         }
     }
 
@@ -124,7 +124,7 @@ impl<'a> Comparison<'a> {
         loop {
             if let (Some(Item::Subtree(old)), Some(Item::Subtree(new))) =
                 (self.old.items.peek(), self.new.items.peek())
-                && (old.pgid, old.named()) == (new.pgid, new.named())
+                && (old.pgid, old.branch_key()) == (new.pgid, new.branch_key())
             {
                 self.old.items.pop();
                 self.new.items.pop();
@@ -170,7 +170,7 @@ impl<'a> Comparison<'a> {
         let indexes = std::iter::successors(self.started.checked_sub(1), |&index| {
             self.buckets.get(index).map(|bucket| bucket.parent)
         });
-        let indexes = indexes.take_while(|&index| index != 0).take(DEEPEST);
+        let indexes = indexes.take_while(|&index| index != 0).take(MAX_DEPTH);
         let mut path: Path = indexes.map(|at| self.buckets[at].name.to_vec()).collect();
         path.reverse();
         path
@@ -207,7 +207,7 @@ impl Difference {
             }
             if differs && (bucket.old.is_some() && bucket.new.is_some() || bucket.parent == 0) {
                 difference.bucket_count += 1;
-                if difference.buckets.len() < LISTED {
+                if difference.buckets.len() < MAX_LISTED {
                     difference.buckets.push(comparison.path());
                 }
             }

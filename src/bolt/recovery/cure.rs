@@ -8,7 +8,7 @@ use crate::bolt::salvage::search::{Root, all_roots};
 use crate::bolt::snapshot::Snapshot;
 
 /// Maximum number of states that are examined in full. Each takes a walk.
-const MOST_EXAMINED: usize = 4;
+const MAX_EXAMINED: usize = 4;
 
 /// The way to a usable database.
 pub enum Cure {
@@ -99,7 +99,7 @@ pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn()) -> Cure {
     roots.retain(|root| root.is_faultless && (root.freelist.is_some() || root.txid.is_some()));
     let is_readable = !now.is_tree_damaged();
     let (mut hinted, mut excessive) = (None, None);
-    for root in roots.iter().take(MOST_EXAMINED) {
+    for root in roots.iter().take(MAX_EXAMINED) {
         let is_current = root.page == current.meta().root;
         if is_current && is_readable {
             return Cure::Keep;

@@ -11,7 +11,7 @@ use crate::bolt::snapshot::Snapshot;
 
 /// Maximum number of keys that are compared with the previous state. After a large transaction, a
 /// check would otherwise read everything twice.
-const MOST_COMPARED: usize = 50_000;
+const MAX_COMPARED: usize = 50_000;
 
 /// The kind of a [`Hint`]. Each kind has an innocent explanation of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub(super) fn replaced_buckets(
 ) -> Vec<Hint> {
     let mut hints = Vec::new();
     let mut comparison = Comparison::new(previous.meta().root, state);
-    let mut budget = 0..MOST_COMPARED;
+    let mut budget = 0..MAX_COMPARED;
     while let Some(bucket) = comparison.next_bucket() {
         let (mut common, mut before, mut now) = (0, 0, 0);
         while let Some(pair) = budget.next().and_then(|_| comparison.next_pair()) {
@@ -122,17 +122,17 @@ pub(super) fn replaced_buckets(
 /// Returns true if `old` looks like a page of a bucket that is nested in `top`. An interrupted
 /// commit has then written the next version of that bucket over the page of the previous state.
 fn is_nested_in<'a>(state: &'a Snapshot, old: Option<Page<'a>>, top: Page<'a>) -> bool {
-    const MOST_BUCKETS: usize = 64;
+    const MAX_BUCKETS: usize = 64;
     let Some(key) = old.and_then(|old| old.key(0).ok()) else {
         return false;
     };
     let pages = Pages::of(state);
     let mut tops = vec![top];
-    for index in 0..MOST_BUCKETS {
+    for index in 0..MAX_BUCKETS {
         let Some(page) = tops.get(index).copied().filter(Page::is_leaf) else {
             continue;
         };
-        let elements = (0..page.count().min(MOST_BUCKETS)).flat_map(|index| page.leaf(index));
+        let elements = (0..page.count().min(MAX_BUCKETS)).flat_map(|index| page.leaf(index));
         tops.extend(elements.filter_map(|element| top_page(&pages, &element)));
     }
     tops.iter().any(|&top| mentions(&pages, top, key))

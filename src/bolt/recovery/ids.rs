@@ -6,7 +6,7 @@ use crate::bolt::snapshot::{Bucket, Snapshot};
 /// Number of IDs for each hole from which a bucket counts as consecutive.
 const IDS_PER_HOLE: u64 = 8;
 /// Maximum nesting depth that is searched.
-const DEEPEST: usize = 8;
+const MAX_DEPTH: usize = 8;
 
 /// The holes in the IDs of one bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub fn id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<IdGap> {
     let mut left = vec![(Path::new(), state.root())];
     while let Some((path, bucket)) = left.pop() {
         gaps.extend(gap(&bucket, &path));
-        if path.len() == DEEPEST {
+        if path.len() == MAX_DEPTH {
             continue;
         }
         for element in bucket

@@ -92,11 +92,11 @@ fn leaked(state: &Snapshot, report: &Report) -> Option<PageSet> {
 /// Looks for keys on leaked pages in the faultless trees of the file. The previous state may have
 /// the same stale page. A leak of long ago is in no such tree, whose root page has been reused.
 fn cut_off_earlier(state: &Snapshot, leaked: &PageSet) -> Option<Leak> {
-    const MOST_COMPARED: usize = 3;
+    const MAX_COMPARED: usize = 3;
     let roots = all_roots(state, &|| ()).into_iter();
     let roots = roots.filter(|root| root.is_faultless && root.txid.is_none());
     roots
-        .take(MOST_COMPARED)
+        .take(MAX_COMPARED)
         .find_map(|root| cut_off(root.page, state, leaked))
 }
 

@@ -188,7 +188,7 @@ impl<'a> Catalog<'a> {
     fn add_child(&mut self, subtree: &mut Subtree<'a>, link: &Link<'a>) -> Option<()> {
         let child = *self.get(link.pgid)?;
         let height = child.height.checked_add(1)?;
-        let fits = link.named() == Some(child.first)
+        let fits = link.branch_key() == Some(child.first)
             && link.high.is_none_or(|high| child.last < high)
             && (subtree.height == 0 || subtree.height == height);
         if !fits {

@@ -19,8 +19,8 @@ impl<'a> Follow<'a> for Planned<'_, 'a> {
     fn follow(&mut self, link: Link<'a>, pages: &mut Vec<Page<'a>>) {
         let Planned(plan) = self;
         let own = [link.pgid];
-        let instead = plan.instead.get(&link.at);
-        let there = instead.map_or(&own[..], |instead| &instead.pages);
+        let replacement = plan.replacements.get(&link.at);
+        let there = replacement.map_or(&own[..], |replacement| &replacement.pages);
         pages.extend(there.iter().filter_map(|&pgid| plan.pages.page(pgid).ok()));
     }
 }
@@ -58,7 +58,7 @@ impl<'a> Salvage<'a> {
 
     /// Returns the elements of the orphaned tree with this root page.
     pub(super) fn tree(&self, root: u64) -> Elements<'a, Planned<'_, 'a>> {
-        let page = self.pages.page_of_any_number(root);
+        let page = self.pages.page_ignoring_id(root);
         let pages = page.into_iter().collect();
         Elements::on(pages, Planned(self))
     }
@@ -67,7 +67,7 @@ impl<'a> Salvage<'a> {
     /// bucket but is not a valid one.
     pub(super) fn below(&self, element: &Element<'a>) -> Option<Content<'_, 'a>> {
         let elements = self.elements(element)?;
-        if element.offset == self.log_at {
+        if element.offset == self.log_offset {
             return Some(Box::new(merge(elements, &self.records)));
         }
         Some(self.with_adopted(element.offset, elements))
@@ -77,7 +77,7 @@ impl<'a> Salvage<'a> {
         let root = u64_at(element.value, 0);
         let len = element.value.len();
         let is_inline = root == Some(0);
-        let Some(instead) = self.instead.get(&element.offset) else {
+        let Some(replacement) = self.replacements.get(&element.offset) else {
             if !is_inline {
                 return Some(Elements::below(
                     Link::to_root(element.offset, root?),
@@ -93,12 +93,12 @@ impl<'a> Salvage<'a> {
             .get(&element.offset)
             .is_some_and(|all| !all.is_empty());
         let is_bucket = len == BUCKET_HEADER || (is_inline && len > BUCKET_HEADER);
-        (is_bucket || !instead.pages.is_empty() || has_adopted)
+        (is_bucket || !replacement.pages.is_empty() || has_adopted)
             .then(|| Elements::below(Link::to_root(element.offset, 0), Planned(self)))
     }
 
     /// Returns a name for `lost+found` that no existing bucket or key has.
-    pub(super) fn free_name(&self) -> Vec<u8> {
+    pub(super) fn unused_name(&self) -> Vec<u8> {
         let mut name = LOST_AND_FOUND.to_vec();
         for number in 2.. {
             if !self.root().any(|element| element.key == name) {
@@ -112,7 +112,7 @@ impl<'a> Salvage<'a> {
     fn lost_and_found(&self) -> Edit<'_> {
         let strays = self.strays.iter().map(|stray: &Stray| {
             let elements = Box::new(self.tree(stray.page));
-            let entries = self.entries(elements, stray.kind.is_told_by_content());
+            let entries = self.entries(elements, stray.kind.omits_duplicates());
             let edits = Box::new(entries.map(Ok));
             Ok((Cow::Borrowed(&stray.name[..]), new(0, edits)))
         });
@@ -125,15 +125,15 @@ impl<'a> Salvage<'a> {
         elements: Content<'p, 'a>,
         only: bool,
     ) -> impl Iterator<Item = (Cow<'p, [u8]>, Edit<'p>)> {
-        let wanted = move |element: &Element<'_>| !only || self.only.contains(element);
+        let wanted = move |element: &Element<'_>| !only || self.unique.contains(element);
         elements.filter(wanted).filter_map(move |element| {
             let key = Cow::Borrowed(element.key);
             if !element.is_bucket() {
                 return Some((key, Edit::Put(Cow::Borrowed(element.value))));
             }
-            let instead = self.instead.get(&element.offset);
+            let replacement = self.replacements.get(&element.offset);
             let sequence = u64_at(element.value, 8);
-            let sequence = sequence.or_else(|| instead?.sequence).unwrap_or(0);
+            let sequence = sequence.or_else(|| replacement?.sequence).unwrap_or(0);
             let below = self.below(&element)?;
             let below: Box<dyn Iterator<Item = _> + 'p> = Box::new(self.entries(below, only));
             Some((key, new(sequence, Box::new(below.map(Ok)))))

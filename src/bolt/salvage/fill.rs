@@ -75,7 +75,7 @@ pub(super) fn fillings(
     before: &dyn Fn(usize) -> Option<u64>,
 ) -> Vec<Filling> {
     let mut search = Search::new(survey, orphans);
-    search.fill(|search, hole| search.by_state_before(hole, before));
+    search.fill(|search, hole| search.by_previous_state(hole, before));
     if !search.found.is_empty() {
         search.fill(Search::by_other_link);
     }
@@ -94,7 +94,7 @@ struct Search<'s, 'a> {
     /// For each hole, the height of the missing page, if its neighbours reveal it.
     levels: Vec<Option<usize>>,
     /// Number of lost pages of unknown height.
-    of_no_level: usize,
+    of_unknown_level: usize,
     /// Lost pages that may have been leaves with buckets.
     with_buckets: usize,
     filled: HashSet<usize>,
@@ -110,14 +110,14 @@ impl<'s, 'a> Search<'s, 'a> {
             roots: left.iter().map(|orphan| orphan.page.pgid()).collect(),
             left,
             levels: levels(survey),
-            of_no_level: 0,
+            of_unknown_level: 0,
             with_buckets: 0,
             filled: HashSet::new(),
             found: Vec::new(),
         };
         let lost = (0..survey.holes.len()).filter(|&hole| survey.holes[hole].is_page_lost);
         let lost: Vec<_> = lost.collect();
-        search.of_no_level = lost
+        search.of_unknown_level = lost
             .iter()
             .filter(|&&hole| search.levels[hole].is_none())
             .count();
@@ -136,16 +136,16 @@ impl<'s, 'a> Search<'s, 'a> {
             Some(Filling { hole, pages, rule })
         });
         let mut wanted: Vec<_> = wanted.collect();
-        let mut wishes: HashMap<u64, usize> = HashMap::new();
+        let mut claims: HashMap<u64, usize> = HashMap::new();
         for &page in wanted.iter().flat_map(|filling| &filling.pages) {
-            *wishes.entry(page).or_default() += 1;
+            *claims.entry(page).or_default() += 1;
         }
         // A subtree that matches two holes is not certain for either.
         wanted.retain(|filling| {
             filling
                 .pages
                 .iter()
-                .all(|page| wishes.get(page) == Some(&1))
+                .all(|page| claims.get(page) == Some(&1))
         });
         for filling in wanted {
             for page in &filling.pages {
@@ -159,14 +159,14 @@ impl<'s, 'a> Search<'s, 'a> {
             .retain(|orphan| roots.contains(&orphan.page.pgid()));
     }
 
-    fn by_state_before(
+    fn by_previous_state(
         &self,
         hole: usize,
         before: &dyn Fn(usize) -> Option<u64>,
     ) -> Option<(Rule, Vec<u64>)> {
         let hole = self.survey.holes.get(hole)?;
         let is_bucket = hole.link.parent.is_none() && hole.link.at != 0;
-        let root = is_bucket.then(|| before(hole.nest)).flatten()?;
+        let root = is_bucket.then(|| before(hole.bucket)).flatten()?;
         let is_there = self.roots.contains(&root);
         is_there.then(|| (Rule::Before, vec![root]))
     }
@@ -186,7 +186,7 @@ impl<'s, 'a> Search<'s, 'a> {
         let (link, level) = (&hole.link, *self.levels.get(index)?);
         let pages = |found: &[Orphan<'_>]| found.iter().map(|found| found.page.pgid()).collect();
         if !hole.is_page_lost {
-            let first = link.named()?;
+            let first = link.branch_key()?;
             let mut found = self.between(Some(first), link.high);
             found.retain(|orphan| orphan.first == first && Some(orphan.height) == level);
             return (found.len() == 1).then(|| (Rule::FirstKey, pages(&found)));
@@ -199,17 +199,17 @@ impl<'s, 'a> Search<'s, 'a> {
         if let Some(level) = level {
             let below = level.checked_sub(1)?;
             found.retain(|orphan| orphan.height == below);
-            let is_proved = !found.is_empty() && follow_each_other(&found);
+            let is_proved = !found.is_empty() && are_disjoint(&found);
             return is_proved.then(|| (Rule::Neighbours, pages(&found)));
         }
         let survey = self.survey;
-        let is_proved = self.of_no_level == 1
+        let is_proved = self.of_unknown_level == 1
             && found.len() > 1
             && found
                 .windows(2)
                 .all(|pair| pair[0].height == pair[1].height)
-            && follow_each_other(&found)
-            && (!have_their_own_kind(&found) || had_a_branch(survey, &found))
+            && are_disjoint(&found)
+            && (!have_distinct_prefixes(&found) || had_a_branch(survey, &found))
             && (link.at != 0 || found.iter().all(|orphan| holds_buckets(survey, orphan)));
         is_proved.then(|| (Rule::Order, pages(&found)))
     }
@@ -226,8 +226,8 @@ impl<'s, 'a> Search<'s, 'a> {
 
     /// Returns true if the missing page may have been a leaf with sub-buckets.
     fn may_hold_buckets(&self, index: usize) -> bool {
-        let nest = self.survey.nests.get(self.survey.holes[index].nest);
-        let holds_buckets = nest.is_none_or(|nest| nest.has_buckets || !nest.is_read);
+        let bucket = self.survey.buckets.get(self.survey.holes[index].bucket);
+        let holds_buckets = bucket.is_none_or(|bucket| bucket.has_buckets || !bucket.is_read);
         holds_buckets && self.levels[index].is_none_or(|level| level == 0)
     }
 }
@@ -252,13 +252,13 @@ fn levels(survey: &Survey<'_>) -> Vec<Option<usize>> {
 }
 
 /// Returns true if the key ranges of consecutive subtrees do not overlap.
-fn follow_each_other(trees: &[Orphan<'_>]) -> bool {
+fn are_disjoint(trees: &[Orphan<'_>]) -> bool {
     trees.windows(2).all(|pair| pair[0].last < pair[1].first)
 }
 
 /// Returns true if each subtree's keys have a prefix of their own, as sibling buckets may. Among
 /// the pages of one bucket, at least one normally spans the point where the prefixes diverge.
-fn have_their_own_kind(trees: &[Orphan<'_>]) -> bool {
+fn have_distinct_prefixes(trees: &[Orphan<'_>]) -> bool {
     let common = |a: &[u8], b: &[u8]| a.iter().zip(b).take_while(|(a, b)| a == b).count();
     let (Some(first), Some(last)) = (trees.first(), trees.last()) else {
         return false;
@@ -275,7 +275,7 @@ fn had_a_branch(survey: &Survey<'_>, trees: &[Orphan<'_>]) -> bool {
     };
     let free = (2..survey.pages.end).filter(|&pgid| !survey.reached.contains(pgid));
     let mut branches = free
-        .filter_map(|pgid| survey.pages.whole(pgid))
+        .filter_map(|pgid| survey.pages.intact(pgid))
         .filter(|page| !page.is_leaf());
     branches.any(|page| (0..page.count()).any(|index| page.child(index).is_ok_and(is_tree)))
 }

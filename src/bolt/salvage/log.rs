@@ -5,7 +5,7 @@
 //! page is then part of the state, and belongs in the hole that covers it.
 
 use super::likely::Likely;
-use super::orphans::whole_pages;
+use super::orphans::intact_pages;
 use super::plan::Salvage;
 use super::start::{Log, Start};
 use super::survey::{Hole, Survey};
@@ -29,10 +29,10 @@ struct Ranges<'a>(Vec<Range<'a>>);
 
 impl<'a> Ranges<'a> {
     fn missing(survey: &Survey<'a>, path: &[Vec<u8>]) -> Ranges<'a> {
-        let is_there = |nest| survey.path(nest) == path;
-        let holes = survey.holes.iter().filter(|hole| is_there(hole.nest));
+        let is_there = |bucket| survey.path(bucket) == path;
+        let holes = survey.holes.iter().filter(|hole| is_there(hole.bucket));
         let holes = holes.map(|hole| (hole.link.low, hole.link.high));
-        let gaps = survey.gaps.iter().filter(|gap| is_there(gap.nest));
+        let gaps = survey.gaps.iter().filter(|gap| is_there(gap.bucket));
         let gaps = gaps.map(|gap| (gap.after, gap.before));
         let ranges = holes.chain(gaps).map(|(low, high)| Range { low, high });
         let mut ranges: Vec<_> = ranges.collect();
@@ -64,8 +64,8 @@ impl<'a> Salvage<'a> {
         if ranges.0.is_empty() {
             return used_up;
         }
-        let whole = whole_pages(&self.pages, &survey.reached, &|_| true, survey.tick);
-        let pages = whole.iter().filter_map(|pgid| self.pages.whole(pgid));
+        let intact = intact_pages(&self.pages, &survey.reached, &|_| true, survey.tick);
+        let pages = intact.iter().filter_map(|pgid| self.pages.intact(pgid));
         let mut likely = Likely::default();
         for page in pages.filter(|page| page.is_leaf()) {
             let is_in_use = is_in_use(page.pgid());
@@ -104,7 +104,7 @@ impl<'a> Salvage<'a> {
         }
         self.records.sort_by_key(|element| element.key);
         self.records.dedup_by_key(|element| element.key);
-        self.log_at = bucket.map_or(0, |element| element.offset);
+        self.log_offset = bucket.map_or(0, |element| element.offset);
         for missing in self.missing.iter_mut().filter(|m| m.bucket == path) {
             let place = |key: &[u8]| self.records.partition_point(|record| record.key < key);
             let from = missing.from.as_deref().map_or(0, place);
@@ -125,7 +125,7 @@ impl<'a> Salvage<'a> {
         let path = [log.bucket.clone()];
         let is_root = |hole: &Hole<'_>| hole.link.parent.is_none() && hole.link.at != 0;
         let mut holes = survey.holes.iter();
-        let hole = holes.position(|hole| is_root(hole) && survey.path(hole.nest) == path)?;
+        let hole = holes.position(|hole| is_root(hole) && survey.path(hole.bucket) == path)?;
         let root = start.before(&path).filter(|_| log.has_only_grown)?.root;
         let is_free = !survey.reached.contains(root) && self.pages.page(root).is_ok();
         is_free.then_some((hole, root))

@@ -29,12 +29,12 @@ impl<'a> Salvage<'a> {
             let has_content = guesses
                 .get(index)
                 .is_none_or(|guess: &Guess| guess.elements > 0);
-            hole.link.parent.is_none() && hole.nest != 0 && !has_content
+            hole.link.parent.is_none() && hole.bucket != 0 && !has_content
         };
         let empty: Vec<_> = (0..survey.holes.len()).filter(is_empty).collect();
         let known = survey.holes.len();
         for &index in &empty {
-            let (link, nest) = (survey.holes[index].link, survey.holes[index].nest);
+            let (link, bucket) = (survey.holes[index].link, survey.holes[index].bucket);
             let is_unused = |pgid| !survey.reached.contains(pgid) && !survey.donors.contains(pgid);
             // Most of the database is unused, and only one bucket lacks it.
             let sole =
@@ -43,11 +43,11 @@ impl<'a> Salvage<'a> {
                 let is_disputed = survey.disputed.contains(link.pgid);
                 is_unused(link.pgid)
                     && !is_disputed
-                    && !versions.is_ancestor(own, &survey.names(nest))
+                    && !versions.is_ancestor(own, &survey.names(bucket))
             });
             if let Some(top) = sole.flatten().or(own.map(|own| own.pgid())) {
                 let before = survey.elements;
-                survey.fill(nest, &[top]);
+                survey.fill(bucket, &[top]);
                 let elements = (survey.elements - before) as usize;
                 guesses.insert(
                     index,
@@ -80,9 +80,9 @@ impl<'a> Salvage<'a> {
     ) {
         let mut index = first;
         while let Some(hole) = survey.holes.get(index) {
-            let (link, nest, before) = (hole.link, hole.nest, survey.elements);
+            let (link, bucket, before) = (hole.link, hole.bucket, survey.elements);
             if !is_filled(index) {
-                let page = self.fill_hole(survey, versions, &link, nest);
+                let page = self.fill_hole(survey, versions, &link, bucket);
                 let elements = (survey.elements - before) as usize;
                 guesses.insert(index, Guess { page, elements });
             }
@@ -90,20 +90,20 @@ impl<'a> Salvage<'a> {
         }
     }
 
-    /// Fills the hole at `link` in the bucket `nest`. Returns the bucket's new root page, if it
+    /// Fills the hole at `link` in the bucket `bucket`. Returns the bucket's new root page, if it
     /// gets one.
     fn fill_hole(
         &mut self,
         survey: &mut Survey<'a>,
         versions: &Versions<'a>,
         link: &Link<'a>,
-        nest: usize,
+        bucket: usize,
     ) -> Option<u64> {
         let is_unused = |pgid| !survey.reached.contains(pgid) && !survey.donors.contains(pgid);
-        let others = survey.nests[nest].versions.clone();
+        let others = survey.buckets[bucket].versions.clone();
         let mut elements = self.before_damage(link, &survey.reached);
         if link.parent.is_some() {
-            let own = survey.nests[nest].top?;
+            let own = survey.buckets[bucket].top?;
             let is_unreached = |pgid| !survey.reached.contains(pgid);
             let older = versions.older(link, own, &others, &is_unreached);
             elements.extend(older.elements.into_values());
@@ -112,7 +112,7 @@ impl<'a> Salvage<'a> {
             let free: Vec<_> = others.into_iter().filter(is_free).collect();
             match versions.best(&free) {
                 Some(top) if elements.is_empty() && !versions.is_inline(&top) => {
-                    survey.fill(nest, &[top.pgid()]);
+                    survey.fill(bucket, &[top.pgid()]);
                     return Some(top.pgid());
                 }
                 Some(top) if top.is_leaf() => {
@@ -124,12 +124,12 @@ impl<'a> Salvage<'a> {
         // The sort is stable, so the bucket's own element comes before an older one.
         elements.sort_by_key(|element| element.key);
         elements.dedup_by_key(|element| element.key);
-        elements.retain(|element| !self.adopted_places.contains(element));
+        elements.retain(|element| !self.adopted_set.contains(element));
         for element in &elements {
-            self.adopted_places.insert(element.offset);
+            self.adopted_set.insert(element.offset);
         }
-        survey.adopt(nest, &elements);
-        let at = survey.nests[nest].at;
+        survey.adopt(bucket, &elements);
+        let at = survey.buckets[bucket].at;
         self.adopted.entry(at).or_default().extend(elements);
         None
     }
@@ -137,7 +137,10 @@ impl<'a> Salvage<'a> {
     /// Returns the elements of the leaf at `link` that end before its first lost overflow page.
     fn before_damage(&self, link: &Link<'a>, reached: &PageSet) -> Vec<Element<'a>> {
         let page = self.pages.page(link.pgid).ok().filter(|page| {
-            page.is_leaf() && link.fits(page) && link.names(page) && !reached.contains(link.pgid)
+            page.is_leaf()
+                && link.fits(page)
+                && link.matches_first_key(page)
+                && !reached.contains(link.pgid)
         });
         let Some((page, lost)) =
             page.and_then(|page| Some((page, self.pages.lost_overflow(&page)?)))

@@ -4,7 +4,7 @@
 //! salvaged buckets, and only pairs that are not found are kept, without duplicates.
 
 use super::content::Content;
-use super::places::Places;
+use super::element_set::ElementSet;
 use super::plan::Salvage;
 use crate::bolt::page::Element;
 use crate::bolt::pageset::PageSet;
@@ -17,9 +17,9 @@ const KEY_BITS: u32 = 27;
 
 /// A pass-through hasher for keys that are already hashes.
 #[derive(Default)]
-struct Same(u64);
+struct IdentityHasher(u64);
 
-impl Hasher for Same {
+impl Hasher for IdentityHasher {
     fn finish(&self) -> u64 {
         self.0
     }
@@ -35,12 +35,12 @@ impl Hasher for Same {
     }
 }
 
-type Hashes = HashSet<u64, BuildHasherDefault<Same>>;
+type Hashes = HashSet<u64, BuildHasherDefault<IdentityHasher>>;
 
 impl Salvage<'_> {
     /// Returns the elements below the trees `roots` that the plan has nowhere else, and the buckets
     /// that they are in.
-    pub(super) fn only_there(&self, roots: &[u64]) -> Places {
+    pub(super) fn unique_elements(&self, roots: &[u64]) -> ElementSet {
         let state = RandomState::new();
         // The key's hash rules out most elements of the state without reading their values.
         let of_key = |element: &Element<'_>| state.hash_one(element.key) >> (64 - KEY_BITS);
@@ -54,7 +54,7 @@ impl Salvage<'_> {
             });
         }
         if pairs.is_empty() {
-            return Places::default();
+            return ElementSet::default();
         }
         let mut remove = |element: &Element<'_>, _: &[u64]| {
             if keys.contains(of_key(element)) {
@@ -65,7 +65,7 @@ impl Salvage<'_> {
         for stray in &self.strays {
             visit(self, self.tree(stray.page), &mut remove);
         }
-        let mut only = Places::default();
+        let mut only = ElementSet::default();
         for &root in roots {
             visit(self, self.tree(root), &mut |element, above| {
                 if pairs.remove(&of_both(element)) {

@@ -21,27 +21,27 @@ pub(super) struct Orphan<'a> {
 }
 
 /// Returns the first page of each intact run in `among` that is not in `reached`.
-pub(super) fn whole_pages(
+pub(super) fn intact_pages(
     pages: &Pages<'_>,
     reached: &PageSet,
     among: &dyn Fn(u64) -> bool,
     tick: &dyn Fn(),
 ) -> PageSet {
-    let mut whole = PageSet::new();
+    let mut intact = PageSet::new();
     let mut pgid = 2;
     while pgid < pages.end {
         tick();
         let is_free = !reached.contains(pgid) && among(pgid);
-        let page = is_free.then(|| pages.whole(pgid)).flatten();
+        let page = is_free.then(|| pages.intact(pgid)).flatten();
         pgid += match page {
             Some(page) => {
-                whole.insert(pgid);
+                intact.insert(pgid);
                 u64::from(page.overflow()) + 1
             }
             None => 1,
         };
     }
-    whole
+    intact
 }
 
 /// Iterates over the subtrees that these intact pages form, by root page ID. There may be as many
@@ -49,20 +49,20 @@ pub(super) fn whole_pages(
 ///
 /// Some pages may be in no subtree: a link can point to a page that an ancestor's key range rules
 /// out, and links can form a cycle.
-pub(super) fn trees<'a>(pages: Pages<'a>, whole: &PageSet) -> impl Iterator<Item = Orphan<'a>> {
+pub(super) fn trees<'a>(pages: Pages<'a>, intact: &PageSet) -> impl Iterator<Item = Orphan<'a>> {
     let mut held = PageSet::new();
-    for pgid in whole.iter() {
-        let Some(page) = pages.whole(pgid) else {
+    for pgid in intact.iter() {
+        let Some(page) = pages.intact(pgid) else {
             continue;
         };
         for link in links(page) {
-            let below = whole.contains(link.pgid).then(|| pages.whole(link.pgid));
+            let below = intact.contains(link.pgid).then(|| pages.intact(link.pgid));
             if below.flatten().is_some_and(|below| link.fits(&below)) {
                 held.insert(link.pgid);
             }
         }
     }
-    let roots = whole.iter().filter(move |&pgid| !held.contains(pgid));
+    let roots = intact.iter().filter(move |&pgid| !held.contains(pgid));
     roots.filter_map(move |pgid| tree(&pages, pgid))
 }
 
@@ -80,7 +80,7 @@ fn links(page: Page<'_>) -> impl Iterator<Item = Link<'_>> {
 
 /// Returns the subtree below the intact page `pgid`, or `None` if none of its leaves is readable.
 pub(super) fn tree<'a>(pages: &Pages<'a>, pgid: u64) -> Option<Orphan<'a>> {
-    let page = pages.whole(pgid)?;
+    let page = pages.intact(pgid)?;
     Some(Orphan {
         page,
         height: height(pages, page)?,

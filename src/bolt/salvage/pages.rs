@@ -33,7 +33,7 @@ impl<'a> Pages<'a> {
     }
 
     /// Returns the bytes from page `pgid` up to `end`.
-    fn from(&self, pgid: u64) -> Result<&'a [u8]> {
+    fn bytes_from(&self, pgid: u64) -> Result<&'a [u8]> {
         if pgid < 2 || pgid >= self.end {
             return Err(Error::page(pgid, Damage::OutOfRange { hwm: self.end }));
         }
@@ -55,7 +55,7 @@ impl<'a> Pages<'a> {
     /// # Errors
     /// The header is corrupted and cannot be reconstructed.
     pub fn page(&self, pgid: u64) -> Result<Page<'a>> {
-        let rest = self.from(pgid)?;
+        let rest = self.bytes_from(pgid)?;
         let found = Header::read(rest).map_or(0, |header| header.id);
         if found != pgid {
             let page = rest.get(..self.page_size).unwrap_or_default();
@@ -66,18 +66,18 @@ impl<'a> Pages<'a> {
             };
             return Err(Error::page(pgid, damage));
         }
-        self.page_of_any_number(pgid)
+        self.page_ignoring_id(pgid)
     }
 
     /// Like [`page`](Self::page), but ignores the ID in the page header.
-    pub fn page_of_any_number(&self, pgid: u64) -> Result<Page<'a>> {
-        let rest = self.from(pgid)?;
+    pub fn page_ignoring_id(&self, pgid: u64) -> Result<Page<'a>> {
+        let rest = self.bytes_from(pgid)?;
         let header = Header::read(rest).ok_or(Error::page(pgid, Damage::PastEndOfFile))?;
-        let found = self.with(pgid, header, rest);
+        let found = self.parse(pgid, header, rest);
         let is_right = |page: &Page<'_>| page.verify_count().is_ok();
         let page = match found {
             Ok(page) if is_right(&page) => page,
-            found => match self.with_other_header(pgid, rest) {
+            found => match self.with_inferred_header(pgid, rest) {
                 Some(page) => page,
                 None => found?,
             },
@@ -92,7 +92,7 @@ impl<'a> Pages<'a> {
         }
     }
 
-    fn with(&self, pgid: u64, header: Header, rest: &'a [u8]) -> Result<Page<'a>> {
+    fn parse(&self, pgid: u64, header: Header, rest: &'a [u8]) -> Result<Page<'a>> {
         let pages = u64::from(header.overflow) + 1;
         let too_long = || {
             let overflow = header.overflow;
@@ -119,7 +119,7 @@ impl<'a> Pages<'a> {
 
     /// Reconstructs the page's type, count and extent from its elements. The data must start
     /// directly after the element headers, have no gaps, and have ascending keys.
-    fn with_other_header(&self, pgid: u64, rest: &'a [u8]) -> Option<Page<'a>> {
+    fn with_inferred_header(&self, pgid: u64, rest: &'a [u8]) -> Option<Page<'a>> {
         [(LEAF, 4), (BRANCH, 0)]
             .into_iter()
             .find_map(|(flags, pos)| {
@@ -145,21 +145,21 @@ impl<'a> Pages<'a> {
                     overflow = overflow * 2 + 1;
                 }
                 let page = page?;
-                let behind = page.bytes().get(page.used().ok()?..)?;
-                let is_whole = behind.iter().take(self.page_size).all(|&byte| byte == 0);
+                let padding = page.bytes().get(page.used().ok()?..)?;
+                let is_whole = padding.iter().take(self.page_size).all(|&byte| byte == 0);
                 is_whole.then_some(page)
             })
     }
 
     /// Returns a leaf or branch page only if every element is intact. For an orphaned page, there
     /// is no other evidence.
-    pub fn whole(&self, pgid: u64) -> Option<Page<'a>> {
-        let rest = self.from(pgid).ok()?;
+    pub fn intact(&self, pgid: u64) -> Option<Page<'a>> {
+        let rest = self.bytes_from(pgid).ok()?;
         let header = Header::read(rest)?;
         if header.id != pgid || ![LEAF, BRANCH].contains(&header.flags) || header.count == 0 {
             return None;
         }
-        let page = self.with(pgid, header, rest).ok()?;
+        let page = self.parse(pgid, header, rest).ok()?;
         let is_whole = page.verify_order().is_ok() && self.has_possible_children(&page);
         (is_whole && self.overwritten(page.pgid(), page.bytes()).is_none()).then_some(page)
     }
@@ -187,7 +187,7 @@ impl<'a> Pages<'a> {
 
     /// Returns the run that page `pgid` claims, unless a later page has taken a part of it.
     fn run(&self, pgid: u64) -> Option<(Header, &'a [u8])> {
-        let rest = self.from(pgid).ok()?;
+        let rest = self.bytes_from(pgid).ok()?;
         let header = Header::read(rest).filter(|header| is_header_of(header, pgid))?;
         let run = rest.get(..(header.overflow as usize + 1) * self.page_size)?;
         self.overwritten(pgid, run)
@@ -265,47 +265,47 @@ fn extent(page: &Page<'_>, index: usize) -> Option<(usize, usize)> {
 }
 
 /// The trustworthy elements of a leaf page, in key order.
-pub(super) enum Sound {
+pub(super) enum IntactElements {
     /// All elements, in stored order.
     All,
     /// These indexes.
     Some(Vec<u16>),
 }
 
-impl Sound {
+impl IntactElements {
     /// Examines each element. If two overlap or leave a gap, the one that its neighbours contradict
     /// is rejected.
-    pub fn of(page: &Page<'_>) -> Sound {
+    pub fn of(page: &Page<'_>) -> IntactElements {
         if is_packed(page) {
-            return Sound::All;
+            return IntactElements::All;
         }
         let extents: Vec<_> = (0..page.count()).map(|index| extent(page, index)).collect();
         let all = is_tiled(&extents);
-        let believed = |index: usize| all || is_vouched_for(page, &extents, index);
-        let mut sound: Vec<u16> = (0..page.count())
-            .filter(|&index| believed(index))
+        let is_intact = |index: usize| all || is_confirmed_by_neighbours(page, &extents, index);
+        let mut intact: Vec<u16> = (0..page.count())
+            .filter(|&index| is_intact(index))
             .map(|index| index as u16)
             .collect();
         let key = |index: u16| page.key(usize::from(index)).unwrap_or_default();
-        sound.sort_by_key(|&index| key(index));
-        sound.dedup_by(|a, b| key(*a) == key(*b));
-        Sound::Some(sound)
+        intact.sort_by_key(|&index| key(index));
+        intact.dedup_by(|a, b| key(*a) == key(*b));
+        IntactElements::Some(intact)
     }
 
     /// Returns true if the elements are stored in key order. If they are not, more than a single
     /// element is corrupted.
     pub fn is_ordered(&self) -> bool {
         match self {
-            Sound::All => true,
-            Sound::Some(sound) => sound.is_sorted(),
+            IntactElements::All => true,
+            IntactElements::Some(intact) => intact.is_sorted(),
         }
     }
 
     /// Returns the index of the element at position `place` in key order.
     pub fn index(&self, page: &Page<'_>, place: usize) -> Option<usize> {
         match self {
-            Sound::All => (place < page.count()).then_some(place),
-            Sound::Some(sound) => sound.get(place).map(|&index| usize::from(index)),
+            IntactElements::All => (place < page.count()).then_some(place),
+            IntactElements::Some(intact) => intact.get(place).map(|&index| usize::from(index)),
         }
     }
 }
@@ -318,7 +318,11 @@ fn is_tiled(extents: &[Option<(usize, usize)>]) -> bool {
 }
 
 /// Returns true if the neighbours confirm where this element's data ends.
-fn is_vouched_for(page: &Page<'_>, extents: &[Option<(usize, usize)>], index: usize) -> bool {
+fn is_confirmed_by_neighbours(
+    page: &Page<'_>,
+    extents: &[Option<(usize, usize)>],
+    index: usize,
+) -> bool {
     let at = |index: usize| extents.get(index).copied().flatten();
     let Some((start, end)) = at(index) else {
         return false;

@@ -1,9 +1,9 @@
 //! The salvage plan: the recovered data, the missing data, and where orphaned pages go.
 
+use super::element_set::ElementSet;
 use super::fill::{Rule, fillings};
-use super::orphans::{Orphan, tree, trees, whole_pages};
-use super::pages::{Pages, Sound};
-use super::places::Places;
+use super::orphans::{Orphan, intact_pages, tree, trees};
+use super::pages::{IntactElements, Pages};
 use super::report::{Found, Kind, LOST_AND_FOUND, Missing, Stray};
 use super::start::{Log, Start};
 use super::survey::Survey;
@@ -24,7 +24,7 @@ const ROUNDS: usize = 4;
 
 /// The replacement for the target of a broken link.
 #[derive(Default)]
-pub(super) struct Instead {
+pub(super) struct Replacement {
     pub pages: Vec<u64>,
     /// The sequence number of the bucket, where its own is lost.
     pub sequence: Option<u64>,
@@ -44,7 +44,7 @@ pub struct Salvage<'a> {
     shape: Shape,
     pub(super) root: u64,
     /// Replacements, by the file offset of the broken link.
-    pub(super) instead: HashMap<u64, Instead>,
+    pub(super) replacements: HashMap<u64, Replacement>,
     /// Number of unreadable pages that were in use: the holes and their descendants.
     unread: usize,
     /// Records that belong in the holes of the append-only bucket, in key order.
@@ -52,13 +52,13 @@ pub struct Salvage<'a> {
     /// Number of recovered records that are only probably live.
     pub likely: usize,
     /// File offset of the append-only bucket's element; 0 if there is none.
-    pub(super) log_at: u64,
+    pub(super) log_offset: u64,
     /// Older elements that fill holes, in key order, by the file offset of their bucket's element.
     pub(super) adopted: HashMap<u64, Vec<Element<'a>>>,
     /// The same elements as a set.
-    pub(super) adopted_places: Places,
+    pub(super) adopted_set: ElementSet,
     /// The elements that exist only on free pages.
-    pub(super) only: Places,
+    pub(super) unique: ElementSet,
     /// The unreadable parts, each with its replacement if one was found.
     pub missing: Vec<Missing>,
     /// The subtrees in `lost+found`.
@@ -105,14 +105,14 @@ impl<'a> Salvage<'a> {
                 fill: 100,
             },
             root: start.root,
-            instead: HashMap::new(),
+            replacements: HashMap::new(),
             unread: 0,
             records: Vec::new(),
             likely: 0,
-            log_at: 0,
+            log_offset: 0,
             adopted: HashMap::new(),
-            adopted_places: Places::default(),
-            only: Places::default(),
+            adopted_set: ElementSet::default(),
+            unique: ElementSet::default(),
             missing: Vec::new(),
             strays: Vec::new(),
             lost_and_found: LOST_AND_FOUND.to_vec(),
@@ -123,7 +123,7 @@ impl<'a> Salvage<'a> {
         salvage.add_strays(&mut survey, &doubtful, Kind::Doubtful);
         salvage.find_old(&mut survey);
         salvage.elements = survey.elements;
-        salvage.lost_and_found = salvage.free_name();
+        salvage.lost_and_found = salvage.unused_name();
         salvage.strays.sort_by(|a, b| a.name.cmp(&b.name));
         salvage
     }
@@ -137,31 +137,31 @@ impl<'a> Salvage<'a> {
 
         let mut found = HashMap::new();
         if let Some((hole, root)) = log.and_then(|log| self.root_before(survey, start, log)) {
-            survey.fill(survey.holes[hole].nest, &[root]);
+            survey.fill(survey.holes[hole].bucket, &[root]);
             found.insert(hole, (vec![root], Rule::Grown));
         }
-        let whole = whole_pages(&self.pages, &survey.reached, &is_in_use, survey.tick);
-        let mut orphans: Vec<_> = trees(self.pages, &whole).collect();
-        let before = |nest| start.before(&survey.path(nest)).map(|bucket| bucket.root);
+        let intact = intact_pages(&self.pages, &survey.reached, &is_in_use, survey.tick);
+        let mut orphans: Vec<_> = trees(self.pages, &intact).collect();
+        let before = |bucket| start.before(&survey.path(bucket)).map(|bucket| bucket.root);
         for filling in fillings(survey, &orphans, &before) {
             // These two rules trust the previous state, which may have the same stale page.
-            let nest = survey.holes[filling.hole].nest;
+            let bucket = survey.holes[filling.hole].bucket;
             if matches!(filling.rule, Rule::Before | Rule::Other)
                 && survey.holes[filling.hole].link.parent.is_none()
                 && filling
                     .pages
                     .iter()
-                    .any(|&top| survey.rejects_top(nest, top))
+                    .any(|&top| survey.rejects_top(bucket, top))
             {
                 continue;
             }
             if let Entry::Vacant(hole) = found.entry(filling.hole) {
-                survey.fill(nest, &filling.pages);
+                survey.fill(bucket, &filling.pages);
                 hole.insert((filling.pages, filling.rule));
             }
         }
         let guesses = self.mix(survey, &|hole| found.contains_key(&hole));
-        self.take(survey, found, &guesses, start);
+        self.record_holes(survey, found, &guesses, start);
         if let Some(log) = log {
             let pages = self.find_records(survey, start, log, &is_in_use);
             orphans.retain(|orphan| !pages.contains(orphan.page.pgid()));
@@ -180,17 +180,17 @@ impl<'a> Salvage<'a> {
         // A link from an orphaned page to a reachable page is not a loss. An adopted bucket is met
         // a second time on the page that it came from, and keeps its link.
         for hole in &survey.holes {
-            if !self.adopted_places.has_offset(hole.link.at) {
-                self.instead.entry(hole.link.at).or_default();
+            if !self.adopted_set.has_offset(hole.link.at) {
+                self.replacements.entry(hole.link.at).or_default();
             }
         }
         let mut roots: Vec<_> = misplaced.iter().map(|orphan| orphan.page.pgid()).collect();
         roots.extend(&free);
-        self.only = self.only_there(&roots);
+        self.unique = self.unique_elements(&roots);
 
         let is_wanted = |root: u64| {
             let mut elements = self.tree(root);
-            elements.any(|element| self.only.contains(&element))
+            elements.any(|element| self.unique.contains(&element))
         };
         misplaced.retain(|orphan| is_wanted(orphan.page.pgid()));
         let free = free.into_iter().filter(|&root| is_wanted(root));
@@ -206,7 +206,7 @@ impl<'a> Salvage<'a> {
     /// Walks each intact page that is still unassigned, and returns the subtrees' root pages.
     fn claim_all(&self, survey: &mut Survey<'a>) -> Vec<u64> {
         let mut roots = Vec::new();
-        let mut left = whole_pages(&self.pages, &survey.reached, &|_| true, survey.tick);
+        let mut left = intact_pages(&self.pages, &survey.reached, &|_| true, survey.tick);
         for round in 1..=ROUNDS {
             let mut add = |orphan: Orphan<'a>| {
                 if claim(survey, &orphan) {
@@ -231,12 +231,12 @@ impl<'a> Salvage<'a> {
         let pages = lost.filter_map(|hole| {
             let pgid = hole.link.pgid;
             let own = self.pages.page(pgid).is_ok();
-            let page = self.pages.page_of_any_number(pgid).ok()?;
+            let page = self.pages.page_ignoring_id(pgid).ok()?;
             (own == (kind == Kind::Doubtful) && page.is_leaf()).then_some(page)
         });
         let tree = |page: Page<'a>| {
-            let sound = Sound::of(&page);
-            let key = |place| page.key(sound.index(&page, place)?).ok();
+            let intact = IntactElements::of(&page);
+            let key = |place| page.key(intact.index(&page, place)?).ok();
             Some(Orphan {
                 page,
                 height: 0,
@@ -271,7 +271,7 @@ impl<'a> Salvage<'a> {
     }
 
     /// Stores the results of the survey.
-    fn take(
+    fn record_holes(
         &mut self,
         survey: &Survey<'a>,
         mut found: HashMap<usize, (Vec<u64>, Rule)>,
@@ -280,17 +280,17 @@ impl<'a> Salvage<'a> {
     ) {
         for (index, hole) in survey.holes.iter().enumerate() {
             let found = found.remove(&index);
-            let path = survey.path(hole.nest);
+            let path = survey.path(hole.bucket);
             let found = found.map(|(pages, rule)| Found { pages, rule });
             let guess = guesses.get(&index);
-            let instead = Instead {
+            let replacement = Replacement {
                 pages: match &found {
                     Some(found) => found.pages.clone(),
                     None => Vec::from_iter(guess.and_then(|guess| guess.page)),
                 },
                 sequence: start.before(&path).map(|bucket| bucket.sequence),
             };
-            self.instead.insert(hole.link.at, instead);
+            self.replacements.insert(hole.link.at, replacement);
             self.missing.push(Missing {
                 bucket: path,
                 from: hole.link.low.map(<[u8]>::to_vec),
@@ -307,7 +307,7 @@ impl<'a> Salvage<'a> {
         }
         for gap in &survey.gaps {
             self.missing.push(Missing {
-                bucket: survey.path(gap.nest),
+                bucket: survey.path(gap.bucket),
                 from: gap.after.map(<[u8]>::to_vec),
                 to: gap.before.map(<[u8]>::to_vec),
                 page: gap.pgid,
@@ -346,7 +346,7 @@ impl<'a> Salvage<'a> {
 fn claim<'a>(survey: &mut Survey<'a>, orphan: &Orphan<'a>) -> bool {
     let is_new = !survey.reached.contains(orphan.page.pgid());
     if is_new {
-        survey.stray(orphan.page);
+        survey.walk_orphan(orphan.page);
     }
     is_new
 }

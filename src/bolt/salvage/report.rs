@@ -80,7 +80,7 @@ impl Kind {
     }
 
     /// Returns true if elements that also exist elsewhere are omitted as old versions or copies.
-    pub(super) fn is_told_by_content(self) -> bool {
+    pub(super) fn omits_duplicates(self) -> bool {
         matches!(self, Kind::Free | Kind::Misplaced)
     }
 }

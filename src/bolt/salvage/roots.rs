@@ -15,9 +15,9 @@ use super::catalog::{Catalog, Fingerprint, Subtree, target};
 use crate::bolt::meta::Meta;
 
 /// Maximum number of unaccounted candidates that vote on the top-level names, and that are kept.
-const MOST_ROOTS: usize = 16;
+const MAX_ROOTS: usize = 16;
 /// Maximum number of pages below a candidate that are compared with the other candidates.
-const MOST_BELOW: usize = 256;
+const MAX_BELOW: usize = 256;
 /// Weights of the evidence that a group of pages has the top-level names.
 const STANDS_ABOVE: i64 = 10;
 /// Nested buckets leave old copies of their pages, too, so a copy counts for little.
@@ -74,7 +74,7 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
     let mut unnamed = 0;
     roots.retain(|root| {
         unnamed += usize::from(root.txid.is_none());
-        root.txid.is_some() || unnamed <= 2 * MOST_ROOTS
+        root.txid.is_some() || unnamed <= 2 * MAX_ROOTS
     });
     let top_level = top_level_names(catalog, &roots);
     roots.retain(|root| {
@@ -86,7 +86,7 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
     roots.sort_by_cached_key(|root| {
         root.txid.is_none() && names_below(catalog, root.page).contains(&names(catalog, root.page))
     });
-    roots.truncate(MOST_ROOTS);
+    roots.truncate(MAX_ROOTS);
     roots
 }
 
@@ -111,7 +111,7 @@ fn names<'a>(catalog: &Catalog<'a>, pgid: u64) -> Names<'a> {
 /// Returns the names of the pages of buckets that are nested below page `top`.
 fn names_below<'a>(catalog: &Catalog<'a>, top: u64) -> BTreeSet<Names<'a>> {
     let (mut pages, mut found) = (vec![top], BTreeSet::new());
-    for index in 0..MOST_BELOW {
+    for index in 0..MAX_BELOW {
         let Some(page) = pages
             .get(index)
             .and_then(|&pgid| catalog.pages.page(pgid).ok())
@@ -119,7 +119,7 @@ fn names_below<'a>(catalog: &Catalog<'a>, top: u64) -> BTreeSet<Names<'a>> {
             continue;
         };
         let links = (0..page.count()).filter_map(|index| target(&page, index));
-        for below in links.take(MOST_BELOW.saturating_sub(pages.len())) {
+        for below in links.take(MAX_BELOW.saturating_sub(pages.len())) {
             pages.push(below);
             if page.is_leaf() && catalog.get(below).is_some_and(|tree| tree.has_only_buckets) {
                 found.insert(names(catalog, below));

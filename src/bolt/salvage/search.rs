@@ -63,7 +63,7 @@ impl<'a> Search<'a> {
             None => own.is_none_or(|own| own.has_only_buckets),
         };
         if !is_root {
-            start.leave_for(self.roots.first().map_or(0, |best| best.page));
+            start.switch_root(self.roots.first().map_or(0, |best| best.page));
             start.doubt = Some(Doubt::NoRoot);
         }
     }
@@ -82,7 +82,7 @@ impl<'a> Search<'a> {
         roots.sort_by_key(|root| std::cmp::Reverse(root.txid));
         let others = roots.iter().map(|root| root.page);
         let others: Vec<_> = others.filter(|&page| page != start.root).collect();
-        let versions = Versions::new(&self.catalog, &others, is_accounted);
+        let versions = Versions::from_roots(&self.catalog, &others, is_accounted);
         let map = self.catalog.pages.map;
         then(map.steady(|| Salvage::plan_mixture(map, start, &versions, tick)))
     }

@@ -17,7 +17,7 @@ use std::fmt;
 use std::ops::Range;
 
 /// Maximum number of root pages tried when both meta pages are lost.
-const MOST_CANDIDATES: usize = 8;
+const MAX_CANDIDATES: usize = 8;
 
 /// Number of pages sampled to infer the page size.
 const SAMPLE: u64 = 1 << 16;
@@ -167,18 +167,18 @@ impl Start {
         }
         let is_lost = options.meta.is_none() && !states.iter().any(|state| has_root(&state));
         if let Some(root) = options.root.filter(|&root| root != start.root) {
-            start.leave_for(root);
+            start.switch_root(root);
             start.doubt = None;
         } else if options.root.is_none() && is_lost {
             start.candidates = candidates(&start.pages(map));
             match start.candidates.first() {
                 Some(best) => {
-                    start.leave_for(best.page);
+                    start.switch_root(best.page);
                     if start.doubt != Some(Doubt::NoMeta) {
                         start.doubt = Some(Doubt::NoRoot);
                     }
                 }
-                None if start.doubt == Some(Doubt::NoMeta) => return Err(why_not(map).into()),
+                None if start.doubt == Some(Doubt::NoMeta) => return Err(diagnose(map).into()),
                 // All remaining pages are orphaned.
                 None => {}
             }
@@ -187,7 +187,7 @@ impl Start {
     }
 
     /// Switches to the state with this root page.
-    pub(super) fn leave_for(&mut self, root: u64) {
+    pub(super) fn switch_root(&mut self, root: u64) {
         (self.root, self.slot) = (root, None);
         // The freelist and the other snapshot belong to another state.
         (self.free, self.other) = (None, None);
@@ -219,7 +219,7 @@ impl Start {
 
     /// Starts without a meta page. The root page is still to be found.
     fn without_meta(map: &Map) -> Result<Start> {
-        let page_size = page_size(map).ok_or(why_not(map))?;
+        let page_size = page_size(map).ok_or(diagnose(map))?;
         let end = map.len() as u64 / u64::from(page_size);
         Ok(Start {
             page_size,
@@ -278,7 +278,7 @@ fn doubt(map: &Map, slot: u8) -> Option<Doubt> {
 }
 
 /// Diagnoses a file that contains no database page.
-fn why_not(map: &Map) -> OpenError {
+fn diagnose(map: &Map) -> OpenError {
     match Metas::find(map) {
         Err(e) => e,
         Ok(_) => OpenError::Checksum,
@@ -326,7 +326,7 @@ pub(in crate::bolt) fn page_size(map: &Map) -> Option<u32> {
 /// Returns candidate root pages, best first.
 fn candidates(pages: &Pages<'_>) -> Vec<Candidate> {
     let roots = roots::find(&Catalog::of(*pages, &|| ()), &[]);
-    let candidates = roots.iter().take(MOST_CANDIDATES).map(|root| {
+    let candidates = roots.iter().take(MAX_CANDIDATES).map(|root| {
         let survey = Survey::of(*pages, root.page, None, &|| ());
         Candidate {
             page: root.page,

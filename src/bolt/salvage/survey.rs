@@ -3,7 +3,7 @@
 //! A page is accepted if a link points to it and its keys are in the link's range. If two links
 //! match the same page, neither is certain: the survey is repeated, and both become holes.
 
-use super::pages::{Pages, Sound};
+use super::pages::{IntactElements, Pages};
 use super::versions::Versions;
 use super::walk::{Elements, Follow, Link};
 use crate::bolt::bucket::{BUCKET_HEADER, BucketRef, inline_page};
@@ -12,9 +12,9 @@ use crate::bolt::page::{Element, FREELIST, Header, Page};
 use crate::bolt::pageset::PageSet;
 
 /// A bucket, identified by its parent and its name.
-pub(super) struct Nest<'a> {
+pub(super) struct SurveyedBucket<'a> {
     /// Index of the parent bucket. The root bucket is its own parent.
-    pub above: usize,
+    pub parent: usize,
     pub name: &'a [u8],
     /// True if the readable part has sub-buckets.
     pub has_buckets: bool,
@@ -32,7 +32,7 @@ pub(super) struct Nest<'a> {
 pub(super) struct Hole<'a> {
     pub link: Link<'a>,
     /// Index of the bucket.
-    pub nest: usize,
+    pub bucket: usize,
     pub why: Error,
     /// True if the page itself is corrupted. Otherwise the link is wrong, and the page may exist.
     pub is_page_lost: bool,
@@ -40,7 +40,7 @@ pub(super) struct Hole<'a> {
 
 /// A sequence of untrustworthy elements on a leaf page.
 pub(super) struct Gap<'a> {
-    pub nest: usize,
+    pub bucket: usize,
     pub pgid: u64,
     /// Number of elements.
     pub count: usize,
@@ -51,7 +51,7 @@ pub(super) struct Gap<'a> {
 
 /// A bucket that is still to be walked.
 struct Task<'a> {
-    nest: usize,
+    bucket: usize,
     source: Source<'a>,
 }
 
@@ -71,7 +71,7 @@ pub(super) struct Survey<'a> {
     pub donors: PageSet,
     /// The other states, while the survey watches for stale pages.
     pub versions: Option<&'a Versions<'a>>,
-    pub nests: Vec<Nest<'a>>,
+    pub buckets: Vec<SurveyedBucket<'a>>,
     pub holes: Vec<Hole<'a>>,
     pub gaps: Vec<Gap<'a>>,
     /// Keys and buckets.
@@ -81,7 +81,7 @@ pub(super) struct Survey<'a> {
     /// Pages that this walk has reached through a second link.
     reached_twice: PageSet,
     /// The current bucket.
-    nest: usize,
+    bucket: usize,
     tasks: Vec<Task<'a>>,
 }
 
@@ -93,13 +93,13 @@ impl<'a> Survey<'a> {
             disputed: PageSet::new(),
             donors: PageSet::new(),
             versions,
-            nests: Vec::new(),
+            buckets: Vec::new(),
             holes: Vec::new(),
             gaps: Vec::new(),
             elements: 0,
             tick,
             reached_twice: PageSet::new(),
-            nest: 0,
+            bucket: 0,
             tasks: Vec::new(),
         }
     }
@@ -124,9 +124,9 @@ impl<'a> Survey<'a> {
 
     fn walk_root(&mut self, root: u64) {
         let versions = self.versions.map(|versions| versions.roots.clone());
-        self.add_nest(0, &[], 0, versions.unwrap_or_default());
+        self.add_bucket(0, &[], 0, versions.unwrap_or_default());
         self.tasks.push(Task {
-            nest: 0,
+            bucket: 0,
             source: Source::Link(Link::to_root(0, root)),
         });
         self.run();
@@ -134,21 +134,21 @@ impl<'a> Survey<'a> {
 
     /// Walks an orphaned subtree from its root page. It counts as part of the root bucket, because
     /// the location of its holes no longer matters.
-    pub fn stray(&mut self, root: Page<'a>) {
+    pub fn walk_orphan(&mut self, root: Page<'a>) {
         self.walk_pages(0, vec![root]);
     }
 
-    /// Walks the pages that replace a lost page of the bucket `nest`.
-    pub fn fill(&mut self, nest: usize, pages: &[u64]) {
+    /// Walks the pages that replace a lost page of the bucket `bucket`.
+    pub fn fill(&mut self, bucket: usize, pages: &[u64]) {
         let found = pages.iter().filter_map(|&pgid| self.pages.page(pgid).ok());
         let found: Vec<_> = found.collect();
-        self.nests[nest].top = self.nests[nest].top.or(found.first().copied());
-        self.walk_pages(nest, found);
+        self.buckets[bucket].top = self.buckets[bucket].top.or(found.first().copied());
+        self.walk_pages(bucket, found);
     }
 
-    /// Walks single `elements` of other pages as a part of the bucket `nest`.
-    pub fn adopt(&mut self, nest: usize, elements: &[Element<'a>]) {
-        self.nest = nest;
+    /// Walks single `elements` of other pages as a part of the bucket `bucket`.
+    pub fn adopt(&mut self, bucket: usize, elements: &[Element<'a>]) {
+        self.bucket = bucket;
         for element in elements.iter().filter(|element| element.is_bucket()) {
             let header_page = element.offset / self.pages.page_size as u64;
             self.donors.insert(header_page);
@@ -159,20 +159,20 @@ impl<'a> Survey<'a> {
         self.run();
     }
 
-    fn walk_pages(&mut self, nest: usize, pages: Vec<Page<'a>>) {
+    fn walk_pages(&mut self, bucket: usize, pages: Vec<Page<'a>>) {
         for page in &pages {
             self.claim(page);
         }
         self.tasks.push(Task {
-            nest,
+            bucket,
             source: Source::Pages(pages),
         });
         self.run();
     }
 
-    fn add_nest(&mut self, above: usize, name: &'a [u8], at: u64, versions: Vec<Page<'a>>) {
-        self.nests.push(Nest {
-            above,
+    fn add_bucket(&mut self, parent: usize, name: &'a [u8], at: u64, versions: Vec<Page<'a>>) {
+        self.buckets.push(SurveyedBucket {
+            parent,
             name,
             has_buckets: false,
             is_read: false,
@@ -183,8 +183,8 @@ impl<'a> Survey<'a> {
     }
 
     fn run(&mut self) {
-        while let Some(Task { nest, source }) = self.tasks.pop() {
-            self.nest = nest;
+        while let Some(Task { bucket, source }) = self.tasks.pop() {
+            self.bucket = bucket;
             let mut elements = match source {
                 Source::Link(link) => Elements::below(link, &mut *self),
                 Source::Pages(pages) => Elements::on(pages, &mut *self),
@@ -197,38 +197,38 @@ impl<'a> Survey<'a> {
 
     fn element(&mut self, element: &Element<'a>) {
         self.elements += 1;
-        let nest = self.nest;
-        self.nests[nest].is_read = true;
+        let bucket = self.bucket;
+        self.buckets[bucket].is_read = true;
         if !element.is_bucket() {
             return;
         }
-        self.nests[nest].has_buckets = true;
-        let parents = &self.nests[nest].versions;
+        self.buckets[bucket].has_buckets = true;
+        let parents = &self.buckets[bucket].versions;
         let versions = self
             .versions
-            .map(|all| all.of_bucket(parents, &[&[element.key], &self.names(nest)[..]].concat()));
-        self.add_nest(
-            nest,
+            .map(|all| all.of_bucket(parents, &[&[element.key], &self.names(bucket)[..]].concat()));
+        self.add_bucket(
+            bucket,
             element.key,
             element.offset,
             versions.unwrap_or_default(),
         );
-        let below = self.nests.len() - 1;
-        match self.bucket(element) {
+        let below = self.buckets.len() - 1;
+        match self.source_of(element) {
             Ok(source) => self.tasks.push(Task {
-                nest: below,
+                bucket: below,
                 source,
             }),
             Err(why) => self.holes.push(Hole {
                 link: Link::to_root(element.offset, 0),
-                nest: below,
+                bucket: below,
                 why,
                 is_page_lost: false,
             }),
         }
     }
 
-    fn bucket(&self, element: &Element<'a>) -> Result<Source<'a>> {
+    fn source_of(&self, element: &Element<'a>) -> Result<Source<'a>> {
         let pgid = element.offset / self.pages.page_size as u64;
         let bucket = BucketRef::read(element, pgid)?;
         if bucket.is_inline() {
@@ -266,7 +266,7 @@ impl<'a> Survey<'a> {
             (why, !is_link_wrong)
         })?;
         // A branch page must be fully intact; a leaf may have single bad elements.
-        let order = if page.is_leaf() && Sound::of(&page).is_ordered() {
+        let order = if page.is_leaf() && IntactElements::of(&page).is_ordered() {
             Ok(())
         } else {
             page.verify_order()
@@ -289,11 +289,11 @@ impl<'a> Survey<'a> {
     /// Returns true if `page`, whose keys are in the range of `link`, probably belongs elsewhere.
     fn looks_stale(&self, link: &Link<'a>, page: Page<'a>) -> bool {
         if link.parent.is_none() {
-            return self.rejects_top(self.nest, page.pgid());
+            return self.rejects_top(self.bucket, page.pgid());
         }
         // Keys that lie between two neighbours are this bucket's, if perhaps from an older page.
         let is_enclosed = link.low.is_some() && link.high.is_some();
-        self.versions.is_some() && !is_enclosed && !link.names(&page)
+        self.versions.is_some() && !is_enclosed && !link.matches_first_key(&page)
     }
 
     fn is_freelist(&self, pgid: u64) -> bool {
@@ -302,30 +302,30 @@ impl<'a> Survey<'a> {
         header.is_some_and(|header| header.id == pgid && header.flags == FREELIST)
     }
 
-    /// Returns the name of the bucket `nest`, and then those of its nearest ancestors.
-    pub fn names(&self, nest: usize) -> Vec<&'a [u8]> {
+    /// Returns the name of the bucket `bucket`, and then those of its nearest ancestors.
+    pub fn names(&self, bucket: usize) -> Vec<&'a [u8]> {
         const NEAREST: usize = 4;
-        let nests = std::iter::successors(Some(nest), |&at| Some(self.nests[at].above));
-        let nests = nests.take_while(|&at| at != 0).take(NEAREST);
-        nests.map(|at| self.nests[at].name).collect()
+        let buckets = std::iter::successors(Some(bucket), |&at| Some(self.buckets[at].parent));
+        let buckets = buckets.take_while(|&at| at != 0).take(NEAREST);
+        buckets.map(|at| self.buckets[at].name).collect()
     }
 
     /// Returns true if the survey watches for stale pages, and `pgid` is no page for the top of the
-    /// bucket `nest`.
-    pub fn rejects_top(&self, nest: usize, pgid: u64) -> bool {
+    /// bucket `bucket`.
+    pub fn rejects_top(&self, bucket: usize, pgid: u64) -> bool {
         let (Some(versions), Ok(page)) = (self.versions, self.pages.page(pgid)) else {
             return false;
         };
-        nest != 0 && versions.is_stale(page, &self.names(nest), &self.nests[nest].versions)
+        bucket != 0 && versions.is_stale(page, &self.names(bucket), &self.buckets[bucket].versions)
     }
 
-    /// Returns the path from the root bucket to the bucket `nest`.
-    pub fn path(&self, nest: usize) -> Vec<Vec<u8>> {
+    /// Returns the path from the root bucket to the bucket `bucket`.
+    pub fn path(&self, bucket: usize) -> Vec<Vec<u8>> {
         let mut path = Vec::new();
-        let mut at = nest;
-        while let Some(nest) = self.nests.get(at).filter(|_| at != 0) {
-            path.push(nest.name.to_vec());
-            at = nest.above;
+        let mut at = bucket;
+        while let Some(bucket) = self.buckets.get(at).filter(|_| at != 0) {
+            path.push(bucket.name.to_vec());
+            at = bucket.parent;
         }
         path.reverse();
         path
@@ -336,31 +336,33 @@ impl<'a> Follow<'a> for Survey<'a> {
     fn follow(&mut self, link: Link<'a>, pages: &mut Vec<Page<'a>>) {
         match self.enter(&link) {
             Ok(page) => {
-                self.nests[self.nest].top.get_or_insert(page);
+                self.buckets[self.bucket].top.get_or_insert(page);
                 pages.push(page);
             }
             Err((why, is_page_lost)) => self.holes.push(Hole {
                 link,
-                nest: self.nest,
+                bucket: self.bucket,
                 why,
                 is_page_lost,
             }),
         }
     }
 
-    fn leaf(&mut self, page: &Page<'a>, sound: &Sound) {
-        let Sound::Some(indexes) = sound else { return };
+    fn leaf(&mut self, page: &Page<'a>, intact: &IntactElements) {
+        let IntactElements::Some(indexes) = intact else {
+            return;
+        };
         let mut indexes = indexes.clone();
         indexes.sort_unstable();
         // Find each sequence of rejected elements between two trusted ones.
         let ends = [page.count() as u64];
-        let sound = indexes.iter().map(|&index| u64::from(index)).chain(ends);
+        let intact = indexes.iter().map(|&index| u64::from(index)).chain(ends);
         let mut next = 0;
-        for index in sound {
+        for index in intact {
             if index > next {
                 let key = |index: u64| page.key(index as usize).ok();
                 self.gaps.push(Gap {
-                    nest: self.nest,
+                    bucket: self.bucket,
                     pgid: page.pgid(),
                     count: (index - next) as usize,
                     after: next.checked_sub(1).and_then(key),

@@ -6,7 +6,7 @@ use crate::bolt::bucket::{BucketRef, inline_page};
 use crate::bolt::page::{Element, Page};
 
 /// No real B+tree is this deep.
-const MOST_LEVELS: usize = 32;
+const MAX_HEIGHT: usize = 32;
 
 /// Returns the top page of the bucket in `element`, which may be inline, if it can be read.
 pub(in crate::bolt) fn top_page<'a>(pages: &Pages<'a>, element: &Element<'a>) -> Option<Page<'a>> {
@@ -31,7 +31,7 @@ fn path_to<'a>(pages: &Pages<'a>, top: Page<'a>, key: &[u8]) -> impl Iterator<It
         let page = pages.page(child.pgid).ok()?;
         (page.key(0).ok()? == child.key).then_some(page)
     };
-    std::iter::successors(Some(top), below).take(MOST_LEVELS)
+    std::iter::successors(Some(top), below).take(MAX_HEIGHT)
 }
 
 /// Looks up `key` below the page `top`.
@@ -82,7 +82,7 @@ impl<'a> Items<'a> {
     /// Puts the items of a subtree that was just popped in its place. Returns false if the page is
     /// damaged, or is not the one that the link means.
     pub fn open(&mut self, pages: &Pages<'a>, link: &Link<'a>) -> bool {
-        let fits = |page: &Page<'a>| link.fits(page) && link.names(page);
+        let fits = |page: &Page<'a>| link.fits(page) && link.matches_first_key(page);
         let page = pages.as_written(link.pgid).filter(fits);
         page.inspect(|page| self.push(*page, link)).is_some()
     }

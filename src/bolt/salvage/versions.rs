@@ -12,7 +12,7 @@ use super::walk::Link;
 use crate::bolt::page::{Element, Page};
 
 /// Maximum number of versions that are kept for a bucket, or tried for a first key.
-const MOST_VERSIONS: usize = 8;
+const MAX_VERSIONS: usize = 8;
 /// Number of keys of a page that are looked up in another version.
 const SAMPLE: usize = 8;
 
@@ -36,7 +36,7 @@ pub(super) struct Older<'a> {
 }
 
 impl<'a> Versions<'a> {
-    pub fn new(catalog: &'a Catalog<'a>, roots: &[u64], is_accounted: bool) -> Versions<'a> {
+    pub fn from_roots(catalog: &'a Catalog<'a>, roots: &[u64], is_accounted: bool) -> Versions<'a> {
         let pages = catalog.pages;
         let mut starting_with: HashMap<_, Vec<u64>> = HashMap::new();
         for (pgid, _) in catalog.iter() {
@@ -67,7 +67,7 @@ impl<'a> Versions<'a> {
             found.extend(top.filter(is_new));
         }
         found.retain(|top| !self.is_child(top) && !self.is_ancestor(top, names));
-        found.truncate(MOST_VERSIONS);
+        found.truncate(MAX_VERSIONS);
         found
     }
 
@@ -99,7 +99,7 @@ impl<'a> Versions<'a> {
                 let links = (0..branch.count()).flat_map(|at| Link::of(branch, at, (None, None)));
                 let is_own = |link: &Link<'a>| {
                     let child = self.catalog.pages.page(link.pgid);
-                    child.is_ok_and(|child| link.names(&child))
+                    child.is_ok_and(|child| link.matches_first_key(&child))
                 };
                 links.filter(is_own).all(|link| is_unused(link.pgid))
             })
@@ -176,9 +176,11 @@ impl<'a> Versions<'a> {
                 self.collect(top, hole, is_unused, &mut older);
             }
         }
-        let pages = hole.named().and_then(|key| self.starting_with.get(key));
+        let pages = hole
+            .branch_key()
+            .and_then(|key| self.starting_with.get(key));
         let pages = pages.filter(|_| !older.is_complete).into_iter().flatten();
-        let pages = pages.filter(|&&pgid| is_unused(pgid)).take(MOST_VERSIONS);
+        let pages = pages.filter(|&&pgid| is_unused(pgid)).take(MAX_VERSIONS);
         let mut pages: Vec<_> = pages
             .flat_map(|&pgid| self.catalog.pages.page(pgid))
             .collect();

@@ -1,7 +1,7 @@
 //! A walk over the pages of one bucket. Links are resolved by a [`Follow`]: the survey examines
 //! them, and the output follows the plan.
 
-use super::pages::Sound;
+use super::pages::IntactElements;
 use crate::bolt::page::{Element, HEADER, Page};
 
 /// A reference to a page, from a branch element, a bucket header or a meta page.
@@ -50,7 +50,7 @@ impl<'a> Link<'a> {
     }
 
     /// Returns the link's key in its branch page.
-    pub fn named(&self) -> Option<&'a [u8]> {
+    pub fn branch_key(&self) -> Option<&'a [u8]> {
         let parent = self.parent?;
         let index = (self.at.checked_sub(parent.offset())? / HEADER as u64).checked_sub(1)?;
         Some(parent.child(index as usize).ok()?.key)
@@ -58,9 +58,9 @@ impl<'a> Link<'a> {
 
     /// Returns true if `page` starts with the link's key, as bbolt keeps it. A link to the root
     /// page of a bucket has no key, and names any page.
-    pub fn names(&self, page: &Page<'_>) -> bool {
+    pub fn matches_first_key(&self, page: &Page<'_>) -> bool {
         let first = page.key(0).ok();
-        self.named().is_none_or(|named| Some(named) == first)
+        self.branch_key().is_none_or(|named| Some(named) == first)
     }
 
     /// Returns true if `key` is in the link's range.
@@ -93,7 +93,7 @@ pub trait Follow<'a> {
     fn follow(&mut self, link: Link<'a>, pages: &mut Vec<Page<'a>>);
 
     /// Called when a leaf page is entered. Some of its elements may be corrupted.
-    fn leaf(&mut self, _page: &Page<'a>, _sound: &Sound) {}
+    fn leaf(&mut self, _page: &Page<'a>, _sound: &IntactElements) {}
 }
 
 impl<'a, F: Follow<'a>> Follow<'a> for &mut F {
@@ -101,15 +101,15 @@ impl<'a, F: Follow<'a>> Follow<'a> for &mut F {
         (**self).follow(link, pages);
     }
 
-    fn leaf(&mut self, page: &Page<'a>, sound: &Sound) {
-        (**self).leaf(page, sound);
+    fn leaf(&mut self, page: &Page<'a>, intact: &IntactElements) {
+        (**self).leaf(page, intact);
     }
 }
 
 /// A page that is being walked.
 struct Frame<'a> {
     page: Page<'a>,
-    sound: Sound,
+    intact: IntactElements,
     next: usize,
     low: Option<&'a [u8]>,
     high: Option<&'a [u8]>,
@@ -146,17 +146,17 @@ impl<'a, F: Follow<'a>> Elements<'a, F> {
     /// Pushes the buffered pages on the stack, with the first one on top.
     fn enter(&mut self, low: Option<&'a [u8]>, high: Option<&'a [u8]>) {
         while let Some(page) = self.pages.pop() {
-            let sound = if page.is_leaf() {
-                Sound::of(&page)
+            let intact = if page.is_leaf() {
+                IntactElements::of(&page)
             } else {
-                Sound::All
+                IntactElements::All
             };
             if page.is_leaf() {
-                self.follow.leaf(&page, &sound);
+                self.follow.leaf(&page, &intact);
             }
             self.stack.push(Frame {
                 page,
-                sound,
+                intact,
                 next: 0,
                 low,
                 high,
@@ -172,7 +172,7 @@ impl<'a, F: Follow<'a>> Iterator for Elements<'a, F> {
         loop {
             let frame = self.stack.last_mut()?;
             let place = frame.next;
-            let Some(index) = frame.sound.index(&frame.page, place) else {
+            let Some(index) = frame.intact.index(&frame.page, place) else {
                 self.stack.pop();
                 continue;
             };

@@ -3,7 +3,7 @@
 //!
 //! The builder is fed, in key order, with elements and with whole subtrees of the old tree. A
 //! subtree is kept by reference, unless the content before it is too small for a page of its own:
-//! then the subtree's outermost pages are *taken in* (merged with that content and rewritten). Each
+//! then the subtree's outermost pages are *absorbed* (merged with that content and rewritten). Each
 //! level buffers little more than one page, so memory use does not depend on the amount of change.
 //!
 //! The new tree is valid whatever the shape of the old one (docs/format.md, P1 to P6): branch keys
@@ -18,7 +18,7 @@ use crate::bolt::error::{Damage, Error, Result};
 use crate::bolt::page::{BUCKET_FLAG, Element, Header, LEAF, Page};
 use std::borrow::Cow;
 
-/// Most levels of old pages that are taken in at once. A real tree has fewer than ten.
+/// Most levels of old pages that are absorbed at once. A real tree has fewer than ten.
 const MAX_DEPTH: usize = 64;
 
 /// The content of a bucket when it is complete.
@@ -31,9 +31,9 @@ pub(super) enum Built {
 
 /// The outcome of merging an underfull page with its left neighbour.
 enum Left {
-    /// The neighbour's content was taken in.
-    TakenIn,
-    /// This neighbour could not be taken in. 0 if there is no neighbour.
+    /// The neighbour's content was absorbed.
+    Absorbed,
+    /// This neighbour could not be absorbed. 0 if there is no neighbour.
     Stays(u64),
 }
 
@@ -46,7 +46,7 @@ pub(super) struct Builder<'a> {
     last: Vec<u8>,
     /// There is a bucket among the elements.
     has_bucket: bool,
-    /// Nesting depth of the old pages that are being taken in.
+    /// Nesting depth of the old pages that are being absorbed.
     depth: usize,
 }
 
@@ -55,9 +55,9 @@ impl<'a> Builder<'a> {
         Builder::of(Level::new(page_size, page_size))
     }
 
-    /// Creates a builder that fills `room` bytes (at least half) of each page and minimises pages.
-    pub fn packed(page_size: usize, room: usize) -> Builder<'a> {
-        Builder::of(Level::dense(page_size, room))
+    /// Creates a builder that fills `fill_bytes` bytes (at least half) of each page and minimises pages.
+    pub fn packed(page_size: usize, fill_bytes: usize) -> Builder<'a> {
+        Builder::of(Level::dense(page_size, fill_bytes))
     }
 
     fn of(leaves: Level<Item<'a>>) -> Builder<'a> {
@@ -72,7 +72,7 @@ impl<'a> Builder<'a> {
 
     /// Feeds an element. `from` is the page it comes from, for messages.
     pub fn item(&mut self, tx: &mut Transaction<'a>, item: Item<'a>, from: u64) -> Result<()> {
-        self.ascend(&item.key, from)?;
+        self.verify_ascending(&item.key, from)?;
         self.has_bucket |= item.flags & BUCKET_FLAG != 0;
         self.leaves.push(item);
         self.settle(tx, 0)
@@ -92,7 +92,7 @@ impl<'a> Builder<'a> {
     }
 
     /// Verifies that keys ascend. Lookups would otherwise miss elements.
-    fn ascend(&mut self, key: &[u8], from: u64) -> Result<()> {
+    fn verify_ascending(&mut self, key: &[u8], from: u64) -> Result<()> {
         if key <= &self.last[..] && !self.last.is_empty() {
             return Err(Error::page(from, Damage::Unsorted { index: 0 }));
         }
@@ -137,7 +137,7 @@ impl<'a> Builder<'a> {
     }
 
     /// Puts `entry`, for a page `level` levels above the leaves, after all that is pending. If it
-    /// was just fed from the old tree, its page may be taken in instead.
+    /// was just fed from the old tree, its page may be absorbed instead.
     fn link(
         &mut self,
         tx: &mut Transaction<'a>,
@@ -149,16 +149,16 @@ impl<'a> Builder<'a> {
         while l <= level {
             if self.is_underfull(l) && !self.is_empty(l) {
                 let page = fed.and_then(|child| child.page);
-                if let Some(page) = page.filter(|page| tx.may_take_in(page)) {
+                if let Some(page) = page.filter(|page| tx.may_absorb(page)) {
                     return self.expand(tx, level, &page);
                 }
                 if self.is_lone(l) {
                     match self.absorb_left(tx, l)? {
-                        Left::TakenIn => l = 0,
+                        Left::Absorbed => l = 0,
                         Left::Stays(_) if !entry.old => {
                             return self.take_back(tx, level, entry.pgid);
                         }
-                        Left::Stays(left) => return self.take_in_again(tx, level, &entry, left),
+                        Left::Stays(left) => return self.absorb_kept(tx, level, &entry, left),
                     }
                     continue;
                 }
@@ -169,7 +169,7 @@ impl<'a> Builder<'a> {
             l += 1;
         }
         if let Some(child) = fed {
-            self.ascend(child.key, child.pgid)?;
+            self.verify_ascending(child.key, child.pgid)?;
             tx.keep(&child);
         }
         self.entry(tx, level + 1, entry)
@@ -195,7 +195,7 @@ impl<'a> Builder<'a> {
         Ok(())
     }
 
-    /// Takes in the left neighbour of the underfull content pending at `level`.
+    /// Absorbs the left neighbour of the underfull content pending at `level`.
     fn absorb_left(&mut self, tx: &mut Transaction<'a>, level: usize) -> Result<Left> {
         let Some(above) = (level + 1..=self.branches.len()).find(|&l| !self.is_empty(l)) else {
             return Ok(Left::Stays(0));
@@ -209,9 +209,7 @@ impl<'a> Builder<'a> {
             // A leaf may be under-filled, so nothing has to be taken back for its sake.
             _ if !entry.old && level > 0 => None,
             _ if !entry.old => return Ok(Left::Stays(left)),
-            Ok(page)
-                if page.is_leaf() == (above == 1) && tx.may_take_in_again(&page, &entry.key) =>
-            {
+            Ok(page) if page.is_leaf() == (above == 1) && tx.may_absorb_kept(&page, &entry.key) => {
                 Some(page)
             }
             _ => return Ok(Left::Stays(left)),
@@ -224,7 +222,7 @@ impl<'a> Builder<'a> {
         };
         match page {
             Some(page) => {
-                tx.keep_no_more(&page);
+                tx.undo_keep(&page);
                 self.expand(tx, above - 1, &page)?;
             }
             None => self.take_back(tx, above - 1, left)?,
@@ -236,7 +234,7 @@ impl<'a> Builder<'a> {
             self.link(tx, level - 1, entry, None)?;
         }
         self.last = last;
-        Ok(Left::TakenIn)
+        Ok(Left::Absorbed)
     }
 
     /// Like [`expand`](Self::expand), for a branch page that this transaction wrote. Rarely needed:
@@ -259,8 +257,8 @@ impl<'a> Builder<'a> {
 
     /// Like [`expand`](Self::expand), for a page that was already kept. This is the last resort to
     /// avoid a branch page with one entry, which bbolt would corrupt. `left` is its left neighbour,
-    /// which could not be taken in.
-    fn take_in_again(
+    /// which could not be absorbed.
+    fn absorb_kept(
         &mut self,
         tx: &mut Transaction<'a>,
         level: usize,
@@ -268,11 +266,11 @@ impl<'a> Builder<'a> {
         left: u64,
     ) -> Result<()> {
         match tx.base().page(entry.pgid) {
-            Ok(page) if tx.may_take_in_again(&page, &entry.key) => {
-                tx.keep_no_more(&page);
+            Ok(page) if tx.may_absorb_kept(&page, &entry.key) => {
+                tx.undo_keep(&page);
                 self.expand(tx, level, &page)
             }
-            _ => Err(tx.why_not_taken_in([left, entry.pgid])),
+            _ => Err(tx.why_not_absorbed([left, entry.pgid])),
         }
     }
 
@@ -298,7 +296,7 @@ impl<'a> Builder<'a> {
     /// Adds an entry to a branch level.
     fn entry(&mut self, tx: &mut Transaction<'a>, level: usize, entry: Entry<'a>) -> Result<()> {
         while self.branches.len() < level {
-            self.branches.push(self.leaves.alike());
+            self.branches.push(self.leaves.empty_like());
         }
         self.branches[level - 1].push(entry);
         self.settle(tx, level)
@@ -351,12 +349,12 @@ impl<'a> Builder<'a> {
             }
             if !is_top && self.is_underfull(level) {
                 match self.absorb_left(tx, level)? {
-                    Left::TakenIn => {
+                    Left::Absorbed => {
                         level = 0;
                         continue;
                     }
                     Left::Stays(left) if self.is_lone(level) => {
-                        return Err(tx.why_not_taken_in([left, 0]));
+                        return Err(tx.why_not_absorbed([left, 0]));
                     }
                     Left::Stays(_) => {}
                 }

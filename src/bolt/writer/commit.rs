@@ -3,7 +3,7 @@
 use super::merge::merge;
 use super::sink::{Sink, Written};
 use super::transaction::{Transaction, extent};
-use super::truncation_probe::Witness;
+use super::truncation_probe::TruncationProbe;
 use super::verify::verify;
 use super::{CommitError, CommitOptions, Committed, Stats};
 use crate::bolt::allocator::Allocator;
@@ -51,7 +51,7 @@ pub fn commit<'a>(
     let (txid, slot) = job.next_transaction()?;
     let allocator = job.allocator();
     let live: Vec<_> = prior.iter().flat_map(|prior| prior.live()).collect();
-    let witness = Witness::of_base(base, |page| {
+    let probe = TruncationProbe::of_base(base, |page| {
         allocator.available().contains(page) || live.iter().any(|pages| pages.contains(page))
     });
     if let Some(changed) = job.lost_since(losses) {
@@ -62,8 +62,8 @@ pub fn commit<'a>(
     let prepared = prepared
         .map_err(CommitError::from)
         .and_then(|mut prepared| {
-            prepared.witnesses.extend(witness);
-            job.verify_not_cut(&prepared.witnesses, prepared.len)?;
+            prepared.probes.extend(probe);
+            job.verify_not_cut(&prepared.probes, prepared.len)?;
             options
                 .before_meta
                 .map_or(Ok(()), |call| call(&prepared.meta))?;
@@ -72,12 +72,12 @@ pub fn commit<'a>(
     let prepared = prepared.map_err(|e| {
         // If bytes were lost, report that as the cause of any other error.
         let lost = job.lost_since(losses);
-        let lost = lost.or_else(|| job.verify_not_cut(witness.as_slice(), 0).err());
-        job.cut_off(before);
+        let lost = lost.or_else(|| job.verify_not_cut(probe.as_slice(), 0).err());
+        job.remove_appended(before);
         lost.unwrap_or(e)
     })?;
     if let Some(changed) = job.lost_since(losses) {
-        job.cut_off(before);
+        job.remove_appended(before);
         return Err(changed);
     }
     // 5. Writing the meta page is the commit point.
@@ -114,7 +114,7 @@ struct Prepared {
     meta: Meta,
     stats: Stats,
     written: PageSet,
-    witnesses: Vec<Witness>,
+    probes: Vec<TruncationProbe>,
     pages_unlisted: u64,
     free: Option<PageSet>,
     /// Bytes that the file must have.
@@ -184,11 +184,11 @@ impl<'a> Job<'a, '_> {
         }
     }
 
-    /// Verifies that the file was not truncated since `witnesses` were read, and has `len` bytes.
-    fn verify_not_cut(&self, witnesses: &[Witness], len: u64) -> Result<(), CommitError> {
+    /// Verifies that the file was not truncated since `probes` were read, and has `len` bytes.
+    fn verify_not_cut(&self, probes: &[TruncationProbe], len: u64) -> Result<(), CommitError> {
         let mut cut = self.size()? < len;
-        for witness in witnesses {
-            cut |= !witness.is_there(self.disk)?;
+        for probe in probes {
+            cut |= !probe.is_intact(self.disk)?;
         }
         if !cut {
             return Ok(());
@@ -201,7 +201,7 @@ impl<'a> Job<'a, '_> {
 
     /// Removes the appended pages. Nothing refers to them, so a failure only costs space. A file
     /// that another program truncated keeps its length.
-    fn cut_off(&self, before: u64) {
+    fn remove_appended(&self, before: u64) {
         let is_ours = self.base.map().cut().is_none();
         if is_ours && self.disk.size().is_ok_and(|size| size > before) {
             let _ = self.disk.set_len(before);
@@ -231,7 +231,7 @@ impl<'a> Job<'a, '_> {
     }
 
     /// Returns the first page and page count of the base's freelist, if it is a valid freelist.
-    fn old_freelist(&self) -> Option<(u64, u64)> {
+    fn old_freelist_run(&self) -> Option<(u64, u64)> {
         let pgid = self.base.meta().freelist;
         let (header, run) = self.base.run(pgid).ok()?;
         let ids = freelist::ids(pgid, run).ok()?;
@@ -270,7 +270,7 @@ impl<'a> Job<'a, '_> {
             for page in [0, 1] {
                 available.remove(page);
             }
-            if let Some((first, pages)) = self.old_freelist() {
+            if let Some((first, pages)) = self.old_freelist_run() {
                 available.remove_run(first, pages);
             }
             for live in self.prior.iter().flat_map(|prior| prior.live()) {
@@ -323,7 +323,7 @@ impl<'a> Job<'a, '_> {
         let Written {
             pages: written,
             hwm,
-            witnesses,
+            probes,
         } = tx.sink.finish()?;
         stats.pages_written = written.len();
         stats.bytes_written = (written.len() + 1) * page_size as u64;
@@ -349,7 +349,7 @@ impl<'a> Job<'a, '_> {
             meta,
             stats,
             written,
-            witnesses,
+            probes,
             pages_unlisted,
             free: listed,
             len: need,
@@ -365,7 +365,7 @@ impl<'a> Job<'a, '_> {
             .write_all_at(&page, offset)
             .map_err(|e| Error::io(format!("write meta page {slot}"), e))?;
         sync(self.disk, "the meta page")?;
-        match self.verify_not_cut(&prepared.witnesses, prepared.len) {
+        match self.verify_not_cut(&prepared.probes, prepared.len) {
             Ok(()) => Ok(()),
             Err(CommitError::NotCommitted(why)) => Err(why),
             Err(_) => Err(Error::lost()),
@@ -434,7 +434,7 @@ impl<'a> Job<'a, '_> {
         // reference may lead to the freelist. These pages are not freed, which costs space.
         if !self.options.damaged || self.options.unshared {
             free.extend(tx.freed().iter());
-            if let Some((first, pages)) = self.old_freelist().filter(|_| !renew) {
+            if let Some((first, pages)) = self.old_freelist_run().filter(|_| !renew) {
                 free.insert_run(first, pages);
             }
         }
@@ -455,7 +455,7 @@ impl<'a> Job<'a, '_> {
     fn unlisted(&self, tx: &Transaction<'_>, free: &PageSet) -> u64 {
         let mut out_of_use = tx.left();
         out_of_use.extend(tx.freed().iter());
-        if let Some((first, pages)) = self.old_freelist()
+        if let Some((first, pages)) = self.old_freelist_run()
             && !self.renews_freelist()
         {
             out_of_use.insert_run(first, pages);

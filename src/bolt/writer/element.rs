@@ -22,7 +22,7 @@ impl<'a> From<Element<'a>> for Item<'a> {
 }
 
 impl Piece for Item<'_> {
-    const FEWEST: usize = 1;
+    const MIN_COUNT: usize = 1;
 
     fn size(&self) -> usize {
         HEADER + self.key.len() + self.value.len()
@@ -38,7 +38,7 @@ pub(super) struct Entry<'a> {
 }
 
 impl Piece for Entry<'_> {
-    const FEWEST: usize = 2;
+    const MIN_COUNT: usize = 2;
 
     fn size(&self) -> usize {
         HEADER + self.key.len()

@@ -15,7 +15,7 @@ const SHARED: usize = 8;
 /// One element of a page.
 pub(super) trait Piece {
     /// Minimum number of elements on a non-root page.
-    const FEWEST: usize;
+    const MIN_COUNT: usize;
 
     /// Returns the element's size on the page in bytes, including its header.
     fn size(&self) -> usize;
@@ -25,7 +25,7 @@ pub(super) trait Piece {
 pub(super) struct Level<T> {
     page_size: usize,
     /// How much of a page to fill, in bytes.
-    room: usize,
+    fill_bytes: usize,
     /// Elements that are longer than a page share leaves where that saves pages.
     is_dense: bool,
     head: Vec<T>,
@@ -37,15 +37,15 @@ pub(super) struct Level<T> {
 }
 
 impl<T: Piece> Level<T> {
-    /// Creates a level that fills `room` bytes (at least half) of each page.
-    pub fn new(page_size: usize, room: usize) -> Level<T> {
+    /// Creates a level that fills `fill_bytes` bytes (at least half) of each page.
+    pub fn new(page_size: usize, fill_bytes: usize) -> Level<T> {
         Level {
             page_size,
-            room,
+            fill_bytes,
             is_dense: false,
             head: Vec::new(),
             head_size: HEADER,
-            limit: room,
+            limit: fill_bytes,
             rest: Vec::new(),
             rest_size: HEADER,
         }
@@ -53,18 +53,18 @@ impl<T: Piece> Level<T> {
 
     /// Like [`new`](Self::new), but minimises the number of pages. One 5,000-byte value takes two
     /// pages of 4,096 bytes; three such values together take four.
-    pub fn dense(page_size: usize, room: usize) -> Level<T> {
+    pub fn dense(page_size: usize, fill_bytes: usize) -> Level<T> {
         Level {
             is_dense: true,
-            ..Level::new(page_size, room)
+            ..Level::new(page_size, fill_bytes)
         }
     }
 
     /// Creates an empty level with the same page size and fill.
-    pub fn alike<U: Piece>(&self) -> Level<U> {
+    pub fn empty_like<U: Piece>(&self) -> Level<U> {
         Level {
             is_dense: self.is_dense,
-            ..Level::new(self.page_size, self.room)
+            ..Level::new(self.page_size, self.fill_bytes)
         }
     }
 
@@ -98,13 +98,13 @@ impl<T: Piece> Level<T> {
 
     /// Returns true if the pending content is too small for a non-root page.
     pub fn is_underfull(&self) -> bool {
-        self.too_little(self.len(), self.size())
+        self.is_too_small(self.len(), self.size())
     }
 
     /// Applies bbolt's threshold of a quarter of a page. For large pages with tiny elements, a
     /// quarter of the maximum element count is enough.
-    fn too_little(&self, count: usize, size: usize) -> bool {
-        count < T::FEWEST || (size < self.page_size / 4 && count < MAX_COUNT / 4)
+    fn is_too_small(&self, count: usize, size: usize) -> bool {
+        count < T::MIN_COUNT || (size < self.page_size / 4 && count < MAX_COUNT / 4)
     }
 
     fn is_large(&self, size: usize) -> bool {
@@ -114,14 +114,14 @@ impl<T: Piece> Level<T> {
     /// Returns true if `head` has room for a piece of this size.
     fn has_room(&self, size: usize) -> bool {
         let count = self.head.len();
-        if count < T::FEWEST {
+        if count < T::MIN_COUNT {
             return true;
         }
-        if count >= MAX_COUNT || (T::FEWEST == 1 && self.is_large(self.head_size.max(size))) {
+        if count >= MAX_COUNT || (T::MIN_COUNT == 1 && self.is_large(self.head_size.max(size))) {
             return false;
         }
         self.head_size + size <= self.limit
-            || self.too_little(count, self.head_size)
+            || self.is_too_small(count, self.head_size)
             || (self.is_dense && size <= SHARED * self.page_size && self.is_wasteful())
     }
 
@@ -141,11 +141,11 @@ impl<T: Piece> Level<T> {
 
     /// Splits off the next page, if enough content remains after it.
     pub fn cut(&mut self) -> Option<Vec<T>> {
-        if self.rest.is_empty() || self.too_little(self.rest.len(), self.rest_size) {
+        if self.rest.is_empty() || self.is_too_small(self.rest.len(), self.rest_size) {
             return None;
         }
         let rest = std::mem::take(&mut self.rest);
-        let empty = self.alike();
+        let empty = self.empty_like();
         let head = std::mem::replace(self, empty).head;
         rest.into_iter().for_each(|piece| self.push(piece));
         Some(head)
@@ -153,7 +153,7 @@ impl<T: Piece> Level<T> {
 
     /// Removes and returns all pieces, in order.
     pub fn take(&mut self) -> Vec<T> {
-        let empty = self.alike();
+        let empty = self.empty_like();
         let Level { mut head, rest, .. } = std::mem::replace(self, empty);
         head.extend(rest);
         head
@@ -170,17 +170,18 @@ impl<T: Piece> Level<T> {
     /// Removes all pieces and returns them as one page, or as two that are balanced so that, if
     /// possible, neither is underfull.
     pub fn flush(&mut self) -> Vec<Vec<T>> {
-        let empty = self.alike();
+        let empty = self.empty_like();
         let mut all = std::mem::replace(self, empty);
         let mut moved = Vec::new();
-        while !all.rest.is_empty() && all.too_little(all.rest.len() + moved.len(), all.rest_size) {
-            let Some(last) = all.head.last().filter(|_| all.head.len() > T::FEWEST) else {
+        while !all.rest.is_empty() && all.is_too_small(all.rest.len() + moved.len(), all.rest_size)
+        {
+            let Some(last) = all.head.last().filter(|_| all.head.len() > T::MIN_COUNT) else {
                 break;
             };
             let size = last.size();
-            let needed = all.rest.len() + moved.len() < T::FEWEST;
+            let needed = all.rest.len() + moved.len() < T::MIN_COUNT;
             let fits = all.rest_size + size <= all.page_size
-                && !all.too_little(all.head.len() - 1, all.head_size - size);
+                && !all.is_too_small(all.head.len() - 1, all.head_size - size);
             if !needed && !fits {
                 break;
             }
@@ -191,7 +192,7 @@ impl<T: Piece> Level<T> {
         let rest: Vec<T> = moved.into_iter().rev().chain(all.rest).collect();
         if rest.is_empty() {
             vec![all.head]
-        } else if rest.len() < T::FEWEST {
+        } else if rest.len() < T::MIN_COUNT {
             all.head.extend(rest);
             vec![all.head]
         } else {
@@ -211,7 +212,7 @@ mod tests {
     struct Branch(usize, usize);
 
     impl Piece for Leaf {
-        const FEWEST: usize = 1;
+        const MIN_COUNT: usize = 1;
 
         fn size(&self) -> usize {
             self.1
@@ -219,7 +220,7 @@ mod tests {
     }
 
     impl Piece for Branch {
-        const FEWEST: usize = 2;
+        const MIN_COUNT: usize = 2;
 
         fn size(&self) -> usize {
             self.1
@@ -230,8 +231,8 @@ mod tests {
         HEADER + page.iter().map(Piece::size).sum::<usize>()
     }
 
-    fn too_little<T: Piece>(page: &[T], page_size: usize) -> bool {
-        Level::<T>::new(page_size, page_size).too_little(page.len(), size(page))
+    fn is_too_small<T: Piece>(page: &[T], page_size: usize) -> bool {
+        Level::<T>::new(page_size, page_size).is_too_small(page.len(), size(page))
     }
 
     /// Pushes all pieces and cuts as the builder does. Returns the pages, those of the flush last.
@@ -278,7 +279,7 @@ mod tests {
                 let (last, before) = page.split_last().expect("no page is empty");
                 let runs = |page: &[Leaf]| size(page).div_ceil(page_size);
                 let fits = runs(page) == 1 || before.is_empty();
-                let fits = fits || too_little(before, page_size) || runs(before) == runs(page);
+                let fits = fits || is_too_small(before, page_size) || runs(before) == runs(page);
                 assert!(fits, "{last:?} does not fit in {page:?}");
                 if page
                     .iter()
@@ -312,7 +313,7 @@ mod tests {
         more.push(Leaf(1, 17));
         let found = pages(512, &more);
         assert_eq!(found.len(), 2);
-        assert!(found.iter().all(|page| !too_little(page, 512)));
+        assert!(found.iter().all(|page| !is_too_small(page, 512)));
     }
 
     #[test]

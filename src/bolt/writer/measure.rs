@@ -15,7 +15,7 @@ struct Leaf {
 struct Branch(usize);
 
 impl Piece for Leaf {
-    const FEWEST: usize = 1;
+    const MIN_COUNT: usize = 1;
 
     fn size(&self) -> usize {
         HEADER + self.key + self.value
@@ -23,7 +23,7 @@ impl Piece for Leaf {
 }
 
 impl Piece for Branch {
-    const FEWEST: usize = 2;
+    const MIN_COUNT: usize = 2;
 
     fn size(&self) -> usize {
         HEADER + self.0
@@ -83,7 +83,7 @@ impl Measure {
         let (mut level, mut entries) = (level, vec![entry]);
         while !entries.is_empty() {
             if self.branches.len() == level {
-                self.branches.push(self.leaves.alike());
+                self.branches.push(self.leaves.empty_like());
             }
             let mut above = Vec::new();
             for entry in entries {

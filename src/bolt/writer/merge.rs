@@ -35,14 +35,14 @@ enum Step<'a> {
 }
 
 /// The edits of one bucket, with one edit of lookahead.
-struct Ahead<'a> {
+struct Lookahead<'a> {
     edits: Edits<'a>,
     next: Option<(Cow<'a, [u8]>, Edit<'a>)>,
 }
 
-impl<'a> Ahead<'a> {
-    fn new(edits: Edits<'a>) -> Result<Ahead<'a>> {
-        let mut ahead = Ahead { edits, next: None };
+impl<'a> Lookahead<'a> {
+    fn new(edits: Edits<'a>) -> Result<Lookahead<'a>> {
+        let mut ahead = Lookahead { edits, next: None };
         ahead.next = ahead.edits.next().transpose()?;
         Ok(ahead)
     }
@@ -80,7 +80,7 @@ struct Frame<'a> {
     sequence: u64,
     /// Its root page in the base; 0 for one that had none.
     old_root: u64,
-    edits: Ahead<'a>,
+    edits: Lookahead<'a>,
     path: Vec<Step<'a>>,
     builder: Builder<'a>,
     /// The page that was entered last, for messages.
@@ -105,7 +105,7 @@ enum Passed<'a> {
 
 /// Applies `edits` to the base and writes the new tree. Returns its root page.
 pub(super) fn merge<'a>(tx: &mut Transaction<'a>, edits: Edits<'a>) -> Result<u64> {
-    let edits = Ahead::new(edits)?;
+    let edits = Lookahead::new(edits)?;
     let base = tx.base();
     if edits.next.is_none() {
         return Ok(base.meta().root);
@@ -149,7 +149,7 @@ impl<'a> Frame<'a> {
         tx: &Transaction<'a>,
         element: Option<(Cow<'a, [u8]>, u32)>,
         sequence: u64,
-        edits: Ahead<'a>,
+        edits: Lookahead<'a>,
     ) -> Frame<'a> {
         Frame {
             element,
@@ -387,7 +387,7 @@ impl<'a> Frame<'a> {
         let at = at.transpose()?;
         let sequence = edit.sequence.or(at.map(|at| at.sequence)).unwrap_or(0);
         let flags = old.map_or(BUCKET_FLAG, |e| e.flags);
-        let edits = Ahead::new(edit.edits)?;
+        let edits = Lookahead::new(edit.edits)?;
         if let (Some(e), None) = (old, &edits.next) {
             // Its content stays as it is.
             tx.keep_root(&e);

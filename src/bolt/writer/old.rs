@@ -134,18 +134,18 @@ impl<'a> Transaction<'a> {
     }
 
     /// Returns true if this old page may be merged with an underfull neighbour.
-    pub fn may_take_in(&self, page: &Page<'a>) -> bool {
+    pub fn may_absorb(&self, page: &Page<'a>) -> bool {
         !is_large(page) && self.is_sound(page)
     }
 
-    /// As [`may_take_in`](Self::may_take_in) for a page that was kept with the first key `key`.
-    pub fn may_take_in_again(&self, page: &Page<'a>, key: &[u8]) -> bool {
+    /// As [`may_absorb`](Self::may_absorb) for a page that was kept with the first key `key`.
+    pub fn may_absorb_kept(&self, page: &Page<'a>, key: &[u8]) -> bool {
         let first = self.edge(*page, Edge::First, &mut { BUDGET }, 0);
-        self.may_take_in(page) && first.key() == Some(key)
+        self.may_absorb(page) && first.key() == Some(key)
     }
 
-    /// Returns the error that kept one of these pages from being taken in. 0 means no page.
-    pub fn why_not_taken_in(&self, pages: [u64; 2]) -> Error {
+    /// Returns the error that kept one of these pages from being absorbed. 0 means no page.
+    pub fn why_not_absorbed(&self, pages: [u64; 2]) -> Error {
         let pages = pages.into_iter().filter(|&pgid| pgid != 0);
         let why = |pgid| match self.base().page(pgid) {
             Err(e) => Some(e),

@@ -2,7 +2,7 @@
 
 use super::element::{Entry, Item, element_headers};
 use super::level::Piece;
-use super::truncation_probe::Witness;
+use super::truncation_probe::TruncationProbe;
 use crate::bolt::allocator::Allocator;
 use crate::bolt::error::{Damage, Error, Limit, Result};
 use crate::bolt::file::Disk;
@@ -27,7 +27,7 @@ pub(super) struct Sink<'d> {
     buffer: Vec<u8>,
     start: u64,
     /// One truncation probe for each chunk written.
-    witnesses: Vec<Witness>,
+    probes: Vec<TruncationProbe>,
 }
 
 /// The result of writing all pages.
@@ -35,7 +35,7 @@ pub(super) struct Written {
     pub pages: PageSet,
     /// The new high-water mark.
     pub hwm: u64,
-    pub witnesses: Vec<Witness>,
+    pub probes: Vec<TruncationProbe>,
 }
 
 impl<'d> Sink<'d> {
@@ -47,7 +47,7 @@ impl<'d> Sink<'d> {
             written: PageSet::new(),
             buffer: Vec::with_capacity(BUFFER),
             start: 0,
-            witnesses: Vec::new(),
+            probes: Vec::new(),
         }
     }
 
@@ -69,7 +69,7 @@ impl<'d> Sink<'d> {
         Ok(Written {
             pages: self.written,
             hwm: self.allocator.hwm(),
-            witnesses: self.witnesses,
+            probes: self.probes,
         })
     }
 
@@ -161,7 +161,8 @@ impl<'d> Sink<'d> {
             let first = self.start / self.page_size as u64;
             Error::io(format!("write the pages from {first} on"), e)
         })?;
-        self.witnesses.extend(Witness::last_of(bytes, self.start));
+        self.probes
+            .extend(TruncationProbe::last_of(bytes, self.start));
         self.start += bytes.len() as u64;
         Ok(())
     }

@@ -155,8 +155,8 @@ impl<'a> Transaction<'a> {
 
     /// Records that the new tree keeps the pages of this bucket.
     pub fn keep_root(&mut self, element: &Element<'a>) {
-        let on = self.base.pgid_at(element.offset);
-        if let Ok(BucketRef { root, .. }) = BucketRef::read(element, on)
+        let containing_page = self.base.pgid_at(element.offset);
+        if let Ok(BucketRef { root, .. }) = BucketRef::read(element, containing_page)
             && (2..self.base.meta().hwm).contains(&root)
         {
             self.shared |= !self.kept.insert(root);
@@ -164,7 +164,7 @@ impl<'a> Transaction<'a> {
     }
 
     /// Undoes [`keep`](Self::keep).
-    pub fn keep_no_more(&mut self, page: &Page<'a>) {
+    pub fn undo_keep(&mut self, page: &Page<'a>) {
         let pages = u64::from(page.overflow()) + 1;
         self.kept.remove_run(page.pgid(), pages);
     }
@@ -179,13 +179,15 @@ impl<'a> Transaction<'a> {
         loop {
             while let Some(element) = buckets.pop() {
                 self.stats.buckets_deleted += 1;
-                let on = self.base.pgid_at(element.offset);
-                let Ok(bucket) = BucketRef::read(&element, on) else {
+                let containing_page = self.base.pgid_at(element.offset);
+                let Ok(bucket) = BucketRef::read(&element, containing_page) else {
                     continue;
                 };
                 if !bucket.is_inline() {
                     pages.push(bucket.root);
-                } else if let Ok(page) = inline_page(on, element.value, element.value_offset) {
+                } else if let Ok(page) =
+                    inline_page(containing_page, element.value, element.value_offset)
+                {
                     let _ = self.drop_elements(&page, &mut buckets);
                 }
             }
@@ -208,7 +210,7 @@ impl<'a> Transaction<'a> {
                 let children = (0..page.count()).rev().filter_map(|i| page.child(i).ok());
                 let before = pages.len();
                 pages.extend(children.map(|child| child.pgid));
-                touch(self.base, &pages[before..]);
+                prefetch(self.base, &pages[before..]);
                 page.used().ok()
             };
             match used {
@@ -242,7 +244,7 @@ impl<'a> Transaction<'a> {
 }
 
 /// Prefetches the headers of these pages into the CPU cache, so that the cache misses overlap.
-fn touch(base: &Snapshot, pages: &[u64]) {
+fn prefetch(base: &Snapshot, pages: &[u64]) {
     let (map, size) = (base.map(), base.page_size() as u64);
     let heads = pages
         .iter()

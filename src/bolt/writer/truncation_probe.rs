@@ -12,25 +12,25 @@ use crate::bolt::snapshot::Snapshot;
 
 /// A non-zero byte at a known file offset.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::bolt) struct Witness {
+pub(in crate::bolt) struct TruncationProbe {
     offset: u64,
     byte: u8,
 }
 
-impl Witness {
+impl TruncationProbe {
     /// Returns the last non-zero byte of `bytes`, which start at file offset `offset`.
-    pub fn last_of(bytes: &[u8], offset: u64) -> Option<Witness> {
+    pub fn last_of(bytes: &[u8], offset: u64) -> Option<TruncationProbe> {
         // Scan by cache line: usually either many lines are all zeros, or none.
         const LINE: usize = 64;
         let is_zero = |line: &[u8]| line.iter().fold(0, |any, &byte| any | byte) == 0;
-        let behind: usize = bytes
+        let zeros: usize = bytes
             .rchunks(LINE)
             .take_while(|line| is_zero(line))
             .map(<[u8]>::len)
             .sum();
-        let rest = bytes.get(..bytes.len() - behind)?;
+        let rest = bytes.get(..bytes.len() - zeros)?;
         let at = rest.iter().rposition(|&byte| byte != 0)?;
-        Some(Witness {
+        Some(TruncationProbe {
             offset: offset + at as u64,
             byte: *rest.get(at)?,
         })
@@ -38,7 +38,10 @@ impl Witness {
 
     /// Returns the last non-zero byte of `base` on a page that is not written to. Returns `None` if
     /// a long stretch at the end has none, which no real database does.
-    pub fn of_base(base: &Snapshot, is_written_to: impl Fn(u64) -> bool) -> Option<Witness> {
+    pub fn of_base(
+        base: &Snapshot,
+        is_written_to: impl Fn(u64) -> bool,
+    ) -> Option<TruncationProbe> {
         const STRETCH: u64 = 16 << 20;
         let size = base.page_size() as u64;
         let pages = 2..base.meta().hwm.min(base.file_len() / size);
@@ -49,7 +52,7 @@ impl Witness {
                 .map()
                 .get(start as usize..(start + size) as usize)
                 .filter(|_| !is_written_to(pgid))?;
-            Witness::last_of(page, start)
+            TruncationProbe::last_of(page, start)
         })
     }
 
@@ -57,7 +60,7 @@ impl Witness {
     ///
     /// # Errors
     /// Any I/O error of `disk`.
-    pub fn is_there(&self, disk: &dyn Disk) -> Result<bool> {
+    pub fn is_intact(&self, disk: &dyn Disk) -> Result<bool> {
         let mut byte = [0];
         match disk.read_exact_at(&mut byte, self.offset) {
             Ok(()) => Ok(byte == [self.byte]),

@@ -10,7 +10,7 @@ use super::build::{Builder, Built};
 use super::element::Item;
 use super::sink::Sink;
 use super::transaction::{Transaction, misplaced};
-use super::truncation_probe::Witness;
+use super::truncation_probe::TruncationProbe;
 use crate::bolt::allocator::Allocator;
 use crate::bolt::create::empty_database;
 use crate::bolt::edit::{Edit, Edits, Source};
@@ -62,17 +62,17 @@ pub(in crate::bolt) fn write_from(
     first: u64,
     content: Edits<'_>,
     each: &mut dyn FnMut(),
-) -> Result<(Meta, Vec<Witness>)> {
+) -> Result<(Meta, Vec<TruncationProbe>)> {
     // The builder needs a base state to take pages from, so give it an empty one.
-    let nothing = Map::from(empty_database(shape.page_size));
-    let nothing = Snapshot::open(nothing, OpenOptions::default())?;
-    let page_size = nothing.page_size();
+    let empty_base = Map::from(empty_database(shape.page_size));
+    let empty_base = Snapshot::open(empty_base, OpenOptions::default())?;
+    let page_size = empty_base.page_size();
     let allocator = Allocator::new(PageSet::new(), first, PageSet::new());
     let sink = Sink::new(disk, page_size, allocator);
-    let mut tx = Transaction::new(&nothing, sink, HashSet::new(), true);
+    let mut tx = Transaction::new(&empty_base, sink, HashSet::new(), true);
 
-    let room = page_size * usize::from(shape.fill.clamp(50, 100)) / 100;
-    let root = build(&mut tx, room, content, each)?;
+    let fill_bytes = page_size * usize::from(shape.fill.clamp(50, 100)) / 100;
+    let root = build(&mut tx, fill_bytes, content, each)?;
     let mut free = PageSet::new();
     free.insert_run(2, first.saturating_sub(2));
     let freelist = tx.sink.freelist(&mut free)?;
@@ -82,9 +82,9 @@ pub(in crate::bolt) fn write_from(
         freelist,
         hwm: written.hwm,
         txid: shape.txid.max(1),
-        ..*nothing.meta()
+        ..*empty_base.meta()
     };
-    Ok((meta, written.witnesses))
+    Ok((meta, written.probes))
 }
 
 /// Writes both meta pages: `meta`, and one with the previous txid and the same tree.
@@ -115,7 +115,7 @@ struct Frame<'s, 't> {
 /// can be nested deeply enough to overflow the call stack.
 fn build<'s: 't, 't>(
     tx: &mut Transaction<'t>,
-    room: usize,
+    fill_bytes: usize,
     content: Edits<'s>,
     each: &mut dyn FnMut(),
 ) -> Result<u64> {
@@ -124,7 +124,7 @@ fn build<'s: 't, 't>(
         name,
         sequence,
         content,
-        builder: Builder::packed(page_size, room),
+        builder: Builder::packed(page_size, fill_bytes),
     };
     let mut above = Vec::new();
     let mut at = frame(Cow::Borrowed(&[][..]), 0, content);

@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use super::super::pageset::PageSet;
+use crate::bolt::pageset::PageSet;
 
 /// Words of one block, each of 64 pages.
 const WORDS: usize = 1024;
@@ -15,15 +15,15 @@ type Words = Box<[AtomicU64; WORDS]>;
 ///
 /// Relaxed read-modify-write operations suffice: the order in which threads see insertions does not
 /// matter, only that each page is new to exactly one thread.
-pub(super) struct Marks {
+pub(super) struct AtomicPageSet {
     blocks: Vec<OnceLock<Words>>,
 }
 
-impl Marks {
+impl AtomicPageSet {
     /// Creates an empty set for pages below `end`.
-    pub(super) fn new(end: u64) -> Marks {
+    pub(super) fn new(end: u64) -> AtomicPageSet {
         let blocks = end.div_ceil(BLOCK);
-        Marks {
+        AtomicPageSet {
             blocks: (0..blocks).map(|_| OnceLock::new()).collect(),
         }
     }

@@ -5,9 +5,9 @@ use crate::bolt::pageset::PageSet;
 
 /// A set of elements, identified by the file offsets of their headers.
 #[derive(Default)]
-pub(super) struct Places(PageSet);
+pub(super) struct ElementSet(PageSet);
 
-impl Places {
+impl ElementSet {
     /// Maps an offset to a bit number, which is unique because headers do not overlap.
     fn number(offset: u64) -> u64 {
         offset / HEADER as u64
@@ -15,7 +15,7 @@ impl Places {
 
     /// Adds the element whose header lies at `offset` of the file, in bytes.
     pub fn insert(&mut self, offset: u64) {
-        self.0.insert(Places::number(offset));
+        self.0.insert(ElementSet::number(offset));
     }
 
     /// Returns true if the element is a member.
@@ -25,6 +25,6 @@ impl Places {
 
     /// Returns true if the element whose header lies at `offset` is a member.
     pub fn has_offset(&self, offset: u64) -> bool {
-        self.0.contains(Places::number(offset))
+        self.0.contains(ElementSet::number(offset))
     }
 }
