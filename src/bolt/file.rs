@@ -5,6 +5,7 @@
 
 use super::layer::Layer;
 use super::map::Map;
+use rustix::fs::OFlags;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::ops::Range;
@@ -67,7 +68,7 @@ impl DbFile {
         let file = OpenOptions::new()
             .read(true)
             .write(write)
-            .custom_flags(libc::O_NONBLOCK | libc::O_CLOEXEC)
+            .custom_flags((OFlags::NONBLOCK | OFlags::CLOEXEC).bits().cast_signed())
             .open(path)?;
         Ok(DbFile {
             file: Arc::new(file),
@@ -213,11 +214,10 @@ impl Disk for DbFile {
     #[cfg(mounts)]
     fn make_room(&self, from: u64, to: u64) -> io::Result<()> {
         use rustix::fs::{FallocateFlags, fallocate};
-        let keep = FallocateFlags::KEEP_SIZE;
-        match fallocate(&*self.file, keep, from, to.saturating_sub(from)) {
-            Err(e) if [rustix::io::Errno::NOSPC, rustix::io::Errno::DQUOT].contains(&e) => {
-                Err(e.into())
-            }
+        use rustix::io::Errno;
+        let len = to.saturating_sub(from);
+        match fallocate(&*self.file, FallocateFlags::KEEP_SIZE, from, len) {
+            Err(e @ (Errno::NOSPC | Errno::DQUOT)) => Err(e.into()),
             // Not every file system supports preallocation.
             _ => Ok(()),
         }
@@ -229,7 +229,7 @@ impl Disk for DbFile {
     }
 
     fn map(&self) -> io::Result<Map> {
-        // One descriptor for both.
+        // The map shares this descriptor instead of duplicating it.
         let file = Arc::clone(&self.file);
         match &self.layer {
             None => Map::shared(file),

@@ -17,13 +17,16 @@
 //!   are then the real content, and no loss is recorded.
 //! - Lost bytes stay lost ([`Map::has_lost`]), even if the file grows again.
 
+use std::ffi::{c_int, c_void};
 use std::fs::File;
 use std::io;
 use std::ops::{Deref, Range};
-use std::os::fd::AsRawFd;
+use std::os::fd::BorrowedFd;
 use std::ptr;
 use std::sync::atomic::{Ordering, fence};
 use std::sync::{Arc, Once, OnceLock};
+
+use rustix::mm::{MapFlags, ProtFlags};
 
 use self::watch::{FREE, NO_FILE, PAGE_SIZE, Watch, page_size, watches};
 
@@ -98,17 +101,14 @@ impl Map {
             let bytes = memmap2::Mmap::map(over)?;
             if !below.is_empty() {
                 let start = bytes.as_ptr().add(below.start as usize);
-                let mapped = libc::mmap(
+                rustix::mm::mmap(
                     start.cast_mut().cast(),
                     (below.end - below.start) as usize,
-                    libc::PROT_READ,
-                    libc::MAP_SHARED | libc::MAP_FIXED,
-                    file.as_raw_fd(),
-                    below.start as libc::off_t,
-                );
-                if mapped == libc::MAP_FAILED {
-                    return Err(io::Error::last_os_error());
-                }
+                    ProtFlags::READ,
+                    MapFlags::SHARED | MapFlags::FIXED,
+                    &*file,
+                    below.start,
+                )?;
             }
             bytes
         };
@@ -117,7 +117,7 @@ impl Map {
 
     /// Creates a map that requires `file` to have at least `needed` bytes.
     fn new(bytes: memmap2::Mmap, file: Arc<File>, needed: usize) -> Map {
-        note_page_size();
+        store_page_size();
         let watch = Watch::start(&bytes, &file, needed);
         let file = Some(file);
         Map(Bytes::Mapped(Arc::new(Mapped { watch, bytes, file })))
@@ -247,7 +247,7 @@ static PREVIOUS_ACTION: OnceLock<libc::sigaction> = OnceLock::new();
 /// the file is truncated or its disk fails during a read, as with any mapped file.
 pub fn survive_lost_bytes() {
     static ONCE: Once = Once::new();
-    note_page_size();
+    store_page_size();
     // SAFETY: both structures are valid for the calls. The handler is async-signal-safe: it does
     // not allocate or take locks.
     #[allow(unsafe_code)]
@@ -265,13 +265,16 @@ pub fn survive_lost_bytes() {
 
 /// Returns the OS page size in bytes, to which mappings are aligned.
 pub(super) fn os_page_size() -> usize {
-    note_page_size();
+    store_page_size();
     page_size()
 }
 
 /// Stores the OS page size. Must run before the handler is installed or a loss is recorded.
+///
+/// `rustix::param::page_size` is no substitute: before Linux 6.4 it reads `/proc`, and panics where
+/// that is not mounted, as in a chroot.
 #[allow(unsafe_code)]
-fn note_page_size() {
+fn store_page_size() {
     // SAFETY: sysconf(3) takes and returns plain integers.
     let size = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
     if let Ok(size @ 1..) = usize::try_from(size) {
@@ -284,11 +287,7 @@ fn note_page_size() {
 /// # Safety
 /// To be called by the kernel.
 #[allow(unsafe_code)]
-unsafe extern "C" fn on_sigbus(
-    signal: libc::c_int,
-    info: *mut libc::siginfo_t,
-    context: *mut libc::c_void,
-) {
+unsafe extern "C" fn on_sigbus(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_void) {
     // SAFETY: the kernel passes valid pointers to a handler with SA_SIGINFO. errno is thread-local,
     // and is restored because the interrupted code may be about to read it.
     unsafe {
@@ -309,6 +308,9 @@ unsafe extern "C" fn on_sigbus(
 /// Records the loss of the page at `address`, and of everything after it if the file was truncated,
 /// then maps zeros there. Returns `false` on failure.
 ///
+/// Async-signal-safe: uses only atomics, and rustix calls that wrap one system call and neither
+/// allocate nor lock.
+///
 /// # Safety
 /// To be called by the handler, for a map that has this address.
 #[allow(unsafe_code)]
@@ -319,59 +321,52 @@ unsafe fn replace_with_zeros(watch: &Watch, address: usize) -> bool {
     let Some(offset) = page.checked_sub(start) else {
         return false;
     };
-    // SAFETY: fstat(2) fills the structure or fails. The remapped range lies inside a live map,
-    // since the interrupted code was reading from it. The protection is unchanged, so other readers
-    // can continue.
-    unsafe {
-        let mut stat: libc::stat = std::mem::zeroed();
-        let file = watch.file.load(Ordering::SeqCst);
-        let known = libc::fstat(file, &raw mut stat) == 0;
-        let size = usize::try_from(stat.st_size).unwrap_or(0);
-        let is_inside = known && (offset < size || !watch.is_cut(size));
-        let is_hole = || is_hole(file, offset..watch.needed().min(offset + page_size()));
-        // Record the loss before mapping the zeros.
-        let len = if is_inside && (is_hole() || watch.record_unreadable(offset)) {
-            page_size()
-        } else {
-            watch.cut_to(if known { size.min(offset) } else { offset });
-            end - page
-        };
-        let zeros = libc::mmap(
-            page as *mut libc::c_void,
-            len,
-            libc::PROT_READ,
-            libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED,
-            -1,
-            0,
-        );
-        zeros != libc::MAP_FAILED
-    }
+    let fd = watch.file.load(Ordering::SeqCst);
+    // SAFETY: the interrupted code is reading from the map, so the map is alive and keeps its file
+    // open. `Map::close_file` needs the only reference to the map, and stores `NO_FILE` first.
+    let file = (fd != NO_FILE).then(|| unsafe { BorrowedFd::borrow_raw(fd) });
+    let file_len = file
+        .and_then(|file| rustix::fs::fstat(file).ok())
+        .map(|stat| usize::try_from(stat.st_size).unwrap_or(0));
+    let is_inside = file_len.is_some_and(|len| offset < len || !watch.is_cut(len));
+    let in_file = offset..watch.needed().min(offset + page_size());
+
+    // Record the loss before mapping the zeros. A hole is no loss.
+    let is_single_page = is_inside
+        && (file.is_some_and(|file| is_hole(file, in_file)) || watch.record_unreadable(offset));
+    let len = if is_single_page {
+        page_size()
+    } else {
+        watch.cut_to(file_len.map_or(offset, |len| len.min(offset)));
+        end - page
+    };
+    // SAFETY: the range lies inside a live map, since the interrupted code was reading from it. The
+    // protection is unchanged, so other readers can continue.
+    let zeros = unsafe {
+        let flags = MapFlags::PRIVATE | MapFlags::FIXED;
+        rustix::mm::mmap_anonymous(page as *mut c_void, len, ProtFlags::READ, flags)
+    };
+    zeros.is_ok()
 }
 
-/// Returns true if `file` is on a tmpfs and has only zeros in `range`, as a hole has. Makes only
-/// calls that a signal handler may make, and needs little stack.
+/// Returns true if `file` is on a tmpfs and has only zeros in `range`, as a hole has. Is
+/// async-signal-safe, and needs little stack.
 #[cfg(target_os = "linux")]
-#[allow(unsafe_code)]
-fn is_hole(file: libc::c_int, range: Range<usize>) -> bool {
-    const TMPFS_MAGIC: u64 = 0x0102_1994;
+fn is_hole(file: BorrowedFd<'_>, range: Range<usize>) -> bool {
+    const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
     const CHUNK: usize = 512;
-    // SAFETY: fstatfs(2) fills the structure or fails.
-    let is_tmpfs = unsafe {
-        let mut system: libc::statfs = std::mem::zeroed();
-        libc::fstatfs(file, &raw mut system) == 0 && system.f_type as u64 == TMPFS_MAGIC
-    };
+    let is_tmpfs = rustix::fs::fstatfs(file).is_ok_and(|system| system.f_type == TMPFS_MAGIC);
     let has_zeros = |at: usize| {
-        let (mut bytes, len) = ([0u8; CHUNK], CHUNK.min(range.end - at));
-        // SAFETY: the buffer has at least `len` bytes.
-        let read = unsafe { libc::pread(file, bytes.as_mut_ptr().cast(), len, at as libc::off_t) };
-        usize::try_from(read) == Ok(len) && bytes == [0; CHUNK]
+        let mut bytes = [0u8; CHUNK];
+        let len = CHUNK.min(range.end - at);
+        rustix::io::pread(file, &mut bytes[..len], at as u64) == Ok(len) && bytes == [0; CHUNK]
     };
     is_tmpfs && !range.is_empty() && range.clone().step_by(CHUNK).all(has_zeros)
 }
 
 /// Only the tmpfs of Linux raises SIGBUS for a hole.
 #[cfg(not(target_os = "linux"))]
-fn is_hole(_file: libc::c_int, _range: Range<usize>) -> bool {
+fn is_hole(_file: BorrowedFd<'_>, _range: Range<usize>) -> bool {
     false
 }
 
@@ -380,11 +375,7 @@ fn is_hole(_file: libc::c_int, _range: Range<usize>) -> bool {
 /// # Safety
 /// To be called by the handler, with its own arguments.
 #[allow(unsafe_code)]
-unsafe fn forward_signal(
-    signal: libc::c_int,
-    info: *mut libc::siginfo_t,
-    context: *mut libc::c_void,
-) {
+unsafe fn forward_signal(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_void) {
     // SAFETY: a handler installed with SA_SIGINFO takes these arguments; one without takes only the
     // first. If there was no handler, the default action is restored, and the repeated fault kills
     // the process.
@@ -396,7 +387,7 @@ unsafe fn forward_signal(
                     && before.sa_sigaction != libc::SIG_IGN
                     && before.sa_flags & libc::SA_SIGINFO != 0 =>
             {
-                type Handler = extern "C" fn(libc::c_int, *mut libc::siginfo_t, *mut libc::c_void);
+                type Handler = extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void);
                 let handler: Handler = std::mem::transmute(before.sa_sigaction);
                 handler(signal, info, context);
             }
