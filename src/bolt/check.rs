@@ -7,6 +7,12 @@
 //! The B+tree is first walked in parallel. As soon as a thread finds a problem, the walk restarts
 //! on a single thread. That walk tracks its path, so the report is deterministic and names the
 //! bucket of each finding.
+//!
+//! Invariant: [`Report::free`] is set only if the walk has reached every page that the state uses.
+//! Any finding that could hide a page in use withholds it ([`Kind::hides_pages`]). The set is the
+//! complement of the reached pages, and takes no ID from the stored freelist, so a wrong freelist
+//! cannot make a writer overwrite data. Threads claim pages in one atomic set: a page with two
+//! references is noticed even if two threads follow them.
 
 mod account;
 mod atomic_set;
@@ -168,7 +174,7 @@ fn check_once(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Pr
     preflight::metas(snapshot, &mut findings);
     preflight::extent(snapshot, options.trailing, &mut findings);
     let list = StoredFreelist::read(snapshot, &mut findings);
-    let before = findings.clone();
+    let preflight_findings = findings.clone();
 
     let mut context = WalkContext::new(snapshot, &list);
     let threads = match options.threads {
@@ -187,7 +193,7 @@ fn check_once(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Pr
     let mut dangling = PageSet::new();
     let mut counts = counts.unwrap_or_else(|| {
         let mut walker = Walker::new(&context);
-        walker.findings = before;
+        walker.findings = preflight_findings;
         let counts = walk_serially(&mut walker, progress);
         findings = std::mem::take(&mut walker.findings);
         dangling = std::mem::take(&mut walker.dangling);
@@ -197,9 +203,9 @@ fn check_once(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Pr
 
     let reachable = context.claimed.to_set();
     let free = free_pages(&context, &reachable, &list, &mut findings, &mut counts);
-    let own = list.run.clone();
-    let own = own.filter(|&pgid| !reachable.contains(pgid)).collect();
-    let free = FreePages::proven(*snapshot.meta(), free, own);
+    let is_unreached = |pgid: &u64| !reachable.contains(*pgid);
+    let freelist_pages = list.run.clone().filter(is_unreached).collect();
+    let free = FreePages::proven(*snapshot.meta(), free, freelist_pages);
     let free = free.with_plain_leaves(context.plain_leaves.to_set());
     let mut report = Report {
         free: (!findings.hides_pages()).then_some(free),
@@ -280,7 +286,7 @@ fn walk_in_parallel<'a>(
             }
         }
     };
-    let mut walkers = std::thread::scope(|scope| {
+    let walkers = std::thread::scope(|scope| {
         let others: Vec<_> = (1..threads)
             .map(|_| {
                 scope.spawn(|| {
@@ -297,7 +303,7 @@ fn walk_in_parallel<'a>(
     });
     let mut counts = Counts::default();
     let mut levels = HashMap::new();
-    for walker in walkers.drain(..) {
+    for walker in walkers {
         let walker = walker?; // a thread that panicked proved nothing
         if !walker.findings.is_empty() {
             return None;
@@ -336,18 +342,18 @@ fn name_first_users(
     findings: &mut Findings,
     progress: &mut dyn FnMut(Progress),
 ) {
-    let twice = |f: &&mut Finding| f.kind == Kind::Shared;
+    let is_shared = |f: &&mut Finding| f.kind == Kind::Shared;
     let wanted: HashMap<u64, Option<Place>> = findings
         .kept_mut()
         .iter_mut()
-        .filter(twice)
+        .filter(is_shared)
         .filter_map(|f| Some((f.pgid?, None)))
         .collect();
     if wanted.is_empty() {
         return;
     }
     let users = first_users(snapshot, list, wanted, progress);
-    for finding in findings.kept_mut().iter_mut().filter(twice) {
+    for finding in findings.kept_mut().iter_mut().filter(is_shared) {
         let user = finding.pgid.and_then(|pgid| users.get(&pgid));
         if let Some(Some(user)) = user {
             let text = if *user == finding.place {

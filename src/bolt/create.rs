@@ -26,12 +26,11 @@ pub fn empty_database(page_size: u32) -> Vec<u8> {
         txid,
     };
     let page = |id, flags| {
-        let (count, overflow) = (0, 0);
         let header = Header {
             id,
             flags,
-            count,
-            overflow,
+            count: 0,
+            overflow: 0,
         };
         let mut page = header.to_bytes().to_vec();
         page.resize(page_size.max(HEADER as u32) as usize, 0);
@@ -59,11 +58,17 @@ pub(super) fn create_file(path: &Path) -> io::Result<DbFile> {
     let written = file
         .write_all(&empty_database(page_size))
         .and_then(|()| file.sync_all())
-        .and_then(|()| File::open(Path::new(".").join(path).with_file_name("."))?.sync_all());
+        .and_then(|()| sync_parent(path));
     if let Err(e) = written {
         // The error of the write is the one to report.
         let _ = fs::remove_file(path);
         return Err(e);
     }
     Ok(DbFile::from_file(file, path))
+}
+
+/// Makes the directory entry of `path` durable.
+fn sync_parent(path: &Path) -> io::Result<()> {
+    let parent = Path::new(".").join(path).with_file_name(".");
+    File::open(parent)?.sync_all()
 }

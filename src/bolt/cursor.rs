@@ -17,8 +17,14 @@ use super::error::{Damage, Error, Result};
 use super::page::{Element, Page};
 use super::snapshot::{Bucket, MAX_LEVELS};
 
-/// The key range that the parent branch pages assign to a page: inclusive start, exclusive end.
-type Bounds<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
+/// The key range that the parent branch pages assign to a page. `None` is unbounded.
+#[derive(Clone, Copy, Default)]
+struct Bounds<'a> {
+    /// Inclusive.
+    low: Option<&'a [u8]>,
+    /// Exclusive.
+    high: Option<&'a [u8]>,
+}
 
 /// An iterator over the elements of a bucket, including sub-buckets.
 pub struct Cursor<'a> {
@@ -71,7 +77,7 @@ impl<'a> Cursor<'a> {
             failed: None,
         };
         match bucket.root_page() {
-            Ok(page) => cursor.push(page, (None, None)),
+            Ok(page) => cursor.push(page, Bounds::default()),
             Err(e) => cursor.failed = Some(e),
         }
         cursor
@@ -80,7 +86,9 @@ impl<'a> Cursor<'a> {
     /// Creates a cursor positioned before the first element whose key is not less than `key`.
     pub fn seek(bucket: Bucket<'a>, key: &[u8]) -> Cursor<'a> {
         let mut cursor = Cursor::first(bucket);
-        cursor.failed = cursor.failed.take().or_else(|| cursor.descend(key).err());
+        if cursor.failed.is_none() {
+            cursor.failed = cursor.descend(key).err();
+        }
         cursor
     }
 
@@ -132,7 +140,7 @@ impl<'a> Cursor<'a> {
         }
         self.budget -= 1;
         let page = self.bucket.snapshot().page(pgid)?;
-        let (low, high) = self.bounds.last().copied().unwrap_or_default();
+        let Bounds { low, high } = self.bounds.last().copied().unwrap_or_default();
         // A lookup for a key below all branch keys descends into the first child.
         let from = (index > 0).then_some(child.key);
         let to = if index + 1 < parent.count() {
@@ -141,12 +149,18 @@ impl<'a> Cursor<'a> {
             None
         };
         let high = [high, to].into_iter().flatten().min();
-        self.push(page, (low.max(from), high));
+        self.push(
+            page,
+            Bounds {
+                low: low.max(from),
+                high,
+            },
+        );
         Ok(())
     }
 
     fn push(&mut self, page: Page<'a>, bounds: Bounds<'a>) {
-        let (low, high) = bounds;
+        let Bounds { low, high } = bounds;
         let is_outside = || match (page.key(0), page.key(page.count() - 1)) {
             (Ok(first), Ok(last)) => {
                 low.is_some_and(|low| first < low) || high.is_some_and(|high| last >= high)

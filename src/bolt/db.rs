@@ -6,7 +6,7 @@ use super::edit::{BucketEdit, Changes, Edit, Edits, Source};
 use super::error::{EditError, Error, Result};
 use super::file::{DbFile, Disk};
 use super::free::FreePages;
-use super::limits;
+use super::limits::{self, LongKey};
 use super::map::Map;
 use super::snapshot::{Bucket, OpenOptions, Snapshot};
 use super::writer::{CommitError, CommitOptions, Committed, commit};
@@ -24,6 +24,12 @@ pub struct Db {
     proof: Option<Proof>,
     /// True if the outcome of the last commit is unknown. No further transaction may follow.
     must_reopen: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Access {
+    ReadOnly,
+    ReadWrite,
 }
 
 /// The source of the proof of which pages are free in the current state.
@@ -55,7 +61,7 @@ impl Db {
     /// [`Error::Io`] if the file cannot be opened, with [`io::ErrorKind::WouldBlock`] if another
     /// program holds the lock; [`Error::Open`] if the file is not a usable bbolt database.
     pub fn open(path: impl AsRef<Path>) -> Result<Db> {
-        Db::open_as(path.as_ref(), true)
+        Db::open_as(path.as_ref(), Access::ReadWrite)
     }
 
     /// Opens a database read-only, with a shared lock.
@@ -63,12 +69,12 @@ impl Db {
     /// # Errors
     /// As [`open`](Self::open).
     pub fn open_read_only(path: impl AsRef<Path>) -> Result<Db> {
-        Db::open_as(path.as_ref(), false)
+        Db::open_as(path.as_ref(), Access::ReadOnly)
     }
 
-    fn open_as(path: &Path, write: bool) -> Result<Db> {
+    fn open_as(path: &Path, access: Access) -> Result<Db> {
         let cannot = |e| Error::io(format!("open {}", path.display()), e);
-        let file = DbFile::open(path, write).map_err(cannot)?;
+        let file = DbFile::open(path, access == Access::ReadWrite).map_err(cannot)?;
         if !file.try_lock().map_err(cannot)? {
             return Err(cannot(io::ErrorKind::WouldBlock.into()));
         }
@@ -177,6 +183,7 @@ impl Db {
 
     /// Switches to the newly committed state.
     fn switch_to(&mut self, done: Committed) -> Result<()> {
+        // If a step fails, the snapshot is outdated and no transaction may build on it.
         self.must_reopen = true;
         let map = self.file.map();
         let map = map.map_err(|e| Error::io("map the file", e))?;
@@ -283,7 +290,7 @@ impl<'a> BucketMut<'_, 'a> {
         if self.is_root {
             return Err(Error::edit(key, EditError::KeyInRoot));
         }
-        limits::verify(key, value.len(), true).map_err(|why| Error::edit(key, why))?;
+        limits::verify(key, value.len(), LongKey::Refuse).map_err(|why| Error::edit(key, why))?;
         if let Lookup::Bucket = self.look_up(key)? {
             return Err(Error::edit(key, EditError::IsBucket));
         }

@@ -54,7 +54,8 @@ impl Disk for Layered {
     }
 
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
-        let (below, end) = (&self.layer.below, offset.saturating_add(buf.len() as u64));
+        let below = &self.layer.below;
+        let end = offset.saturating_add(buf.len() as u64);
         if offset < below.end && end > below.start {
             return Err(io::Error::other("it would hide a page that is in use"));
         }
@@ -62,10 +63,10 @@ impl Disk for Layered {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        match len < self.layer.below.end {
-            true => Err(io::Error::other("it would cut off pages that are in use")),
-            false => self.layer.file.set_len(len),
+        if len < self.layer.below.end {
+            return Err(io::Error::other("it would cut off pages that are in use"));
         }
+        self.layer.file.set_len(len)
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -80,7 +81,8 @@ impl Disk for Layered {
 
 /// Starts a layer in `file`, which is empty, over the state `base` of the database `source`.
 fn start(file: File, source: &DbFile, base: &Snapshot) -> io::Result<Layer> {
-    let (len, unit) = (source.size()?, os_page_size() as u64);
+    let len = source.size()?;
+    let unit = os_page_size() as u64;
     let in_use = base.meta().bytes_in_use().unwrap_or(len).min(len);
     let below = match source.layer() {
         Some((_, below)) => below,

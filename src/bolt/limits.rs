@@ -17,15 +17,25 @@ pub const MAX_VALUE: u64 = (MAX_ELEMENT - HEADER - MAX_KEY) as u64;
 /// Smallest file that bbolt opens, in bytes: it reads that many to find the meta pages.
 pub const MIN_FILE: u64 = 4096;
 
-/// Verifies that bbolt can read back an element with this key and a value of `value` bytes. An
-/// overlong key is accepted if it already exists.
-pub(super) fn verify(key: &[u8], value: usize, is_new: bool) -> Result<(), EditError> {
+/// The treatment of a key that is longer than [`MAX_KEY`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LongKey {
+    /// For a new plain key, which bbolt would refuse too.
+    Refuse,
+    /// For a key that exists already, and for the name of a bucket.
+    Accept,
+}
+
+/// Verifies that bbolt can read back an element with this key and a value of `value` bytes.
+pub(super) fn verify(key: &[u8], value: usize, long_key: LongKey) -> Result<(), EditError> {
     if key.is_empty() {
         return Err(EditError::EmptyKey);
     }
-    if is_new && key.len() > MAX_KEY {
-        let (len, most) = (key.len(), MAX_KEY);
-        return Err(EditError::KeyTooLong { len, most });
+    if long_key == LongKey::Refuse && key.len() > MAX_KEY {
+        return Err(EditError::KeyTooLong {
+            len: key.len(),
+            most: MAX_KEY,
+        });
     }
     let size = HEADER.checked_add(key.len());
     match size.and_then(|size| size.checked_add(value)) {

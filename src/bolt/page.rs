@@ -12,6 +12,8 @@
 //!
 //! A *run* is a logical page: the page with the header, followed by its overflow pages.
 
+use std::ops::Range;
+
 use super::error::{Damage, Error, Result};
 
 /// Bytes of a page header, and of one element header.
@@ -225,39 +227,36 @@ impl<'a> Page<'a> {
         let Some(h) = self.bytes.get(next..).and_then(|b| b.first_chunk()) else {
             return false;
         };
-        let within = |(start, len): (u64, u64)| start + len <= self.bytes.len() as u64;
-        let Some((start, len)) = self
-            .data_range(next, h)
-            .filter(|&data_range| within(data_range))
-        else {
+        let is_within = |data: &Range<u64>| data.end <= self.bytes.len() as u64;
+        let Some(extra) = self.data_range(next, h).filter(is_within) else {
             return false;
         };
         let Some(last) = self.count.checked_sub(1) else {
-            let before = start - next as u64;
-            return before > 0 && before.is_multiple_of(HEADER as u64) && len > 0;
+            // The data of a first element follows a whole number of headers.
+            let headers = extra.start - next as u64;
+            return headers > 0 && headers.is_multiple_of(HEADER as u64) && !extra.is_empty();
         };
-        let data_range = |index| {
-            self.element(index)
-                .ok()
-                .and_then(|(at, h)| self.data_range(at, h))
+        let data_of = |index| {
+            let (at, h) = self.element(index).ok()?;
+            self.data_range(at, h)
         };
-        let is_after_next_header = |(at, _): (u64, u64)| at >= (next + HEADER) as u64;
-        data_range(0).is_some_and(is_after_next_header)
-            && data_range(last).is_some_and(|(at, len)| at + len == start)
+        // The counted data leaves space for the extra header, and ends where the extra data starts.
+        data_of(0).is_some_and(|first| first.start >= (next + HEADER) as u64)
+            && data_of(last).is_some_and(|last| last.end == extra.start)
     }
 
-    /// Returns the start in `bytes` and the length of the data of the element header `h` at `at`,
-    /// or `None` if no writer could have produced that header.
-    fn data_range(&self, at: usize, h: &[u8; HEADER]) -> Option<(u64, u64)> {
-        let [flags, pos, ksize, vsize] = match (self.leaf, words(h)) {
-            (true, words) => words,
-            (false, [pos, ksize, ..]) => [0, pos, ksize, 0],
+    /// Returns the range in `bytes` of the data of the element header `h` at `at`, or `None` if no
+    /// writer could have produced that header.
+    fn data_range(&self, at: usize, h: &[u8; HEADER]) -> Option<Range<u64>> {
+        let [flags, pos, ksize, vsize] = if self.leaf {
+            words(h)
+        } else {
+            let [pos, ksize, ..] = words(h);
+            [0, pos, ksize, 0]
         };
         let is_known = flags & !BUCKET_FLAG == 0 && ksize > 0;
-        is_known.then_some((
-            at as u64 + u64::from(pos),
-            u64::from(ksize) + u64::from(vsize),
-        ))
+        let start = at as u64 + u64::from(pos);
+        is_known.then_some(start..start + u64::from(ksize) + u64::from(vsize))
     }
 
     /// Returns `[start, start + len)` if it lies in the data area of the run.

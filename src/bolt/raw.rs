@@ -39,6 +39,14 @@ pub struct Part<'a> {
     pub to: Option<&'a [u8]>,
 }
 
+/// A page that a walk has yet to read, with its key range as in [`Part`].
+struct Visit<'a> {
+    pgid: u64,
+    from: Option<&'a [u8]>,
+    to: Option<&'a [u8]>,
+    depth: usize,
+}
+
 impl<'a> RawFile<'a> {
     /// Finds the page size of `map`, from its meta pages or else from its page headers.
     pub fn new(map: &'a Map) -> RawFile<'a> {
@@ -106,16 +114,32 @@ impl<'a> RawFile<'a> {
     /// Like [`walk_bucket`](Self::walk_bucket), for the B+tree with the root page `root`.
     pub fn walk(&self, root: u64, visit: &mut dyn FnMut(Part<'a>) -> bool) {
         let mut seen = HashSet::new();
-        let mut stack = vec![(root, None, None, 0)];
-        while let Some((pgid, from, to, depth)) = stack.pop() {
+        let mut stack = vec![Visit {
+            pgid: root,
+            from: None,
+            to: None,
+            depth: 0,
+        }];
+        while let Some(Visit {
+            pgid,
+            from,
+            to,
+            depth,
+        }) = stack.pop()
+        {
             let is_new = depth < MAX_DEPTH && seen.insert(pgid);
-            let page = is_new.then(|| self.page(pgid)).flatten();
+            let page = if is_new { self.page(pgid) } else { None };
             let page = page.filter(|page| fits(page, from, to));
             let children = page.filter(|page| !page.is_leaf()).and_then(children);
             if let Some(children) = children {
                 let mut next = to;
                 for (key, child) in children.into_iter().rev() {
-                    stack.push((child, Some(key), next, depth + 1));
+                    stack.push(Visit {
+                        pgid: child,
+                        from: Some(key),
+                        to: next,
+                        depth: depth + 1,
+                    });
                     next = Some(key);
                 }
                 continue;

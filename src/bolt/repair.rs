@@ -50,7 +50,9 @@ impl Plan {
             match finding.kind {
                 Kind::Leak => plan.freelist = true,
                 Kind::Meta => plan.meta = true,
-                Kind::Gaps => drop(keep.insert(finding.path())),
+                Kind::Gaps => {
+                    keep.insert(finding.path());
+                }
                 kind => plan.freelist |= kind.condemns_freelist(),
             }
         }

@@ -109,12 +109,18 @@ pub fn stats<'a>(bucket: Bucket<'a>, progress: &mut dyn FnMut(u64)) -> Stats<'a>
     map.steady(|| Walk::new(bucket).run(progress))
 }
 
+/// The place of a page in its bucket's B+tree.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    BucketRoot,
+    Child,
+}
+
 /// A page whose elements are being counted.
 struct Frame<'a> {
     page: Page<'a>,
     next: usize,
-    /// True for the root page of a bucket.
-    is_root: bool,
+    role: Role,
     /// Number of enclosing inline buckets.
     inline: u32,
     /// Bytes left for inline buckets on this page. Elements of a hostile page may overlap.
@@ -176,21 +182,21 @@ impl<'a> Walk<'a> {
         while let Some(frame) = self.frames.last_mut() {
             let (page, index) = (frame.page, frame.next);
             if index >= page.count() {
-                let is_root = frame.is_root;
+                let role = frame.role;
                 self.frames.pop();
                 pages += 1 + u64::from(page.overflow());
                 progress(pages);
-                if is_root {
+                if role == Role::BucketRoot {
                     self.close();
                 }
                 continue;
             }
             frame.next += 1;
-            let done = match page.is_leaf() {
-                true => page.leaf(index).map(|element| self.element(&element)),
-                false => page
-                    .child(index)
-                    .and_then(|child| self.enter(child.pgid, false)),
+            let done = if page.is_leaf() {
+                page.leaf(index).map(|element| self.element(&element))
+            } else {
+                page.child(index)
+                    .and_then(|child| self.enter(child.pgid, Role::Child))
             };
             if let Err(e) = done {
                 self.damaged(e);
@@ -229,13 +235,17 @@ impl<'a> Walk<'a> {
         totals.key_bytes = totals.key_bytes.saturating_add(key as u64);
         totals.value_bytes = totals.value_bytes.saturating_add(value as u64);
         if let Some(bucket) = self.open_buckets.last_mut() {
-            bucket.measure.item(key, value, false);
+            bucket.measure.add_key(key, value);
         }
         let is_large = |least: &Candidate<'_>| least.len < value;
         if self.largest.len() < LARGEST || self.largest.last().is_some_and(is_large) {
             let at = self.largest.partition_point(|other| other.len >= value);
-            let (len, key, bucket) = (value, element.key, self.at);
-            self.largest.insert(at, Candidate { len, key, bucket });
+            let candidate = Candidate {
+                len: value,
+                key: element.key,
+                bucket: self.at,
+            };
+            self.largest.insert(at, candidate);
             self.largest.truncate(LARGEST);
         }
     }
@@ -255,9 +265,10 @@ impl<'a> Walk<'a> {
         self.open_buckets.push(OpenBucket { name, measure });
         self.names.push((self.at, name));
         self.at = self.names.len() - 1;
-        let entered = match at.is_inline() {
-            true => self.enter_inline(at),
-            false => self.enter(at.root, true),
+        let entered = if at.is_inline() {
+            self.enter_inline(at)
+        } else {
+            self.enter(at.root, Role::BucketRoot)
         };
         if let Err(e) = entered {
             self.damaged(e);
@@ -273,7 +284,7 @@ impl<'a> Walk<'a> {
         let compacted = measure.finish(!self.open_buckets.is_empty());
         self.stats.compacted_pages += compacted.pages;
         if let Some(above) = self.open_buckets.last_mut() {
-            above.measure.item(name.len(), compacted.value, true);
+            above.measure.add_bucket(name.len(), compacted.value);
         }
         let left = self.at;
         self.at = self.names.get(left).map_or(0, |&(above, _)| above);
@@ -297,16 +308,16 @@ impl<'a> Walk<'a> {
         let totals = self.totals();
         totals.inline_buckets += 1;
         totals.inline_bytes += page.used().unwrap_or(0) as u64;
-        self.push(page, true, inline);
+        self.push(page, Role::BucketRoot, inline);
         Ok(())
     }
 
     /// Starts counting a page. Its readable elements count even if others are unreadable.
-    fn push(&mut self, page: Page<'a>, is_root: bool, inline: u32) {
+    fn push(&mut self, page: Page<'a>, role: Role, inline: u32) {
         self.frames.push(Frame {
             page,
             next: 0,
-            is_root,
+            role,
             inline,
             inline_budget: page.bytes().len(),
         });
@@ -315,7 +326,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn enter(&mut self, pgid: u64, is_root: bool) -> Result<()> {
+    fn enter(&mut self, pgid: u64, role: Role) -> Result<()> {
         let page = self.snapshot.page(pgid)?;
         let shared = |page| Error::page(page, Damage::Shared);
         if !self.stats.reached.insert(pgid) {
@@ -327,16 +338,17 @@ impl<'a> Walk<'a> {
         let twice = rest.find(|&next| !self.stats.reached.insert(next));
         let used = page.used().unwrap_or(0) as u64;
         let totals = self.totals();
-        match page.is_leaf() {
-            true => totals.leaves += 1,
-            false => totals.branches += 1,
+        if page.is_leaf() {
+            totals.leaves += 1;
+        } else {
+            totals.branches += 1;
         }
         totals.overflow = totals.overflow.saturating_add(overflow);
         totals.used += used;
         if let Some(twice) = twice {
             self.damaged(shared(twice));
         }
-        self.push(page, is_root, 0);
+        self.push(page, role, 0);
         Ok(())
     }
 

@@ -38,39 +38,38 @@ pub fn is_mostly_text(key: &[u8]) -> bool {
 /// bytes. Writes at most `max_len` bytes and never splits a character or an escape. Returns true if
 /// the whole key fit.
 pub fn push_escaped(out: &mut Vec<u8>, key: &[u8], head: usize, max_len: usize) -> bool {
-    const UPPER: &[u8; 16] = b"0123456789ABCDEF";
     let end = out.len().saturating_add(max_len);
-    let mut push = |bytes: &[u8], is_escaped: bool| {
-        if is_escaped {
-            bytes.iter().all(|&b| {
-                let fits = out.len() + 3 <= end;
-                if fits {
-                    let digits = [UPPER[usize::from(b >> 4)], UPPER[usize::from(b & 15)]];
-                    out.extend_from_slice(&[b'%', digits[0], digits[1]]);
-                }
-                fits
-            })
-        } else {
-            let fits = out.len() + bytes.len() <= end;
-            if fits {
-                out.extend_from_slice(bytes);
-            }
-            fits
-        }
-    };
     let mut at = 0;
     for chunk in key.utf8_chunks() {
         for c in chunk.valid().chars() {
             let is_escaped = at < head || c == '/' || c == '%' || c.is_control();
-            if !push(c.encode_utf8(&mut [0; 4]).as_bytes(), is_escaped) {
+            let push = if is_escaped { push_escapes } else { push_plain };
+            if !push(out, c.encode_utf8(&mut [0; 4]).as_bytes(), end) {
                 return false;
             }
             at += c.len_utf8();
         }
-        if !push(chunk.invalid(), true) {
+        if !push_escapes(out, chunk.invalid(), end) {
             return false;
         }
         at += chunk.invalid().len();
     }
     true
+}
+
+/// Appends `bytes`, unless `out` would grow past `end`. Returns true if they fit.
+fn push_plain(out: &mut Vec<u8>, bytes: &[u8], end: usize) -> bool {
+    let fits = out.len() + bytes.len() <= end;
+    if fits {
+        out.extend_from_slice(bytes);
+    }
+    fits
+}
+
+/// Appends `%XX` for each of `bytes`, as many as fit before `end`. Returns true if all fit.
+fn push_escapes(out: &mut Vec<u8>, bytes: &[u8], end: usize) -> bool {
+    let digit = |nibble: u8| b"0123456789ABCDEF"[usize::from(nibble)];
+    bytes
+        .iter()
+        .all(|&b| push_plain(out, &[b'%', digit(b >> 4), digit(b & 15)], end))
 }

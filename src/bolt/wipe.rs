@@ -88,12 +88,11 @@ fn has_slack(page: &Page<'_>) -> Result<bool> {
     let used = page.used()?;
     let mut content = HEADER + HEADER * page.count();
     for index in 0..page.count() {
-        content += match page.is_leaf() {
-            true => {
-                let element = page.leaf(index)?;
-                element.key.len() + element.value.len()
-            }
-            false => page.child(index)?.key.len(),
+        content += if page.is_leaf() {
+            let element = page.leaf(index)?;
+            element.key.len() + element.value.len()
+        } else {
+            page.child(index)?.key.len()
         };
     }
     let padding = page.bytes().get(used..).unwrap_or_default();

@@ -14,8 +14,8 @@ use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::Snapshot;
 
 /// Checks the state `now`, which a transaction produced from `base`. `known` holds the pages
-/// reachable in `base`, which must have passed a check. `new` holds the pages that the transaction
-/// wrote. Reads only pages that the two states do not share.
+/// reachable in `base`, which must have passed a check. `new` is the number of pages that the
+/// transaction wrote. Reads only pages that the two states do not share.
 ///
 /// # Returns
 /// The pages reachable in `now`.
@@ -62,39 +62,44 @@ fn check(
     } else {
         processors()
     };
-    let (new, kept) = walk(now, &list, known, None, threads)?;
-    let (old, found) = walk(
-        base,
-        &StoredFreelist::default(),
-        &kept,
-        leaves_of_base,
-        threads,
-    )?;
-    let twice = without(&kept, &found);
+    let in_now = walk(now, &list, known, None, threads)?;
+    let no_list = StoredFreelist::default();
+    let in_base = walk(base, &no_list, &in_now.known, leaves_of_base, threads)?;
+    // The walk of `base` stops at the subtrees that `now` keeps. If it misses one, that one lies
+    // inside another, and `now` reaches it twice: directly, and through the other.
+    let twice = without(&in_now.known, &in_base.known);
     if !twice.is_empty() {
         return Err(format!("used in two places: {}", show_pages(&twice)));
     }
+    // Below the kept subtrees nothing has changed. Above them, new pages replace the old ones.
     let mut used = known.clone();
-    for (first, pages) in old.runs() {
+    for (first, pages) in in_base.all.runs() {
         used.remove_run(first, pages);
     }
-    used.extend(new.iter());
+    used.extend(in_now.all.iter());
     if list.listed.intersects(&used) {
-        let free = without(&list.listed, &without(&list.listed, &used));
+        let in_use = list.listed.iter().filter(|&pgid| used.contains(pgid));
+        let free: PageSet = in_use.collect();
         return Err(format!("in use and listed as free: {}", show_pages(&free)));
     }
     Ok(used)
 }
 
-/// Walks the tree of `snapshot`, stopping at pages in `known`. Returns all pages reached, and those
-/// of them that are in `known`.
+/// The pages that a walk has reached.
+struct Reached {
+    all: PageSet,
+    /// The pages at which the walk stopped, because they were known.
+    known: PageSet,
+}
+
+/// Walks the tree of `snapshot`, stopping at pages in `known`.
 fn walk(
     snapshot: &Snapshot,
     list: &StoredFreelist,
     known: &PageSet,
     checked_leaves: Option<&PageSet>,
     threads: usize,
-) -> Result<(PageSet, PageSet), String> {
+) -> Result<Reached, String> {
     let context = || WalkContext {
         checked_leaves,
         ..WalkContext::skipping(snapshot, list, Some(known))
@@ -106,7 +111,10 @@ fn walk(
         walk_serially(&mut walker, &mut |_| {});
         fail_on_error(&walker.findings)?;
     }
-    Ok((walked.claimed.to_set(), walked.kept.to_set()))
+    Ok(Reached {
+        all: walked.claimed.to_set(),
+        known: walked.kept.to_set(),
+    })
 }
 
 fn fail_on_error(findings: &Findings) -> Result<(), String> {
@@ -118,7 +126,5 @@ fn fail_on_error(findings: &Findings) -> Result<(), String> {
 
 /// Returns the pages of `one` that are not in `other`.
 fn without(one: &PageSet, other: &PageSet) -> PageSet {
-    let mut left = PageSet::new();
-    left.extend(one.iter().filter(|&page| !other.contains(page)));
-    left
+    one.iter().filter(|&page| !other.contains(page)).collect()
 }

@@ -3,6 +3,8 @@
 
 use super::report::{Kind, show_key};
 use super::walk::{Bounds, PageFacts, Walker};
+use std::ops::Range;
+
 use crate::bolt::error::{Error, Result};
 use crate::bolt::limits::{MAX_ELEMENT, MAX_KEY};
 use crate::bolt::page::{BUCKET_FLAG, HEADER, MAX_COUNT, Page};
@@ -40,14 +42,30 @@ struct Scan<'a> {
     too_long: Option<&'a [u8]>,
 }
 
-/// Returns the key, the combined key and value length, and any leaf flags of element `index`.
-fn item<'a>(page: &Page<'a>, index: usize) -> Result<(&'a [u8], usize, Option<u32>)> {
+/// An element of a leaf or branch page.
+struct Item<'a> {
+    key: &'a [u8],
+    /// The combined length of key and value.
+    len: usize,
+    /// The flags, on a leaf page.
+    flags: Option<u32>,
+}
+
+fn item<'a>(page: &Page<'a>, index: usize) -> Result<Item<'a>> {
     if page.is_leaf() {
-        let e = page.leaf(index)?;
-        Ok((e.key, e.key.len() + e.value.len(), Some(e.flags)))
+        let element = page.leaf(index)?;
+        Ok(Item {
+            key: element.key,
+            len: element.key.len() + element.value.len(),
+            flags: Some(element.flags),
+        })
     } else {
-        let child = page.child(index)?;
-        Ok((child.key, child.key.len(), None))
+        let key = page.child(index)?.key;
+        Ok(Item {
+            key,
+            len: key.len(),
+            flags: None,
+        })
     }
 }
 
@@ -101,7 +119,7 @@ impl<'a> Walker<'_, 'a> {
         let mut keys = Keys::default();
         let last = page.count().saturating_sub(1);
         for index in [0, last].into_iter().take(1 + last.min(1)) {
-            if let Ok((key, ..)) = item(&page, index) {
+            if let Ok(Item { key, .. }) = item(&page, index) {
                 keys.next(index, key);
             }
         }
@@ -126,7 +144,7 @@ impl<'a> Walker<'_, 'a> {
             too_long: None,
         };
         for index in 0..page.count() {
-            let (key, len, flags) = match item(page, index) {
+            let Item { key, len, flags } = match item(page, index) {
                 Ok(item) => item,
                 Err(e) => {
                     scan.broken = true;
@@ -159,7 +177,9 @@ impl<'a> Walker<'_, 'a> {
 
     /// Verifies flags and limits (P8), and that the root has no plain keys.
     fn check_elements(&mut self, page: &Page<'a>, scan: &Scan<'a>) {
-        let (pgid, count, plain) = (page.pgid(), page.count(), scan.plain);
+        let pgid = page.pgid();
+        let count = page.count();
+        let plain = scan.plain;
         if let Some((key, flags)) = scan.unknown_flags {
             self.report(Kind::ElementFlags, pgid, || {
                 let key = show_key(key);
@@ -194,28 +214,26 @@ impl<'a> Walker<'_, 'a> {
         }
     }
 
-    /// Verifies P4 to P6.
+    /// Verifies the shape of the tree: no lone child, no empty leaf, even depth (P4 to P6).
     fn check_shape(&mut self, page: &Page<'a>, bounds: &Bounds<'a>) {
         let pgid = page.pgid();
-        match (page.is_leaf(), page.count()) {
-            (true, count) => {
-                if count == 0 && bounds.level > 1 {
-                    self.report(Kind::EmptyLeaf, pgid, || {
-                        format!(
-                            "leaf page {pgid} is empty: bbolt can read it, its next write may \
-                             damage the file"
-                        )
-                    });
-                }
-                self.leaf_at(pgid, bounds.level);
+        if page.is_leaf() {
+            if page.count() == 0 && bounds.level > 1 {
+                self.report(Kind::EmptyLeaf, pgid, || {
+                    format!(
+                        "leaf page {pgid} is empty: bbolt can read it, its next write may damage \
+                         the file"
+                    )
+                });
             }
-            (false, 1) => self.report(Kind::LoneChild, pgid, || {
+            self.leaf_at(pgid, bounds.level);
+        } else if page.count() == 1 {
+            self.report(Kind::LoneChild, pgid, || {
                 format!(
                     "branch page {pgid} has one child only: bbolt can read it, its next write may \
                      fail or damage the file"
                 )
-            }),
-            (false, _) => {}
+            });
         }
     }
 
@@ -233,9 +251,14 @@ impl<'a> Walker<'_, 'a> {
         });
     }
 
-    /// Verifies P1 to P3 and P7.
+    /// Verifies that the keys ascend, fit the parent's keys, and are not empty (P1 to P3, P7).
     fn check_order(&mut self, pgid: u64, keys: &Keys<'_>, bounds: &Bounds<'_>) {
-        if let Some((index, key, previous)) = keys.offender {
+        if let Some(Offender {
+            index,
+            key,
+            previous,
+        }) = keys.offender
+        {
             let more = keys.out_of_order - 1;
             self.report(Kind::KeyOrder, pgid, || {
                 let (a, b) = (show_key(key), show_key(previous));
@@ -325,12 +348,12 @@ impl<'a> Walker<'_, 'a> {
     /// `broken` means that unreadable elements explain the gaps.
     fn check_unpacked(&mut self, page: &Page<'a>, broken: bool) -> bool {
         let pgid = page.pgid();
-        let mut items: Vec<(usize, usize)> = (0..page.count())
+        let mut items: Vec<Range<usize>> = (0..page.count())
             .filter_map(|index| item(page, index).ok())
-            .map(|(key, len, _)| (start(page, key), start(page, key) + len))
+            .map(|Item { key, len, .. }| start(page, key)..start(page, key) + len)
             .collect();
-        items.sort_unstable();
-        let overlap = items.windows(2).any(|pair| pair[1].0 < pair[0].1);
+        items.sort_unstable_by_key(|item| (item.start, item.end));
+        let overlap = items.windows(2).any(|pair| pair[1].start < pair[0].end);
         if overlap {
             self.report(Kind::Overlap, pgid, || {
                 format!(
@@ -360,8 +383,16 @@ struct Keys<'a> {
     /// Index of an empty key.
     empty: Option<usize>,
     out_of_order: usize,
-    /// The first key that is not greater than its predecessor, and the predecessor.
-    offender: Option<(usize, &'a [u8], &'a [u8])>,
+    /// The first key that is out of order.
+    offender: Option<Offender<'a>>,
+}
+
+/// A key that is not greater than the previous one.
+#[derive(Clone, Copy)]
+struct Offender<'a> {
+    index: usize,
+    key: &'a [u8],
+    previous: &'a [u8],
 }
 
 impl<'a> Keys<'a> {
@@ -369,7 +400,11 @@ impl<'a> Keys<'a> {
         match self.last {
             Some(last) if last >= key => {
                 self.out_of_order += 1;
-                self.offender = self.offender.or(Some((index, key, last)));
+                self.offender.get_or_insert(Offender {
+                    index,
+                    key,
+                    previous: last,
+                });
             }
             Some(_) => {}
             None => self.first = Some(key),

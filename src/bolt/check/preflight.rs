@@ -66,7 +66,7 @@ impl<'a> WalkContext<'a> {
             checked_leaves: None,
             plain_leaves: AtomicPageSet::new(pages),
             done: AtomicU64::new(0),
-            stop: AtomicBool::new(false),
+            stop: AtomicBool::default(),
         }
     }
 }

@@ -179,12 +179,13 @@ impl<'g, 'a> Walker<'g, 'a> {
             })
         };
         tasks.extend(take_top(self));
-        let mut left = want; // parts that lead to no further ones must not keep us for ever
-        while tasks.len() < want && left > 0 {
+        // Expanding a task may yield no further ones, so the number of attempts is limited.
+        let mut attempts = want;
+        while tasks.len() < want && attempts > 0 {
             let Some(Task { frame, bucket }) = tasks.pop_front() else {
                 break;
             };
-            left -= 1;
+            attempts -= 1;
             self.buckets = vec![bucket];
             self.stack = vec![frame];
             while !self.stack.is_empty() {
@@ -378,12 +379,14 @@ impl<'g, 'a> Walker<'g, 'a> {
         if pgid >= self.context.pages {
             return self.report_lost_page(pgid, bounds, &Error::page(pgid, Damage::PastEndOfFile));
         }
-        let new = self.claim(pgid);
+        // A second visit to the same run ends the descent. A page that was only claimed as another
+        // run's overflow is reported, and still entered: the claim may be what is corrupted.
+        let is_unclaimed = self.claim(pgid);
         if !self.context.started.insert(pgid) {
             self.report_second_visit(pgid);
             return false;
         }
-        if !new {
+        if !is_unclaimed {
             self.shared(pgid, pgid);
         }
         if self.skip_known(pgid, &bounds) {

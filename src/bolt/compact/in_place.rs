@@ -41,7 +41,8 @@ pub fn compact_in_place(
     let mut current = move_to(disk, base, first, fill, each)?;
     let txid = current.meta().txid;
     let mut finish = || -> Result<Meta, CommitError> {
-        // The freelist comes last, and takes one page if nothing is free.
+        // The copy at page 2 must end before the current one starts. The tree has the pages from
+        // `first` up to the freelist, and the meta pages and an empty freelist take three more.
         while current.meta().freelist - first + 3 > first {
             first = current.meta().hwm;
             current = move_to(disk, &current, first, fill, each)?;
@@ -145,10 +146,12 @@ fn verify_unchanged(
     for probe in probes {
         is_cut |= !probe.is_intact(disk)?;
     }
-    let what = match (is_same, is_cut) {
-        (true, false) => return Ok(()),
-        (false, _) => "its meta pages are not what they were",
-        (true, true) => "it was truncated during compaction",
+    let what = if !is_same {
+        "its meta pages are not what they were"
+    } else if is_cut {
+        "it was truncated during compaction"
+    } else {
+        return Ok(());
     };
     Err(CommitError::Changed {
         what: what.to_owned(),

@@ -5,46 +5,28 @@ use crate::bolt::{
 };
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use tempfile::{TempDir, tempdir, tempfile};
 
-struct Files(PathBuf);
-
-impl Files {
-    fn new(name: &str) -> Files {
-        let name = format!("boltfs-layer-{name}-{}", std::process::id());
-        let directory = std::env::temp_dir().join(name);
-        fs::create_dir_all(&directory).unwrap();
-        Files(directory)
-    }
-
-    fn empty(&self, name: &str) -> File {
-        let mut options = File::options();
-        let options = options.read(true).write(true).create_new(true);
-        options.open(self.0.join(name)).unwrap()
-    }
-
-    /// A database with some megabytes of values.
-    fn database(&self) -> PathBuf {
-        let path = self.0.join("db");
-        drop(self.empty("db"));
-        fs::write(&path, crate::bolt::empty_database(4096)).unwrap();
-        let mut db = Db::open(&path).unwrap();
-        db.update(|root| {
-            let mut bucket = root.create_bucket(b"bucket")?;
-            for n in 0..4000_u32 {
-                bucket.put(&n.to_be_bytes(), &[n as u8; 1000])?;
-            }
-            Ok(())
-        })
-        .unwrap();
-        path
-    }
+/// Creates a database with four megabytes of values in `directory`.
+fn database(directory: &TempDir) -> PathBuf {
+    let path = directory.path().join("db");
+    fs::write(&path, crate::bolt::empty_database(4096)).unwrap();
+    let mut db = Db::open(&path).unwrap();
+    db.update(|root| {
+        let mut bucket = root.create_bucket(b"bucket")?;
+        for n in 0..4000_u32 {
+            bucket.put(&n.to_be_bytes(), &[n as u8; 1000])?;
+        }
+        Ok(())
+    })
+    .unwrap();
+    path
 }
 
-impl Drop for Files {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
+fn open_writable(path: &Path) -> DbFile {
+    let write = true;
+    DbFile::open(path, write).unwrap()
 }
 
 fn open(file: &DbFile) -> Snapshot {
@@ -71,18 +53,18 @@ fn write(disk: &dyn Disk, base: &Snapshot, first: u32) {
 }
 
 #[test]
-fn what_is_written_to_a_layer_is_what_would_be_in_a_copy() {
-    let files = Files::new("copy");
-    let path = files.database();
+fn a_commit_to_a_layer_equals_a_commit_to_a_copy() {
+    let directory = tempdir().unwrap();
+    let path = database(&directory);
     let before = fs::read(&path).unwrap();
-    fs::write(files.0.join("copy"), &before).unwrap();
-    let copy = DbFile::open(&files.0.join("copy"), true).unwrap();
-    let mut file = DbFile::open(&path, true).unwrap();
-    // The second one lies over the first.
+    fs::write(directory.path().join("copy"), &before).unwrap();
+    let copy = open_writable(&directory.path().join("copy"));
+    let mut file = open_writable(&path);
+    // The second layer is created over the first.
     for step in [1, 2] {
         write(&copy, &open(&copy), step);
         let base = open(&file);
-        let layer = Layered::new(&file, &base, files.empty(&step.to_string())).unwrap();
+        let layer = Layered::new(&file, &base, tempfile().unwrap()).unwrap();
         write(&layer, &base, step);
         file = layer.finish();
         let now = open(&file);
@@ -94,7 +76,8 @@ fn what_is_written_to_a_layer_is_what_would_be_in_a_copy() {
         let found = check::check(&now, Default::default(), &mut |_| ());
         assert_eq!(found.findings.count(check::Severity::Error), 0);
         // The layer takes only as much space as was written.
-        let blocks = file.layer().unwrap().0.metadata().unwrap().blocks() * 512;
+        let (layer_file, _) = file.layer().unwrap();
+        let blocks = layer_file.metadata().unwrap().blocks() * 512;
         assert!(blocks < before.len() as u64 / 10, "{blocks}");
     }
     assert!(file.write_all_at(&[0], 0).is_err() && file.set_len(0).is_err());
@@ -102,13 +85,13 @@ fn what_is_written_to_a_layer_is_what_would_be_in_a_copy() {
 }
 
 #[test]
-fn nothing_hides_a_page_that_is_in_use() {
-    let files = Files::new("hide");
-    let file = DbFile::open(&files.database(), true).unwrap();
+fn a_write_over_a_page_in_use_is_refused() {
+    let directory = tempdir().unwrap();
+    let file = open_writable(&database(&directory));
     let base = open(&file);
-    let layer = Layered::new(&file, &base, files.empty("layer")).unwrap();
+    let layer = Layered::new(&file, &base, tempfile().unwrap()).unwrap();
     let (below, size) = (layer.layer.below.clone(), file.size().unwrap());
-    for (offset, len, is_right) in [
+    for (offset, len, is_accepted) in [
         (0, 4096, true),
         (below.start - 1, 2, false),
         (below.end - 1, 1, false),
@@ -116,20 +99,20 @@ fn nothing_hides_a_page_that_is_in_use() {
         (size, 4096, true),
     ] {
         let written = layer.write_all_at(&vec![0; len], offset);
-        assert_eq!(written.is_ok(), is_right, "{offset}");
+        assert_eq!(written.is_ok(), is_accepted, "{offset}");
     }
     assert!(layer.set_len(below.end - 1).is_err());
     assert!(layer.set_len(below.end).is_ok());
 }
 
 #[test]
-fn a_database_that_is_cut_below_its_layer_has_lost_pages() {
+fn truncation_below_the_layer_is_detected() {
     survive_lost_bytes();
-    let files = Files::new("cut");
-    let path = files.database();
-    let file = DbFile::open(&path, true).unwrap();
+    let directory = tempdir().unwrap();
+    let path = database(&directory);
+    let file = open_writable(&path);
     let base = open(&file);
-    let layer = Layered::new(&file, &base, files.empty("layer")).unwrap();
+    let layer = Layered::new(&file, &base, tempfile().unwrap()).unwrap();
     write(&layer, &base, 1);
     let file = layer.finish();
     let now = open(&file);

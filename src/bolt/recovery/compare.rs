@@ -139,8 +139,16 @@ impl<'a> Comparison<'a> {
             let old_descends = order.is_le() && self.old.descend(&self.pages);
             let new_descends = order.is_ge() && self.new.descend(&self.pages);
             if !old_descends && !new_descends {
-                let old = order.is_le().then(|| self.old.pop_element()).flatten();
-                let new = order.is_ge().then(|| self.new.pop_element()).flatten();
+                let old = if order.is_le() {
+                    self.old.pop_element()
+                } else {
+                    None
+                };
+                let new = if order.is_ge() {
+                    self.new.pop_element()
+                } else {
+                    None
+                };
                 return Some(Pair::Elements { old, new });
             }
         }
@@ -148,10 +156,8 @@ impl<'a> Comparison<'a> {
 
     /// Queues the nested bucket in `old`, `new` or both, unless the two are the same.
     pub fn follow(&mut self, old: Option<Element<'a>>, new: Option<Element<'a>>) {
-        let (old, new) = (
-            old.filter(Element::is_bucket),
-            new.filter(Element::is_bucket),
-        );
+        let old = old.filter(Element::is_bucket);
+        let new = new.filter(Element::is_bucket);
         let Some(name) = old.or(new).map(|element| element.key) else {
             return;
         };
@@ -205,7 +211,8 @@ impl Difference {
                     comparison.follow(old, new);
                 }
             }
-            if differs && (bucket.old.is_some() && bucket.new.is_some() || bucket.parent == 0) {
+            let is_in_both = bucket.old.is_some() && bucket.new.is_some();
+            if differs && (is_in_both || bucket.parent == 0) {
                 difference.bucket_count += 1;
                 if difference.buckets.len() < MAX_LISTED {
                     difference.buckets.push(comparison.path());
@@ -217,13 +224,15 @@ impl Difference {
 
     /// Counts one pair of elements. Returns true if the pair makes its own bucket differ.
     fn count(&mut self, old: Option<Element<'_>>, new: Option<Element<'_>>) -> bool {
-        let value = |element: Option<Element<'_>>| element.filter(|e| !e.is_bucket()).is_some();
-        match (value(old), value(new)) {
-            (true, true) if old.map(|e| e.value) == new.map(|e| e.value) => return false,
-            (true, true) => self.changed += 1,
-            (true, false) => self.removed += 1,
-            (false, true) => self.added += 1,
-            (false, false) => return old.is_none() || new.is_none(),
+        let old_key = old.filter(|element| !element.is_bucket());
+        let new_key = new.filter(|element| !element.is_bucket());
+        match (old_key, new_key) {
+            (Some(old), Some(new)) if old.value == new.value => return false,
+            (Some(_), Some(_)) => self.changed += 1,
+            (Some(_), None) => self.removed += 1,
+            (None, Some(_)) => self.added += 1,
+            // A sub-bucket makes its parent differ only if one state lacks it.
+            (None, None) => return old.is_none() || new.is_none(),
         }
         true
     }

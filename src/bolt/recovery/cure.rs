@@ -1,4 +1,13 @@
 //! Decides what can be done about an examined state.
+//!
+//! Invariants of a recommended rollback:
+//!
+//! - The state has evidence besides its own pages: a meta page names its root, or a freelist
+//!   accounts for its tree. The ranking of the roots only decides which states are tried.
+//! - The state has gone through the same check and examination as the current one, without an
+//!   error. Hints are tolerated only if a freelist accounts for the tree.
+//! - If the current tree is readable, the state has no hint, and has keys that the current one
+//!   lacks. Otherwise a rollback would only discard committed transactions.
 
 use super::compare::Difference;
 use super::examine::{Examination, examine};
@@ -98,7 +107,9 @@ pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn()) -> Cure {
     let mut roots = all_roots(current, tick);
     roots.retain(|root| root.is_faultless && (root.freelist.is_some() || root.txid.is_some()));
     let is_readable = !now.is_tree_damaged();
-    let (mut hinted, mut excessive) = (None, None);
+    // The best state that passes only with hints, and the best one that loses too many keys.
+    let mut hinted = None;
+    let mut excessive = None;
     for root in roots.iter().take(MAX_EXAMINED) {
         let is_current = root.page == current.meta().root;
         if is_current && is_readable {
@@ -108,7 +119,7 @@ pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn()) -> Cure {
         if is_current && !current.is_cut() && root.freelist.is_none() {
             continue;
         }
-        let Some(rollback) = examined(current, now, root).map(Box::new) else {
+        let Some(rollback) = rollback_to(current, now, root).map(Box::new) else {
             continue;
         };
         // If only the freelist is lost, a stale page shows as keys that an earlier state has and
@@ -124,15 +135,17 @@ pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn()) -> Cure {
             hinted.get_or_insert(rollback);
         }
     }
+    if is_readable {
+        return Cure::Keep;
+    }
     match hinted {
-        _ if is_readable => Cure::Keep,
         Some(rollback) => Cure::RollBack(rollback),
         None => Cure::Salvage(excessive),
     }
 }
 
 /// Returns the rollback to `root` if its state passes the tests that the current one has failed.
-fn examined(current: &Snapshot, now: &Examination, root: &Root) -> Option<Rollback> {
+fn rollback_to(current: &Snapshot, now: &Examination, root: &Root) -> Option<Rollback> {
     let pages_in_file = current.file_len() / current.page_size() as u64;
     // The freelist of a truncated file may list pages that are gone.
     let freelist = root.freelist.filter(|_| root.end <= pages_in_file);
@@ -144,12 +157,12 @@ fn examined(current: &Snapshot, now: &Examination, root: &Root) -> Option<Rollba
         ..*current.meta()
     };
     // If the write of the new meta page is torn, the file must open as it does now, or better.
-    let slot =
-        if root.page == current.meta().root || current.metas().slots.iter().any(Result::is_err) {
-            current.slot()
-        } else {
-            1 - current.slot().min(1)
-        };
+    let has_damaged_meta = current.metas().slots.iter().any(Result::is_err);
+    let slot = if root.page == current.meta().root || has_damaged_meta {
+        current.slot()
+    } else {
+        1 - current.slot().min(1)
+    };
     let state = current.with_state(meta, slot).ok()?;
     let report = check::check(&state, check::Options::default(), &mut |_| ());
     let examination = examine(&state, report);

@@ -1,4 +1,8 @@
 //! Adds the signs of lost writes to the report of a check.
+//!
+//! A sign is a *proof* if bbolt never writes such a file, and a *hint* if an application could have
+//! caused it. Invariant: every proof goes through `add_proof`, which withdraws the set of free
+//! pages. So a commit with this report reuses no page that the stale one has cut off.
 
 use super::hints::{self, Hint, HintKind};
 use super::leak::{self, Leak};

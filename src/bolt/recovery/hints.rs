@@ -80,11 +80,13 @@ pub(super) fn replaced_buckets(
     let mut comparison = Comparison::new(previous.meta().root, state);
     let mut budget = 0..MAX_COMPARED;
     while let Some(bucket) = comparison.next_bucket() {
-        let (mut common, mut before, mut now) = (0, 0, 0);
+        let mut common = 0;
+        let mut removed = 0;
+        let mut added = 0;
         while let Some(pair) = budget.next().and_then(|_| comparison.next_pair()) {
             match pair {
-                Pair::Elements { new: None, .. } => before += 1,
-                Pair::Elements { old: None, .. } => now += 1,
+                Pair::Elements { new: None, .. } => removed += 1,
+                Pair::Elements { old: None, .. } => added += 1,
                 Pair::Elements { old, new } => {
                     common += 1;
                     comparison.follow(old, new);
@@ -97,7 +99,7 @@ pub(super) fn replaced_buckets(
             .new
             .filter(|top| !Pages::of(state).is_inline(top) && top.pgid() < previous.meta().hwm);
         let is_replaced = |top: &Page<'_>| {
-            common == 0 && 0 < now && now < before && !is_nested_in(state, bucket.old, *top)
+            common == 0 && 0 < added && added < removed && !is_nested_in(state, bucket.old, *top)
         };
         if let Some(top) = reused.filter(is_replaced) {
             hints.push(Hint {
@@ -105,7 +107,7 @@ pub(super) fn replaced_buckets(
                 place: Place::Bucket(comparison.path()),
                 pgid: Some(top.pgid()),
                 text: format!(
-                    "has none of the {before} keys that it had in transaction {}: page {} is \
+                    "has none of the {removed} keys that it had in transaction {}: page {} is \
                      stale, unless the application has replaced the bucket",
                     previous.meta().txid,
                     top.pgid()

@@ -25,8 +25,8 @@ pub struct IdGap {
 /// consecutive except for a few holes. The top-level bucket `skipped` is left out.
 pub fn id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<IdGap> {
     let mut gaps = Vec::new();
-    let mut left = vec![(Path::new(), state.root())];
-    while let Some((path, bucket)) = left.pop() {
+    let mut pending = vec![(Path::new(), state.root())];
+    while let Some((path, bucket)) = pending.pop() {
         gaps.extend(gap(&bucket, &path));
         if path.len() == MAX_DEPTH {
             continue;
@@ -38,7 +38,7 @@ pub fn id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<IdGap> {
         {
             let is_skipped = path.is_empty() && element.key == skipped;
             if let Some(below) = bucket.sub_bucket(&element).ok().filter(|_| !is_skipped) {
-                left.push(([&path[..], &[element.key.to_vec()]].concat(), below));
+                pending.push(([&path[..], &[element.key.to_vec()]].concat(), below));
             }
         }
     }
@@ -47,7 +47,9 @@ pub fn id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<IdGap> {
 }
 
 fn gap(bucket: &Bucket<'_>, path: &Path) -> Option<IdGap> {
-    let (mut found, mut previous, mut ids) = (None, None::<u64>, 0);
+    let mut found = None;
+    let mut previous: Option<u64> = None;
+    let mut ids = 0;
     for element in bucket
         .iter()
         .flatten()

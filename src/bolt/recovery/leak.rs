@@ -53,7 +53,7 @@ pub(super) fn explain(state: &Snapshot, report: &Report, previous: Option<&Snaps
     let was_leaked = self::leaked(previous, &before);
     let is_new = |pgid: &u64| {
         let was_free = was_leaked.as_ref().is_some_and(|old| !old.contains(*pgid));
-        *pgid >= previous.meta().hwm || was_free && !before.reachable.contains(*pgid)
+        *pgid >= previous.meta().hwm || (was_free && !before.reachable.contains(*pgid))
     };
     match leaked.iter().filter(is_new).count() as u64 {
         0 => cut_off_earlier(state, &leaked).unwrap_or(Leak::Unexplained),

@@ -2,6 +2,10 @@
 //!
 //! States share most of their pages, so a walk from each possible root would take quadratic time.
 //! Here each page is read once, and its summary is computed from those of its children.
+//!
+//! Invariant: a summary is stored only after those of all pages that it links to, except pages that
+//! are still on the stack. So a subtree with a cycle is never faultless. A page that is reached
+//! twice is no fault here, but counts twice in the [`Fingerprint`], which then matches no freelist.
 
 use super::pages::Pages;
 use super::walk::Link;
@@ -9,7 +13,11 @@ use crate::bolt::bucket::{BUCKET_HEADER, inline_page};
 use crate::bolt::page::{Element, Page, u64_at};
 use crate::bolt::pageset::PageSet;
 
-/// A set of pages, reduced to a few numbers. A page that is added twice counts twice.
+/// A multiset of pages, reduced to a hash that does not depend on their order.
+///
+/// The sum of a union is the sum of the sums. So a subtree's fingerprint follows from those of its
+/// children, and that of a complement from a subtraction. Equal sums are strong evidence of equal
+/// sets, but no proof: the hash has 64 bits and is not cryptographic.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Fingerprint {
     /// The sum of `scatter(p + 1) - scatter(p)` over all pages `p`.
@@ -147,12 +155,12 @@ impl<'a> Catalog<'a> {
         let (page, index) = (frame.page, frame.next);
         frame.next += 1;
         if index == page.count() {
-            let place = page.pgid() as usize;
-            if self.subtrees.len() <= place {
-                self.subtrees.resize(place + 1, None);
+            let slot = page.pgid() as usize;
+            if self.subtrees.len() <= slot {
+                self.subtrees.resize(slot + 1, None);
             }
             frame.subtree.has_only_buckets &= frame.subtree.elements > 0;
-            self.subtrees[place] = Some(frame.subtree);
+            self.subtrees[slot] = Some(frame.subtree);
             stack.pop();
             return;
         }
@@ -160,7 +168,7 @@ impl<'a> Catalog<'a> {
             let element = page.leaf(index).ok();
             element.and_then(|element| self.add_element(&mut frame.subtree, &element))
         } else {
-            let link = Link::of(page, index, (None, None));
+            let link = Link::of(page, index);
             link.and_then(|link| self.add_child(&mut frame.subtree, &link))
         };
         frame.subtree.is_faultless &= added.is_some();

@@ -12,6 +12,14 @@ use std::borrow::Cow;
 /// The elements of a bucket, in key order.
 pub(super) type Content<'p, 'a> = Box<dyn Iterator<Item = Element<'a>> + 'p>;
 
+/// The elements of a subtree that are written.
+#[derive(Clone, Copy)]
+enum Selection {
+    All,
+    /// Only elements that exist nowhere else.
+    Unique,
+}
+
 /// Resolves links according to the salvage plan.
 pub(super) struct Planned<'p, 'a>(&'p Salvage<'a>);
 
@@ -20,16 +28,20 @@ impl<'a> Follow<'a> for Planned<'_, 'a> {
         let Planned(plan) = self;
         let own = [link.pgid];
         let replacement = plan.replacements.get(&link.at);
-        let there = replacement.map_or(&own[..], |replacement| &replacement.pages);
-        pages.extend(there.iter().filter_map(|&pgid| plan.pages.page(pgid).ok()));
+        let targets = replacement.map_or(&own[..], |replacement| &replacement.pages);
+        pages.extend(
+            targets
+                .iter()
+                .filter_map(|&pgid| plan.pages.page(pgid).ok()),
+        );
     }
 }
 
 impl<'a> Salvage<'a> {
     /// Returns the edits for the root bucket, including `lost+found`.
     pub(super) fn content(&self) -> Edits<'_> {
-        let mut entries = self.entries(self.root(), false).peekable();
-        let mut strays = Some(self.lost_and_found()).filter(|_| !self.strays.is_empty());
+        let mut entries = self.entries(self.root(), Selection::All).peekable();
+        let mut strays = (!self.strays.is_empty()).then(|| self.lost_and_found());
         Box::new(std::iter::from_fn(move || {
             let name = &self.lost_and_found[..];
             let is_next = entries.peek().is_none_or(|(key, _)| name < &key[..]);
@@ -84,8 +96,8 @@ impl<'a> Salvage<'a> {
                     Planned(self),
                 ));
             }
-            let on = element.offset / self.pages.page_size as u64;
-            let page = inline_page(on, element.value, element.value_offset).ok()?;
+            let pgid = element.offset / self.pages.page_size as u64;
+            let page = inline_page(pgid, element.value, element.value_offset).ok()?;
             return Some(Elements::on(vec![page], Planned(self)));
         };
         let has_adopted = self
@@ -112,20 +124,28 @@ impl<'a> Salvage<'a> {
     fn lost_and_found(&self) -> Edit<'_> {
         let strays = self.strays.iter().map(|stray: &Stray| {
             let elements = Box::new(self.tree(stray.page));
-            let entries = self.entries(elements, stray.kind.omits_duplicates());
+            let selection = if stray.kind.omits_duplicates() {
+                Selection::Unique
+            } else {
+                Selection::All
+            };
+            let entries = self.entries(elements, selection);
             let edits = Box::new(entries.map(Ok));
-            Ok((Cow::Borrowed(&stray.name[..]), new(0, edits)))
+            Ok((Cow::Borrowed(&stray.name[..]), new_bucket(0, edits)))
         });
-        new(0, Box::new(strays))
+        new_bucket(0, Box::new(strays))
     }
 
-    /// Converts elements to edits. `only` restricts them to elements that exist nowhere else.
+    /// Converts elements to edits.
     fn entries<'p>(
         &'p self,
         elements: Content<'p, 'a>,
-        only: bool,
+        selection: Selection,
     ) -> impl Iterator<Item = (Cow<'p, [u8]>, Edit<'p>)> {
-        let wanted = move |element: &Element<'_>| !only || self.unique.contains(element);
+        let wanted = move |element: &Element<'_>| match selection {
+            Selection::All => true,
+            Selection::Unique => self.unique.contains(element),
+        };
         elements.filter(wanted).filter_map(move |element| {
             let key = Cow::Borrowed(element.key);
             if !element.is_bucket() {
@@ -135,13 +155,13 @@ impl<'a> Salvage<'a> {
             let sequence = u64_at(element.value, 8);
             let sequence = sequence.or_else(|| replacement?.sequence).unwrap_or(0);
             let below = self.below(&element)?;
-            let below: Box<dyn Iterator<Item = _> + 'p> = Box::new(self.entries(below, only));
-            Some((key, new(sequence, Box::new(below.map(Ok)))))
+            let below: Box<dyn Iterator<Item = _> + 'p> = Box::new(self.entries(below, selection));
+            Some((key, new_bucket(sequence, Box::new(below.map(Ok)))))
         })
     }
 }
 
-fn new(sequence: u64, edits: Edits<'_>) -> Edit<'_> {
+fn new_bucket(sequence: u64, edits: Edits<'_>) -> Edit<'_> {
     Edit::Bucket(BucketEdit {
         source: Source::New,
         sequence: Some(sequence),

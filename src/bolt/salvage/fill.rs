@@ -88,7 +88,7 @@ pub(super) fn fillings(
 struct Search<'s, 'a> {
     survey: &'s Survey<'a>,
     /// The remaining orphaned subtrees, sorted by first key.
-    left: Vec<Orphan<'a>>,
+    orphans: Vec<Orphan<'a>>,
     /// Their root pages.
     roots: HashSet<u64>,
     /// For each hole, the height of the missing page, if its neighbours reveal it.
@@ -103,12 +103,12 @@ struct Search<'s, 'a> {
 
 impl<'s, 'a> Search<'s, 'a> {
     fn new(survey: &'s Survey<'a>, orphans: &[Orphan<'a>]) -> Search<'s, 'a> {
-        let mut left = orphans.to_vec();
-        left.sort_by_key(|orphan| orphan.first);
+        let mut orphans = orphans.to_vec();
+        orphans.sort_by_key(|orphan| orphan.first);
         let mut search = Search {
             survey,
-            roots: left.iter().map(|orphan| orphan.page.pgid()).collect(),
-            left,
+            roots: orphans.iter().map(|orphan| orphan.page.pgid()).collect(),
+            orphans,
             levels: levels(survey),
             of_unknown_level: 0,
             with_buckets: 0,
@@ -155,10 +155,11 @@ impl<'s, 'a> Search<'s, 'a> {
             self.found.push(filling);
         }
         let roots = &self.roots;
-        self.left
+        self.orphans
             .retain(|orphan| roots.contains(&orphan.page.pgid()));
     }
 
+    /// Applies rule 1.
     fn by_previous_state(
         &self,
         hole: usize,
@@ -166,11 +167,15 @@ impl<'s, 'a> Search<'s, 'a> {
     ) -> Option<(Rule, Vec<u64>)> {
         let hole = self.survey.holes.get(hole)?;
         let is_bucket = hole.link.parent.is_none() && hole.link.at != 0;
-        let root = is_bucket.then(|| before(hole.bucket)).flatten()?;
-        let is_there = self.roots.contains(&root);
-        is_there.then(|| (Rule::Before, vec![root]))
+        if !is_bucket {
+            return None;
+        }
+        let root = before(hole.bucket)?;
+        let is_orphaned = self.roots.contains(&root);
+        is_orphaned.then(|| (Rule::Before, vec![root]))
     }
 
+    /// Applies rule 2.
     fn by_other_link(&self, hole: usize) -> Option<(Rule, Vec<u64>)> {
         match self.survey.holes.get(hole)?.why {
             Error::Page {
@@ -181,6 +186,7 @@ impl<'s, 'a> Search<'s, 'a> {
         }
     }
 
+    /// Applies rules 3 to 5.
     fn by_keys(&self, index: usize) -> Option<(Rule, Vec<u64>)> {
         let hole = self.survey.holes.get(index)?;
         let (link, level) = (&hole.link, *self.levels.get(index)?);
@@ -202,6 +208,7 @@ impl<'s, 'a> Search<'s, 'a> {
             let is_proved = !found.is_empty() && are_disjoint(&found);
             return is_proved.then(|| (Rule::Neighbours, pages(&found)));
         }
+        // Nothing gives the height of the lost page, so it must be the only such page.
         let survey = self.survey;
         let is_proved = self.of_unknown_level == 1
             && found.len() > 1
@@ -216,10 +223,10 @@ impl<'s, 'a> Search<'s, 'a> {
 
     /// Returns the subtrees whose keys lie in `[low, high)`, in key order.
     fn between(&self, low: Option<&[u8]>, high: Option<&[u8]>) -> Vec<Orphan<'a>> {
-        let at = |key: &[u8]| self.left.partition_point(|orphan| orphan.first < key);
+        let at = |key: &[u8]| self.orphans.partition_point(|orphan| orphan.first < key);
         let start = low.map_or(0, at);
-        let end = high.map_or(self.left.len(), at).max(start);
-        let between = self.left.get(start..end).unwrap_or_default();
+        let end = high.map_or(self.orphans.len(), at).max(start);
+        let between = self.orphans.get(start..end).unwrap_or_default();
         let is_below = |orphan: &&Orphan<'_>| high.is_none_or(|high| orphan.last < high);
         between.iter().filter(is_below).copied().collect()
     }
@@ -238,12 +245,14 @@ fn levels(survey: &Survey<'_>) -> Vec<Option<usize>> {
     let levels = survey.holes.iter().map(|hole| {
         let parent = hole.link.parent?;
         let level = || {
-            let links = (0..parent.count()).filter_map(|at| Link::of(parent, at, (None, None)));
+            let links = (0..parent.count()).filter_map(|at| Link::of(parent, at));
             let mut links = links.filter(|link| survey.reached.contains(link.pgid));
             links.find_map(|link| {
                 let page = survey.pages.page(link.pgid).ok()?;
-                let is_right = page.pgid() != parent.pgid() && link.fits(&page);
-                is_right.then(|| height(&survey.pages, page)).flatten()
+                if page.pgid() == parent.pgid() || !link.fits(&page) {
+                    return None;
+                }
+                height(&survey.pages, page)
             })
         };
         *known.entry(parent.pgid()).or_insert_with(level)

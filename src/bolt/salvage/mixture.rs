@@ -36,16 +36,19 @@ impl<'a> Salvage<'a> {
         for &index in &empty {
             let (link, bucket) = (survey.holes[index].link, survey.holes[index].bucket);
             let is_unused = |pgid| !survey.reached.contains(pgid) && !survey.donors.contains(pgid);
-            // Most of the database is unused, and only one bucket lacks it.
-            let sole =
-                (empty.len() == 1).then(|| versions.largest_unused(&is_unused, survey.elements));
+            // If most of the database is unused and only one bucket is empty, it belongs there.
+            let sole = if empty.len() == 1 {
+                versions.largest_unused(&is_unused, survey.elements)
+            } else {
+                None
+            };
             let own = self.pages.as_written(link.pgid).filter(|own| {
                 let is_disputed = survey.disputed.contains(link.pgid);
                 is_unused(link.pgid)
                     && !is_disputed
                     && !versions.is_ancestor(own, &survey.names(bucket))
             });
-            if let Some(top) = sole.flatten().or(own.map(|own| own.pgid())) {
+            if let Some(top) = sole.or(own.map(|own| own.pgid())) {
                 let before = survey.elements;
                 survey.fill(bucket, &[top]);
                 let elements = (survey.elements - before) as usize;

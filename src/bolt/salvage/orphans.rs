@@ -32,7 +32,7 @@ pub(super) fn intact_pages(
     while pgid < pages.end {
         tick();
         let is_free = !reached.contains(pgid) && among(pgid);
-        let page = is_free.then(|| pages.intact(pgid)).flatten();
+        let page = if is_free { pages.intact(pgid) } else { None };
         pgid += match page {
             Some(page) => {
                 intact.insert(pgid);
@@ -50,19 +50,24 @@ pub(super) fn intact_pages(
 /// Some pages may be in no subtree: a link can point to a page that an ancestor's key range rules
 /// out, and links can form a cycle.
 pub(super) fn trees<'a>(pages: Pages<'a>, intact: &PageSet) -> impl Iterator<Item = Orphan<'a>> {
-    let mut held = PageSet::new();
+    let mut has_parent = PageSet::new();
     for pgid in intact.iter() {
         let Some(page) = pages.intact(pgid) else {
             continue;
         };
         for link in links(page) {
-            let below = intact.contains(link.pgid).then(|| pages.intact(link.pgid));
-            if below.flatten().is_some_and(|below| link.fits(&below)) {
-                held.insert(link.pgid);
+            if intact.contains(link.pgid)
+                && pages
+                    .intact(link.pgid)
+                    .is_some_and(|below| link.fits(&below))
+            {
+                has_parent.insert(link.pgid);
             }
         }
     }
-    let roots = intact.iter().filter(move |&pgid| !held.contains(pgid));
+    let roots = intact
+        .iter()
+        .filter(move |&pgid| !has_parent.contains(pgid));
     roots.filter_map(move |pgid| tree(&pages, pgid))
 }
 
@@ -70,7 +75,7 @@ pub(super) fn trees<'a>(pages: Pages<'a>, intact: &PageSet) -> impl Iterator<Ite
 fn links(page: Page<'_>) -> impl Iterator<Item = Link<'_>> {
     (0..page.count()).filter_map(move |index| {
         if !page.is_leaf() {
-            return Link::of(page, index, (None, None));
+            return Link::of(page, index);
         }
         let element = page.leaf(index).ok().filter(|e| e.is_bucket())?;
         let bucket = BucketRef::read(&element, page.pgid()).ok()?;
@@ -91,8 +96,7 @@ pub(super) fn tree<'a>(pages: &Pages<'a>, pgid: u64) -> Option<Orphan<'a>> {
 
 /// Returns the number of branch levels from `page` down to its leaves, following the first readable
 /// children.
-pub(super) fn height(pages: &Pages<'_>, page: Page<'_>) -> Option<usize> {
-    let mut page = page;
+pub(super) fn height<'a>(pages: &Pages<'a>, mut page: Page<'a>) -> Option<usize> {
     for height in 0..MAX_LEVELS {
         if page.is_leaf() {
             return Some(height);
@@ -106,8 +110,7 @@ pub(super) fn height(pages: &Pages<'_>, page: Page<'_>) -> Option<usize> {
 }
 
 /// Returns the last key below `page`, or its own last key if its children are unreadable.
-fn last_key<'a>(pages: &Pages<'a>, page: Page<'a>) -> Option<&'a [u8]> {
-    let mut page = page;
+fn last_key<'a>(pages: &Pages<'a>, mut page: Page<'a>) -> Option<&'a [u8]> {
     for _ in 0..MAX_LEVELS {
         let last = page.count().checked_sub(1)?;
         let key = page.key(last).ok()?;

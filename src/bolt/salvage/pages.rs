@@ -38,10 +38,8 @@ impl<'a> Pages<'a> {
             return Err(Error::page(pgid, Damage::OutOfRange { hwm: self.end }));
         }
         // `end` is at most the number of pages in the map.
-        let (start, end) = (
-            pgid as usize * self.page_size,
-            self.end as usize * self.page_size,
-        );
+        let start = pgid as usize * self.page_size;
+        let end = self.end as usize * self.page_size;
         let rest = self.map.get(start..end).unwrap_or_default();
         if self.map.has_lost(start..start + self.page_size) {
             Err(Error::page(pgid, Damage::Unreadable))
@@ -82,16 +80,14 @@ impl<'a> Pages<'a> {
                 None => found?,
             },
         };
-        let len = page.bytes().len();
-        match self
-            .map
-            .has_lost(page.offset() as usize..page.offset() as usize + len)
-        {
-            true => Err(Error::page(pgid, Damage::Unreadable)),
-            false => Ok(page),
+        let start = page.offset() as usize;
+        if self.map.has_lost(start..start + page.bytes().len()) {
+            return Err(Error::page(pgid, Damage::Unreadable));
         }
+        Ok(page)
     }
 
+    /// Parses the run at the start of `rest`, and trims it to the pages that its content needs.
     fn parse(&self, pgid: u64, header: Header, rest: &'a [u8]) -> Result<Page<'a>> {
         let pages = u64::from(header.overflow) + 1;
         let too_long = || {
@@ -120,35 +116,42 @@ impl<'a> Pages<'a> {
     /// Reconstructs the page's type, count and extent from its elements. The data must start
     /// directly after the element headers, have no gaps, and have ascending keys.
     fn with_inferred_header(&self, pgid: u64, rest: &'a [u8]) -> Option<Page<'a>> {
-        [(LEAF, 4), (BRANCH, 0)]
-            .into_iter()
-            .find_map(|(flags, pos)| {
-                let first = u32_at(rest, HEADER + pos)? as usize;
-                let count = first / HEADER;
-                if !first.is_multiple_of(HEADER) || count == 0 || count > usize::from(u16::MAX) {
-                    return None;
-                }
-                let (id, count) = (pgid, count as u16);
-                let (mut overflow, mut page) = (0, None);
-                // The extent of the run follows from its elements, which need the extent to be
-                // read.
-                while page.is_none() && overflow < self.end - pgid {
-                    let run = rest.get(..(overflow as usize + 1) * self.page_size)?;
-                    let header = Header {
-                        id,
-                        flags,
-                        count,
-                        overflow: overflow as u32,
-                    };
-                    let offset = pgid * self.page_size as u64;
-                    page = Page::new(pgid, header, offset, run).ok().filter(is_packed);
-                    overflow = overflow * 2 + 1;
-                }
-                let page = page?;
-                let padding = page.bytes().get(page.used().ok()?..)?;
-                let is_whole = padding.iter().take(self.page_size).all(|&byte| byte == 0);
-                is_whole.then_some(page)
-            })
+        self.inferred_as(LEAF, pgid, rest)
+            .or_else(|| self.inferred_as(BRANCH, pgid, rest))
+    }
+
+    /// Like [`with_inferred_header`](Self::with_inferred_header), for the page type `flags`.
+    fn inferred_as(&self, flags: u16, pgid: u64, rest: &'a [u8]) -> Option<Page<'a>> {
+        // The data of the first element follows all element headers, so its `pos` gives the count.
+        let pos_field = if flags == LEAF { 4 } else { 0 };
+        let pos = u32_at(rest, HEADER + pos_field)? as usize;
+        let count = u16::try_from(pos / HEADER).ok()?;
+        if !pos.is_multiple_of(HEADER) || count == 0 {
+            return None;
+        }
+        // The elements give the extent of the run, but cannot be read without it. So double the
+        // extent until they fit.
+        let mut overflow = 0;
+        let page = loop {
+            if overflow >= self.end - pgid {
+                return None;
+            }
+            let run = rest.get(..(overflow as usize + 1) * self.page_size)?;
+            let header = Header {
+                id: pgid,
+                flags,
+                count,
+                overflow: overflow as u32,
+            };
+            let offset = pgid * self.page_size as u64;
+            if let Some(page) = Page::new(pgid, header, offset, run).ok().filter(is_packed) {
+                break page;
+            }
+            overflow = overflow * 2 + 1;
+        };
+        let padding = page.bytes().get(page.used().ok()?..)?;
+        let is_zeroed = padding.iter().take(self.page_size).all(|&byte| byte == 0);
+        is_zeroed.then_some(page)
     }
 
     /// Returns a leaf or branch page only if every element is intact. For an orphaned page, there
@@ -245,23 +248,34 @@ fn is_packed(page: &Page<'_>) -> bool {
             return false;
         };
         let key = page.key(index).unwrap_or_default();
-        let fits = range.0 == next && key > previous;
-        next = range.1;
+        let fits = range.start == next && key > previous;
+        next = range.end;
         previous = key;
         fits
     })
 }
 
+/// The position of an element's key and value in its run. Unlike a range, it can be sorted.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Extent {
+    start: usize,
+    end: usize,
+}
+
 /// Returns the start and end of an element's data in the run, or `None` if out of bounds.
-fn extent(page: &Page<'_>, index: usize) -> Option<(usize, usize)> {
+fn extent(page: &Page<'_>, index: usize) -> Option<Extent> {
     if page.is_leaf() {
         let element = page.leaf(index).ok()?;
         let value = (element.value_offset - page.offset()) as usize;
-        return Some((value - element.key.len(), value + element.value.len()));
+        return Some(Extent {
+            start: value - element.key.len(),
+            end: value + element.value.len(),
+        });
     }
     let at = HEADER + HEADER * index;
     let start = at + u32_at(page.bytes(), at)? as usize;
-    Some((start, start + page.child(index).ok()?.key.len()))
+    let end = start + page.child(index).ok()?.key.len();
+    Some(Extent { start, end })
 }
 
 /// The trustworthy elements of a leaf page, in key order.
@@ -311,31 +325,27 @@ impl IntactElements {
 }
 
 /// Returns true if the data has no gaps or overlaps, in any order.
-fn is_tiled(extents: &[Option<(usize, usize)>]) -> bool {
+fn is_tiled(extents: &[Option<Extent>]) -> bool {
     let mut sorted: Vec<_> = extents.iter().flatten().copied().collect();
     sorted.sort_unstable();
-    sorted.len() == extents.len() && sorted.windows(2).all(|pair| pair[0].1 == pair[1].0)
+    sorted.len() == extents.len() && sorted.windows(2).all(|pair| pair[0].end == pair[1].start)
 }
 
 /// Returns true if the neighbours confirm where this element's data ends.
-fn is_confirmed_by_neighbours(
-    page: &Page<'_>,
-    extents: &[Option<(usize, usize)>],
-    index: usize,
-) -> bool {
+fn is_confirmed_by_neighbours(page: &Page<'_>, extents: &[Option<Extent>], index: usize) -> bool {
     let at = |index: usize| extents.get(index).copied().flatten();
-    let Some((start, end)) = at(index) else {
+    let Some(Extent { start, end }) = at(index) else {
         return false;
     };
     let before = match index.checked_sub(1) {
-        Some(before) => at(before).map(|(_, end)| end),
+        Some(before) => at(before).map(|extent| extent.end),
         None => Some(HEADER + HEADER * page.count()),
     };
     match (at(index + 1), at(index + 2)) {
-        (Some((next, _)), _) if next == end => true,
+        (Some(next), _) if next.start == end => true,
         // The next one is in the wrong place; by its length it belongs between this and the one
         // after.
-        (Some((next, next_end)), Some((after, _))) => end + (next_end - next) == after,
+        (Some(next), Some(after)) => end + (next.end - next.start) == after.start,
         (None, Some(_)) => before == Some(start),
         _ => index + 1 >= extents.len() && before == Some(start),
     }

@@ -167,9 +167,9 @@ impl<'a> Salvage<'a> {
             orphans.retain(|orphan| !pages.contains(orphan.page.pgid()));
         }
         self.add_strays(survey, &orphans, Kind::InUse);
-        let is_read = |&pgid: &u64| !survey.reached.contains(pgid) && !start.list.contains(&pgid);
+        let is_unread = |&pgid: &u64| !survey.reached.contains(pgid) && !start.list.contains(&pgid);
         let in_use = free.map(|free| free.absent_in(2, start.hwm));
-        self.unread = in_use.map_or(0, |pages| pages.iter().filter(is_read).count());
+        self.unread = in_use.map_or(0, |pages| pages.iter().filter(is_unread).count());
     }
 
     /// Collects the data on free pages and misplaced pages.
@@ -230,9 +230,9 @@ impl<'a> Salvage<'a> {
         let lost = survey.holes.iter().filter(|hole| hole.is_page_lost);
         let pages = lost.filter_map(|hole| {
             let pgid = hole.link.pgid;
-            let own = self.pages.page(pgid).is_ok();
+            let has_own_id = self.pages.page(pgid).is_ok();
             let page = self.pages.page_ignoring_id(pgid).ok()?;
-            (own == (kind == Kind::Doubtful) && page.is_leaf()).then_some(page)
+            (has_own_id == (kind == Kind::Doubtful) && page.is_leaf()).then_some(page)
         });
         let tree = |page: Page<'a>| {
             let intact = IntactElements::of(&page);

@@ -10,6 +10,9 @@ pub(super) const LOST_AND_FOUND: &[u8] = b"lost+found";
 /// Names from the root bucket down to a bucket; none for the root bucket.
 pub type Path = Vec<Vec<u8>>;
 
+/// Two keys. A tuple, because [`Stray::keys`] was released as one.
+type FirstAndLast = (Vec<u8>, Vec<u8>);
+
 /// An unreadable part of a bucket.
 #[derive(Debug)]
 pub struct Missing {
@@ -48,7 +51,7 @@ pub struct Stray {
     /// Its root page.
     pub page: u64,
     /// The first and the last key in it.
-    pub keys: (Vec<u8>, Vec<u8>),
+    pub keys: FirstAndLast,
     /// The reason why the subtree is in `lost+found`.
     pub kind: Kind,
 }

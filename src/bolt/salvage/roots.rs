@@ -5,8 +5,14 @@
 //! targets are reused. So the candidates are grouped by the names that they hold, and the group
 //! that stands above the others has the top-level names.
 //!
-//! A tree is *accounted for* if some freelist page in the file lists exactly the pages that the
-//! tree does not use. One stale link almost always breaks that balance.
+//! In a committed state with a stored freelist and no leak, each data page below the high-water
+//! mark is in exactly one of three sets: the tree, the freelist's IDs, and the freelist's own run.
+//! A tree is *accounted for* if some freelist page in the file completes it in this way. A stale
+//! page that links to other pages than its true version almost always breaks that balance. One with
+//! the same links, such as a stale leaf without buckets, does not.
+//!
+//! The result is therefore a ranking and never a proof. A caller walks a root before it uses it:
+//! `recovery::cure` checks the state in full, and a salvage surveys it and reports a `Doubt`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -14,15 +20,21 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use super::catalog::{Catalog, Fingerprint, Subtree, target};
 use crate::bolt::meta::Meta;
 
-/// Maximum number of unaccounted candidates that vote on the top-level names, and that are kept.
+/// Maximum number of roots that are returned. Twice as many vote on the top-level names, in
+/// addition to those of the meta pages.
 const MAX_ROOTS: usize = 16;
 /// Maximum number of pages below a candidate that are compared with the other candidates.
 const MAX_BELOW: usize = 256;
-/// Weights of the evidence that a group of pages has the top-level names.
+
+// The weights of the evidence that a group of pages has the top-level names.
+
+/// A large tree has other pages of buckets nested in it. Their groups lose as much.
 const STANDS_ABOVE: i64 = 10;
 /// Nested buckets leave old copies of their pages, too, so a copy counts for little.
 const ANOTHER_COPY: i64 = 1;
+/// A meta page names the page as its root.
 const NAMED_BY_META: i64 = 7;
+/// A freelist accounts for the tree.
 const ACCOUNTED: i64 = 15;
 
 /// The keys of a candidate's own page.
@@ -46,6 +58,8 @@ pub(in crate::bolt) struct Root {
 
 /// Returns the root pages of the file, the most trustworthy and newest first: accounted trees,
 /// then those of the meta pages, then the largest others.
+///
+/// A root that both a meta page and a freelist confirm is exempt from the vote on top-level names.
 pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
     let freelists = Freelists::of(catalog);
     let candidates = catalog.iter().filter(|(_, tree)| tree.has_only_buckets);
@@ -71,6 +85,7 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
         let list_txid = naming_list.map(|meta| meta.txid).max();
         Reverse((accounted_end, root.txid, list_txid, root.elements))
     });
+    // The vote reads pages below each candidate, so their number is limited.
     let mut unnamed = 0;
     roots.retain(|root| {
         unnamed += usize::from(root.txid.is_none());
@@ -79,10 +94,11 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
     let top_level = top_level_names(catalog, &roots);
     roots.retain(|root| {
         // The last transaction may have renamed every top-level bucket.
-        let is_proved = root.txid.is_some() && root.freelist.is_some();
-        is_proved || are_alike(&names(catalog, root.page), &top_level)
+        let is_confirmed = root.txid.is_some() && root.freelist.is_some();
+        is_confirmed || are_alike(&names(catalog, root.page), &top_level)
     });
-    // An old root page whose link now leads to a later root page looks like a larger tree.
+    // An old root page whose link now leads to a later root page looks like a larger tree. The
+    // stable sort moves such pages to the end, and keeps the order of the others.
     roots.sort_by_cached_key(|root| {
         root.txid.is_none() && names_below(catalog, root.page).contains(&names(catalog, root.page))
     });
@@ -95,10 +111,12 @@ pub(super) fn have_like_names(catalog: &Catalog<'_>, a: u64, b: u64) -> bool {
     are_alike(&names(catalog, a), &names(catalog, b))
 }
 
+/// Returns true if more than half of the smaller set is in the other one.
 fn are_alike(a: &Names<'_>, b: &Names<'_>) -> bool {
     a.intersection(b).count() * 2 > a.len().min(b.len())
 }
 
+/// Returns the keys on page `pgid` itself, without those of its children.
 fn names<'a>(catalog: &Catalog<'a>, pgid: u64) -> Names<'a> {
     let page = catalog.pages.page(pgid).ok();
     let keys = page.into_iter().flat_map(|page| {
@@ -200,6 +218,7 @@ impl Freelists {
         lists
     }
 
+    /// Returns the freelist that has exactly the pages that `tree` lacks, if the tree is faultless.
     fn accounting_for(&self, tree: &Subtree<'_>) -> Option<Freelist> {
         let list = self.by_complement.get(&tree.pages.sum);
         let list = list.or_else(|| self.by_sum.get(&tree.pages.complement()));

@@ -1,5 +1,10 @@
 //! The search of all states in a file that has lost writes: for a complete one, or for the parts of
 //! the best mixture.
+//!
+//! After a lost write, a meta page can be valid while its root page is stale, and holds a part of
+//! some other bucket. So the root of the meta page is compared with the roots that the pages
+//! themselves suggest ([`roots`]), and is replaced only if it is not among them and lacks the
+//! names of the best one. A replacement always sets [`Doubt::NoRoot`].
 
 use super::catalog::Catalog;
 use super::pages::Pages;

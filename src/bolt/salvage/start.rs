@@ -1,6 +1,13 @@
 //! Chooses the state to salvage: the requested one, or the newest with a readable root page. If
 //! there is none, the file is scanned for the root page of an earlier state. If both meta pages are
 //! lost, the page size is inferred from the pages too.
+//!
+//! Two invariants hold for the chosen [`Start`]:
+//!
+//! - Unless the caller has named a state, there is a [`Doubt`] whenever the root is not that of the
+//!   newer of two valid meta pages. An older state is never presented as the latest.
+//! - The freelist and the other snapshot are kept only as long as the root is that of their meta
+//!   page. They prove which orphaned pages were in use, and prove nothing about another root.
 
 use super::catalog::Catalog;
 use super::pages::Pages;
@@ -152,11 +159,9 @@ impl Start {
             (None, None) => Vec::new(),
         };
         let states: Vec<_> = slots.iter().filter_map(|&slot| open(slot).ok()).collect();
-        let has_root = |state: &&Snapshot| {
-            let pages = Pages::of(state);
-            pages.page(state.meta().root).is_ok()
-        };
-        let state = states.iter().find(has_root).or(states.first());
+        let readable = states.iter().find(|state| has_readable_root(state));
+        // Even without its root page, a meta page gives the page size and the extent of the data.
+        let state = readable.or(states.first());
         let mut start = match (state, options.meta) {
             (Some(state), _) => Start::at(state, open(1 - state.slot().min(1)).ok()),
             (None, Some(slot)) => return Err(OpenError::NoSuchMeta(slot).into()),
@@ -165,32 +170,45 @@ impl Start {
         if let (None, Some(slot)) = (options.meta, start.slot) {
             start.doubt = doubt(map, slot);
         }
-        let is_lost = options.meta.is_none() && !states.iter().any(|state| has_root(&state));
-        if let Some(root) = options.root.filter(|&root| root != start.root) {
-            start.switch_root(root);
-            start.doubt = None;
-        } else if options.root.is_none() && is_lost {
-            start.candidates = candidates(&start.pages(map));
-            match start.candidates.first() {
-                Some(best) => {
-                    start.switch_root(best.page);
-                    if start.doubt != Some(Doubt::NoMeta) {
-                        start.doubt = Some(Doubt::NoRoot);
-                    }
-                }
-                None if start.doubt == Some(Doubt::NoMeta) => return Err(diagnose(map).into()),
-                // All remaining pages are orphaned.
-                None => {}
+        match options.root {
+            Some(root) if root != start.root => {
+                start.switch_root(root);
+                start.doubt = None;
             }
+            None if options.meta.is_none() && readable.is_none() => start.search_root(map)?,
+            _ => {}
         }
         Ok(start)
     }
 
+    /// Scans the file for root pages, and switches to the best one. If there is none, all pages are
+    /// orphaned.
+    ///
+    /// # Errors
+    /// The file has neither a meta page nor a root page.
+    fn search_root(&mut self, map: &Map) -> Result<()> {
+        self.candidates = candidates(&self.pages(map));
+        let has_meta = self.doubt != Some(Doubt::NoMeta);
+        match self.candidates.first() {
+            Some(best) => {
+                self.switch_root(best.page);
+                if has_meta {
+                    self.doubt = Some(Doubt::NoRoot);
+                }
+            }
+            None if !has_meta => return Err(diagnose(map).into()),
+            None => {}
+        }
+        Ok(())
+    }
+
     /// Switches to the state with this root page.
     pub(super) fn switch_root(&mut self, root: u64) {
-        (self.root, self.slot) = (root, None);
+        self.root = root;
+        self.slot = None;
         // The freelist and the other snapshot belong to another state.
-        (self.free, self.other) = (None, None);
+        self.free = None;
+        self.other = None;
     }
 
     /// Starts from the state of a meta page.
@@ -212,7 +230,7 @@ impl Start {
             hwm,
             end,
             free: free_pages(state),
-            list: own_pages(state),
+            list: freelist_run(state),
             other,
         }
     }
@@ -266,6 +284,10 @@ impl Start {
     }
 }
 
+fn has_readable_root(state: &Snapshot) -> bool {
+    Pages::of(state).page(state.meta().root).is_ok()
+}
+
 /// Returns the reason why the state in `slot` may not be the latest, if there is one.
 fn doubt(map: &Map, slot: u8) -> Option<Doubt> {
     let metas = Metas::find(map).ok()?;
@@ -297,7 +319,7 @@ fn free_pages(state: &Snapshot) -> Option<PageSet> {
 }
 
 /// Returns the pages that hold the stored freelist.
-fn own_pages(state: &Snapshot) -> Range<u64> {
+fn freelist_run(state: &Snapshot) -> Range<u64> {
     let first = state.meta().freelist;
     let run = state.run(first);
     run.map_or(0..0, |(header, _)| {
@@ -311,19 +333,20 @@ pub(in crate::bolt) fn page_size(map: &Map) -> Option<u32> {
     let sizes = sizes.take_while(|&size| size <= MAX_PAGE_SIZE);
     let counted = sizes.map(|size| {
         let end = (map.len() as u64 / u64::from(size)).min(SAMPLE);
-        let carries = |&pgid: &u64| {
+        let has_own_id = |&pgid: &u64| {
             let start = (pgid * u64::from(size)) as usize;
             let header = map.get(start..).and_then(Header::read);
             let kinds = [LEAF, BRANCH, FREELIST];
             header.is_some_and(|header| header.id == pgid && kinds.contains(&header.flags))
         };
-        ((2..end).filter(carries).count(), size)
+        ((2..end).filter(has_own_id).count(), size)
     });
     let (count, size) = counted.max()?;
     (count > 0).then_some(size)
 }
 
-/// Returns candidate root pages, best first.
+/// Returns candidate root pages, best first: trees with at least half the elements of the largest,
+/// among these the ones that a freelist accounts for, and then the ones with the fewest holes.
 fn candidates(pages: &Pages<'_>) -> Vec<Candidate> {
     let roots = roots::find(&Catalog::of(*pages, &|| ()), &[]);
     let candidates = roots.iter().take(MAX_CANDIDATES).map(|root| {

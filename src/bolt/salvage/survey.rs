@@ -38,6 +38,14 @@ pub(super) struct Hole<'a> {
     pub is_page_lost: bool,
 }
 
+/// The reason why the target of a link is not accepted.
+enum Rejection {
+    /// The page itself is corrupted.
+    LostPage(Error),
+    /// The link leads to the wrong page, and the right one may exist.
+    WrongLink(Error),
+}
+
 /// A sequence of untrustworthy elements on a leaf page.
 pub(super) struct Gap<'a> {
     pub bucket: usize,
@@ -248,22 +256,26 @@ impl<'a> Survey<'a> {
             .insert_run(page.pgid(), u64::from(page.overflow()) + 1)
     }
 
-    /// Follows `link`. An error comes with `true` if the page, not the link, is corrupted.
-    fn enter(&mut self, link: &Link<'a>) -> Result<Page<'a>, (Error, bool)> {
+    /// Follows `link`, and claims its target if that is accepted.
+    fn enter(&mut self, link: &Link<'a>) -> Result<Page<'a>, Rejection> {
         let pgid = link.pgid;
-        let shared = || (Error::page(pgid, Damage::Shared), false);
+        let shared = || Rejection::WrongLink(Error::page(pgid, Damage::Shared));
         if self.disputed.contains(pgid) || self.donors.contains(pgid) {
             return Err(shared());
         }
         let page = self.pages.page(pgid).map_err(|why| {
-            let is_link_wrong = match why {
+            let is_out_of_range = matches!(
+                why,
                 Error::Page {
                     damage: Damage::OutOfRange { .. },
                     ..
-                } => true,
-                _ => self.is_freelist(pgid),
-            };
-            (why, !is_link_wrong)
+                }
+            );
+            if is_out_of_range || self.is_freelist(pgid) {
+                Rejection::WrongLink(why)
+            } else {
+                Rejection::LostPage(why)
+            }
         })?;
         // A branch page must be fully intact; a leaf may have single bad elements.
         let order = if page.is_leaf() && IntactElements::of(&page).is_ordered() {
@@ -271,12 +283,12 @@ impl<'a> Survey<'a> {
         } else {
             page.verify_order()
         };
-        order.map_err(|why| (why, true))?;
+        order.map_err(Rejection::LostPage)?;
         if self.versions.is_some() && self.pages.lost_overflow(&page).is_some() {
-            return Err((Error::page(pgid, Damage::Displaced), true));
+            return Err(Rejection::LostPage(Error::page(pgid, Damage::Displaced)));
         }
         if !link.fits(&page) || self.looks_stale(link, page) {
-            return Err((Error::page(pgid, Damage::Displaced), false));
+            return Err(Rejection::WrongLink(Error::page(pgid, Damage::Displaced)));
         }
         if self.reached.contains(pgid) || !self.claim(&page) {
             self.reached_twice.insert(pgid);
@@ -339,12 +351,16 @@ impl<'a> Follow<'a> for Survey<'a> {
                 self.buckets[self.bucket].top.get_or_insert(page);
                 pages.push(page);
             }
-            Err((why, is_page_lost)) => self.holes.push(Hole {
-                link,
-                bucket: self.bucket,
-                why,
-                is_page_lost,
-            }),
+            Err(rejection) => {
+                let is_page_lost = matches!(rejection, Rejection::LostPage(_));
+                let (Rejection::LostPage(why) | Rejection::WrongLink(why)) = rejection;
+                self.holes.push(Hole {
+                    link,
+                    bucket: self.bucket,
+                    why,
+                    is_page_lost,
+                });
+            }
         }
     }
 

@@ -84,7 +84,10 @@ impl<'a> Items<'a> {
     pub fn open(&mut self, pages: &Pages<'a>, link: &Link<'a>) -> bool {
         let fits = |page: &Page<'a>| link.fits(page) && link.matches_first_key(page);
         let page = pages.as_written(link.pgid).filter(fits);
-        page.inspect(|page| self.push(*page, link)).is_some()
+        if let Some(page) = page {
+            self.push(page, link);
+        }
+        page.is_some()
     }
 
     fn push(&mut self, page: Page<'a>, link: &Link<'a>) {
@@ -92,7 +95,7 @@ impl<'a> Items<'a> {
             if page.is_leaf() {
                 page.leaf(index).ok().map(Item::Element)
             } else {
-                Link::of(page, index, (link.low, link.high)).map(Item::Subtree)
+                Link::within(page, index, link.low, link.high).map(Item::Subtree)
             }
         });
         self.stack.extend(items);

@@ -56,10 +56,8 @@ impl<'a> Versions<'a> {
     /// Returns the top pages that a bucket has in the versions `parents` of its parent. `names` are
     /// the bucket's name, and then those of its nearest ancestors.
     pub fn of_bucket(&self, parents: &[Page<'a>], names: &[&[u8]]) -> Vec<Page<'a>> {
-        let (pages, name) = (
-            &self.catalog.pages,
-            names.first().copied().unwrap_or_default(),
-        );
+        let pages = &self.catalog.pages;
+        let name = names.first().copied().unwrap_or_default();
         let mut found: Vec<Page<'a>> = Vec::new();
         for &parent in parents {
             let top = get(pages, parent, name).and_then(|element| top_page(pages, &element));
@@ -96,7 +94,7 @@ impl<'a> Versions<'a> {
                 .ok()
                 .filter(|page| !page.is_leaf());
             branch.is_some_and(|branch| {
-                let links = (0..branch.count()).flat_map(|at| Link::of(branch, at, (None, None)));
+                let links = (0..branch.count()).flat_map(|at| Link::of(branch, at));
                 let is_own = |link: &Link<'a>| {
                     let child = self.catalog.pages.page(link.pgid);
                     child.is_ok_and(|child| link.matches_first_key(&child))
@@ -148,7 +146,7 @@ impl<'a> Versions<'a> {
         let has_only_buckets = || (0..top.count()).all(is_bucket);
         let has_bucket = |name: &&[u8]| matches!(top.search(name), Ok(Ok(_)));
         self.roots.iter().any(|root| root.offset() == top.offset())
-            || top.is_leaf() && has_only_buckets() && names.iter().any(has_bucket)
+            || (top.is_leaf() && has_only_buckets() && names.iter().any(has_bucket))
     }
 
     fn share_a_key(&self, a: Page<'a>, b: Page<'a>) -> bool {

@@ -31,11 +31,17 @@ impl<'a> Link<'a> {
         }
     }
 
-    /// Returns the links of a branch page whose keys lie between `low` and `high`.
-    pub fn of(
+    /// Returns link `index` of a branch page, without regard to the key range of the page itself.
+    pub fn of(page: Page<'a>, index: usize) -> Option<Link<'a>> {
+        Link::within(page, index, None, None)
+    }
+
+    /// Returns link `index` of a branch page whose keys lie between `low` and `high`.
+    pub fn within(
         page: Page<'a>,
         index: usize,
-        (low, high): (Option<&'a [u8]>, Option<&'a [u8]>),
+        low: Option<&'a [u8]>,
+        high: Option<&'a [u8]>,
     ) -> Option<Link<'a>> {
         let child = page.child(index).ok()?;
         let next = page.child(index + 1).ok();
@@ -57,10 +63,10 @@ impl<'a> Link<'a> {
     }
 
     /// Returns true if `page` starts with the link's key, as bbolt keeps it. A link to the root
-    /// page of a bucket has no key, and names any page.
+    /// page of a bucket has no key, and matches any page.
     pub fn matches_first_key(&self, page: &Page<'_>) -> bool {
         let first = page.key(0).ok();
-        self.branch_key().is_none_or(|named| Some(named) == first)
+        self.branch_key().is_none_or(|key| Some(key) == first)
     }
 
     /// Returns true if `key` is in the link's range.
@@ -183,8 +189,7 @@ impl<'a, F: Follow<'a>> Iterator for Elements<'a, F> {
                     Err(_) => continue,
                 }
             }
-            let bounds = (frame.low, frame.high);
-            let Some(link) = Link::of(frame.page, index, bounds) else {
+            let Some(link) = Link::within(frame.page, index, frame.low, frame.high) else {
                 continue;
             };
             self.follow.follow(link, &mut self.pages);

@@ -9,6 +9,9 @@
 //! The new tree is valid whatever the shape of the old one (docs/format.md, P1 to P6): branch keys
 //! are the actual first keys of the children, and each subtree is linked at the level that matches
 //! its actual height.
+//!
+//! Invariant: the pending content, read from the highest level down to the leaves, is in key order.
+//! So before a subtree is linked at some level, all lower levels are written out or absorb it.
 
 use super::element::{Child, Entry, Item, element_headers};
 use super::level::Level;
@@ -30,7 +33,7 @@ pub(super) enum Built {
 }
 
 /// The outcome of merging an underfull page with its left neighbour.
-enum Left {
+enum Neighbour {
     /// The neighbour's content was absorbed.
     Absorbed,
     /// This neighbour could not be absorbed. 0 if there is no neighbour.
@@ -105,10 +108,9 @@ impl<'a> Builder<'a> {
     pub fn subtree(
         &mut self,
         tx: &mut Transaction<'a>,
-        level: usize,
-        child: Child<'a>,
+        mut level: usize,
+        mut child: Child<'a>,
     ) -> Result<()> {
-        let (mut child, mut level) = (child, level);
         if child.key <= &self.last[..] {
             child = child.as_claimed();
         }
@@ -145,28 +147,30 @@ impl<'a> Builder<'a> {
         entry: Entry<'a>,
         fed: Option<Child<'a>>,
     ) -> Result<()> {
-        let mut l = 0;
-        while l <= level {
-            if self.is_underfull(l) && !self.is_empty(l) {
+        // Empty the levels up to the entry's own. Absorbing a neighbour refills lower levels, so the
+        // loop then starts over.
+        let mut current = 0;
+        while current <= level {
+            if self.is_underfull(current) && !self.is_empty(current) {
                 let page = fed.and_then(|child| child.page);
                 if let Some(page) = page.filter(|page| tx.may_absorb(page)) {
                     return self.expand(tx, level, &page);
                 }
-                if self.is_lone(l) {
-                    match self.absorb_left(tx, l)? {
-                        Left::Absorbed => l = 0,
-                        Left::Stays(_) if !entry.old => {
+                if self.is_lone(current) {
+                    match self.absorb_left(tx, current)? {
+                        Neighbour::Absorbed => current = 0,
+                        Neighbour::Stays(_) if !entry.old => {
                             return self.take_back(tx, level, entry.pgid);
                         }
-                        Left::Stays(left) => return self.absorb_kept(tx, level, &entry, left),
+                        Neighbour::Stays(left) => return self.absorb_kept(tx, level, &entry, left),
                     }
                     continue;
                 }
             }
-            if !self.is_empty(l) {
-                self.flush(tx, l)?;
+            if !self.is_empty(current) {
+                self.flush(tx, current)?;
             }
-            l += 1;
+            current += 1;
         }
         if let Some(child) = fed {
             self.verify_ascending(child.key, child.pgid)?;
@@ -196,23 +200,25 @@ impl<'a> Builder<'a> {
     }
 
     /// Absorbs the left neighbour of the underfull content pending at `level`.
-    fn absorb_left(&mut self, tx: &mut Transaction<'a>, level: usize) -> Result<Left> {
-        let Some(above) = (level + 1..=self.branches.len()).find(|&l| !self.is_empty(l)) else {
-            return Ok(Left::Stays(0));
+    fn absorb_left(&mut self, tx: &mut Transaction<'a>, level: usize) -> Result<Neighbour> {
+        let Some(above) =
+            (level + 1..=self.branches.len()).find(|&current| !self.is_empty(current))
+        else {
+            return Ok(Neighbour::Stays(0));
         };
         let entries = &mut self.branches[above - 1];
         let Some(entry) = entries.last() else {
-            return Ok(Left::Stays(0));
+            return Ok(Neighbour::Stays(0));
         };
         let left = entry.pgid;
         let page = match tx.base().page(left) {
             // A leaf may be under-filled, so nothing has to be taken back for its sake.
             _ if !entry.old && level > 0 => None,
-            _ if !entry.old => return Ok(Left::Stays(left)),
+            _ if !entry.old => return Ok(Neighbour::Stays(left)),
             Ok(page) if page.is_leaf() == (above == 1) && tx.may_absorb_kept(&page, &entry.key) => {
                 Some(page)
             }
-            _ => return Ok(Left::Stays(left)),
+            _ => return Ok(Neighbour::Stays(left)),
         };
         entries.pop();
         let last = std::mem::take(&mut self.last);
@@ -234,7 +240,7 @@ impl<'a> Builder<'a> {
             self.link(tx, level - 1, entry, None)?;
         }
         self.last = last;
-        Ok(Left::Absorbed)
+        Ok(Neighbour::Absorbed)
     }
 
     /// Like [`expand`](Self::expand), for a branch page that this transaction wrote. Rarely needed:
@@ -277,20 +283,27 @@ impl<'a> Builder<'a> {
     fn is_empty(&self, level: usize) -> bool {
         match level {
             0 => self.leaves.is_empty(),
-            l => self.branches.get(l - 1).is_none_or(Level::is_empty),
+            current => self.branches.get(current - 1).is_none_or(Level::is_empty),
         }
     }
 
     fn is_underfull(&self, level: usize) -> bool {
         match level {
             0 => self.leaves.is_underfull(),
-            l => self.branches.get(l - 1).is_some_and(Level::is_underfull),
+            current => self
+                .branches
+                .get(current - 1)
+                .is_some_and(Level::is_underfull),
         }
     }
 
     /// Returns true if `level` is a branch level with a single entry.
     fn is_lone(&self, level: usize) -> bool {
-        level > 0 && self.branches.get(level - 1).is_some_and(|l| l.len() == 1)
+        level > 0
+            && self
+                .branches
+                .get(level - 1)
+                .is_some_and(|current| current.len() == 1)
     }
 
     /// Adds an entry to a branch level.
@@ -342,21 +355,21 @@ impl<'a> Builder<'a> {
     pub fn finish(mut self, tx: &mut Transaction<'a>, may_be_inline: bool) -> Result<Built> {
         let mut level = 0;
         loop {
-            let is_top = (level + 1..=self.branches.len()).all(|l| self.is_empty(l));
+            let is_top = (level + 1..=self.branches.len()).all(|current| self.is_empty(current));
             if self.is_empty(level) && !is_top {
                 level += 1;
                 continue;
             }
             if !is_top && self.is_underfull(level) {
                 match self.absorb_left(tx, level)? {
-                    Left::Absorbed => {
+                    Neighbour::Absorbed => {
                         level = 0;
                         continue;
                     }
-                    Left::Stays(left) if self.is_lone(level) => {
+                    Neighbour::Stays(left) if self.is_lone(level) => {
                         return Err(tx.why_not_absorbed([left, 0]));
                     }
-                    Left::Stays(_) => {}
+                    Neighbour::Stays(_) => {}
                 }
             }
             if is_top && level == 0 {

@@ -1,8 +1,20 @@
 //! The commit protocol: write the new pages and the freelist, sync, write the meta page, sync.
+//!
+//! A crash at any point leaves either the previous state or the new one, because of two invariants:
+//!
+//! - Until the meta page, only unreachable pages are written: those that [`FreePages`] proves to be
+//!   free, and those past the high-water mark. A page that this commit frees is not among them.
+//! - The meta page is written after the sync of all other pages, and never to the slot of the state
+//!   that must survive. If the write is torn, its checksum fails and the other slot is used.
+//!
+//! The new freelist errs on one side only. If it is in doubt whether a replaced page has another
+//! use, the page is leaked or no freelist is stored: a listed page would be overwritten later.
+
+mod new_freelist;
 
 use super::merge::merge;
 use super::sink::{Sink, Written};
-use super::transaction::{Transaction, extent};
+use super::transaction::{Extents, Transaction, extent};
 use super::truncation_probe::TruncationProbe;
 use super::verify::verify;
 use super::{CommitError, CommitOptions, Committed, Stats};
@@ -35,7 +47,7 @@ pub fn commit<'a>(
     changes: Changes<'a>,
     options: &CommitOptions<'_>,
 ) -> Result<Committed, CommitError> {
-    let job = Job {
+    let commit = Commit {
         disk,
         base,
         prior,
@@ -47,23 +59,23 @@ pub fn commit<'a>(
     }
     // 1. Verify that the file is unchanged.
     let losses = base.map().losses();
-    let before = job.verify_unchanged()?;
-    let (txid, slot) = job.next_transaction()?;
-    let allocator = job.allocator();
+    let old_len = commit.verify_unchanged()?;
+    let (txid, slot) = commit.next_transaction()?;
+    let allocator = commit.allocator();
     let live: Vec<_> = prior.iter().flat_map(|prior| prior.live()).collect();
     let probe = TruncationProbe::of_base(base, |page| {
         allocator.available().contains(page) || live.iter().any(|pages| pages.contains(page))
     });
-    if let Some(changed) = job.lost_since(losses) {
+    if let Some(changed) = commit.lost_since(losses) {
         return Err(changed);
     }
     // 2. to 4. Build and write the pages, make them durable.
-    let prepared = job.prepare(changes, txid, before, allocator);
+    let prepared = commit.prepare(changes, txid, old_len, allocator);
     let prepared = prepared
         .map_err(CommitError::from)
         .and_then(|mut prepared| {
             prepared.probes.extend(probe);
-            job.verify_not_cut(&prepared.probes, prepared.len)?;
+            commit.verify_not_cut(&prepared.probes, prepared.len)?;
             options
                 .before_meta
                 .map_or(Ok(()), |call| call(&prepared.meta))?;
@@ -71,21 +83,24 @@ pub fn commit<'a>(
         });
     let prepared = prepared.map_err(|e| {
         // If bytes were lost, report that as the cause of any other error.
-        let lost = job.lost_since(losses);
-        let lost = lost.or_else(|| job.verify_not_cut(probe.as_slice(), 0).err());
-        job.remove_appended(before);
+        let lost = commit.lost_since(losses);
+        let lost = lost.or_else(|| commit.verify_not_cut(probe.as_slice(), 0).err());
+        commit.remove_appended(old_len);
         lost.unwrap_or(e)
     })?;
-    if let Some(changed) = job.lost_since(losses) {
-        job.remove_appended(before);
+    if let Some(changed) = commit.lost_since(losses) {
+        commit.remove_appended(old_len);
         return Err(changed);
     }
     // 5. Writing the meta page is the commit point.
-    match job.write_meta(&prepared, slot) {
-        Ok(()) => Ok(job.committed(prepared, slot)),
+    match commit.write_meta(&prepared, slot) {
+        Ok(()) => Ok(commit.committed(prepared, slot)),
         Err(why) => Err(CommitError::Unknown {
             why,
-            shows: job.read_metas().ok().and_then(|metas| current(&metas)),
+            shows: commit
+                .read_metas()
+                .ok()
+                .and_then(|metas| current_txid(&metas)),
             txid,
         }),
     }
@@ -97,12 +112,12 @@ fn sync(disk: &dyn Disk, what: &str) -> Result<()> {
 }
 
 /// Returns the ID of the current transaction according to these meta pages.
-fn current(metas: &[Option<Meta>; 2]) -> Option<u64> {
+fn current_txid(metas: &[Option<Meta>; 2]) -> Option<u64> {
     metas.iter().flatten().map(|meta| meta.txid).max()
 }
 
 /// The arguments of a commit, except for the changes.
-struct Job<'a, 'o> {
+struct Commit<'a, 'o> {
     disk: &'a dyn Disk,
     base: &'a Snapshot,
     prior: Option<&'o Committed>,
@@ -121,7 +136,7 @@ struct Prepared {
     len: u64,
 }
 
-impl<'a> Job<'a, '_> {
+impl<'a> Commit<'a, '_> {
     /// Returns the meta pages that the file is expected to have.
     fn metas(&self) -> [Option<Meta>; 2] {
         match self.prior {
@@ -161,7 +176,7 @@ impl<'a> Job<'a, '_> {
         }
         let (expected, found) = (self.metas(), self.read_metas()?);
         if expected != found {
-            let show = |metas| match current(metas) {
+            let show = |metas| match current_txid(metas) {
                 Some(txid) => format!("transaction {txid}"),
                 None => "no valid meta".into(),
             };
@@ -201,10 +216,10 @@ impl<'a> Job<'a, '_> {
 
     /// Removes the appended pages. Nothing refers to them, so a failure only costs space. A file
     /// that another program truncated keeps its length.
-    fn remove_appended(&self, before: u64) {
+    fn remove_appended(&self, old_len: u64) {
         let is_ours = self.base.map().cut().is_none();
-        if is_ours && self.disk.size().is_ok_and(|size| size > before) {
-            let _ = self.disk.set_len(before);
+        if is_ours && self.disk.size().is_ok_and(|size| size > old_len) {
+            let _ = self.disk.set_len(old_len);
         }
     }
 
@@ -217,7 +232,7 @@ impl<'a> Job<'a, '_> {
     /// must not map to the slot of the state to be kept. In a copy made by `Tx.WriteTo`, this
     /// requires a step of two.
     fn next_transaction(&self) -> Result<(u64, u8)> {
-        let last = current(&self.metas()).unwrap_or(self.base.meta().txid);
+        let last = current_txid(&self.metas()).unwrap_or(self.base.meta().txid);
         let step = |n: u64| {
             let next = last.checked_add(n);
             next.ok_or(Error::Limit(Limit::Transactions))
@@ -241,8 +256,8 @@ impl<'a> Job<'a, '_> {
             None => {
                 // bbolt counts the IDs before it removes the freelist's own pages, and allocates
                 // room for one more.
-                let (used, most) = (ids.len(), ids.len().saturating_add(claimed));
-                let (used, most) = (freelist::size(used), freelist::size(most) + 1);
+                let used = freelist::size(ids.len());
+                let most = freelist::size(ids.len().saturating_add(claimed)) + 1;
                 extent(run, used, most, self.base.page_size())
             }
         };
@@ -291,14 +306,17 @@ impl<'a> Job<'a, '_> {
         &self,
         changes: Changes<'a>,
         txid: u64,
-        before: u64,
+        old_len: u64,
         allocator: Allocator,
     ) -> Result<Prepared> {
         // 2. The tree.
         let page_size = self.base.page_size();
         let sink = Sink::new(self.disk, page_size, allocator);
-        let proven = self.options.free.is_some();
-        let mut tx = Transaction::new(self.base, sink, changes.moved, proven);
+        let extents = match self.options.free {
+            Some(_) => Extents::Proven,
+            None => Extents::Unchecked,
+        };
+        let mut tx = Transaction::new(self.base, sink, changes.moved, extents);
         let root = merge(&mut tx, changes.edits)?;
         if tx.placed.len() != tx.moved.len() {
             let text = "a bucket is moved away and put nowhere".to_owned();
@@ -313,7 +331,9 @@ impl<'a> Job<'a, '_> {
             Some(mut free) => {
                 let pgid = tx.sink.freelist(&mut free)?;
                 let unlisted = self.unlisted(&tx, &free);
-                listed = Some(free).filter(|_| proven);
+                if self.options.free.is_some() {
+                    listed = Some(free);
+                }
                 (pgid, unlisted)
             }
             None => (NO_FREELIST, 0),
@@ -336,9 +356,8 @@ impl<'a> Job<'a, '_> {
         };
         // 4. Sync the pages and the file length.
         let in_use = meta.bytes_in_use().ok_or(Error::Limit(Limit::FileSize))?;
-        let unknown = |e| Error::io("read the length of the file", e);
-        let size = self.disk.size().map_err(unknown)?;
-        let need = in_use.max(MIN_FILE).max(before);
+        let size = self.size()?;
+        let need = in_use.max(MIN_FILE).max(old_len);
         if size < need {
             self.disk
                 .set_len(need)
@@ -396,93 +415,8 @@ impl<'a> Job<'a, '_> {
             held: self.prior.map_or_else(Vec::new, |prior| {
                 prior.live().map(|pages| Arc::downgrade(&pages)).collect()
             }),
-            free: free.map(|free| {
-                let list = PageSet::new();
-                FreePages::proven(meta, free, list)
-            }),
+            free: free.map(|free| FreePages::proven(meta, free, PageSet::new())),
             metas,
         }
-    }
-
-    /// Returns true if the freelist is rebuilt from the proof. An older state's list may be wrong.
-    fn renews_freelist(&self) -> bool {
-        let is_stored = self.base.meta().freelist != NO_FREELIST;
-        let is_old = is_stored && !self.options.abandon_freelist && self.base.newer().is_some();
-        self.options.free.is_some() && (self.options.renew_freelist || is_old)
-    }
-
-    /// Returns the pages for the new freelist, or `None` if no freelist is to be stored or none can
-    /// be trusted.
-    fn free_pages(&self, tx: &Transaction<'_>) -> Option<PageSet> {
-        let base = self.base.meta();
-        let renew = self.renews_freelist();
-        let given_up = self.options.abandon_freelist || self.base.newer().is_some();
-        if !renew && (base.freelist == NO_FREELIST || given_up) || tx.is_shared() {
-            return None;
-        }
-        let mut free = match self.options.free {
-            Some(free) => PageSet::clone(free),
-            None => self.stored_free_pages()?,
-        };
-        if let Some(proven) = self.options.free.filter(|_| renew) {
-            free.extend(proven.list().iter());
-        }
-        if free.intersects(tx.freed()) || free.intersects(tx.kept()) {
-            return None;
-        }
-        // If pages are reached twice, a page that is replaced may have another use, and a damaged
-        // reference may lead to the freelist. These pages are not freed, which costs space.
-        if !self.options.damaged || self.options.unshared {
-            free.extend(tx.freed().iter());
-            if let Some((first, pages)) = self.old_freelist_run().filter(|_| !renew) {
-                free.insert_run(first, pages);
-            }
-        }
-        let hwm = tx.sink.allocator().hwm();
-        free.insert_run(base.hwm, hwm.saturating_sub(base.hwm));
-        for (first, pages) in tx.sink.written().runs() {
-            free.remove_run(first, pages);
-        }
-        for (first, pages) in self.options.avoid.iter().flat_map(|avoid| avoid.runs()) {
-            free.remove_run(first, pages);
-        }
-        free.remove(0);
-        free.remove(1);
-        Some(free)
-    }
-
-    /// Counts the pages that are unused after `tx` but missing from the freelist `free`.
-    fn unlisted(&self, tx: &Transaction<'_>, free: &PageSet) -> u64 {
-        let mut out_of_use = tx.left();
-        out_of_use.extend(tx.freed().iter());
-        if let Some((first, pages)) = self.old_freelist_run()
-            && !self.renews_freelist()
-        {
-            out_of_use.insert_run(first, pages);
-        }
-        let new = self.base.meta().hwm..tx.sink.allocator().hwm();
-        let avoided = self.options.avoid.iter().flat_map(|avoid| avoid.iter());
-        out_of_use.extend(avoided.filter(|pgid| new.contains(pgid)));
-        let is_out = |pgid: &u64| !free.contains(*pgid) && !tx.sink.written().contains(*pgid);
-        out_of_use.iter().filter(is_out).count() as u64
-    }
-
-    /// Returns the base's freelist, unless it is visibly corrupted: it must have no duplicates, no
-    /// pages out of range, and none of its own pages.
-    fn stored_free_pages(&self) -> Option<PageSet> {
-        let hwm = self.base.meta().hwm;
-        let ids = self.base.freelist().ok()??;
-        let mut free = PageSet::new();
-        for pgid in ids {
-            if !(2..hwm).contains(&pgid) || !free.insert(pgid) {
-                return None;
-            }
-        }
-        let (header, _) = self.base.run(self.base.meta().freelist).ok()?;
-        let first = self.base.meta().freelist;
-        let own = first..=first + u64::from(header.overflow);
-        own.into_iter()
-            .all(|pgid| !free.contains(pgid))
-            .then_some(free)
     }
 }

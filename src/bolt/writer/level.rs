@@ -205,25 +205,26 @@ impl<T: Piece> Level<T> {
 mod tests {
     use super::*;
 
-    /// A number and a size in bytes.
+    /// An element of a page that has at least `MIN_COUNT` of them.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-    struct Leaf(usize, usize);
-    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-    struct Branch(usize, usize);
-
-    impl Piece for Leaf {
-        const MIN_COUNT: usize = 1;
-
-        fn size(&self) -> usize {
-            self.1
-        }
+    struct Element<const MIN_COUNT: usize> {
+        number: usize,
+        size: usize,
     }
 
-    impl Piece for Branch {
-        const MIN_COUNT: usize = 2;
+    fn leaf(number: usize, size: usize) -> Element<1> {
+        Element { number, size }
+    }
+
+    fn branch(number: usize, size: usize) -> Element<2> {
+        Element { number, size }
+    }
+
+    impl<const MIN_COUNT: usize> Piece for Element<MIN_COUNT> {
+        const MIN_COUNT: usize = MIN_COUNT;
 
         fn size(&self) -> usize {
-            self.1
+            self.size
         }
     }
 
@@ -270,20 +271,20 @@ mod tests {
             let most = [10, 60, 200, 500, 2000, 9000][seed as usize % 6];
             let count = 1 + seed as usize % 90;
             let sizes: Vec<_> = sizes(seed, most).take(count).collect();
-            let leaves: Vec<_> = sizes.iter().enumerate().map(|(n, &s)| Leaf(n, s)).collect();
+            let leaves: Vec<_> = sizes.iter().enumerate().map(|(n, &s)| leaf(n, s)).collect();
             let found = pages(page_size, &leaves);
             assert_eq!(found.concat(), leaves);
             for page in &found {
-                // More than one page for one piece, for the sake of what is too little before it,
-                // or where the last page has room.
+                // A run has several pages only for a single piece, to avoid an underfull page, or
+                // if its last piece needs no further page.
                 let (last, before) = page.split_last().expect("no page is empty");
-                let runs = |page: &[Leaf]| size(page).div_ceil(page_size);
+                let runs = |page: &[Element<1>]| size(page).div_ceil(page_size);
                 let fits = runs(page) == 1 || before.is_empty();
                 let fits = fits || is_too_small(before, page_size) || runs(before) == runs(page);
                 assert!(fits, "{last:?} does not fit in {page:?}");
                 if page
                     .iter()
-                    .any(|p| HEADER + p.1 > LARGE * page_size + HEADER)
+                    .any(|p| HEADER + p.size > LARGE * page_size + HEADER)
                 {
                     assert_eq!(page.len(), 1, "large, and not alone: {page:?}");
                 }
@@ -291,7 +292,7 @@ mod tests {
             let branches: Vec<_> = sizes
                 .iter()
                 .enumerate()
-                .map(|(n, &s)| Branch(n, s))
+                .map(|(n, &s)| branch(n, s))
                 .collect();
             let found = pages(page_size, &branches);
             assert_eq!(found.concat(), branches);
@@ -302,15 +303,15 @@ mod tests {
     }
 
     #[test]
-    fn what_fits_one_page_stays_on_one() {
+    fn content_that_fits_one_page_is_not_split() {
         for total in 2..40 {
-            let fits = vec![Leaf(0, (512 - HEADER) / total); total];
+            let fits = vec![leaf(0, (512 - HEADER) / total); total];
             assert_eq!(pages(512, &fits).len(), 1);
         }
         // One byte more makes two, and neither is too small.
-        let mut more = vec![Leaf(0, 31); 16];
+        let mut more = vec![leaf(0, 31); 16];
         assert_eq!(size(&more), 512);
-        more.push(Leaf(1, 17));
+        more.push(leaf(1, 17));
         let found = pages(512, &more);
         assert_eq!(found.len(), 2);
         assert!(found.iter().all(|page| !is_too_small(page, 512)));
@@ -318,7 +319,7 @@ mod tests {
 
     #[test]
     fn no_page_has_more_elements_than_bbolt_can_write() {
-        let many = vec![Leaf(0, 17); 3 * MAX_COUNT + 5];
+        let many = vec![leaf(0, 17); 3 * MAX_COUNT + 5];
         let found = pages(16 << 20, &many);
         assert!(found.iter().all(|page| page.len() <= MAX_COUNT));
         assert!(found.iter().all(|page| page.len() >= MAX_COUNT / 4));
@@ -326,15 +327,15 @@ mod tests {
     }
 
     #[test]
-    fn the_last_piece_comes_off() {
+    fn pop_removes_the_last_piece() {
         let mut level = Level::new(512, 512);
         for n in 0..3 {
-            level.push(Branch(n, 400));
+            level.push(branch(n, 400));
         }
         assert!(!level.is_one_page());
-        assert_eq!(level.pop(), Some(Branch(2, 400)));
+        assert_eq!(level.pop(), Some(branch(2, 400)));
         assert_eq!((level.len(), level.size()), (2, 816));
-        assert_eq!(level.take(), [Branch(0, 400), Branch(1, 400)]);
+        assert_eq!(level.take(), [branch(0, 400), branch(1, 400)]);
         assert_eq!(level.pop(), None);
     }
 }

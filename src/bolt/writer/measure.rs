@@ -59,9 +59,14 @@ impl Measure {
         }
     }
 
-    /// Adds an element with a key and a value of these lengths in bytes.
-    pub fn item(&mut self, key: usize, value: usize, is_bucket: bool) {
-        self.has_bucket |= is_bucket;
+    /// Adds a sub-bucket with a name and a value of these lengths in bytes.
+    pub fn add_bucket(&mut self, name: usize, value: usize) {
+        self.has_bucket = true;
+        self.add_key(name, value);
+    }
+
+    /// Adds a key and a value of these lengths in bytes.
+    pub fn add_key(&mut self, key: usize, value: usize) {
         self.leaves.push(Leaf { key, value });
         while let Some(items) = self.leaves.cut() {
             self.leaf_page(&items);

@@ -10,7 +10,7 @@ use super::transaction::{Transaction, misplaced};
 use crate::bolt::bucket::{BUCKET_HEADER, BucketRef};
 use crate::bolt::edit::{BucketEdit, Edit, Edits, Source};
 use crate::bolt::error::{Damage, Error, Result};
-use crate::bolt::limits;
+use crate::bolt::limits::{self, LongKey};
 use crate::bolt::page::{BUCKET_FLAG, Element, HEADER, Page};
 use crate::bolt::snapshot::{Bucket, MAX_LEVELS};
 use std::borrow::Cow;
@@ -261,9 +261,10 @@ impl<'a> Frame<'a> {
             return Ok(Passed::Unchanged);
         }
         let element = page.leaf(*next)?;
-        // A key that belongs on the next page: there is no place for it, nor for what comes before.
-        let displaced = bound.is_some_and(|bound| bound <= element.key);
-        if displaced || *next > 0 && element.key <= *previous {
+        // A key that belongs on the next page cannot be copied without breaking the key order.
+        let is_displaced = bound.is_some_and(|bound| bound <= element.key);
+        let is_unsorted = *next > 0 && element.key <= *previous;
+        if is_displaced || is_unsorted {
             let damage = Damage::Unsorted { index: *next };
             return Err(Error::page(page.pgid(), damage));
         }
@@ -307,7 +308,7 @@ impl<'a> Frame<'a> {
             Some(page) => (page, None),
             None => (tx.base().page(child.pgid)?, Some(child.claimed)),
         };
-        // A page of a kind that does not belong here goes by its own depth.
+        // In a tree of uneven depth, the position of a page does not give its height.
         let level = if page.is_leaf() == (below == 0) {
             below
         } else {
@@ -332,18 +333,21 @@ impl<'a> Frame<'a> {
             }
             Edit::Put(value) => {
                 drop_bucket(tx, existing);
-                verify_limits(&key, value.len(), existing.is_none())?;
-                let stats = &mut tx.stats;
-                *(if is_key {
-                    &mut stats.keys_changed
+                let long_key = match existing {
+                    Some(_) => LongKey::Accept,
+                    None => LongKey::Refuse,
+                };
+                verify_limits(&key, value.len(), long_key)?;
+                if is_key {
+                    tx.stats.keys_changed += 1;
                 } else {
-                    &mut stats.keys_added
-                }) += 1;
+                    tx.stats.keys_added += 1;
+                }
                 let flags = 0;
                 self.builder.item(tx, Item { flags, key, value }, self.at)?;
             }
             Edit::Bucket(edit) => {
-                verify_limits(&key, BUCKET_HEADER + HEADER, false)?;
+                verify_limits(&key, BUCKET_HEADER + HEADER, LongKey::Accept)?;
                 return self.bucket(tx, key, edit, existing);
             }
         }
@@ -389,7 +393,7 @@ impl<'a> Frame<'a> {
         let flags = old.map_or(BUCKET_FLAG, |e| e.flags);
         let edits = Lookahead::new(edit.edits)?;
         if let (Some(e), None) = (old, &edits.next) {
-            // Its content stays as it is.
+            // The bucket has no edits, so its pages are kept by reference.
             tx.keep_root(&e);
             let mut value = Cow::Borrowed(e.value);
             if at.is_some_and(|at| at.sequence != sequence) {
@@ -414,6 +418,6 @@ fn drop_bucket<'a>(tx: &mut Transaction<'a>, existing: Option<Element<'a>>) {
 }
 
 /// Rejects an element that bbolt could not read back.
-fn verify_limits(key: &[u8], value: usize, is_new: bool) -> Result<()> {
-    limits::verify(key, value, is_new).map_err(|why| Error::edit(key, why))
+fn verify_limits(key: &[u8], value: usize, long_key: LongKey) -> Result<()> {
+    limits::verify(key, value, long_key).map_err(|why| Error::edit(key, why))
 }

@@ -30,10 +30,10 @@ impl<'a> Transaction<'a> {
                 return Err(Error::page(pgid, Damage::Shared));
             }
             let below = self.base().page(pgid).ok();
-            let first = below.map(|page| self.edge(page, Edge::First, &mut { BUDGET }, 0));
+            let first = below.and_then(|page| self.first_key(page));
             let mut child = Child {
                 pgid,
-                key: first.and_then(Found::key).unwrap_or(claimed),
+                key: first.unwrap_or(claimed),
                 claimed,
                 page: below,
             };
@@ -67,6 +67,12 @@ impl<'a> Transaction<'a> {
             Some(_) => false,
             None => true,
         }
+    }
+
+    /// Returns the first key below `page`, if there is a readable one.
+    fn first_key(&self, page: Page<'a>) -> Option<&'a [u8]> {
+        let mut budget = BUDGET;
+        self.edge(page, Edge::First, &mut budget, 0).key()
     }
 
     /// Finds the first or last key below `page`, which is `depth` levels below the start of the
@@ -103,8 +109,7 @@ impl<'a> Transaction<'a> {
     }
 
     /// Returns the height of `page` above the leaves, following the first readable children.
-    pub fn level_of(&self, page: Page<'a>) -> Result<usize> {
-        let mut page = page;
+    pub fn level_of(&self, mut page: Page<'a>) -> Result<usize> {
         for level in 0..MAX_LEVELS {
             if page.is_leaf() {
                 return Ok(level);
@@ -140,8 +145,8 @@ impl<'a> Transaction<'a> {
 
     /// As [`may_absorb`](Self::may_absorb) for a page that was kept with the first key `key`.
     pub fn may_absorb_kept(&self, page: &Page<'a>, key: &[u8]) -> bool {
-        let first = self.edge(*page, Edge::First, &mut { BUDGET }, 0);
-        self.may_absorb(page) && first.key() == Some(key)
+        let first = self.first_key(*page);
+        self.may_absorb(page) && first == Some(key)
     }
 
     /// Returns the error that kept one of these pages from being absorbed. 0 means no page.
@@ -166,7 +171,7 @@ fn is_large(page: &Page<'_>) -> bool {
 /// where damage left empty pages.
 const BUDGET: u32 = 4096;
 
-/// Which end of a subtree.
+/// One end of a subtree.
 #[derive(Clone, Copy)]
 enum Edge {
     First,

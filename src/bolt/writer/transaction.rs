@@ -11,6 +11,15 @@ use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::Snapshot;
 use std::collections::{HashMap, HashSet};
 
+/// The trust in the overflow counts of the base's page headers.
+#[derive(Clone, Copy)]
+pub(super) enum Extents {
+    /// A check proved that no page is reached twice, so a run owns all pages that it claims.
+    Proven,
+    /// A corrupted header may claim pages of other runs.
+    Unchecked,
+}
+
 /// The state of one commit while its pages are built.
 pub(super) struct Transaction<'a> {
     base: &'a Snapshot,
@@ -22,15 +31,13 @@ pub(super) struct Transaction<'a> {
     pub placed: HashSet<u64>,
     /// Maps the new root page of each rewritten bucket to its old root page.
     pub replaced: HashMap<u64, u64>,
-    /// The check proved that no page of the base is reached twice: the extent that a page header
-    /// claims can be trusted.
-    proven: bool,
+    extents: Extents,
     /// Pages of the base that the new tree no longer has.
     freed: PageSet,
     /// Pages that the new tree no longer has either, but too damaged to be freed.
     damaged: PageSet,
     /// Pages that the new tree no longer refers to, and that are unreadable or have no owner.
-    left: PageSet,
+    leaked: PageSet,
     /// Pages of the base that the new tree was seen to keep.
     kept: PageSet,
     /// A page was met twice: no account of free pages can be trusted.
@@ -42,7 +49,7 @@ impl<'a> Transaction<'a> {
         base: &'a Snapshot,
         sink: Sink<'a>,
         moved: HashSet<u64>,
-        proven: bool,
+        extents: Extents,
     ) -> Transaction<'a> {
         Transaction {
             base,
@@ -51,10 +58,10 @@ impl<'a> Transaction<'a> {
             moved,
             placed: HashSet::new(),
             replaced: HashMap::new(),
-            proven,
+            extents,
             freed: PageSet::new(),
             damaged: PageSet::new(),
-            left: PageSet::new(),
+            leaked: PageSet::new(),
             kept: PageSet::new(),
             shared: false,
         }
@@ -78,10 +85,10 @@ impl<'a> Transaction<'a> {
 
     /// Returns the pages that were dropped but could not be freed: corrupted pages, and surplus
     /// overflow pages.
-    pub fn left(&self) -> PageSet {
-        let mut left = self.left.clone();
-        left.extend(self.damaged.iter());
-        left
+    pub fn leaked(&self) -> PageSet {
+        let mut leaked = self.leaked.clone();
+        leaked.extend(self.damaged.iter());
+        leaked
     }
 
     /// Returns true if the base was found to reach a page twice.
@@ -122,15 +129,14 @@ impl<'a> Transaction<'a> {
     }
 
     fn free_run(&mut self, page: &Page<'a>, used: usize) {
-        let pages = if self.proven {
-            u64::from(page.overflow()) + 1
-        } else {
+        let claimed = u64::from(page.overflow()) + 1;
+        let pages = match self.extents {
+            Extents::Proven => claimed,
             // Old versions allocated one page more for content that ends with a page.
-            extent(page.bytes(), used, used + 1, self.page_size())
+            Extents::Unchecked => extent(page.bytes(), used, used + 1, self.page_size()),
         };
         self.shared |= !self.freed.insert_run(page.pgid(), pages);
-        let claimed = u64::from(page.overflow()) + 1;
-        self.left
+        self.leaked
             .insert_run(page.pgid() + pages, claimed.saturating_sub(pages));
     }
 
@@ -196,7 +202,7 @@ impl<'a> Transaction<'a> {
             };
             let Ok(page) = self.base.page(pgid) else {
                 if (2..self.base.meta().hwm).contains(&pgid) {
-                    self.left.insert(pgid);
+                    self.leaked.insert(pgid);
                 }
                 continue;
             };
@@ -215,7 +221,9 @@ impl<'a> Transaction<'a> {
             };
             match used {
                 Some(used) => self.free_run(&page, used),
-                None => drop(self.damaged.insert(pgid)),
+                None => {
+                    self.damaged.insert(pgid);
+                }
             }
         }
     }

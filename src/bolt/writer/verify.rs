@@ -27,14 +27,16 @@ struct Visit {
 /// [`Damage::Shared`] or [`Damage::BucketCycle`] for a replaced page that is still reachable, or an
 /// I/O error while reading back new pages.
 pub(super) fn verify(tx: &mut Transaction<'_>, root: u64) -> Result<()> {
-    // In untouched buckets, and in rewritten ones.
-    let mut seen = [PageSet::new(), PageSet::new()];
+    // A page that is harmless in an untouched bucket must be visited again in a rewritten one.
+    let mut seen_untouched = PageSet::new();
+    let mut seen_rewritten = PageSet::new();
     // The old root pages of the buckets from the root bucket down to the current one.
     let mut path: Vec<u64> = Vec::new();
     let mut next = vec![bucket(tx, root, 0)];
     while let Some(visit) = next.pop() {
         let Visit { pgid, depth, .. } = visit;
-        let (fresh, freed) = (tx.sink.written().contains(pgid), tx.freed().contains(pgid));
+        let is_new = tx.sink.written().contains(pgid);
+        let is_freed = tx.freed().contains(pgid);
         if visit.is_root {
             path.truncate(depth);
             if path.contains(&pgid) {
@@ -42,14 +44,19 @@ pub(super) fn verify(tx: &mut Transaction<'_>, root: u64) -> Result<()> {
             }
             path.push(tx.replaced.get(&pgid).copied().unwrap_or(pgid));
         }
-        if freed && visit.rewritten {
+        if is_freed && visit.rewritten {
             return Err(Error::page(pgid, Damage::Shared));
         }
-        let is_page = fresh || pgid < tx.base().meta().hwm;
-        if !is_page || !seen[usize::from(visit.rewritten)].insert(pgid) {
+        let is_page = is_new || pgid < tx.base().meta().hwm;
+        let seen = if visit.rewritten {
+            &mut seen_rewritten
+        } else {
+            &mut seen_untouched
+        };
+        if !is_page || !seen.insert(pgid) {
             continue;
         }
-        if fresh {
+        if is_new {
             let (header, bytes) = tx.sink.read_back(pgid)?;
             let offset = pgid * tx.page_size() as u64;
             follow(

@@ -9,7 +9,7 @@
 use super::build::{Builder, Built};
 use super::element::Item;
 use super::sink::Sink;
-use super::transaction::{Transaction, misplaced};
+use super::transaction::{Extents, Transaction, misplaced};
 use super::truncation_probe::TruncationProbe;
 use crate::bolt::allocator::Allocator;
 use crate::bolt::create::empty_database;
@@ -69,7 +69,7 @@ pub(in crate::bolt) fn write_from(
     let page_size = empty_base.page_size();
     let allocator = Allocator::new(PageSet::new(), first, PageSet::new());
     let sink = Sink::new(disk, page_size, allocator);
-    let mut tx = Transaction::new(&empty_base, sink, HashSet::new(), true);
+    let mut tx = Transaction::new(&empty_base, sink, HashSet::new(), Extents::Proven);
 
     let fill_bytes = page_size * usize::from(shape.fill.clamp(50, 100)) / 100;
     let root = build(&mut tx, fill_bytes, content, each)?;
