@@ -84,9 +84,12 @@ fn readings(out: &mut Out, value: &[u8], depth: usize) {
             "can be {kind}, {} bytes uncompressed:",
             content.len()
         ));
-        out.inside(|out| match text::is_text(&content) {
-            true => out.text(&text::shown(&content)),
-            false => readings(out, &content, depth + 1),
+        out.inside(|out| {
+            if text::is_text(&content) {
+                out.text(&text::shown(&content));
+            } else {
+                readings(out, &content, depth + 1);
+            }
         });
         return;
     }

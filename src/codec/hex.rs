@@ -4,7 +4,7 @@
 pub fn encode(bytes: &[u8]) -> String {
     let mut digits = Vec::new();
     encode_into(&mut digits, bytes);
-    String::from_utf8(digits).unwrap_or_default() // never: they are ASCII
+    String::from_utf8(digits).unwrap_or_default() // cannot fail: the digits are ASCII
 }
 
 /// Appends the digits of `bytes` to `out`.

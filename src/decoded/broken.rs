@@ -8,6 +8,7 @@ use std::ops::Range;
 use super::out::{Out, Part};
 use super::{MAX_INPUT, gob, inner, msgpack, protobuf};
 use crate::view::text::is_text;
+use crate::view::warning::Lengths;
 
 /// A structured value that an edit has corrupted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,7 +18,7 @@ pub struct Broken {
     /// The location of the first change: a field path, or a byte offset.
     pub place: String,
     /// The length prefix of the changed string, and its actual length, in bytes.
-    pub lengths: Option<[usize; 2]>,
+    pub lengths: Option<Lengths>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -79,18 +80,21 @@ pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
         let is_inside = part.bytes.start <= changed.start && changed.end <= part.bytes.end;
         is_inside && old.len() != new.len()
     });
-    let is_whole = match (&part, format) {
+    let is_valid = match (&part, format) {
         // Shifted bytes can parse as other fields by chance.
         (Some(_), Format::Protobuf) => format.can_be(new) && differ_by_fields(old, new, &changed),
         // Additional values would need a different count before them.
         (Some(_), _) => false,
         (None, _) => format.can_be(new),
     };
-    (!is_whole).then(|| Broken {
+    (!is_valid).then(|| Broken {
         format: format.name(),
         lengths: part.as_ref().map(|part| {
             let len = part.bytes.len();
-            [len, (len + new.len()).saturating_sub(old.len())]
+            Lengths {
+                prefix: len,
+                actual: (len + new.len()).saturating_sub(old.len()),
+            }
         }),
         place: match part {
             Some(part) if !part.path.is_empty() => part.path,

@@ -110,7 +110,7 @@ fn without_pattern(
     search: &Search<'_>,
 ) -> Outcome {
     let replaced = previous.and_then(|previous| parse(previous).ok());
-    let is_edit_of_json = |old: &Node| align::is_akin(old, node);
+    let is_edit_of_json = |old: &Node| align::is_related(old, node);
     if !catalog::may_be_binary(node) || replaced.as_ref().is_some_and(is_edit_of_json) {
         return Outcome::Other;
     }

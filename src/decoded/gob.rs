@@ -33,16 +33,39 @@ const TEXT: i64 = 6;
 const COMPLEX: i64 = 7;
 const INTERFACE: i64 = 8;
 
+/// The kinds of type definitions: the field numbers of Go's `wireType`.
+const ARRAY_TYPE: u64 = 0;
+const SLICE_TYPE: u64 = 1;
+const STRUCT_TYPE: u64 = 2;
+const MAP_TYPE: u64 = 3;
+const GOB_ENCODER_TYPE: u64 = 4;
+const TEXT_MARSHALER_TYPE: u64 = 6;
+
 /// A type that the stream defines.
 enum Type {
-    /// The type name, and the name and type ID of each field.
-    Struct(String, Vec<(String, i64)>),
+    /// The type name, and the fields.
+    Struct(String, Vec<Named>),
     /// A slice or an array of this type.
     List(i64),
     /// The types of keys and values.
     Map(i64, i64),
     /// A type with its own binary encoding, such as `time.Time`.
     Opaque,
+}
+
+/// A name and a type ID, which describe a type or a field of a struct.
+#[derive(Default)]
+struct Named {
+    name: String,
+    id: i64,
+}
+
+/// The place of a value in the stream.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Position {
+    TopLevel,
+    /// Here a type definition need not end its message.
+    InInterface,
 }
 
 struct Stream<'a> {
@@ -95,7 +118,7 @@ fn read(value: &[u8], out: &mut Out, depth: usize, inner: Inner) -> Option<Kind>
         message: &[],
         types: HashMap::new(),
     };
-    let id = stream.type_of_next(false)?;
+    let id = stream.type_of_next(Position::TopLevel)?;
     let name = match stream.types.get(&id).cloned().as_deref() {
         Some(Type::Struct(name, _)) => name.clone(),
         // Any other type is encoded as the only field of a struct.
@@ -156,7 +179,7 @@ impl<'a> Stream<'a> {
     }
 
     /// Consumes type definitions, and returns the type ID of the value that follows them.
-    fn type_of_next(&mut self, in_interface: bool) -> Option<i64> {
+    fn type_of_next(&mut self, position: Position) -> Option<i64> {
         loop {
             if self.message.is_empty() {
                 self.message = bytes(&mut self.rest)?;
@@ -167,8 +190,10 @@ impl<'a> Stream<'a> {
             }
             self.define(id.checked_neg()?)?;
             if !self.message.is_empty() {
-                // The length of the following data.
-                self.number().filter(|_| in_interface)?;
+                if position == Position::TopLevel {
+                    return None;
+                }
+                let _len = self.number()?;
             }
         }
     }
@@ -199,37 +224,40 @@ impl<'a> Stream<'a> {
     /// Consumes an `arrayType`, `sliceType`, `structType`, `mapType` or `gobEncoderType` (three
     /// kinds).
     fn definition(&mut self, kind: u64) -> Option<Type> {
-        let (mut name, mut members, mut types) = (String::new(), Vec::new(), [0, 0]);
+        let mut name = String::new();
+        let mut members = Vec::new();
+        // The element type of a list, or the key and value types of a map.
+        let mut types = [0, 0];
         self.fields(&mut |stream, field| {
             match (kind, field) {
-                (_, 0) => name = stream.named()?.0,
-                (2, 1) => {
+                (_, 0) => name = stream.named()?.name,
+                (STRUCT_TYPE, 1) => {
                     for _ in 0..stream.number()? {
                         members.push(stream.named()?);
                     }
                 }
-                (0 | 1 | 3, 1) => types[0] = stream.signed()?,
-                (0 | 3, 2) => types[1] = stream.signed()?,
+                (ARRAY_TYPE | SLICE_TYPE | MAP_TYPE, 1) => types[0] = stream.signed()?,
+                (ARRAY_TYPE | MAP_TYPE, 2) => types[1] = stream.signed()?,
                 _ => return None,
             }
             Some(())
         })?;
         Some(match kind {
-            0 | 1 => Type::List(types[0]),
-            2 => Type::Struct(name, members),
-            3 => Type::Map(types[0], types[1]),
-            4..=6 => Type::Opaque,
+            ARRAY_TYPE | SLICE_TYPE => Type::List(types[0]),
+            STRUCT_TYPE => Type::Struct(name, members),
+            MAP_TYPE => Type::Map(types[0], types[1]),
+            GOB_ENCODER_TYPE..=TEXT_MARSHALER_TYPE => Type::Opaque,
             _ => return None,
         })
     }
 
     /// Consumes a struct of a name and a type ID.
-    fn named(&mut self) -> Option<(String, i64)> {
-        let mut named = (String::new(), 0);
+    fn named(&mut self) -> Option<Named> {
+        let mut named = Named::default();
         self.fields(&mut |stream, field| {
             match field {
-                0 => named.0 = stream.text()?,
-                1 => named.1 = stream.signed()?,
+                0 => named.name = stream.text()?,
+                1 => named.id = stream.signed()?,
                 _ => return None,
             }
             Some(())
@@ -281,7 +309,7 @@ impl<'a> Stream<'a> {
                     out.value(name, format_args!("nil"));
                     return Some(());
                 }
-                let id = self.type_of_next(true)?;
+                let id = self.type_of_next(Position::InInterface)?;
                 let _len = self.number()?;
                 if !self
                     .types
@@ -316,7 +344,7 @@ impl<'a> Stream<'a> {
             }
             Type::Struct(_, ref members) => out.block(name, |out| {
                 self.fields(&mut |stream, field| {
-                    let (name, id) = members.get(usize::try_from(field).ok()?)?;
+                    let Named { name, id } = members.get(usize::try_from(field).ok()?)?;
                     stream.value(out, name, *id, depth + 1, inner)
                 })
             })?,
@@ -330,7 +358,7 @@ impl<'a> Stream<'a> {
             Type::Map(key, id) => match self.number()? {
                 0 => out.value(name, format_args!("{{}}")),
                 len => out.block(name, |out| {
-                    (0..len).try_for_each(|_| self.pair(out, [key, id], depth + 1, inner))
+                    (0..len).try_for_each(|_| self.pair(out, key, id, depth + 1, inner))
                 })?,
             },
         }
@@ -341,7 +369,8 @@ impl<'a> Stream<'a> {
     fn pair(
         &mut self,
         out: &mut Out,
-        [key, value]: [i64; 2],
+        key: i64,
+        value: i64,
         depth: usize,
         inner: Inner,
     ) -> Option<()> {

@@ -134,19 +134,17 @@ fn skip(rest: &mut &[u8]) -> Option<()> {
 /// Returns the offset of the structure that fills the rest of `value`: a map whose first key is a
 /// string, or an array of such maps.
 pub(super) fn start(value: &[u8]) -> Option<usize> {
-    let begins = |mut rest: &[u8]| {
+    let starts_with_map = |mut rest: &[u8]| {
         let mut item = next(&mut rest);
         if let Some(Item::Array(1..)) = item {
             item = next(&mut rest);
         }
-        let key = matches!(item, Some(Item::Map(1..)))
-            .then(|| next(&mut rest))
-            .flatten();
-        matches!(key, Some(Item::Bytes(key)) if !key.is_empty() && key.is_ascii())
+        matches!(item, Some(Item::Map(1..)))
+            && matches!(next(&mut rest), Some(Item::Bytes(key)) if !key.is_empty() && key.is_ascii())
     };
     [0, 1].into_iter().find(|&at| {
         let mut rest = value.get(at..).unwrap_or_default();
-        begins(rest) && skip(&mut rest).is_some() && rest.is_empty()
+        starts_with_map(rest) && skip(&mut rest).is_some() && rest.is_empty()
     })
 }
 
@@ -206,5 +204,8 @@ fn item(out: &mut Out, name: &str, rest: &mut &[u8], depth: usize, inner: Inner)
 /// Parses a field whose name suggests a timestamp. HashiCorp's raft log stores it as plain bytes.
 fn time(name: &str, value: &[u8]) -> Option<Timestamp> {
     let is_time = (name.ends_with("At") || name.ends_with("Time")) && !is_text(value);
-    is_time.then(|| numbers::msgpack_time(value))?
+    if !is_time {
+        return None;
+    }
+    numbers::msgpack_time(value)
 }

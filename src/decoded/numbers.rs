@@ -68,9 +68,9 @@ pub(super) fn fixed_width(out: &mut Out, value: &[u8]) {
     let mut orders = [(BigEndian, "big-endian"), (LittleEndian, "little-endian")];
     orders.sort_by_key(|&(order, _)| guess.is_some_and(|guess| guess.order != order));
     let floats = |out: &mut Out| {
-        for (order, words) in orders {
+        for (order, name) in orders {
             if let Some(float) = order.read_float(value) {
-                out.line(format_args!("can be a float64, {words}: {float}"));
+                out.line(format_args!("can be a float64, {name}: {float}"));
             }
         }
     };
@@ -84,16 +84,16 @@ pub(super) fn fixed_width(out: &mut Out, value: &[u8]) {
         negative(out, value, orders);
     }
     let bits = value.len() * 8;
-    let [first, second] = orders.map(|(order, words)| (order.read(value), words));
-    if first.0 == second.0 {
-        out.line(format_args!("can be a uint{bits}: {}", first.0));
+    let [(first, first_order), (second, second_order)] =
+        orders.map(|(order, name)| (order.read(value), name));
+    if first == second {
+        out.line(format_args!("can be a uint{bits}: {first}"));
     } else {
         // The second reading is a time only by chance.
-        let number = with_any_time(first.0);
-        out.line(format_args!("can be a uint{bits}, {}: {number}", first.1));
+        let first = with_any_time(first);
+        out.line(format_args!("can be a uint{bits}, {first_order}: {first}"));
         out.line(format_args!(
-            "can be a uint{bits}, {}: {}",
-            second.1, second.0
+            "can be a uint{bits}, {second_order}: {second}"
         ));
     }
     if !is_signed_likely {
@@ -108,10 +108,10 @@ pub(super) fn fixed_width(out: &mut Out, value: &[u8]) {
 fn negative(out: &mut Out, value: &[u8], orders: [(ByteOrder, &str); 2]) {
     let bits = value.len() * 8;
     let has_order = value.iter().ne(value.iter().rev());
-    for (order, words) in orders {
+    for (order, name) in orders {
         match small_negative(value, order) {
             Some(number) if has_order => {
-                out.line(format_args!("can be an int{bits}, {words}: {number}"));
+                out.line(format_args!("can be an int{bits}, {name}: {number}"));
             }
             Some(number) => return out.line(format_args!("can be an int{bits}: {number}")),
             None => {}
@@ -149,9 +149,11 @@ pub(super) fn key(key: &[u8]) -> Option<String> {
         ));
     }
     let layout = Layout::guess(key)?;
-    Some(match (layout.order, layout.is_float) {
-        (order @ ByteOrder::BigEndian, true) => format!("a float64: {}", order.read_float(key)?),
-        (order @ ByteOrder::LittleEndian, false) => format!(
+    Some(match layout.order {
+        order @ ByteOrder::BigEndian if layout.is_float => {
+            format!("a float64: {}", order.read_float(key)?)
+        }
+        order @ ByteOrder::LittleEndian if !layout.is_float => format!(
             "a number, little-endian: {}",
             with_any_time(order.read(key))
         ),

@@ -95,8 +95,8 @@ impl Out {
         };
         let start = value.as_ptr().addr();
         let bytes = start..start.wrapping_add(value.len());
-        let has_it = bytes.start <= at && at <= bytes.end;
-        if has_it {
+        let is_match = bytes.start <= at && at <= bytes.end;
+        if is_match {
             let mut path = String::new();
             let steps = self.path.iter().map(|step| &*step.name);
             for step in steps.chain([name]).filter(|step| !step.is_empty()) {
@@ -110,7 +110,7 @@ impl Out {
             }
             self.found = Some(Part { path, bytes });
         }
-        has_it
+        is_match
     }
 
     /// Runs `read` with text output disabled.

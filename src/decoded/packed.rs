@@ -65,7 +65,10 @@ fn zstd(value: &[u8]) -> Option<Vec<u8>> {
 fn snappy(value: &[u8]) -> Option<Vec<u8>> {
     let len = snap::raw::decompress_len(value).ok()?;
     let is_likely = len > value.len() && len <= MAX_SIZE && len / 64 <= value.len();
-    is_likely.then(|| snap::raw::Decoder::new().decompress_vec(value).ok())?
+    if !is_likely {
+        return None;
+    }
+    snap::raw::Decoder::new().decompress_vec(value).ok()
 }
 
 /// Returns the key term of a Vault ciphertext. The layout (Vault's `barrier_aes_gcm.go`) is: key

@@ -1,4 +1,5 @@
 use super::*;
+use crate::codec::{hex, varint};
 
 #[track_caller]
 fn check(value: &[u8], wanted: &str) {
@@ -37,7 +38,7 @@ fn numbers_and_times() {
         "{shown}"
     );
     check(
-        &crate::codec::hex::decode("9b2e6f3c1a4b4c5d8e7f001122334455").unwrap(),
+        &hex::decode("9b2e6f3c1a4b4c5d8e7f001122334455").unwrap(),
         "can be a UUID: 9b2e6f3c-1a4b-4c5d-8e7f-001122334455\n",
     );
     check(
@@ -105,7 +106,7 @@ fn keys() {
 
 // Proves C9.
 #[test]
-fn messages_without_a_definition() {
+fn protobuf_without_a_schema() {
     // authpb.User { name: "root", password: "x\x01", roles: ["root"] }
     check(
         b"\n\x04root\x12\x02x\xff\x1a\x04root",
@@ -122,7 +123,7 @@ fn messages_without_a_definition() {
 }
 
 #[test]
-fn msgpack_behind_a_type() {
+fn msgpack_after_a_type_byte() {
     // {"Index": 5, "Data": bin(0x00 0x01), "Tags": ["a", -1, nil]}
     let value = b"\x83\xa5Index\x05\xa4Data\xc4\x02\x00\x01\xa4Tags\x93\xa1a\xff\xc0";
     let inside = "  Index: 5\n  Data: 0x0001\n  Tags:\n    - \"a\"\n    - -1\n    - null\n";
@@ -172,7 +173,7 @@ fn a_short_message() {
 }
 
 #[test]
-fn json_behind_a_number() {
+fn json_after_a_numeric_prefix() {
     let value = [&7u64.to_le_bytes()[..], br#"{"a":1}"#].concat();
     check(
         &value,
@@ -181,7 +182,7 @@ fn json_behind_a_number() {
 }
 
 #[test]
-fn compressed_values_are_opened() {
+fn compressed_values_are_decompressed() {
     let text = "a line of text\n".repeat(20);
     let raw = miniz_oxide::deflate::compress_to_vec(text.as_bytes(), 6);
     let gzip = [b"\x1f\x8b\x08\x08\0\0\0\0\0\x03name\0", &raw[..], &[0; 8]].concat();
@@ -208,7 +209,7 @@ fn compressed_values_are_opened() {
 }
 
 #[test]
-fn what_vault_has_encrypted_is_named() {
+fn vault_ciphertext_is_recognized() {
     let secret: Vec<u8> = (0..40u8).map(|n| n.wrapping_mul(151) | 0x80).collect();
     let value = [&[0, 0, 0, 3, 2][..], &secret].concat();
     check(
@@ -218,7 +219,7 @@ fn what_vault_has_encrypted_is_named() {
 }
 
 #[test]
-fn what_nobody_knows_is_shown_in_hex() {
+fn an_unknown_format_is_shown_in_hex() {
     let (full, dots) = ("ff ".repeat(16), ".".repeat(16));
     let lines = format!(
         "  00000000: {full} {dots}\n  00000010: {:<48} ..\n",
@@ -232,13 +233,13 @@ fn what_nobody_knows_is_shown_in_hex() {
 
 // Proves C9.
 #[test]
-fn hostile_values_end() {
+fn the_output_for_hostile_values_is_bounded() {
     let deep = [vec![0x91; 100_000], vec![0x81, 0xa1, b'a', 1]].concat();
     let wide = [&[0xdd, 0xff, 0xff, 0xff, 0xff][..], &[0; 100]].concat();
     let mut nested = vec![8, 1];
     for _ in 0..2000 {
         let mut outer = vec![0x0a];
-        varint_put(&mut outer, nested.len() as u64);
+        varint::put(&mut outer, nested.len() as u64);
         outer.extend(&nested);
         nested = outer;
     }
@@ -246,8 +247,4 @@ fn hostile_values_end() {
     for value in [deep, wide, nested, bomb] {
         assert!(decoded(&value).len() < 2 * out::MAX_OUTPUT);
     }
-}
-
-fn varint_put(out: &mut Vec<u8>, number: u64) {
-    crate::codec::varint::put(out, number);
 }

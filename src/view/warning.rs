@@ -29,7 +29,7 @@ pub enum Warning {
         /// The location of the error: field names, or a byte offset.
         place: String,
         /// The length prefix of that field and its actual length, in bytes.
-        lengths: Option<[usize; 2]>,
+        lengths: Option<Lengths>,
     },
     /// The old value was a protobuf message, and the new one is empty.
     EmptiedMessage,
@@ -92,6 +92,15 @@ pub enum Warning {
     Misread(String),
     /// The application could read the result, but may do something unintended, for this reason.
     Doubtful(String),
+}
+
+/// The length prefix of a string in a binary value, and the length that the string has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Lengths {
+    /// The length according to the prefix, in bytes.
+    pub prefix: usize,
+    /// The actual length in bytes.
+    pub actual: usize,
 }
 
 /// The binary key that a user probably meant by typing an ID in decimal.
@@ -281,14 +290,14 @@ fn bytes(width: usize) -> String {
     super::plural::count(width as u64, "byte")
 }
 
-fn no_longer(format: &str, place: &str, lengths: Option<[usize; 2]>) -> String {
+fn no_longer(format: &str, place: &str, lengths: Option<Lengths>) -> String {
     let editor = match format {
         "gob" => "its application",
         _ => "--values json",
     };
-    let why = lengths.map_or(String::new(), |[stored, now]| {
+    let why = lengths.map_or(String::new(), |Lengths { prefix, actual }| {
         format!(
-            ", which is {now} bytes long, but its length prefix says {stored}; keep the \
+            ", which is {actual} bytes long, but its length prefix says {prefix}; keep the \
              length, or edit the value with {editor}"
         )
     });
@@ -321,13 +330,17 @@ fn above_sequence(id: u64, sequence: u64) -> String {
 
 fn unlike_ids(width: usize, intended: Option<&IntendedKey>) -> String {
     let next = match intended {
-        Some(IntendedKey { id, path, exists }) => match (exists, path.maybe_quote()) {
-            (true, path) => format!(
-                "ID {id} exists already as {path}, and a rename would overwrite that record: \
+        Some(IntendedKey { id, path, exists }) => {
+            let path = path.maybe_quote();
+            if *exists {
+                format!(
+                    "ID {id} exists already as {path}, and a rename would overwrite that record: \
                  delete this key, or give it an unused ID"
-            ),
-            (false, path) => format!("rename it to {path} (boltfs name --int {id})"),
-        },
+                )
+            } else {
+                format!("rename it to {path} (boltfs name --int {id})")
+            }
+        }
         None => "give it a key of the same form".to_owned(),
     };
     format!(
@@ -389,12 +402,7 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
         });
     }
     warnings.extend(on_numbers(old, new));
-    if looks_like_json(old)
-        && looks_like_json(new)
-        && escapes::alone_differ(old, new)
-        && json::is_json(old)
-        && json::is_json(new)
-    {
+    if only_escapes_differ(old, new) {
         warnings.push(Warning::OnlyEscapes);
     }
     warnings
@@ -404,7 +412,8 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
 pub fn on_numbers(old: &[u8], new: &[u8]) -> Option<Warning> {
     let is_digit = |byte: &u8| byte.is_ascii_digit() || *byte == b'-';
     let is_number = || old.trim_ascii().iter().all(is_digit);
-    if !(looks_like_json(old) && looks_like_json(new) || is_number()) {
+    let are_json = looks_like_json(old) && looks_like_json(new);
+    if !are_json && !is_number() {
         return None;
     }
     number::rounded(old, new).map(|number| Warning::Rounded(number.to_owned()))
@@ -417,8 +426,10 @@ pub fn could_be_damaged_text(new: &[u8]) -> bool {
 
 /// Returns the warning about `new`, which replaces JSON and is not JSON.
 fn no_json(new: &[u8]) -> Warning {
-    let why = looks_like_json(new).then(|| broken::why(new)).flatten();
-    why.map_or(Warning::NoLongerJson, Warning::BrokenJson)
+    if !looks_like_json(new) {
+        return Warning::NoLongerJson;
+    }
+    broken::why(new).map_or(Warning::NoLongerJson, Warning::BrokenJson)
 }
 
 /// Returns true if `new` ends in a newline that `echo` or an editor may have added.
@@ -442,6 +453,16 @@ fn only_line_ends_differ(old: &[u8], new: &[u8]) -> bool {
     }
     let is_end = |byte: &&u8| matches!(byte, b'\r' | b'\n');
     old != new && old.iter().filter(is_end).count() > 1 && lines(old).eq(lines(new))
+}
+
+/// Returns true if both values are JSON, and differ only in the escapes in their strings.
+fn only_escapes_differ(old: &[u8], new: &[u8]) -> bool {
+    // The cheap tests come first.
+    looks_like_json(old)
+        && looks_like_json(new)
+        && escapes::alone_differ(old, new)
+        && json::is_json(old)
+        && json::is_json(new)
 }
 
 /// Guesses cheaply whether `value` is JSON. [`json::is_json`] confirms that where it matters.

@@ -20,18 +20,21 @@ fn random(rng: &mut Rng, depth: usize, text: &str) -> (Fields, String) {
     let mut path = String::new();
     let fields = (0..count).map(|n| {
         let name = format!("F{depth}x{n}");
-        let item = match (n == chosen, rng.below(3)) {
-            (true, 0) if depth < 3 => {
+        let item = match rng.below(3) {
+            0 if n == chosen && depth < 3 => {
                 let (fields, below) = random(rng, depth + 1, text);
                 path = format!("{name}.{below}");
                 Item::Fields(fields)
             }
-            (true, _) => {
+            _ if n == chosen => {
                 path.clone_from(&name);
                 Item::Text(text.to_owned())
             }
-            (_, 0) => Item::Number(1 + rng.below(60) as u8),
-            (_, 1) if depth < 3 => Item::Fields(random(rng, depth + 1, "another text").0),
+            0 => Item::Number(1 + rng.below(60) as u8),
+            1 if depth < 3 => {
+                let (fields, _) = random(rng, depth + 1, "another text");
+                Item::Fields(fields)
+            }
             _ => Item::Text(format!("text {n}")),
         };
         (name, item)
@@ -148,7 +151,7 @@ fn gob_of(fields: &Fields) -> Vec<u8> {
 #[test]
 fn only_an_edit_that_leaves_the_lengths_breaks_a_value() {
     const OLD: &str = "10.0.0.12:2380";
-    const NEWS: [&str; 5] = [
+    const REPLACEMENTS: [&str; 5] = [
         "10.0.0.9:2380",
         "10.0.0.123:2380",
         "x",
@@ -164,19 +167,26 @@ fn only_an_edit_that_leaves_the_lengths_breaks_a_value() {
     for seed in 0..300 {
         let of = |text| random(&mut Rng::new(seed), 0, text);
         let (before, path) = of(OLD);
-        for new in NEWS {
-            let after = of(new).0;
+        for new in REPLACEMENTS {
+            let (after, _) = of(new);
             for (format, write) in formats {
                 let value = write(&before);
                 let at = value
                     .windows(OLD.len())
                     .position(|part| part == OLD.as_bytes());
-                let at = at.expect("the text is there");
+                let at = at.expect("the value contains the old text");
                 let by_sed = [&value[..at], new.as_bytes(), &value[at + OLD.len()..]].concat();
                 let found = broken(&value, &by_sed);
                 let found = found.unwrap_or_else(|| panic!("{format} {seed} {new:?} {value:?}"));
                 assert_eq!(found.format, format);
-                assert_eq!(found.lengths, Some([OLD.len(), new.len()]), "{found:?}");
+                assert_eq!(
+                    found.lengths,
+                    Some(Lengths {
+                        prefix: OLD.len(),
+                        actual: new.len()
+                    }),
+                    "{found:?}"
+                );
                 if format != "protobuf" {
                     assert_eq!(found.place, path);
                 }
@@ -209,6 +219,6 @@ fn other_changes_break_nothing() {
     }
     // The digits alone would be a field.
     assert!(broken(b"\x12\x03:80\x18\x01", b"\x12\x03:8000\x18\x01").is_some());
-    let found = broken(b"\x12\x03abc", b"text").expect("it is broken");
+    let found = broken(b"\x12\x03abc", b"text").expect("plain text is not a protobuf message");
     assert_eq!((found.format, &*found.place), ("protobuf", "byte 0"));
 }

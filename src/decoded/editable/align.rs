@@ -84,7 +84,7 @@ pub fn names(node: &Node) -> impl Iterator<Item = &str> {
 
 /// Returns true if `new` may be an edit of `old`: it has the same kind, and at least half of the
 /// names of the one with fewer names are in both.
-pub fn is_akin(old: &Node, new: &Node) -> bool {
+pub fn is_related(old: &Node, new: &Node) -> bool {
     let [a, b] = [old, new].map(|node| names(node).take(WINDOW).collect::<HashSet<_>>());
     Kind::of(old) == Kind::of(new) && 2 * a.intersection(&b).count() >= a.len().min(b.len())
 }
@@ -125,29 +125,29 @@ fn near(index: usize, len: usize) -> impl Iterator<Item = usize> {
 }
 
 /// Returns the pattern of each `new` item: an equal stored item, or else the most similar one,
-/// preferably one that is gone. There is none only if `old` is empty.
+/// preferably one that was removed. There is none only if `old` is empty.
 pub fn items<'p, 'a>(old: &'p [Part<'a>], new: &[Node]) -> Vec<Option<&'p Part<'a>>> {
     let nodes: Vec<Node> = old.iter().map(Part::node).collect();
     let mut by_digest: HashMap<u64, VecDeque<usize>> = HashMap::new();
     for (index, node) in nodes.iter().enumerate() {
         by_digest.entry(digest(node)).or_default().push_back(index);
     }
-    let mut gone: BTreeSet<usize> = (0..old.len()).collect();
+    let mut removed: BTreeSet<usize> = (0..old.len()).collect();
     let equal = new.iter().map(|node| {
         // Equal items are used in turn, since their bytes may differ.
         let indexes = by_digest.get_mut(&digest(node))?;
         let index = *indexes.front()?;
         indexes.rotate_left(1);
-        gone.remove(&index);
+        removed.remove(&index);
         Some(index)
     });
     let equal: Vec<_> = equal.collect();
     let mut patterns = Vec::new();
     for (position, (node, equal)) in new.iter().zip(equal).enumerate() {
         let index = equal.or_else(|| {
-            let candidates = gone.iter().copied().take(WINDOW);
+            let candidates = removed.iter().copied().take(WINDOW);
             let index = most_similar(&nodes, candidates.chain(near(position, old.len())), node)?;
-            gone.remove(&index);
+            removed.remove(&index);
             Some(index)
         });
         patterns.push(index.and_then(|index| old.get(index)));
@@ -177,25 +177,25 @@ pub fn members<'p, 'a, 'n>(old: &'p [Entry<'a>], new: &'n [Member]) -> Vec<Align
         nodes.extend(old.iter().map(|old| old.part.node()));
     }
     let kept: HashSet<usize> = new.iter().filter_map(position).collect();
-    let gone = (0..old.len()).filter(|index| !kept.contains(index));
-    let gone: Vec<usize> = gone.take(WINDOW).collect();
+    let removed = (0..old.len()).filter(|index| !kept.contains(index));
+    let removed: Vec<usize> = removed.take(WINDOW).collect();
     let mut aligned = Vec::new();
     for (index, member) in ordered.into_iter().enumerate() {
         let own = position(member).and_then(|position| old.get(position));
-        let like = || {
-            let siblings = near(index, old.len()).filter(|_| tells_encoding(&member.node));
-            let candidates = gone.iter().copied().chain(siblings);
+        let similar = || {
+            let siblings = near(index, old.len()).filter(|_| sibling_shows_encoding(&member.node));
+            let candidates = removed.iter().copied().chain(siblings);
             let best = most_similar(&nodes, candidates, &member.node)?;
             old.get(best).filter(|_| {
                 nodes
                     .get(best)
-                    .is_some_and(|old| is_akin(old, &member.node))
+                    .is_some_and(|old| is_related(old, &member.node))
             })
         };
         aligned.push(Aligned {
             member,
             key: own.map(|own| own.key),
-            pattern: own.or_else(like).map(|entry| &entry.part),
+            pattern: own.or_else(similar).map(|entry| &entry.part),
         });
     }
     aligned
@@ -203,6 +203,6 @@ pub fn members<'p, 'a, 'n>(old: &'p [Entry<'a>], new: &'n [Member]) -> Vec<Align
 
 /// Returns true if a sibling that looks like `node` is evidence of its encoding. Two numbers or two
 /// texts in one map need not have anything in common.
-fn tells_encoding(node: &Node) -> bool {
+fn sibling_shows_encoding(node: &Node) -> bool {
     matches!(Kind::of(node), Kind::Hex | Kind::Time) || names(node).next().is_some()
 }

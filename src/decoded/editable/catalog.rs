@@ -17,7 +17,7 @@ use crate::k8s::node::Node;
 #[derive(Clone, Copy)]
 pub struct Query<'a>(pub(super) &'a Node);
 
-/// The knowledge of a database about some JSON. `P` is a value, or its place.
+/// The result of looking up some JSON in a database. `P` is a value, or its place.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Lookup<P> {
     /// This binary value is shown as that JSON.
@@ -43,30 +43,30 @@ pub struct Address<'a> {
 
 /// A hash by which values are found.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Clue {
+enum Signature {
     /// Of the JSON, perhaps with the key.
     Content(u64),
     /// Of the names and kinds of the fields, perhaps with the bucket or the key.
     Shape(u64),
 }
 
-impl Clue {
-    /// Returns the clues to `node` at `address`, the strongest first. The key tells equal values
+impl Signature {
+    /// Returns the signatures of `node` at `address`, the strongest first. The key tells equal values
     /// apart when a bucket is copied.
-    fn all(address: Address<'_>, node: &Node) -> [Clue; 5] {
+    fn all(address: Address<'_>, node: &Node) -> [Signature; 5] {
         let Address { bucket, key } = address;
         let (content, shape) = (digest(node), shape(node));
         [
-            Clue::Content(hash((key, content))),
-            Clue::Content(content),
-            Clue::Shape(hash((shape, bucket))),
-            Clue::Shape(hash((key, shape))),
-            Clue::Shape(shape),
+            Signature::Content(hash((key, content))),
+            Signature::Content(content),
+            Signature::Shape(hash((shape, bucket))),
+            Signature::Shape(hash((key, shape))),
+            Signature::Shape(shape),
         ]
     }
 }
 
-/// The values that have one clue.
+/// The values that have one signature.
 enum Holders<P> {
     /// Binary values, all with this hash of their bytes (for content) or encodings (for a shape).
     Binary { first: P, identity: u64 },
@@ -88,7 +88,7 @@ impl<P> Holders<P> {
 
 /// The index. `P` is the place of a value.
 pub struct Catalog<P> {
-    holders: HashMap<Clue, Holders<P>>,
+    holders: HashMap<Signature, Holders<P>>,
     /// Hashes of the top-level names in binary values, and in values that are stored as JSON.
     binary_names: HashSet<u64>,
     plain_names: HashSet<u64>,
@@ -113,31 +113,35 @@ impl<P: Clone> Catalog<P> {
     /// Adds the `value` at `address`, which can be read again at `place`.
     pub fn add(&mut self, address: Address<'_>, value: &[u8], place: P) {
         if let Some(part) = read::value(value) {
-            let (node, bytes, encodings) = (part.node(), hash(value), encodings(&part));
+            let node = part.node();
+            let bytes = hash(value);
+            let encodings = encodings(&part);
             self.binary_buckets.extend(address.bucket);
             self.binary_names.extend(names(&node).map(hash));
-            for clue in Clue::all(address, &node) {
-                let identity = match clue {
-                    Clue::Content(_) => bytes,
-                    Clue::Shape(_) => encodings,
+            for signature in Signature::all(address, &node) {
+                let identity = match signature {
+                    Signature::Content(_) => bytes,
+                    Signature::Shape(_) => encodings,
                 };
                 let first = place.clone();
-                self.insert(clue, Holders::Binary { first, identity });
+                self.insert(signature, Holders::Binary { first, identity });
             }
         } else if let Some(node) = plain_json(value) {
             self.plain_buckets.extend(address.bucket);
             self.plain_names.extend(names(&node).map(hash));
-            for clue in Clue::all(address, &node) {
-                self.insert(clue, Holders::Plain);
+            for signature in Signature::all(address, &node) {
+                self.insert(signature, Holders::Plain);
             }
         }
     }
 
-    fn insert(&mut self, clue: Clue, new: Holders<P>) {
-        match self.holders.get_mut(&clue) {
+    fn insert(&mut self, signature: Signature, new: Holders<P>) {
+        match self.holders.get_mut(&signature) {
             Some(known) if known.agrees_with(&new) => {}
             Some(known) => *known = Holders::Mixed,
-            None => drop(self.holders.insert(clue, new)),
+            None => {
+                self.holders.insert(signature, new);
+            }
         }
     }
 
@@ -149,13 +153,18 @@ impl<P: Clone> Catalog<P> {
         fetch: impl Fn(&P) -> Option<V>,
     ) -> Lookup<V> {
         let Query(node) = query;
-        let mut clues = Clue::all(address, node).into_iter();
-        match clues.find_map(|clue| self.holders.get_key_value(&clue)) {
-            Some((Clue::Content(_), Holders::Binary { first, .. })) => {
+        let mut signatures = Signature::all(address, node).into_iter();
+        match signatures.find_map(|signature| self.holders.get_key_value(&signature)) {
+            Some((Signature::Content(_), Holders::Binary { first, .. })) => {
                 fetch(first).map_or(Lookup::Binary, Lookup::Copy)
             }
-            _ if address.bucket.is_some_and(|it| self.has_only_json(it)) => Lookup::Plain,
-            Some((Clue::Shape(_), Holders::Binary { first, .. })) => {
+            _ if address
+                .bucket
+                .is_some_and(|bucket| self.has_only_json(bucket)) =>
+            {
+                Lookup::Plain
+            }
+            Some((Signature::Shape(_), Holders::Binary { first, .. })) => {
                 fetch(first).map_or(Lookup::Binary, Lookup::Alike)
             }
             Some((_, Holders::Plain)) => Lookup::Plain,

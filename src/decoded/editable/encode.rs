@@ -33,17 +33,17 @@ const HEX: &str = "bytes such as \"0x00ff\"";
 /// A field has a value that its encoding cannot hold, or a new field has no obvious encoding.
 pub fn value(pattern: &Part<'_>, node: &Node) -> Result<Vec<u8>> {
     let path = &FieldPath::Object;
-    content(pattern, At { node, path })
+    content(pattern, Edited { node, path })
 }
 
 /// A node of the edited JSON, and its path for messages.
 #[derive(Clone, Copy)]
-struct At<'a> {
+struct Edited<'a> {
     node: &'a Node,
     path: &'a FieldPath<'a>,
 }
 
-impl<'a> At<'a> {
+impl<'a> Edited<'a> {
     fn refuse(self, reason: Reason) -> ValidationError {
         self.path.refuse(self.node.line, reason)
     }
@@ -110,20 +110,23 @@ impl<'a> At<'a> {
         self,
         stored: &[Part<'_>],
         items: &[Node],
-        mut each: impl FnMut(Option<&Part<'_>>, At<'_>) -> Result<()>,
+        mut each: impl FnMut(Option<&Part<'_>>, Edited<'_>) -> Result<()>,
     ) -> Result<()> {
         let patterns = align::items(stored, items);
         for (index, (node, pattern)) in items.iter().zip(patterns).enumerate() {
             let path = &FieldPath::Item(self.path, index);
-            each(pattern, At { node, path })?;
+            each(pattern, Edited { node, path })?;
         }
         Ok(())
     }
 
     /// Calls `each` with `member` of this node.
-    fn member(self, member: &Member, each: impl FnOnce(At<'_>) -> Result<()>) -> Result<()> {
-        let (node, path) = (&member.node, &FieldPath::Field(self.path, &member.name));
-        each(At { node, path })
+    fn member(self, member: &Member, each: impl FnOnce(Edited<'_>) -> Result<()>) -> Result<()> {
+        let path = &FieldPath::Field(self.path, &member.name);
+        each(Edited {
+            node: &member.node,
+            path,
+        })
     }
 }
 
@@ -142,14 +145,15 @@ fn stored_entries<'p, 'a>(pattern: Option<&'p Part<'a>>) -> &'p [Entry<'a>] {
 }
 
 /// Encodes a whole value, or the content of a string.
-fn content(pattern: &Part<'_>, at: At<'_>) -> Result<Vec<u8>> {
+fn content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
     if pattern.is_same(at.node) {
         return Ok(pattern.raw.to_vec());
     }
     let mut out = Vec::new();
     match (pattern.encoding, &pattern.view) {
         (Encoding::Prefixed, View::Inner(rest)) => {
-            let (prefix, bytes) = (pattern.prefix().unwrap_or_default(), content(rest, at)?);
+            let prefix = pattern.prefix().unwrap_or_default();
+            let bytes = content(rest, at)?;
             if bytes.len() != rest.raw.len() && may_hold_length(prefix, rest.raw.len()) {
                 return Err(at.refuse(Reason::Form(
                     "the bytes before this data equal its length, and may be a length prefix: \
@@ -163,7 +167,9 @@ fn content(pattern: &Part<'_>, at: At<'_>) -> Result<Vec<u8>> {
             let style = inspect(pattern.raw).map(|shown| shown.style);
             let separators = style.map_or(Separators::Compact, |style| style.separators);
             json_item(&mut out, Some(root), at, separators)?;
-            out.extend(style.filter(|style| style.newline).map(|_| b'\n'));
+            if style.is_some_and(|style| style.newline) {
+                out.push(b'\n');
+            }
         }
         (Encoding::MessagePack, View::Inner(root)) => {
             require_type_of(root, at)?;
@@ -187,7 +193,7 @@ fn may_hold_length(prefix: &[u8], len: usize) -> bool {
 }
 
 /// Verifies that an array stays an array, and an object an object.
-fn require_type_of(pattern: &Part<'_>, at: At<'_>) -> Result<()> {
+fn require_type_of(pattern: &Part<'_>, at: Edited<'_>) -> Result<()> {
     match (&pattern.view, &at.node.value) {
         (View::List(_), Value::List(_)) | (View::Map(_), Value::Map(_)) => Ok(()),
         (View::List(_), _) => Err(at.expected("an array")),
@@ -196,7 +202,7 @@ fn require_type_of(pattern: &Part<'_>, at: At<'_>) -> Result<()> {
 }
 
 /// Encodes the content of a string inside a value, whose format is only a guess.
-fn string_content(pattern: &Part<'_>, at: At<'_>) -> Result<Vec<u8>> {
+fn string_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
     let is_structure = !matches!(pattern.view, View::Scalar(_));
     match &at.node.value {
         // Text that was JSON, or a message by chance, can become other text.
@@ -214,7 +220,7 @@ fn string_content(pattern: &Part<'_>, at: At<'_>) -> Result<Vec<u8>> {
 }
 
 /// Appends a protobuf message. Its fields stay in ascending order, or else in the stored order.
-fn message(out: &mut Vec<u8>, stored: &[Entry<'_>], at: At<'_>) -> Result<()> {
+fn message(out: &mut Vec<u8>, stored: &[Entry<'_>], at: Edited<'_>) -> Result<()> {
     let members = at.node.members().ok_or_else(|| at.expected("an object"))?;
     let numbers = stored.iter().filter_map(|entry| field_number(&entry.name));
     let positions: HashMap<u32, usize> = numbers.clone().zip(0..).collect();
@@ -251,7 +257,7 @@ fn fields_of_number(
     out: &mut Vec<u8>,
     number: u32,
     pattern: Option<&Part<'_>>,
-    at: At<'_>,
+    at: Edited<'_>,
 ) -> Result<()> {
     let stored = match pattern {
         Some(single) if single.encoding != Encoding::Repeated => std::slice::from_ref(single),
@@ -271,7 +277,7 @@ fn fields_of_number(
 }
 
 /// Appends one protobuf field.
-fn field(out: &mut Vec<u8>, number: u32, pattern: Option<&Part<'_>>, at: At<'_>) -> Result<()> {
+fn field(out: &mut Vec<u8>, number: u32, pattern: Option<&Part<'_>>, at: Edited<'_>) -> Result<()> {
     if let Some(same) = pattern.filter(|pattern| pattern.is_same(at.node)) {
         out.extend(same.raw);
         return Ok(());
@@ -329,7 +335,12 @@ fn obvious_encoding(node: &Node) -> Encoding {
 }
 
 /// Appends one item of MessagePack.
-fn item(out: &mut Vec<u8>, pattern: Option<&Part<'_>>, at: At<'_>, dialect: Dialect) -> Result<()> {
+fn item(
+    out: &mut Vec<u8>,
+    pattern: Option<&Part<'_>>,
+    at: Edited<'_>,
+    dialect: Dialect,
+) -> Result<()> {
     if let Some(same) = pattern.filter(|pattern| pattern.is_same(at.node)) {
         out.extend(same.raw);
         return Ok(());
@@ -369,7 +380,7 @@ fn item(out: &mut Vec<u8>, pattern: Option<&Part<'_>>, at: At<'_>, dialect: Dial
         }
         (Encoding::Array, Value::List(items)) => {
             pack::array(out, items.len());
-            let each = |pattern: Option<&Part<'_>>, at: At<'_>| item(out, pattern, at, dialect);
+            let each = |pattern: Option<&Part<'_>>, at: Edited<'_>| item(out, pattern, at, dialect);
             at.each_item(stored_items(pattern), items, each)?;
         }
         (Encoding::Array, _) => return Err(at.expected("an array")),
@@ -381,7 +392,7 @@ fn item(out: &mut Vec<u8>, pattern: Option<&Part<'_>>, at: At<'_>, dialect: Dial
 }
 
 /// Appends a map of MessagePack. A new key is an integer if the stored keys are.
-fn map(out: &mut Vec<u8>, stored: &[Entry<'_>], at: At<'_>, dialect: Dialect) -> Result<()> {
+fn map(out: &mut Vec<u8>, stored: &[Entry<'_>], at: Edited<'_>, dialect: Dialect) -> Result<()> {
     let members = at.node.members().ok_or_else(|| at.expected("an object"))?;
     let first_key = stored.first().map_or(&[][..], |entry| entry.key);
     let has_integer_keys = matches!(msgpack::next(&mut &first_key[..]), Some(Item::Integer(_)));
@@ -393,7 +404,7 @@ fn map(out: &mut Vec<u8>, stored: &[Entry<'_>], at: At<'_>, dialect: Dialect) ->
                 Some(key) => out.extend(key),
                 None if has_integer_keys => {
                     let node = &Node::text(name);
-                    pack::integer(out, At { node, ..at }.integer()?, first_key);
+                    pack::integer(out, Edited { node, ..at }.integer()?, first_key);
                 }
                 None => pack::string(out, name.as_bytes(), dialect),
             }
@@ -407,7 +418,7 @@ fn map(out: &mut Vec<u8>, stored: &[Entry<'_>], at: At<'_>, dialect: Dialect) ->
 fn json_item(
     out: &mut Vec<u8>,
     pattern: Option<&Part<'_>>,
-    at: At<'_>,
+    at: Edited<'_>,
     separators: Separators,
 ) -> Result<()> {
     if let Some(same) = pattern.filter(|pattern| pattern.is_same(at.node)) {

@@ -100,9 +100,10 @@ pub fn extension(out: &mut Vec<u8>, kind: i8, data: &[u8]) {
 pub fn integer(out: &mut Vec<u8>, number: i128, stored: &[u8]) {
     use Marker::{FixNeg, I8, I16, I32, I64, U8, U16, U32, U64};
     let bytes = number.to_be_bytes();
-    let low = |width: usize| bytes.split_at(bytes.len() - width).1;
+    let low = |width: usize| &bytes[bytes.len() - width..];
     if (-32..128).contains(&number) {
-        return out.extend(low(1));
+        out.extend(low(1));
+        return;
     }
     let marker = stored.first().copied().map(Marker::from_u8);
     let was_signed = matches!(marker, Some(FixNeg(_) | I8 | I16 | I32 | I64));
@@ -116,7 +117,8 @@ pub fn integer(out: &mut Vec<u8>, number: i128, stored: &[u8]) {
         let value_bits = 8 * width - usize::from(is_signed);
         if matches!(number >> value_bits, 0 | -1) {
             out.push(marker.to_u8());
-            return out.extend(low(width));
+            out.extend(low(width));
+            return;
         }
     }
 }

@@ -27,19 +27,24 @@ const MAX_PARTS: usize = 250_000;
 /// Parses a binary value that can be shown as JSON.
 pub fn value(value: &[u8]) -> Option<Part<'_>> {
     let format = Format::of(value, Place::Value).filter(|format| *format != Format::Json)?;
-    whole(value, format)
+    parse_value(value, format)
 }
 
 /// Parses a binary value as a protobuf message, even if it has no text to confirm that.
 pub fn message(value: &[u8]) -> Option<Part<'_>> {
     let is_message = protobuf::is_message(value) && !is_text(value);
-    whole(value, is_message.then_some(Format::Message)?)
+    if !is_message {
+        return None;
+    }
+    parse_value(value, Format::Message)
 }
 
-fn whole(value: &[u8], format: Format) -> Option<Part<'_>> {
-    let mut reader = Reader { left: MAX_PARTS };
+fn parse_value(value: &[u8], format: Format) -> Option<Part<'_>> {
+    let mut reader = Reader {
+        parts_left: MAX_PARTS,
+    };
     let part = reader.structure(value, format, 0)?;
-    (reader.left > 0).then_some(part)
+    (reader.parts_left > 0).then_some(part)
 }
 
 /// The place of a byte string.
@@ -106,13 +111,13 @@ impl Format {
 
 struct Reader {
     /// The number of parts that may still be created. At 0 the value is not shown.
-    left: usize,
+    parts_left: usize,
 }
 
 impl Reader {
     /// Accounts for one part at `depth`. Returns `None` past a limit.
     fn count(&mut self, depth: usize) -> Option<()> {
-        self.left = self.left.checked_sub(1)?;
+        self.parts_left = self.parts_left.checked_sub(1)?;
         (depth <= MAX_DEPTH).then_some(())
     }
 

@@ -114,7 +114,7 @@ fn values_without_fields() {
 
 /// A recursive type can nest as deep as the value is long.
 #[test]
-fn what_is_nested_deeply_ends() {
+fn decoding_of_deeply_nested_values_terminates() {
     // type L struct { L []L }, and a slice of it.
     let types = "18ff810301014c01ff8200010101014c01ff840000000cff83020101025b5d01ff840001ff820000";
     let mut types = hex::decode(types).expect("hex");
