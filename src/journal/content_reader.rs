@@ -86,22 +86,21 @@ impl ContentReader {
 
     /// Maps the file and closes its descriptor, since a mount can accumulate many old journals.
     /// Call this once the file is removed and no longer appended to.
-    pub(super) fn settle(&self) {
+    pub(super) fn map_and_close(&self) {
         let mut source = self.0.lock();
         let map = source.disk.as_ref().and_then(|disk| disk.map().ok());
         // A file that cannot be mapped stays open.
         if let Some(map) = map {
-            (source.disk, source.map) = (None, Some(map));
-            if let Some(map) = &mut source.map {
-                map.close_file();
-            }
+            source.disk = None;
+            source.map.insert(map).close_file();
         }
     }
 
     /// Closes the file, which releases its lock. All later reads fail.
     pub fn close(&self) {
         let mut source = self.0.lock();
-        (source.disk, source.map) = (None, None);
+        source.disk = None;
+        source.map = None;
     }
 
     /// Appends the bytes of `piece`, which starts at offset `start` of the content, to `out`.
@@ -111,8 +110,10 @@ impl ContentReader {
     pub fn read(&self, piece: Piece, start: u32, out: &mut Vec<u8>) -> Result<(), ReadError> {
         let read = self.try_read(piece, start, out);
         match &read {
-            Ok(()) => self.0.lock().found(piece),
-            Err(ReadError::Lost(_)) => drop(self.0.lock().lost.insert(piece.at)),
+            Ok(()) => self.0.lock().mark_readable(piece),
+            Err(ReadError::Lost(_)) => {
+                self.0.lock().lost.insert(piece.at);
+            }
             Err(ReadError::NoMemory) => {}
         }
         read
@@ -142,25 +143,23 @@ impl ContentReader {
             out.truncate(before);
         }
         out.resize(before + len, 0);
-        let read = match disk {
-            Some(disk) => disk
-                .read_exact_at(&mut out[before..], piece.at)
-                .map(|()| true),
-            None if mapped.is_some() => Ok(false),
-            None => Err(io::ErrorKind::NotConnected.into()),
-        };
-        let lost = match read {
-            Ok(true) if crc32fast::hash(&out[before..]) == piece.crc => return Ok(()),
-            Ok(_) => None,
-            Err(e) => Some(e),
+        // `None` stands for a checksum mismatch.
+        let cause = match disk {
+            Some(disk) => match disk.read_exact_at(&mut out[before..], piece.at) {
+                Ok(()) if crc32fast::hash(&out[before..]) == piece.crc => return Ok(()),
+                Ok(()) => None,
+                Err(e) => Some(e),
+            },
+            None if mapped.is_some() => None,
+            None => Some(io::ErrorKind::NotConnected.into()),
         };
         out.truncate(before);
-        Err(ReadError::lost(lost))
+        Err(ReadError::lost(cause))
     }
 }
 
 impl Source {
-    fn found(&mut self, piece: Piece) {
+    fn mark_readable(&mut self, piece: Piece) {
         if !self.lost.is_empty() {
             self.lost.remove(&piece.at);
         }
@@ -168,8 +167,8 @@ impl Source {
 
     /// Returns the map, which may end before `range`, and the file.
     fn source(&mut self, range: &Range<usize>) -> (Option<Map>, Option<Arc<dyn Disk>>) {
-        let reaches = |map: &Option<Map>| map.as_ref().is_some_and(|map| range.end <= map.len());
-        if !reaches(&self.map) {
+        let is_mapped = self.map.as_ref().is_some_and(|map| range.end <= map.len());
+        if !is_mapped {
             self.missed += 1;
             if self.missed >= REMAP_AFTER {
                 // If mapping fails, reads go to the file.
@@ -190,21 +189,15 @@ impl Piece {
     /// Splits `data` into pieces. It is at offset `at` in the journal and at `start` in the
     /// content.
     pub fn of(data: &[u8], at: u64, start: u32) -> impl Iterator<Item = Piece> {
-        let mut piece = Piece {
-            at,
-            end: start,
-            crc: 0,
-        };
         let mut next = at;
+        let mut end = start;
         data.chunks(MAX_PIECE).map(move |chunk| {
-            piece = Piece {
-                at: next,
-                // Content is shorter than 2 GiB.
-                end: piece.end + chunk.len() as u32,
-                crc: crc32fast::hash(chunk),
-            };
+            let at = next;
             next += chunk.len() as u64;
-            piece
+            // Content is shorter than 2 GiB.
+            end += chunk.len() as u32;
+            let crc = crc32fast::hash(chunk);
+            Piece { at, end, crc }
         })
     }
 

@@ -20,15 +20,15 @@ pub(super) struct Movable {
     /// True after a failed sync. A later sync could succeed although data was lost.
     failed: AtomicBool,
     /// The end of the preallocated space, in bytes.
-    room: AtomicU64,
+    reserved_end: AtomicU64,
 }
 
 impl Movable {
     pub fn new(disk: Box<dyn Disk>) -> Movable {
         Movable {
             disk: RwLock::new(Arc::from(disk)),
-            failed: AtomicBool::new(false),
-            room: AtomicU64::new(0),
+            failed: AtomicBool::default(),
+            reserved_end: AtomicU64::new(0),
         }
     }
 
@@ -53,15 +53,15 @@ impl Disk for Movable {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         // This releases the preallocated space after the end.
-        self.room.store(0, Ordering::Release);
+        self.reserved_end.store(0, Ordering::Release);
         self.disk().set_len(len)
     }
 
     fn make_room(&self, from: u64, to: u64) -> io::Result<()> {
-        if to > self.room.load(Ordering::Acquire) {
+        if to > self.reserved_end.load(Ordering::Acquire) {
             let to = to.next_multiple_of(PAGE);
             self.disk().make_room(from, to)?;
-            self.room.store(to, Ordering::Release);
+            self.reserved_end.store(to, Ordering::Release);
         }
         Ok(())
     }
@@ -89,7 +89,8 @@ impl Disk for Movable {
 /// # Errors
 /// An I/O operation fails, or the copy does not consist of valid records.
 pub(super) fn copy(from: &dyn Disk, to: &dyn Disk, len: u64) -> io::Result<()> {
-    let (mut at, mut chunk) = (0, vec![0; CHUNK]);
+    let mut chunk = vec![0; CHUNK];
+    let mut at = 0;
     while at < len {
         let next = usize::try_from(len - at).map_or(CHUNK, |left| left.min(CHUNK));
         let bytes = &mut chunk[..next];
@@ -140,6 +141,6 @@ impl Mover {
         self.disk
             .failed
             .store(name == NewName::NotDurable, Ordering::Release);
-        self.disk.room.store(0, Ordering::Release);
+        self.disk.reserved_end.store(0, Ordering::Release);
     }
 }

@@ -16,7 +16,7 @@ pub struct Reader<'a> {
     bytes: &'a [u8],
     at: usize,
     /// The unread operations of the current record.
-    left: Payload<'a>,
+    unread: Payload<'a>,
 }
 
 impl<'a> Reader<'a> {
@@ -26,20 +26,23 @@ impl<'a> Reader<'a> {
             origin: Origin::read(bytes)?,
             bytes,
             at: HEADER,
-            left: Payload::default(),
+            unread: Payload::default(),
         })
     }
 
     /// Returns a new reader at the first operation of the same journal.
     pub fn again(&self) -> Reader<'a> {
-        let (at, left) = (HEADER, Payload::default());
-        Reader { at, left, ..*self }
+        Reader {
+            at: HEADER,
+            unread: Payload::default(),
+            ..*self
+        }
     }
 
     /// Reads the operations of the next record, which form one user action.
     pub fn next_record(&mut self) -> Option<Vec<Op<'a>>> {
         let first = self.next()?;
-        Some(std::iter::once(first).chain(self.left.by_ref()).collect())
+        Some(std::iter::once(first).chain(self.unread.by_ref()).collect())
     }
 
     /// Returns the committed state that the operations apply to.
@@ -74,10 +77,10 @@ impl<'a> Iterator for Reader<'a> {
     type Item = Op<'a>;
 
     fn next(&mut self) -> Option<Op<'a>> {
-        if self.left.0.is_empty() {
-            (self.left, self.at) = record(self.bytes, self.at)?;
+        if self.unread.0.is_empty() {
+            (self.unread, self.at) = record(self.bytes, self.at)?;
         }
-        self.left.next()
+        self.unread.next()
     }
 }
 

@@ -5,17 +5,35 @@ use crate::codec::varint;
 use std::borrow::Cow;
 
 const MAGIC: &[u8; 16] = b"boltfs journal 2";
-/// The magic of format 1, which has neither [`AND`] nor [`Op::Stored`].
+/// The magic of format 1, which has neither [`code::AND`] nor [`Op::Stored`].
 const MAGIC_V1: &[u8; 16] = b"boltfs journal 1";
+/// The size of the journal's header, in bytes.
 pub(super) const HEADER: usize = 48;
+/// The size of the length and the checksum before each payload, in bytes.
 pub(super) const RECORD: usize = 8;
 /// Header flag: values were shown as stored.
 const RAW: u8 = 1;
 /// Flag in the header's object format byte: binary values were shown as JSON. A boltfs that does
 /// not know the flag finds an unknown format there, and refuses the journal.
 const VALUES_JSON: u8 = 0x40;
-/// The code before an operation and its length, if more operations follow in the same record.
-const AND: u8 = 10;
+
+/// The first byte of each operation.
+mod code {
+    pub const DIRECTORY: u8 = 0;
+    pub const CREATE: u8 = 1;
+    pub const MKDIR: u8 = 2;
+    pub const UNLINK: u8 = 3;
+    pub const RMDIR: u8 = 4;
+    pub const RENAME: u8 = 5;
+    pub const WRITE: u8 = 6;
+    pub const RESIZE: u8 = 7;
+    pub const SEQUENCE: u8 = 8;
+    pub const COMMIT: u8 = 9;
+    /// Precedes an operation and its length, if more operations follow in the same record.
+    pub const AND: u8 = 10;
+    pub const STORED: u8 = 11;
+    pub const BYTES: u8 = 12;
+}
 
 /// A place: a key in a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -243,7 +261,7 @@ pub(super) fn encode<'a>(ops: &'a [Op<'_>], out: &mut Vec<u8>) -> &'a [u8] {
     for op in before {
         one.clear();
         let data = encode_one(op, &mut one);
-        out.push(AND);
+        out.push(code::AND);
         varint::put(out, (one.len() + data.len()) as u64);
         out.extend_from_slice(&one);
         out.extend_from_slice(data);
@@ -253,20 +271,24 @@ pub(super) fn encode<'a>(ops: &'a [Op<'_>], out: &mut Vec<u8>) -> &'a [u8] {
 
 fn encode_one<'a>(op: &'a Op<'_>, out: &mut Vec<u8>) -> &'a [u8] {
     let (code, places, numbers): (u8, [Option<&DirKey<'_>>; 2], [Option<u64>; 2]) = match op {
-        Op::Directory { at, number } => (0, [Some(at), None], [Some(*number), None]),
-        Op::Create { at } => (1, [Some(at), None], [None; 2]),
-        Op::Mkdir { at } => (2, [Some(at), None], [None; 2]),
-        Op::Unlink { at } => (3, [Some(at), None], [None; 2]),
-        Op::Rmdir { at } => (4, [Some(at), None], [None; 2]),
-        Op::Rename { from, to, exchange } => {
-            (5, [Some(from), Some(to)], [Some((*exchange).into()), None])
+        Op::Directory { at, number } => (code::DIRECTORY, [Some(at), None], [Some(*number), None]),
+        Op::Create { at } => (code::CREATE, [Some(at), None], [None; 2]),
+        Op::Mkdir { at } => (code::MKDIR, [Some(at), None], [None; 2]),
+        Op::Unlink { at } => (code::UNLINK, [Some(at), None], [None; 2]),
+        Op::Rmdir { at } => (code::RMDIR, [Some(at), None], [None; 2]),
+        Op::Rename { from, to, exchange } => (
+            code::RENAME,
+            [Some(from), Some(to)],
+            [Some((*exchange).into()), None],
+        ),
+        Op::Write { at, offset, .. } => (code::WRITE, [Some(at), None], [Some(*offset), None]),
+        Op::Resize { at, size } => (code::RESIZE, [Some(at), None], [Some(*size), None]),
+        Op::Sequence { at, sequence } => {
+            (code::SEQUENCE, [Some(at), None], [Some(*sequence), None])
         }
-        Op::Write { at, offset, .. } => (6, [Some(at), None], [Some(*offset), None]),
-        Op::Resize { at, size } => (7, [Some(at), None], [Some(*size), None]),
-        Op::Sequence { at, sequence } => (8, [Some(at), None], [Some(*sequence), None]),
-        Op::Commit { txid, checksum } => (9, [None; 2], [Some(*txid), Some(*checksum)]),
-        Op::Bytes { offset, mark } => (12, [None; 2], [Some(*offset), Some(*mark)]),
-        Op::Stored { at, mark } => (11, [Some(at), None], [Some(*mark), None]),
+        Op::Commit { txid, checksum } => (code::COMMIT, [None; 2], [Some(*txid), Some(*checksum)]),
+        Op::Bytes { offset, mark } => (code::BYTES, [None; 2], [Some(*offset), Some(*mark)]),
+        Op::Stored { at, mark } => (code::STORED, [Some(at), None], [Some(*mark), None]),
     };
     out.push(code);
     for place in places.into_iter().flatten() {
@@ -274,10 +296,9 @@ fn encode_one<'a>(op: &'a Op<'_>, out: &mut Vec<u8>) -> &'a [u8] {
         varint::put(out, place.key.len() as u64);
         out.extend_from_slice(&place.key);
     }
-    numbers
-        .into_iter()
-        .flatten()
-        .for_each(|n| varint::put(out, n));
+    for number in numbers.into_iter().flatten() {
+        varint::put(out, number);
+    }
     match op {
         Op::Write { data, .. } => data,
         _ => &[],
@@ -302,7 +323,7 @@ impl<'a> Iterator for Payload<'a> {
     /// Parses the next operation of the record.
     fn next(&mut self) -> Option<Op<'a>> {
         let one = match self.0.split_first() {
-            Some((&AND, rest)) => {
+            Some((&code::AND, rest)) => {
                 self.0 = rest;
                 let len = usize::try_from(self.number()?).ok()?;
                 let (one, rest) = self
@@ -334,15 +355,15 @@ impl<'a> Payload<'a> {
         let (&code, rest) = self.0.split_first()?;
         self.0 = rest;
         let op = match code {
-            0 => Op::Directory {
+            code::DIRECTORY => Op::Directory {
                 at: self.place()?,
                 number: self.number()?,
             },
-            1 => Op::Create { at: self.place()? },
-            2 => Op::Mkdir { at: self.place()? },
-            3 => Op::Unlink { at: self.place()? },
-            4 => Op::Rmdir { at: self.place()? },
-            5 => {
+            code::CREATE => Op::Create { at: self.place()? },
+            code::MKDIR => Op::Mkdir { at: self.place()? },
+            code::UNLINK => Op::Unlink { at: self.place()? },
+            code::RMDIR => Op::Rmdir { at: self.place()? },
+            code::RENAME => {
                 let (from, to) = (self.place()?, self.place()?);
                 let exchange = match self.number()? {
                     0 => false,
@@ -351,28 +372,28 @@ impl<'a> Payload<'a> {
                 };
                 Op::Rename { from, to, exchange }
             }
-            6 => {
+            code::WRITE => {
                 let (at, offset) = (self.place()?, self.number()?);
                 let data = Cow::Borrowed(std::mem::take(&mut self.0));
                 Op::Write { at, offset, data }
             }
-            7 => Op::Resize {
+            code::RESIZE => Op::Resize {
                 at: self.place()?,
                 size: self.number()?,
             },
-            8 => Op::Sequence {
+            code::SEQUENCE => Op::Sequence {
                 at: self.place()?,
                 sequence: self.number()?,
             },
-            9 => Op::Commit {
+            code::COMMIT => Op::Commit {
                 txid: self.number()?,
                 checksum: self.number()?,
             },
-            12 => Op::Bytes {
+            code::BYTES => Op::Bytes {
                 offset: self.number()?,
                 mark: self.number()?,
             },
-            11 => Op::Stored {
+            code::STORED => Op::Stored {
                 at: self.place()?,
                 mark: self.number()?,
             },

@@ -27,7 +27,7 @@ pub struct Search<'a> {
     /// True once a record was found. Otherwise a second pass looks for longer records.
     found: bool,
     /// True if `at` is the end of the previous record.
-    in_step: bool,
+    at_boundary: bool,
     /// The operations of the current record that have not been returned yet.
     rest: Payload<'a>,
     /// Number of bytes that may still be hashed.
@@ -46,7 +46,7 @@ impl<'a> Search<'a> {
             at,
             longest: USUAL_PAYLOAD,
             found: false,
-            in_step: true,
+            at_boundary: true,
             rest: Payload::default(),
             budget,
         }
@@ -61,13 +61,15 @@ impl<'a> Search<'a> {
     fn find_record(&mut self) -> Option<Op<'a>> {
         while self.at < self.bytes.len() && !self.gave_up() {
             if let Some((ops, end)) = self.record_here() {
-                (self.at, self.in_step, self.rest) = (end, true, ops);
+                self.at = end;
+                self.at_boundary = true;
+                self.rest = ops;
                 return self.rest.next();
             }
             let is_empty = self.bytes[self.at..].starts_with(&ZEROS);
-            // No record starts with the length 0.
+            // No record has the length 0, but the last three zeros may begin a length.
             self.at += if is_empty { ZEROS.len() - 3 } else { 1 };
-            self.in_step = false;
+            self.at_boundary = false;
         }
         None
     }
@@ -75,11 +77,11 @@ impl<'a> Search<'a> {
     /// Returns the record at `at`, or the next one if only its payload is damaged.
     fn record_here(&mut self) -> Option<(Payload<'a>, usize)> {
         let (_, payload) = frame(self.bytes, self.at)?;
-        if payload.len() > self.longest && !self.in_step {
+        if payload.len() > self.longest && !self.at_boundary {
             return None;
         }
         let here = self.record(self.at);
-        if here.is_some() || !self.in_step {
+        if here.is_some() || !self.at_boundary {
             return here;
         }
         // The length field of a damaged record may be intact.
@@ -113,7 +115,10 @@ impl<'a> Iterator for Search<'a> {
                 self.found |= found.is_some();
                 return found;
             }
-            (self.at, self.in_step, self.longest) = (self.start, true, usize::MAX);
+            // The first pass found nothing: search again, for records of any length.
+            self.at = self.start;
+            self.at_boundary = true;
+            self.longest = usize::MAX;
         }
     }
 }
@@ -132,9 +137,9 @@ pub(super) fn is_damage(bytes: &[u8], at: usize) -> bool {
     if let Some((crc, payload)) = frame(bytes, at) {
         // Damage: a correct checksum over an unknown operation, or a complete last record with a
         // wrong checksum. A torn write would lack its end.
-        let ends = at + RECORD + payload.len() == bytes.len();
-        let is_all_there = ends && payload.last() != Some(&0);
-        if is_all_there || crc32fast::hash(payload) == crc {
+        let is_last = at + RECORD + payload.len() == bytes.len();
+        let is_complete = is_last && payload.last() != Some(&0);
+        if is_complete || crc32fast::hash(payload) == crc {
             return true;
         }
     }

@@ -5,45 +5,58 @@ use super::*;
 use crate::bolt::{DbFile, Disk, Map};
 use parking_lot::Mutex;
 use std::borrow::Cow;
-use std::fs::File;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 /// A disk in memory that refuses to grow past a limit.
 #[derive(Clone)]
-struct Memory(Arc<Mutex<Vec<u8>>>, usize);
+struct Memory {
+    bytes: Arc<Mutex<Vec<u8>>>,
+    limit: usize,
+}
+
+impl Memory {
+    fn with_limit(limit: usize) -> Memory {
+        Memory {
+            bytes: Arc::default(),
+            limit,
+        }
+    }
+}
 
 impl Disk for Memory {
     fn size(&self) -> io::Result<u64> {
-        Ok(self.0.lock().len() as u64)
+        Ok(self.bytes.lock().len() as u64)
     }
     fn read_exact_at(&self, _: &mut [u8], _: u64) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
-        let (mut bytes, offset) = (self.0.lock(), offset as usize);
-        if offset >= self.1 {
+        let mut bytes = self.bytes.lock();
+        let offset = offset as usize;
+        if offset >= self.limit {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        let end = (offset + buf.len()).min(self.1);
+        let end = (offset + buf.len()).min(self.limit);
         let len = bytes.len().max(end);
         bytes.resize(len, 0);
         bytes[offset..end].copy_from_slice(&buf[..end - offset]);
-        if end == self.1 {
+        if end == self.limit {
             Err(io::ErrorKind::StorageFull.into())
         } else {
             Ok(())
         }
     }
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.lock().resize(len as usize, 0);
+        self.bytes.lock().resize(len as usize, 0);
         Ok(())
     }
     fn sync(&self) -> io::Result<()> {
         Ok(())
     }
     fn map(&self) -> io::Result<Map> {
-        Ok(self.0.lock().clone().into())
+        Ok(self.bytes.lock().clone().into())
     }
 }
 
@@ -103,7 +116,7 @@ fn ops() -> Vec<Op<'static>> {
 #[test]
 fn operations_of_one_record_are_not_torn_apart() {
     let all = ops();
-    let memory = Memory(Arc::default(), usize::MAX);
+    let memory = Memory::with_limit(usize::MAX);
     let mut journal = Journal::start(Box::new(memory.clone()), ORIGIN).unwrap();
     let mut ends = vec![(HEADER, 0)];
     for several in all.chunks(5) {
@@ -111,7 +124,7 @@ fn operations_of_one_record_are_not_torn_apart() {
         let (_, count) = ends[ends.len() - 1];
         ends.push((journal.end() as usize, count + several.len()));
     }
-    let bytes = memory.0.lock().clone();
+    let bytes = memory.bytes.lock().clone();
     for cut in (HEADER..bytes.len()).step_by(701).chain([bytes.len()]) {
         let (_, count) = ends.iter().rfind(|(end, _)| *end <= cut).unwrap();
         let reader = read(&bytes[..cut]);
@@ -125,7 +138,7 @@ fn operations_of_one_record_are_not_torn_apart() {
 }
 
 #[test]
-fn a_mark_tells_values_apart() {
+fn different_values_have_different_marks() {
     let long = vec![7; 3 << 20];
     let mut other = long.clone();
     other[2 << 20] = 0;
@@ -144,19 +157,25 @@ const ORIGIN: Origin = Origin {
     bump: MAX_BUMP,
 };
 
+/// Appends each operation as a record of its own.
+fn append_each(journal: &mut Journal, ops: &[Op<'_>]) {
+    for op in ops {
+        journal.append(std::slice::from_ref(op)).unwrap();
+    }
+}
+
+/// Returns the bytes of a journal of [`ops`].
 fn written() -> Vec<u8> {
-    let memory = Memory(Arc::default(), usize::MAX);
+    let memory = Memory::with_limit(usize::MAX);
     let mut journal = Journal::start(Box::new(memory.clone()), ORIGIN).unwrap();
-    ops()
-        .iter()
-        .for_each(|op| journal.append(std::slice::from_ref(op)).unwrap());
-    let bytes = memory.0.lock().clone();
+    append_each(&mut journal, &ops());
+    let bytes = memory.bytes.lock().clone();
     assert_eq!(bytes.len() as u64, journal.end());
     bytes
 }
 
 #[test]
-fn what_is_appended_is_read_back() {
+fn appended_operations_are_read_back() {
     let bytes = written();
     let mut reader = Reader::new(&bytes).unwrap();
     assert_eq!(reader.origin(), ORIGIN);
@@ -216,7 +235,7 @@ fn read(bytes: &[u8]) -> Reader<'_> {
 
 // Proves T24.
 #[test]
-fn behind_damage_everything_is_found() {
+fn all_records_after_a_damaged_one_are_found() {
     let (bytes, ops) = (written(), ops());
     let ends = ends(&bytes);
     for (number, record) in ends.windows(2).enumerate() {
@@ -237,7 +256,7 @@ fn behind_damage_everything_is_found() {
 
 // Proves T24.
 #[test]
-fn what_a_crash_leaves_is_no_damage() {
+fn a_torn_write_is_not_damage() {
     let bytes = written();
     let ends = ends(&bytes);
     let cuts = (HEADER..ends[9] + 20).chain(ends[9]..bytes.len());
@@ -256,7 +275,7 @@ fn what_a_crash_leaves_is_no_damage() {
 
 /// An unknown operation with a correct checksum comes from a later version of boltfs.
 #[test]
-fn an_operation_that_nobody_knows_is_damage() {
+fn an_unknown_operation_is_damage() {
     let mut bytes = written();
     let payload = b"\x7fnew";
     bytes.extend_from_slice(&(payload.len() as u32).to_le_bytes());
@@ -267,7 +286,7 @@ fn an_operation_that_nobody_knows_is_damage() {
 
 /// Arbitrary file content does not hide later records, even unusually long ones.
 #[test]
-fn random_bytes_do_not_hide_what_is_behind_them() {
+fn random_content_does_not_hide_later_records() {
     let place = || DirKey {
         dir: 0,
         key: Cow::Borrowed(b"k"),
@@ -286,29 +305,27 @@ fn random_bytes_do_not_hide_what_is_behind_them() {
         data: random(len).into(),
     };
     let first = write(1 << 20);
-    for behind in [
+    for later in [
         (0..40).map(|_| write(1 << 20)).collect(),
         vec![write(USUAL_PAYLOAD + 1)],
     ] {
-        let memory = Memory(Arc::default(), usize::MAX);
+        let memory = Memory::with_limit(usize::MAX);
         let mut journal = Journal::start(Box::new(memory.clone()), ORIGIN).unwrap();
         journal.append(std::slice::from_ref(&first)).unwrap();
-        for op in &behind {
-            journal.append(std::slice::from_ref(op)).unwrap();
-        }
-        let mut bytes = memory.0.lock().clone();
+        append_each(&mut journal, &later);
+        let mut bytes = memory.bytes.lock().clone();
         bytes[HEADER] ^= 1;
         let reader = read(&bytes);
         let found: Vec<_> = reader.search_rest().collect();
-        assert_eq!(found.len(), behind.len());
-        assert!(found == behind && reader.is_damaged());
+        assert_eq!(found.len(), later.len());
+        assert!(found == later && reader.is_damaged());
     }
 }
 
 /// Content that looks like the headers of long records costs only a few times its length, and an
 /// incomplete search counts as damage.
 #[test]
-fn looking_on_is_bounded() {
+fn the_search_for_later_records_is_bounded() {
     let mut bytes = written();
     let start = [
         &0x0040_0000u32.to_le_bytes()[..],
@@ -319,9 +336,9 @@ fn looking_on_is_bounded() {
     bytes.extend_from_slice(&[0; 8]);
     bytes.extend(start.repeat((6 << 20) / start.len()));
     let reader = read(&bytes);
-    let mut behind = reader.search_rest();
-    assert_eq!(behind.next(), None);
-    assert!(behind.gave_up());
+    let mut search = reader.search_rest();
+    assert_eq!(search.next(), None);
+    assert!(search.gave_up());
     assert!(reader.is_damaged());
 }
 
@@ -329,14 +346,14 @@ fn looking_on_is_bounded() {
 fn a_full_disk_leaves_whole_records() {
     let len = written().len();
     for limit in HEADER + 1..1024.min(len) {
-        let memory = Memory(Arc::default(), limit);
+        let memory = Memory::with_limit(limit);
         let mut journal = Journal::start(Box::new(memory.clone()), ORIGIN).unwrap();
         let done = ops()
             .iter()
             .take_while(|op| journal.append(std::slice::from_ref(op)).is_ok())
             .count();
         assert!(done < ops().len());
-        let bytes = memory.0.lock().clone();
+        let bytes = memory.bytes.lock().clone();
         assert_eq!(
             bytes.len() as u64,
             journal.end(),
@@ -373,9 +390,7 @@ fn hostile_payloads_are_refused() {
 fn a_journal_moves_to_another_disk() {
     let mut journal = Journal::in_memory(ORIGIN).unwrap();
     let (before, after) = (ops()[..3].to_vec(), ops()[3..].to_vec());
-    before
-        .iter()
-        .for_each(|op| journal.append(std::slice::from_ref(op)).unwrap());
+    append_each(&mut journal, &before);
     let data = vec![7; 5000];
     let write = Op::Write {
         at: DirKey {
@@ -389,19 +404,18 @@ fn a_journal_moves_to_another_disk() {
     let start = journal.end() - data.len() as u64;
     let piece = Piece::of(&data, start, 0).next().unwrap();
 
-    let path = std::env::temp_dir().join(format!("boltfs-moved-{}", std::process::id()));
-    let mut options = File::options();
-    options.read(true).write(true).create_new(true);
-    let file = options.open(&path).unwrap();
-    std::fs::remove_file(&path).unwrap();
-    let disk = || Box::new(DbFile::from_file(file.try_clone().unwrap(), &path));
+    let file = tempfile::tempfile().unwrap();
+    let disk = || {
+        Box::new(DbFile::from_file(
+            file.try_clone().unwrap(),
+            Path::new("journal"),
+        ))
+    };
     let mover = journal.mover();
     mover.copy_to(&*disk()).unwrap();
     mover.switch(disk(), NewName::Durable);
 
-    after
-        .iter()
-        .for_each(|op| journal.append(std::slice::from_ref(op)).unwrap());
+    append_each(&mut journal, &after);
     let mut back = Vec::new();
     journal.content_reader().read(piece, 0, &mut back).unwrap();
     assert_eq!(back, data);

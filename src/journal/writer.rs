@@ -7,6 +7,7 @@ use super::record::{HEADER, Op, Origin, RECORD, encode};
 use crate::bolt::{DbFile, Disk};
 use std::fs::File;
 use std::io;
+use std::io::ErrorKind::{QuotaExceeded, StorageFull};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -46,7 +47,7 @@ impl Journal {
     pub fn start(disk: Box<dyn Disk>, origin: Origin) -> io::Result<Journal> {
         disk.write_all_at(&origin.to_bytes(), 0)?;
         disk.sync()?;
-        Ok(Journal::on(disk, HEADER as u64))
+        Ok(Journal::with_len(disk, HEADER as u64))
     }
 
     /// Creates a journal in memory, for as long as no file can be created. It is lost when the
@@ -55,7 +56,7 @@ impl Journal {
     /// # Errors
     /// The memory file cannot be created or written.
     pub fn in_memory(origin: Origin) -> io::Result<Journal> {
-        let file = DbFile::from_file(memory()?, Path::new("(memory)"));
+        let file = DbFile::from_file(memory_file()?, Path::new("(memory)"));
         Journal::start(Box::new(file), origin)
     }
 
@@ -74,7 +75,8 @@ impl Journal {
     /// A write or the sync fails.
     pub fn write_all(disk: &dyn Disk, origin: Origin, records: &[Vec<Op<'_>>]) -> io::Result<()> {
         disk.write_all_at(&origin.to_bytes(), 0)?;
-        let (mut end, mut buffer) = (HEADER as u64, Vec::new());
+        let mut end = HEADER as u64;
+        let mut buffer = Vec::new();
         for ops in records {
             let data = encode_record(ops, &mut buffer);
             end += write_record(disk, end, &mut buffer, data)?;
@@ -103,10 +105,10 @@ impl Journal {
             disk.write_all_at(&origin.to_bytes(), 0)?;
             disk.sync()?;
         }
-        Ok(Journal::on(disk, len))
+        Ok(Journal::with_len(disk, len))
     }
 
-    fn on(disk: Box<dyn Disk>, len: u64) -> Journal {
+    fn with_len(disk: Box<dyn Disk>, len: u64) -> Journal {
         let disk = Arc::new(Movable::new(disk));
         Journal {
             content_reader: Arc::new(ContentReader::new(Arc::clone(&disk) as Arc<dyn Disk>)),
@@ -172,7 +174,6 @@ impl Journal {
                 .chain(marks)
                 .collect::<Vec<_>>()
         };
-        use io::ErrorKind::{QuotaExceeded, StorageFull};
         match self.append_with(&record(1), Need::Frees) {
             Err(e) if matches!(e.kind(), StorageFull | QuotaExceeded) => {
                 self.append(&record(marks.len().div_ceil(FEW).max(1)))
@@ -230,7 +231,7 @@ impl Journal {
     /// descriptor.
     pub fn finish(self) {
         if Arc::strong_count(&self.content_reader) > 1 {
-            self.content_reader.settle();
+            self.content_reader.map_and_close();
         }
     }
 
@@ -269,7 +270,7 @@ fn write_record(disk: &dyn Disk, at: u64, record: &mut Vec<u8>, data: &[u8]) -> 
 
 /// Creates an anonymous file in memory.
 #[cfg(target_os = "linux")]
-fn memory() -> io::Result<File> {
+fn memory_file() -> io::Result<File> {
     let flags = rustix::fs::MemfdFlags::CLOEXEC;
     let file = rustix::fs::memfd_create("boltfs-journal", flags)?;
     Ok(File::from(file))
@@ -277,7 +278,7 @@ fn memory() -> io::Result<File> {
 
 /// Fails: only a mount writes a journal, and this platform has no mounts.
 #[cfg(not(target_os = "linux"))]
-fn memory() -> io::Result<File> {
+fn memory_file() -> io::Result<File> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
