@@ -164,7 +164,8 @@ pub fn path(key: &[u8], kind: KeyKind) -> Vec<u8> {
 /// # Errors
 /// No key has this path.
 pub fn key(path: &[u8]) -> Result<Vec<u8>, NameError> {
-    let (mut key, mut is_first) = (vec![b'/'], true);
+    let mut key = vec![b'/'];
+    let mut is_first = true;
     let mut names = path.split(|&byte| byte == b'/').peekable();
     if names.peek() == Some(&NO_SLASH) {
         names.next();

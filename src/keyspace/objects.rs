@@ -15,33 +15,33 @@ pub enum ObjectFormat {
 }
 
 impl ObjectFormat {
-    const ALL: [(ObjectFormat, &'static str); 4] = [
-        (ObjectFormat::Yaml, "yaml"),
-        (ObjectFormat::Json, "json"),
-        (ObjectFormat::Raw, "raw"),
-        (ObjectFormat::Apply, "apply"),
+    const ALL: [ObjectFormat; 4] = [
+        ObjectFormat::Yaml,
+        ObjectFormat::Json,
+        ObjectFormat::Raw,
+        ObjectFormat::Apply,
     ];
 
     /// Returns the name in `-o k8s=NAME`.
     pub fn name(self) -> &'static str {
-        let known = ObjectFormat::ALL
-            .iter()
-            .find(|(objects, _)| *objects == self);
-        known.map_or("", |(_, name)| name)
+        match self {
+            ObjectFormat::Yaml => "yaml",
+            ObjectFormat::Json => "json",
+            ObjectFormat::Raw => "raw",
+            ObjectFormat::Apply => "apply",
+        }
     }
 
     /// Parses the name in `-o k8s=NAME`.
     pub fn of_name(name: &[u8]) -> Option<ObjectFormat> {
-        let mut all = ObjectFormat::ALL.iter();
-        all.find(|(_, known)| known.as_bytes() == name)
-            .map(|(objects, _)| *objects)
+        Self::ALL
+            .into_iter()
+            .find(|format| format.name().as_bytes() == name)
     }
 
     /// Parses the number that a journal stores.
     pub fn of_number(number: u8) -> Option<ObjectFormat> {
-        let mut all = ObjectFormat::ALL.iter();
-        all.find(|(known, _)| *known as u8 == number)
-            .map(|(objects, _)| *objects)
+        Self::ALL.into_iter().find(|&format| format as u8 == number)
     }
 }
 

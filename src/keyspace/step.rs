@@ -75,8 +75,9 @@ impl<'a> Step<'a> {
             [segment @ .., b'/'] => (segment, Step::Directory(segment)),
             _ => (rest, Step::Key(rest)),
         };
-        let is_one = !segment.contains(&b'/') && (level != Level::NoSlash || !segment.is_empty());
-        is_one.then_some(found)
+        let is_single_segment =
+            !segment.contains(&b'/') && (level != Level::NoSlash || !segment.is_empty());
+        is_single_segment.then_some(found)
     }
 
     /// Returns true if the step leads to a directory.
@@ -169,7 +170,8 @@ fn escape_temporary_name(name: &[u8]) -> Option<Vec<u8>> {
 /// Returns the key that these steps from the root lead to, or the key prefix if they lead to a
 /// directory.
 pub fn key<'a>(steps: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
-    let (mut key, mut level) = (Vec::new(), Level::Root);
+    let mut key = Vec::new();
+    let mut level = Level::Root;
     for step in steps {
         if let Some(read) = Step::read(step, level) {
             key = key_below(&key, read, step);
@@ -221,12 +223,16 @@ pub fn other(step: &[u8]) -> Option<Vec<u8>> {
 
 /// Returns the steps from the root to `key`.
 pub fn to_key(key: &[u8], kind: KeyKind, style: Style) -> Vec<Vec<u8>> {
-    let (mut steps, mut level) = (Vec::new(), Level::Root);
-    let rest = key.strip_prefix(b"/").unwrap_or_else(|| {
-        steps.push(TO_NO_SLASH.to_vec());
-        level = Level::NoSlash;
-        key
-    });
+    let mut steps = Vec::new();
+    let mut level = Level::Root;
+    let rest = match key.strip_prefix(b"/") {
+        Some(rest) => rest,
+        None => {
+            steps.push(TO_NO_SLASH.to_vec());
+            level = Level::NoSlash;
+            key
+        }
+    };
     let mut segments = rest.split(|&byte| byte == b'/').peekable();
     while let Some(segment) = segments.next() {
         let is_last = segments.peek().is_none();
@@ -248,7 +254,8 @@ pub fn to_key(key: &[u8], kind: KeyKind, style: Style) -> Vec<Vec<u8>> {
 
 /// Returns the file path that these steps from the root lead to, without a trailing slash.
 pub fn path<'a>(steps: impl Iterator<Item = &'a [u8]>, style: Style) -> Vec<u8> {
-    let (mut path, mut level) = (Vec::new(), Level::Root);
+    let mut path = Vec::new();
+    let mut level = Level::Root;
     for step in steps {
         if !path.is_empty() {
             path.push(b'/');

@@ -30,14 +30,19 @@ impl WalOptions {
 
     /// Returns the options as they are typed, each followed by a space.
     pub fn typed(&self) -> String {
-        let dir = self.dir.as_ref();
-        let dir = dir.map(|dir| format!("--wal-dir {} ", dir.maybe_quote()));
-        let flags = [
-            (self.include_uncommitted, "--include-uncommitted "),
-            (self.keep_later, "--keep-later "),
-            (self.ignore, "--ignore-wal "),
-        ];
-        let flags = flags.into_iter().filter(|(is_given, _)| *is_given);
-        flags.fold(dir.unwrap_or_default(), |typed, (_, flag)| typed + flag)
+        let mut typed = String::new();
+        if let Some(dir) = &self.dir {
+            typed += &format!("--wal-dir {} ", dir.maybe_quote());
+        }
+        if self.include_uncommitted {
+            typed += "--include-uncommitted ";
+        }
+        if self.keep_later {
+            typed += "--keep-later ";
+        }
+        if self.ignore {
+            typed += "--ignore-wal ";
+        }
+        typed
     }
 }

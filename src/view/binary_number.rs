@@ -113,8 +113,10 @@ fn is_timestamp(number: u64) -> bool {
 pub fn typed_number(value: &[u8]) -> Option<&str> {
     /// Longer than any 64-bit number.
     const LONGEST: usize = 32;
-    let short = Some(value).filter(|value| value.len() <= LONGEST)?;
-    let text = str::from_utf8(short.trim_ascii()).ok()?;
+    if value.len() > LONGEST {
+        return None;
+    }
+    let text = str::from_utf8(value.trim_ascii()).ok()?;
     text.parse::<f64>()
         .is_ok_and(f64::is_finite)
         .then_some(text)
@@ -128,7 +130,8 @@ pub fn replaced(old: &[u8], new: &[u8]) -> Option<Layout> {
     let number = layout.order.read(old);
     let is_likely = old.len() >= 4
         && (layout.is_float || is_timestamp(number) || number >> (old.len() * 4) == 0);
-    (typed_number(new).is_some() || is_likely && new.len() != old.len()).then_some(layout)
+    let is_resized = is_likely && new.len() != old.len();
+    (typed_number(new).is_some() || is_resized).then_some(layout)
 }
 
 #[cfg(test)]

@@ -16,10 +16,10 @@ pub fn why(text: &[u8]) -> Option<String> {
         return Some(format!("line {line} has a letter that is not UTF-8"));
     }
     let e = serde_json::from_slice::<IgnoredAny>(text).err()?;
-    let said = e.to_string();
-    let said = said
+    let message = e.to_string();
+    let message = message
         .rsplit_once(" at line ")
-        .map_or(&*said, |(cause, _)| cause);
+        .map_or(&*message, |(cause, _)| cause);
     let (before, rest) = text.split_at(error_offset(text, &e).min(text.len()));
     let next = str::from_utf8(rest)
         .ok()
@@ -32,7 +32,7 @@ pub fn why(text: &[u8]) -> Option<String> {
         Some(quote) if TYPOGRAPHIC_QUOTES.contains(&quote) => {
             format!("{quote} is no quote of JSON, which is \"")
         }
-        _ => said.to_owned(),
+        _ => message.to_owned(),
     };
     Some(format!("line {}: {cause}", e.line()))
 }

@@ -37,8 +37,8 @@ pub fn with_line_feeds(content: &[u8], previous: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
     let pairs = content.windows(2).filter(|pair| pair == b"\r\n").count();
-    let is_alike = pairs == count(b'\n') && pairs == count(b'\r');
-    is_alike.then(|| {
+    let is_all_crlf = pairs == count(b'\n') && pairs == count(b'\r');
+    is_all_crlf.then(|| {
         let bytes = content.iter().copied();
         bytes.filter(|&byte| byte != b'\r').collect()
     })
@@ -105,7 +105,7 @@ mod tests {
 
     // Proves V15.
     #[test]
-    fn line_ends_are_those_of_before() {
+    fn line_endings_follow_the_previous_value() {
         let kept = |content: &str, previous: &str| {
             let text = with_line_feeds(content.as_bytes(), previous.as_bytes());
             text.map(|text| String::from_utf8(text).unwrap())
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn text_of_another_encoding_is_known() {
+    fn other_encodings_are_detected() {
         assert!(is_marked(&utf16_le("a")) && is_marked(b"\xef\xbb\xbfa"));
         for content in [&b""[..], b"a", b"\xff\xfe", b"\xff\xfe\0\0"] {
             assert!(!is_marked(content), "{content:?}");

@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_may_be_given() {
+    fn malformed_input_does_not_panic() {
         for text in ["\"\\", "\"\\u12", "\"\\u+123\"", "\\\"", "é\\", ""] {
             check(text, "\"\\u0041\"");
         }

@@ -165,7 +165,7 @@ fn unlike_ids(
         return None;
     }
     let number = Encoding::Decimal.read(key);
-    let is_unlike = number.is_some() || key.len() != width && sample.len() >= CONVINCING;
+    let is_unlike = number.is_some() || (key.len() != width && sample.len() >= CONVINCING);
     let is_usual = |key: &Vec<u8>| {
         width == 8 && ByteOrder::BigEndian.read(key) <= ByteOrder::LittleEndian.read(key)
     };
@@ -181,7 +181,7 @@ fn above_sequence(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Warni
     }
     let is_in_use = |encoding: &Encoding| {
         let mut ids = sample.iter().filter_map(|key| encoding.read(key));
-        ids.any(|id| id <= sequence) || sample.is_empty() && *encoding == USUAL
+        ids.any(|id| id <= sequence) || (sample.is_empty() && *encoding == USUAL)
     };
     let mut encodings = ENCODINGS.into_iter().filter(is_in_use);
     let id = encodings.find_map(|encoding| encoding.ahead_of(sequence, key))?;
@@ -193,8 +193,11 @@ mod tests {
     use super::*;
 
     fn locate(id: u64) -> IntendedKey {
-        let (path, exists) = (String::new(), false);
-        IntendedKey { id, path, exists }
+        IntendedKey {
+            id,
+            path: String::new(),
+            exists: false,
+        }
     }
 
     fn check_new_key(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Warning> {
@@ -233,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_from_a_sequence_are_told_from_other_numbers() {
+    fn ids_from_a_sequence_are_distinguished_from_other_numbers() {
         let of = |keys: &[&str]| highest_unreached(0, keys.iter());
         assert_eq!(highest_unreached(0, [big(700), big(701)].iter()), Some(701));
         assert_eq!(

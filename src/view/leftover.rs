@@ -110,7 +110,7 @@ mod tests {
     use super::{Style, is_leftover};
 
     #[test]
-    fn what_tools_leave_is_known() {
+    fn leftovers_of_tools_are_recognized() {
         for name in [
             "4913",
             "a~",
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_shown_in_hex_is_none() {
+    fn a_key_that_is_shown_in_hex_is_no_leftover() {
         for key in [
             &126u64.to_be_bytes()[..],
             b"\0\0\0~",

@@ -10,7 +10,8 @@ const SKETCH_WORDS: usize = 256;
 
 fn ends(value: &[u8]) -> [&[u8]; 2] {
     let (head, rest) = value.split_at(value.len().min(END));
-    [head, rest.split_at(rest.len().saturating_sub(END)).1]
+    let (_, tail) = rest.split_at(rest.len().saturating_sub(END));
+    [head, tail]
 }
 
 /// Returns the first words and numbers of `value`, by which similar values can be looked up. A long

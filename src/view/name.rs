@@ -182,26 +182,29 @@ impl Style {
         keys: impl DoubleEndedIterator<Item = &'a [u8]> + ExactSizeIterator + Clone,
     ) -> String {
         const SHOWN: usize = 1000;
-        /// Shortest and longest name, each with the slash before it.
-        const NAME: [usize; 2] = [1 + 1, 1 + MAX_NAME];
-        // Finds how many of the last names fit. Names are encoded only if the bounds leave it open.
-        let last = |mut room: usize| {
+        /// The lengths of a name with the slash before it.
+        const SHORTEST: usize = 1 + 1;
+        const LONGEST: usize = 1 + MAX_NAME;
+        /// The first name has no slash before it.
+        const LIMIT: usize = MAX_PATH + 1;
+        // Counts the names at the end of the path that fit into `limit` bytes.
+        let fitting = |limit: usize| {
+            let mut total = 0;
             let names = keys.clone().enumerate().rev();
-            let lengths =
-                names.map(|(depth, key)| 1 + self.encode(key, Parent::at_depth(depth)).len());
-            let fit = lengths.take_while(|&length| {
-                let left = room.checked_sub(length);
-                room = left.unwrap_or(0);
-                left.is_some()
+            let fit = names.take_while(|&(depth, key)| {
+                total += 1 + self.encode(key, Parent::at_depth(depth)).len();
+                total <= limit
             });
             fit.count()
         };
         let count = keys.len();
-        let most = MAX_PATH + 1; // there is no slash before the first
-        let is_long = count > most / NAME[1] && (count > most / NAME[0] || last(most) < count);
-        let (mut first, mut path) = (0, Vec::new());
+        // Names are encoded for this test only if their number leaves it open.
+        let is_long =
+            count > LIMIT / LONGEST && (count > LIMIT / SHORTEST || fitting(LIMIT) < count);
+        let mut first = 0;
+        let mut path = Vec::new();
         if is_long {
-            first = count - last(SHOWN);
+            first = count - fitting(SHOWN);
             path.extend_from_slice("…/".as_bytes());
         }
         for (depth, key) in keys.clone().enumerate().skip(first) {
@@ -218,7 +221,7 @@ impl Style {
         if is_its_own_name(key, parent) {
             out.extend_from_slice(key);
         } else {
-            encode_odd(out, key, parent, self);
+            encode_slow(out, key, parent, self);
         }
     }
 
@@ -236,7 +239,7 @@ impl Style {
         if is_its_own_name(name, parent) {
             return Ok(Decoded::Key(name.to_vec()));
         }
-        decode_odd(name, parent, self)
+        decode_slow(name, parent, self)
     }
 
     /// Returns true if the name of `key` is in hex.
@@ -272,7 +275,7 @@ pub fn path<'a>(
 }
 
 /// As [`Style::encode_into`], for a key that is not its own name.
-fn encode_odd(out: &mut Vec<u8>, key: &[u8], parent: Parent, style: Style) {
+fn encode_slow(out: &mut Vec<u8>, key: &[u8], parent: Parent, style: Style) {
     match derived_name(key, parent, style) {
         Some(name) => out.extend_from_slice(name),
         None => encode_escaped(out, key, parent, style),
@@ -280,7 +283,7 @@ fn encode_odd(out: &mut Vec<u8>, key: &[u8], parent: Parent, style: Style) {
 }
 
 /// As [`Style::decode`], for a name that is not its own key.
-fn decode_odd(name: &[u8], parent: Parent, style: Style) -> Result<Decoded, NameError> {
+fn decode_slow(name: &[u8], parent: Parent, style: Style) -> Result<Decoded, NameError> {
     match decode_escaped(name, parent, style) {
         Ok(Decoded::Key(key)) if derived_name(&key, parent, style).is_some() => {
             Err(NameError::NotCanonical)
@@ -339,12 +342,12 @@ fn decode_escaped(name: &[u8], parent: Parent, style: Style) -> Result<Decoded, 
     // characters and all other names that no key has.
     let key = key.filter(|key| !key.is_empty() && !is_its_own_name(key, parent));
     let key = key.ok_or(NameError::NotCanonical)?;
-    let mut again = Vec::with_capacity(name.len());
-    encode_escaped(&mut again, &key, parent, style);
-    match again == name {
-        true => Ok(Decoded::Key(key)),
-        false => Err(NameError::NotCanonical),
+    let mut encoded = Vec::with_capacity(name.len());
+    encode_escaped(&mut encoded, &key, parent, style);
+    if encoded != name {
+        return Err(NameError::NotCanonical);
     }
+    Ok(Decoded::Key(key))
 }
 
 /// Returns true for printable ASCII that needs no escape: the fast path of both directions.
@@ -374,7 +377,8 @@ fn is_shown_as_text(key: &[u8], style: Style) -> bool {
 }
 
 fn encode_text(out: &mut Vec<u8>, key: &[u8], parent: Parent) {
-    let (start, head) = (out.len(), escaped_head(key, parent));
+    let start = out.len();
+    let head = escaped_head(key, parent);
     out.reserve((key.len() + 2 * head).min(MAX_NAME));
     if !push_escaped(out, key, head, MAX_NAME) {
         out.truncate(start);
@@ -424,11 +428,16 @@ fn decode_prefix(shown: &[u8], parent: Parent, style: Style) -> Option<Vec<u8>> 
         return None;
     }
     let prefix = unescape(shown)?;
-    let mut again = Vec::with_capacity(shown.len());
-    push_escaped(&mut again, &prefix, escaped_head(&prefix, parent), MAX_CUT);
+    let mut encoded = Vec::with_capacity(shown.len());
+    push_escaped(
+        &mut encoded,
+        &prefix,
+        escaped_head(&prefix, parent),
+        MAX_CUT,
+    );
     // The part that makes the key text may come after the cut too.
-    let can_be = style != Style::Hex || is_text(&prefix);
-    (again == shown && can_be).then_some(prefix)
+    let is_possible = style != Style::Hex || is_text(&prefix);
+    (encoded == shown && is_possible).then_some(prefix)
 }
 
 /// Reverses all escapes. The caller verifies the result by encoding it again.

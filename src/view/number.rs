@@ -18,12 +18,12 @@ const MAX_DIGITS: usize = 40;
 /// For text that is not JSON the result may be wrong. It is used only for a warning.
 pub fn rounded<'a>(old: &'a [u8], new: &[u8]) -> Option<&'a str> {
     // The numbers that a double cannot hold, in text order and then indexed by that double.
-    let exposed: Vec<(&str, f64)> = numbers(old).filter_map(exposed).collect();
-    if exposed.is_empty() {
+    let inexact: Vec<(&str, f64)> = numbers(old).filter_map(inexact).collect();
+    if inexact.is_empty() {
         return None;
     }
-    let by_double: HashMap<u64, &str> = exposed.iter().map(|&(n, d)| (d.to_bits(), n)).collect();
-    let (mut kept, mut made) = (HashSet::new(), HashSet::new());
+    let by_double: HashMap<u64, &str> = inexact.iter().map(|&(n, d)| (d.to_bits(), n)).collect();
+    let (mut kept, mut rounded_to) = (HashSet::new(), HashSet::new());
     for token in numbers(new) {
         let Ok(double) = token.parse::<f64>() else {
             continue;
@@ -35,13 +35,13 @@ pub fn rounded<'a>(old: &'a [u8], new: &[u8]) -> Option<&'a str> {
         let by_rounding = short || *token == format!("{double:.0}");
         kept.insert(token);
         if by_rounding {
-            made.insert(double.to_bits());
+            rounded_to.insert(double.to_bits());
         }
     }
     let lost = |&&(number, double): &&(&str, f64)| {
-        made.contains(&double.to_bits()) && !kept.contains(number)
+        rounded_to.contains(&double.to_bits()) && !kept.contains(number)
     };
-    exposed.iter().find(lost).map(|&(number, _)| number)
+    inexact.iter().find(lost).map(|&(number, _)| number)
 }
 
 /// Returns true if `text` has a number that could be the result of rounding a long integer.
@@ -57,7 +57,7 @@ pub fn could_be_rounded(text: &[u8]) -> bool {
 }
 
 /// Returns an integer with its nearest double, if the two differ.
-fn exposed(token: &str) -> Option<(&str, f64)> {
+fn inexact(token: &str) -> Option<(&str, f64)> {
     let digits = token.strip_prefix('-').unwrap_or(token);
     let whole = digits.bytes().all(|b| b.is_ascii_digit());
     if !whole || !(MIN_DIGITS..=MAX_DIGITS).contains(&digits.len()) {
@@ -98,7 +98,7 @@ fn numbers(text: &[u8]) -> impl Iterator<Item = &str> {
                         .unwrap_or(rest.len());
                     let (number, after) = rest.split_at(len);
                     rest = after;
-                    return str::from_utf8(number).ok(); // always: they are ASCII
+                    return str::from_utf8(number).ok(); // cannot fail: the bytes are ASCII
                 }
                 _ => rest = rest.get(1..)?,
             }
@@ -126,29 +126,33 @@ mod tests {
     }
 
     #[test]
-    fn what_tools_make_of_an_id_is_found() {
+    fn a_rounded_id_is_found() {
         let id = "9223940723929199765";
-        for made in [
+        for rounded_to in [
             "9223940723929200000", // jq 1.6, JavaScript
             "9223940723929199616", // printf %.0f
-            "9.2239407239292e+18", // what keeps 14 digits …
+            "9.2239407239292e+18", // a tool that keeps 14 digits
             "9.22394072392920e18",
             "9.223940723929200e+18",
         ] {
             let double: f64 = id.parse().unwrap();
-            let is_same_double = made.parse::<f64>().unwrap() == double;
+            let is_same_double = rounded_to.parse::<f64>().unwrap() == double;
             let found = check(
                 &format!("{{\"id\":{id}}}"),
-                &format!("{{\n  \"id\": {made}\n}}"),
+                &format!("{{\n  \"id\": {rounded_to}\n}}"),
             );
-            assert_eq!(found.as_deref(), is_same_double.then_some(id), "{made}");
+            assert_eq!(
+                found.as_deref(),
+                is_same_double.then_some(id),
+                "{rounded_to}"
+            );
         }
         assert!(check("[14897328164050071356]", "[14897328164050072000]").is_some());
         assert!(check("[-9007199254740993]", "[-9007199254740992]").is_some());
     }
 
     #[test]
-    fn an_edit_by_hand_is_not() {
+    fn a_manual_edit_is_not_rounding() {
         let old = "{\"id\":9223940723929199765,\"n\":17}";
         assert_eq!(check(old, old), None);
         assert_eq!(check(old, "{\"id\":9223940723929199766,\"n\":17}"), None);
@@ -176,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_may_be_given() {
+    fn malformed_input_does_not_panic() {
         for text in [
             "",
             "\"",

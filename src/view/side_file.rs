@@ -11,13 +11,13 @@ use crate::bolt::meta::fnv1a;
 /// of `name` is replaced by `~` and a hash of the whole name.
 pub fn name(prefix: &str, name: &OsStr, suffix: &str) -> OsString {
     let name = name.as_encoded_bytes();
-    let room = MAX_NAME.saturating_sub(prefix.len() + suffix.len());
+    let max_len = MAX_NAME.saturating_sub(prefix.len() + suffix.len());
     let mut bytes = prefix.as_bytes().to_vec();
-    if name.len() <= room {
+    if name.len() <= max_len {
         bytes.extend_from_slice(name);
     } else {
         let hash = format!("~{:016x}", fnv1a(name));
-        let longest = room.saturating_sub(hash.len());
+        let longest = max_len.saturating_sub(hash.len());
         // Some file systems refuse a name that is cut inside of a UTF-8 character.
         let starts_character = |at: &usize| name.get(*at).is_some_and(|byte| byte & 0xc0 != 0x80);
         let cut = (0..=longest).rev().take(4).find(starts_character);

@@ -168,12 +168,12 @@ fn stored_plain<'a>(content: &'a [u8], previous: &'a [u8]) -> Stored<'a> {
 pub fn stored_of<'a>(content: Cow<'a, [u8]>, previous: Option<Cow<'a, [u8]>>) -> Stored<'a> {
     let Stored { bytes, note, .. } = stored(&content, previous.as_deref());
     let len = bytes.len();
-    let made = match bytes {
-        Cow::Owned(made) => Some(made),
+    let converted = match bytes {
+        Cow::Owned(converted) => Some(converted),
         Cow::Borrowed(_) => None,
     };
-    let bytes = match (made, previous) {
-        (Some(made), _) => Cow::Owned(made),
+    let bytes = match (converted, previous) {
+        (Some(converted), _) => Cow::Owned(converted),
         (None, Some(previous)) if note == Note::Unchanged => previous,
         (None, _) => match content {
             Cow::Borrowed(content) => Cow::Borrowed(content.get(..len).unwrap_or(content)),

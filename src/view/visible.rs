@@ -19,7 +19,10 @@ pub fn visible(text: &str) -> Cow<'_, str> {
                 shown.push('^');
                 shown.push((c as u8 ^ 0x40) as char);
             }
-            c => drop(write!(shown, "<U+{:04X}>", u32::from(c))),
+            c => {
+                // Writing to a String cannot fail.
+                let _ = write!(shown, "<U+{:04X}>", u32::from(c));
+            }
         }
     }
     Cow::Owned(shown)
@@ -63,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_terminal_would_act_on_is_seen() {
+    fn control_characters_are_escaped() {
         assert!(matches!(visible("a\tb\nü 🙂"), Cow::Borrowed(_)));
         assert_eq!(
             visible("\x1b[2J\r\0\x7f\u{9b}2J\x07"),

@@ -343,8 +343,8 @@ impl<'a> Member<'a> {
     }
 
     fn number(self) -> Result<u64> {
-        let wrong = |_| LineError::Type(self.name, "a whole number from 0 to 2^64-1");
-        self.json.parse().map_err(wrong)
+        let invalid = |_| LineError::Type(self.name, "a whole number from 0 to 2^64-1");
+        self.json.parse().map_err(invalid)
     }
 }
 

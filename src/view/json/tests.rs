@@ -1,4 +1,4 @@
-//! JSON: what jq prints, every style, and every near miss.
+//! Tests the indentation against jq's output, each style, and nearly valid JSON.
 
 mod random;
 
@@ -32,7 +32,7 @@ fn show(value: &[u8]) -> Option<(Vec<u8>, Style)> {
     let mut out = b"before".to_vec();
     let rendered = render(value, &mut out);
     assert_eq!(inspected, rendered);
-    let text = out.strip_prefix(b"before").expect("what was there stays");
+    let text = out.strip_prefix(b"before").expect("rendering only appends");
     let Some(shown) = rendered else {
         assert!(text.is_empty());
         return None;
@@ -40,7 +40,7 @@ fn show(value: &[u8]) -> Option<(Vec<u8>, Style)> {
     assert_eq!(shown.len, text.len() as u64);
     assert!(
         collapse(text, shown.style).as_deref() == Some(value),
-        "the law"
+        "the text must collapse to the value"
     );
     Some((text.to_vec(), shown.style))
 }

@@ -206,7 +206,7 @@ const ROWS: &[Row] = &[
     (b"a\r\nc\r\n", Some(b"a\nb"), b"a\nc", LineEndsKept),
     (b"a\r\nb\r\n", Some(b"a\nb\n"), b"a\nb\n", Unchanged),
     (b"a\r\nc\n", Some(b"a\nb\n"), b"a\r\nc\n", AsWritten),
-    // It had that before, or is no text.
+    // The previous value had that form already, or is not text.
     (b"a\nb\n", Some(b"a\r\nb\r\n"), b"a\nb\n", AsWritten),
     (
         b"\xef\xbb\xbfb",
@@ -245,7 +245,7 @@ fn every_rule() {
 
 // Proves V2.
 #[test]
-fn what_is_shown() {
+fn only_json_in_a_known_style_is_indented() {
     assert_eq!(*shown(COMPACT), *INDENTED);
     assert_eq!(*shown(SPACED), *INDENTED);
     assert_eq!(shown_len(COMPACT), INDENTED.len() as u64);
@@ -265,7 +265,7 @@ fn what_is_shown() {
 }
 
 #[test]
-fn a_value_too_deep_is_no_json_to_us() {
+fn json_that_is_nested_too_deeply_is_shown_as_stored() {
     let deep = [
         vec![b'['; json::MAX_DEPTH + 1],
         vec![b']'; json::MAX_DEPTH + 1],
@@ -308,7 +308,7 @@ fn random_value(rng: &mut Rng) -> Vec<u8> {
 /// For any content: a file saved as it was read leaves the value unchanged, also with the newline
 /// that an editor adds, and the stored value differs from the content by white space alone.
 #[test]
-fn laws_on_random_values() {
+fn invariants_hold_for_random_values() {
     let mut rng = Rng::new(20);
     let mut notes = std::collections::HashMap::new();
     for _ in 0..200_000 {

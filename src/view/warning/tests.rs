@@ -8,26 +8,26 @@ fn warnings(old: Option<&[u8]>, new: &[u8]) -> Vec<String> {
 }
 
 #[test]
-fn a_newline_that_may_not_be_meant() {
-    let said = |old: Option<&[u8]>, new: &[u8]| !warnings(old, new).is_empty();
+fn an_added_final_newline_is_reported() {
+    let warns = |old: Option<&[u8]>, new: &[u8]| !warnings(old, new).is_empty();
     // A new key.
-    assert!(said(None, b"v3\n"));
-    assert!(!said(None, b"v3"));
-    assert!(!said(None, b""));
-    assert!(!said(None, b"\x0a\x03abc\x00\n"), "no text");
+    assert!(warns(None, b"v3\n"));
+    assert!(!warns(None, b"v3"));
+    assert!(!warns(None, b""));
+    assert!(!warns(None, b"\x0a\x03abc\x00\n"), "no text");
     // etcd's consistent_index, by echo.
-    assert!(said(Some(&[0, 0, 0, 0, 0, 0, 0, 9]), b"12345678\n"));
-    assert!(!said(Some(&[0, 0, 0, 0, 0, 0, 0, 9]), b"\0\0\0\0\0\0\0\n"));
-    assert!(!said(Some(b"\x01\n"), b"\x01\x02\n"));
+    assert!(warns(Some(&[0, 0, 0, 0, 0, 0, 0, 9]), b"12345678\n"));
+    assert!(!warns(Some(&[0, 0, 0, 0, 0, 0, 0, 9]), b"\0\0\0\0\0\0\0\n"));
+    assert!(!warns(Some(b"\x01\n"), b"\x01\x02\n"));
     // Text.
-    assert!(said(Some(b"AB"), b"C\n"));
-    assert!(said(Some(b"ABC"), b"\n"));
-    assert!(!said(Some(b"ABC\n"), b"\n"));
+    assert!(warns(Some(b"AB"), b"C\n"));
+    assert!(warns(Some(b"ABC"), b"\n"));
+    assert!(!warns(Some(b"ABC\n"), b"\n"));
 }
 
 // Proves V14.
 #[test]
-fn line_ends_that_an_editor_has_made_alike() {
+fn normalized_line_endings_are_reported() {
     let old = b"\xff\r\x01\n\x02";
     assert_eq!(
         warnings(Some(old), b"\xff\r\x01\r\x02\r"),
@@ -43,7 +43,7 @@ fn line_ends_that_an_editor_has_made_alike() {
 }
 
 #[test]
-fn what_happened_to_the_content() {
+fn each_conversion_has_its_warning() {
     let one = |note| on_value(Some(b"y"), b"x", note);
     assert_eq!(one(Note::NoLongerJson), [Warning::NoLongerJson]);
     assert_eq!(one(Note::NewlineLeftOff), [Warning::NewlineLeftOff]);
@@ -55,7 +55,7 @@ fn what_happened_to_the_content() {
 
 // Proves V6.
 #[test]
-fn what_has_broken_json() {
+fn broken_json_is_reported_with_its_cause() {
     let broken = ["no longer JSON: line 2: there is a comma before }"];
     assert_eq!(warnings(Some(b"{ \"a\":1 }"), b"{\"a\":1,\n}"), broken);
     assert_eq!(warnings(Some(b"[1 ]"), b"7"), ["no longer JSON"]);
@@ -63,7 +63,7 @@ fn what_has_broken_json() {
 }
 
 #[test]
-fn text_that_is_not_plain() {
+fn text_in_another_encoding_is_reported() {
     let marked = b"\xef\xbb\xbfa";
     for old in [None, Some(&b"b"[..]), Some(b"\0")] {
         assert_eq!(warnings(old, marked), ["not plain UTF-8"], "{old:?}");
@@ -75,7 +75,7 @@ fn text_that_is_not_plain() {
 }
 
 #[test]
-fn what_a_tool_did_to_json() {
+fn rewritten_escapes_and_rounded_numbers_are_reported() {
     let go = br#"{"id":7,"url":"a\u003cb\u0026c"}"#;
     assert_eq!(
         warnings(Some(go), br#"{"id":7,"url":"a<b&c"}"#),

@@ -12,9 +12,9 @@ enum Tree {
 impl Tree {
     fn random(rng: &mut Rng, depth: usize) -> Tree {
         let scalar = depth == 0 || rng.below(3) == 0;
-        match (scalar, rng.below(2)) {
-            (true, _) => Tree::Scalar(Self::scalar(rng)),
-            (_, 0) => Tree::Array(
+        match rng.below(2) {
+            _ if scalar => Tree::Scalar(Self::scalar(rng)),
+            0 => Tree::Array(
                 (0..rng.below(5))
                     .map(|_| Self::random(rng, depth - 1))
                     .collect(),
@@ -160,11 +160,10 @@ fn random_documents_in_every_style() {
     assert!(long > 500, "{long}");
 }
 
-/// Whether serde_json takes a text for an object or array; `None` if it refuses it for its meaning,
-/// not its grammar.
-fn serde_judges(text: &[u8]) -> Option<Result<serde_json::Value, serde_json::Error>> {
-    let judged = serde_json::from_slice::<serde_json::Value>(text);
-    if let Err(error) = &judged {
+/// Parses `text` with serde_json. Returns `None` if that rejects its meaning and not its grammar.
+fn parse_with_serde(text: &[u8]) -> Option<Result<serde_json::Value, serde_json::Error>> {
+    let parsed = serde_json::from_slice::<serde_json::Value>(text);
+    if let Err(error) = &parsed {
         let meaning = [
             "number out of range",
             "lone leading surrogate",
@@ -175,10 +174,10 @@ fn serde_judges(text: &[u8]) -> Option<Result<serde_json::Value, serde_json::Err
             return None;
         }
     }
-    Some(judged)
+    Some(parsed)
 }
 
-/// Every text that can be made of a few bytes, in a frame: the whole grammar, bit by bit.
+/// Covers the grammar part by part, with all short texts over a small alphabet.
 #[test]
 fn every_short_text_is_judged_as_serde_json_does() {
     // Prefix, alphabet, maximum length, suffix, and minimum number of valid texts.
@@ -189,29 +188,29 @@ fn every_short_text_is_judged_as_serde_json_does() {
         (b"[\"", b"\\u\"/n0aF", 6, b"\"]", 10_000),
         (b"{\"a\":", b"truefalsn1}", 5, b"}", 10),
     ];
-    for (before, alphabet, longest, behind, least) in frames {
+    for (prefix, alphabet, longest, suffix, min_valid) in frames {
         let mut valid = 0;
         for len in 0..=longest {
             for mut n in 0..alphabet.len().pow(len as u32) {
-                let mut text = before.to_vec();
+                let mut text = prefix.to_vec();
                 for _ in 0..len {
                     text.push(alphabet[n % alphabet.len()]);
                     n /= alphabet.len();
                 }
-                text.extend_from_slice(behind);
+                text.extend_from_slice(suffix);
                 let ours = collapse(&text, COMPACT);
                 if inspect(&text).is_some() {
                     assert!(show(&text).is_some() && ours.is_some());
                 }
-                if let Some(judged) = serde_judges(&text) {
-                    let want = judged.is_ok_and(|value| value.is_array() || value.is_object());
+                if let Some(parsed) = parse_with_serde(&text) {
+                    let want = parsed.is_ok_and(|value| value.is_array() || value.is_object());
                     assert_eq!(ours.is_some(), want, "{:?}", String::from_utf8_lossy(&text));
                 }
                 valid += usize::from(ours.is_some());
             }
         }
         assert!(
-            valid >= least,
+            valid >= min_valid,
             "{valid} of {:?}",
             String::from_utf8_lossy(alphabet)
         );
@@ -237,7 +236,9 @@ fn mutated_documents_are_judged_as_serde_json_does() {
                 1 => text[at] = rng.pick(b"{}[],:\"\\0123456789-+.eEutrfn/ \n\t\x80"),
                 2 => text.insert(at, rng.pick(b"{}[],:\"\\0123456789-+.eEutrfn/ \n\t\x80")),
                 3 => text.truncate(at),
-                _ => drop(text.remove(at)),
+                _ => {
+                    text.remove(at);
+                }
             }
             if text.is_empty() {
                 break;
@@ -247,7 +248,7 @@ fn mutated_documents_are_judged_as_serde_json_does() {
         if show(&text).is_some() {
             assert!(ours.is_some());
         }
-        match serde_judges(&text) {
+        match parse_with_serde(&text) {
             None => beyond_grammar += 1,
             Some(Err(error)) => {
                 assert!(

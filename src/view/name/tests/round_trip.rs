@@ -1,0 +1,205 @@
+//! Tests that each key has one name, and each name one key or none, on generated keys and names.
+
+use crate::view::name::*;
+use crate::view::testing::Rng;
+
+/// Asserts that the name of `key` is a valid file name and decodes back to the key.
+fn check_round_trip(key: &[u8], parent: Parent) -> Vec<u8> {
+    let n = encode(key, parent);
+    assert!(!n.is_empty() && n.len() <= MAX_NAME && n != b"." && n != b"..");
+    assert!(!n.contains(&b'/') && !n.contains(&0));
+    assert!(
+        !std::str::from_utf8(&n)
+            .expect("UTF-8")
+            .chars()
+            .any(char::is_control)
+    );
+    assert!(!(parent == Parent::Root && n == CONTROL_DIR));
+    let mut appended = b"before".to_vec();
+    Style::Mostly.encode_into(&mut appended, key, parent);
+    assert_eq!(appended.strip_prefix(b"before"), Some(&n[..]));
+    match decode(&n, parent) {
+        Ok(Decoded::Key(k)) => assert_eq!(k, key),
+        Ok(Decoded::Hashed { prefix, hash }) => {
+            assert!(key.starts_with(&prefix) && key.len() > prefix.len());
+            assert_eq!(hash, fnv1a(key));
+        }
+        Err(error) => panic!("{key:?} is named {n:?}, which is refused: {error}"),
+    }
+    n
+}
+
+// Proves N3.
+#[test]
+fn every_short_key_has_a_name_of_its_own() {
+    let mut seen = std::collections::HashMap::new();
+    let mut keys: Vec<Vec<u8>> = (0..=255).map(|b| vec![b]).collect();
+    keys.extend((0..=65535_u16).map(|n| n.to_be_bytes().to_vec()));
+    for key in keys {
+        for parent in [Parent::Other, Parent::Root] {
+            let n = check_round_trip(&key, parent);
+            assert_eq!(seen.entry(n).or_insert_with(|| key.clone()), &key);
+        }
+    }
+}
+
+// Proves N2.
+#[test]
+fn names_round_trip_in_each_style() {
+    let mut rng = Rng::new(4);
+    for _ in 0..10_000 {
+        let key = random_key(&mut rng);
+        for style in [Style::Mostly, Style::Hex, Style::Text] {
+            if is_its_own_name(&key, Parent::Other) {
+                continue;
+            }
+            let mut name = Vec::new();
+            encode_slow(&mut name, &key, Parent::Other, style);
+            let is_whole = match decode_slow(&name, Parent::Other, style) {
+                Ok(Decoded::Key(found)) => found == key,
+                Ok(Decoded::Hashed { prefix, hash }) => {
+                    key.starts_with(&prefix) && hash == fnv1a(&key)
+                }
+                Err(_) => false,
+            };
+            assert!(is_whole, "{style:?}: {key:?}");
+            let is_hex = name.starts_with(b"0x");
+            let wanted = match style {
+                Style::Hex => !is_text(&key),
+                Style::Text => false,
+                Style::Mostly => is_hex,
+            };
+            assert_eq!(is_hex, wanted, "{style:?}: {key:?}");
+        }
+    }
+}
+
+// Proves N3.
+#[test]
+fn every_short_name_is_canonical_or_refused() {
+    let alphabet = b"%0123456789EFefx.~/aA\0\n\x80\xc2\xc3\xa9";
+    let mut names = vec![vec![]];
+    for _ in 0..4 {
+        let longer: Vec<Vec<u8>> = names
+            .iter()
+            .flat_map(|n: &Vec<u8>| alphabet.iter().map(|&b| [n.as_slice(), &[b]].concat()))
+            .collect();
+        names = longer;
+        let mut accepted = 0;
+        for n in &names {
+            if let Ok(decoded) = decode(n, Parent::Other) {
+                let Decoded::Key(key) = decoded else {
+                    panic!("{n:?}")
+                };
+                assert_eq!(&encode(&key, Parent::Other), n);
+                accepted += 1;
+            }
+        }
+        assert!(accepted > 10 && accepted < names.len());
+    }
+}
+
+/// Keys from pieces that meet every rule, and around every length where a rule sets in.
+fn random_key(rng: &mut Rng) -> Vec<u8> {
+    let pieces: &[&[u8]] = &[
+        b"a",
+        b"k",
+        b"0x",
+        b"0",
+        b"x",
+        b".",
+        b"..",
+        b"/",
+        b"%",
+        b"%2F",
+        b"%~",
+        b"%30",
+        b"0123456789abcdef",
+        b".boltfs",
+        b" ",
+        "é".as_bytes(),
+        "日".as_bytes(),
+        "💩".as_bytes(),
+        "\u{202e}".as_bytes(),
+        b"\0",
+        b"\n",
+        b"\xff",
+        b"\xc3",
+        "\u{85}".as_bytes(),
+    ];
+    // Most keys are text, or nearly nothing but binary keys would come of it.
+    let usable = if rng.below(3) == 0 {
+        pieces.len()
+    } else {
+        pieces.len() - 5
+    };
+    let len = rng.pick(&[
+        1, 2, 3, 8, 84, 117, 126, 127, 234, 237, 254, 255, 256, 300, 1000,
+    ]);
+    let mut key = Vec::new();
+    let run = rng.below(2) == 0;
+    let again = rng.below(usable);
+    while key.len() < len {
+        let i = if run && rng.below(50) != 0 {
+            again
+        } else {
+            rng.below(usable)
+        };
+        key.extend_from_slice(pieces[i]);
+    }
+    key
+}
+
+#[test]
+fn random_keys_round_trip() {
+    let mut rng = Rng::new(1);
+    let (mut whole, mut hashed) = (0, 0);
+    for _ in 0..30_000 {
+        let key = random_key(&mut rng);
+        let parent = Parent::root_if(rng.below(2) == 0);
+        match decode(&check_round_trip(&key, parent), parent) {
+            Ok(Decoded::Key(_)) => whole += 1,
+            _ => hashed += 1,
+        }
+    }
+    assert!(whole > 5_000 && hashed > 5_000, "{whole} {hashed}");
+}
+
+// Proves N3.
+#[test]
+fn mutated_names_are_canonical_or_refused() {
+    let mut rng = Rng::new(2);
+    let mut accepted = 0;
+    for _ in 0..30_000 {
+        let key = random_key(&mut rng);
+        let mut n = encode(&key, Parent::Other);
+        // One random change in most of them: what is still accepted must still be the one name of
+        // its key.
+        let at = rng.below(n.len());
+        match rng.below(4) {
+            0 => n[at] = rng.pick(b"%0123456789abcdefABCDEF~x./\0\xc3"),
+            1 => {
+                n.remove(at);
+            }
+            2 => n.insert(at, rng.pick(b"%0123456789abcdef~x./")),
+            _ => {}
+        }
+        match decode(&n, Parent::Other) {
+            Ok(Decoded::Key(k)) => {
+                assert_eq!(encode(&k, Parent::Other), n);
+                accepted += 1;
+            }
+            Ok(Decoded::Hashed { prefix, .. }) => {
+                let tail = n.len() - HASH_LEN;
+                assert!(
+                    n.len() > MIN_TEXT_CUT
+                        && &n[tail..tail + 2] == b"%~"
+                        && prefix.len() <= MAX_CUT
+                );
+            }
+            Err(NameError::TooLong) => assert!(n.len() > MAX_NAME),
+            Err(NameError::NotCanonical) => {}
+        }
+    }
+    assert!(accepted > 3_000, "{accepted}");
+}
