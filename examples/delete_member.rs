@@ -14,13 +14,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         members.delete(member.as_bytes())?;
         Ok(found)
     })?;
-    println!(
-        "{}",
-        if found {
-            "deleted"
-        } else {
-            "there is no such member"
-        }
-    );
+    if found {
+        println!("deleted");
+    } else {
+        println!("there is no such member");
+    }
     Ok(())
 }

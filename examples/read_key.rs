@@ -1,5 +1,4 @@
-//! Reads a key of an etcd database: `cargo run --example read_key -- member/snap/db meta
-//! confState`.
+//! Reads a key of an etcd database: `read_key member/snap/db meta confState`.
 use boltfs::bolt::Db;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -8,11 +7,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         return Err("usage: read_key DB BUCKET KEY".into());
     };
     Db::open_read_only(path)?.view(|root| {
-        let bucket = root.bucket(bucket.as_bytes())?;
-        let value = bucket
-            .map(|b| b.value(key.as_bytes()))
-            .transpose()?
-            .flatten();
+        let value = match root.bucket(bucket.as_bytes())? {
+            Some(bucket) => bucket.value(key.as_bytes())?,
+            None => None,
+        };
         println!("{:?}", value.map(String::from_utf8_lossy));
         Ok(())
     })?;

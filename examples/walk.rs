@@ -1,4 +1,4 @@
-//! Walks everything in a database: `walk DB`. Damage is told, and the rest is shown.
+//! Lists all buckets and keys: `walk DB`. Reports corrupted pages, and continues after them.
 use boltfs::bolt::check::show_key;
 use boltfs::bolt::{Bucket, Db};
 

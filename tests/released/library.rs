@@ -1,5 +1,5 @@
 //! A program that uses the library as it was first released: every public item, every field, every
-//! variant. It compiles with each later version, and finds the same.
+//! variant. It must compile with each later version, and get the same results.
 
 mod errors;
 mod formats;
@@ -11,10 +11,13 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 
 use boltfs::bolt::{Db, DbFile, Disk, Map, OpenOptions, Snapshot, empty_database};
+use tempfile::TempDir;
 
-/// A new database with the bucket `b`, and in it 3 keys and the bucket `inner`.
-fn database(name: &str) -> PathBuf {
-    let path = std::env::temp_dir().join(format!("boltfs-released-{name}-{}", std::process::id()));
+/// Creates a database with the bucket `b`, which holds three keys and the bucket `inner`. The file
+/// is removed when the returned directory is dropped.
+fn database() -> (TempDir, PathBuf) {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("db");
     fs::write(&path, empty_database(4096)).unwrap();
     let mut db = Db::open(&path).unwrap();
     db.update(|root| {
@@ -25,7 +28,7 @@ fn database(name: &str) -> PathBuf {
         bucket.create_bucket(b"inner").map(drop)
     })
     .unwrap();
-    path
+    (directory, path)
 }
 
 fn snapshot(path: &PathBuf) -> Snapshot {
@@ -38,7 +41,8 @@ fn snapshot(path: &PathBuf) -> Snapshot {
 }
 
 fn open(path: &PathBuf) -> DbFile {
-    let file = DbFile::open(path, true).unwrap();
+    let write = true;
+    let file = DbFile::open(path, write).unwrap();
     assert!(file.try_lock().unwrap() && file.is_writable() && file.is_in_place().unwrap());
     assert_eq!(file.path(), path);
     assert_eq!(file.size().unwrap(), file.file().metadata().unwrap().len());

@@ -1,6 +1,4 @@
-//! The format itself: metas, pages, sets of pages, keys as text, what a check tells.
-
-use std::fs;
+//! The file format: meta pages, page headers, page sets, keys as text, and the report of a check.
 
 use boltfs::bolt::check::{
     Counts, DescribeTrailing, Finding, Findings, KEPT, Kind, OtherMeta, OtherState, Place, Report,
@@ -92,8 +90,8 @@ fn a_key_is_text_or_not() {
 }
 
 #[test]
-fn a_check_tells_what_it_finds() {
-    let path = database("check");
+fn a_check_reports_its_findings() {
+    let (_directory, path) = database();
     let described: DescribeTrailing = |_state| Some((Kind::Trailing, "something".to_owned()));
     let options = boltfs::bolt::check::Options {
         other_meta: true,
@@ -114,9 +112,9 @@ fn a_check_tells_what_it_finds() {
         walks: 1,
     } = report
     else {
-        panic!("another report");
+        panic!("unexpected report");
     };
-    look_at_findings(&findings);
+    check_findings(&findings);
     let free: FreePages = free.unwrap();
     assert!(!free.intersects(&reachable) && dangling.is_empty());
     let OtherMeta { slot, state } = other.unwrap();
@@ -129,11 +127,10 @@ fn a_check_tells_what_it_finds() {
             warnings,
         } => assert_eq!((slot, txid, errors, warnings), (1, 1, 0, 0)),
     }
-    look_at_counts(&counts);
-    fs::remove_file(path).unwrap();
+    check_counts(&counts);
 }
 
-fn look_at_findings(findings: &Findings) {
+fn check_findings(findings: &Findings) {
     assert!(!findings.is_empty() && findings.dropped() == 0 && KEPT == 1000);
     assert_eq!(findings.count(Severity::Note), 1);
     let finding = findings.iter().next().unwrap();
@@ -167,7 +164,7 @@ fn look_at_findings(findings: &Findings) {
     }
 }
 
-fn look_at_counts(counts: &Counts) {
+fn check_counts(counts: &Counts) {
     let Counts {
         buckets: 1,
         inline_buckets: 1,

@@ -1,6 +1,6 @@
 //! Reading: the database as a whole, buckets, cursors, pages, the memory map.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::sync::Arc;
 
 use boltfs::bolt::page::{Child, Page};
@@ -10,7 +10,7 @@ use super::{database, snapshot};
 
 #[test]
 fn a_database_is_changed_and_read() {
-    let path = database("db");
+    let (_directory, path) = database();
     let mut db = Db::open(&path).unwrap();
     db.update(|root: &mut BucketMut<'_, '_>| {
         let mut bucket = root.create_bucket_if_missing(b"b")?;
@@ -33,18 +33,18 @@ fn a_database_is_changed_and_read() {
     let db = Db::open_read_only(&path).unwrap();
     let count = db.view(|root| Ok(root.bucket(b"b")?.unwrap().iter().count()));
     assert_eq!(count.unwrap(), 2);
-    fs::remove_file(path).unwrap();
 }
 
 #[test]
 fn a_state_is_read_bucket_by_bucket() {
-    let path = database("reading");
+    let (_directory, path) = database();
     let state = snapshot(&path);
     assert!(state.newer().is_none() && !state.is_cut());
     assert_eq!((state.page_size(), state.pgid_at(4096)), (4096, 1));
     assert_eq!(state.file_len(), state.map().len() as u64);
     assert!(state.freelist().unwrap().unwrap().len() > 0);
-    assert!(state.run(state.meta().root).unwrap().1.len() >= 4096);
+    let (_, run) = state.run(state.meta().root).unwrap();
+    assert!(run.len() >= 4096);
     let root: Bucket<'_> = state.root();
     let at: BucketRef = state.root_ref();
     assert_eq!(state.bucket(at).at().root, root.at().root);
@@ -86,12 +86,11 @@ fn a_state_is_read_bucket_by_bucket() {
     assert_eq!(Cursor::first(bucket).count(), 4);
     assert_eq!(Cursor::seek(bucket, b"t").count(), 2);
     assert_eq!(Cursor::after(bucket, &first).count(), 3);
-    look_at_a_page(&bucket.root_page().unwrap());
+    check_page(&bucket.root_page().unwrap());
     assert!(state.page(state.meta().root).is_ok());
-    fs::remove_file(path).unwrap();
 }
 
-fn look_at_a_page(page: &Page<'_>) {
+fn check_page(page: &Page<'_>) {
     assert!(page.is_leaf() && page.pgid() < 100 && page.offset() > 0);
     assert_eq!((page.count(), page.overflow()), (4, 0));
     page.verify_count()
@@ -109,7 +108,7 @@ fn look_at_a_page(page: &Page<'_>) {
 #[test]
 fn a_file_is_mapped() {
     survive_lost_bytes();
-    let path = database("map");
+    let (_directory, path) = database();
     let file = Arc::new(File::open(&path).unwrap());
     let mut map = Map::shared(file).unwrap();
     assert_eq!(map.steady(|| map[0]), map[0]);
@@ -118,5 +117,4 @@ fn a_file_is_mapped() {
     map.give_up();
     assert!(map.has_lost(0..1));
     assert_eq!(Map::from(vec![7])[..], [7]);
-    fs::remove_file(path).unwrap();
 }

@@ -1,4 +1,4 @@
-//! What is left of a damaged file.
+//! Salvage of a damaged file.
 
 // The released API includes `Log`.
 #![allow(deprecated)]
@@ -14,7 +14,7 @@ use super::{database, snapshot};
 
 #[test]
 fn a_database_without_metas_is_salvaged() {
-    let path = database("salvage");
+    let (_directory, path) = database();
     let mut bytes = fs::read(&path).unwrap();
     bytes[..2 * 4096].fill(0);
     let map = Map::from(bytes);
@@ -24,7 +24,7 @@ fn a_database_without_metas_is_salvaged() {
         likely: false,
     };
     let start = Start::find(&map, options).unwrap();
-    look_at_the_start(&start);
+    check_start(&start);
     let log = Log {
         bucket: b"key".to_vec(),
         about: |element| {
@@ -40,12 +40,13 @@ fn a_database_without_metas_is_salvaged() {
     let salvage = Salvage::plan(&map, &start, Some(&log), &|| ());
     assert!(salvage.is_whole() && salvage.elements > 0 && salvage.likely == 0);
     let missing: &[Missing] = &salvage.missing;
-    missing.iter().for_each(look_at_a_hole);
-    salvage.strays.iter().for_each(look_at_a_stray);
+    missing.iter().for_each(check_hole);
+    salvage.strays.iter().for_each(check_stray);
     assert!(!salvage.lost_and_found.is_empty());
     let copy = path.with_extension("copy");
     fs::write(&copy, "").unwrap();
-    let file = DbFile::open(&copy, true).unwrap();
+    let write = true;
+    let file = DbFile::open(&copy, write).unwrap();
     salvage.write(&file, &mut || ()).unwrap();
     let saved = snapshot(&copy);
     assert!(
@@ -58,11 +59,9 @@ fn a_database_without_metas_is_salvaged() {
             .unwrap()
             .is_some()
     );
-    fs::remove_file(copy).unwrap();
-    fs::remove_file(path).unwrap();
 }
 
-fn look_at_the_start(start: &Start) {
+fn check_start(start: &Start) {
     let Start {
         page_size: 4096,
         root: _,
@@ -73,7 +72,7 @@ fn look_at_the_start(start: &Start) {
         ..
     } = start
     else {
-        panic!("another start");
+        panic!("unexpected start");
     };
     match doubt {
         Some(Doubt::NoMeta) => {}
@@ -87,7 +86,7 @@ fn look_at_the_start(start: &Start) {
     assert!(*elements > 0 && *holes == 0);
 }
 
-fn look_at_a_hole(missing: &Missing) {
+fn check_hole(missing: &Missing) {
     let Missing {
         bucket,
         from: _,
@@ -111,7 +110,7 @@ fn look_at_a_hole(missing: &Missing) {
     }
 }
 
-fn look_at_a_stray(stray: &Stray) {
+fn check_stray(stray: &Stray) {
     let Stray {
         name: _,
         page: _,

@@ -30,7 +30,7 @@ fn checked(state: &Snapshot) -> check::Report {
 
 #[test]
 fn a_commit_is_made_of_its_parts() {
-    let path = database("commit");
+    let (_directory, path) = database();
     let (file, base) = (open(&path), snapshot(&path));
     let report = checked(&base);
     let before: &BeforeMeta<'_> = &|meta: &Meta| {
@@ -97,18 +97,18 @@ fn a_commit_is_made_of_its_parts() {
         CommitOptions::proven_by(&report),
         writer::commit,
     );
-    fs::remove_file(path).unwrap();
 }
 
 #[test]
 fn a_database_is_written_anew() {
-    let path = database("anew");
+    let (_directory, path) = database();
     let state = snapshot(&path);
     let copy = path.with_extension("copy");
     let empty = || DbFile::from_file(fs::File::create(&copy).unwrap(), &copy);
     let writable = || {
         drop(empty());
-        DbFile::open(&copy, true).unwrap()
+        let write = true;
+        DbFile::open(&copy, write).unwrap()
     };
     compact(&state, &writable(), 90, &mut || ()).unwrap();
     assert_eq!(checked(&snapshot(&copy)).counts.keys, 3);
@@ -123,13 +123,11 @@ fn a_database_is_written_anew() {
     let nothing = Box::new(std::iter::empty());
     let meta = write_whole(&writable(), shape, nothing, &mut || ()).unwrap();
     assert_eq!(meta.txid, 9);
-    fs::remove_file(copy).unwrap();
-    fs::remove_file(path).unwrap();
 }
 
 #[test]
 fn a_database_is_repaired_and_wiped() {
-    let path = database("repair");
+    let (_directory, path) = database();
     let (file, state) = (open(&path), snapshot(&path));
     let report = checked(&state);
     assert!(is_quick(&state) && other_meta(&state, &mut |_| ()).is_sound());
@@ -150,12 +148,11 @@ fn a_database_is_repaired_and_wiped() {
     let done = renew(&file, &state, &report).unwrap();
     assert!(overwrite(&file, &state, &report, &done, &mut |_| ()).unwrap() > 0);
     assert_eq!(checked(&snapshot(&path)).counts.keys, 3);
-    fs::remove_file(path).unwrap();
 }
 
 #[test]
 fn a_bucket_is_measured() {
-    let path = database("stats");
+    let (_directory, path) = database();
     let state = snapshot(&path);
     let Stats {
         total,
@@ -193,5 +190,4 @@ fn a_bucket_is_measured() {
     let Large { path: names, len } = &largest[0];
     assert_eq!((names.len(), *len), (2, 5));
     assert!(stats(state.root(), &mut |_| ()).compacted(4096).is_some());
-    fs::remove_file(path).unwrap();
 }
