@@ -277,7 +277,8 @@ fn become_owner(user: &OsString, group: &OsString) -> Result<(), Errno> {
     if !rustix::process::geteuid().is_root() || user == 0 {
         return Ok(());
     }
-    let (user, group) = (Uid::from_raw(user), Gid::from_raw(group));
+    let user = Uid::from_raw(user);
+    let group = Gid::from_raw(group);
     // rustix can change the IDs of only one thread.
     let errno = |e: nix::errno::Errno| Errno::from_raw_os_error(e as i32);
     match nix::unistd::setresgid(group, group, group).map_err(errno) {

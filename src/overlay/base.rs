@@ -126,7 +126,7 @@ impl Base {
         let cached = {
             let dirs = self.dirs.read();
             let slot = dirs.by_ino.get(&ino).copied();
-            slot.and_then(|slot| Some((slot, dirs.slots.get(slot as usize)?.bucket)))
+            slot.and_then(|slot| Some((slot, dirs.get(slot)?.bucket)))
         };
         if let Some((slot, at)) = cached {
             return Ok(Some(BaseDir {
@@ -140,10 +140,10 @@ impl Base {
         };
         let at = self.snapshot.map().steady(|| {
             let element = self.snapshot.element_at(offset)?;
-            let bucket = element.is_bucket();
-            bucket
-                .then(|| self.snapshot.bucket_ref(&element))
-                .transpose()
+            if !element.is_bucket() {
+                return Ok(None);
+            }
+            self.snapshot.bucket_ref(&element).map(Some)
         })?;
         let Some(at) = at else {
             return Ok(None);
@@ -163,7 +163,7 @@ impl Base {
             return self.trees.origin(&self.snapshot, ino);
         }
         let (slot, offset) = ino.element()?;
-        let parent = self.dirs.read().slots.get(slot as usize)?.ino;
+        let parent = self.dirs.read().get(slot)?.ino;
         Some((parent, self.snapshot.element_at(offset).ok()?.key))
     }
 
@@ -175,11 +175,7 @@ impl Base {
         let Some((slot, _)) = ino.element() else {
             return ino == Ino::BASE_ROOT;
         };
-        self.dirs
-            .read()
-            .slots
-            .get(slot as usize)
-            .is_some_and(|dir| dir.pristine)
+        self.dirs.read().get(slot).is_some_and(|dir| dir.pristine)
     }
 
     /// Looks up `key` in `dir`.
@@ -255,8 +251,7 @@ impl Base {
         let cached = self
             .dirs
             .read()
-            .slots
-            .get(dir.slot as usize)
+            .get(dir.slot)
             .and_then(|d| d.long_names.clone());
         let index = match cached {
             Some(index) => index,
@@ -265,26 +260,28 @@ impl Base {
                     .snapshot
                     .map()
                     .steady(|| Arc::new(LongNames::of(dir.bucket, self.view.names)));
-                if let Some(d) = self.dirs.write().slots.get_mut(dir.slot as usize) {
+                if let Some(d) = self.dirs.write().get_mut(dir.slot) {
                     d.long_names = Some(index.clone());
                 }
                 index
             }
         };
-        let first = index.keys.partition_point(|&(h, _)| h < hash);
-        for &(_, offset) in index.keys[first..].iter().take_while(|&&(h, _)| h == hash) {
-            let key = self.snapshot.element_at(offset)?.key;
+        let first = index.keys.partition_point(|key| key.hash < hash);
+        for candidate in index.keys[first..]
+            .iter()
+            .take_while(|key| key.hash == hash)
+        {
+            let key = self.snapshot.element_at(candidate.offset)?.key;
             if self.view.names.encode(key, Parent::Other) == name {
                 return Ok(Some(key.to_owned()));
             }
         }
-        // The key may be in a part that cannot be read.
-        let damage = || dir.bucket.iter().find_map(Result::err);
         if index.complete {
-            Ok(None)
-        } else {
-            damage().map_or(Ok(None), Err)
+            return Ok(None);
         }
+        // The key may be in a part that cannot be read.
+        let damage = dir.bucket.iter().find_map(Result::err);
+        damage.map_or(Ok(None), Err)
     }
 
     /// Returns the elements of `dir` in listing order.
@@ -309,7 +306,7 @@ impl Base {
         let element = self.snapshot.element_at(offset)?;
         let cached = {
             let dirs = self.dirs.read();
-            let slot = dirs.slots.get(dir.slot as usize);
+            let slot = dirs.get(dir.slot);
             slot.filter(|d| d.disordered).map(|d| d.order.clone())
         };
         let order = match cached {
@@ -318,7 +315,7 @@ impl Base {
             Some(Some(order)) => order,
             Some(None) => {
                 let order = Arc::new(self.snapshot.map().steady(|| Order::of(dir.bucket)));
-                if let Some(d) = self.dirs.write().slots.get_mut(dir.slot as usize) {
+                if let Some(d) = self.dirs.write().get_mut(dir.slot) {
                     d.damaged |= !order.is_complete();
                     d.order = Some(order.clone());
                 }
@@ -330,7 +327,7 @@ impl Base {
 
     /// Records that a listing of `dir` found keys out of order.
     pub fn set_disordered(&self, dir: &BaseDir<'_>) {
-        if let Some(d) = self.dirs.write().slots.get_mut(dir.slot as usize) {
+        if let Some(d) = self.dirs.write().get_mut(dir.slot) {
             d.disordered = true;
         }
     }
@@ -395,16 +392,16 @@ impl Base {
         dir: &BaseDir<'_>,
         read: impl FnOnce(&mut Option<Arc<MisplacedKeys>>) -> T,
     ) -> Option<T> {
-        let slot = dir.slot as usize;
-        if !self.dirs.read().slots.get(slot)?.disordered {
+        let slot = dir.slot;
+        if !self.dirs.read().get(slot)?.disordered {
             return None;
         }
-        Some(read(&mut self.dirs.write().slots.get_mut(slot)?.displaced))
+        Some(read(&mut self.dirs.write().get_mut(slot)?.displaced))
     }
 
     /// Records that damage prevented a removal in `dir`.
     pub fn set_refused(&self, dir: &BaseDir<'_>) {
-        if let Some(dir) = self.dirs.write().slots.get_mut(dir.slot as usize) {
+        if let Some(dir) = self.dirs.write().get_mut(dir.slot) {
             dir.refused = true;
         }
     }
@@ -412,22 +409,18 @@ impl Base {
     /// Returns true if damage prevented a removal in `dir`.
     pub fn has_refused(&self, dir: &BaseDir<'_>) -> bool {
         let dirs = self.dirs.read();
-        dirs.slots.get(dir.slot as usize).is_some_and(|d| d.refused)
+        dirs.get(dir.slot).is_some_and(|d| d.refused)
     }
 
     /// Records that a listing of `dir` ran into damage.
     pub fn set_damaged(&self, dir: &BaseDir<'_>) {
-        if let Some(dir) = self.dirs.write().slots.get_mut(dir.slot as usize) {
+        if let Some(dir) = self.dirs.write().get_mut(dir.slot) {
             dir.damaged = true;
         }
     }
 
     /// Returns true if a listing of `dir` ran into damage, so that listings are incomplete.
     pub fn is_damaged(&self, dir: &BaseDir<'_>) -> bool {
-        self.dirs
-            .read()
-            .slots
-            .get(dir.slot as usize)
-            .is_some_and(|d| d.damaged)
+        self.dirs.read().get(dir.slot).is_some_and(|d| d.damaged)
     }
 }

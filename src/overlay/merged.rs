@@ -239,7 +239,8 @@ impl<'a> Merged<'a> {
         };
         let elements = |base_dir: &BaseDir<'a>| match position {
             Position::Base(offset) => self.base.elements_after(base_dir, offset),
-            // If the marked element cannot be read any more, the listing starts from the first one.
+            // Skip the hidden elements at the start. If the last of them cannot be read any more,
+            // the listing starts from the first element.
             Position::Start | Position::Staged(_) => Ok(self
                 .staged
                 .emptied(dir)
@@ -337,7 +338,8 @@ impl<'a> Iterator for Listing<'a> {
         }
         loop {
             let (dir, elements) = self.base.as_mut()?;
-            let (dir, element) = (*dir, elements.next());
+            let dir = *dir;
+            let element = elements.next();
             // This must be noted before a reader can continue after this element.
             if elements.is_disordered() && !self.disordered {
                 self.disordered = true;

@@ -63,8 +63,10 @@ pub fn path(keys: &[impl AsRef<[u8]>], style: Style) -> String {
             let path = step::path(steps.iter().map(AsRef::as_ref), style);
             let root = String::from_utf8_lossy(root.as_ref());
             let path = String::from_utf8_lossy(&path);
+            if steps.is_empty() {
+                return root.into_owned();
+            }
             match path.char_indices().rev().nth(MAX_PATH) {
-                _ if steps.is_empty() => root.into_owned(),
                 Some((cut, _)) => format!("{root}/…{}", path.get(cut..).unwrap_or_default()),
                 None => format!("{root}/{path}"),
             }

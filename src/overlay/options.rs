@@ -55,8 +55,10 @@ impl ViewOptions {
 
     /// Returns the form of the values that are not in a key tree.
     pub fn form_in_buckets(&self) -> Form {
+        if self.raw {
+            return Form::Raw;
+        }
         match self.values {
-            _ if self.raw => Form::Raw,
             Values::Binary => Form::Text,
             Values::Json => Form::Json(None),
         }
@@ -69,10 +71,16 @@ impl ViewOptions {
 
     /// Returns the keyring for decrypting objects; `None` if values are shown as stored.
     pub fn opening(&self) -> Option<Arc<dyn Keyring>> {
-        match self.raw || self.objects == ObjectFormat::Raw {
-            true => None,
-            false => self.keyring.clone(),
+        if self.are_objects_raw() {
+            None
+        } else {
+            self.keyring.clone()
         }
+    }
+
+    /// Returns true if the objects of a key tree are shown and stored without translation.
+    pub fn are_objects_raw(&self) -> bool {
+        self.raw || self.objects == ObjectFormat::Raw
     }
 }
 

@@ -91,11 +91,18 @@ pub enum Entry {
     },
 }
 
+/// The node of an [`Entry::Node`].
+#[derive(Debug, Clone, Copy)]
+struct Child {
+    ino: Ino,
+    position: Option<u64>,
+}
+
 /// The changes of one directory.
 #[derive(Debug, Clone, Default)]
 struct DirChange {
-    /// The node at a key, with the entry's position in listings. No key is a whiteout too.
-    nodes: BTreeMap<Key, (Ino, Option<u64>)>,
+    /// The node at each key. No key is a whiteout too.
+    nodes: BTreeMap<Key, Child>,
     whiteouts: Whiteouts,
     /// The key of each position, for the entries that the base does not have.
     positions: BTreeMap<u64, Key>,
@@ -243,7 +250,7 @@ impl Staged {
     pub fn entry(&self, dir: Ino, key: &[u8]) -> Option<Entry> {
         let dir = self.dirs.get(&dir)?;
         match dir.nodes.get(key) {
-            Some(&(ino, position)) => Some(Entry::Node { ino, position }),
+            Some(&Child { ino, position }) => Some(Entry::Node { ino, position }),
             None => dir.whiteouts.contains(key).then_some(Entry::Whiteout),
         }
     }
@@ -269,7 +276,7 @@ impl Staged {
             if let Some(key) = first {
                 return Some((Cow::Owned(key), Entry::Whiteout));
             }
-            let (key, &(ino, position)) = nodes.next()?;
+            let (key, &Child { ino, position }) = nodes.next()?;
             Some((Cow::Borrowed(&key[..]), Entry::Node { ino, position }))
         })
     }
@@ -285,7 +292,7 @@ impl Staged {
         dir.flat_map(move |dir| {
             let positions = dir.positions.range((Bound::Unbounded, before)).rev();
             positions.filter_map(|(&position, key)| {
-                dir.nodes.get(key).map(|&(ino, _)| (position, key, ino))
+                dir.nodes.get(key).map(|child| (position, key, child.ino))
             })
         })
     }
@@ -311,11 +318,13 @@ impl Staged {
         let position = (!in_base).then(|| self.next_serial());
         let change = self.dirs.entry(dir).or_default();
         match position {
-            Some(position) => drop(change.positions.insert(position, key.clone())),
+            Some(position) => {
+                change.positions.insert(position, key.clone());
+            }
             None => change.emptied = Emptied::default(),
         }
         change.whiteouts.remove(&key);
-        let old = change.nodes.insert(key, (ino, position));
+        let old = change.nodes.insert(key, Child { ino, position });
         change.drop_position(old);
     }
 
@@ -342,8 +351,8 @@ impl Staged {
 }
 
 impl DirChange {
-    fn drop_position(&mut self, old: Option<(Ino, Option<u64>)>) {
-        if let Some((_, Some(position))) = old {
+    fn drop_position(&mut self, old: Option<Child>) {
+        if let Some(position) = old.and_then(|child| child.position) {
             self.positions.remove(&position);
         }
     }

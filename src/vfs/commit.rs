@@ -81,10 +81,10 @@ impl Drop for Committing<'_> {
 impl Vfs {
     /// Begins a commit of the staged edits. Later edits wait for it and go to a new journal.
     pub fn begin_commit(&self) -> Committing<'_> {
-        let _long = self.edit_lock.take_long();
+        let guard = self.edit_lock.take_long();
         Committing {
             vfs: self,
-            _long,
+            _long: guard,
             snapshot: self.staged_snapshot(),
         }
     }
@@ -148,6 +148,8 @@ impl Vfs {
         self.pending_at(&self.staged_snapshot(), selection, each)
     }
 
+    /// Calls `each` with the differences between the last commit and `staged`. Fails if the
+    /// database has lost bytes meanwhile, since zeros were then compared in their place.
     fn differences(
         &self,
         last: &LastCommit,
@@ -159,7 +161,8 @@ impl Vfs {
             return Ok(()); // no edit came since
         }
         let losses = self.snapshot().map().losses();
-        let (old, new) = (self.merged(last.staged()), self.merged(staged));
+        let old = self.merged(last.staged());
+        let new = self.merged(staged);
         overlay::compare(old, new, self.rules(last), selection, each)?;
         if self.snapshot().map().has_lost_since(losses) {
             Err(bolt::Error::lost())
@@ -210,15 +213,12 @@ impl Vfs {
         each: &mut dyn FnMut(Change<'_>),
     ) -> Result<Option<Stats>, bolt::Error> {
         if snapshot.is_first {
-            return self
-                .pending_at(snapshot, Selection::WithoutDeletions, each)
-                .map(|()| None);
+            self.pending_at(snapshot, Selection::WithoutDeletions, each)?;
+            return Ok(None);
         }
         let mut stats = Stats::default();
-        let (old, new) = (
-            self.merged(snapshot.last.staged()),
-            self.merged(&snapshot.staged),
-        );
+        let old = self.merged(snapshot.last.staged());
+        let new = self.merged(&snapshot.staged);
         self.pending_at(snapshot, Selection::All, &mut |change| {
             overlay::count(&mut stats, old, new, &change);
             each(change);
@@ -242,7 +242,10 @@ impl Vfs {
         /// Bytes that can be read without a noticeable wait.
         const MAX_READ: usize = 64 << 20;
         let to_read = self.new_bytes(|content| content.in_memory().is_none());
-        (to_read <= MAX_READ).then(|| self.pending_count().ok())?
+        if to_read > MAX_READ {
+            return None;
+        }
+        self.pending_count().ok()
     }
 
     /// Returns the total size in bytes of the values that the next commit writes.
@@ -328,6 +331,7 @@ impl Vfs {
         }
     }
 
+    /// Returns the rules by which staged content is stored after `last_commit`.
     pub(super) fn rules<'a>(&'a self, last_commit: &'a LastCommit) -> StoreRules<'a> {
         StoreRules {
             last_commit,

@@ -140,7 +140,7 @@ impl Vfs {
             bolt::Error::Page { pgid, .. } => *pgid,
             _ => 0,
         };
-        if !self.is_first(page) {
+        if !self.mark_reported(page) {
             return;
         }
         let line = format!("{}: {e}", self.describe_node(staged, at));
@@ -170,7 +170,7 @@ impl Vfs {
                 "that part reads as an input/output error. Copy what can be read to another disk",
             ),
         };
-        if self.is_first(page) {
+        if self.mark_reported(page) {
             log::error!("{line}: {next}");
             self.findings.lock().add(Some(page), line.to_owned());
         }
@@ -178,7 +178,7 @@ impl Vfs {
 
     /// Logs once that some of the application's records cannot be read.
     pub(super) fn note_damaged_records(&self) {
-        if self.is_first(RECORDS) {
+        if self.mark_reported(RECORDS) {
             let title = self.base.program().map_or("a program", Program::title);
             log::warn!(
                 "records of {title} are damaged: keys may be missing or show an older value. \
@@ -235,13 +235,15 @@ impl Vfs {
         paths.iter().map(|path| self.shown_path(path)).collect()
     }
 
-    fn is_first(&self, page: u64) -> bool {
+    /// Marks `page` as reported. Returns false if it was before, or if the limit is reached.
+    fn mark_reported(&self, page: u64) -> bool {
         let mut findings = self.findings.lock();
         let is_new = findings.met < MAX_REPORTED && findings.pages.insert(page);
         findings.met += usize::from(is_new);
         is_new
     }
 
+    /// Names the node `at` for a message: "bucket a/b" or "key a/k".
     fn describe_node(&self, staged: &Staged, at: Ino) -> String {
         let tree = self.merged(staged);
         let path = tree.path(at).unwrap_or_default();

@@ -91,8 +91,8 @@ impl Vfs {
         };
         let node = {
             let staged = self.read_staged();
-            let node = self.node_of(&staged, ino);
-            node.ok()
+            self.node_of(&staged, ino)
+                .ok()
                 .filter(|&node| staged.reverts() == discards && self.is_unlinked(&staged, node))
         };
         // The edit lock keeps the tree unchanged between the check and the drop.
@@ -114,6 +114,8 @@ impl Vfs {
         is_known && !self.merged(staged).is_linked(ino)
     }
 
+    /// Lists the entries and inodes that are staged in either tree. Only these can differ between
+    /// the two.
     fn invalidations(&self, staged: &Staged, last: &Staged) -> Invalidations {
         let mut invalidations = Invalidations::default();
         for tree in [staged, last] {

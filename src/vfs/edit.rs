@@ -8,10 +8,10 @@
 
 use super::copy_up::CopyUp;
 use super::edit_lock::EditGuard;
-use super::journaling::append::Names;
+use super::journaling::append::{Names, RecordEnd};
 use super::shared_tree::{OwnTree, Reading};
 use super::{Error, Result, Vfs};
-use crate::journal::{ContentReader, Need, Op};
+use crate::journal::{Need, Op};
 use crate::overlay::{Content, Ino, Kind, Staged};
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -28,8 +28,8 @@ pub(super) struct Plan<'a> {
 /// An edit that is journaled. Gives mutable access to the tree.
 pub(super) struct Applied<'a> {
     staged: OwnTree<'a>,
-    /// The journal's reader and the end offset of the edit's record. `None` without a journal.
-    pub at: Option<(Arc<ContentReader>, u64)>,
+    /// The end of the edit's record. `None` without a journal.
+    pub at: Option<RecordEnd>,
     _guard: EditGuard<'a>,
 }
 
@@ -64,8 +64,10 @@ impl Vfs {
 impl<'a> Plan<'a> {
     /// Marks the edit as a removal, which is accepted even on a full disk.
     pub fn freeing(self) -> Plan<'a> {
-        let need = Need::Frees;
-        Plan { need, ..self }
+        Plan {
+            need: Need::Frees,
+            ..self
+        }
     }
 
     /// Returns the current tree. Release it before the edit is recorded.
@@ -79,9 +81,10 @@ impl<'a> Plan<'a> {
     /// # Errors
     /// [`Error::Journal`], and [`Error::Busy`] on a thread that is [answering](super::answering).
     pub fn begin_journal(self) -> Result<Plan<'a>> {
-        let (vfs, need) = (self.vfs, self.need);
+        let Plan { vfs, need, .. } = self;
         if vfs.lacks_journal() {
-            Ok(self.while_long(|| vfs.begin_journal(need))?.0)
+            let (plan, ()) = self.while_long(|| vfs.begin_journal(need))?;
+            Ok(plan)
         } else {
             Ok(self)
         }
@@ -138,7 +141,7 @@ impl<'a> Plan<'a> {
     fn append<'o, Ops: IntoIterator<Item = Op<'o>>>(
         &self,
         ops: impl FnOnce(&mut Names<'_>) -> Ops,
-    ) -> Result<Option<(Arc<ContentReader>, u64)>> {
+    ) -> Result<Option<RecordEnd>> {
         let steady = || self.verify_steady();
         self.vfs.append_to_journal(self.need, ops, steady)
     }
@@ -151,7 +154,7 @@ impl<'a> Plan<'a> {
         }
     }
 
-    fn apply(self, at: Option<(Arc<ContentReader>, u64)>) -> Applied<'a> {
+    fn apply(self, at: Option<RecordEnd>) -> Applied<'a> {
         Applied {
             staged: self.vfs.staged.own(),
             at,

@@ -47,7 +47,8 @@ impl Vfs {
     /// Returns the directory that an edit of the entry `name` of `dir` goes to.
     pub(super) fn dir_to_edit(&self, dir: Ino, name: &[u8]) -> Ino {
         match nodes::lookup(dir, name) {
-            Some(_) => dir, // which refuses it
+            // The edit of a fixed node is refused later.
+            Some(_) => dir,
             None => self.root_shown(dir),
         }
     }
@@ -85,9 +86,9 @@ impl Vfs {
         let program = self.base.program()?;
         let revision = self.steady(|| program.latest_revision(self.snapshot()))?;
         /// Largest database, in bytes, whose keys are counted while the user waits: 10 ms.
-        const FEW: u64 = 16 << 20;
+        const MAX_COUNTED: u64 = 16 << 20;
         let in_use = self.snapshot().meta().bytes_in_use();
-        if in_use.is_some_and(|bytes| bytes <= FEW) {
+        if in_use.is_some_and(|bytes| bytes <= MAX_COUNTED) {
             self.open_tree(Ino::ROOT, program.names().tree.as_bytes())
                 .ok()?;
         }
@@ -151,10 +152,12 @@ impl Vfs {
             return Ok(());
         };
         let WellKnownNames { tree, records, .. } = program.names();
-        let (key, other) = match key {
-            key if key == tree.as_bytes() => (tree, records),
-            key if key == records.as_bytes() => (records, tree),
-            _ => return Ok(()),
+        let (key, other) = if key == tree.as_bytes() {
+            (tree, records)
+        } else if key == records.as_bytes() {
+            (records, tree)
+        } else {
+            return Ok(());
         };
         if key == records && self.bump().is_some() {
             let title = program.title();

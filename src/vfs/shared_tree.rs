@@ -68,8 +68,10 @@ impl SharedTree {
                 tree.is_some_and(|tree| Arc::get_mut(&mut tree.0).is_some())
             };
             if sync::wait_briefly(MAX_WAIT, is_own) {
-                let _before = None;
-                return OwnTree { tree, _before };
+                return OwnTree {
+                    tree,
+                    _before: None,
+                };
             }
         }
         let before = self.read();
@@ -87,7 +89,8 @@ impl Deref for Reading {
     type Target = Staged;
 
     fn deref(&self) -> &Staged {
-        &self.0.0
+        let Tree(staged) = &*self.0;
+        staged
     }
 }
 

@@ -19,6 +19,7 @@ pub(in crate::overlay) struct DirCache {
     pub disordered: HashSet<u64>,
 }
 
+/// A visited directory, and the damage that is known in it.
 #[derive(Clone)]
 pub(in crate::overlay) struct Dir {
     pub ino: Ino,
@@ -40,11 +41,11 @@ pub(in crate::overlay) struct Dir {
 }
 
 impl Dir {
-    fn new(ino: Ino, bucket: BucketRef, pristine: bool) -> Dir {
+    fn new(ino: Ino, bucket: BucketRef) -> Dir {
         Dir {
             ino,
             bucket,
-            pristine,
+            pristine: false,
             damaged: false,
             long_names: None,
             disordered: false,
@@ -60,8 +61,11 @@ impl DirCache {
     pub fn new(root: BucketRef) -> DirCache {
         DirCache {
             slots: vec![
-                Dir::new(Ino::ROOT, root, false),
-                Dir::new(Ino::BASE_ROOT, root, true),
+                Dir::new(Ino::ROOT, root),
+                Dir {
+                    pristine: true,
+                    ..Dir::new(Ino::BASE_ROOT, root)
+                },
             ],
             by_ino: [(Ino::ROOT, ROOT_SLOT), (Ino::BASE_ROOT, BASE_ROOT_SLOT)].into(),
             roots: HashSet::from([root.root]),
@@ -79,48 +83,79 @@ impl DirCache {
         }
         let error = |damage| Error::page(bucket.root, damage);
         let slot = self.slots.len() as u32;
-        let pristine = self.slots.get(parent as usize).map(|dir| dir.pristine);
-        let (true, Some(pristine)) = (slot < MAX_SLOTS, pristine) else {
-            return Err(error(Damage::TooDeep));
+        let pristine = match self.get(parent) {
+            Some(parent) if slot < MAX_SLOTS => parent.pristine,
+            _ => return Err(error(Damage::TooDeep)),
         };
         // A directory can be in a cycle only if it shares its root page with another one. Walking
         // up from every directory would be too slow.
-        let is_known = !bucket.is_inline() && !self.roots.insert(bucket.root);
-        let mut ancestor = parent;
-        while let Some(dir) = self.slots.get(ancestor as usize).filter(|_| is_known) {
-            if dir.bucket.root == bucket.root {
-                return Err(error(Damage::BucketCycle));
-            }
-            match dir.ino.element() {
-                Some((slot, _)) => ancestor = slot,
-                None => break,
-            }
+        let shares_root = !bucket.is_inline() && !self.roots.insert(bucket.root);
+        if shares_root && self.has_ancestor_at(parent, bucket.root) {
+            return Err(error(Damage::BucketCycle));
         }
         let disordered = self.disordered.contains(&bucket.value_offset);
         self.slots.push(Dir {
             disordered,
-            ..Dir::new(ino, bucket, pristine)
+            pristine,
+            ..Dir::new(ino, bucket)
         });
         self.by_ino.insert(ino, slot);
         Ok(slot)
+    }
+
+    /// Returns true if the directory in `slot`, or one above it, has the root page `root`.
+    fn has_ancestor_at(&self, mut slot: u32, root: u64) -> bool {
+        while let Some(dir) = self.get(slot) {
+            if dir.bucket.root == root {
+                return true;
+            }
+            match dir.ino.element() {
+                Some((parent, _)) => slot = parent,
+                None => break,
+            }
+        }
+        false
+    }
+
+    /// Returns the directory in `slot`.
+    pub fn get(&self, slot: u32) -> Option<&Dir> {
+        self.slots.get(slot as usize)
+    }
+
+    /// Returns the directory in `slot` for modification.
+    pub fn get_mut(&mut self, slot: u32) -> Option<&mut Dir> {
+        self.slots.get_mut(slot as usize)
     }
 }
 
 /// An index of the keys of a bucket that have hashed names.
 pub(in crate::overlay) struct LongNames {
-    /// (hash, element offset), sorted.
-    pub keys: Vec<(u64, u64)>,
+    /// Sorted by hash.
+    pub keys: Vec<LongName>,
     /// True if the whole bucket was readable.
     pub complete: bool,
 }
 
+/// A key that has a hashed name.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::overlay) struct LongName {
+    pub hash: u64,
+    /// The offset of the key's element in the file.
+    pub offset: u64,
+}
+
 impl LongNames {
+    /// Scans all of `bucket`.
     pub fn of(bucket: Bucket<'_>, names: Style) -> LongNames {
-        let (mut keys, mut complete) = (Vec::new(), true);
+        let mut keys = Vec::new();
+        let mut complete = true;
         for element in bucket.iter() {
             match element {
                 Ok(element) if names.is_cut(element.key) => {
-                    keys.push((fnv1a(element.key), element.offset));
+                    keys.push(LongName {
+                        hash: fnv1a(element.key),
+                        offset: element.offset,
+                    });
                 }
                 Ok(_) => {}
                 Err(_) => complete = false,

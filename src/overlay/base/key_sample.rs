@@ -44,11 +44,11 @@ impl KeySample {
         sample
     }
 
-    /// Returns the sampled keys of either nested buckets or values.
-    pub fn keys(&self, of_buckets: bool) -> &[Vec<u8>] {
-        match of_buckets {
-            true => &self.buckets,
-            false => &self.values,
+    /// Returns the sampled keys of the entries of this kind.
+    pub fn keys(&self, kind: Kind) -> &[Vec<u8>] {
+        match kind {
+            Kind::Directory => &self.buckets,
+            Kind::File => &self.values,
         }
     }
 }

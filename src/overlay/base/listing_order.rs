@@ -21,7 +21,8 @@ pub struct Order {
 impl Order {
     /// Walks over all of `bucket`. Needs 24 bytes of memory for each element.
     pub fn of(bucket: Bucket<'_>) -> Order {
-        let (mut offsets, mut complete) = (Vec::new(), true);
+        let mut offsets = Vec::new();
+        let mut complete = true;
         for element in bucket.iter() {
             match element {
                 Ok(element) => offsets.push(element.offset),

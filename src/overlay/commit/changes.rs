@@ -33,7 +33,7 @@ pub fn changes<'a>(
     .edits(Ino::ROOT);
     Ok(Changes {
         edits: match appended {
-            Some(appended) => both(edits, appended.edits()),
+            Some(appended) => merge_edits(edits, appended.edits()),
             None => edits,
         },
         moved: moved(tree),
@@ -42,8 +42,9 @@ pub fn changes<'a>(
 
 /// Merges two streams of edits of one bucket in key order. A key that both edit is a bucket, in
 /// which they edit different keys.
-fn both<'a>(one: Edits<'a>, other: Edits<'a>) -> Edits<'a> {
-    let (mut one, mut other) = (one.peekable(), other.peekable());
+fn merge_edits<'a>(one: Edits<'a>, other: Edits<'a>) -> Edits<'a> {
+    let mut one = one.peekable();
+    let mut other = other.peekable();
     Box::new(std::iter::from_fn(move || {
         let order = match (one.peek(), other.peek()) {
             (Some(Ok((a, _))), Some(Ok((b, _)))) => a.cmp(b),
@@ -55,7 +56,7 @@ fn both<'a>(one: Edits<'a>, other: Edits<'a>) -> Edits<'a> {
             Ordering::Greater => other.next(),
             Ordering::Equal => match (one.next()?, other.next()?) {
                 (Ok((key, Edit::Bucket(a))), Ok((_, Edit::Bucket(b)))) => {
-                    let edits = both(a.edits, b.edits);
+                    let edits = merge_edits(a.edits, b.edits);
                     Some(Ok((key, Edit::Bucket(BucketEdit { edits, ..a }))))
                 }
                 (edit, _) => Some(edit),

@@ -43,12 +43,15 @@ impl Patterns {
             let mut catalog = Catalog::default();
             for (state, snapshot) in states.iter().enumerate() {
                 each_value(snapshot, |bucket, element| {
-                    let (bucket, key, offset) = (Some(bucket), element.key, element.offset);
-                    catalog.add(
-                        Address { bucket, key },
-                        element.value,
-                        Place { state, offset },
-                    );
+                    let address = Address {
+                        bucket: Some(bucket),
+                        key: element.key,
+                    };
+                    let place = Place {
+                        state,
+                        offset: element.offset,
+                    };
+                    catalog.add(address, element.value, place);
                 });
             }
             catalog
@@ -107,20 +110,22 @@ fn address_in_tree(key: &[u8]) -> Address<'_> {
 /// Calls `each` with every readable value and the hash of its bucket's path. Damage only hides
 /// patterns, which leads to a refusal.
 fn each_value(snapshot: &Snapshot, mut each: impl FnMut(u64, &Element<'_>)) {
-    let (mut left, mut seen) = (vec![(snapshot.root(), ROOT)], HashSet::new());
+    let mut left = vec![(snapshot.root(), ROOT)];
+    let mut seen = HashSet::new();
     while let Some((bucket, path)) = left.pop() {
         let mut elements = bucket.iter().flatten().peekable();
         // In a corrupted file, buckets can share pages or contain themselves.
-        if !elements
+        let is_new = elements
             .peek()
-            .is_some_and(|first| seen.insert(first.offset))
-        {
+            .is_some_and(|first| seen.insert(first.offset));
+        if !is_new {
             continue;
         }
         for element in elements {
             if element.is_bucket() {
-                let (inner, path) = (bucket.sub_bucket(&element), hash_of(path, element.key));
-                left.extend(inner.map(|inner| (inner, path)));
+                if let Ok(inner) = bucket.sub_bucket(&element) {
+                    left.push((inner, hash_of(path, element.key)));
+                }
             } else {
                 each(path, &element);
             }

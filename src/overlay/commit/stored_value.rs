@@ -185,7 +185,8 @@ impl<'a> StagedDir<'a> {
         there: Option<Element<'a>>,
     ) -> Result<StoredEntry<'a>> {
         let tree = &self.tree;
-        let (node, own) = (tree.staged.node(ino), tree.base.element(ino)?);
+        let node = tree.staged.node(ino);
+        let own = tree.base.element(ino)?;
         let is_bucket = own.as_ref().is_some_and(Element::is_bucket);
         if node.map_or(is_bucket, |node| node.kind == Kind::Directory) {
             return Ok(StoredEntry::Bucket(ino));
@@ -217,7 +218,8 @@ impl<'a> StagedDir<'a> {
 
     /// Returns the value to store for the `content` of a file.
     fn stored_content(&self, file: &File<'_, 'a>, content: &'a Arc<Content>) -> Result<Stored<'a>> {
-        let (tree, last) = (&self.tree, self.rules.last_commit);
+        let tree = &self.tree;
+        let last = self.rules.last_commit;
         // Rule 1.
         if last.has_same_content(file.ino, content)
             && let Some(value) = last.value_of(tree.base, file.ino)?
@@ -279,7 +281,8 @@ impl<'a> StagedDir<'a> {
             let base = || keys.value(self.tree.base.snapshot(), &key);
             return Ok(left.unwrap_or_else(base).map(Cow::Borrowed));
         }
-        let (base, last) = (self.tree.base, self.rules.last_commit);
+        let base = self.tree.base;
+        let last = self.rules.last_commit;
         Ok(match last.value_at(base, self.dir, file.key)? {
             CommittedValue::SameAsBase => file.base_at_key.map(Cow::Borrowed),
             CommittedValue::Absent => None,
@@ -289,7 +292,8 @@ impl<'a> StagedDir<'a> {
 
     /// Returns the mounted state's value at the same path, if there was a commit since.
     fn value_at_mounting(&self, key: &[u8]) -> Option<Vec<u8>> {
-        let (base, last) = (self.tree.base, self.rules.last_commit);
+        let base = self.tree.base;
+        let last = self.rules.last_commit;
         if last.is_none() || self.dir.is_in_tree() {
             return None;
         }
@@ -302,7 +306,8 @@ impl<'a> StagedDir<'a> {
 
     /// Returns the database's value for a file, at whatever key.
     fn value_of_file(&self, file: &File<'_, 'a>) -> Result<Option<Cow<'a, [u8]>>> {
-        let (base, last) = (self.tree.base, self.rules.last_commit);
+        let base = self.tree.base;
+        let last = self.rules.last_commit;
         let value = last.value_of(base, file.ino)?;
         Ok(value
             .map(Cow::Owned)
@@ -313,7 +318,8 @@ impl<'a> StagedDir<'a> {
     /// replaces a removed one. A bucket that was committed before is not new, even if it was moved
     /// since.
     fn value_at_same_path(&self, key: &[u8]) -> Option<Vec<u8>> {
-        let (base, last) = (self.tree.base, self.rules.last_commit);
+        let base = self.tree.base;
+        let last = self.rules.last_commit;
         let is_committed = last.staged().node(self.dir).is_some();
         if !self.dir.is_staged() || self.dir.is_in_tree() || is_committed {
             return None;

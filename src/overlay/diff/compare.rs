@@ -72,7 +72,9 @@ pub fn compare(
                 }
                 stack.push(open(below)?);
             }
-            None => drop(path.pop()),
+            None => {
+                path.pop();
+            }
         }
     }
     Ok(())
@@ -99,10 +101,13 @@ fn refused(program: &dyn Program, change: &Change<'_>, new: Merged<'_>) -> Optio
         return Some(warning);
     }
     // Of a bucket that stays, only the sequence number changes.
-    let comes = match pending.kind {
+    let is_stored = match pending.kind {
         Kind::Deleted => false,
         Kind::Changed => !pending.bucket,
         Kind::Added | Kind::Moved => true,
     };
-    comes.then(|| refusal(program, &pending.path, change.new))?
+    if !is_stored {
+        return None;
+    }
+    refusal(program, &pending.path, change.new)
 }

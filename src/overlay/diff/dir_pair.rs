@@ -11,7 +11,7 @@ use crate::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, S
 use crate::overlay::form::warnings;
 use crate::overlay::ino::Ino;
 use crate::overlay::merged::Merged;
-use crate::overlay::staged::{Entry, Staged};
+use crate::overlay::staged::{Entry, Kind as NodeKind, Staged};
 use crate::view::ids::{self, check_new_key};
 use crate::view::text::{Note, Stored};
 use crate::view::warning::{IntendedKey, Warning};
@@ -48,7 +48,7 @@ fn entries<'a>(old: &'a Staged, new: &'a Staged, dir: Ino) -> impl Iterator<Item
         Some(EntryPair {
             old: entry(&old),
             new: entry(&new),
-            key: old.or(new)?.0,
+            key: old.or(new).map(|(key, _)| key)?,
         })
     })
 }
@@ -108,6 +108,7 @@ impl<'a> DirPair<'a> {
     ) -> Result<DirPair<'a>> {
         let dir = below.ino;
         let open = |original| OriginalDir::open(old, original, rules).ok();
+        let entries: Box<dyn Iterator<Item = _>> = Box::new(entries(old.staged, new.staged, dir));
         Ok(DirPair {
             old: StagedDir::new(old, dir, rules)?,
             new: StagedDir::new(new, dir, rules)?,
@@ -116,14 +117,12 @@ impl<'a> DirPair<'a> {
             is_leftover: below.is_leftover,
             ids: OnceCell::new(),
             neighbors: OnceCell::new(),
-            entries: (Box::new(entries(old.staged, new.staged, dir))
-                as Box<dyn Iterator<Item = _>>)
-                .peekable(),
+            entries: entries.peekable(),
         })
     }
 
-    /// Returns the warning about a new key, or a new `bucket`, that conflicts with the IDs here.
-    fn check_new_key(&self, path: &[Vec<u8>], bucket: bool) -> Option<Warning> {
+    /// Returns the warning about a new key or bucket that conflicts with the IDs here.
+    fn check_new_key(&self, path: &[Vec<u8>], node: NodeKind) -> Option<Warning> {
         let (key, parents) = path.split_last()?;
         let (old, new) = (self.old.tree, self.new.tree);
         let known = self.ids.get_or_init(|| KnownIds {
@@ -137,7 +136,7 @@ impl<'a> DirPair<'a> {
             let sequence = known.sequence;
             return Some(Warning::AboveSequence { id, sequence });
         }
-        check_new_key(key, known.sample.keys(bucket), known.sequence, |id| {
+        check_new_key(key, known.sample.keys(node), known.sequence, |id| {
             let key = id.to_be_bytes();
             let keys = [parents, &[key.to_vec()]].concat();
             IntendedKey {
@@ -183,7 +182,8 @@ impl<'a> DirPair<'a> {
             dirs: self,
             sources,
             entry: entries.new,
-            trees: [self.old.tree, self.new.tree],
+            old_tree: self.old.tree,
+            new_tree: self.new.tree,
             path,
             old: &old,
             in_original: &in_original,
@@ -212,8 +212,8 @@ struct KeyPair<'a, 'b> {
     sources: &'b Sources<'a>,
     /// The staged entry in the new tree.
     entry: Option<Entry>,
-    /// The old and the new tree.
-    trees: [Merged<'a>; 2],
+    old_tree: Merged<'a>,
+    new_tree: Merged<'a>,
     path: &'b [Vec<u8>],
     /// The entry in the old tree.
     old: &'b StoredEntry<'a>,
@@ -222,8 +222,9 @@ struct KeyPair<'a, 'b> {
 }
 
 impl<'b> KeyPair<'_, 'b> {
-    fn pending(&self, kind: Kind, bucket: bool) -> Pending<'b> {
-        let view = self.trees[1].base.view();
+    /// Describes a change of this key, with the warning on its name if the key is new.
+    fn pending(&self, kind: Kind, node: NodeKind) -> Pending<'b> {
+        let view = self.new_tree.base.view();
         let is_new = matches!(kind, Kind::Added | Kind::Moved);
         // A key that the application has chosen is right, also in a copy.
         let is_free = matches!(
@@ -232,14 +233,14 @@ impl<'b> KeyPair<'_, 'b> {
         );
         let key = self.path.last().map_or(&[][..], |key| key);
         let warning = if is_new && is_free && !self.dirs.is_leftover {
-            leftover::check(key, view.names).or_else(|| self.dirs.check_new_key(self.path, bucket))
+            leftover::check(key, view.names).or_else(|| self.dirs.check_new_key(self.path, node))
         } else {
             None
         };
         Pending {
             kind,
             path: Cow::Borrowed(self.path),
-            bucket,
+            bucket: node == NodeKind::Directory,
             old_len: self.old_value().map(|value| value.len() as u64),
             new_len: None,
             warnings: Vec::from_iter(warning),
@@ -287,7 +288,9 @@ impl<'b> KeyPair<'_, 'b> {
             // The original may have the same oddity.
             found.retain(|warning| !warning.is_damage() || warning.is_refusal());
         }
-        let mut damage = self.source(new).map_or(Vec::new(), |it| it.damage(new));
+        let mut damage = self
+            .source(new)
+            .map_or(Vec::new(), |source| source.damage(new));
         damage.retain(|warning| !found.contains(warning));
         found.extend(damage);
         found
@@ -305,7 +308,7 @@ impl<'b> KeyPair<'_, 'b> {
         match self.old {
             StoredEntry::Value(stored) => each(Change {
                 old: Some(&stored.bytes),
-                ..Change::of(self.pending(Kind::Deleted, false))
+                ..Change::of(self.pending(Kind::Deleted, NodeKind::File))
             }),
             StoredEntry::Bucket(ino) => self.bucket_gone(*ino, each),
             StoredEntry::Nothing => CONTINUE,
@@ -314,12 +317,12 @@ impl<'b> KeyPair<'_, 'b> {
 
     /// Reports the deletion of a bucket. A moved bucket is reported at its destination instead.
     fn bucket_gone(&self, ino: Ino, each: &mut Each<'_>) -> ControlFlow<()> {
-        if self.trees[1].is_linked(ino) {
+        if self.new_tree.is_linked(ino) {
             return CONTINUE;
         }
         each(Change {
             gone: Some(ino),
-            ..Change::of(self.pending(Kind::Deleted, true))
+            ..Change::of(self.pending(Kind::Deleted, NodeKind::Directory))
         })
     }
 
@@ -338,7 +341,7 @@ impl<'b> KeyPair<'_, 'b> {
         };
         let mut pending = Pending {
             new_len: Some(new.bytes.len() as u64),
-            ..self.pending(kind, false)
+            ..self.pending(kind, NodeKind::File)
         };
         // A leftover file should be deleted, so its content needs no warning.
         if !self.is_leftover(&pending) {
@@ -351,7 +354,7 @@ impl<'b> KeyPair<'_, 'b> {
                 let is_odd = self.dirs.new.is_newline_odd(key, &new.bytes);
                 pending
                     .warnings
-                    .retain(|r| is_odd || *r != Warning::EndsInNewline);
+                    .retain(|warning| is_odd || *warning != Warning::EndsInNewline);
             }
         }
         each(Change {
@@ -363,7 +366,7 @@ impl<'b> KeyPair<'_, 'b> {
 
     /// Reports a new sequence number of a bucket that stays.
     fn same_bucket(&self, ino: Ino, each: &mut Each<'_>) -> Result<ControlFlow<()>> {
-        let [old, new] = self.trees;
+        let (old, new) = (self.old_tree, self.new_tree);
         let (was, now) = (sequence(old, ino)?, sequence(new, ino)?);
         if was == now {
             return Ok(CONTINUE);
@@ -371,27 +374,27 @@ impl<'b> KeyPair<'_, 'b> {
         Ok(each(Change::of(Pending {
             sequence: Some([was, now]),
             warnings: Vec::from_iter(sequence::check_change(new, ino, was, now)),
-            ..self.pending(Kind::Changed, true)
+            ..self.pending(Kind::Changed, NodeKind::Directory)
         })))
     }
 
     /// Returns the change for the bucket `ino`, which is new here.
     fn bucket_added(&self, ino: Ino, index: &BucketIndex) -> Result<(Below, Pending<'b>)> {
-        let [old, new] = self.trees;
+        let (old, new) = (self.old_tree, self.new_tree);
         let now = sequence(new, ino)?;
         let mut original = None;
         let mut pending = if old.kind(ino)?.is_some() && old.is_linked(ino) {
             let from = old.path(ino).unwrap_or_default();
             Pending {
                 from: Some(from.into_iter().map(Cow::into_owned).collect()),
-                sequence: different([sequence(old, ino)?, now]),
-                ..self.pending(Kind::Moved, true)
+                sequence: sequence_change(sequence(old, ino)?, now),
+                ..self.pending(Kind::Moved, NodeKind::Directory)
             }
         } else {
             original = self.original().or_else(|| index.with_same_keys(new, ino));
             Pending {
-                sequence: different([0, now]),
-                ..self.pending(Kind::Added, true)
+                sequence: sequence_change(0, now),
+                ..self.pending(Kind::Added, NodeKind::Directory)
             }
         };
         pending.old_len = None;
@@ -424,6 +427,7 @@ impl<'b> KeyPair<'_, 'b> {
     }
 }
 
-fn different(sequences: [u64; 2]) -> Option<[u64; 2]> {
-    (sequences[0] != sequences[1]).then_some(sequences)
+/// Returns the old and the new sequence of a bucket, if they differ.
+fn sequence_change(old: u64, new: u64) -> Option<[u64; 2]> {
+    (old != new).then_some([old, new])
 }

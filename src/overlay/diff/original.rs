@@ -58,12 +58,12 @@ struct ByKey {
 
 impl BucketIndex {
     /// Elements that are read in all, and in one bucket.
-    const ELEMENTS: usize = 16_384;
-    const ELEMENTS_OF_BUCKET: usize = 256;
+    const MAX_ELEMENTS: usize = 16_384;
+    const MAX_ELEMENTS_PER_BUCKET: usize = 256;
     /// Buckets, and values, that are kept for one key.
-    const CANDIDATES: usize = 16;
+    const MAX_CANDIDATES: usize = 16;
     /// Fewer keys can be the same by chance.
-    const CONVINCING: usize = 3;
+    const MIN_KEYS: usize = 3;
 
     /// Returns a mounted bucket with exactly the keys of the new bucket `ino`. Of several, returns
     /// the one with the highest sequence.
@@ -73,20 +73,17 @@ impl BucketIndex {
                 .entries(ino, Bound::Unbounded)
                 .map(|(key, _)| key)
         };
-        keys().nth(Self::CONVINCING - 1)?;
+        keys().nth(Self::MIN_KEYS - 1)?;
         let index = self.0.get_or_init(|| Self::build(new));
-        let candidates = index
-            .buckets
-            .get(&*keys().next()?)?
-            .iter()
-            .filter_map(|&other| {
-                let bucket = new.base.dir(other).ok()??.bucket;
-                let mut ours = keys();
-                let has_all = bucket.iter().all(|element| {
-                    element.is_ok_and(|element| ours.next().as_deref() == Some(element.key))
-                });
-                (has_all && ours.next().is_none()).then(|| (bucket.sequence(), other))
+        let with_first_key = index.buckets.get(&*keys().next()?)?;
+        let candidates = with_first_key.iter().filter_map(|&other| {
+            let bucket = new.base.dir(other).ok()??.bucket;
+            let mut ours = keys();
+            let has_all = bucket.iter().all(|element| {
+                element.is_ok_and(|element| ours.next().as_deref() == Some(element.key))
             });
+            (has_all && ours.next().is_none()).then(|| (bucket.sequence(), other))
+        });
         candidates.max().map(|(_, ino)| Original {
             ino,
             is_replaced: false,
@@ -101,15 +98,17 @@ impl BucketIndex {
         values.collect()
     }
 
+    /// Indexes the base breadth first, within the limits on elements.
     fn build(tree: Merged<'_>) -> ByKey {
         let mut index = ByKey::default();
         let add = |to: &mut HashMap<Vec<u8>, Vec<Ino>>, key: &[u8], ino| {
             let candidates = to.entry(key.to_vec()).or_default();
-            if candidates.len() < Self::CANDIDATES {
+            if candidates.len() < Self::MAX_CANDIDATES {
                 candidates.push(ino);
             }
         };
-        let (mut queue, mut left) = (VecDeque::from([Ino::ROOT]), Self::ELEMENTS);
+        let mut queue = VecDeque::from([Ino::ROOT]);
+        let mut left = Self::MAX_ELEMENTS;
         while let Some(ino) = queue.pop_front() {
             let Ok(Some(dir)) = tree.base.dir(ino) else {
                 continue;
@@ -117,7 +116,7 @@ impl BucketIndex {
             if let Some(Ok(first)) = dir.bucket.iter().next().filter(|_| !ino.is_root()) {
                 add(&mut index.buckets, first.key, ino);
             }
-            let most = left.min(Self::ELEMENTS_OF_BUCKET);
+            let most = left.min(Self::MAX_ELEMENTS_PER_BUCKET);
             for element in dir.bucket.iter().take(most).flatten() {
                 left -= 1;
                 match dir.ino(&element) {

@@ -84,7 +84,10 @@ impl Pending<'_> {
 
     /// Returns the short form of each warning.
     pub fn short_warnings(&self) -> Vec<String> {
-        self.warnings.iter().map(|r| r.short().into()).collect()
+        self.warnings
+            .iter()
+            .map(|warning| warning.short().into())
+            .collect()
     }
 
     /// Returns the gravest class among the warnings, if there are any.

@@ -32,7 +32,7 @@ pub(super) fn check_new_bucket(
     }
     let was = original.and_then(|original| sequence(old, original.ino).ok());
     // A copy of a bucket without a sequence needs none. But an empty bucket proves nothing.
-    let is_unused = was == Some(0) && original.is_some_and(|it| !is_empty(old, it.ino));
+    let is_unused = was == Some(0) && original.is_some_and(|dir| !is_empty(old, dir.ino));
     if is_unused {
         return None;
     }
@@ -56,7 +56,10 @@ pub(super) fn highest_id_in_unused(old: Merged<'_>, new: Merged<'_>, ino: Ino) -
     } else {
         now > 0 && !ino.is_root()
     };
-    has_only_new_keys.then(|| highest_staged_id(new, ino, now))?
+    if !has_only_new_keys {
+        return None;
+    }
+    highest_staged_id(new, ino, now)
 }
 
 /// Returns the warning on the bucket `ino`, whose sequence changes from `was` to `now`, if that puts
@@ -71,6 +74,7 @@ pub(super) fn check_change(new: Merged<'_>, ino: Ino, was: u64, now: u64) -> Opt
     has_reused.then_some(Warning::SequenceLost(was))
 }
 
+/// Returns true if the user has set the sequence of the bucket `ino`.
 fn is_set(tree: Merged<'_>, ino: Ino) -> bool {
     let node = tree.staged.node(ino);
     node.is_some_and(|node| node.sequence.is_some())

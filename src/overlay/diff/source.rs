@@ -51,8 +51,10 @@ pub(super) struct Source<'a> {
 impl<'a> Source<'a> {
     /// Returns a source that is known without a look at the content.
     pub fn certain(value: Cow<'a, [u8]>) -> Source<'a> {
-        let link = Link::Certain;
-        Source { value, link }
+        Source {
+            value,
+            link: Link::Certain,
+        }
     }
 
     /// Returns the damage that the edit from this source to `new` has done.
@@ -197,11 +199,16 @@ impl<'a> Sources<'a> {
         // Of equal ratings the last one wins, and a deleted value is a neighbor too.
         neighbors
             .filter_map(|value| rate(value, Link::Neighbor))
-            .chain(likely.into_iter().filter_map(|it| rate(it, Link::Likely)))
-            .max_by(|a, b| a.0.total_cmp(&b.0))
+            .chain(
+                likely
+                    .into_iter()
+                    .filter_map(|value| rate(value, Link::Likely)),
+            )
+            .max_by(|(a, _), (b, _)| a.total_cmp(b))
             .map(|(_, source)| source)
     }
 
+    /// Collects the values that the commit deletes, up to about [`DELETED_VALUES`].
     fn deleted_values(&self) -> Pool<'a> {
         let (old, new) = (self.old.staged, self.new.staged);
         let mut pool = Pool::default();

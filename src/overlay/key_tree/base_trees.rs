@@ -1,12 +1,12 @@
 //! The methods of [`Base`] that open and read key trees.
 
-use crate::overlay::base::{Base, BaseDir, NO_SLOT};
-use crate::overlay::ino::Ino;
 use std::sync::Arc;
 
 use crate::bolt::{Result, Snapshot};
 use crate::keyspace::tree::Tree;
 use crate::keyspace::{HistorySource, OpenError, Program, WellKnownNames};
+use crate::overlay::base::{Base, BaseDir, NO_SLOT};
+use crate::overlay::ino::Ino;
 
 impl Base {
     /// Returns the application that owns the database.
@@ -43,8 +43,15 @@ impl Base {
         let Some(program) = self.program.filter(|_| dir.is_root()) else {
             return Ok(());
         };
-        let state = (self.snapshot(), self.past());
-        match self.trees.open(program, state, dir, name, self.view()) {
+        let opened = self.trees.open(
+            program,
+            self.snapshot(),
+            self.past(),
+            dir,
+            name,
+            self.view(),
+        );
+        match opened {
             Err(OpenError::None) => Ok(()),
             opened => opened,
         }

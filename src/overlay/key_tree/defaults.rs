@@ -1,7 +1,6 @@
 //! Applies server-side defaults to the objects that were written to a key tree.
 
 use super::new_keys::KeyChanges;
-use crate::keyspace::objects::ObjectFormat;
 use crate::keyspace::tree::{Finished, Tree};
 use crate::overlay::commit::stored_value::StoreRules;
 use crate::overlay::merged::Merged;
@@ -15,18 +14,17 @@ pub(in crate::overlay) fn finish_objects<'a>(
     keys: &dyn Tree,
     rules: StoreRules<'a>,
 ) {
-    let view = tree.base.view();
-    if view.raw || view.objects == ObjectFormat::Raw {
+    if tree.base.view().are_objects_raw() {
         return;
     }
     let snapshot = tree.base.snapshot();
     for (key, value) in changes.iter_mut() {
-        let Some(value) = value
-            .as_mut()
-            .filter(|value| value.stored.note != Note::Unchanged)
-        else {
+        let Some(value) = value else {
             continue;
         };
+        if value.stored.note == Note::Unchanged {
+            continue;
+        }
         let before = rules
             .last_commit
             .appended_value(key)

@@ -63,16 +63,16 @@ pub fn key_changes<'a>(tree: Merged<'a>, rules: StoreRules<'a>) -> Result<KeyCha
                     StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
                 };
                 // A key may have been removed under one of its names and created under the other.
-                match value {
-                    Some(_) => drop(changes.insert(key, value)),
-                    None => drop(changes.entry(key).or_default()),
+                if value.is_some() {
+                    changes.insert(key, value);
+                } else {
+                    changes.entry(key).or_default();
                 }
                 continue;
             }
             // A directory that was removed or replaced loses all its old keys.
             if ino.is_none_or(|ino| ino.is_staged()) {
-                let gone = keys.keys_below(tree.base.snapshot(), &key);
-                for gone in gone {
+                for gone in keys.keys_below(tree.base.snapshot(), &key) {
                     changes.entry(gone.to_vec()).or_default();
                 }
             }
@@ -99,36 +99,40 @@ pub(in crate::overlay) fn compare_keys(
     let Some((_, tree)) = new.base.latest_tree() else {
         return Ok(ControlFlow::Continue(()));
     };
-    let (snapshot, view) = (new.base.snapshot(), new.base.view());
-    let (was, is) = (key_changes(old, rules)?, key_changes(new, rules)?);
+    let snapshot = new.base.snapshot();
+    let view = new.base.view();
+    let old_changes = key_changes(old, rules)?;
+    let new_changes = key_changes(new, rules)?;
     let versions = [new.staged, rules.last_commit.staged()].map(Staged::version);
     let reviewed = rules
         .object_cache
-        .review(versions, || review(new.base, tree, &is));
-    let is_silent = selection == Selection::WithoutDeletions;
-    let keys: BTreeSet<&Vec<u8>> = was.keys().chain(is.keys()).collect();
+        .review(versions, || review(new.base, tree, &new_changes));
+    let skips_deletions = selection == Selection::WithoutDeletions;
+    let keys: BTreeSet<&Vec<u8>> = old_changes.keys().chain(new_changes.keys()).collect();
     for key in keys {
         let base = tree.value(snapshot, key);
         let path = || path_of(new, tree, key);
-        let old = match was.get(key) {
+        let old = match old_changes.get(key) {
             Some(value) => value.as_ref().and_then(NewValue::bytes),
             None => base,
         };
-        let new = match is.get(key) {
+        let new = match new_changes.get(key) {
             Some(value) => value.as_ref().and_then(NewValue::bytes),
             None => base,
         };
         let kind = match (old, new) {
             _ if old == new => continue,
             // An explicit deletion needs no warning.
-            (_, None) if is_silent && is.get(key).is_none_or(Option::is_none) => continue,
+            (_, None) if skips_deletions && new_changes.get(key).is_none_or(Option::is_none) => {
+                continue;
+            }
             (_, None) => Kind::Deleted,
             (None, Some(_)) => Kind::Added,
             (Some(_), Some(_)) => Kind::Changed,
         };
         let change = KeyChange { key, old, new };
         let found = reviewed.get(key).map_or(&[][..], Vec::as_slice);
-        let warnings = change.warnings(is.get(key).and_then(Option::as_ref), view, found);
+        let warnings = change.warnings(new_changes.get(key).and_then(Option::as_ref), view, found);
         let pending = Pending {
             kind,
             bucket: false,
@@ -234,17 +238,17 @@ impl KeyChange<'_> {
 pub fn appended(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<Option<Box<dyn Appended>>> {
     let earlier = rules.last_commit.appended();
     let changes = key_changes(tree, rules)?;
-    match tree.base.latest_tree() {
-        Some((_, keys)) if !(changes.is_empty() && earlier.is_none() && rules.bump.is_none()) => {
-            let mut values = changes.iter().map(|(key, value)| {
-                let value = value.as_ref();
-                let value = value.and_then(|value| Some((value.bytes()?, value.lease)));
-                (&key[..], value)
-            });
-            let snapshot = tree.base.snapshot();
-            keys.append(snapshot, &mut values, earlier, rules.bump)
-                .map(Some)
-        }
-        _ => Ok(None),
+    let Some((_, keys)) = tree.base.latest_tree() else {
+        return Ok(None);
+    };
+    if changes.is_empty() && earlier.is_none() && rules.bump.is_none() {
+        return Ok(None);
     }
+    let mut values = changes.iter().map(|(key, value)| {
+        let value = value.as_ref();
+        let value = value.and_then(|value| Some((value.bytes()?, value.lease)));
+        (&key[..], value)
+    });
+    keys.append(tree.base.snapshot(), &mut values, earlier, rules.bump)
+        .map(Some)
 }

@@ -129,8 +129,8 @@ impl Merged<'_> {
         let Some(other) = steps.last().and_then(|step| step::other(step)) else {
             return steps;
         };
-        let above = steps.iter().rev().skip(1).rev();
-        let dir = above.into_iter().try_fold(Ino::ROOT, |dir, step| {
+        let mut above = steps.iter().take(steps.len() - 1);
+        let dir = above.try_fold(Ino::ROOT, |dir, step| {
             let found = self.find(dir, step).ok().flatten();
             found.map(|found| found.ino)
         });

@@ -1,7 +1,6 @@
 //! Completes the new keys of a key tree: a copy gets the exact stored bytes of its original, and
 //! keeps the lease that it was moved or copied with.
 
-use crate::keyspace::objects::ObjectFormat;
 use crate::keyspace::tree::{Record, Tree};
 use crate::overlay::commit::stored_value::StoreRules;
 use crate::overlay::merged::Merged;
@@ -40,7 +39,8 @@ pub(in crate::overlay) fn complete<'a>(
     keys: &'a dyn Tree,
     rules: StoreRules<'a>,
 ) {
-    let (snapshot, earlier) = (tree.base.longest(), rules.last_commit.appended());
+    let snapshot = tree.base.longest();
+    let earlier = rules.last_commit.appended();
     let new = changes.iter_mut().filter_map(|(key, value)| {
         let left = rules.last_commit.appended_value(key);
         let is_new = left.unwrap_or_else(|| keys.value(snapshot, key)).is_none();
@@ -57,8 +57,7 @@ pub(in crate::overlay) fn complete<'a>(
         let texts = texts.iter().map(|(key, text)| (*key, &**text));
         keys.originals(snapshot, earlier, &texts.collect())
     });
-    let view = tree.base.view();
-    let is_raw = view.raw || view.objects == ObjectFormat::Raw;
+    let is_raw = tree.base.view().are_objects_raw();
     for (key, value) in new {
         let original = originals.get(key);
         let record = original.and_then(|original| keys.original(snapshot, earlier, original));

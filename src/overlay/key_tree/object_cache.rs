@@ -118,17 +118,20 @@ impl ObjectCache {
 
 impl Entries {
     fn put(&mut self, hash: [u8; 32], saved: &Saved) {
-        let bytes = ENTRY_OVERHEAD
-            + match saved {
-                Saved::Changed(value) => value.len(),
-                Saved::Same | Saved::AsWritten => 0,
-            };
-        let is_new = !self.by_hash.contains_key(&hash);
-        if is_new && self.bytes.saturating_add(bytes) <= CAPACITY {
+        if self.by_hash.contains_key(&hash) {
+            return;
+        }
+        let value_len = match saved {
+            Saved::Changed(value) => value.len(),
+            Saved::Same | Saved::AsWritten => 0,
+        };
+        let bytes = ENTRY_OVERHEAD + value_len;
+        if self.bytes.saturating_add(bytes) <= CAPACITY {
             self.by_hash.insert(hash, saved.clone());
             self.bytes += bytes;
-        } else if is_new {
-            self.bytes = CAPACITY; // full
+        } else {
+            // Marks the cache as full, for `ObjectCache::begin`.
+            self.bytes = CAPACITY;
         }
     }
 }
@@ -154,7 +157,7 @@ mod tests {
         let one = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: one\n";
         let two = one.replace("one", "two");
         let Some(Saved::Changed(value)) = programs::save(one.as_bytes(), None) else {
-            panic!("it is an object");
+            panic!("a ConfigMap must be encoded");
         };
         let saved = ObjectCache::default();
         let mut entries = Vec::new();

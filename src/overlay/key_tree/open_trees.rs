@@ -103,7 +103,8 @@ impl Trees {
     pub fn open(
         &self,
         program: &dyn Program,
-        (snapshot, history): (&Snapshot, Option<&dyn HistorySource>),
+        snapshot: &Snapshot,
+        history: Option<&dyn HistorySource>,
         parent: Ino,
         name: &[u8],
         view: &ViewOptions,
@@ -118,9 +119,10 @@ impl Trees {
             return Err(OpenError::None);
         }
         // Do this before locking: reading the WAL can take long.
-        let older = revision.zip(history);
-        let older = older.map(|(revision, history)| history.state(revision));
-        let older = older.transpose()?.flatten();
+        let older = match (revision, history) {
+            (Some(revision), Some(history)) => history.state(revision)?,
+            _ => None,
+        };
         let _opening = self.opening.lock();
         if self.position(parent, name).is_some() {
             return Ok(()); // another thread was faster
@@ -271,8 +273,7 @@ impl Trees {
         if let Some(slot) = known {
             return Ok(self.at(snapshot, slot));
         }
-        let above = ino.element().map(|(slot, _)| self.at(snapshot, slot));
-        let Some(above) = above.flatten() else {
+        let Some(above) = ino.element().and_then(|(slot, _)| self.at(snapshot, slot)) else {
             return Ok(None);
         };
         let entry = self.element(snapshot, ino)?;

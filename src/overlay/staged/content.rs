@@ -11,10 +11,10 @@ use std::sync::Arc;
 
 /// Content whose pieces are shorter than this on average, in bytes, is held in memory: a list of
 /// the pieces would take as much.
-const SHORT: usize = 128;
+const MIN_AVERAGE_PIECE: usize = 128;
 
 /// Longest start of a content that is held in memory before its pieces, in bytes.
-const LONGEST_HEAD: usize = 64 << 10;
+const MAX_HEAD: usize = 64 << 10;
 
 /// The content of a file, as it is shown. Shorter than 2 GiB.
 #[derive(Debug, Clone)]
@@ -103,7 +103,8 @@ impl Content {
         if !content.head.starts_with(first) {
             return Ok(false);
         }
-        let (mut at, mut piece_bytes) = (content.start(), Vec::new());
+        let mut at = content.start();
+        let mut piece_bytes = Vec::new();
         for piece in &content.pieces {
             if rest.is_empty() {
                 break;
@@ -225,17 +226,17 @@ impl Content {
     /// and appended to the journal of `reader`.
     pub fn takes(&self, start: u64, data: &[u8], reader: &Arc<ContentReader>) -> bool {
         let len = self.len();
-        let (is_same, pieces) = match &self.0 {
-            Bytes::InMemory(head) => (head.len() <= LONGEST_HEAD, 0),
+        let (can_extend, pieces) = match &self.0 {
+            Bytes::InMemory(head) => (head.len() <= MAX_HEAD, 0),
             Bytes::InJournal(content) => {
                 (Arc::ptr_eq(&content.reader, reader), content.pieces.len())
             }
         };
         let pieces = pieces.saturating_add(Piece::count(data.len()));
-        is_same
+        can_extend
             && start == len as u64
             && !data.is_empty()
-            && pieces.saturating_mul(SHORT) <= len.saturating_add(data.len())
+            && pieces.saturating_mul(MIN_AVERAGE_PIECE) <= len.saturating_add(data.len())
     }
 
     /// Reserves the memory that [`append`](Self::append) needs for `len` bytes.
@@ -266,7 +267,7 @@ impl Content {
         }
     }
 
-    /// Loads the bytes into memory, with room for `len`.
+    /// Loads the bytes into memory, with capacity for `len`.
     ///
     /// # Errors
     /// As [`bytes`](Self::bytes). The content is as before then.

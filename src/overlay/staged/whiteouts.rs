@@ -13,7 +13,7 @@ use std::ops::Bound;
 /// Most keys of a block. A lookup reads all of them.
 const MAX_KEYS: usize = 64;
 /// A block with this many bytes after its first key is full. This matters for long keys.
-const FULL: usize = 4096;
+const MAX_BYTES: usize = 4096;
 
 /// A set of keys.
 #[derive(Debug, Clone, Default)]
@@ -59,33 +59,37 @@ impl Whiteouts {
 
     /// Adds `key`, if it is not there.
     pub fn insert(&mut self, key: &[u8]) {
+        // The key goes into the block whose range includes it; otherwise into the previous or the
+        // next block, if that is not full; otherwise into a new block.
         let before = self.blocks.range_mut::<[u8], _>(up_to(key)).next_back();
-        let mut into = None;
+        let mut target = None;
         if let Some((first, block)) = before {
             if key <= &block.last[..] {
-                into = Some(first.clone());
+                target = Some(first.clone());
             } else if !block.is_full() {
                 return block.push(key);
             } else {
                 block.rest.shrink_to_fit();
             }
         }
-        if into.is_none() {
-            let behind = self
+        if target.is_none() {
+            let next = self
                 .blocks
                 .range::<[u8], _>((Bound::Excluded(key), Bound::Unbounded))
                 .next();
-            into = behind
+            target = next
                 .filter(|(_, block)| !block.is_full())
                 .map(|(first, _)| first.clone());
         }
-        match into {
+        match target {
             Some(first) => self.change(&first, |keys| {
                 if let Err(at) = keys.binary_search_by(|there| there[..].cmp(key)) {
                     keys.insert(at, key.to_vec());
                 }
             }),
-            None => drop(self.blocks.insert(key.into(), Block::of(key))),
+            None => {
+                self.blocks.insert(key.into(), Block::of(key));
+            }
         }
     }
 
@@ -105,16 +109,18 @@ impl Whiteouts {
         };
         let mut keys = block.keys(first).collect();
         change(&mut keys);
-        let most = if block.is_full() {
+        let block_len = if block.is_full() {
             keys.len().div_ceil(2)
         } else {
             keys.len()
         };
-        for part in keys.chunks(most.max(1)) {
+        for part in keys.chunks(block_len.max(1)) {
             let mut keys = part.iter();
             if let Some(first) = keys.next() {
                 let mut block = Block::of(first);
-                keys.for_each(|key| block.push(key));
+                for key in keys {
+                    block.push(key);
+                }
                 self.blocks.insert(first[..].into(), block);
             }
         }
@@ -152,7 +158,7 @@ impl Block {
     }
 
     fn is_full(&self) -> bool {
-        self.count >= MAX_KEYS || self.rest.len() >= FULL
+        self.count >= MAX_KEYS || self.rest.len() >= MAX_BYTES
     }
 
     /// Adds `key`, which comes after all others.
@@ -194,8 +200,8 @@ impl Keys<'_> {
             if self.rest.is_empty() {
                 return None;
             }
-            let mut number = || varint::take(&mut self.rest).unwrap_or(0) as usize;
-            let (shared, len) = (number(), number());
+            let shared = varint::take(&mut self.rest).unwrap_or(0) as usize;
+            let len = varint::take(&mut self.rest).unwrap_or(0) as usize;
             let (own, rest) = self.rest.split_at(len);
             self.key.truncate(shared);
             self.key.extend_from_slice(own);

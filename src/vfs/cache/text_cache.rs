@@ -29,11 +29,23 @@ pub struct TextCache {
 /// A file, and the version of the staged tree.
 type EditId = (Ino, u64);
 
-/// The form of a value, and its offset and length in the database, in bytes.
-type TextId = (Form, u64, usize);
+/// Identifies the rendering of a stored value.
+#[derive(PartialEq, Eq)]
+struct TextId {
+    form: Form,
+    /// The offset of the value in the database, in bytes.
+    offset: u64,
+    len: usize,
+}
 
-fn id(element: &Element<'_>, form: Form) -> TextId {
-    (form, element.value_offset, element.value.len())
+impl TextId {
+    fn of(element: &Element<'_>, form: Form) -> TextId {
+        TextId {
+            form,
+            offset: element.value_offset,
+            len: element.value.len(),
+        }
+    }
 }
 
 impl TextCache {
@@ -74,8 +86,11 @@ impl TextCache {
         {
             return reply(cut(&text, offset, size));
         }
-        let take = || self.listing_cache.take((form, element.value_offset));
-        let listed = form.is_costly().then(take).flatten();
+        let listed = if form.is_costly() {
+            self.listing_cache.take((form, element.value_offset))
+        } else {
+            None
+        };
         match listed.map_or_else(|| form.shown(value), Cow::Owned) {
             Cow::Borrowed(bytes) => reply(cut(bytes, offset, size)),
             Cow::Owned(text) => {
@@ -101,7 +116,7 @@ impl TextCache {
     }
 
     fn get(&self, element: &Element<'_>, form: Form) -> Option<Arc<[u8]>> {
-        let key = id(element, form);
+        let key = TextId::of(element, form);
         let texts = self.texts.lock();
         texts
             .iter()
@@ -111,7 +126,7 @@ impl TextCache {
     }
 
     fn put(&self, element: &Element<'_>, form: Form, text: Arc<[u8]>) {
-        let key = id(element, form);
+        let key = TextId::of(element, form);
         let mut texts = self.texts.lock();
         texts.retain(|(k, _)| *k != key);
         texts.push((key, text));
@@ -119,7 +134,8 @@ impl TextCache {
         // time.
         let mut kept: usize = texts.iter().map(|(_, text)| text.len()).sum();
         while kept > CAPACITY && texts.len() > 1 {
-            kept -= texts.remove(0).1.len();
+            let (_, oldest) = texts.remove(0);
+            kept -= oldest.len();
         }
     }
 }

@@ -22,7 +22,7 @@ impl Vfs {
                     let key_line = self.key_line(attr.ino)?;
                     self.decoded_value(attr.ino, |element| {
                         let len = self.text_cache.len(element, Form::Decoded);
-                        len + after(element.value, &key_line).len() as u64
+                        len + trailer(element.value, &key_line).len() as u64
                     })?
                 }
             },
@@ -48,7 +48,10 @@ impl Vfs {
         if ino.is_in_tree() {
             return Ok(Vec::new());
         }
-        let line = self.steady(|| key_line(&self.merged(&staged).place(ino)?.1));
+        let line = self.steady(|| {
+            let (_, key) = self.merged(&staged).place(ino)?;
+            key_line(&key)
+        });
         Ok(line.unwrap_or_default().into_bytes())
     }
 
@@ -78,8 +81,9 @@ impl Vfs {
         }
         let rules = self.rules(&snapshot.last);
         let value = self.steady(|| overlay::value_to_store(self.merged(staged), ino, rules))?;
-        let (value, key_line) = (value.unwrap_or_default(), self.key_line(ino)?);
-        let text = [&Form::Decoded.shown(&value), after(&value, &key_line)].concat();
+        let value = value.unwrap_or_default();
+        let key_line = self.key_line(ino)?;
+        let text = [&Form::Decoded.shown(&value), trailer(&value, &key_line)].concat();
         let text: Arc<[u8]> = text.into();
         self.text_cache.put_edited((ino, version), &text);
         Ok(Some(text))
@@ -133,9 +137,11 @@ impl Vfs {
         }
         let key_line = self.key_line(ino)?;
         let piece = self.decoded_value(ino, |element| {
-            let (form, whole) = (Form::Decoded, |bytes: &[u8]| bytes.to_vec());
-            let mut piece = self.text_cache.read(element, form, offset, size, whole);
-            let line = after(element.value, &key_line);
+            let form = Form::Decoded;
+            let mut piece = self
+                .text_cache
+                .read(element, form, offset, size, <[u8]>::to_vec);
+            let line = trailer(element.value, &key_line);
             if !line.is_empty() && piece.len() < size {
                 let start = offset.saturating_sub(self.text_cache.len(element, form));
                 piece.extend_from_slice(cut(line, start, size - piece.len()));
@@ -148,9 +154,10 @@ impl Vfs {
 
 /// Returns the text that follows the decoded `value`. Nothing follows text and JSON, so that
 /// programs such as `jq` can parse them.
-fn after<'a>(value: &[u8], key_line: &'a [u8]) -> &'a [u8] {
-    match key_line.is_empty() || is_passed_through(value) {
-        true => &[],
-        false => key_line,
+fn trailer<'a>(value: &[u8], key_line: &'a [u8]) -> &'a [u8] {
+    if key_line.is_empty() || is_passed_through(value) {
+        &[]
+    } else {
+        key_line
     }
 }

@@ -15,6 +15,7 @@ use crate::vfs::{Attr, DirEntry, Error, Result, SetAttr, Vfs};
 use crate::view::visible::visible;
 
 impl Vfs {
+    /// Implements [`Vfs::getattr`] for `.boltfs` and its files.
     pub(in crate::vfs) fn fixed_attr(&self, ino: Ino) -> Result<Attr> {
         let kind = if ino == DIR {
             Kind::Directory
@@ -50,6 +51,7 @@ impl Vfs {
         })
     }
 
+    /// Implements [`Vfs::setattr`] for `.boltfs` and its files.
     pub(in crate::vfs) fn fixed_setattr(&self, ino: Ino, set: SetAttr) -> Result<Attr> {
         // `echo commit > control` truncates first.
         let only_size = set.mode.is_none() && set.uid.is_none() && set.gid.is_none();
@@ -59,6 +61,7 @@ impl Vfs {
         Err(Error::NotPermitted)
     }
 
+    /// Implements [`Vfs::readdir`] for `.boltfs`.
     pub(in crate::vfs) fn fixed_readdir(
         &self,
         dir: Ino,
@@ -75,13 +78,12 @@ impl Vfs {
         entries.extend(self.lost_and_found()?.map(|attr| (LOST_AND_FOUND, attr)));
         // Cookies 1 and 2 are `.` and `..`.
         for (next, (name, attr)) in (3..).zip(entries) {
-            if next > cookie
-                && !each(DirEntry {
-                    name,
-                    cookie: next,
-                    attr,
-                })
-            {
+            let entry = DirEntry {
+                name,
+                cookie: next,
+                attr,
+            };
+            if next > cookie && !each(entry) {
                 break;
             }
         }

@@ -7,6 +7,13 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+/// The end of a record in a journal. The data of a write lies directly before it.
+pub(in crate::vfs) struct RecordEnd {
+    pub reader: Arc<ContentReader>,
+    /// The offset in the journal, in bytes.
+    pub offset: u64,
+}
+
 /// Translates the inodes of an operation to the journal's directory numbers and keys.
 pub(in crate::vfs) struct Names<'a> {
     vfs: &'a Vfs,
@@ -65,6 +72,8 @@ impl Names<'_> {
         self.known = Some(ino);
     }
 
+    /// Returns the journal's number for `dir`. Directories on the way that have none get the next
+    /// ones, parents first; [`Vfs::append_to_journal`] appends them in the same order.
     fn number(&mut self, dir: Ino) -> Option<u64> {
         let known = self.dirs.len() as u64;
         let mut missing = Vec::new();
@@ -98,17 +107,18 @@ impl Vfs {
     /// If `verify` then fails, nothing is appended. The caller holds the edit lock.
     ///
     /// # Returns
-    /// The journal's reader and the end offset of the last operation. `None` without a journal.
+    /// The end of the last operation. `None` without a journal.
     pub(in crate::vfs) fn append_to_journal<'o, Ops: IntoIterator<Item = Op<'o>>>(
         &self,
         need: Need,
         ops: impl FnOnce(&mut Names<'_>) -> Ops,
         verify: impl Fn() -> Result<()>,
-    ) -> Result<Option<(Arc<ContentReader>, u64)>> {
+    ) -> Result<Option<RecordEnd>> {
         let mut active = self.journal.lock();
         let active = &mut *active;
         let Some(journal) = &mut active.journal else {
-            return verify().map(|()| None);
+            verify()?;
+            return Ok(None);
         };
         let staged = self.read_staged();
         let mut names = Names {
@@ -142,15 +152,16 @@ impl Vfs {
         if let Some(known) = known {
             active.older.remove(&known);
         }
-        Ok(Some((Arc::clone(journal.content_reader()), journal.end())))
+        Ok(Some(RecordEnd {
+            reader: Arc::clone(journal.content_reader()),
+            offset: journal.end(),
+        }))
     }
 
     /// Returns the reader for content that is journaled now; `None` without a journal.
     pub(in crate::vfs) fn content_reader(&self) -> Option<Arc<ContentReader>> {
         let active = self.journal.lock();
-        active
-            .journal
-            .as_ref()
-            .map(|j| Arc::clone(j.content_reader()))
+        let journal = active.journal.as_ref()?;
+        Some(Arc::clone(journal.content_reader()))
     }
 }

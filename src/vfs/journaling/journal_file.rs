@@ -57,7 +57,9 @@ pub(in crate::vfs) struct JournalFile {
 /// The journal of a mount.
 #[derive(Default)]
 pub(in crate::vfs) struct ActiveJournal {
+    /// `None` if edits are not journaled.
     pub file: Option<Arc<JournalFile>>,
+    /// `None` until the first edit after the mount, a commit or a discard.
     pub journal: Option<Journal>,
     /// No file could be created, so the journal is lost when this process exits.
     pub in_memory: bool,
@@ -65,6 +67,7 @@ pub(in crate::vfs) struct ActiveJournal {
     pub warned_in_memory: bool,
     /// End offset of the edits recovered from an earlier mount, while the journal has them.
     pub recovered: Option<u64>,
+    /// The header of the next journal.
     pub origin: Option<Origin>,
     /// The last transaction that was committed.
     pub committed: Option<u64>,
@@ -94,7 +97,10 @@ impl JournalFile {
                 None
             }),
         };
-        begun.inspect_err(|_| drop(storage.remove()))
+        if begun.is_err() {
+            let _ = storage.remove();
+        }
+        begun
     }
 
     /// Writes the whole journal to a new file, which replaces the one that could not be synced.
@@ -117,8 +123,13 @@ impl JournalFile {
 }
 
 impl ActiveJournal {
+    /// Returns the journal, unless there is none or it is only in memory.
+    pub fn on_disk(&self) -> Option<&Journal> {
+        self.journal.as_ref().filter(|_| !self.in_memory)
+    }
+
     /// Prepares to move the journal to the disk, if it is in memory.
-    pub fn out_of_memory(&self) -> Option<Mover> {
+    pub fn mover_to_disk(&self) -> Option<Mover> {
         let journal = self.journal.as_ref().filter(|_| self.in_memory);
         journal.map(Journal::mover)
     }

@@ -104,7 +104,7 @@ impl Vfs {
     fn journal_to_disk(&self) -> io::Result<()> {
         let (file, origin, moved) = {
             let active = self.journal.lock();
-            let moved = active.out_of_memory();
+            let moved = active.mover_to_disk();
             if active.journal.is_some() && moved.is_none() {
                 return Ok(());
             }
@@ -155,10 +155,8 @@ impl Vfs {
     fn rewrite_journal(&self) -> io::Result<()> {
         let (file, mover) = {
             let active = self.journal.lock();
-            match (&active.file, &active.journal) {
-                (Some(file), Some(journal)) if !active.in_memory => {
-                    (Arc::clone(file), journal.mover())
-                }
+            match (&active.file, active.on_disk()) {
+                (Some(file), Some(journal)) => (Arc::clone(file), journal.mover()),
                 _ => {
                     drop(active);
                     // fsync has no error for "not allowed".
@@ -280,11 +278,7 @@ impl Vfs {
     /// Checks whether a later mount would find every uncommitted edit in the journal, even after a
     /// power failure. Reads the whole journal and syncs it.
     pub fn journal_state(&self) -> JournalState {
-        let expected = {
-            let active = self.journal.lock();
-            let on_disk = active.journal.as_ref().filter(|_| !active.in_memory);
-            on_disk.map(Journal::expected)
-        };
+        let expected = self.journal.lock().on_disk().map(Journal::expected);
         match expected.map(|expected| expected.is_whole()) {
             None => JournalState::None,
             Some(Ok(false)) => JournalState::Damaged,
@@ -300,8 +294,7 @@ impl Vfs {
 
     /// Returns true if a journal on disk has all edits since the last commit.
     pub fn has_journal(&self) -> bool {
-        let active = self.journal.lock();
-        active.journal.is_some() && !active.in_memory
+        self.journal.lock().on_disk().is_some()
     }
 
     /// Returns the ID of the last transaction that this mount committed.
@@ -312,9 +305,8 @@ impl Vfs {
     /// Returns the path of the journal while it is on disk.
     pub fn journal_path(&self) -> Option<PathBuf> {
         let active = self.journal.lock();
-        let file = active.file.as_ref()?;
-        active.journal.as_ref().filter(|_| !active.in_memory)?;
-        Some(file.path.clone())
+        active.on_disk()?;
+        Some(active.file.as_ref()?.path.clone())
     }
 }
 

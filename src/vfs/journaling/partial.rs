@@ -16,19 +16,11 @@ mod staging;
 use crate::journal::{Op, Reader};
 use crate::vfs::Vfs;
 use database::Database;
+pub use merge::JournalBase;
 use merge::Merge;
 use net::NetResult;
 pub use skipped::{Reason, Skipped, SkippedEdit};
 use std::sync::Arc;
-
-/// The relation of the state that a journal starts from to the mounted one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum JournalBase {
-    /// The journal starts from the mounted meta page.
-    Same,
-    /// The journal starts from another meta page.
-    Changed,
-}
 
 /// The result of merging a journal with the database.
 pub struct MergedJournal<'a> {
@@ -59,9 +51,7 @@ impl Vfs {
         let mut net = NetResult::of(journal.again(), tree);
         let replaced = Database::new(self, &net).empty_buckets(&net.maybe_replaced);
         net.finish(replaced);
-        // A journal of format 1 has no fingerprints. Only the meta page vouches for its base.
-        let is_base = base == JournalBase::Same && net.nodes.iter().all(|node| node.mark.is_none());
-        let mut merge = Merge::new(self, &net, is_base);
+        let mut merge = Merge::new(self, &net, base);
         // Each round but the last skips at least one more change, so the loop ends.
         let mut trial = loop {
             let trial = staging::stage(self, &merge);

@@ -3,7 +3,7 @@
 use crate::journal::{self, DirKey, Journal, Op, Reader};
 use crate::keyspace::step;
 use crate::overlay::{Ino, Kind};
-use crate::vfs::ops::dir::EntryRef;
+use crate::vfs::ops::rename::EntryPath;
 use crate::vfs::{Error, RenameMode, Result, SetAttr, Vfs};
 use std::collections::HashMap;
 
@@ -18,8 +18,9 @@ pub struct Resumed {
 /// The outcome of a replay.
 #[derive(Default)]
 pub struct Replayed {
-    /// Number of operations.
+    /// Number of edits.
     pub count: u64,
+    /// The directories, by their number in the journal.
     pub(in crate::vfs) dirs: HashMap<u64, Ino>,
 }
 
@@ -36,29 +37,30 @@ impl Vfs {
         Ok(replayed)
     }
 
+    /// Replays one operation, and counts it if it is an edit.
     pub(in crate::vfs) fn apply(&self, op: &Op<'_>, replayed: &mut Replayed) -> Result<()> {
-        let (uid, gid) = (self.options.uid, self.options.gid);
-        let file = self.options.file_mode.into();
-        replayed.count += 1;
+        let is_edit = !matches!(
+            op,
+            Op::Directory { .. } | Op::Stored { .. } | Op::Commit { .. } | Op::Bytes { .. }
+        );
+        if is_edit {
+            replayed.count += 1;
+        }
         match op {
-            Op::Directory { at, number } => {
-                replayed.count -= 1;
-                self.number(at, *number, replayed)
-            }
-            Op::Create { at } => {
-                let (parent, key) = replayed.entry(at)?;
-                self.make(parent, key, Kind::File, file, uid, gid).map(drop)
-            }
+            Op::Directory { at, number } => self.number(at, *number, replayed),
+            Op::Create { at } => self
+                .make_key(replayed.dir(at)?, &at.key, Kind::File)
+                .map(drop),
             Op::Mkdir { at } => self.make_directory(at, replayed).map(drop),
             Op::Unlink { at } => {
-                let (parent, key) = self.aligned(at, replayed)?;
-                self.remove(parent, key, Kind::File)
+                let EntryPath { dir, entry } = self.aligned(at, replayed)?;
+                self.remove(dir, entry, Kind::File)
             }
             Op::Rmdir { at } => {
-                let (parent, key) = replayed.entry(at)?;
-                match self.remove(parent, key, Kind::Directory) {
+                let EntryPath { dir, entry } = replayed.entry(at)?;
+                match self.remove(dir, entry, Kind::Directory) {
                     // The directory was empty at the last commit, so it was not stored.
-                    Err(Error::NotFound) if parent.is_in_tree() => Ok(()),
+                    Err(Error::NotFound) if dir.is_in_tree() => Ok(()),
                     removed => removed,
                 }
             }
@@ -73,7 +75,8 @@ impl Vfs {
                     // Both names stand for one key.
                     return self.node_at(to, replayed).map(drop);
                 }
-                let (from, to) = (self.aligned(from, replayed)?, self.aligned(to, replayed)?);
+                let from = self.aligned(from, replayed)?;
+                let to = self.aligned(to, replayed)?;
                 self.move_entry(from, to, mode)
             }
             Op::Write { at, offset, data } => {
@@ -90,15 +93,9 @@ impl Vfs {
             Op::Sequence { at, sequence } => {
                 self.set_sequence(self.node_at(at, replayed)?, *sequence)
             }
-            Op::Stored { at, mark } => {
-                replayed.count -= 1;
-                self.must_have(at, *mark, replayed)
-            }
+            Op::Stored { at, mark } => self.must_have(at, *mark, replayed),
             // This commit did not become visible, or the journal would not be replayed.
-            Op::Commit { .. } | Op::Bytes { .. } => {
-                replayed.count -= 1;
-                Ok(())
-            }
+            Op::Commit { .. } | Op::Bytes { .. } => Ok(()),
         }
     }
 
@@ -125,13 +122,17 @@ impl Vfs {
             Err(Error::NotFound) => false,
             Err(e) => return Err(e),
         };
-        is_there.then_some(()).ok_or(Error::OtherValue)
+        if is_there {
+            Ok(())
+        } else {
+            Err(Error::OtherValue)
+        }
     }
 
     /// Returns the node at `place`.
     pub(in crate::vfs) fn node_at(&self, place: &DirKey<'_>, replayed: &Replayed) -> Result<Ino> {
         self.open_tree(replayed.dir(place)?, &place.key)?;
-        let (dir, _) = self.aligned(place, replayed)?;
+        let dir = self.aligned(place, replayed)?.dir;
         let staged = self.read_staged();
         let found = self.merged(&staged).find(dir, &place.key)?;
         Ok(found.ok_or(Error::NotFound)?.ino)
@@ -140,27 +141,21 @@ impl Vfs {
     /// Returns the directory and the key of `place`, after giving its file the name that the
     /// earlier mount had for it. A key that was shown as `p%` before a commit is `p` in a new mount
     /// if there is no directory `p`.
-    fn aligned<'a>(
-        &self,
-        place: &'a DirKey<'_>,
-        replayed: &Replayed,
-    ) -> Result<(Ino, EntryRef<'a>)> {
-        let (dir, key) = replayed.entry(place)?;
-        let alias = self.alias(&self.read_staged(), dir, &place.key)?;
+    fn aligned<'a>(&self, place: &'a DirKey<'_>, replayed: &Replayed) -> Result<EntryPath<'a>> {
+        let path = replayed.entry(place)?;
+        let alias = self.alias(&self.read_staged(), path.dir, &place.key)?;
         if let Some(alias) = alias {
-            let from = (dir, EntryRef::Key(&alias.key));
-            self.move_entry(from, (dir, key), RenameMode::NoReplace)?;
+            let from = EntryPath::of_key(path.dir, &alias.key);
+            self.move_entry(from, path, RenameMode::NoReplace)?;
         }
-        Ok((dir, key))
+        Ok(path)
     }
 
     /// Creates a directory. In a key tree, a file of the same name moves to where a key that is
     /// also a prefix is shown: next to the directory, or inside it if the name is too long.
     fn make_directory(&self, place: &DirKey<'_>, replayed: &Replayed) -> Result<Ino> {
-        let (dir, key) = replayed.entry(place)?;
-        let (uid, gid) = (self.options.uid, self.options.gid);
-        let mode = self.options.dir_mode.into();
-        let made = self.make(dir, key, Kind::Directory, mode, uid, gid)?.ino;
+        let dir = replayed.dir(place)?;
+        let made = self.make_key(dir, &place.key, Kind::Directory)?;
         let Some(file) = place.key.strip_suffix(b"/").filter(|_| dir.is_in_tree()) else {
             return Ok(made);
         };
@@ -170,11 +165,12 @@ impl Vfs {
             (tree.find(dir, file)?.is_some(), tree.has_key_inside(made))
         };
         if let Some(beside) = step::other(file).filter(|_| is_there) {
-            let to = match is_inside {
-                true => (made, EntryRef::Key(step::TO_INSIDE)),
-                false => (dir, EntryRef::Key(&beside)),
+            let to = if is_inside {
+                EntryPath::of_key(made, step::TO_INSIDE)
+            } else {
+                EntryPath::of_key(dir, &beside)
             };
-            self.move_entry((dir, EntryRef::Key(file)), to, RenameMode::NoReplace)?;
+            self.move_entry(EntryPath::of_key(dir, file), to, RenameMode::NoReplace)?;
         }
         Ok(made)
     }
@@ -190,7 +186,7 @@ impl Replayed {
 
     /// Returns the directory and the key of the entry at `place`. A name would not do: the hashed
     /// name of a long key resolves only while the key exists.
-    fn entry<'a>(&self, place: &'a DirKey<'_>) -> Result<(Ino, EntryRef<'a>)> {
-        Ok((self.dir(place)?, EntryRef::Key(&place.key)))
+    fn entry<'a>(&self, place: &'a DirKey<'_>) -> Result<EntryPath<'a>> {
+        Ok(EntryPath::of_key(self.dir(place)?, &place.key))
     }
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use super::dir::EntryRef;
 use crate::overlay::{Content, Ino, Kind};
 use crate::vfs::{Result, SetAttr, Vfs};
 
@@ -38,16 +37,5 @@ impl Vfs {
         let staged = self.read_staged();
         let found = self.merged(&staged).find(dir, key)?;
         Ok(found.map(|found| found.ino))
-    }
-
-    fn make_key(&self, dir: Ino, key: &[u8], kind: Kind) -> Result<Ino> {
-        let options = &self.options;
-        let mode = match kind {
-            Kind::File => options.file_mode,
-            Kind::Directory => options.dir_mode,
-        };
-        let entry = EntryRef::Key(key);
-        let made = self.make(dir, entry, kind, mode.into(), options.uid, options.gid)?;
-        Ok(made.ino)
     }
 }

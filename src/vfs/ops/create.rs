@@ -8,6 +8,14 @@ use crate::view::name::{Decoded, Parent};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+/// The mode and the owner that the creator of a node asks for.
+#[derive(Clone, Copy)]
+struct Access {
+    mode: u32,
+    uid: u32,
+    gid: u32,
+}
+
 impl Vfs {
     /// Creates an empty file.
     ///
@@ -16,7 +24,12 @@ impl Vfs {
     /// [`Error::NameTooLong`], [`Error::Invalid`] for a name that is not canonical.
     pub fn create(&self, dir: Ino, name: &[u8], mode: u32, uid: u32, gid: u32) -> Result<Attr> {
         let dir = self.dir_to_edit(dir, name);
-        self.make(dir, EntryRef::Name(name), Kind::File, mode, uid, gid)
+        self.make(
+            dir,
+            EntryRef::Name(name),
+            Kind::File,
+            Access { mode, uid, gid },
+        )
     }
 
     /// Creates an empty directory: a bucket.
@@ -25,19 +38,27 @@ impl Vfs {
     /// As [`create`](Self::create), but buckets are allowed in the root.
     pub fn mkdir(&self, dir: Ino, name: &[u8], mode: u32, uid: u32, gid: u32) -> Result<Attr> {
         let dir = self.dir_to_edit(dir, name);
-        self.make(dir, EntryRef::Name(name), Kind::Directory, mode, uid, gid)
+        self.make(
+            dir,
+            EntryRef::Name(name),
+            Kind::Directory,
+            Access { mode, uid, gid },
+        )
+    }
+
+    /// Creates the empty file or directory `key` in `dir`, with the mount's default mode and owner.
+    pub(in crate::vfs) fn make_key(&self, dir: Ino, key: &[u8], kind: Kind) -> Result<Ino> {
+        let Attrs { mode, uid, gid, .. } = self.first_attrs(kind);
+        let access = Access {
+            mode: mode.into(),
+            uid,
+            gid,
+        };
+        Ok(self.make(dir, EntryRef::Key(key), kind, access)?.ino)
     }
 
     /// Creates the empty file or directory `entry_ref` in `dir`.
-    pub(in crate::vfs) fn make(
-        &self,
-        dir: Ino,
-        entry_ref: EntryRef<'_>,
-        kind: Kind,
-        mode: u32,
-        uid: u32,
-        gid: u32,
-    ) -> Result<Attr> {
+    fn make(&self, dir: Ino, entry_ref: EntryRef<'_>, kind: Kind, access: Access) -> Result<Attr> {
         if entry_ref.is_fixed(dir) {
             return Err(Error::Exists);
         }
@@ -78,7 +99,7 @@ impl Vfs {
         if let Some(alias) = alias {
             edit.retire(dir, &alias.key, alias.ino, alias.in_base);
         }
-        let attrs = first_attrs(&edit, dir, kind, (mode, uid, gid));
+        let attrs = new_attrs(&edit, dir, kind, access);
         let mut node = Node::new(kind);
         node.sequence = lease.filter(|&lease| lease != 0).map(i64::cast_unsigned);
         node.attrs = Some(Box::new(attrs));
@@ -107,7 +128,9 @@ impl Vfs {
         entry_ref: EntryRef<'_>,
         kind: Kind,
     ) -> Result<Key> {
-        if let (EntryRef::Name(name), true) = (entry_ref, dir.is_in_tree()) {
+        if let EntryRef::Name(name) = entry_ref
+            && dir.is_in_tree()
+        {
             let tree = self.merged(staged);
             let step = match tree.step(dir, name)? {
                 Some(step) => Some(step),
@@ -115,7 +138,7 @@ impl Vfs {
             };
             return step.map(Key::from).ok_or(Error::Invalid);
         }
-        let cut = match entry_ref {
+        let is_hashed = match entry_ref {
             EntryRef::Name(name) => {
                 let names = self.options.view.names;
                 matches!(
@@ -128,14 +151,15 @@ impl Vfs {
         match self.key(staged, dir, entry_ref)? {
             Some(key) => Ok(key.into()),
             // A hashed name can refer to an existing key, but cannot be decoded to a new one.
-            None if cut => Err(Error::NameTooLong),
+            None if is_hashed => Err(Error::NameTooLong),
             None => Err(Error::Invalid),
         }
     }
 }
 
 /// Returns the initial attributes of a new node in `dir`.
-fn first_attrs(staged: &Staged, dir: Ino, kind: Kind, (mode, uid, gid): (u32, u32, u32)) -> Attrs {
+fn new_attrs(staged: &Staged, dir: Ino, kind: Kind, access: Access) -> Attrs {
+    let Access { mode, uid, gid } = access;
     let now = SystemTime::now();
     let mut attrs = Attrs {
         mode: (mode & 0o7777) as u16,

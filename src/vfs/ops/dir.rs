@@ -196,22 +196,24 @@ impl Vfs {
             if attr.kind != Kind::Directory {
                 return Err(Error::NotDirectory);
             }
-            if !each(DirEntry {
+            let dot = DirEntry {
                 name: b".",
                 cookie: COOKIE_DOT,
                 attr,
-            }) {
+            };
+            if !each(dot) {
                 return Ok(());
             }
         }
         if cookie_from < COOKIE_DOT_DOT {
             // The kernel knows the parent and looks at the name alone.
             let attr = self.getattr(dir)?;
-            if !each(DirEntry {
+            let dot_dot = DirEntry {
                 name: b"..",
                 cookie: COOKIE_DOT_DOT,
                 attr,
-            }) {
+            };
+            if !each(dot_dot) {
                 return Ok(());
             }
         }
@@ -262,29 +264,32 @@ impl Vfs {
             buffer.clear();
             naming.name_into(&mut buffer, entry.key);
             self.complete_name(dir, entry.found.kind, &mut buffer);
-            let attr = self.attr(&staged, &entry.found);
-            let cookie = cookie(entry.position);
-            if !each(DirEntry {
+            let listed = DirEntry {
                 name: &buffer,
-                cookie,
-                attr,
-            }) {
+                cookie: cookie(entry.position),
+                attr: self.attr(&staged, &entry.found),
+            };
+            if !each(listed) {
                 return Ok(());
             }
         }
-        if damaged
-            || (dir.is_in_tree() && self.base.are_trees_damaged())
-            || self
-                .base
-                .dir(dir)?
-                .is_some_and(|d| self.base.is_damaged(&d))
-        {
+        if damaged || self.is_known_incomplete(dir)? {
             // An error, so that no program takes the listing for complete.
             return Err(Error::Incomplete);
         }
         Ok(())
     }
 
+    /// Returns true if damage that was found earlier may hide entries of `dir`.
+    fn is_known_incomplete(&self, dir: Ino) -> Result<bool> {
+        if dir.is_in_tree() && self.base.are_trees_damaged() {
+            return Ok(true);
+        }
+        let base_dir = self.base.dir(dir)?;
+        Ok(base_dir.is_some_and(|base_dir| self.base.is_damaged(&base_dir)))
+    }
+
+    /// Verifies that `ino` is a directory that was not removed.
     pub(in crate::vfs) fn must_be_directory(&self, staged: &Staged, ino: Ino) -> Result<()> {
         if staged.is_removed(ino) {
             return Err(Error::NotFound);
@@ -381,14 +386,14 @@ impl Vfs {
         dir: Ino,
         entry_ref: EntryRef<'_>,
     ) -> Result<()> {
-        let listing = match self.merged(staged).list(dir, Position::Start) {
-            Ok(listing) => listing,
-            Err(_) => return Ok(()),
+        let Ok(listing) = self.merged(staged).list(dir, Position::Start) else {
+            return Ok(());
         };
         let base_dir = self.base.dir(dir).ok().flatten();
         let refused = base_dir.is_some_and(|base_dir| self.base.has_refused(&base_dir));
-        let spare = refused || matches!(entry_ref, EntryRef::Key(_));
-        let counts = |key: &[u8]| !spare || self.verify_edit(staged, dir, key).is_ok();
+        let ignores_unremovable = refused || matches!(entry_ref, EntryRef::Key(_));
+        let counts =
+            |key: &[u8]| !ignores_unremovable || self.verify_edit(staged, dir, key).is_ok();
         let mut entries = listing.filter_map(Result::ok);
         if entries.any(|entry| counts(entry.key)) {
             Err(Error::NotEmpty)

@@ -139,14 +139,14 @@ impl Vfs {
         if let Some(ready) = ready {
             edit.set_content(ino, ready);
         }
-        let at = edit.at.take().filter(|_| by_pieces);
+        let record = edit.at.take().filter(|_| by_pieces);
         let content = edit
             .node_mut(ino, Kind::File)
             .content
             .get_or_insert_default();
         let content = Arc::make_mut(content);
-        if let Some((reader, end)) = at {
-            content.append(&reader, end - data.len() as u64, data);
+        if let Some(record) = record {
+            content.append(&record.reader, record.offset - data.len() as u64, data);
         } else if let Some(content) = content.in_memory_mut() {
             if start == content.len() {
                 content.extend_from_slice(data);
@@ -227,7 +227,7 @@ impl Vfs {
     /// Truncates or extends the file `ino` to `size` bytes.
     pub(in crate::vfs) fn resize<'a>(
         &self,
-        plan: Plan<'a>,
+        mut plan: Plan<'a>,
         ino: Ino,
         size: u64,
     ) -> Result<Applied<'a>> {
@@ -236,7 +236,7 @@ impl Vfs {
         }
         let copy_ups = self.copy_ups_for_content(&plan.tree(), ino)?;
         // Emptying a file needs nothing of its old content.
-        let (mut plan, mut ready) = (plan, None);
+        let mut ready = None;
         if size > 0 {
             let len = self.content_len(&plan.tree(), ino)?;
             (plan, ready) = if size > len {
@@ -332,7 +332,7 @@ impl Vfs {
             return Ok(plan);
         };
         let read = || content.bytes().map_err(load_error);
-        let (plan, bytes) = if content.in_memory().is_none() && content.len() > MAX_LOCKED_READ {
+        let (plan, bytes) = if is_slow_to_read(&content) {
             plan.while_long(read)?
         } else {
             (plan, read()?)
@@ -361,7 +361,7 @@ impl Vfs {
         }
     }
 
-    /// Loads the content of the file `ino` into memory, with room for `len` bytes. If nothing is
+    /// Loads the content of the file `ino` into memory, with capacity for `len` bytes. If nothing is
     /// staged, or the content is shared, this makes a copy that will take its place.
     fn load_for_edit<'a>(&self, plan: Plan<'a>, ino: Ino, len: usize) -> Result<Ready<'a>> {
         let Some(content) = staged_content(&plan, ino) else {
@@ -409,7 +409,7 @@ impl Vfs {
             return Ok((plan, None));
         };
         let step = || copy(&content).map(Some).map_err(load_error);
-        if content.in_memory().is_none() && content.len() > MAX_LOCKED_READ {
+        if is_slow_to_read(&content) {
             plan.while_long(step)
         } else {
             step().map(|copy| (plan, copy))
@@ -423,6 +423,11 @@ type Ready<'a> = (Plan<'a>, Option<Content>);
 /// Returns a reference to the staged content of the file `ino`.
 fn staged_content(plan: &Plan<'_>, ino: Ino) -> Option<Arc<Content>> {
     plan.tree().node(ino)?.content.clone()
+}
+
+/// Returns true if reading `content` back from the journal is a long operation.
+fn is_slow_to_read(content: &Content) -> bool {
+    content.in_memory().is_none() && content.len() > MAX_LOCKED_READ
 }
 
 /// Converts an error from loading content into memory.

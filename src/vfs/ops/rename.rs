@@ -19,6 +19,23 @@ pub enum RenameMode {
     Exchange,
 }
 
+/// An entry of a directory, which need not exist.
+#[derive(Clone, Copy)]
+pub(in crate::vfs) struct EntryPath<'a> {
+    pub dir: Ino,
+    pub entry: EntryRef<'a>,
+}
+
+impl<'a> EntryPath<'a> {
+    /// Returns the entry with this key in `dir`.
+    pub fn of_key(dir: Ino, key: &'a [u8]) -> EntryPath<'a> {
+        EntryPath {
+            dir,
+            entry: EntryRef::Key(key),
+        }
+    }
+}
+
 /// One end of a rename: a key of a directory.
 struct End {
     dir: Ino,
@@ -55,25 +72,30 @@ impl Vfs {
         new_name: &[u8],
         mode: RenameMode,
     ) -> Result<()> {
-        let dir = self.dir_to_edit(dir, name);
-        let new_dir = self.dir_to_edit(new_dir, new_name);
-        let (from, to) = (EntryRef::Name(name), EntryRef::Name(new_name));
-        self.move_entry((dir, from), (new_dir, to), mode)
+        let from = EntryPath {
+            dir: self.dir_to_edit(dir, name),
+            entry: EntryRef::Name(name),
+        };
+        let to = EntryPath {
+            dir: self.dir_to_edit(new_dir, new_name),
+            entry: EntryRef::Name(new_name),
+        };
+        self.move_entry(from, to, mode)
     }
 
     /// Renames an entry, which may be named by its key.
     pub(in crate::vfs) fn move_entry(
         &self,
-        (dir, name): (Ino, EntryRef<'_>),
-        (new_dir, new_name): (Ino, EntryRef<'_>),
+        from: EntryPath<'_>,
+        to: EntryPath<'_>,
         mode: RenameMode,
     ) -> Result<()> {
-        if name.is_fixed(dir) || new_name.is_fixed(new_dir) {
+        if from.entry.is_fixed(from.dir) || to.entry.is_fixed(to.dir) {
             return Err(Error::NotPermitted);
         }
-        self.must_be_editable(dir)?;
-        self.must_be_editable(new_dir)?;
-        if dir.is_in_tree() != new_dir.is_in_tree() {
+        self.must_be_editable(from.dir)?;
+        self.must_be_editable(to.dir)?;
+        if from.dir.is_in_tree() != to.dir.is_in_tree() {
             return Err(Error::OtherTree);
         }
         let plan = self.plan()?;
@@ -81,9 +103,9 @@ impl Vfs {
             source,
             target,
             copy_ups,
-        }) = self.plan_move(&plan.tree(), (dir, name), (new_dir, new_name), mode)?
+        }) = self.plan_move(&plan.tree(), from, to, mode)?
         else {
-            return Ok(()); // both names are one
+            return Ok(()); // both names are the same node
         };
         let lease = self.lease_kept(&plan.tree(), &source, &target, mode);
         let (from, to) = (&source.end, &target.end);
@@ -99,9 +121,9 @@ impl Vfs {
             });
             renames.flatten().collect::<Vec<_>>()
         })?;
-        copy_ups
-            .into_iter()
-            .for_each(|copy_ups| edit.copy_up(copy_ups));
+        for nodes in copy_ups {
+            edit.copy_up(nodes);
+        }
         if let Some(alias) = &target.alias {
             edit.retire(to.dir, &alias.key, alias.ino, alias.in_base);
         }
@@ -124,8 +146,8 @@ impl Vfs {
             }
             self.touch_attrs(&mut edit, ino, kind);
         }
-        self.touch(&mut edit, dir, Kind::Directory);
-        self.touch(&mut edit, new_dir, Kind::Directory);
+        self.touch(&mut edit, from.dir, Kind::Directory);
+        self.touch(&mut edit, to.dir, Kind::Directory);
         Ok(())
     }
 
@@ -145,30 +167,34 @@ impl Vfs {
             _ => 0,
         };
         let replaces = mode != RenameMode::Exchange && lease(source) == 0;
-        Some(lease(target)).filter(|&lease| replaces && lease != 0)
+        let inherited = lease(target);
+        (replaces && inherited != 0).then_some(inherited)
     }
 
     /// Validates a rename. Returns `None` if both names are the same node.
     fn plan_move(
         &self,
         staged: &Staged,
-        (dir, name): (Ino, EntryRef<'_>),
-        (new_dir, new_name): (Ino, EntryRef<'_>),
+        from: EntryPath<'_>,
+        to: EntryPath<'_>,
         mode: RenameMode,
     ) -> Result<Option<Move>> {
-        self.must_be_directory(staged, new_dir)?;
-        let key = self.key(staged, dir, name)?.ok_or(Error::NotFound)?;
+        self.must_be_directory(staged, to.dir)?;
+        let key = self
+            .key(staged, from.dir, from.entry)?
+            .ok_or(Error::NotFound)?;
         let tree = self.merged(staged);
-        let source = tree.find(dir, &key)?.ok_or(Error::NotFound)?;
-        let (source, source_kind) = (source.ino, source.kind);
-        let new_key = self.new_key(staged, new_dir, new_name, source_kind)?;
-        let target = tree.find(new_dir, &new_key)?.map(|f| (f.ino, f.kind));
+        let found = tree.find(from.dir, &key)?.ok_or(Error::NotFound)?;
+        let source = found.ino;
+        let source_kind = found.kind;
+        let new_key = self.new_key(staged, to.dir, to.entry, source_kind)?;
+        let target = tree.find(to.dir, &new_key)?.map(|f| (f.ino, f.kind));
         if target.is_some_and(|(ino, _)| ino == source) {
             return Ok(None);
         }
-        self.may_move(staged, source, source_kind, new_dir)?;
+        self.may_move(staged, source, source_kind, to.dir)?;
         let alias = match target {
-            None => self.alias(staged, new_dir, &new_key)?,
+            None => self.alias(staged, to.dir, &new_key)?,
             Some(_) => None,
         };
         // A file can be moved to the other name of its own key.
@@ -177,13 +203,13 @@ impl Vfs {
             (RenameMode::NoReplace, Some(_)) => return Err(Error::Exists),
             (RenameMode::Exchange, None) => return Err(Error::NotFound),
             (RenameMode::Exchange, Some((other, kind))) => {
-                self.may_move(staged, other, kind, dir)?;
+                self.may_move(staged, other, kind, from.dir)?;
             }
             (RenameMode::Replace, Some((other, kind))) => match (source_kind, kind) {
                 (Kind::File, Kind::Directory) => return Err(Error::IsDirectory),
                 (Kind::Directory, Kind::File) => return Err(Error::NotDirectory),
                 (Kind::Directory, Kind::Directory) => {
-                    self.must_be_empty(staged, other, new_name)?
+                    self.must_be_empty(staged, other, to.entry)?
                 }
                 (Kind::File, Kind::File) => {}
             },
@@ -200,11 +226,11 @@ impl Vfs {
             })
         };
         Ok(Some(Move {
-            source: side(dir, key.into(), Some((source, source_kind)), None)?,
-            target: side(new_dir, new_key, target, alias)?,
+            source: side(from.dir, key.into(), Some((source, source_kind)), None)?,
+            target: side(to.dir, new_key, target, alias)?,
             copy_ups: [
-                self.copy_ups_for_dir(staged, dir)?,
-                self.copy_ups_for_dir(staged, new_dir)?,
+                self.copy_ups_for_dir(staged, from.dir)?,
+                self.copy_ups_for_dir(staged, to.dir)?,
             ],
         }))
     }

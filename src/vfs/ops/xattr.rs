@@ -109,8 +109,9 @@ impl Vfs {
     /// namespace; [`Error::Invalid`] for a value that is not a number.
     pub fn setxattr(&self, ino: Ino, name: &[u8], value: &[u8], how: SetXattr) -> Result<()> {
         let names = self.base.names().filter(|_| ino.is_in_tree());
-        let is_beside = names.is_some_and(|names| name.starts_with(names.attributes.as_bytes()));
-        let is_ours = name == KEY || is_beside;
+        let is_key_metadata =
+            names.is_some_and(|names| name.starts_with(names.attributes.as_bytes()));
+        let is_ours = name == KEY || is_key_metadata;
         if is_ours
             && let Ok(known) = self.getxattr(ino, name).or_else(|e| match e {
                 Error::NoAttribute if ino.is_staged() => Ok(Vec::new()),
@@ -120,14 +121,16 @@ impl Vfs {
             // `mv` from another file system, `cp -a`, `rsync -X` and `tar --xattrs` set what they
             // found on the original, rsync before the file has its name.
             let is_new = self.node_of(&self.read_staged(), ino)?.is_staged();
-            return match is_new {
-                _ if known == value => Ok(()),
-                true if names.is_some_and(|names| name == names.lease.as_bytes()) => {
-                    self.set_lease(ino, value)
-                }
-                true => Ok(()),
-                false => Err(Error::NotPermitted),
-            };
+            if known == value {
+                return Ok(());
+            }
+            if !is_new {
+                return Err(Error::NotPermitted);
+            }
+            if names.is_some_and(|names| name == names.lease.as_bytes()) {
+                return self.set_lease(ino, value);
+            }
+            return Ok(());
         }
         let is_bucket = name == SEQUENCE && self.getxattr(ino, SEQUENCE).is_ok();
         if !is_bucket {
@@ -137,8 +140,12 @@ impl Vfs {
             return Err(Error::Exists);
         }
         let text = str::from_utf8(value).map_err(|_| Error::Invalid)?;
-        let digits = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-        let sequence = text.parse().ok().filter(|_| digits).ok_or(Error::Invalid)?;
+        let is_decimal = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
+        let sequence = text
+            .parse()
+            .ok()
+            .filter(|_| is_decimal)
+            .ok_or(Error::Invalid)?;
         self.set_sequence(ino, sequence)
     }
 

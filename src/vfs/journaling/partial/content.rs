@@ -37,7 +37,8 @@ pub fn rebuild(
         match op {
             Op::Write { offset, data, .. } => {
                 let data = vfs.decrypted(dir, data).ok()?;
-                let (is_first, end) = (content.is_empty(), offset.checked_add(data.len() as u64)?);
+                let is_first = content.is_empty();
+                let end = offset.checked_add(data.len() as u64)?;
                 let len = end.max(content.len() as u64);
                 resize(&mut content, len)?;
                 let range = usize::try_from(*offset).ok()?..usize::try_from(end).ok()?;

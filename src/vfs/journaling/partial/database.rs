@@ -76,19 +76,15 @@ impl<'m> Database<'m> {
 
     /// Returns the `slots` at which the database has an empty bucket.
     pub fn empty_buckets(&self, slots: &[SlotId]) -> Vec<SlotId> {
-        let is_empty_bucket = |found: Found<'_>| {
-            let list = || {
-                self.vfs
-                    .merged(&self.unedited)
-                    .list(found.ino, Position::Start)
-            };
-            found.kind == Kind::Directory && list().is_ok_and(|mut all| all.next().is_none())
+        let tree = self.vfs.merged(&self.unedited);
+        let is_empty_bucket = |&slot: &SlotId| match self.entry(slot) {
+            Ok(Some(found)) if found.kind == Kind::Directory => {
+                let listing = tree.list(found.ino, Position::Start);
+                listing.is_ok_and(|mut entries| entries.next().is_none())
+            }
+            _ => false,
         };
-        let entry = |slot: SlotId| self.entry(slot).ok().flatten();
-        let slots = slots.iter().copied();
-        slots
-            .filter(|&slot| entry(slot).is_some_and(is_empty_bucket))
-            .collect()
+        slots.iter().copied().filter(is_empty_bucket).collect()
     }
 
     /// Returns the lease that the file `node` of a key tree has in the end; 0 for none.
@@ -97,12 +93,8 @@ impl<'m> Database<'m> {
             let node = &self.net.nodes[*node];
             node.sequence.or_else(|| {
                 let found = self.entry(node.origin?).ok()??;
-                Some(
-                    self.vfs
-                        .merged(&self.unedited)
-                        .lease(found.ino)
-                        .cast_unsigned(),
-                )
+                let lease = self.vfs.merged(&self.unedited).lease(found.ino);
+                Some(lease.cast_unsigned())
             })
         };
         let candidates = std::iter::once(&node).chain(&self.net.nodes[node].lease_donors);
@@ -145,7 +137,8 @@ impl<'m> Database<'m> {
     }
 
     fn path_by(&self, slot: SlotId, slot_of: impl Fn(NodeId) -> Option<SlotId>) -> Vec<Vec<u8>> {
-        let (mut path, mut next) = (Vec::new(), Some(slot));
+        let mut path = Vec::new();
+        let mut next = Some(slot);
         while let Some(slot) = next.map(|slot| &self.net.slots[slot]) {
             if self.net.tree == Some(slot.dir) {
                 path.extend(self.steps(slot.dir, &slot.key).into_iter().rev());
@@ -188,6 +181,7 @@ pub fn steps_to(tree: Merged<'_>, root: Ino, key: &[u8]) -> Result<Vec<Vec<u8>>>
     Ok(alone)
 }
 
+/// Follows `steps` from `root`. Returns `None` if one of them is missing.
 fn walk<'t>(tree: Merged<'t>, root: Ino, steps: &[Vec<u8>]) -> Result<Option<Found<'t>>> {
     let mut found: Option<Found<'t>> = None;
     for step in steps {

@@ -16,6 +16,15 @@ use crate::vfs::Vfs;
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 
+/// The relation of the state that a journal starts from to the mounted one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JournalBase {
+    /// The journal starts from the mounted meta page.
+    Same,
+    /// The journal starts from another meta page.
+    Changed,
+}
+
 /// The decision for one place.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Verdict {
@@ -48,9 +57,9 @@ impl Fingerprint {
 /// The decisions for all places of a net result.
 pub struct Merge<'m, 'a> {
     vfs: &'m Vfs,
-    /// Ours, and the fingerprints of the base.
+    /// The user's result (ours), and the fingerprints of the base.
     pub net: &'m NetResult<'a>,
-    /// Theirs.
+    /// The database as it is now (theirs).
     pub database: Database<'m>,
     /// The decision for each slot.
     pub verdicts: Vec<Verdict>,
@@ -67,8 +76,10 @@ pub struct Merge<'m, 'a> {
 }
 
 impl<'m, 'a> Merge<'m, 'a> {
-    /// Merges `net` with the database of `vfs`, which `is_base` if it is known to be unchanged.
-    pub fn new(vfs: &'m Vfs, net: &'m NetResult<'a>, is_base: bool) -> Merge<'m, 'a> {
+    /// Merges `net` with the database of `vfs`.
+    pub fn new(vfs: &'m Vfs, net: &'m NetResult<'a>, base: JournalBase) -> Merge<'m, 'a> {
+        // A journal of format 1 has no fingerprints. Only the meta page vouches for its base.
+        let is_base = base == JournalBase::Same && net.nodes.iter().all(|node| node.mark.is_none());
         let mut merge = Merge {
             vfs,
             net,
@@ -100,33 +111,32 @@ impl<'m, 'a> Merge<'m, 'a> {
 
     /// Lists the skipped changes. A move is listed once, at its destination.
     pub fn skipped(&self) -> Vec<Skipped> {
+        let slots = 0..self.verdicts.len();
+        slots.filter_map(|at| self.skipped_at(at)).collect()
+    }
+
+    /// Describes the change at `at`, if it is skipped and is not the source of a skipped move.
+    fn skipped_at(&self, at: SlotId) -> Option<Skipped> {
+        let Verdict::Skip(reason) = &self.verdicts[at] else {
+            return None;
+        };
         let net = self.net;
         let is_skipped = |slot: SlotId| matches!(self.verdicts[slot], Verdict::Skip(_));
-        let skipped = self
-            .verdicts
-            .iter()
-            .enumerate()
-            .filter_map(|(at, verdict)| {
-                let Verdict::Skip(reason) = verdict else {
-                    return None;
-                };
-                let slot = &net.slots[at];
-                let is_key = net.nodes[slot.after.or(slot.before)?].kind == Kind::File;
-                let edit = match (slot.after, net.moved_from(at)) {
-                    (_, Some(from)) => SkippedEdit::Move(self.database.path_in_base(from)),
-                    (Some(_), None) if is_key => SkippedEdit::Write,
-                    (Some(_), None) => SkippedEdit::CreateBucket,
-                    (None, None) if net.moved_to(at).is_some_and(is_skipped) => return None,
-                    (None, None) if is_key => SkippedEdit::RemoveKey,
-                    (None, None) => SkippedEdit::RemoveBucket,
-                };
-                Some(Skipped {
-                    path: self.database.path(at),
-                    edit,
-                    reason: reason.clone(),
-                })
-            });
-        skipped.collect()
+        let slot = &net.slots[at];
+        let is_key = net.nodes[slot.after.or(slot.before)?].kind == Kind::File;
+        let edit = match (slot.after, net.moved_from(at)) {
+            (_, Some(from)) => SkippedEdit::Move(self.database.path_in_base(from)),
+            (Some(_), None) if is_key => SkippedEdit::Write,
+            (Some(_), None) => SkippedEdit::CreateBucket,
+            (None, None) if net.moved_to(at).is_some_and(is_skipped) => return None,
+            (None, None) if is_key => SkippedEdit::RemoveKey,
+            (None, None) => SkippedEdit::RemoveBucket,
+        };
+        Some(Skipped {
+            path: self.database.path(at),
+            edit,
+            reason: reason.clone(),
+        })
     }
 
     /// Returns the new path of each bucket whose move is recovered.
@@ -141,7 +151,8 @@ impl<'m, 'a> Merge<'m, 'a> {
 
     /// Decides the change at `at` by itself. The place of its bucket is already decided.
     fn decide(&mut self, at: SlotId) -> Result<Verdict, Reason> {
-        let (net, theirs) = (self.net, self.database.entry(at)?);
+        let net = self.net;
+        let theirs = self.database.entry(at)?;
         let slot = &net.slots[at];
         let edit = match slot.after.map(|node| &net.nodes[node]) {
             None => Edit::Delete,
@@ -210,7 +221,8 @@ impl<'m, 'a> Merge<'m, 'a> {
 
     /// Returns true if the database has the user's final value at `at`; `None` if unknown.
     fn is_ours(&self, at: SlotId) -> Option<bool> {
-        let (ours, dir) = (self.file_at(at)?, self.directory_of(at));
+        let ours = self.file_at(at)?;
+        let dir = self.directory_of(at);
         let theirs = self.value_at(at)?;
         if ours.origin.is_some() && ours.edits.is_empty() {
             return Some(has_mark(theirs, ours.mark?));
@@ -222,7 +234,8 @@ impl<'m, 'a> Merge<'m, 'a> {
 
     /// Returns true if the user has written the value of the base to `at`; `None` if unknown.
     fn is_undone(&self, at: SlotId) -> Option<bool> {
-        let (ours, dir) = (self.file_at(at)?, self.directory_of(at));
+        let ours = self.file_at(at)?;
+        let dir = self.directory_of(at);
         let content = content::rebuild(self.vfs, dir, ours, None, &mut |_| {})?;
         Some(self.is_base_content(at, &content))
     }
@@ -230,12 +243,14 @@ impl<'m, 'a> Merge<'m, 'a> {
     /// Returns true if `content` stands for the value that the base had at `at`.
     fn is_base_content(&self, at: SlotId, content: &[u8]) -> bool {
         let before = self.net.slots[at].before;
-        before
-            .and_then(|node| self.net.nodes[node].mark)
-            .is_some_and(|mark| {
-                let stored = || self.stored(self.directory_of(at), content, self.value_at(at));
-                has_mark(content, mark) || has_mark(&stored(), mark)
-            })
+        let Some(mark) = before.and_then(|node| self.net.nodes[node].mark) else {
+            return false;
+        };
+        if has_mark(content, mark) {
+            return true;
+        }
+        let stored = self.stored(self.directory_of(at), content, self.value_at(at));
+        has_mark(&stored, mark)
     }
 
     /// Returns the value that the database has at `at`.
@@ -245,7 +260,8 @@ impl<'m, 'a> Merge<'m, 'a> {
 
     /// Returns the value that `content` is stored as, in place of the value `previous`.
     fn stored(&self, dir: Ino, content: &[u8], previous: Option<&[u8]>) -> Vec<u8> {
-        let (content, previous) = (Cow::Borrowed(content), previous.map(Cow::Borrowed));
+        let content = Cow::Borrowed(content);
+        let previous = previous.map(Cow::Borrowed);
         let form = self.vfs.form(dir);
         // A copy of another binary value is not this key's value, so none is searched for.
         let stored = form.stored_of(content, previous, &self.vfs.object_cache, &|_| {
@@ -268,6 +284,7 @@ impl<'m, 'a> Merge<'m, 'a> {
         }
     }
 
+    /// Skips a recovered change, and queues it for [`skip_dependents`](Self::skip_dependents).
     fn skip_later(&mut self, slot: SlotId, reason: Reason) {
         if self.verdicts[slot] == Verdict::Recover {
             self.verdicts[slot] = Verdict::Skip(reason);
@@ -302,7 +319,8 @@ impl<'m, 'a> Merge<'m, 'a> {
 
     /// Skips all changes below `node`.
     fn block(&mut self, node: NodeId) {
-        let (net, mut nodes) = (self.net, vec![node]);
+        let net = self.net;
+        let mut nodes = vec![node];
         while let Some(node) = nodes.pop() {
             if net.nodes[node].kind == Kind::File || !self.blocked.insert(node) {
                 continue;
@@ -319,8 +337,10 @@ impl<'m, 'a> Merge<'m, 'a> {
     /// Skips the deletion or replacement of each value that was copied to the skipped slot `at`.
     /// `mv` copies and deletes a directory of a key tree, and a journal does not record copies.
     fn keep_originals(&mut self, at: SlotId) {
-        let (net, dir) = (self.net, self.directory_of(at));
-        let (slot, mut contents) = (&net.slots[at], Vec::new());
+        let net = self.net;
+        let dir = self.directory_of(at);
+        let slot = &net.slots[at];
+        let mut contents = Vec::new();
         for &node in &slot.history {
             if net.nodes[node].kind == Kind::Directory || !self.copies.insert(node) {
                 continue;
@@ -352,7 +372,8 @@ impl<'m, 'a> Merge<'m, 'a> {
     /// Indexes the recovered changes that destroy a value, by each content that a copy of the value
     /// can have: the content in the base, and the user's edits of it.
     fn originals(&self) -> HashMap<Fingerprint, Vec<SlotId>> {
-        let (net, mut originals) = (self.net, HashMap::<_, Vec<_>>::new());
+        let net = self.net;
+        let mut originals = HashMap::<_, Vec<_>>::new();
         for (at, slot) in net.slots.iter().enumerate() {
             let is_edited = slot
                 .before
@@ -376,7 +397,9 @@ impl<'m, 'a> Merge<'m, 'a> {
             for &node in slot.history.iter().filter(is_gone).collect::<HashSet<_>>() {
                 let base = (slot.before == Some(node)).then_some(&*shown);
                 let last = content::rebuild(self.vfs, dir, &net.nodes[node], base, &mut |_| {});
-                last.iter().for_each(|last| note(last));
+                if let Some(last) = last {
+                    note(&last);
+                }
             }
         }
         originals

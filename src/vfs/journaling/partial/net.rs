@@ -151,7 +151,8 @@ impl<'a> NetResult<'a> {
             Op::Rename { from, to, exchange } => {
                 let (from, moved) = self.entry(from)?;
                 let other = if *exchange {
-                    Some(self.entry(to)?.1)
+                    let (_, node) = self.entry(to)?;
+                    Some(node)
                 } else {
                     None
                 };
@@ -180,6 +181,7 @@ impl<'a> NetResult<'a> {
         Some(())
     }
 
+    /// Resolves the directory at `at`, which an operation gives a number.
     fn directory(&mut self, at: &DirKey<'_>, tree: Option<&[u8]>) -> Option<Numbered> {
         if let Numbered::InTree { prefix, level } = self.numbered.get(&at.dir)? {
             return Some(Numbered::InTree {
@@ -190,8 +192,10 @@ impl<'a> NetResult<'a> {
         let (_, node) = self.entry(at)?;
         if at.dir == journal::ROOT && tree == Some(&*at.key) {
             self.tree = Some(node);
-            let (prefix, level) = (Vec::new(), Level::Root);
-            return Some(Numbered::InTree { prefix, level });
+            return Some(Numbered::InTree {
+                prefix: Vec::new(),
+                level: Level::Root,
+            });
         }
         Some(Numbered::Bucket(node))
     }

@@ -28,6 +28,7 @@ pub struct Trial<'a> {
     pub skipped_sequences: Vec<Skipped>,
 }
 
+/// The state of one trial.
 struct Staging<'m, 'a> {
     vfs: &'m Vfs,
     merge: &'m Merge<'m, 'a>,
@@ -82,7 +83,8 @@ impl<'a> Staging<'_, 'a> {
     /// Removes or parks the old entry at `slot`, unless it is edited in place.
     fn vacate(&mut self, slot: SlotId) -> Result<()> {
         let net = self.merge.net;
-        let (before, after) = (net.slots[slot].before, net.slots[slot].after);
+        let before = net.slots[slot].before;
+        let after = net.slots[slot].after;
         let Some(node) = before.filter(|_| before != after) else {
             return Ok(());
         };
@@ -107,7 +109,8 @@ impl<'a> Staging<'_, 'a> {
         let Some(id) = net.slots[slot].after else {
             return Ok(());
         };
-        let (node, at) = (&net.nodes[id], self.place(slot)?);
+        let node = &net.nodes[id];
+        let at = self.place(slot)?;
         if net.moved_from(slot).is_some() {
             let from = self.parked.remove(&id).ok_or(Error::NotFound)?;
             self.rename(from, at.clone())?;
@@ -224,7 +227,8 @@ impl<'a> Staging<'_, 'a> {
 
     /// Returns a place in `dir` that neither the database nor the journal uses.
     fn unused_place(&mut self, dir: NodeId, name: String) -> Result<DirKey<'a>> {
-        let (ino, mut key) = (self.directory(dir)?, name.into_bytes());
+        let ino = self.directory(dir)?;
+        let mut key = name.into_bytes();
         loop {
             let is_in_journal = self.merge.net.nodes[dir].slots.contains_key(&key);
             let at = self.at(ino, key.clone())?;
@@ -263,7 +267,8 @@ impl<'a> Staging<'_, 'a> {
 
     /// Returns the place `key` of `dir`, after numbering the directories above it.
     fn at(&mut self, dir: Ino, key: Vec<u8>) -> Result<DirKey<'a>> {
-        let (mut unnumbered, mut ino) = (Vec::new(), dir);
+        let mut unnumbered = Vec::new();
+        let mut ino = dir;
         let mut number = loop {
             if let Some(&number) = self.numbers.get(&ino) {
                 break number;
@@ -290,7 +295,8 @@ impl<'a> Staging<'_, 'a> {
 
     /// Returns the node at `at`, also if it has the other name of its key.
     fn existing(&self, at: &DirKey<'_>) -> Result<Option<(Ino, Kind)>> {
-        let (dir, staged) = (self.replayed.dir(at)?, self.vfs.read_staged());
+        let dir = self.replayed.dir(at)?;
+        let staged = self.vfs.read_staged();
         if let Some(found) = self.vfs.merged(&staged).find(dir, &at.key)? {
             return Ok(Some((found.ino, found.kind)));
         }
@@ -307,8 +313,11 @@ impl<'a> Staging<'_, 'a> {
     }
 
     fn rename(&mut self, from: DirKey<'a>, to: DirKey<'a>) -> Result<()> {
-        let exchange = false;
-        self.run(Op::Rename { from, to, exchange })
+        self.run(Op::Rename {
+            from,
+            to,
+            exchange: false,
+        })
     }
 
     /// Replays `op` and records it, after the fingerprints of the stored values that it touches.

@@ -23,7 +23,8 @@ impl Vfs {
     /// # Errors
     /// As [`rmdir`](Self::rmdir).
     pub fn drop_bucket(&self, dir: Ino, name: &[u8]) -> Result<bool> {
-        let (dir, entry_ref) = (self.dir_to_edit(dir, name), EntryRef::Name(name));
+        let dir = self.dir_to_edit(dir, name);
+        let entry_ref = EntryRef::Name(name);
         let has_journal = self.journal.lock().file.is_some();
         if has_journal || dir.is_in_tree() || entry_ref.is_fixed(dir) {
             return Ok(false);
@@ -40,12 +41,8 @@ impl Vfs {
                 return Ok(false);
             };
             let in_base = self.verify_edit(&staged, dir, &key)?;
-            (
-                key,
-                found.ino,
-                in_base,
-                self.copy_ups_for_dir(&staged, dir)?,
-            )
+            let copy_ups = self.copy_ups_for_dir(&staged, dir)?;
+            (key, found.ino, in_base, copy_ups)
         };
         let mut edit = plan.record_nothing()?;
         edit.copy_up(copy_ups);
@@ -71,10 +68,14 @@ impl Vfs {
         if !old.is_unedited_bucket(old_ino) || !new.is_unedited_bucket(new_ino) {
             return None;
         }
-        let (old_dir, new_dir) = (old.base.dir(old_ino).ok()??, new.base.dir(new_ino).ok()??);
-        let (mut olds, mut news) = (old_dir.bucket.iter(), new_dir.bucket.iter());
-        let (mut a, mut b) = (olds.next().transpose().ok()?, news.next().transpose().ok()?);
-        let (mut in_old, mut in_new) = (Vec::new(), Vec::new());
+        let old_dir = old.base.dir(old_ino).ok()??;
+        let new_dir = new.base.dir(new_ino).ok()??;
+        let mut olds = old_dir.bucket.iter();
+        let mut news = new_dir.bucket.iter();
+        let mut a = olds.next().transpose().ok()?;
+        let mut b = news.next().transpose().ok()?;
+        let mut in_old = Vec::new();
+        let mut in_new = Vec::new();
         loop {
             let (order, is_equal) = match (&a, &b) {
                 (None, None) => break,
@@ -88,21 +89,15 @@ impl Vfs {
             };
             if let Some(element) = a.filter(|_| order.is_le()) {
                 if !is_equal {
-                    in_old.push(old.named_attr(
-                        old_ino,
-                        element.key,
-                        old_dir.ino(&element).ok()?,
-                    )?);
+                    let ino = old_dir.ino(&element).ok()?;
+                    in_old.push(old.named_attr(old_ino, element.key, ino)?);
                 }
                 a = olds.next().transpose().ok()?;
             }
             if let Some(element) = b.filter(|_| order.is_ge()) {
                 if !is_equal {
-                    in_new.push(new.named_attr(
-                        new_ino,
-                        element.key,
-                        new_dir.ino(&element).ok()?,
-                    )?);
+                    let ino = new_dir.ino(&element).ok()?;
+                    in_new.push(new.named_attr(new_ino, element.key, ino)?);
                 }
                 compared((HEADER + element.key.len() + element.value.len()) as u64);
                 b = news.next().transpose().ok()?;
