@@ -1,8 +1,8 @@
 //! Hands FUSE requests to [`vfs`](crate::vfs), and maps its errors to errno.
 //!
 //! There is no `open` and no `opendir`. Both return "not implemented" once. After that the kernel
-//! sends neither them nor `release` nor `flush`, and keeps its caches. `create` is the same by
-//! `fuser`'s default: the kernel then makes a file with `mknod` and opens it without a request, one
+//! sends neither them nor `release` nor `flush`, and keeps its caches. `fuser` refuses `create`
+//! in the same way: the kernel then makes a file with `mknod` and opens it without a request, one
 //! request instead of two. Every change goes through the kernel, so what it has cached stays true.
 //! Only the files of `.boltfs` change by themselves, and their attributes are not cached.
 

@@ -14,14 +14,16 @@
 //!
 //! Locks are taken in this order. A reader (lookup, listing, attributes, content) takes only 3 to
 //! 6, and holds none of them while it reads pages of the database or of the journal. A slow disk
-//! therefore delays only the threads that read from it.
+//! therefore delays only the threads that read from it. A reader of `.boltfs` also takes 2, briefly
+//! and before the others, to learn of the last commit.
 //!
 //! 1. `edit_lock`: the right to change the staged tree, and whether edits are accepted. Held while
 //!    one edit is planned, which reads pages of the database, appended to the journal (a write
 //!    without a sync) and applied. A FUSE worker waits for it only briefly. An operation that syncs
 //!    holds it through a flag, without the mutex: see `edit_lock.rs`.
 //! 2. `journal`: the journal that is being written, and its directory numbers. Held while records
-//!    are appended; never while the journal is started, synced or removed.
+//!    are appended; never while the journal is started, synced or removed. The file is created,
+//!    replaced and removed under a lock of its own: see `journaling/journal_file.rs`.
 //! 3. `staged`: the tree that readers see. Held to clone its `Arc`, and to change the tree once the
 //!    edit is recorded: see `shared_tree.rs`.
 //! 4. `committed`: the result of the last commit. Held to clone or replace its `Arc`.

@@ -52,8 +52,8 @@ impl BusyPoll {
         BusyPoll {
             device: device.filter(|_| processors > 1),
             start: Instant::now(),
-            answered: AtomicU64::new(0),
-            is_polling: AtomicBool::new(false),
+            answered: AtomicU64::default(),
+            is_polling: AtomicBool::default(),
             away: Mutex::new(0),
             needed: Condvar::new(),
         }

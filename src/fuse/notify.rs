@@ -15,6 +15,7 @@ use std::time::Duration;
 
 const INVAL_INODE: u32 = 2;
 const STORE: u32 = 4;
+/// The length of either notification without its payload, in bytes.
 const LEN: usize = 40;
 
 /// True once the process is about to exit. Held for reading during each notification that can wait
@@ -44,11 +45,7 @@ pub(super) fn store(device: &OwnedFd, ino: Ino, content: &[u8]) -> rustix::io::R
     if *is_exiting {
         return Err(Errno::NODEV);
     }
-    let mut header = [0u8; LEN];
-    let len = (LEN + content.len()) as u32; // a header, and one file at most
-    header[..4].copy_from_slice(&len.to_ne_bytes());
-    header[4..8].copy_from_slice(&STORE.to_ne_bytes());
-    header[16..24].copy_from_slice(&ino.0.to_ne_bytes());
+    let mut header = header(STORE, ino, content.len());
     header[32..36].copy_from_slice(&(content.len() as u32).to_ne_bytes());
     // The content is a piece of its own, since the kernel reads the piece with the header before it
     // locks the folio.
@@ -76,11 +73,17 @@ pub(super) fn forget_content(device: &OwnedFd, ino: Ino) {
     }
 }
 
+/// Encodes the fields that both notifications have. The payload is one small file at most.
+fn header(code: u32, ino: Ino, payload_len: usize) -> [u8; LEN] {
+    let mut header = [0u8; LEN];
+    header[..4].copy_from_slice(&((LEN + payload_len) as u32).to_ne_bytes());
+    header[4..8].copy_from_slice(&code.to_ne_bytes());
+    header[16..24].copy_from_slice(&ino.0.to_ne_bytes());
+    header
+}
+
 fn forget(device: &OwnedFd, ino: Ino, offset: i64) {
-    let mut message = [0u8; LEN];
-    message[..4].copy_from_slice(&(LEN as u32).to_ne_bytes());
-    message[4..8].copy_from_slice(&INVAL_INODE.to_ne_bytes());
-    message[16..24].copy_from_slice(&ino.0.to_ne_bytes());
+    let mut message = header(INVAL_INODE, ino, 0);
     message[24..32].copy_from_slice(&offset.to_ne_bytes());
     // ENOENT: the kernel does not know the node, so it has nothing to forget.
     let _ = rustix::io::write(device, &message);

@@ -25,7 +25,7 @@
 //! 3. a write of a whole page makes the folio valid before we hear of it. But ahead of the first
 //!    write to an inode the kernel asks for its `security.capability` (`file_remove_privs`), and no
 //!    folio is filled until we have answered. So GETXATTR of that name strikes as well, and must
-//!    never be answered ENOSYS, for the kernel would not ask again;
+//!    never be answered ENOSYS, since the kernel would not ask again;
 //! 4. a file that is being stored at this very moment cannot be waited for: the store may wait for
 //!    the folio's lock, which the reader or writer has until we answer. It is made to fail instead:
 //!    the bytes to be stored lie in a memory file, which is cut to nothing. The kernel gets at them
@@ -34,14 +34,14 @@
 //! 5. a store extends an inode that is shorter. Only SETATTR shortens one, and its caller holds no
 //!    folio: so that, and that alone, waits until the store is over.
 //!
-//! All this was verified for the kernels in `kernel_allowlist.rs`. On a read-only mount nobody
-//! writes, so there every kernel will do.
+//! All this was verified for the kernels in `kernel_allowlist.rs`. A read-only mount has no
+//! writers, so it is safe on every kernel.
 //!
 //! # Why it cannot deadlock
 //!
-//! The storing thread answers no request and holds none of our locks while it stores. Those that
-//! answer requests never wait for it: who must (5) does so on a thread of its own, and what the
-//! store waits for, a READ or WRITE of the same file, is answered meanwhile.
+//! The storing thread answers no request and holds none of our locks while it stores. The event
+//! loops never wait for it: a resize (5) waits on a thread of its own. So a READ or WRITE of the
+//! same file, for which the store may be waiting, is answered meanwhile.
 
 use super::kernel_allowlist::{self, Version};
 use super::notify;

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::Receiver;
+use std::sync::mpsc::{Receiver, Sender};
 use std::sync::{Arc, OnceLock};
 
 use os_display::Quotable;
@@ -176,10 +176,7 @@ fn go_live(
             None
         }
         Mode::Command(command) => {
-            let ended = move |status| {
-                let _ = events.send(Event::Command(status));
-            };
-            let running = Running::start(command, plan.point.path(), ended)
+            let running = start_command(command, plan, events)
                 .map_err(undo.after("cannot start a process"))?;
             if let Some(pid) = command_pid {
                 let _ = pid.set(running.id());
@@ -194,6 +191,17 @@ fn go_live(
         server,
         command,
         accessed,
+    })
+}
+
+/// Starts the command of a mount. Its exit is sent to `events`.
+fn start_command(
+    command: &[OsString],
+    plan: &MountPlan,
+    events: Sender<Event>,
+) -> io::Result<Running> {
+    Running::start(command, plan.point.path(), move |status| {
+        let _ = events.send(Event::Command(status));
     })
 }
 

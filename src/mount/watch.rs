@@ -66,12 +66,7 @@ pub fn until_end(
         match event_rx.recv_timeout(timeout) {
             Ok(Event::Ended(end)) if command.is_none() => break end,
             Ok(Event::Ended(end)) => {
-                // Unmounted while the command runs. Its exit status still decides about the edits.
-                log::warn!(
-                    "{} was unmounted while the command runs: its later writes there do not reach \
-                     the database. Its exit status decides about the earlier edits",
-                    mount.point.maybe_quote()
-                );
+                warn_of_early_unmount(mount);
                 ended = Some(end);
                 timeout = Duration::MAX;
             }
@@ -120,6 +115,15 @@ pub fn until_end(
         exit,
         interrupted,
     }
+}
+
+/// Warns that the mount has ended while its command runs.
+fn warn_of_early_unmount(mount: &Mount) {
+    log::warn!(
+        "{} was unmounted while the command runs: its later writes there do not reach the \
+         database. Its exit status decides about the earlier edits",
+        mount.point.maybe_quote()
+    );
 }
 
 /// Unmounts every mount point of this mount. A busy one is detached lazily after its dirty pages

@@ -65,7 +65,7 @@ impl Vfs {
             text_cache: TextCache::default(),
             object_cache: ObjectCache::default(),
             findings: Mutex::default(),
-            broken: AtomicBool::new(false),
+            broken: AtomicBool::default(),
             edit_lock: EditLock::default(),
             journal: Mutex::default(),
             texts: Texts::default(),

@@ -243,7 +243,7 @@ fn replace(old: &File, destination: &Path, new: &Path) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::AlreadyExists, what))
 }
 
-/// Returns device and inode number.
+/// Returns the device and inode number, which identify a file.
 fn file_id(metadata: &fs::Metadata) -> (u64, u64) {
     (metadata.dev(), metadata.ino())
 }

@@ -108,7 +108,7 @@ fn find_new_mount(plan: &MountPlan, before: &[Mount]) -> Result<Mount> {
     ))
 }
 
-/// Raises the kernel's read-ahead from 128 KiB to `max_bytes` bytes, which reads a large value twice as
+/// Raises the kernel's read-ahead from 128 KiB to `max_bytes`, which reads a large value twice as
 /// fast. Only root may do so; a failure is harmless.
 ///
 /// Must be called after the reply to `INIT`, which resets the value.

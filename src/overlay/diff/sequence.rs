@@ -62,8 +62,8 @@ pub(super) fn highest_id_in_unused(old: Merged<'_>, new: Merged<'_>, ino: Ino) -
     highest_staged_id(new, ino, now)
 }
 
-/// Returns the warning on the bucket `ino`, whose sequence changes from `was` to `now`, if that puts
-/// the sequence below one of its IDs. `cp -a` onto an existing bucket can do that.
+/// Returns the warning on the bucket `ino`, whose sequence changes from `was` to `now`, if that
+/// puts the sequence below one of its IDs. `cp -a` onto an existing bucket can do that.
 pub(super) fn check_change(new: Merged<'_>, ino: Ino, was: u64, now: u64) -> Option<Warning> {
     if now >= was {
         return None;

@@ -361,8 +361,8 @@ impl Vfs {
         }
     }
 
-    /// Loads the content of the file `ino` into memory, with capacity for `len` bytes. If nothing is
-    /// staged, or the content is shared, this makes a copy that will take its place.
+    /// Loads the content of the file `ino` into memory, with capacity for `len` bytes. If nothing
+    /// is staged, or the content is shared, this makes a copy that will take its place.
     fn load_for_edit<'a>(&self, plan: Plan<'a>, ino: Ino, len: usize) -> Result<Ready<'a>> {
         let Some(content) = staged_content(&plan, ino) else {
             let shown = self.shown_content(ino, usize::MAX, len)?;
