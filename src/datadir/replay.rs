@@ -89,7 +89,7 @@ pub fn replay_over_snapshot<'a>(
             format!("the WAL does not continue {shown}: {mismatch}"),
             "If the cluster was restored or edited since, give the directory that the snapshot was \
              taken from, perhaps a member.old-…. A salvaged database that lacks records does not \
-             match its WAL: give an older, intact snapshot. Or leave out --log.",
+             match its WAL: give an older, intact snapshot. Or leave out --wal.",
         )
     })?;
     let verified = find_assumptions(base, index, wal, options);
@@ -181,7 +181,7 @@ fn not_replayed(path: &Path, e: &ReplayError) -> Failure {
             "Stop before that entry with --revision {revision}, or give a directory whose database \
              has applied the entry: its revision tells the outcome."
         ),
-        _ => "Leave out --log to restore the snapshot alone.".to_owned(),
+        _ => "Leave out --wal to restore the snapshot alone.".to_owned(),
     };
     let shown = path.maybe_quote();
     Failure::new(

@@ -390,7 +390,7 @@ impl Repair {
         lines.extend(plan.findings(1, "--json"));
         lines.push(match plan.source {
             Source::Backup(_) => format!(
-                "To continue with {other} and all later writes of the WAL: {restore} --log {}",
+                "To continue with {other} and all later writes of the WAL: {restore} --wal {}",
                 own.root().maybe_quote()
             ),
             Source::Input(_) => format!("To continue with {other}: {restore}"),
@@ -423,7 +423,7 @@ impl Repair {
             members: MemberOptions::default(),
             bump,
             skip_hash_check: false,
-            log: None,
+            old_wal: None,
             revision: None,
             wal,
             force: self.force,

@@ -66,11 +66,12 @@ pub struct RestoreArgs {
     skip_hash_check: bool,
 
     /// Replay the WAL in OLDDIR (a data directory or a WAL directory) on top of SNAPSHOT
-    #[arg(long, value_name = "OLDDIR", conflicts_with = "ignore_wal")]
-    log: Option<PathBuf>,
+    #[arg(long = "wal", alias = "log", value_name = "OLDDIR")]
+    #[arg(conflicts_with = "ignore_wal")]
+    old_wal: Option<PathBuf>,
 
     /// Stop that replay at this revision
-    #[arg(long, value_name = "REV", requires = "log")]
+    #[arg(long, value_name = "REV", requires = "old_wal")]
     #[arg(value_parser = clap::value_parser!(i64).range(1..))]
     revision: Option<i64>,
 
@@ -112,7 +113,7 @@ impl RestoreArgs {
                 None => Bump::Automatic,
             },
             skip_hash_check: self.skip_hash_check,
-            log: self.log,
+            old_wal: self.old_wal,
             revision: self.revision,
             wal: self.wal.options(),
             force: self.force,

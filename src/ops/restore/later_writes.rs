@@ -26,7 +26,7 @@ use crate::view::plural;
 /// The writes of a data directory after the revision that is restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LaterWrites {
-    /// The WAL continues the restored state with this many writes, so `--log` keeps them.
+    /// The WAL continues the restored state with this many writes, so `--wal` keeps them.
     InWal(u64),
     /// The database and its WAL have this many writes. A compaction may have dropped more.
     InDatabase(u64),
@@ -144,7 +144,7 @@ impl Restore {
             log::warn!("{what}. {}", self.how_to_keep(later, &self.directory));
         } else {
             let option = match later {
-                LaterWrites::InWal(_) => "--log keeps them; ",
+                LaterWrites::InWal(_) => "--wal keeps them; ",
                 LaterWrites::InDatabase(_) | LaterWrites::Requests(_) => "",
             };
             log::warn!(
@@ -183,7 +183,7 @@ impl Restore {
             LaterWrites::InWal(_) if self.dry_run || !self.replaces_its_source() => {
                 format!(
                     "To keep them, run before etcd starts: {}",
-                    self.with_log(holder)
+                    self.with_wal_of(holder)
                 )
             }
             _ if self.dry_run => format!(
@@ -197,13 +197,13 @@ impl Restore {
         }
     }
 
-    /// Returns this restore as a command that also replays the whole WAL of `log`.
-    fn with_log(&self, log: &Path) -> String {
+    /// Returns this restore as a command that also replays the whole WAL of `holder`.
+    fn with_wal_of(&self, holder: &Path) -> String {
         let mut command = format!(
-            "boltfs etcd restore {} {} --log {} --include-uncommitted",
+            "boltfs etcd restore {} {} --wal {} --include-uncommitted",
             self.source.maybe_quote(),
             self.directory.maybe_quote(),
-            log.maybe_quote()
+            holder.maybe_quote()
         );
         let members = &self.members;
         let list = |values: &[String]| (!values.is_empty()).then(|| values.join(","));

@@ -41,11 +41,12 @@ impl Restore {
         }) = self.diagnose_source(&target)?
         {
             let (plan, directory) = (&recovered.plan, &files.directory);
-            let is_own_log = |log: &Path| {
-                locate_wal(log, &target).is_ok_and(|log| same(log.member(), directory.member()))
+            let is_own_wal = |old_wal: &Path| {
+                locate_wal(old_wal, &target)
+                    .is_ok_and(|old_wal| same(old_wal.member(), directory.member()))
             };
             let is_last_state =
-                self.revision.is_none() && self.log.as_deref().is_none_or(is_own_log);
+                self.revision.is_none() && self.old_wal.as_deref().is_none_or(is_own_wal);
             if is_last_state && plan.source != plan::Source::Database {
                 return self.run_on_damaged(&files, recovered);
             }

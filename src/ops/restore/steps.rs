@@ -47,7 +47,7 @@ pub struct Restore {
     /// Accept a snapshot whose hash is wrong.
     pub skip_hash_check: bool,
     /// A WAL to replay on top of the source, or its data directory.
-    pub log: Option<PathBuf>,
+    pub old_wal: Option<PathBuf>,
     /// Stop that replay at this revision.
     pub revision: Option<i64>,
     /// `dir` is the WAL directory of `directory`; the other options apply to every replay.
@@ -199,19 +199,23 @@ impl Restore {
         Ok(installed)
     }
 
-    /// Opens and checks the source, and replays its own WAL and the WAL that `--log` names.
+    /// Opens and checks the source, and replays its own WAL and the WAL that `--wal` names.
     fn read_source(&self, path: &Path, target: &DataDir, progress: &Progress) -> Result<Source> {
         let is_own = target.database() == path;
-        let log = self.log.as_deref().map(|log| locate_wal(log, target));
-        let log = log.transpose()?;
+        let old_wal = self
+            .old_wal
+            .as_deref()
+            .map(|old_wal| locate_wal(old_wal, target));
+        let old_wal = old_wal.transpose()?;
         let own = DataDir::of_database(path);
         let dir = own
             .as_ref()
             .and_then(|own| self.wal_dir_of_source(own, target));
         let own = own.map(|own| own.with_wal_dir(dir.as_deref()));
-        let is_log = |own: &DataDir, log: &DataDir| !own.has_wal() || same(own.wal(), log.wal());
-        let wal = match (&own, &log) {
-            (Some(own), Some(log)) if is_log(own, log) => WalMode::Given,
+        let is_given =
+            |own: &DataDir, old_wal: &DataDir| !own.has_wal() || same(own.wal(), old_wal.wal());
+        let mode = match (&own, &old_wal) {
+            (Some(own), Some(old_wal)) if is_given(own, old_wal) => WalMode::Given,
             _ => WalMode::Replay,
         };
         let options = open::Options {
@@ -231,7 +235,7 @@ impl Restore {
         } else {
             Access::Copy
         };
-        let opened = open::open(path, access, wal, &options)?;
+        let opened = open::open(path, access, mode, &options)?;
         verify_etcd(path, &opened.snapshot)?;
         warn_of_edits(path);
         self.check(path, &opened.snapshot, progress)?;
@@ -253,8 +257,8 @@ impl Restore {
             notes: opened.note_on_copy().into_iter().chain(skipped).collect(),
             opened,
         };
-        if let Some(log) = &log {
-            self.replay(path, &mut source, log)?;
+        if let Some(old_wal) = &old_wal {
+            self.replay(path, &mut source, old_wal)?;
         }
         Ok(source)
     }
@@ -268,16 +272,16 @@ impl Restore {
         dir.filter(|_| shares_wal && has_segments())
     }
 
-    /// Replays the WAL of `log` on top of `source`: point-in-time recovery.
-    fn replay(&self, path: &Path, source: &mut Source, log: &DataDir) -> Result<()> {
+    /// Replays the WAL of `old_wal` on top of `source`: point-in-time recovery.
+    fn replay(&self, path: &Path, source: &mut Source, old_wal: &DataDir) -> Result<()> {
         let (file, base) = (&source.opened.file, &source.opened.snapshot);
-        let files = state::open_wal(log, base)?;
+        let files = state::open_wal(old_wal, base)?;
         let wal = files.read()?;
-        self.refuse_v2_keys(log, log.count_v2_keys(&wal))?;
+        self.refuse_v2_keys(old_wal, old_wal.count_v2_keys(&wal))?;
         if self.revision.is_none() {
-            state::refuse_gap(log, &wal)?;
+            state::refuse_gap(old_wal, &wal)?;
         }
-        let beside = open::peek(&log.database());
+        let beside = open::peek(&old_wal.database());
         let beside = beside.filter(|db| state::is_member(db, wal.metadata.member));
         let options = ReplayOptions {
             revision: self.revision,
@@ -368,7 +372,7 @@ impl Restore {
     }
 }
 
-/// Finds the WAL that `--log` names: a data directory's WAL, or a directory of segments.
+/// Finds the WAL that `--wal` names: a data directory's WAL, or a directory of segments.
 pub(super) fn locate_wal(given: &Path, target: &DataDir) -> Result<DataDir> {
     let has_segments = |wal: &Path| WalFiles::open(wal).map(|files| !files.is_empty());
     let directory = replaced::data_dir_at(given);
@@ -388,7 +392,7 @@ pub(super) fn locate_wal(given: &Path, target: &DataDir) -> Result<DataDir> {
     }
     Err(Failure::new(
         format!("{} has no WAL", given.maybe_quote()),
-        "Give --log a data directory with member/wal, or the directory with the *.wal files.",
+        "Give --wal a data directory with member/wal, or the directory with the *.wal files.",
     ))
 }
 

@@ -54,6 +54,6 @@ fn later_writes_are_counted_if_the_wal_does_not_continue_the_snapshot() {
     etcd.kill();
     let report = dirs.exits(0, "etcd restore old.db d --dry-run");
     assert_contains(&report, "d has at least 5 later writes");
-    assert!(!report.contains("--log"), "{report}");
+    assert!(!report.contains("--wal "), "{report}");
     dirs.sh(printed(&report, "boltfs check"));
 }
