@@ -30,7 +30,7 @@ pub enum NotMounted {
 }
 
 /// Applies the command-line flags to `view`, which holds the `-o` options.
-pub fn look(cli: &Cli, mut view: ViewOptions) -> ViewOptions {
+pub fn view(cli: &Cli, mut view: ViewOptions) -> ViewOptions {
     cli.view.apply_to(&mut view);
     view.read_only |= cli.read_only;
     view.keys_only |= cli.etcd;
@@ -64,7 +64,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
     Some(CommandRequest {
         source: Source {
             database: cli.database.clone()?,
-            view: look(cli, ViewOptions::default()),
+            view: view(cli, ViewOptions::default()),
             wait,
             force: cli.force,
             snapshot: false,

@@ -97,9 +97,18 @@ fn contradiction(cli: &Cli, options: &MountOptions) -> Option<&'static str> {
 }
 
 fn request(cli: Cli, options: MountOptions, mode: Mode) -> Result<MountRequest, Failure> {
-    let mut view = command_fallback::look(&cli, options.view);
+    let mut view = command_fallback::view(&cli, options.view);
     view.read_only |= options.salvage;
     let policy = command_fallback::policy(&cli).union(options.policy);
+    let earlier_edits = if cli.recover_partial {
+        Some(Decision::RecoverPartial)
+    } else if cli.recover {
+        Some(Decision::Recover)
+    } else if cli.discard {
+        Some(Decision::Discard)
+    } else {
+        None
+    };
     let backup = cli.backup.or(options.backup);
     Ok(MountRequest {
         database: cli
@@ -117,12 +126,7 @@ fn request(cli: Cli, options: MountOptions, mode: Mode) -> Result<MountRequest, 
         allow: options.allow,
         prefetch: !options.no_prefetch,
         wait: cli.lock.wait,
-        earlier_edits: match (cli.recover, cli.discard) {
-            _ if cli.recover_partial => Some(Decision::RecoverPartial),
-            (true, _) => Some(Decision::Recover),
-            (_, true) => Some(Decision::Discard),
-            _ => None,
-        },
+        earlier_edits,
         mode,
     })
 }

@@ -44,8 +44,8 @@ pub fn meaning(args: &[OsString], boltfs: &Command) -> Meaning {
             [] if word == "ls" && asks_for_help(command, rest) => {
                 Meaning::Run(vec![word.clone(), "--help".into()])
             }
-            [] => joined(command, rest)
-                .or_else(|| described(command, rest))
+            [] => path_joined_to_database(command, rest)
+                .or_else(|| describe_as_get(command, rest))
                 .unwrap_or(Meaning::Run(args.to_owned())),
             // With options it may be a database of that name.
             _ if exists(word) => Meaning::Run(args.to_owned()),
@@ -62,13 +62,13 @@ pub fn meaning(args: &[OsString], boltfs: &Command) -> Meaning {
             unknown_word(text, before, rest, boltfs).unwrap_or(Meaning::Run(args.to_owned()))
         }
         _ => swapped(args, &line, boltfs)
-            .or_else(|| one_of_two(args, &line))
+            .or_else(|| missing_operand(args, &line))
             .unwrap_or(Meaning::Run(args.to_owned())),
     }
 }
 
 /// Detects a database without a mount point, or a mount point without a database.
-fn one_of_two(args: &[OsString], line: &Line) -> Option<Meaning> {
+fn missing_operand(args: &[OsString], line: &Line) -> Option<Meaning> {
     const WITHOUT: [&str; 6] = ["--", "--shell", "-h", "--help", "-V", "--version"];
     let &[only] = line.operands.as_slice() else {
         return None;
@@ -106,7 +106,7 @@ fn asks_for_help(command: &Command, args: &[OsString]) -> bool {
 }
 
 /// Detects `boltfs cat DB/KEY`, with a slash instead of a space.
-fn joined(command: &Command, rest: &[OsString]) -> Option<Meaning> {
+fn path_joined_to_database(command: &Command, rest: &[OsString]) -> Option<Meaning> {
     let name = command.get_name();
     if !["ls", "cat", "put", "mv", "rm"].contains(&name) {
         return None;
@@ -115,17 +115,17 @@ fn joined(command: &Command, rest: &[OsString]) -> Option<Meaning> {
     let first = *operands.first()?;
     let path = Path::new(rest.get(first)?);
     let database = path.ancestors().skip(1).find(|above| above.is_file())?;
-    let mut right = rest.to_owned();
+    let mut corrected = rest.to_owned();
     for at in operands {
         if let Ok(inside) = Path::new(rest.get(at)?).strip_prefix(database) {
-            *right.get_mut(at)? = inside.into();
+            *corrected.get_mut(at)? = inside.into();
         }
     }
-    right.insert(first, database.into());
+    corrected.insert(first, database.into());
     Some(Meaning::Mistake(format!(
         "{} is a file; put a space before the path inside it. {}",
         database.maybe_quote(),
-        try_or_help(command, &right)
+        try_or_help(command, &corrected)
     )))
 }
 
@@ -142,7 +142,7 @@ fn try_or_help(command: &Command, args: &[OsString]) -> String {
 
 /// Rewrites `boltfs etcd describe DB …` to `boltfs etcd get DB describe …`, which prints the
 /// command that runs kubectl.
-fn described(command: &Command, rest: &[OsString]) -> Option<Meaning> {
+fn describe_as_get(command: &Command, rest: &[OsString]) -> Option<Meaning> {
     let (verb, rest) = rest.split_first().filter(|(verb, _)| *verb == "describe")?;
     let get = command.find_subcommand("get")?;
     let database = *Line::of(rest, get).operands.first()?;
@@ -160,13 +160,13 @@ struct Line {
 impl Line {
     fn of(args: &[OsString], command: &Command) -> Line {
         let mut operands = Vec::new();
-        let mut of_option = false;
+        let mut is_value = false;
         for (at, arg) in args.iter().enumerate() {
             match arg.to_str() {
-                _ if of_option => of_option = false,
+                _ if is_value => is_value = false,
                 Some("--") => break,
                 Some(option) if option.starts_with('-') && option.len() > 1 => {
-                    of_option = wants_next(option, command);
+                    is_value = wants_next(option, command);
                 }
                 _ => operands.push(at),
             }
@@ -195,8 +195,9 @@ fn long_option<'a>(long: &str, command: &'a Command) -> Option<&'a Arg> {
 }
 
 fn short_option(letter: char, command: &Command) -> Option<&Arg> {
-    let is_it = |arg: &&Arg| arg.get_short() == Some(letter);
-    command.get_arguments().find(is_it)
+    command
+        .get_arguments()
+        .find(|arg| arg.get_short() == Some(letter))
 }
 
 fn takes_value(arg: &Arg) -> bool {
@@ -290,13 +291,13 @@ fn swapped(args: &[OsString], line: &Line, boltfs: &Command) -> Option<Meaning> 
     if !Path::new(point).is_dir() || !Path::new(db).is_file() {
         return None;
     }
-    let mut right = args.to_owned();
-    right.swap(one, two);
+    let mut corrected = args.to_owned();
+    corrected.swap(one, two);
     Some(Meaning::Mistake(format!(
         "{} is a directory, and {} is a file; the database comes first: boltfs {}",
         point.maybe_quote(),
         db.maybe_quote(),
-        typed(&right)
+        typed(&corrected)
     )))
 }
 

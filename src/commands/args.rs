@@ -221,8 +221,10 @@ pub struct LockArgs {
 
 /// Returns the destination of a commit for `--output`, `--backup` and `--dry-run`.
 pub fn destination(output: Option<PathBuf>, backup: Option<PathBuf>, dry_run: bool) -> Destination {
+    if dry_run {
+        return Destination::DryRun;
+    }
     match output {
-        _ if dry_run => Destination::DryRun,
         Some(file) => Destination::Output { file, backup },
         None => Destination::Database { backup },
     }

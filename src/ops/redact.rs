@@ -105,7 +105,7 @@ impl RedactRequest {
             remaining: RefCell::default(),
             all: self.all,
             paths: &self.paths,
-            found: self.paths.iter().map(|_| Cell::new(false)).collect(),
+            found: self.paths.iter().map(|_| Cell::default()).collect(),
             replaced: Cell::new(0),
         }
     }

@@ -249,14 +249,18 @@ impl Repair {
 
     /// Returns the options that decide on the state, as they are typed.
     fn options_of_plan(&self) -> Vec<String> {
-        let from = self.from.iter();
-        let from = from.map(|path| format!("--from {}", path.maybe_quote()));
-        let flags = [
-            (self.force, "--force"),
-            (self.force_new_cluster, "--force-new-cluster"),
-        ];
-        let flags = flags.into_iter().filter(|(is_given, _)| *is_given);
-        from.chain(flags.map(|(_, flag)| flag.to_owned())).collect()
+        let mut options: Vec<_> = self
+            .from
+            .iter()
+            .map(|path| format!("--from {}", path.maybe_quote()))
+            .collect();
+        if self.force {
+            options.push("--force".to_owned());
+        }
+        if self.force_new_cluster {
+            options.push("--force-new-cluster".to_owned());
+        }
+        options
     }
 
     fn invocation(&self, inputs: &[Input]) -> Invocation<'_> {
@@ -298,10 +302,12 @@ impl Repair {
             return Ok(());
         };
         let outlook = Outlook::of(&files.directory, database, &files.read_wal()?);
-        let obstacle = match outlook.alarms.first() {
-            _ if outlook.is_removed => "this member was removed from its cluster".to_owned(),
-            Some(alarm) => format!("the alarm {} is active, so etcd refuses writes", alarm.kind),
-            None => return Ok(()),
+        let obstacle = if outlook.is_removed {
+            "this member was removed from its cluster".to_owned()
+        } else if let Some(alarm) = outlook.alarms.first() {
+            format!("the alarm {} is active, so etcd refuses writes", alarm.kind)
+        } else {
+            return Ok(());
         };
         let check = self.options.wal.command("check", &self.database);
         log::warn!("{obstacle}. A repair does not change that. For the next step: {check}");
@@ -415,8 +421,11 @@ impl Repair {
 
     fn restore(&self, bump: Bump) -> Restore {
         let mut wal = self.options.wal.clone();
-        // The output gets a WAL of its own.
-        wal.dir.take_if(|_| self.output.is_some());
+        if self.output.is_some() {
+            // The output gets a WAL of its own.
+            wal.dir = None;
+        }
+
         Restore {
             source: self.database.clone(),
             directory: self.output.clone().unwrap_or(self.database.clone()),

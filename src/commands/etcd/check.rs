@@ -9,8 +9,8 @@ use std::thread;
 use os_display::Quotable;
 
 use crate::bolt::Snapshot;
-use crate::bolt::check::Severity as Format;
-use crate::etcd::check::{Finding, Severity, check};
+use crate::bolt::check::Severity;
+use crate::etcd::check::{Finding, Severity as Consequence, check};
 use crate::etcd::cluster::layout::find_misplaced;
 use crate::etcd::is_etcd;
 use crate::etcd::mvcc::index::Index;
@@ -28,7 +28,7 @@ const SHOWN: u64 = 100;
 #[derive(Debug)]
 pub struct EtcdFinding {
     /// The severity.
-    pub severity: Format,
+    pub severity: Severity,
     /// The affected element or key, if any.
     pub place: Option<String>,
     /// The description of the problem.
@@ -69,7 +69,7 @@ impl EtcdReport {
             return None;
         }
         let mut report = EtcdReport::default();
-        // Both read every record.
+        // The index and the check each read every record, so they run in parallel.
         let index = thread::scope(|scope| {
             let build = || Index::latest(snapshot);
             let building = thread::Builder::new().spawn_scoped(scope, build);
@@ -101,19 +101,19 @@ impl EtcdReport {
             return;
         }
         let severity = match finding.problem.severity() {
-            Severity::EndsEtcd => {
+            Consequence::EndsEtcd => {
                 self.errors += 1;
                 self.of_members += u64::from(finding.bucket == b"members");
-                Format::Error
+                Severity::Error
             }
-            Severity::EndsKubernetes => {
+            Consequence::EndsKubernetes => {
                 self.errors += 1;
                 self.of_kubernetes += 1;
-                Format::Error
+                Severity::Error
             }
-            Severity::ServedWrongly => {
+            Consequence::ServedWrongly => {
                 self.warnings += 1;
-                Format::Warning
+                Severity::Warning
             }
         };
         if self.errors + self.warnings <= SHOWN {
@@ -130,7 +130,7 @@ impl EtcdReport {
         self.errors += 1;
         if self.errors + self.warnings <= SHOWN {
             self.findings.push(EtcdFinding {
-                severity: Format::Error,
+                severity: Severity::Error,
                 place: Some(visible::key(key)),
                 text: visible::line(&error.to_string()).into_owned(),
             });
@@ -165,7 +165,7 @@ impl EtcdReport {
                  --encryption-config FILE"
             );
             self.findings.push(EtcdFinding {
-                severity: Format::Note,
+                severity: Severity::Note,
                 place: None,
                 text,
             });

@@ -34,7 +34,7 @@ pub fn run_order(given: &Path, order: ControlRequest) -> Result<Report> {
     let waiting = SlowNotice::new();
     if order != ControlRequest::Discard {
         let source = mount.source.clone();
-        waiting.wait_for(move || Some(timeout::committing(&source, false)));
+        waiting.wait_for(move || Some(timeout::at_work(&source)));
     }
     let listener = waiting.listener(&mount.source);
     let mut each = |phase| {

@@ -116,12 +116,16 @@ impl Drop for SlowNotice {
 /// Returns the notice for a slow commit or dry run. `reads_all`: the whole database is checked
 /// first.
 pub fn committing(database: &Path, reads_all: bool) -> String {
-    let why = if reads_all {
-        ": all of a database is read before the first commit to it"
-    } else {
-        ""
-    };
-    format!("still at work on {}{why}", database.maybe_quote())
+    let notice = at_work(database);
+    if reads_all {
+        return notice + ": all of a database is read before the first commit to it";
+    }
+    notice
+}
+
+/// Returns the notice for a slow commit, if the reason is not known.
+pub fn at_work(database: &Path) -> String {
+    format!("still at work on {}", database.maybe_quote())
 }
 
 /// Returns the notice for a mount daemon that does not answer. `then` is a sentence on the effect

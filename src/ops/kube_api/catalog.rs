@@ -87,8 +87,10 @@ pub fn read(objects: &Objects) -> Vec<Entry> {
         group: EVENTS.to_owned(),
         ..events
     }));
-    let resources = resources.into_iter();
-    let mut entries: Vec<Entry> = resources.map(|it| built_in(objects, it, &served)).collect();
+    let mut entries: Vec<Entry> = resources
+        .into_iter()
+        .map(|resource| built_in(objects, resource, &served))
+        .collect();
     let definitions = objects.prefix("apiextensions.k8s.io/customresourcedefinitions");
     for position in objects.range(&definitions) {
         match objects.read(position) {
@@ -126,16 +128,19 @@ impl Entry {
     /// # Errors
     /// The object cannot be converted. The error holds it unchanged.
     pub fn convert(&self, mut object: Node, api_version: &str) -> Result<Node, Node> {
+        if object.text_at(&["apiVersion"]) == api_version {
+            return Ok(object);
+        }
         match self.conversion {
-            _ if object.text_at(&["apiVersion"]) == api_version => return Ok(object),
             Conversion::Webhook => return Err(object),
             Conversion::Rename => {}
             Conversion::BuiltIn if self.resource.group == EVENTS => {
                 for (core, renamed) in EVENT_FIELDS {
-                    let field = object.take(core).filter(|it| it.as_text() != Some(""));
-                    field
-                        .into_iter()
-                        .for_each(|field| object.set(renamed, field));
+                    if let Some(field) = object.take(core)
+                        && field.as_text() != Some("")
+                    {
+                        object.set(renamed, field);
+                    }
                 }
                 if object.text_at(&["reportingInstance"]).is_empty() {
                     object.remove(&["reportingInstance"]);
@@ -161,8 +166,8 @@ impl Entry {
         let unusable = served.iter().position(is_usable).unwrap_or(served.len());
         let mut offered = served.split_off(if samples.is_empty() { 0 } else { unusable });
         for sample in samples {
-            let (of, stored) = split(sample.text_at(&["apiVersion"]));
-            if of == group && !offered.first().is_some_and(|best| fits(sample, best)) {
+            let (stored_group, stored) = split(sample.text_at(&["apiVersion"]));
+            if stored_group == group && !offered.first().is_some_and(|best| fits(sample, best)) {
                 offered.push(stored.to_owned());
             }
         }
@@ -214,7 +219,9 @@ fn built_in(objects: &Objects, resource: Resource, discovery: &Discovery) -> Ent
     if offered.is_empty() && !objects.range(&entry.prefix).is_empty() && group != EVENTS {
         offered.push("v1".to_owned());
     }
-    let versions = offered.into_iter().map(|it| (it, Columns::built_in(kind)));
+    let versions = offered
+        .into_iter()
+        .map(|version| (version, Columns::built_in(kind)));
     entry.versions = versions.collect();
     entry
 }
@@ -253,9 +260,10 @@ fn custom(objects: &Objects, definition: &Node) -> Option<Entry> {
     };
     let versions = spec.items_at(&["versions"]);
     let version_name = |version: &Node| version.text_at(&["name"]).to_owned();
-    let is_served = |it: &&Node| {
-        it.get("served")
-            .is_some_and(|it| it.value == Value::Bool(true))
+    let is_served = |version: &&Node| {
+        version
+            .get("served")
+            .is_some_and(|served| served.value == Value::Bool(true))
     };
     let served = versions
         .iter()
@@ -263,8 +271,10 @@ fn custom(objects: &Objects, definition: &Node) -> Option<Entry> {
         .map(version_name)
         .collect();
     for offered in entry.offered(served, &samples(objects, &entry.prefix)) {
-        let version = versions.iter().find(|it| version_name(it) == offered);
-        let columns = version.map(|it| it.items_at(&["additionalPrinterColumns"]));
+        let version = versions
+            .iter()
+            .find(|version| version_name(version) == offered);
+        let columns = version.map(|version| version.items_at(&["additionalPrinterColumns"]));
         let columns = Columns::custom(columns.unwrap_or_default());
         entry.versions.insert(offered, columns);
     }

@@ -89,8 +89,10 @@ impl Launch {
             is_interactive: !has_flag(arguments, 'c') && arguments.iter().all(is_option),
             variables: [files, switches].concat(),
         };
-        let is_login = has_flag(arguments, 'l') || arguments.iter().any(|it| it == "--login");
-        let has_rc_file = (arguments.iter()).any(|it| it == "--rcfile" || it == "--init-file");
+        let is_login = has_flag(arguments, 'l') || arguments.iter().any(|arg| arg == "--login");
+        let has_rc_file = arguments
+            .iter()
+            .any(|arg| arg == "--rcfile" || arg == "--init-file");
         let name = Path::new(program).file_name().and_then(OsStr::to_str);
         match name.unwrap_or_default() {
             "zsh" => {

@@ -211,8 +211,9 @@ impl Restore {
             Bump::By(by) => Some(by.to_string()),
             Bump::Keep | Bump::Automatic => None,
         };
-        let wal_dir = self.wal.dir.as_ref();
-        command.extend(wal_dir.map(|dir| format!(" --wal-dir {}", dir.maybe_quote())));
+        if let Some(dir) = &self.wal.dir {
+            command.push_str(&format!(" --wal-dir {}", dir.maybe_quote()));
+        }
         let values = [
             ("--name", members.name.clone()),
             ("--peer-url", list(&members.peer_urls)),
@@ -221,18 +222,20 @@ impl Restore {
             ("--bump-revision", bump),
         ];
         for (option, value) in values {
-            command.extend(value.map(|value| format!(" {option} {}", value.maybe_quote())));
+            if let Some(value) = value {
+                command.push_str(&format!(" {option} {}", value.maybe_quote()));
+            }
         }
         let flags = [
             (" --keep-revisions", self.bump == Bump::Keep),
             (" --skip-hash-check", self.skip_hash_check),
             (" --force", self.force),
         ];
-        command.extend(
-            flags
-                .into_iter()
-                .filter_map(|(flag, is_given)| is_given.then_some(flag)),
-        );
+        for (flag, is_given) in flags {
+            if is_given {
+                command.push_str(flag);
+            }
+        }
         command
     }
 }

@@ -118,12 +118,13 @@ impl MemberOptions {
     }
 }
 
-/// Refuses a cluster with a member ID out of `earlier`.
+/// Refuses a cluster with the ID of a member of the `source`, or with one of the IDs `replaced`.
 ///
 /// # Errors
 /// There is such a member.
-pub fn refuse_earlier_ids(cluster: &NewCluster, earlier: &[u64]) -> Result<()> {
-    match cluster.members().iter().find(|m| earlier.contains(&m.id)) {
+pub fn refuse_earlier_ids(cluster: &NewCluster, source: &[Member], replaced: &[u64]) -> Result<()> {
+    let was_used = |id| replaced.contains(&id) || source.iter().any(|old| old.id == id);
+    match cluster.members().iter().find(|member| was_used(member.id)) {
         None => Ok(()),
         Some(member) => Err(Failure::new(
             format!(

@@ -150,9 +150,7 @@ impl Restore {
         let cluster = self.members.new_cluster(path, &restored, source.own)?;
         if !self.force {
             open::refuse_untested(path, state)?;
-            let mut ids: Vec<_> = old.members.iter().map(|member| member.id).collect();
-            ids.extend(&replaced.member_ids);
-            refuse_earlier_ids(&cluster, &ids)?;
+            refuse_earlier_ids(&cluster, &old.members, &replaced.member_ids)?;
         }
         // With --initial-cluster the operator rebuilds all members.
         let is_split = cluster.members().len() == 1 && !source.is_alone;

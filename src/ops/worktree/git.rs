@@ -1,7 +1,7 @@
 //! Detects the empty buckets that Git has dropped from an exported directory.
 //!
 //! Git stores no empty directories, so `git clone` leaves them out and `git clean -d` removes them.
-//! The result cannot be told from `rmdir`.
+//! The result looks the same as that of `rmdir`.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -55,11 +55,16 @@ fn innermost_of_keyless(vfs: &Vfs, path: &Path) -> Option<Vec<PathBuf>> {
     let mut ino = Ino::ROOT;
     for name in names(path.as_os_str()) {
         let attr = vfs.lookup(ino, name).ok()?;
-        ino = (attr.kind == Kind::Directory).then_some(attr.ino)?;
+        if attr.kind != Kind::Directory {
+            return None;
+        }
+        ino = attr.ino;
     }
-    let (mut left, mut innermost) = (vec![(ino, path.to_owned())], Vec::new());
+    let mut innermost = Vec::new();
+    let mut left = vec![(ino, path.to_owned())];
     while let Some((ino, path)) = left.pop() {
-        let (others, mut has_key) = (left.len(), false);
+        let others = left.len();
+        let mut has_key = false;
         let listed = vfs.readdir(ino, 0, &mut |entry| {
             has_key |= entry.attr.kind == Kind::File;
             if entry.name != b"." && entry.name != b".." {
@@ -82,7 +87,7 @@ fn is_managed(directory: &Path) -> bool {
     let Ok(directory) = directory.canonicalize() else {
         return false;
     };
-    let root = directory.ancestors().find(|it| it.join(".git").exists());
+    let root = directory.ancestors().find(|dir| dir.join(".git").exists());
     root.is_some_and(|root| root == directory || is_tracked(root, &directory).unwrap_or(false))
 }
 

@@ -80,9 +80,9 @@ impl Origin {
         let is_same_meta = (meta.txid, meta.checksum()) == (self.txid, self.checksum);
         // Two histories can lead to the same meta page, and the writes of a WAL are not in the
         // file.
-        let is_all = store.base().layer().is_none();
+        let is_without_wal = store.base().layer().is_none();
         let is_same_file = self.written.is_some() && self.written == LastWrite::of(store.file());
-        is_same_meta && (is_all && is_same_file || self.is_first_format)
+        is_same_meta && (self.is_first_format || (is_without_wal && is_same_file))
     }
 
     /// Returns the path of the database.
@@ -180,10 +180,14 @@ impl Origin {
     fn to_json(&self) -> Value {
         let key_files = self.view.key_files.iter().map(|file| path_to_json(file));
         let names = self.view.names.option();
-        let (format, option, setting) = match (names, self.view.raw) {
-            (None, raw) if !self.view.shows_json() => (FORMAT, "raw", json!(raw)),
-            (_, true) => (FORMAT_WITH_VIEW, "values", json!("raw")),
-            (_, false) => (FORMAT_WITH_VIEW, "values", json!(self.view.values.name())),
+        let has_view = names.is_some() || self.view.shows_json();
+        let format = if has_view { FORMAT_WITH_VIEW } else { FORMAT };
+        let (option, setting) = if !has_view {
+            ("raw", json!(self.view.raw))
+        } else if self.view.raw {
+            ("values", json!("raw"))
+        } else {
+            ("values", json!(self.view.values.name()))
         };
         let mut origin = json!({
             "format": format,
@@ -206,8 +210,10 @@ impl Origin {
 
     fn from_json(value: &Value) -> Option<Origin> {
         let format = value["format"].as_u64().unwrap_or(1);
+        if format > FORMAT_WITH_VIEW {
+            return None;
+        }
         let (raw, values) = match value["values"].as_str() {
-            _ if format > FORMAT_WITH_VIEW => return None,
             Some("raw") => (true, Values::Binary),
             Some(name) => (false, Values::of_name(name)?),
             None => (value["raw"].as_bool()?, Values::Binary),
@@ -227,12 +233,11 @@ impl Origin {
                 key_files: paths(&value["encryption-config"]),
                 ..ViewOptions::default()
             },
-            buckets: {
-                let buckets = value["buckets"].as_array()?.iter();
-                buckets
-                    .map(|bucket| bucket.as_str().map(str::to_owned))
-                    .collect::<Option<_>>()?
-            },
+            buckets: value["buckets"]
+                .as_array()?
+                .iter()
+                .map(|bucket| bucket.as_str().map(str::to_owned))
+                .collect::<Option<_>>()?,
             is_behind: value["behind"].as_bool().unwrap_or(false),
             base: value["base"].as_u64(),
             written: value["written"].as_str().and_then(|text| text.parse().ok()),
