@@ -1,10 +1,18 @@
-//! The one way from a path to a database.
+//! Opens the database of a command. No module above this one opens a database file by itself;
+//! `tests/project/architecture.rs` checks that.
 //!
-//! After a crash, the last acknowledged writes of etcd are only in its WAL. A command that opened
-//! the database file by itself would lose them, so every command goes through [`open`], and must
-//! say what becomes of the WAL. [`open`] also diagnoses a data directory, so that no command
-//! shows, copies or overwrites a damaged one unawares. `tests/project/architecture.rs` forbids any
-//! other way in.
+//! After a crash, the last acknowledged writes of etcd are only in its WAL, and a command that read
+//! the file alone would lose them. So most commands call [`open`], and say what becomes of the WAL.
+//! [`open`] also diagnoses a data directory, so that no command shows, copies or overwrites a
+//! damaged one unawares. The other entry points are for commands with special needs:
+//!
+//! | functions | for |
+//! | --- | --- |
+//! | [`transaction`] | one transaction on the pages of the file |
+//! | [`in_use`], [`snapshot`] | a copy of a database that another program has open |
+//! | [`salvage`], `salvaged` | a copy of what is left of a corrupted database |
+//! | [`directory_files`], [`Diagnosed`], [`inputs`] | the files of a damaged data directory |
+//! | [`to_check`], [`to_replace`], [`peek`] | a file that may be unreadable |
 
 mod copies;
 mod damaged;

@@ -5,13 +5,13 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use nix::unistd::{AccessFlags, access};
 use os_display::Quotable;
 
 use super::wal_files::WalFiles;
 use crate::etcd::directory::{DEBIAN_NAME, DataDir};
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo;
+use crate::store::directory::verify_writable;
 
 const ELSEWHERE: &str = "To look only, add -r. To edit, work on a copy of the data directory \
                          (cp -aL), or add --output FILE.";
@@ -165,13 +165,12 @@ fn verify_replaceable(path: &Path) -> Result<()> {
     let Some(parent) = path.parent().filter(|parent| parent.exists()) else {
         return Ok(());
     };
-    access(parent, AccessFlags::W_OK | AccessFlags::X_OK).map_err(|e| {
+    verify_writable(parent).map_err(|e| {
         Failure::new(
             format!(
-                "{} is replaced by a new directory, and none can be made in {}: {}",
+                "{} is replaced by a new directory, and none can be made in {}: {e}",
                 path.maybe_quote(),
                 parent.maybe_quote(),
-                e.desc()
             ),
             "To look only, add -r. To edit, work as a user who may, or add --output FILE.",
         )

@@ -18,7 +18,7 @@ use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
 use crate::store::copy;
-use crate::store::copy::in_use::{self, VerifiedCopy};
+use crate::store::copy::in_use::{self, VerifiedCopy, Writers};
 use crate::store::copy::live;
 use crate::store::copy::salvaged::{self, SalvageLosses, Salvaged};
 
@@ -36,11 +36,10 @@ pub fn in_use(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
         Idle::Replayable(plan) => Some(*plan),
         Idle::NoDamage => None,
     };
-    let (original, copy, snapshot) = in_use::open_copy(path, options.wait.max(live::PATIENCE))?;
+    let stand_in = in_use::open_copy(path, options.wait.max(live::PATIENCE))?;
     let opened = Opened {
-        original: Some(original),
         plan,
-        ..Opened::alone(copy, snapshot)
+        ..Opened::standing_in(stand_in)
     };
     opened.with_data_dir(access, wal, options)
 }
@@ -56,11 +55,8 @@ pub fn salvaged(path: &Path, options: &Options) -> Result<(Opened, SalvageLosses
     };
     let place = copy::temporary();
     let salvaged = rebuilt_file::salvage(path, &place, state, options, &Progress::default())?;
-    let (original, copy, snapshot, lost) = salvaged::open_copy(path, &place, salvaged)?;
-    let opened = Opened {
-        original: Some(original),
-        ..Opened::alone(copy, snapshot)
-    };
+    let (stand_in, lost) = salvaged::open_copy(path, &place, salvaged)?;
+    let opened = Opened::standing_in(stand_in);
     // Replay over incomplete data would take the wrong branch of a transaction.
     let wal = if lost.is_whole {
         WalMode::Replay
@@ -82,10 +78,20 @@ pub fn snapshot(
     freeze: bool,
     wal: &WalOptions,
 ) -> Result<(VerifiedCopy, Option<String>)> {
-    let waiting = pending_snap_db(path, wal);
-    let source = waiting.as_deref().unwrap_or(path);
-    let taken = in_use::take(source, place, patience, freeze)?;
-    let note = match add_wal(path, &taken.copied.new.file, !wal.ignore, wal)? {
+    let received = pending_snap_db(path, wal);
+    let source = received.as_deref().unwrap_or(path);
+    let writers = if freeze {
+        Writers::Freeze
+    } else {
+        Writers::LeaveRunning
+    };
+    let taken = in_use::take(source, place, patience, writers)?;
+    let mode = if wal.ignore {
+        WalMode::Leave
+    } else {
+        WalMode::Replay
+    };
+    let note = match add_wal(path, &taken.copied.new.file, mode, wal)? {
         FromWal::Nothing => None,
         FromWal::Included(_, note) => note,
         FromWal::LeftOut(note) => Some(note),
@@ -106,15 +112,22 @@ pub fn salvage(
     progress: &Progress,
 ) -> Result<Salvaged> {
     let is_latest = state.meta.is_none() && state.root.is_none();
-    let waiting = pending_snap_db(path, &options.wal).filter(|_| is_latest);
-    let source = waiting.as_deref().unwrap_or(path);
+    let received = pending_snap_db(path, &options.wal).filter(|_| is_latest);
+    let source = received.as_deref().unwrap_or(path);
     let mut salvaged = rebuilt_file::salvage(source, place, state, options, progress)?;
-    let replay = salvaged.lost.is_whole && is_latest && !options.wal.ignore;
-    let missing = match add_wal(path, &salvaged.new.file, replay, &options.wal) {
+    let can_replay = salvaged.lost.is_whole && is_latest && !options.wal.ignore;
+    let mode = if can_replay {
+        WalMode::Replay
+    } else {
+        WalMode::Leave
+    };
+    let missing = match add_wal(path, &salvaged.new.file, mode, &options.wal) {
         Ok(FromWal::Nothing) => return Ok(salvaged),
         Ok(FromWal::Included(meta, note)) => {
             salvaged.meta = meta;
-            note.inspect(|note| say(&format!("note: {note}")));
+            if let Some(note) = note {
+                say(&format!("note: {note}"));
+            }
             return Ok(salvaged);
         }
         Ok(FromWal::LeftOut(note)) => note,
@@ -135,9 +148,9 @@ enum FromWal {
     LeftOut(String),
 }
 
-/// Commits to `copy` the writes that only the WAL of the database at `path` has. Without `replay`
-/// they are only counted.
-fn add_wal(path: &Path, copy: &DbFile, replay: bool, options: &WalOptions) -> Result<FromWal> {
+/// Commits to `copy` the writes that only the WAL of the database at `path` has. With
+/// [`WalMode::Leave`] they are only counted.
+fn add_wal(path: &Path, copy: &DbFile, mode: WalMode, options: &WalOptions) -> Result<FromWal> {
     let failed = |e| copy::failed(copy.path(), &e);
     let base = state_of(copy).map_err(failed)?;
     warn_if_untested(&base);
@@ -146,7 +159,7 @@ fn add_wal(path: &Path, copy: &DbFile, replay: bool, options: &WalOptions) -> Re
     };
     let files = wal_files(&directory, &base, options)?;
     let mut read = WalRead::new(&directory, &files, &base)?;
-    if !replay {
+    if mode == WalMode::Leave {
         read.warn_of_v2_keys();
         let writes = read.unapplied(copy, &base, options);
         return Ok(writes.map_or(FromWal::Nothing, |writes| {

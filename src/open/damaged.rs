@@ -4,6 +4,14 @@
 //! | --- | --- | --- |
 //! | read, copy | the files, with a warning | the recovered state, with a warning |
 //! | edit, rewrite | the files, with a warning | refused without `--force` |
+//!
+//! Invariant: without `--force`, no command writes to a directory whose state has to be recovered
+//! from another source than its database and its WAL. The keys that such a recovery finds may exist
+//! only on free or stale pages, which a commit or a compaction would overwrite or drop.
+//! `--ignore-wal` lets an edit go on over a sound database, since the old `member` is kept.
+//!
+//! The source itself is chosen by [`recover`], in the same way for every command. So a reader sees
+//! the state that `boltfs repair` would write.
 
 use std::path::{Path, PathBuf};
 
@@ -13,7 +21,7 @@ use super::data_dir::wal_files;
 use super::opened::Opened;
 use super::options::{Access, Depth, Options, WalMode};
 use super::untested::warn_if_untested;
-use crate::bolt::{Map, OpenOptions, Snapshot};
+use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::datadir::diagnosis::{DirectoryFiles, ReceivedDatabase};
 use crate::datadir::plan::{Plan, Source};
 use crate::datadir::recovered::Recovered;
@@ -36,8 +44,10 @@ const SHOWN_KEYS: usize = 5;
 
 /// Returns the data directory at `given`, unless `options` ask for the database file alone.
 pub fn whole_directory(given: &Path, options: &Options) -> Option<DataDir> {
-    let is_whole = options.state.meta.is_none() && !options.wal.ignore;
-    let directory = DataDir::find(given).filter(|_| is_whole)?;
+    let directory = DataDir::find(given)?;
+    if options.state.meta.is_some() || options.wal.ignore {
+        return None;
+    }
     Some(directory.with_wal_dir(options.wal.dir.as_deref()))
 }
 
@@ -85,27 +95,22 @@ pub fn directory_files(
 fn without_wal(directory: DataDir, mode: OpenMode, options: &Options) -> Result<DirectoryFiles> {
     directory.refuse_deleted_files()?;
     let path = directory.database();
-    let is_there = !matches!(path.try_exists(), Ok(false));
-    let file = is_there.then(|| database::lock(&path, mode, options.wait));
-    let file = file.transpose();
-    let file = file.map_err(|failure| running::with_wal_dir(failure, &path, &options.wal))?;
-    let filled = file.as_ref();
-    let filled = filled.filter(|file| file.file().metadata().is_ok_and(|found| found.len() > 0));
-    let map = filled.map(database::map).transpose()?;
-    let received = directory.received_databases().into_iter();
-    let received = received.filter_map(|(index, path)| {
-        let file = database::open_file(&path, OpenMode::Read).ok()?;
-        let snapshot = Snapshot::open(database::map(&file).ok()?, OpenOptions::default()).ok()?;
-        Some(ReceivedDatabase {
-            index,
-            database: OpenDatabase { file, snapshot },
-        })
-    });
+    let file = if matches!(path.try_exists(), Ok(false)) {
+        None
+    } else {
+        let locked = database::lock(&path, mode, options.wait);
+        Some(locked.map_err(|failure| running::with_wal_dir(failure, &path, &options.wal))?)
+    };
+    let has_content = |file: &DbFile| file.file().metadata().is_ok_and(|found| found.len() > 0);
+    let map = match &file {
+        Some(file) if has_content(file) => database::map(file)?,
+        _ => Map::from(Vec::new()),
+    };
     let files = DirectoryFiles {
-        received: received.collect(),
+        received: open_received(&directory),
         directory,
         database: file,
-        map: map.unwrap_or_else(|| Map::from(Vec::new())),
+        map,
         wal: None,
     };
     if let Some(database) = files.peek() {
@@ -114,10 +119,24 @@ fn without_wal(directory: DataDir, mode: OpenMode, options: &Options) -> Result<
     Ok(files)
 }
 
+/// Opens the readable databases that the leader has sent, without locking them.
+fn open_received(directory: &DataDir) -> Vec<ReceivedDatabase> {
+    let received = directory.received_databases().into_iter();
+    let readable = received.filter_map(|(index, path)| {
+        let file = database::open_file(&path, OpenMode::Read).ok()?;
+        let snapshot = Snapshot::open(database::map(&file).ok()?, OpenOptions::default()).ok()?;
+        let database = OpenDatabase { file, snapshot };
+        Some(ReceivedDatabase { index, database })
+    });
+    readable.collect()
+}
+
 fn wal_of(files: &DirectoryFiles, options: &Options) -> Result<Option<WalFiles>> {
     let directory = &files.directory;
+    if !directory.has_wal() && options.wal.dir.is_none() {
+        return Ok(None);
+    }
     let mut wal = match files.peek() {
-        _ if !directory.has_wal() && options.wal.dir.is_none() => return Ok(None),
         Some(base) => wal_files(directory, &base, &options.wal)?,
         None => WalFiles::open(directory.wal())?,
     };
@@ -157,16 +176,17 @@ impl Diagnosed {
             Err(_) => {}
         }
         // A database of another application can lie in a directory of the same shape.
-        let is_other = database.is_some_and(|db| matches!(bucket(&db, KEY_BUCKET), Ok(None)));
+        let is_not_etcd = database.is_some_and(|db| matches!(bucket(&db, KEY_BUCKET), Ok(None)));
         let mut diagnosed = Diagnosed {
             files,
             damage: None,
         };
         let files = &diagnosed.files;
-        if is_other && files.wal.as_ref().is_none_or(WalFiles::is_empty) {
+        if is_not_etcd && files.wal.as_ref().is_none_or(WalFiles::is_empty) {
             return Ok(diagnosed);
         }
-        let (wal, progress) = (files.read_wal()?, Progress::shown(files.directory.root()));
+        let wal = files.read_wal()?;
+        let progress = Progress::shown(files.directory.root());
         if options.depth == Depth::Quick && files.is_large_and_plausible(&wal) {
             let check = options.wal.command("check", files.directory.root());
             let note = "only the end of this large database was verified";
@@ -184,9 +204,9 @@ impl Diagnosed {
             place,
         };
         let recovered = recover(files, &diagnosis, recovery, &progress)?;
-        let is_nothing = recovered.plan.report.lacks_database && recovered.plan.keys == 0;
+        let has_no_data = recovered.plan.report.lacks_database && recovered.plan.keys == 0;
         drop(wal);
-        diagnosed.damage = (!is_nothing).then_some(recovered);
+        diagnosed.damage = (!has_no_data).then_some(recovered);
         Ok(diagnosed)
     }
 
@@ -200,10 +220,12 @@ impl Diagnosed {
     ) -> Result<Option<Diagnosed>> {
         let is_file_alone = options.wal.ignore && !access.writes();
         let is_wanted = options.depth != Depth::Skip && options.state.meta.is_none();
-        let Some(directory) = DataDir::of_database(path).filter(|_| is_wanted && !is_file_alone)
-        else {
+        let Some(directory) = DataDir::of_database(path) else {
             return Ok(None);
         };
+        if !is_wanted || is_file_alone {
+            return Ok(None);
+        }
         let directory = directory.with_wal_dir(options.wal.dir.as_deref());
         let place = (!access.writes() && mode == WalMode::Replay).then(copy::temporary);
         Diagnosed::of(directory, access.open_mode(), place.as_deref(), options).map(Some)
@@ -222,7 +244,8 @@ impl Diagnosed {
         let Some(recovered) = &self.damage else {
             return Ok(None);
         };
-        let (plan, directory) = (&recovered.plan, &self.files.directory);
+        let plan = &recovered.plan;
+        let directory = &self.files.directory;
         let is_recovered = plan.source != Source::Database;
         let is_refused = match access {
             // With --ignore-wal, the user gives up the WAL's writes, and the old `member` is kept.
@@ -235,12 +258,13 @@ impl Diagnosed {
             return Err(refusal(plan, directory));
         }
         // A state from pages has no history.
-        let has_history = access != Access::ReadHistory || plan.source != Source::Pages;
-        if !is_recovered || !has_history || access.writes() || mode != WalMode::Replay {
-            warn_of_damage(plan, directory);
-            return Ok(None);
+        let lacks_history = access == Access::ReadHistory && plan.source == Source::Pages;
+        let can_use_recovered = !lacks_history && !access.writes() && mode == WalMode::Replay;
+        if is_recovered && can_use_recovered {
+            return Ok(self.take_recovered());
         }
-        Ok(self.take_recovered())
+        warn_of_damage(plan, directory);
+        Ok(None)
     }
 
     /// Takes the recovered state, with a warning that describes it.
@@ -285,13 +309,13 @@ pub fn diagnose_if_idle(path: &Path, options: &Options) -> Result<Idle> {
     let Some(mut diagnosed) = Diagnosed::around(path, access, mode, options)? else {
         return Ok(Idle::NoDamage);
     };
-    Ok(
-        match (diagnosed.decide(access, mode, options)?, diagnosed.damage) {
-            (Some(opened), _) => Idle::Recovered(Box::new(opened)),
-            (None, Some(recovered)) => Idle::Replayable(Box::new(recovered.plan)),
-            (None, None) => Idle::NoDamage,
-        },
-    )
+    if let Some(opened) = diagnosed.decide(access, mode, options)? {
+        return Ok(Idle::Recovered(Box::new(opened)));
+    }
+    Ok(match diagnosed.damage {
+        Some(recovered) => Idle::Replayable(Box::new(recovered.plan)),
+        None => Idle::NoDamage,
+    })
 }
 
 /// Returns the failure for a command that would lose the data that `plan` recovers.

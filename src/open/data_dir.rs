@@ -42,14 +42,14 @@ pub(super) fn pending_snap_db(path: &Path, options: &WalOptions) -> Option<PathB
     }
     let applied = peek(path).and_then(|db| Cluster::read(&db).consistent_index);
     let files = WalFiles::open(directory.wal()).ok()?;
-    let waiting = directory.pending_snap_db(&files.read().ok()?, applied.unwrap_or(0))?;
+    let received = directory.pending_snap_db(&files.read().ok()?, applied.unwrap_or(0))?;
     log::warn!(
         "{} is out of date: etcd replaces it by {}, which it had received from the leader. That \
          file is used here too",
         path.maybe_quote(),
-        waiting.maybe_quote()
+        received.maybe_quote()
     );
-    Some(waiting)
+    Some(received)
 }
 
 /// Finds the data directory of `base`, which was read from `path`. Returns `None` if there is none,
@@ -61,9 +61,9 @@ pub(super) fn data_dir(
     wal: WalMode,
     options: &WalOptions,
 ) -> Result<Option<DataDir>> {
-    let directory = DataDir::of_database(path);
-    let Some(directory) = directory.filter(|_| !matches!(bucket(base, KEY_BUCKET), Ok(None)))
-    else {
+    // A database of another application can lie in a directory of the same shape.
+    let may_be_etcd = || !matches!(bucket(base, KEY_BUCKET), Ok(None));
+    let Some(directory) = DataDir::of_database(path).filter(|_| may_be_etcd()) else {
         if options.dir.is_some() {
             let path = path.maybe_quote();
             log::warn!("--wal-dir is not used for {path}, which is not in an etcd data directory");
@@ -86,7 +86,7 @@ pub(super) fn data_dir(
         let shown = directory.root().maybe_quote();
         let lost = format!(
             "If the WAL is lost, create a new one first: boltfs etcd restore {shown} {shown} \
- --force"
+             --force"
         );
         return Err(Failure::new(what, format!("{next}. {lost}")));
     }
@@ -104,13 +104,15 @@ pub(super) fn wal_files(
     let id = files.metadata().member;
     // A member that has just joined has no members in its database yet.
     let is_foreign = || !Cluster::read(base).members.is_empty() && !state::is_member(base, id);
-    let (wal, member) = (directory.wal(), directory.member().maybe_quote());
+    let wal = directory.wal();
+    let member = directory.member().maybe_quote();
     let give = "Give the --wal-dir that etcd was started with.";
     if options.dir.is_some() && files.is_empty() {
         let what = format!("{} has no *.wal file", wal.maybe_quote());
         return Err(Failure::new(what, give));
     }
-    if (options.dir.is_some() || wal.is_symlink()) && !files.is_empty() && is_foreign() {
+    let is_separate = options.dir.is_some() || wal.is_symlink();
+    if is_separate && !files.is_empty() && is_foreign() {
         let wal = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
         let is_own = |old: &PathBuf| {
             WalFiles::open(old).is_ok_and(|old| state::is_member(base, old.metadata().member))
@@ -209,7 +211,8 @@ impl<'a> WalRead<'a> {
         base: &Snapshot,
         options: &WalOptions,
     ) -> Option<String> {
-        let (summary, options) = (self.summary.as_mut()?, replay_options(options));
+        let summary = self.summary.as_mut()?;
+        let options = replay_options(options);
         match state::replay(file, base, &self.wal, options, summary, |_| Ok(())) {
             Ok(_) if summary.writes == 0 => None,
             Ok(_) => Some(plural::count(summary.writes, "write")),

@@ -31,19 +31,23 @@ pub fn open(path: &Path, access: Access, wal: WalMode, options: &Options) -> Res
 }
 
 fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
-    let (mut locked, mut parsed, mut plan) = (None, None, None);
+    // A diagnosis has already locked the database and parsed the WAL.
+    let mut locked = None;
+    let mut parsed = None;
+    let mut plan = None;
     if let Some(mut diagnosed) = Diagnosed::around(path, access, wal, options)? {
         if let Some(recovered) = diagnosed.decide(access, wal, options)? {
             return Ok(recovered);
         }
-        (locked, parsed) = (diagnosed.files.database, diagnosed.files.wal);
+        locked = diagnosed.files.database;
+        parsed = diagnosed.files.wal;
         plan = diagnosed.damage.map(|recovered| recovered.plan);
     }
-    let file = locked.map_or_else(
-        || database::lock(path, access.open_mode(), options.wait),
-        Ok,
-    );
-    let file = file.map_err(|failure| running::with_wal_dir(failure, path, &options.wal))?;
+    let file = match locked {
+        Some(file) => file,
+        None => database::lock(path, access.open_mode(), options.wait)
+            .map_err(|failure| running::with_wal_dir(failure, path, &options.wal))?,
+    };
     let snapshot = database::read(&file, options.state)?;
     // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
     if access == Access::Rewrite && !options.overwrite_lost_commit {
@@ -51,8 +55,9 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
     } else if matches!(access, Access::Copy | Access::EditCopy) {
         lost_commit::warn_of_copy(path, &snapshot);
     }
+    let source = plan.as_ref().map(|plan| &plan.source);
     let opened = Opened {
-        lacks_recovered_keys: (plan.as_ref()).is_some_and(|plan| plan.source != Source::Database),
+        lacks_recovered_keys: source.is_some_and(|source| *source != Source::Database),
         plan,
         ..Opened::alone(file, snapshot)
     };

@@ -17,14 +17,14 @@ pub fn verify_etcd(path: &Path, snapshot: &Snapshot) -> Result<()> {
     if is_etcd(snapshot) {
         return Ok(());
     }
-    // It may have been, before it lost pages.
-    let look = || {
+    // An etcd database that has lost pages may be unrecognizable.
+    let read_buckets = || {
         if let Some(records) = bucket(snapshot, KEY_BUCKET)? {
             records.iter().next().transpose()?;
         }
         bucket(snapshot, META_BUCKET).map(drop)
     };
-    if let Err(e) = look() {
+    if let Err(e) = read_buckets() {
         return Err(Failure::new(
             format!("{} is damaged: {e}", path.maybe_quote()),
             format!("See what to do: boltfs check {}", path.maybe_quote()),

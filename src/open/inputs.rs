@@ -20,15 +20,15 @@ use crate::store::database::{self, OpenMode};
 /// A path is neither, or cannot be read or locked.
 pub fn inputs(paths: &[PathBuf], options: &Options) -> Result<Vec<Input>> {
     // --wal-dir belongs to the directory that is repaired.
-    let mut own = Options {
+    let mut input_options = Options {
         wait: options.wait,
         depth: Depth::Skip,
         ..Options::default()
     };
-    own.wal.include_uncommitted = options.wal.include_uncommitted;
+    input_options.wal.include_uncommitted = options.wal.include_uncommitted;
     let open = |path: &PathBuf| match DataDir::find(path) {
-        Some(directory) => member(path, directory, &own),
-        None => snapshot(path, &own),
+        Some(directory) => member(path, directory, &input_options),
+        None => snapshot(path, &input_options),
     };
     paths.iter().map(open).collect()
 }
@@ -47,7 +47,8 @@ fn snapshot(given: &Path, options: &Options) -> Result<Input> {
 
 fn member(given: &Path, directory: DataDir, options: &Options) -> Result<Input> {
     let files = directory_files(directory, OpenMode::Read, options)?;
-    let (wal, progress) = (files.read_wal()?, Progress::shown(given));
+    let wal = files.read_wal()?;
+    let progress = Progress::shown(given);
     let recovery = RecoveryOptions {
         inputs: &[],
         include_uncommitted: options.wal.include_uncommitted,

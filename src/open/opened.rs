@@ -25,6 +25,7 @@ use crate::view::plural;
 use super::data_dir::{WalRead, data_dir, included, pending_snap_db, wal_files, warn_of_unapplied};
 use super::options::{Access, Options, WalMode};
 use super::untested::warn_if_untested;
+use crate::store::copy::StandIn;
 
 /// An open, locked database.
 pub struct Opened {
@@ -86,6 +87,15 @@ impl Opened {
         }
     }
 
+    /// Wraps a temporary copy of a database, without its data directory.
+    pub(super) fn standing_in(stand_in: StandIn) -> Opened {
+        let StandIn { original, copy } = stand_in;
+        Opened {
+            original: Some(original),
+            ..Opened::alone(copy.file, copy.snapshot)
+        }
+    }
+
     /// Returns true if the state is that of a damaged data directory, and may lack writes.
     pub fn is_inexact(&self) -> bool {
         self.lacks_recovered_keys || self.plan.as_ref().is_some_and(|plan| !plan.is_complete())
@@ -98,7 +108,7 @@ impl Opened {
         self.is_inexact() && plan.is_some_and(|plan| plan.source != Source::Database)
     }
 
-    /// Adds what the data directory around the database has.
+    /// Finds the data directory of the database, and handles its WAL as `wal` says.
     pub(super) fn with_data_dir(
         self,
         access: Access,
@@ -123,8 +133,8 @@ impl Opened {
             return Ok(self);
         };
         let is_older = options.state.meta.is_some();
-        if !is_older && let Some(waiting) = pending_snap_db(&path, &options.wal) {
-            self.take_waiting(&waiting, access, wal, options)?;
+        if !is_older && let Some(received) = pending_snap_db(&path, &options.wal) {
+            self.continue_with_received(&received, access, wal, options)?;
         }
         let wal = match wal {
             WalMode::Given => return Ok(self),
@@ -138,21 +148,24 @@ impl Opened {
             }
             None => wal_files(&directory, &self.snapshot, &options.wal),
         };
-        match files.and_then(|files| self.read_wal(directory, files, access, wal, &options.wal)) {
-            Err(failure) if access == Access::Edit => return Err(failure),
-            Err(failure) if !access.shows() && wal == WalMode::Replay => {
+        let read =
+            files.and_then(|files| self.read_wal(directory, files, access, wal, &options.wal));
+        if let Err(failure) = read {
+            // A result that outlives the command must not silently lack the WAL's writes.
+            let needs_wal = access == Access::Edit || (!access.shows() && wal == WalMode::Replay);
+            if needs_wal {
                 return Err(failure);
             }
-            Err(failure) => log::warn!("this is the database without its WAL: {failure}"),
-            Ok(()) => {}
+            log::warn!("this is the database without its WAL: {failure}");
         }
         Ok(self)
     }
 
-    /// Continues with the database at `waiting`, and keeps the lock of the one that it replaces.
-    fn take_waiting(
+    /// Continues with the database at `path`, which the leader has sent, and keeps the lock of the
+    /// one that it replaces.
+    fn continue_with_received(
         &mut self,
-        waiting: &Path,
+        path: &Path,
         access: Access,
         wal: WalMode,
         options: &Options,
@@ -162,11 +175,11 @@ impl Opened {
         } else {
             OpenMode::Read
         };
-        let mut received = database::open(waiting, mode, options.state, options.wait)?;
+        let mut received = database::open(path, mode, options.state, options.wait)?;
         if wal != WalMode::Leave {
             // Commits and their journal belong to the path of the database.
             let same = received.file.file().try_clone().map_err(|e| {
-                let what = format!("cannot open {}: {e}", waiting.maybe_quote());
+                let what = format!("cannot open {}: {e}", path.maybe_quote());
                 Failure::new(what, "Try again.")
             })?;
             received.file = DbFile::from_file(same, self.file.path());
@@ -193,7 +206,8 @@ impl Opened {
     ) -> Result<()> {
         let (file, base) = (&self.file, &self.snapshot);
         let mut read = WalRead::new(&directory, &files, base)?;
-        let (mut replayed, mut lacks_writes) = (None, false);
+        let mut replayed = None;
+        let mut lacks_writes = false;
         if mode == WalMode::Replay {
             let layered = |replayed: &Replayed<'_>| state::layered(file, base, replayed);
             replayed = read.replay(file, base, access, options, layered)?;
@@ -201,7 +215,9 @@ impl Opened {
             warn_of_unapplied(&directory, &writes);
             lacks_writes = true;
         }
-        let (summary, id, v2_keys) = (read.summary, read.member_id(), read.v2_keys);
+        let summary = read.summary;
+        let id = read.member_id();
+        let v2_keys = read.v2_keys;
         lacks_writes |= self.is_inexact() || summary.is_some_and(|wal| wal.is_cut);
         drop(read);
         files.verify()?;
@@ -216,7 +232,9 @@ impl Opened {
             skipped: summary.map_or(0, |summary| summary.left_out),
         });
         self.wal = summary;
-        if let (Some(summary), WalMode::Replay) = (summary, mode) {
+        if let Some(summary) = summary
+            && mode == WalMode::Replay
+        {
             self.finish_replay(files, &summary);
         }
         Ok(())
@@ -240,9 +258,8 @@ impl Opened {
 
     /// Returns a note on the writes of the WAL that a copy of this database includes, if any.
     pub fn note_on_copy(&self) -> Option<String> {
-        self.history
-            .as_ref()
-            .and(self.wal.as_ref())
-            .and_then(included)
+        // Only a replay sets the history.
+        self.history.as_ref()?;
+        included(self.wal.as_ref()?)
     }
 }

@@ -30,11 +30,8 @@ pub fn directory_with_wal(file: &Path, options: &Options) -> Option<PathBuf> {
     // A kept `member.old-…` is a data directory by itself.
     let is_own = |path: &&Path| DataDir::find(path).is_some_and(|found| found.database() == file);
     let paths = [directory.root(), file.parent()?.parent()?];
-    let path = paths
-        .into_iter()
-        .find(is_own)
-        .filter(|_| directory.has_wal());
-    path.map(Path::to_owned)
+    let path = paths.into_iter().find(is_own)?;
+    directory.has_wal().then(|| path.to_owned())
 }
 
 /// Salvages the `state` of the database at `path` into an unnamed file for `place`: with the
@@ -165,11 +162,8 @@ fn older_values(records: &SalvagedRecords<'_>, written: &Snapshot, likely: bool)
         lines.push("members, leases, users and the authentication setting are lost".to_owned());
     }
     lines.extend(records.report.unproved.iter().map(ToString::to_string));
-    if records
-        .gaps
-        .iter()
-        .any(|gap| gap.revisions.last == i64::MAX)
-    {
+    let mut gaps = records.gaps.iter();
+    if gaps.any(|gap| gap.revisions.last == i64::MAX) {
         lines.push(
             "the latest revisions may be missing: keys that were changed there have their previous \
              value, and deleted keys are back"

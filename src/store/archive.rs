@@ -1,4 +1,4 @@
-//! Reads backups as people keep them: compressed, in an archive, or in OpenShift's backup folder.
+//! Reads backups that are compressed, in an archive, or in OpenShift's backup folder.
 //!
 //! | module | contents |
 //! | --- | --- |
@@ -64,7 +64,9 @@ impl Format {
 pub fn has_archive_name(name: &Path) -> bool {
     const EXTENSIONS: [&str; 9] = ["gz", "tgz", "zst", "zip", "tar", "xz", "bz2", "lz4", "7z"];
     let extension = name.extension().unwrap_or_default();
-    (EXTENSIONS.iter()).any(|known| extension.eq_ignore_ascii_case(known))
+    EXTENSIONS
+        .iter()
+        .any(|known| extension.eq_ignore_ascii_case(known))
 }
 
 /// The reason why an archive yields no database.

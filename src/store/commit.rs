@@ -6,6 +6,7 @@ pub mod errors;
 pub mod finish;
 pub mod lost_commit;
 pub mod notes;
+mod outcome_notes;
 pub mod output_lock;
 pub mod policy;
 pub mod progress_disk;

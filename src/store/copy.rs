@@ -27,6 +27,7 @@ use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::commit::destination::NewFileOption;
 use crate::store::commit::errors::{kind_of, space_advice};
 use crate::store::copy::snapshot_hash::SnapshotHash;
+use crate::store::database::OpenDatabase;
 use crate::view::plural;
 
 /// Returns a function that turns an I/O error into "could not DOING, and nothing was committed".
@@ -41,6 +42,14 @@ pub struct NewDatabase {
     pub file: DbFile,
     /// The same file, for giving it that name.
     pub unnamed: NewFile,
+}
+
+/// A temporary copy that is read in place of a database.
+pub struct StandIn {
+    /// The database, unlocked.
+    pub original: DbFile,
+    /// The copy, under the path of the database.
+    pub copy: OpenDatabase,
 }
 
 /// The way in which a new database gets its name.
@@ -217,20 +226,27 @@ pub fn layer(source: &DbFile, base: &Snapshot) -> Result<Layered, CommitError> {
         Layered::new(source, base, new.file().try_clone()?)
     };
     // On a nearly full disk the remaining space is left to the result. The layer over an empty
-    // database can grow as large as a WAL segment, and `source` can be a stand-in on another disk.
+    // database can grow as large as a WAL segment.
     const SEGMENT: u64 = 64 << 20;
-    let directory = source.path().parent().map(rustix::fs::statvfs);
-    let disk = directory.and_then(Result::ok);
-    let disk = disk.map_or_else(|| rustix::fs::fstatvfs(source.file()), Ok);
-    let free = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     let mut places = [source.path().to_owned(), temporary()];
-    if free / 2 < base.file_len().max(SEGMENT) {
+    if free_bytes_beside(source) / 2 < base.file_len().max(SEGMENT) {
         places.reverse();
     }
+    let [preferred, fallback] = places;
     // A user who may only read the database cannot create a file next to it.
-    start(&places[0])
-        .or_else(|_| start(&places[1]))
+    start(&preferred)
+        .or_else(|_| start(&fallback))
         .map_err(cannot("create a temporary file for the changes"))
+}
+
+/// Returns the free space in the directory of `database`, or `u64::MAX` if that is unknown.
+fn free_bytes_beside(database: &DbFile) -> u64 {
+    // The path comes first, because the file can be a stand-in on another disk.
+    let disk = match database.path().parent().map(rustix::fs::statvfs) {
+        Some(Ok(disk)) => Ok(disk),
+        _ => rustix::fs::fstatvfs(database.file()),
+    };
+    disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
 /// Returns the nominal path of a temporary copy. The file stays unnamed, and vanishes on exit.
@@ -240,15 +256,15 @@ pub fn temporary() -> PathBuf {
 
 /// Explains why the new file for `place` cannot be created.
 pub fn failed(place: &Path, e: &CommitError) -> Failure {
-    let made = place.maybe_quote();
+    let shown = place.maybe_quote();
     let CommitError::NotCommitted(why) = e else {
-        return Failure::new(format!("{made}: {e}"), "Create it again.");
+        return Failure::new(format!("{shown}: {e}"), "Create it again.");
     };
     let advice = match why {
         Error::Io { source, .. } => space_advice(source),
         _ => None,
     };
-    let what = format!("{made} cannot be created: {why}");
+    let what = format!("{shown} cannot be created: {why}");
     if place == temporary() {
         let advice = advice.map_or(String::new(), |advice| format!("{advice} "));
         let next = format!("{advice}To use another directory: TMPDIR=DIRECTORY boltfs …");

@@ -142,12 +142,17 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
     let lines = found
         .clone()
         .map(|found| (found.pgid, format!("{}: {}", found.place, found.text)));
-    let (true, Some(first)) = (vfs.note_check(lines, more), found.next()) else {
+    let is_first_call = vfs.note_check(lines, more);
+    if !is_first_call {
+        return;
+    }
+    let Some(first) = found.next() else {
         return;
     };
-    let disorder = report.findings.iter();
-    for found in disorder.filter(|found| found.kind == Kind::KeyOrder) {
-        vfs.note_disordered(found.path());
+    for finding in report.findings.iter() {
+        if finding.kind == Kind::KeyOrder {
+            vfs.note_disordered(finding.path());
+        }
     }
     if vfs.snapshot().is_cut() {
         return; // `check_before_mount` has warned of the truncation, the cause of the rest
@@ -170,7 +175,8 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
     } else {
         listed_in(vfs).maybe_quote().to_string()
     };
-    let (shown, base) = (path.maybe_quote(), vfs.snapshot());
+    let shown = path.maybe_quote();
+    let base = vfs.snapshot();
     let can_repair = Plan::of(base, report).is_some_and(|plan| !plan.is_empty());
     let next = if can_repair && base.newer().is_none() {
         format!("To repair the file: boltfs repair {shown}")
@@ -218,18 +224,19 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
     if snapshot.meta() != base.meta() {
         return None; // another program has written to the file; the commit will report that
     }
-    let end = Arc::new(AtomicBool::new(false));
-    let (store, ended) = (Arc::clone(store), Arc::clone(&end));
+    let cancel = Arc::new(AtomicBool::new(false));
+    let cancelled = Arc::clone(&cancel);
+    let store = Arc::clone(store);
     let work = move || {
-        let mut pace = Pace::start(&ended);
+        let mut throttle = Throttle::start(&cancelled);
         let options = check::Options {
             threads: 1,
             ..snapshot_hash::check_options()
         };
-        let report = check(&snapshot, options, &mut |_| pace.keep());
+        let report = check(&snapshot, options, &mut |_| throttle.pause());
         let report = lost_writes::before_commit(&snapshot, report);
         // If the file was truncated meanwhile, the findings are worthless.
-        if !ended.load(Ordering::Relaxed) && snapshot.map().cut().is_none() {
+        if !cancelled.load(Ordering::Relaxed) && snapshot.map().cut().is_none() {
             warn(
                 &store.vfs,
                 store.path(),
@@ -241,37 +248,37 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
     if let Err(e) = started {
         log::debug!("no check in the background: {e}");
     }
-    Some(BackgroundCheck(end))
+    Some(BackgroundCheck(cancel))
 }
 
 /// Throttles the background check: it has the lowest priority, and leaves the disk idle most of the
 /// time. Once cancelled, the thread parks forever; the process can exit without joining it.
-struct Pace<'a> {
-    ended: &'a AtomicBool,
+struct Throttle<'a> {
+    cancelled: &'a AtomicBool,
     since: Instant,
 }
 
-impl Pace<'_> {
+impl Throttle<'_> {
     /// How long to sleep after work, as a multiple of the time it took.
     const REST: u32 = 3;
     const MAX_REST: Duration = Duration::from_secs(1);
     const LOWEST_PRIORITY: i32 = 19;
 
-    fn start(ended: &AtomicBool) -> Pace<'_> {
+    fn start(cancelled: &AtomicBool) -> Throttle<'_> {
         // On Linux this affects only the calling thread.
         if let Err(e) = rustix::process::setpriority_process(None, Self::LOWEST_PRIORITY) {
             log::debug!("a check in the background keeps its priority: {e}");
         }
-        Pace {
-            ended,
+        Throttle {
+            cancelled,
             since: Instant::now(),
         }
     }
 
-    fn keep(&mut self) {
+    fn pause(&mut self) {
         let worked = self.since.elapsed();
         thread::sleep(worked.saturating_mul(Self::REST).min(Self::MAX_REST));
-        while self.ended.load(Ordering::Relaxed) {
+        while self.cancelled.load(Ordering::Relaxed) {
             thread::park();
         }
         self.since = Instant::now();

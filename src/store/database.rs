@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use os_display::Quotable;
+use rustix::io::Errno;
 
 use crate::bolt::{DbFile, Disk, Map, Metas, OpenOptions, Snapshot, empty_database};
 use crate::host::failure::{Failure, Result};
@@ -19,15 +20,15 @@ use crate::store::directory::{self, no_permission};
 
 impl Lockable for DbFile {
     fn path(&self) -> &Path {
-        self.path()
+        DbFile::path(self)
     }
 
     fn file(&self) -> &File {
-        self.file()
+        DbFile::file(self)
     }
 
     fn try_lock(&self) -> io::Result<bool> {
-        self.try_lock()
+        DbFile::try_lock(self)
     }
 }
 
@@ -235,14 +236,14 @@ fn archive_format(file: &DbFile) -> Option<Format> {
 
 fn cannot_open(path: &Path, mode: OpenMode, e: &io::Error) -> Failure {
     let shown = path.maybe_quote();
-    let readable = mode == OpenMode::Write && OpenMode::Read.open(path).is_ok();
-    match e.raw_os_error() {
-        Some(libc::EACCES | libc::EPERM | libc::EROFS) if readable => Failure::new(
+    let is_only_readable = mode == OpenMode::Write && OpenMode::Read.open(path).is_ok();
+    match Errno::from_io_error(e) {
+        Some(Errno::ACCESS | Errno::PERM | Errno::ROFS) if is_only_readable => Failure::new(
             format!("{shown} cannot be written: {e}"),
             "To browse it, mount it with -r. To edit it, run boltfs as a user with write access, \
              or commit to a copy: --output FILE",
         ),
-        Some(libc::EACCES | libc::EPERM) => no_permission(path, "opened"),
+        Some(Errno::ACCESS | Errno::PERM) => no_permission(path, "opened"),
         _ => Failure::new(format!("cannot open {shown}: {e}"), "Check the path."),
     }
 }
@@ -343,15 +344,10 @@ fn fill_new(new: &NewFile) -> io::Result<fs::File> {
 mod tests {
     use super::*;
 
-    fn directory(name: &str) -> PathBuf {
-        let path = std::env::temp_dir().join(format!("boltfs-{name}-{}", std::process::id()));
-        fs::create_dir_all(&path).unwrap();
-        path
-    }
-
     #[test]
     fn a_new_database_is_whole_and_replaces_nothing() {
-        let directory = directory("create");
+        let temporary = tempfile::tempdir().unwrap();
+        let directory = temporary.path();
         let path = directory.join("db");
         let created = create(&path).unwrap();
         let locked = open(
@@ -360,7 +356,7 @@ mod tests {
             OpenOptions::default(),
             Duration::ZERO,
         );
-        assert!(locked.is_err(), "nobody else has it before it is given up");
+        assert!(locked.is_err(), "a new database must stay locked");
         let OpenDatabase {
             file: _file,
             snapshot,
@@ -375,7 +371,7 @@ mod tests {
             )
         );
         assert_eq!(
-            fs::read_dir(&directory).unwrap().count(),
+            fs::read_dir(directory).unwrap().count(),
             1,
             "a temporary file was left"
         );
@@ -388,22 +384,22 @@ mod tests {
         fs::remove_file(&path).unwrap();
         create(&path).unwrap().remove();
         assert!(!path.exists());
-        fs::remove_dir_all(directory).unwrap();
     }
 
     #[test]
     fn a_path_that_is_not_a_database_gets_advice() {
-        let directory = directory("refuse");
+        let temporary = tempfile::tempdir().unwrap();
+        let directory = temporary.path();
         let find = |path: &Path| find_to_edit(path).unwrap_err().to_string();
         let missing = directory.join("missing");
         assert!(
             find(&missing)
                 .ends_with("does not exist. Check the path; --create creates an empty database.")
         );
-        assert!(find(&directory).ends_with("is a directory. Give a database file."));
+        assert!(find(directory).ends_with("is a directory. Give a database file."));
         fs::create_dir_all(directory.join("member/snap")).unwrap();
         fs::write(directory.join("member/snap/db"), "").unwrap();
-        assert!(find_to_edit(&directory).is_ok_and(|db| db.ends_with("member/snap/db")));
+        assert!(find_to_edit(directory).is_ok_and(|db| db.ends_with("member/snap/db")));
         assert!(find(&directory.join("member/snap")).ends_with("member/snap/db?"));
         assert!(find(Path::new("/dev/null")).starts_with("/dev/null is not a regular file."));
 
@@ -430,6 +426,5 @@ mod tests {
             torn.contains("(a torn copy). Copy it again while nothing writes to it"),
             "{torn}"
         );
-        fs::remove_dir_all(directory).unwrap();
     }
 }

@@ -1,8 +1,9 @@
-//! Explains why a directory that was given as a database cannot be opened.
+//! Explains why a directory cannot be opened as a database, or cannot be written to.
 
 use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
+use rustix::fs::Access;
 
 use super::file_type;
 use crate::host::failure::{Failure, FailureKind};
@@ -61,6 +62,23 @@ pub fn parent_of_data_dirs(given: &Path, children: &[PathBuf]) -> Failure {
     };
     let shown = given.maybe_quote();
     Failure::new(format!("{shown} is not an etcd data directory"), next)
+}
+
+/// Verifies that the user may create files in `directory`.
+///
+/// # Errors
+/// As [`verify_access`].
+pub fn verify_writable(directory: &Path) -> Result<(), &'static str> {
+    verify_access(directory, Access::WRITE_OK | Access::EXEC_OK)
+}
+
+/// Verifies that the user has this `access` to `directory`.
+///
+/// # Errors
+/// The description of the errno, without its number: "Permission denied".
+pub fn verify_access(directory: &Path, access: Access) -> Result<(), &'static str> {
+    rustix::fs::access(directory, access)
+        .map_err(|e| nix::errno::Errno::from_raw(e.raw_os_error()).desc())
 }
 
 /// Returns the failure for a `path` that the user may not access. `how` completes "cannot be".

@@ -15,7 +15,7 @@ const PAGE_SIZES: [u64; 3] = [4096, 16384, 65536];
 /// Number of pages after the meta pages whose headers are read.
 const PROBED: u64 = 4;
 
-/// Something that a search has found.
+/// A result of the search.
 #[derive(Debug)]
 pub enum Found {
     /// A file with a valid meta page, a `*.db` or `*.bolt` that starts with zeros, or a file that
@@ -33,16 +33,17 @@ pub enum Found {
 /// names. Symbolic links in directories are not followed. The copies that a repair has kept
 /// (`NAME.old-DATE`) are left out.
 pub fn databases(paths: &[PathBuf]) -> Vec<Found> {
-    let (mut found, mut seen) = (Vec::new(), HashSet::new());
+    let mut found = Vec::new();
+    let mut seen = HashSet::new();
     for path in paths {
         if !path.is_dir() {
-            let lost = classify(path).ok().flatten();
-            found.push(lost.unwrap_or_else(|| Found::Database(path.clone())));
+            let classified = classify(path).ok().flatten();
+            found.push(classified.unwrap_or_else(|| Found::Database(path.clone())));
             continue;
         }
-        let mut left = vec![path.join("")];
-        while let Some(path) = left.pop() {
-            match visit(&path, &mut seen, &mut left) {
+        let mut to_visit = vec![path.join("")];
+        while let Some(path) = to_visit.pop() {
+            match visit(&path, &mut seen, &mut to_visit) {
                 Ok(one) => found.extend(one),
                 // A running application removes files at any time.
                 Err(e) if e.kind() == io::ErrorKind::NotFound => {}
@@ -53,11 +54,11 @@ pub fn databases(paths: &[PathBuf]) -> Vec<Found> {
     found
 }
 
-/// Classifies the file at `path`, or adds the entries of the directory to `left`.
+/// Classifies the file at `path`, or adds the entries of the directory to `to_visit`.
 fn visit(
     path: &Path,
     seen: &mut HashSet<(u64, u64)>,
-    left: &mut Vec<PathBuf>,
+    to_visit: &mut Vec<PathBuf>,
 ) -> io::Result<Option<Found>> {
     let metadata = path.symlink_metadata()?;
     if metadata.is_file() && metadata.len() >= u64::from(MIN_PAGE_SIZE) {
@@ -74,7 +75,7 @@ fn visit(
     let mut entries = entries.collect::<io::Result<Vec<_>>>()?;
     entries.retain(|entry| !is_kept_original(entry));
     entries.sort_unstable_by(|a, b| b.cmp(a));
-    left.extend(entries);
+    to_visit.extend(entries);
     Ok(None)
 }
 

@@ -160,7 +160,8 @@ mod tests {
 
     #[test]
     fn each_magic_number_is_found_at_its_offset() {
-        let path = std::env::temp_dir().join(format!("boltfs-kind-{}", std::process::id()));
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("file");
         for (at, wanted, kind) in KINDS {
             let mut bytes = vec![b'x'; 1000];
             let at = match at {
@@ -178,6 +179,5 @@ mod tests {
             fs::write(&path, short).unwrap();
             assert_eq!(of_file(&path), None);
         }
-        fs::remove_file(&path).unwrap();
     }
 }

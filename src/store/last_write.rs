@@ -21,8 +21,8 @@ const TICK: Duration = Duration::from_millis(20);
 pub struct LastWrite {
     inode: u64,
     len: u64,
-    /// Seconds and nanoseconds.
-    changed: (i64, i64),
+    ctime_seconds: i64,
+    ctime_nanos: i64,
 }
 
 impl LastWrite {
@@ -32,7 +32,8 @@ impl LastWrite {
         Some(LastWrite {
             inode: metadata.ino(),
             len: metadata.len(),
-            changed: (metadata.ctime(), metadata.ctime_nsec()),
+            ctime_seconds: metadata.ctime(),
+            ctime_nanos: metadata.ctime_nsec(),
         })
     }
 
@@ -41,12 +42,14 @@ impl LastWrite {
     /// meanwhile. Returns `None` if the file's timestamps are unreliable.
     pub fn to_note(file: &File) -> Option<LastWrite> {
         let last = LastWrite::of(file)?;
-        let (seconds, nanos) = last.changed;
+
         // Some file systems store only whole seconds.
-        let nanos = u32::try_from(nanos).ok().filter(|&nanos| nanos != 0)?;
-        let since_epoch = Duration::new(u64::try_from(seconds).ok()?, nanos);
-        let over = SystemTime::UNIX_EPOCH.checked_add(since_epoch + TICK)?;
-        match over.duration_since(SystemTime::now()) {
+        let nanos = u32::try_from(last.ctime_nanos)
+            .ok()
+            .filter(|&nanos| nanos != 0)?;
+        let since_epoch = Duration::new(u64::try_from(last.ctime_seconds).ok()?, nanos);
+        let next_tick = SystemTime::UNIX_EPOCH.checked_add(since_epoch + TICK)?;
+        match next_tick.duration_since(SystemTime::now()) {
             Ok(left) if left > TICK => return None, // another clock, or one that was set back
             Ok(left) => std::thread::sleep(left),
             Err(_) => {}
@@ -57,8 +60,13 @@ impl LastWrite {
 
 impl fmt::Display for LastWrite {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (seconds, nanos) = self.changed;
-        write!(f, "{} {} {seconds} {nanos}", self.inode, self.len)
+        let LastWrite {
+            inode,
+            len,
+            ctime_seconds,
+            ctime_nanos,
+        } = self;
+        write!(f, "{inode} {len} {ctime_seconds} {ctime_nanos}")
     }
 }
 
@@ -71,10 +79,8 @@ impl FromStr for LastWrite {
         let last = LastWrite {
             inode: word()?.parse().map_err(drop)?,
             len: word()?.parse().map_err(drop)?,
-            changed: (
-                word()?.parse().map_err(drop)?,
-                word()?.parse().map_err(drop)?,
-            ),
+            ctime_seconds: word()?.parse().map_err(drop)?,
+            ctime_nanos: word()?.parse().map_err(drop)?,
         };
         words.next().is_none().then_some(last).ok_or(())
     }
@@ -88,20 +94,10 @@ mod tests {
     /// Covers writes that keep the size and restore the modification time.
     #[test]
     fn every_later_write_is_seen() {
-        let path = std::env::temp_dir().join(format!("boltfs-last-write-{}", std::process::id()));
-        let file = File::options()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .open(&path)
-            .unwrap();
-        std::fs::remove_file(&path).unwrap();
+        let file = tempfile::tempfile().unwrap();
         for n in 0..20 {
             file.write_all_at(&[n; 10], 0).unwrap();
-            let noted = LastWrite::to_note(&file);
-            let Some(noted) = noted else {
-                panic!("the file system in {} has no times", path.display());
-            };
+            let noted = LastWrite::to_note(&file).expect("no precise ctime in TMPDIR");
             assert_eq!(LastWrite::of(&file), Some(noted));
             assert_eq!(noted.to_string().parse(), Ok(noted));
             let time = file.metadata().unwrap().modified().unwrap();

@@ -1,5 +1,5 @@
-//! The verdict on a database that may have lost writes, and the sentences that several commands
-//! say about it.
+//! The verdict on a database that may have lost writes, and the messages about it that several
+//! commands share.
 
 use std::path::Path;
 

@@ -8,7 +8,6 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
-use nix::unistd::AccessFlags;
 use os_display::Quotable;
 use parking_lot::Mutex;
 
@@ -24,6 +23,7 @@ use crate::store::commit::output_lock::{self, OutputLock};
 use crate::store::commit::policy::CommitPolicy;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::store::database::{OpenDatabase, OpenMode};
+use crate::store::directory::verify_writable;
 use crate::vfs::{self, Committing, StagedSnapshot, Vfs};
 use crate::view::info::{Mode, MountInfo};
 use crate::view::plural;
@@ -212,14 +212,13 @@ impl Store {
         }
         let shown = database.maybe_quote();
         if let Some(directory) = database.parent()
-            && let Err(e) = nix::unistd::access(directory, AccessFlags::W_OK | AccessFlags::X_OK)
+            && let Err(e) = verify_writable(directory)
         {
             return Err(Failure::new(
                 format!(
                     "{shown} is an etcd snapshot, which a commit replaces by a new file, and none \
-                     can be created in {}: {}",
+                     can be created in {}: {e}",
                     directory.maybe_quote(),
-                    e.desc()
                 ),
                 "To browse it, mount it with -r; to edit it, work on a copy, or add --output FILE.",
             ));
@@ -310,7 +309,8 @@ impl Store {
                 self.path().maybe_quote()
             );
         }
-        let (mut first, mut options) = (String::new(), String::new());
+        let mut first = String::new();
+        let mut options = String::new();
         if let Some(file) = self.destination.output() {
             let shown = file.maybe_quote();
             options = format!("--output {shown} ");
@@ -347,7 +347,7 @@ impl Store {
         let file = self.placed(&written);
         // If a disk error hides the file, it was probably not moved.
         let found = self.vfs.has_journal() && file.is_in_place().unwrap_or(true);
-        found.then(|| self.vfs.journal_path()).flatten()
+        if found { self.vfs.journal_path() } else { None }
     }
 
     /// Drops the edits of this mount, but keeps those that it recovered from an earlier one.
@@ -373,14 +373,11 @@ impl Store {
         self.vfs.close_journal();
         drop(self.claim.lock().take());
         let written = self.written.lock();
-        for file in [
-            Some(&self.base),
-            self.original.as_ref(),
-            written.file.as_ref(),
-        ]
-        .into_iter()
-        .flatten()
-        {
+        let files = [&self.base]
+            .into_iter()
+            .chain(&self.original)
+            .chain(&written.file);
+        for file in files {
             if let Err(e) = file.file().unlock() {
                 log::warn!(
                     "{}: cannot release the lock: {e}",
@@ -396,8 +393,8 @@ impl Store {
 pub struct FileStamp {
     /// Length in bytes.
     pub len: u64,
-    /// Time of the last change, in seconds and nanoseconds.
-    modified: (i64, i64),
+    mtime_seconds: i64,
+    mtime_nanos: i64,
 }
 
 impl FileStamp {
@@ -405,7 +402,8 @@ impl FileStamp {
     pub fn of(metadata: &fs::Metadata) -> FileStamp {
         FileStamp {
             len: metadata.len(),
-            modified: (metadata.mtime(), metadata.mtime_nsec()),
+            mtime_seconds: metadata.mtime(),
+            mtime_nanos: metadata.mtime_nsec(),
         }
     }
 }
@@ -420,7 +418,7 @@ fn file_system_options(
     let time = metadata.modified().unwrap_or(std::time::UNIX_EPOCH);
     let mut options = vfs::VfsOptions::of_file(metadata.uid(), metadata.gid(), mode, time);
     let Owner { uid, gid, umask } = view.owner;
-    let me = nix::unistd::geteuid();
+    let me = rustix::process::geteuid();
     if !view.read_only && !destination.writes_database() && uid.is_none() && !me.is_root() {
         // A user who can read the database may edit the copy that `--output` makes of it.
         options.uid = me.as_raw();
@@ -441,10 +439,10 @@ fn file_system_options(
 /// unprivileged users.
 fn free_space(path: PathBuf) -> Arc<vfs::Space> {
     Arc::new(move || {
-        let s = rustix::fs::statvfs(&path).ok()?;
+        let disk = rustix::fs::statvfs(&path).ok()?;
         Some(vfs::FreeSpace {
-            free: s.f_bfree.saturating_mul(s.f_frsize),
-            available: s.f_bavail.saturating_mul(s.f_frsize),
+            free: disk.f_bfree.saturating_mul(disk.f_frsize),
+            available: disk.f_bavail.saturating_mul(disk.f_frsize),
         })
     })
 }
@@ -471,6 +469,6 @@ fn about(
         output: destination.output().map(|path| path.display().to_string()),
         backup: destination.backup().map(|path| path.display().to_string()),
         started: started.to_string(),
-        user: nix::unistd::geteuid().as_raw(),
+        user: rustix::process::geteuid().as_raw(),
     }
 }

@@ -1,11 +1,27 @@
 //! Verifies that a new state of a database is sound before it becomes visible.
 //!
-//! Commands and mounts write through [`VerifyingDisk`], to the database itself or to a file that will
-//! replace it. `VerifyingDisk` refuses a write to a page that the current state uses, and writes a meta
-//! page only after the tree below it was read and checked. For a mount it checks only the pages
-//! that the commit has changed: the rest was checked before the first commit.
+//! Commands and mounts write through [`VerifyingDisk`], to the database itself or to a file that
+//! will replace it. The disk sees only offsets and bytes, so it does not depend on the writer's own
+//! account of which pages are free.
+//!
+//! # Invariant
+//!
+//! After any prefix of the writes, a reader finds a protected state with all of its pages intact.
+//! The protected states are those that a power cut may leave, and the one that a mount shows.
+//!
+//! 1. A write to a page of a protected state is refused, and so is a truncation that cuts one.
+//! 2. A meta page that leads to a new tree is written only after that tree was read back from the
+//!    file and checked. The new state is protected from then on. Any other write or resize between
+//!    the check and the meta page voids the check.
+//! 3. Until the next successful sync, a power cut may leave the old or the new meta page. So only a
+//!    sync ends the protection of an older state, and never that of the mounted one.
+//!
+//! For a mount, step 2 reads only the pages that the commit has changed: the rest was checked
+//! before the first commit, and step 1 has kept it as it was. If that first check has found damage,
+//! no new state can be verified. The reachable pages of the mounted state are then still protected.
 
 use std::io;
+use std::ops::Range;
 
 use parking_lot::Mutex;
 
@@ -36,32 +52,36 @@ pub fn prove(
         show_progress(far.done, far.pages);
     });
     let worst = report.findings.iter().next();
-    let wrong = match worst.filter(|found| found.severity() == Severity::Error) {
-        Some(found) => Err(format!("{}: {}", found.place, found.text)),
-        None => extra_check(now, &report),
-    };
-    match wrong {
-        Ok(()) => Ok(report),
-        Err(why) => Err(unproved(why)),
+    if let Some(error) = worst.filter(|found| found.severity() == Severity::Error) {
+        return Err(unproved(format!("{}: {}", error.place, error.text)));
     }
+    extra_check(now, &report).map_err(unproved)?;
+    Ok(report)
 }
 
 fn unproved(why: String) -> Error {
     Error::io("rely on the new pages", io::Error::other(why))
 }
 
-/// A database file to which only a proven state can be written.
+/// A database file that refuses every write that would break the [invariant](self).
 pub struct VerifyingDisk<'a> {
     disk: &'a dyn Disk,
     extra_check: &'a ExtraCheck<'a>,
     progress: &'a Progress,
-    mounted: Option<(&'a Snapshot, &'a Report)>,
+    mounted: Option<Mounted<'a>>,
     state: Mutex<State>,
+}
+
+/// The state that a mount shows, and the result of its check.
+#[derive(Clone, Copy)]
+struct Mounted<'a> {
+    base: &'a Snapshot,
+    report: &'a Report,
 }
 
 #[derive(Default)]
 struct State {
-    /// The mounted state, and the states that a power cut may leave; the current one is last.
+    /// The protected states, oldest first: the mounted one is the first, the current one the last.
     live: Vec<Live>,
     /// A verified state whose meta page is not written yet.
     next: Option<Live>,
@@ -74,6 +94,21 @@ struct State {
 }
 
 impl State {
+    /// Records why a write is refused, and returns the error for the writer.
+    fn refuse(&mut self, why: String) -> io::Error {
+        self.refused = Some(why.clone());
+        io::Error::other(why)
+    }
+
+    /// Returns the first page of a protected state that overlaps these bytes.
+    fn protected_page_in(&self, bytes: Range<u64>) -> Option<u64> {
+        self.live.iter().find_map(|live| {
+            let size = u64::from(live.meta.page_size);
+            let page = live.pages.next_from(bytes.start / size)?;
+            (page < bytes.end.div_ceil(size)).then_some(page)
+        })
+    }
+
     /// Returns the slot and the record if `buf` is a meta page of this file. A large value is
     /// written on its own, and may be a bbolt file itself: only the offset tells the two apart.
     fn meta_in(&self, buf: &[u8], offset: u64) -> Option<(u8, Meta)> {
@@ -89,6 +124,7 @@ impl State {
     }
 }
 
+/// A protected state, and the pages that it uses.
 struct Live {
     meta: Meta,
     pages: PageSet,
@@ -144,7 +180,7 @@ impl<'a> VerifyingDisk<'a> {
         progress: &'a Progress,
     ) -> VerifyingDisk<'a> {
         let mut proved = VerifyingDisk::over(disk, base, report, &accept_all, progress);
-        proved.mounted = Some((base, report));
+        proved.mounted = Some(Mounted { base, report });
         let live = prior.map(|prior| Live {
             meta: prior.meta,
             pages: PageSet::clone(prior.pages()),
@@ -173,14 +209,14 @@ impl<'a> VerifyingDisk<'a> {
     pub fn new_bytes(&self, meta: &Meta) -> Result<Vec<(u64, u64)>, Error> {
         let failed = |e| Error::io("rely on the new pages", e);
         let mut state = self.state.lock();
-        self.prove(&mut state, meta, (meta.txid % 2) as u8)
+        self.verify_next(&mut state, meta, (meta.txid % 2) as u8)
             .map_err(failed)?;
         let now = state.next.as_ref().or(state.live.last());
-        let (Some((_, report)), Some(now)) = (self.mounted, now) else {
+        let (Some(mounted), Some(now)) = (self.mounted, now) else {
             return Ok(Vec::new());
         };
         let mut new = now.pages.clone();
-        for (first, pages) in report.reachable.runs() {
+        for (first, pages) in mounted.report.reachable.runs() {
             new.remove_run(first, pages);
         }
         let (map, size) = (self.disk.map().map_err(failed)?, u64::from(meta.page_size));
@@ -194,10 +230,11 @@ impl<'a> VerifyingDisk<'a> {
         Ok(found)
     }
 
-    /// Proves the state of `meta`, which is to be written to `slot`, unless it is known.
-    fn prove(&self, state: &mut State, meta: &Meta, slot: u8) -> io::Result<()> {
+    /// Verifies the state of `meta`, which is to be written to `slot`, and makes it `state.next`.
+    fn verify_next(&self, state: &mut State, meta: &Meta, slot: u8) -> io::Result<()> {
         if let Some(now) = state.live.last() {
             let tree = |meta: &Meta| (meta.root, meta.freelist, meta.hwm);
+            // This meta page does not become the current one, or leads to the current tree.
             if meta.txid <= now.meta.txid || tree(meta) == tree(&now.meta) {
                 return Ok(());
             }
@@ -207,7 +244,7 @@ impl<'a> VerifyingDisk<'a> {
         }
         let now = Snapshot::as_if(self.disk.map()?, *meta, slot);
         let live = now.and_then(|now| match self.mounted {
-            Some(base) => changed(&now, base, state.written),
+            Some(mounted) => mounted.verify_changes(&now, state.written),
             None => Ok(Live::new(
                 meta,
                 &prove(&now, self.extra_check, self.progress)?,
@@ -215,32 +252,30 @@ impl<'a> VerifyingDisk<'a> {
         });
         match live {
             Ok(live) => state.next = Some(live),
-            Err(e) => return Err(refuse(state, e.to_string())),
+            Err(e) => return Err(state.refuse(e.to_string())),
         }
         Ok(())
     }
 }
 
-/// Verifies the pages that a commit of `written` bytes has changed in the mounted state.
-///
-/// # Errors
-/// A changed page is damaged.
-fn changed(now: &Snapshot, base: (&Snapshot, &Report), written: u64) -> Result<Live, Error> {
-    let (meta, (base, report)) = (*now.meta(), base);
-    // Nothing can be verified over a damaged base. The writer ensures that it adds no damage.
-    let is_sound = report.free.is_some() && report.findings.count(Severity::Error) == 0;
-    let pages = if is_sound {
-        let new = written / u64::from(meta.page_size);
-        check_changed_since(now, base, report, new).map_err(unproved)?
-    } else {
-        PageSet::new()
-    };
-    Ok(Live { meta, pages })
-}
-
-fn refuse(state: &mut State, why: String) -> io::Error {
-    state.refused = Some(why.clone());
-    io::Error::other(why)
+impl Mounted<'_> {
+    /// Verifies the pages in which `now` differs from this state, after `written` bytes of writes.
+    ///
+    /// # Errors
+    /// A changed page is damaged.
+    fn verify_changes(self, now: &Snapshot, written: u64) -> Result<Live, Error> {
+        let Mounted { base, report } = self;
+        let meta = *now.meta();
+        // Nothing can be verified over a damaged base. The writer ensures that it adds no damage.
+        let is_sound = report.free.is_some() && report.findings.count(Severity::Error) == 0;
+        let pages = if is_sound {
+            let new_pages = written / u64::from(meta.page_size);
+            check_changed_since(now, base, report, new_pages).map_err(unproved)?
+        } else {
+            PageSet::new()
+        };
+        Ok(Live { meta, pages })
+    }
 }
 
 impl Disk for VerifyingDisk<'_> {
@@ -255,20 +290,17 @@ impl Disk for VerifyingDisk<'_> {
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         let mut state = self.state.lock();
         let end = offset.saturating_add(buf.len() as u64);
-        let meta = state.meta_in(buf, offset);
-        match meta {
-            Some((slot, meta)) => self.prove(&mut state, &meta, slot)?,
-            None => state.first_page = Some(state.first_page.unwrap_or(offset).min(offset)),
+        if let Some((slot, meta)) = state.meta_in(buf, offset) {
+            self.verify_next(&mut state, &meta, slot)?;
+            let verified = state.next.take();
+            state.live.extend(verified);
+        } else {
+            state.first_page = Some(state.first_page.unwrap_or(offset).min(offset));
+            // This write may change a page that the check has read.
+            state.next = None;
         }
-        let next = state.next.take().filter(|_| meta.is_some());
-        state.live.extend(next);
-        let used = state.live.iter().find_map(|live| {
-            let size = u64::from(live.meta.page_size);
-            let used = live.pages.next_from(offset / size)?;
-            (used < end.div_ceil(size)).then_some(used)
-        });
-        if let Some(used) = used {
-            return Err(refuse(&mut state, format!("page {used} is still in use")));
+        if let Some(used) = state.protected_page_in(offset..end) {
+            return Err(state.refuse(format!("page {used} is still in use")));
         }
         state.written += buf.len() as u64;
         drop(state);
@@ -279,7 +311,7 @@ impl Disk for VerifyingDisk<'_> {
         let mut state = self.state.lock();
         let is_cut = |live: &Live| live.meta.bytes_in_use().is_none_or(|used| used > len);
         if state.live.iter().any(is_cut) {
-            return Err(refuse(&mut state, format!("{len} bytes are too few")));
+            return Err(state.refuse(format!("{len} bytes are too few")));
         }
         state.next = None;
         drop(state);
@@ -289,8 +321,10 @@ impl Disk for VerifyingDisk<'_> {
     fn sync(&self) -> io::Result<()> {
         self.disk.sync()?;
         let live = &mut self.state.lock().live;
-        let first = usize::from(self.mounted.is_some());
-        live.drain(first..live.len().saturating_sub(1).max(first));
+        // The current state is durable now. Of the older ones, only a mounted one is still read.
+        let first_obsolete = usize::from(self.mounted.is_some());
+        let current = live.len().saturating_sub(1);
+        live.drain(first_obsolete..current.max(first_obsolete));
         Ok(())
     }
 
@@ -302,21 +336,21 @@ impl Disk for VerifyingDisk<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bolt::{DbFile, OpenOptions};
+    use crate::bolt::OpenOptions;
+    use crate::store::database::OpenMode;
     use std::fs;
 
     /// The mounted state survives any mistake of a writer.
     #[test]
     fn the_mounted_state_is_never_overwritten_nor_followed_by_an_unsound_one() {
         let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
-        let path = std::env::temp_dir().join(format!("boltfs-proof-{}", std::process::id()));
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("db");
         fs::copy(sample, &path).unwrap();
-        let file = DbFile::open(&path, true).unwrap();
+        let file = OpenMode::Write.open(&path).unwrap();
         let base = Snapshot::open(file.map().unwrap(), OpenOptions::default()).unwrap();
-        let (report, progress) = (
-            check(&base, Default::default(), &mut |_| {}),
-            Progress::default(),
-        );
+        let report = check(&base, Default::default(), &mut |_| {});
+        let progress = Progress::default();
         let disk = VerifyingDisk::mounted(&file, &base, &report, None, &progress);
         let size = u64::from(base.meta().page_size);
         let refused = |written: io::Result<()>| {
@@ -346,6 +380,5 @@ mod tests {
 
         let now = Snapshot::open(file.map().unwrap(), OpenOptions::default()).unwrap();
         assert_eq!(now.meta(), base.meta());
-        fs::remove_file(&path).unwrap();
     }
 }

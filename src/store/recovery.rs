@@ -16,15 +16,18 @@ pub mod uncommitted;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use os_display::Quotable;
+use rustix::fs::Access;
+
 use crate::bolt::{DbFile, Map};
 use crate::host::failure::{Failure, Result};
 use crate::journal::path_of;
 use crate::store::commit::destination::Destination;
+use crate::store::directory::verify_access;
 use crate::store::open_store::Store;
-use crate::vfs::{JournalStorage, Resumed};
+use crate::vfs::{JournalBase, JournalStorage, Resumed};
 use journal_file::{JournalOpenError, abandoned_output};
 use journal_state::{JournalDamage, JournalRelation, relation_of};
-use os_display::Quotable;
 use prompt::{Decision, ask};
 use resume::{DAMAGED, LeftoverJournal, journal_file, keep, recover, recover_partial};
 use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery};
@@ -71,8 +74,7 @@ fn wants_edits(decision: Option<Decision>) -> bool {
 /// Finds the journal of an earlier mount: at `own` (the path of this mount's journal), next to the
 /// database, or next to another name of the database.
 fn find(store: &Store, own: &Path, decision: Option<Decision>) -> Option<LeftoverJournal> {
-    let exists = |path: &Path| path.symlink_metadata().is_ok();
-    if exists(own) {
+    if own.symlink_metadata().is_ok() {
         return Some(LeftoverJournal {
             path: own.to_owned(),
             is_read_only: false,
@@ -94,8 +96,10 @@ fn find(store: &Store, own: &Path, decision: Option<Decision>) -> Option<Leftove
             return None;
         }
     }
-    let path = journal;
-    Some(LeftoverJournal { path, is_read_only })
+    Some(LeftoverJournal {
+        path: journal,
+        is_read_only,
+    })
 }
 
 /// Recovers or drops the edits of a journal. If the edits are pending again, returns the journal to
@@ -129,9 +133,11 @@ fn recover_or_drop(
         | JournalRelation::Outdated(_)
             if decision == Some(Decision::RecoverPartial) =>
         {
-            let has_changed = !matches!(relation, JournalRelation::Pending(_));
-            return recover_partial(store, leftover, own, (file, &bytes), has_changed, damage)
-                .map(Some);
+            let base = match relation {
+                JournalRelation::Pending(_) => JournalBase::Same,
+                _ => JournalBase::Changed,
+            };
+            return recover_partial(store, leftover, own, file, &bytes, base, damage).map(Some);
         }
         JournalRelation::Pending(reader) => {
             let decision = match decision {
@@ -262,12 +268,11 @@ fn warn_of_no_journal(store: &Store, own: &Path) {
 
 fn warn_if_not_writable(journal: &Path) {
     let parent = journal.parent().unwrap_or(Path::new("/"));
-    if let Err(e) = nix::unistd::access(parent, nix::unistd::AccessFlags::W_OK) {
+    if let Err(e) = verify_access(parent, Access::WRITE_OK) {
         log::warn!(
-            "no journal can be kept in {} ({}): edits are lost if boltfs is killed before the \
+            "no journal can be kept in {} ({e}): edits are lost if boltfs is killed before the \
              unmount",
-            parent.maybe_quote(),
-            e.desc()
+            parent.maybe_quote()
         );
     }
 }

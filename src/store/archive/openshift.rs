@@ -70,7 +70,8 @@ pub fn backup_in(folder: &Path) -> Result<Option<Backup>> {
 /// # Errors
 /// The archive is truncated, corrupted or too large.
 pub fn key_files(archive: &File, format: Format, path: &Path) -> Result<Vec<Vec<u8>>> {
-    let (mut found, mut left) = (Vec::new(), MAX_LEN);
+    let mut found = Vec::new();
+    let mut left = MAX_LEN;
     let mut walk = Archive::new(archive, format);
     let walked = walk.walk(&mut |member| {
         if member.name.ends_with(KEY_FILE) {

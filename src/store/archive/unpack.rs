@@ -34,9 +34,11 @@ pub fn unpack(archive: &File, format: Format, path: &Path) -> Result<File> {
     let stamp = LastWrite::of(archive);
     let last = LAST.lock().take().filter(|(last, _)| Some(*last) == stamp);
     let mut walk = Archive::new(archive, format);
-    let database = last.map_or_else(|| find_database(&mut walk, path), |(_, file)| Ok(file));
-    let database =
-        database.map_err(|e| e.explain(path, &unpack_command(path, format, walk.is_tar)))?;
+    let database = match last {
+        Some((_, file)) => file,
+        None => find_database(&mut walk, path)
+            .map_err(|e| e.explain(path, &unpack_command(path, format, walk.is_tar)))?,
+    };
     // A mount shows the time of its database.
     if let Ok(time) = archive.metadata().and_then(|metadata| metadata.modified()) {
         let _ = database.set_modified(time);
@@ -47,7 +49,8 @@ pub fn unpack(archive: &File, format: Format, path: &Path) -> Result<File> {
 
 fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem> {
     let mut found: Option<(String, File)> = None;
-    let (mut has_database, mut nested) = (false, None);
+    let mut has_database = false;
+    let mut nested = None;
     let walked = archive.walk(&mut |member| {
         if is_wal_segment(&member.name) {
             return Err(Problem::DataDirectory);
@@ -126,7 +129,8 @@ fn write(mut chunk: Vec<u8>, member: Member<'_>, in_use: u64) -> Result<File, Pr
     if needed > free {
         return Err(Problem::NoSpace { needed, free });
     }
-    let (mut len, zeros) = (0, vec![0; CHUNK as usize]);
+    let zeros = vec![0; CHUNK as usize];
+    let mut len = 0;
     while !chunk.is_empty() {
         if chunk != zeros {
             let written = file.write_all_at(&chunk, len);

@@ -3,12 +3,12 @@
 
 use std::path::{Path, PathBuf};
 
-use nix::unistd::{AccessFlags, access};
 use os_display::Quotable;
 
 use crate::host::failure::{Failure, Result};
 use crate::journal;
 use crate::store::archive::has_archive_name;
+use crate::store::directory::verify_writable;
 use crate::store::recovery::journal_file::is_in_use;
 use crate::store::recovery::journal_state;
 
@@ -150,9 +150,9 @@ pub fn resolve_new(
             next.unwrap_or("Move it away, or give another name.".to_owned()),
         ));
     }
-    access(&directory, AccessFlags::W_OK | AccessFlags::X_OK).map_err(|e| {
+    verify_writable(&directory).map_err(|e| {
         let next = "Give a file in a directory that you can write to.";
-        cannot(&e.desc(), next)
+        cannot(&e, next)
     })?;
     if option != NewFileOption::Report && has_archive_name(given) {
         log::warn!("despite its name, {shown} will be a plain database: boltfs writes no archives");

@@ -1,7 +1,9 @@
 //! A copy-on-write `Disk` for dry runs: writes stay in memory, and the file is not modified.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::io;
+use std::ops::Range;
 
 use parking_lot::Mutex;
 
@@ -40,24 +42,36 @@ impl<'a> DryRunDisk<'a> {
     fn original(&self, number: u64) -> io::Result<Box<[u8; BLOCK]>> {
         let mut block = Box::new([0; BLOCK]);
         let start = number * BLOCK as u64;
-        let there = self.file.size()?.saturating_sub(start).min(BLOCK as u64) as usize;
-        if let Some(part) = block.get_mut(..there) {
+        let in_file = self.file.size()?.saturating_sub(start).min(BLOCK as u64) as usize;
+        if let Some(part) = block.get_mut(..in_file) {
             self.file.read_exact_at(part, start)?;
         }
         Ok(block)
     }
 }
 
-/// Splits `len` bytes from `offset` on into blocks: the number of each, the offset in it, and the
-/// length there.
-fn pieces(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, usize)> {
-    let (mut at, mut left) = (offset, len);
+/// The part of a read or write that lies in one block.
+struct Piece {
+    /// The number of the block.
+    block: u64,
+    /// The bytes in that block.
+    bytes: Range<usize>,
+}
+
+/// Splits `len` bytes from `offset` on at the boundaries of blocks.
+fn pieces(offset: u64, len: usize) -> impl Iterator<Item = Piece> {
+    let mut at = offset;
+    let mut left = len;
     std::iter::from_fn(move || {
-        let (number, start) = (at / BLOCK as u64, (at % BLOCK as u64) as usize);
+        let block = at / BLOCK as u64;
+        let start = (at % BLOCK as u64) as usize;
         let count = left.min(BLOCK - start);
         at += count as u64;
         left -= count;
-        (count > 0).then_some((number, start, count))
+        (count > 0).then_some(Piece {
+            block,
+            bytes: start..start + count,
+        })
     })
 }
 
@@ -72,18 +86,18 @@ impl Disk for DryRunDisk<'_> {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         let mut rest = buf;
-        for (number, start, count) in pieces(offset, rest.len()) {
+        for piece in pieces(offset, rest.len()) {
             let original;
-            let block = match state.blocks.get(&number) {
+            let block = match state.blocks.get(&piece.block) {
                 Some(block) => block,
                 None => {
-                    original = self.original(number)?;
+                    original = self.original(piece.block)?;
                     &original
                 }
             };
-            let (piece, behind) = rest.split_at_mut(count);
-            piece.copy_from_slice(&block[start..start + count]);
-            rest = behind;
+            let (part, after) = rest.split_at_mut(piece.bytes.len());
+            part.copy_from_slice(&block[piece.bytes]);
+            rest = after;
         }
         Ok(())
     }
@@ -91,16 +105,14 @@ impl Disk for DryRunDisk<'_> {
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         let mut state = self.state.lock();
         let mut rest = buf;
-        for (number, start, count) in pieces(offset, buf.len()) {
-            let block = match state.blocks.entry(number) {
-                std::collections::btree_map::Entry::Occupied(block) => block.into_mut(),
-                std::collections::btree_map::Entry::Vacant(place) => {
-                    place.insert(self.original(number)?)
-                }
+        for piece in pieces(offset, buf.len()) {
+            let block = match state.blocks.entry(piece.block) {
+                Entry::Occupied(block) => block.into_mut(),
+                Entry::Vacant(place) => place.insert(self.original(piece.block)?),
             };
-            let (piece, behind) = rest.split_at(count);
-            block[start..start + count].copy_from_slice(piece);
-            rest = behind;
+            let (part, after) = rest.split_at(piece.bytes.len());
+            block[piece.bytes].copy_from_slice(part);
+            rest = after;
         }
         state.len = state.len.max(offset + buf.len() as u64);
         Ok(())
@@ -127,14 +139,16 @@ impl Disk for DryRunDisk<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::database::OpenMode;
     use std::fs;
 
     #[test]
     fn writes_are_read_back_and_the_file_is_unchanged() {
-        let path = std::env::temp_dir().join(format!("boltfs-rehearsal-{}", std::process::id()));
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("db");
         let before: Vec<u8> = (0..10_000u32).map(|n| n as u8).collect();
         fs::write(&path, &before).unwrap();
-        let file = DbFile::open(&path, false).unwrap();
+        let file = OpenMode::Read.open(&path).unwrap();
         let disk = DryRunDisk::new(&file).unwrap();
         let mut wanted = before.clone();
         for (offset, len, byte) in [(0, 1, 1), (4090, 12, 2), (8191, 4098, 3), (20_000, 5, 4)] {
@@ -148,6 +162,5 @@ mod tests {
         assert_eq!(disk.size().unwrap(), 30_000);
         assert!(disk.read_exact_at(&mut [0; 2], 29_999).is_err());
         assert_eq!(fs::read(&path).unwrap(), before);
-        fs::remove_file(path).unwrap();
     }
 }

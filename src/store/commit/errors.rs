@@ -14,7 +14,7 @@ impl Store {
     pub(in crate::store) fn not_committed(&self, e: &CommitError) -> Failure {
         let target = self.target().maybe_quote();
         match e {
-            CommitError::NotCommitted(why) => self.unchanged(why),
+            CommitError::NotCommitted(why) => self.explain_unchanged(why),
             CommitError::Changed { what } => Failure::new(
                 format!(
                     "another program wrote to {target} while it was mounted, without taking the \
@@ -41,7 +41,7 @@ impl Store {
     }
 
     /// Explains the failure of a commit that changed nothing.
-    fn unchanged(&self, why: &Error) -> Failure {
+    fn explain_unchanged(&self, why: &Error) -> Failure {
         let shown = self.path().maybe_quote();
         let (bucket, next) = match why {
             Error::LostEdit { .. } => (String::new(), WRITE_AGAIN.to_owned()),

@@ -37,10 +37,10 @@ pub enum FinalAction {
     Declined,
 }
 
-/// Ends a mount: applies `end` to the staged edits, releases the lock, and reports.
-pub fn finish(store: &Store, end: FinalAction) -> Report {
+/// Ends a mount: applies `action` to the staged edits, releases the lock, and reports.
+pub fn finish(store: &Store, action: FinalAction) -> Report {
     store.stop_edits();
-    let report = match end {
+    let report = match action {
         FinalAction::Commit(policy) => {
             let mut report = commit_or_copy(store, policy);
             if report.failed {
@@ -57,7 +57,7 @@ pub fn finish(store: &Store, end: FinalAction) -> Report {
             }
             report
         }
-        FinalAction::Keep => kept(store),
+        FinalAction::Keep => keep(store),
         FinalAction::Discard => discard(store),
         FinalAction::CommandFailed => Report::done(drop_own_edits(store, "the command failed")),
         FinalAction::Declined => Report::failed(drop_own_edits(store, "you declined the commit")),
@@ -70,13 +70,13 @@ pub fn finish(store: &Store, end: FinalAction) -> Report {
 fn commit_or_copy(store: &Store, policy: CommitPolicy) -> Report {
     let report = commit(store, policy);
     if !report.failed && store.lacks_output() {
-        return copied(store);
+        return copy_unchanged(store);
     }
     report
 }
 
 /// Creates the file of `--output` when there was nothing to commit: the user expects it.
-fn copied(store: &Store) -> Report {
+fn copy_unchanged(store: &Store) -> Report {
     let target = store.target().maybe_quote();
     match store.copy_unchanged() {
         Ok(()) => Report::done(format!(
@@ -88,13 +88,13 @@ fn copied(store: &Store) -> Report {
 }
 
 /// Keeps the edits in the journal.
-fn kept(store: &Store) -> Report {
+fn keep(store: &Store) -> Report {
     if store.staged() == Some(0) {
         return discard(store);
     }
     Report::failed(format!(
         "nothing was committed, {}. {}",
-        unchanged(store),
+        describe_target(store),
         locate_edits(store)
     ))
 }
@@ -119,7 +119,7 @@ fn drop_own_edits(store: &Store, reason: &str) -> String {
         (Ok(Some(journal)), _) => format!(
             "discarded the command's edits, {}. The edits that were recovered are still in {}: \
              {}.",
-            unchanged(store),
+            describe_target(store),
             journal.maybe_quote(),
             store.how_to_recover()
         ),
@@ -147,11 +147,12 @@ fn locate_edits(store: &Store) -> String {
     }
     let journal = store.journal();
     let journal = journal.as_ref().map(|path| path.maybe_quote());
-    let (recover, state) = (store.how_to_recover(), store.vfs().journal_state());
+    let recover = store.how_to_recover();
+    let state = store.vfs().journal_state();
     if let (Some(journal), JournalState::Safe) = (&journal, state) {
         return format!("Your edits are safe in {journal}: {recover}.");
     }
-    let mut safe = match catch_panic(|| store.rescue()) {
+    let mut text = match catch_panic(|| store.rescue()) {
         Ok(Some(Rescued { path, without })) if without.is_empty() => format!(
             "Your edits are safe: {} is the database as it was mounted, plus your edits. {}",
             path.maybe_quote(),
@@ -168,10 +169,12 @@ fn locate_edits(store: &Store) -> String {
         _ => String::new(),
     };
     if let Some(journal) = journal {
-        let also = match (safe.is_empty(), state) {
-            (true, JournalState::Unknown) => "The edits that fsync has acknowledged are in",
-            (true, _) => "The remaining edits are in",
-            (false, _) => " The rest of the journal is also kept, in",
+        let also = if !text.is_empty() {
+            " The rest of the journal is also kept, in"
+        } else if matches!(state, JournalState::Unknown) {
+            "The edits that fsync has acknowledged are in"
+        } else {
+            "The remaining edits are in"
         };
         let next = match state {
             JournalState::Unknown => {
@@ -182,9 +185,9 @@ fn locate_edits(store: &Store) -> String {
                  the damage."
             ),
         };
-        safe.push_str(&format!("{also} {journal}: {next}"));
+        text.push_str(&format!("{also} {journal}: {next}"));
     }
-    safe
+    text
 }
 
 /// Returns the step that puts a rescued file to use. The mount is gone, so no commit can follow.
@@ -202,7 +205,7 @@ fn how_to_use_rescued(store: &Store, rescued: &Path) -> String {
 }
 
 /// Describes the state of the target: unchanged, or as the last commit left it.
-fn unchanged(store: &Store) -> String {
+fn describe_target(store: &Store) -> String {
     let target = store.target().maybe_quote();
     if store.written.lock().unknown.is_some() {
         return format!(
@@ -231,7 +234,7 @@ fn discard(store: &Store) -> Report {
         Some(0) => "nothing to discard".to_owned(),
         count => discarded(count),
     };
-    let message = format!("{what}, {}", unchanged(store));
+    let message = format!("{what}, {}", describe_target(store));
     store.drop_edits();
     Report::done(message)
 }
@@ -256,7 +259,10 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> Report {
                 Some(_) => " more",
                 None => "",
             };
-            Report::done(format!("nothing{more} to commit, {}", unchanged(store)))
+            Report::done(format!(
+                "nothing{more} to commit, {}",
+                describe_target(store)
+            ))
         }
         Ok(Some(outcome)) => {
             let text = describe(&outcome, store.target(), store.path());
@@ -287,9 +293,11 @@ fn counts(mut noun: Option<&str>, counts: [(u64, &str); 3]) -> Option<String> {
 /// Describes the changes to an application's own key space.
 fn describe_key_space(keys: &KeyStats) -> String {
     let program = keys.program;
-    let revisions = match (keys.first_revision, keys.last_revision) {
-        (first, last) if first == last => format!("revision {first}"),
-        (first, last) => format!("revisions {first} to {last}"),
+    let (first, last) = (keys.first_revision, keys.last_revision);
+    let revisions = if first == last {
+        format!("revision {first}")
+    } else {
+        format!("revisions {first} to {last}")
     };
     let compacts = if keys.compacts {
         format!("; {program} compacts up to there when it starts")

@@ -77,13 +77,13 @@ fn precedes(record: &[u8; META_LEN], txid: u64) -> bool {
     };
     let checksum = u64_at(record, CHECKSUM);
     // If the transaction ID itself is the damaged field, the checksum reveals the original one.
-    let had = |txid: u64| {
+    let checksum_fits = |txid: u64| {
         let mut repaired = *record;
         repaired[TXID..CHECKSUM].copy_from_slice(&txid.to_le_bytes());
         Some(fnv1a(&repaired[..CHECKSUM])) == checksum
     };
     let says_previous = u64_at(record, TXID) == Some(previous) && checksum != Some(0);
-    had(previous) || says_previous && !had(txid.wrapping_add(1))
+    checksum_fits(previous) || (says_previous && !checksum_fits(txid.wrapping_add(1)))
 }
 
 /// Warns if a copy of `base` may lack the last commit of the database at `path`.

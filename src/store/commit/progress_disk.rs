@@ -13,16 +13,28 @@ use crate::store::open_store::Store;
 pub struct ProgressDisk<'a, F> {
     disk: &'a dyn Disk,
     /// Estimated number of bytes to write.
-    all: u64,
-    /// Bytes written so far, and the callback.
-    done: Mutex<(u64, F)>,
+    total: u64,
+    counter: Mutex<Counter<F>>,
+}
+
+struct Counter<F> {
+    /// Bytes written so far.
+    written: u64,
+    on_write: F,
 }
 
 impl<'a, F: FnMut(u64, u64) -> io::Result<()>> ProgressDisk<'a, F> {
-    /// Wraps `disk`. After each write, `show_progress` receives the bytes written so far and `all`.
-    pub fn new(disk: &'a dyn Disk, all: u64, show_progress: F) -> ProgressDisk<'a, F> {
-        let done = Mutex::new((0, show_progress));
-        ProgressDisk { disk, all, done }
+    /// Wraps `disk`. After each write, `on_write` receives the bytes written so far and `total`.
+    pub fn new(disk: &'a dyn Disk, total: u64, on_write: F) -> ProgressDisk<'a, F> {
+        let counter = Mutex::new(Counter {
+            written: 0,
+            on_write,
+        });
+        ProgressDisk {
+            disk,
+            total,
+            counter,
+        }
     }
 }
 
@@ -37,9 +49,9 @@ impl<F: FnMut(u64, u64) -> io::Result<()> + Send> Disk for ProgressDisk<'_, F> {
 
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         self.disk.write_all_at(buf, offset)?;
-        let (done, show_progress) = &mut *self.done.lock();
-        *done = done.saturating_add(buf.len() as u64);
-        show_progress(*done, self.all)
+        let Counter { written, on_write } = &mut *self.counter.lock();
+        *written = written.saturating_add(buf.len() as u64);
+        on_write(*written, self.total)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
@@ -61,10 +73,10 @@ impl Store {
         &'a self,
         disk: &'a DbFile,
     ) -> ProgressDisk<'a, impl FnMut(u64, u64) -> io::Result<()> + Send> {
-        let all = self.vfs.bytes_to_write();
+        let total = self.vfs.bytes_to_write();
         let mut show_progress = self.progress.of(Phase::Writing);
-        ProgressDisk::new(disk, all, move |done, all| {
-            show_progress(done, all);
+        ProgressDisk::new(disk, total, move |done, total| {
+            show_progress(done, total);
             Ok(())
         })
     }

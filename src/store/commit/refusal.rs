@@ -38,7 +38,11 @@ impl Store {
         {
             return Some(refusal);
         }
-        policy.strict.then(|| self.strict_refusal(staged))?
+        if policy.strict {
+            self.strict_refusal(staged)
+        } else {
+            None
+        }
     }
 
     /// Returns the description of the damage that a user at a terminal must confirm. Returns `None`
@@ -91,8 +95,8 @@ impl Store {
 
     fn refusal_of_unusable(&self, staged: &StagedSnapshot) -> Option<Failure> {
         // Only a known application and --values json have such edits. Others need no inspection.
-        if !self.vfs.options().view.shows_json() {
-            programs::of(self.vfs.snapshot())?;
+        if !self.vfs.options().view.shows_json() && programs::of(self.vfs.snapshot()).is_none() {
+            return None;
         }
         // After an error, the commit reports the corruption and its location.
         let found = self

@@ -1,5 +1,24 @@
 //! Commits the staged edits in one transaction: to the database, to a new file, or as a dry run.
 //!
+//! # Invariant
+//!
+//! A commit that succeeds is durable. One that fails has left the previous state, unless its error
+//! is [`CommitError::Unknown`]. After a crash, the edits are in the database or in the journal, and
+//! the next mount can tell which:
+//!
+//! 1. The edit lock is held throughout, so the edits that were tested for a refusal are the ones
+//!    that are written.
+//! 2. The file must be at its path, and as boltfs last left it ([`Store::verify_undisturbed`]).
+//!    Otherwise the pages that the writer takes for free may be in use.
+//! 3. Each write goes through [`VerifyingDisk`], which protects the mounted and the last committed
+//!    state, and checks the new one before its meta page is written.
+//! 4. Before the meta page is written, the journal records the new transaction. The journal is
+//!    removed only afterwards, so a recovery that finds this transaction does not apply it again.
+//! 5. If the outcome is unknown and the file may show the new transaction, that record may stand
+//!    for the whole journal. So all further edits and commits are refused.
+//!
+//! # Commits to a copy
+//!
 //! An etcd snapshot ends in a hash of everything before it. No order of writes in place would keep
 //! that hash right at every moment. So the file is copied, the transaction and the new hash are
 //! written to the copy, and the copy replaces the file. The mount keeps showing the old file's
@@ -12,10 +31,7 @@ use std::thread;
 use os_display::Quotable;
 
 use crate::bolt::writer::Stats;
-use crate::bolt::{
-    CommitError, CommitOptions, Committed, DbFile, Disk, Error, Meta, OpenOptions, Snapshot, check,
-    writer,
-};
+use crate::bolt::{CommitError, CommitOptions, Committed, DbFile, Error, Meta, check, writer};
 use crate::host::failure::{Failure, Result};
 use crate::keyspace::tree::KeyStats;
 use crate::overlay::FileSet;
@@ -23,15 +39,15 @@ use crate::panic_message;
 use crate::store::commit::destination::{Destination, NewFileOption};
 use crate::store::commit::dry_run::DryRunDisk;
 use crate::store::commit::errors::replaced;
-use crate::store::commit::notes::{self, CommitNotes, NoteCollector};
+use crate::store::commit::notes::{self, CommitNotes};
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
+use crate::store::copy::snapshot_hash;
 use crate::store::copy::{self, Placement};
 use crate::store::damage;
 use crate::store::lost_writes;
 use crate::store::open_store::{CommitState, FileStamp, Store};
 use crate::store::proof::VerifyingDisk;
-use crate::vfs::{Committing, StagedSnapshot};
+use crate::vfs::Committing;
 
 /// The result of a commit.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -138,27 +154,14 @@ impl Store {
         if let Ok(metadata) = written.file_or(&self.base).file().metadata() {
             written.stamp = FileStamp::of(&metadata);
         }
-        let done = done.map_err(|e| {
-            let failure = self.not_committed(&e);
-            if let CommitError::Unknown { txid, shows, .. } = e
-                && shows.is_none_or(|shown| shown == txid)
-            {
-                // If the commit is found to be in the database, everything in the journal counts as
-                // committed. So no more edits may follow.
-                committing.stop_edits();
-                written.unknown = Some(failure.clone());
-            }
-            failure
-        })?;
-        notes.extend(self.notes_on(&done, written.prior.is_none()));
+        let done = done.map_err(|e| self.handle_failure(&e, &mut written, committing))?;
+        notes.extend(self.notes_on_transaction(&written, &done));
         let dry = self.destination == Destination::DryRun;
         if !dry {
             notes.extend(self.notes_on_result(&written, &done));
-            notes.extend(
-                self.commit_target
-                    .iter()
-                    .flat_map(|commit_target| commit_target.notes()),
-            );
+            if let Some(commit_target) = &self.commit_target {
+                notes.extend(commit_target.notes());
+            }
         }
         let keys = self.vfs.key_stats();
         let mut stats = done.stats;
@@ -181,6 +184,25 @@ impl Store {
             written.prior = Some(done);
         }
         Ok(outcome)
+    }
+
+    /// Explains a failed commit, and stops all further edits if the file may show it after all.
+    fn handle_failure(
+        &self,
+        e: &CommitError,
+        written: &mut CommitState,
+        committing: &Committing<'_>,
+    ) -> Failure {
+        let failure = self.not_committed(e);
+        if let CommitError::Unknown { txid, shows, .. } = *e
+            && shows.is_none_or(|shown| shown == txid)
+        {
+            // If the commit is found to be in the database, everything in the journal counts as
+            // committed. So no more edits may follow.
+            committing.stop_edits();
+            written.unknown = Some(failure.clone());
+        }
+        failure
     }
 
     fn write_to_destination(
@@ -210,51 +232,6 @@ impl Store {
         Ok(done)
     }
 
-    /// Returns the notes on a transaction that do not concern its edits. `is_first`: this mount has
-    /// not committed before.
-    fn notes_on(&self, done: &Committed, is_first: bool) -> Vec<String> {
-        let mut notes = Vec::new();
-        let base = self.vfs.snapshot();
-        if let Some(newer) = base.newer().filter(|_| is_first) {
-            notes.push(format!(
-                "the commit starts from transaction {} (meta page {}), and gives up transaction \
-                 {}, which was newer",
-                base.meta().txid,
-                base.slot(),
-                newer.txid
-            ));
-        }
-        // The freelist of an older state is never used, so errors in it do not matter.
-        if done.freelist_abandoned && base.newer().is_none() {
-            notes.push(
-                "the stored freelist was wrong and was dropped; bbolt rebuilds it when it opens \
-                 the database"
-                    .to_owned(),
-            );
-        }
-        notes.extend(notes::unlisted_pages(done.pages_unlisted));
-        if self.writes_new_file() && self.trailer() == SnapshotHash::Wrong {
-            notes.push(format!(
-                "{WRONG_HASH}, and is left out: restore needs --skip-hash-check, and `boltfs \
-                 check` or a comparison must show whether the values are right"
-            ));
-        }
-        notes
-    }
-
-    /// Returns a note if the commit has left the database empty, or unusable for its application.
-    fn notes_on_result(&self, written: &CommitState, done: &Committed) -> Option<String> {
-        let map = written.file_or(&self.base).map().ok()?;
-        let now = Snapshot::open(map, OpenOptions::default()).ok()?;
-        let before = self.vfs.snapshot();
-        let is_empty = |snapshot: &Snapshot| snapshot.root().iter().next().is_none();
-        if self.destination.writes_database() && is_empty(&now) && !is_empty(before) {
-            let how = self.back_to(1 - done.slot.min(1));
-            return Some(format!("the database is now empty. To undo that, {how}"));
-        }
-        notes::startup_error(before, &now)
-    }
-
     fn write_in_place(
         &self,
         written: &CommitState,
@@ -262,16 +239,17 @@ impl Store {
     ) -> Result<Committed, CommitError> {
         let prior = written.prior.as_ref();
         self.write_verified(&self.base, prior, |disk, options| {
-            let note = |meta: &Meta| {
+            // The last chance to notice that the commit would go to an unlinked file.
+            let before_meta = |meta: &Meta| {
                 let doing = "write to the database";
                 if !self.base.is_in_place().map_err(|e| Error::io(doing, e))? {
                     let what = "it was moved or replaced meanwhile";
                     return Err(Error::io(doing, io::Error::other(what)));
                 }
-                options.before_meta.map_or(Ok(()), |note| note(meta))
+                options.before_meta.map_or(Ok(()), |record| record(meta))
             };
             let options = CommitOptions {
-                before_meta: Some(&note),
+                before_meta: Some(&before_meta),
                 ..options
             };
             committing.commit(disk, |disk, base, changes| {
@@ -347,8 +325,12 @@ impl Store {
         let written = self.written.lock();
         self.verify_undisturbed(&written)?;
         if self.vfs.snapshot().newer().is_none() {
-            let (base, target) = (&self.base, self.target());
-            return copy::unchanged(base, target, NewFileOption::Output, &self.progress);
+            return copy::unchanged(
+                &self.base,
+                self.target(),
+                NewFileOption::Output,
+                &self.progress,
+            );
         }
         // A plain copy would show the newer state.
         let edits = EditsInCopy::Commit(&committing);
@@ -358,7 +340,7 @@ impl Store {
         }
     }
 
-    /// Runs `commit` on `file` through the verifying disk, [`VerifyingDisk`]. `prior` is this mount's last
+    /// Runs `commit` on `file` through a [`VerifyingDisk`]. `prior` is this mount's last
     /// commit to the file. The options that `commit` receives let the writer reuse free pages.
     ///
     /// # Errors
@@ -372,11 +354,12 @@ impl Store {
         // This reads the whole file, however large. Only a full walk shows that no damaged page
         // refers to a page that the writer would take for free.
         let report = self.check();
-        let (file, base) = (self.with_progress(file), self.vfs.snapshot());
+        let file = self.with_progress(file);
+        let base = self.vfs.snapshot();
         let disk = VerifyingDisk::mounted(&file, base, report, prior, &self.progress);
-        let note = |meta: &Meta| self.vfs.committing(meta, &disk.new_bytes(meta)?);
+        let record_in_journal = |meta: &Meta| self.vfs.committing(meta, &disk.new_bytes(meta)?);
         let options = CommitOptions {
-            before_meta: Some(&note),
+            before_meta: Some(&record_in_journal),
             ..CommitOptions::proven_by(report)
         };
         disk.explain_refusal(commit(&disk, options))
@@ -391,41 +374,6 @@ impl Store {
         });
         damage::warn(&self.vfs, self.path(), report);
         report
-    }
-
-    /// Collects the warnings for the report. After the first commit of a mount, also counts the
-    /// changes since the last one.
-    fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
-        let mut survey = NoteCollector::with_damage(&self.known_damage.lock());
-        let counted = self
-            .vfs
-            .survey_at(staged, &mut |change| survey.add(&change.pending));
-        let mut surveyed = survey.finish(&self.vfs.options().about, self.live_mount_point());
-        match counted {
-            Ok(counted) => surveyed.counted = counted,
-            Err(e) => surveyed.notes.extend(notes::failed(&e.to_string()).notes),
-        }
-        surveyed
-    }
-
-    /// Returns the note on how to undo the last commit; `None` after a dry run.
-    fn how_to_undo(&self) -> Option<String> {
-        if let Some(commit_target) = &self.commit_target {
-            return commit_target.undo();
-        }
-        let slot = self.written.lock().prior.as_ref()?.slot;
-        let how = self.back_to(1 - slot.min(1));
-        Some(format!("to undo this commit, {how}"))
-    }
-
-    /// Returns the end of a sentence with the command that rolls back to the meta page `slot`.
-    fn back_to(&self, slot: u8) -> String {
-        // A mount holds the lock. Its later edits must not be committed over that meta page.
-        let unmount = self.live_mount_point().map_or(String::new(), |point| {
-            format!("boltfs umount --discard {}; ", point.maybe_quote())
-        });
-        let file = self.target().maybe_quote();
-        format!("before anything else is committed: {unmount}boltfs repair {file} --meta {slot}")
     }
 
     /// Verifies that the file is still at its path, and that no other process has written to it.
@@ -445,19 +393,20 @@ impl Store {
         if must_stay && !placed.is_in_place().map_err(gone)? {
             return Err(replaced(file.path()));
         }
-        let was = written.stamp;
-        let is = FileStamp::of(&file.file().metadata().map_err(gone)?);
-        let cut = match written.file {
+        let expected = written.stamp;
+        let found = FileStamp::of(&file.file().metadata().map_err(gone)?);
+        // The file may have grown again since the memory map ran into its end.
+        let truncated_to = match written.file {
             None => self.vfs.snapshot().map().cut(),
             Some(_) => None,
         };
-        let cut = cut.unwrap_or(is.len);
-        let what = match cut.min(is.len) {
-            len if len < was.len => format!("it was truncated from {} to {len} bytes", was.len),
-            _ if is != was => {
-                "its size or modification time has changed since boltfs last used it".to_owned()
-            }
-            _ => return Ok(()),
+        let len = truncated_to.map_or(found.len, |len| len.min(found.len));
+        let what = if len < expected.len {
+            format!("it was truncated from {} to {len} bytes", expected.len)
+        } else if found != expected {
+            "its size or modification time has changed since boltfs last used it".to_owned()
+        } else {
+            return Ok(());
         };
         Err(self.not_committed(&CommitError::Changed { what }))
     }

@@ -168,7 +168,9 @@ impl Transaction {
     /// # Errors
     /// Another mount has claimed the file, or it cannot be created.
     pub fn copy_unchanged(&self) -> Result<()> {
-        if let (Some(output), false) = (&self.output, self.dry_run) {
+        if let Some(output) = &self.output
+            && !self.dry_run
+        {
             let _claim = output_lock::claim(output)?;
             self.copy_to(output, NewFileOption::Output)?;
         }

@@ -15,13 +15,30 @@ use crate::host::process::procfs;
 use crate::host::terminal::progress::Progress;
 use crate::store::advice::unusable;
 use crate::store::commit::lost_commit;
-use crate::store::copy;
 use crate::store::copy::live::{self, CopyError, LiveCopy};
 use crate::store::copy::snapshot_hash::{self, SnapshotHash};
-use crate::store::database::{self, OpenMode};
+use crate::store::copy::{self, StandIn};
+use crate::store::database::{self, OpenDatabase, OpenMode};
 
 /// Delay between two checks for the holder of a lock.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
+
+/// The treatment of the processes that hold the lock of a database while it is copied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Writers {
+    /// They keep running, and the copy is repeated if one of them commits meanwhile.
+    LeaveRunning,
+    /// They are stopped until the copy is done.
+    Freeze,
+}
+
+/// The result of an attempt to lock a database.
+enum Lock {
+    /// This process has the lock, so nothing writes to the database.
+    Taken,
+    /// Other processes have the lock. These PIDs are to be frozen.
+    Busy { to_freeze: Vec<u32> },
+}
 
 /// An unnamed, verified copy of the last committed state.
 pub struct VerifiedCopy {
@@ -36,15 +53,21 @@ pub struct VerifiedCopy {
 }
 
 /// Copies the database at `path` to an unnamed file for `place`. Retries for `patience` if commits
-/// complete during the copy. With `freeze`, stops the holders of the lock until the copy is done.
+/// complete during the copy.
 ///
 /// # Errors
 /// The database is unreadable or damaged, commits come too fast, a holder cannot be stopped, or the
 /// copy cannot be written.
-pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Result<VerifiedCopy> {
+pub fn take(
+    path: &Path,
+    place: &Path,
+    patience: Duration,
+    writers: Writers,
+) -> Result<VerifiedCopy> {
     let file = database::open_file(path, OpenMode::Read)?;
-    let (alone, holders) = find_holders(&file, freeze, patience)?;
-    if !alone && !live::can_prove(&file) {
+    let lock = try_lock(&file, writers, patience)?;
+    let is_idle = matches!(lock, Lock::Taken);
+    if !is_idle && !live::can_prove(&file) {
         return Err(Failure::new(
             format!(
                 "{} is in use, and its file system may show old and new pages side by side",
@@ -57,18 +80,23 @@ pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Resu
         let what = format!("cannot map {}: {e}", path.maybe_quote());
         Failure::new(what, "Copy it to a local disk and try there.")
     })?;
-    let wrong = |e| unusable(path, &map, None, &e);
-    let page_size = Metas::find(&map).map_err(|e| wrong(e.into()))?.page_size;
+    let cannot_use = |e| unusable(path, &map, None, &e);
+    let page_size = Metas::find(&map)
+        .map_err(|e| cannot_use(e.into()))?
+        .page_size;
     let progress = Progress::shown(path);
-    let trailer = if alone {
-        let base = open(&map).map_err(wrong)?;
+    let trailer = if is_idle {
+        let base = open(&map).map_err(cannot_use)?;
         // With a writer, an invalid meta page may only be in the middle of its write.
         lost_commit::warn_of_copy(path, &base);
         snapshot_hash::of(&base, &progress)
     } else {
         SnapshotHash::None
     };
-    let stopped = stop(&holders)?;
+    let stopped = match lock {
+        Lock::Taken => None,
+        Lock::Busy { to_freeze } => stop(&to_freeze)?,
+    };
     let copied = live::copy(&file, page_size, place, patience, &progress);
     drop(progress);
     // Resume the processes: the remaining steps use only the copy.
@@ -80,7 +108,7 @@ pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Resu
     }
     copied.verify().map_err(|e| damaged(path, &e))?;
     let how = match (stopped, copied.tries) {
-        _ if alone => "nobody was writing to it".to_owned(),
+        _ if is_idle => "nobody was writing to it".to_owned(),
         (Some((names, time)), _) => {
             let seconds = time.as_secs_f64();
             format!("{names} was stopped for {seconds:.2} s while it was copied, and has resumed")
@@ -97,20 +125,24 @@ pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Resu
     })
 }
 
-/// Tries to lock `file`, and returns whether that succeeded. If not, and with `freeze`, also
-/// returns the PIDs of the holders, except boltfs mounts, which write only when they commit. A
-/// process may hold the lock only briefly, so this retries for `patience`.
-fn find_holders(file: &DbFile, freeze: bool, patience: Duration) -> Result<(bool, Vec<u32>)> {
+/// Tries to lock `file`. If it is busy and its `writers` are to be frozen, finds them. boltfs
+/// mounts are left out: they write only when they commit. A process may hold the lock only briefly,
+/// so the search is repeated for `patience`.
+fn try_lock(file: &DbFile, writers: Writers, patience: Duration) -> Result<Lock> {
     let started = Instant::now();
     loop {
-        let alone = file.try_lock().unwrap_or(false);
-        if alone || !freeze {
-            return Ok((alone, Vec::new()));
+        if file.try_lock().unwrap_or(false) {
+            return Ok(Lock::Taken);
+        }
+        if writers == Writers::LeaveRunning {
+            return Ok(Lock::Busy {
+                to_freeze: Vec::new(),
+            });
         }
         let mut holders = lock::holders_of(file);
         if !holders.is_empty() {
             holders.retain(|&pid| procfs::name(pid) != "boltfs");
-            return Ok((false, holders));
+            return Ok(Lock::Busy { to_freeze: holders });
         }
         if started.elapsed() >= patience {
             let what = "is in use by a process that cannot be seen from here";
@@ -125,7 +157,7 @@ fn find_holders(file: &DbFile, freeze: bool, patience: Duration) -> Result<(bool
 
 /// Returns the advice for a process that cannot be stopped.
 fn how_to_stop() -> String {
-    let first = if nix::unistd::geteuid().is_root() {
+    let first = if rustix::process::geteuid().is_root() {
         "Run boltfs outside of containers"
     } else {
         "Run boltfs as root, outside of containers"
@@ -154,22 +186,27 @@ fn stop(holders: &[u32]) -> Result<Option<(String, Frozen)>> {
     }
 }
 
-/// Opens a temporary copy of the database at `path`. Returns the database, unlocked, and the copy,
-/// which stands in for it under the same path.
+/// Opens a temporary copy of the database at `path`.
 ///
 /// # Errors
 /// As [`take`].
-pub fn open_copy(path: &Path, patience: Duration) -> Result<(DbFile, DbFile, Snapshot)> {
+pub fn open_copy(path: &Path, patience: Duration) -> Result<StandIn> {
     let place = copy::temporary();
-    let taken = take(path, &place, patience, false)?;
+    let taken = take(path, &place, patience, Writers::LeaveRunning)?;
     let copy = taken.copied.new.stand_in_for(&taken.source);
     let copy = copy.map_err(|e| copy::failed(&place, &e.into()))?;
     let map = copy.map().map_err(|e| Error::io("map the copy", e));
     let snapshot = map.and_then(|map| open(&map));
     let snapshot = snapshot.map_err(|e| copy::failed(&place, &e.into()))?;
     // Reopened without the lock, so that applications can use the database.
-    let source = database::open_file(path, OpenMode::Read)?;
-    Ok((source, copy, snapshot))
+    let original = database::open_file(path, OpenMode::Read)?;
+    Ok(StandIn {
+        original,
+        copy: OpenDatabase {
+            file: copy,
+            snapshot,
+        },
+    })
 }
 
 fn open(map: &Map) -> std::result::Result<Snapshot, Error> {

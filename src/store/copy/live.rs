@@ -189,12 +189,12 @@ fn try_once(
     let len = meta.bytes_in_use();
     let len = len.ok_or(OpenError::HighWaterMark(meta.hwm))?;
     copy.set_len(0).map_err(writing)?;
-    let there = file.size().map_err(reading)?.min(len);
+    let readable = file.size().map_err(reading)?.min(len);
     let mut part = vec![0; PART];
     let mut at = 0;
     let mut show_progress = progress.of(Phase::Copying);
     // Holes are skipped: every page in use was written earlier, so none is in a hole.
-    while let Some(data) = new_file::next_data(file.file(), at, there).map_err(reading)? {
+    while let Some(data) = new_file::next_data(file.file(), at, readable).map_err(reading)? {
         let start = data.start;
         let wanted = usize::try_from(data.end - start).unwrap_or(PART).min(PART);
         let got = file.file().read_at(&mut part[..wanted], start);
@@ -209,7 +209,7 @@ fn try_once(
         at = start + got as u64;
         show_progress(at, len);
     }
-    copy.set_len(there).map_err(writing)?;
+    copy.set_len(readable).map_err(writing)?;
     if records(file, page_size).map_err(reading)? != before {
         return Ok(None);
     }

@@ -17,8 +17,8 @@ use crate::host::file::lock;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::programs;
 use crate::store::advice::unusable;
-use crate::store::copy::NewDatabase;
-use crate::store::database::{self, OpenMode};
+use crate::store::copy::{NewDatabase, StandIn};
+use crate::store::database::{self, OpenDatabase, OpenMode};
 use crate::store::proof::{VerifyingDisk, accept_all};
 use crate::store::{copy, lost_writes};
 
@@ -67,31 +67,21 @@ impl SalvageLosses {
             1 => Some(format!("1 {one}")),
             n => Some(format!("{n} {many}")),
         };
-        let found = self
-            .missing
-            .iter()
-            .filter(|missing| missing.found.is_some())
-            .count();
-        let strays = self
-            .strays
-            .iter()
-            .filter(|stray| stray.kind != Kind::Free)
-            .count();
-        let open = self
-            .missing
-            .iter()
-            .filter(|missing| missing.found.is_none());
-        let mixed = open.filter(|missing| missing.records > 0).count();
+        let refilled = self.missing.iter().filter(|part| part.found.is_some());
+        let refilled = refilled.count();
+        let unfilled = self.missing.iter().filter(|part| part.found.is_none());
+        let mixed = unfilled.filter(|part| part.records > 0).count();
+        let strays = self.strays.iter().filter(|stray| stray.kind != Kind::Free);
         let parts = [
             count(
-                self.missing.len() - found - mixed,
+                self.missing.len() - refilled - mixed,
                 "part is missing",
                 "parts are missing",
             ),
             count(mixed, "part has older content", "parts have older content"),
-            count(found, "gap was refilled", "gaps were refilled"),
+            count(refilled, "gap was refilled", "gaps were refilled"),
             count(
-                strays,
+                strays.count(),
                 "orphaned part is in lost+found",
                 "orphaned parts are in lost+found",
             ),
@@ -130,25 +120,26 @@ pub fn salvage(
         Failure::new(what, "Copy it to a local disk and try there.")
     })?;
     let start = map.steady(|| Start::find(&map, state));
-    let mut start = start.map_err(|e| nothing(path, &map, state.meta, &e))?;
+    let mut start = start.map_err(|e| no_state(path, &map, state.meta, &e))?;
 
     // Most pages are visited four times.
     let pages = map.len() as u64 / u64::from(start.page_size.max(1));
     let tick = progress.each(Phase::Searching, pages.saturating_mul(4));
-    let named = start.slot.and_then(|slot| open_slot(&map, slot));
-    let found = named
+    // Only a state that a meta page names can be examined for lost writes.
+    let named_state = start.slot.and_then(|slot| open_slot(&map, slot));
+    let examination = named_state
         .as_ref()
         .map(|state| lost_writes::examine(state, progress));
     let has_lost_root = matches!(start.doubt, Some(Doubt::Older(_) | Doubt::NoRoot));
     let mut job = Job {
         place,
-        is_verified: !has_lost_root && found.as_ref().is_some_and(Examination::is_verified),
-        found: found.as_ref(),
+        is_verified: !has_lost_root && examination.as_ref().is_some_and(Examination::is_verified),
+        examination: examination.as_ref(),
         progress,
     };
     // etcd has rules of its own, and is never given older values by a guess.
-    let is_etcd = named.is_some_and(|state| programs::of(&state).is_some());
-    let written = if is_etcd || found.as_ref().is_some_and(|f| !f.is_tree_damaged()) {
+    let is_etcd = named_state.is_some_and(|state| programs::of(&state).is_some());
+    let written = if is_etcd || examination.as_ref().is_some_and(|f| !f.is_tree_damaged()) {
         // Read errors here are not lost: the next pass meets them again.
         job.write(
             map.steady(|| Salvage::plan(&map, &start, None, &tick)),
@@ -157,15 +148,17 @@ pub fn salvage(
     } else {
         let search = map.steady(|| Search::new(&map, &start, &tick));
         // Plain keys in the root bucket remain a warning only if they are the application's own.
-        let has_own_root = found.as_ref().is_some_and(|f| f.has(check::Kind::RootKey));
+        let has_own_root = examination
+            .as_ref()
+            .is_some_and(|f| f.has(check::Kind::RootKey));
         if state.meta.is_none() && state.root.is_none() && !has_own_root {
             search.replace_stale_root(&mut start);
         }
-        let is_accounted = match &found {
+        let is_accounted = match &examination {
             Some(found) => start.slot.is_some() && found.is_accounted(),
             None => search.accounts_for(start.root),
         };
-        job.is_verified = found.is_none() && state.root.is_some() && is_accounted;
+        job.is_verified = examination.is_none() && state.root.is_some() && is_accounted;
         search.mix(&start, is_accounted, &tick, |salvage| {
             job.write(salvage, &start)
         })
@@ -184,7 +177,7 @@ pub fn salvage(
 struct Job<'a> {
     place: &'a Path,
     /// The result of the tests of the state, if a meta page names it.
-    found: Option<&'a Examination>,
+    examination: Option<&'a Examination>,
     is_verified: bool,
     progress: &'a Progress,
 }
@@ -198,11 +191,11 @@ struct Written {
 
 impl Job<'_> {
     fn write(&self, salvage: Salvage<'_>, start: &Start) -> Result<Written, CommitError> {
-        let written = self.progress.each(Phase::Salvaging, salvage.elements);
+        let tick = self.progress.each(Phase::Salvaging, salvage.elements);
         let new = copy::start_empty(self.place)?;
         let disk = Unsynced(&new.file);
         let disk = VerifyingDisk::empty(&disk, &accept_all, self.progress);
-        let meta = salvage.write(&disk, &mut || written());
+        let meta = salvage.write(&disk, &mut || tick());
         let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
         let map = new
             .file
@@ -231,7 +224,7 @@ impl Job<'_> {
     fn damaged_buckets(&self, salvage: &Salvage<'_>) -> Vec<salvage::Path> {
         let holes = salvage.missing.iter().map(|missing| &missing.bucket);
         let mut buckets: BTreeSet<_> = holes.collect();
-        if let Some(found) = self.found {
+        if let Some(found) = self.examination {
             let errors = found.report.findings.iter();
             let errors = errors.filter(|found| found.kind.hides_pages());
             let hints = found.hints.iter().map(|hint| &hint.place);
@@ -254,8 +247,7 @@ fn open_slot(map: &Map, slot: u8) -> Option<Snapshot> {
 }
 
 /// Opens the result of salvaging the database at `path` into a temporary file for `place`. Returns
-/// the database, unlocked; the new file, which stands in for it under the same path; and the
-/// losses.
+/// the losses too.
 ///
 /// # Errors
 /// A file cannot be opened.
@@ -263,20 +255,21 @@ pub fn open_copy(
     path: &Path,
     place: &Path,
     salvaged: Salvaged,
-) -> Result<(DbFile, DbFile, Snapshot, SalvageLosses)> {
+) -> Result<(StandIn, SalvageLosses)> {
     let open = || -> Result<_, CommitError> {
         let file = salvaged.new.stand_in_for(&salvaged.source)?;
         let map = file.map().map_err(|e| Error::io("map the new file", e))?;
-        Ok((file, Snapshot::open(map, OpenOptions::default())?))
+        let snapshot = Snapshot::open(map, OpenOptions::default())?;
+        Ok(OpenDatabase { file, snapshot })
     };
-    let (file, snapshot) = open().map_err(|e| copy::failed(place, &e))?;
+    let copy = open().map_err(|e| copy::failed(place, &e))?;
     // Reopened without the lock: the mount does not depend on the original.
-    let source = database::open_file(path, OpenMode::Read)?;
-    Ok((source, file, snapshot, salvaged.lost))
+    let original = database::open_file(path, OpenMode::Read)?;
+    Ok((StandIn { original, copy }, salvaged.lost))
 }
 
 /// Returns the error for a file without a state to salvage.
-fn nothing(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure {
+fn no_state(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure {
     use OpenError::{Checksum, MetasLost, Truncated};
     match e {
         Error::Open(MetasLost { .. } | Checksum | Truncated { .. }) => {

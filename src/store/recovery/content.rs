@@ -63,10 +63,10 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
     for ((dir, key), edits) in files {
         let key = key.into();
         let keys = printer.keys(&DirKey { dir, key });
-        let (count, top) = if edits.is_whole {
-            (&mut saved.whole, to.to_owned())
+        let top = if edits.is_whole {
+            to.to_owned()
         } else {
-            (&mut saved.partial, to.join(PARTIAL))
+            to.join(PARTIAL)
         };
         let path = top.join(path_in_mount(&keys));
         write(&path, &edits, keyring.filter(|_| is_in_tree(&keys))).map_err(|e| {
@@ -74,7 +74,11 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
             let next = "The journal is unchanged. Fix that, and save to a new directory.";
             Failure::new(what, next)
         })?;
-        *count += 1;
+        if edits.is_whole {
+            saved.whole += 1;
+        } else {
+            saved.partial += 1;
+        }
     }
     Ok(saved)
 }
@@ -85,20 +89,28 @@ fn follow<'a>(files: &mut Files<'a>, op: Op<'a>, printer: &OperationPrinter) {
     // A new file replaces the one that has the same key under its other name.
     let remove_twin = |files: &mut Files<'a>, at: &DirKey<'_>| {
         let twin = step::other(&at.key).filter(|_| is_in_tree(&printer.keys(at)));
-        twin.and_then(|twin| files.remove(&(at.dir, twin)));
+        if let Some(twin) = twin {
+            files.remove(&(at.dir, twin));
+        }
     };
     match &op {
         Op::Create { at } | Op::Resize { at, size: 0 } => {
             remove_twin(files, at);
-            let (is_whole, ops) = (true, Vec::new());
-            files.insert(slot(at), Edits { is_whole, ops });
+            let emptied = Edits {
+                is_whole: true,
+                ops: Vec::new(),
+            };
+            files.insert(slot(at), emptied);
         }
         Op::Write { at, .. } | Op::Resize { at, .. } => {
             files.entry(slot(at)).or_default().ops.push(op);
         }
-        Op::Unlink { at } => drop(files.remove(&slot(at))),
+        Op::Unlink { at } => {
+            files.remove(&slot(at));
+        }
         Op::Rename { from, to, exchange } => {
-            let (moved, replaced) = (files.remove(&slot(from)), files.remove(&slot(to)));
+            let moved = files.remove(&slot(from));
+            let replaced = files.remove(&slot(to));
             files.extend(moved.map(|edits| (slot(to), edits)));
             let swapped = replaced.filter(|_| *exchange);
             files.extend(swapped.map(|edits| (slot(from), edits)));

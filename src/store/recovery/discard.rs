@@ -17,13 +17,13 @@ use crate::vfs::JournalStorage;
 /// The journal belongs to another user or database, or is in use. It is then left unchanged.
 pub fn discard(database: &Path, journal: &Path) -> Result<bool> {
     let shown = journal.maybe_quote();
-    let left = |what: String| {
+    let failure = |what: String| {
         let next = format!("It was left as it is. See what it holds: boltfs journal {shown}");
         Failure::new(what, next)
     };
     let db_owner = fs::metadata(database).map(|db| db.uid());
     let opened = open(journal, db_owner.ok()).map_err(|e| {
-        left(match e {
+        failure(match e {
             JournalOpenError::NotOurs => format!("{shown} is not a journal of this user"),
             JournalOpenError::InUse => format!("{shown} is being written by another mount"),
             JournalOpenError::Open(e) => format!("{shown} cannot be opened: {e}"),
@@ -36,12 +36,12 @@ pub fn discard(database: &Path, journal: &Path) -> Result<bool> {
     };
     if !journal_state::fits(journal, database) {
         let database = database.maybe_quote();
-        return Err(left(format!(
+        return Err(failure(format!(
             "{shown} does not start from the state of {database}"
         )));
     }
     JournalFile::new(journal.to_owned())
         .remove()
-        .map_err(|e| left(format!("{shown} cannot be removed: {e}")))?;
+        .map_err(|e| failure(format!("{shown} cannot be removed: {e}")))?;
     Ok(true)
 }

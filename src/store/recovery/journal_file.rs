@@ -10,6 +10,8 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
+use rustix::fs::OFlags;
+use rustix::io::Errno;
 
 use crate::bolt::{DbFile, Disk};
 use crate::host::file::lock;
@@ -30,14 +32,18 @@ pub struct JournalFile {
 impl JournalFile {
     /// Returns the journal at `path`, which is not recorded in an xattr.
     pub fn new(path: PathBuf) -> JournalFile {
-        let database = None;
-        JournalFile { path, database }
+        JournalFile {
+            path,
+            database: None,
+        }
     }
 
     /// Returns the journal of `database` at `path`.
     pub fn of(database: DbFile, path: PathBuf) -> JournalFile {
-        let database = Some(database);
-        JournalFile { path, database }
+        JournalFile {
+            path,
+            database: Some(database),
+        }
     }
 
     fn record_in_xattr(&self) {
@@ -144,22 +150,22 @@ pub fn open(path: &Path, db_owner: Option<u32>) -> Result<Option<File>, JournalO
     let opened = OpenOptions::new()
         .read(true)
         .write(true)
-        .custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK)
+        .custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed())
         .open(path);
     let file = match opened {
         Ok(file) => file,
         Err(e) => {
-            return match e.raw_os_error() {
-                Some(libc::ENOENT) => Ok(None),
+            return match Errno::from_io_error(&e) {
+                Some(Errno::NOENT) => Ok(None),
                 // A link, a directory, a socket.
-                Some(libc::ELOOP | libc::EISDIR | libc::ENXIO) => Err(JournalOpenError::NotOurs),
+                Some(Errno::LOOP | Errno::ISDIR | Errno::NXIO) => Err(JournalOpenError::NotOurs),
                 _ => Err(JournalOpenError::Open(e)),
             };
         }
     };
     let metadata = file.metadata().map_err(JournalOpenError::Open)?;
-    let me = nix::unistd::geteuid().as_raw();
-    let is_trusted = metadata.uid() == me || me == 0 && db_owner == Some(metadata.uid());
+    let me = rustix::process::geteuid().as_raw();
+    let is_trusted = metadata.uid() == me || (me == 0 && db_owner == Some(metadata.uid()));
     if !metadata.is_file() || !is_trusted {
         return Err(JournalOpenError::NotOurs);
     }
@@ -229,7 +235,9 @@ pub fn others(database: &Path) -> Others {
         RecordedJournal::At(path) => Some(path.clone()),
         RecordedJournal::Nothing | RecordedJournal::Unsupported => None,
     };
-    let (mut links, mut of_link, mut orphan) = (0, None, None);
+    let mut links = 0;
+    let mut of_link = None;
+    let mut orphan = None;
     let here = fs::read_dir(directory).into_iter().flatten().flatten();
     for path in here.map(|entry| entry.path()).chain(elsewhere) {
         if own.nlink() > 1 && is_link(&path) {
@@ -298,7 +306,8 @@ mod tests {
 
     #[test]
     fn a_journal_next_to_another_name_is_found() {
-        let dir = std::env::temp_dir().join(format!("boltfs-beside-{}", std::process::id()));
+        let temporary = tempfile::tempdir().unwrap();
+        let dir = temporary.path();
         fs::create_dir_all(dir.join("elsewhere")).unwrap();
         let (db, link) = (dir.join("db"), dir.join("link"));
         fs::write(&db, "not looked into").unwrap();
@@ -326,6 +335,5 @@ mod tests {
             journal_xattr::remove(&database);
             assert_eq!(others(&elsewhere), Others::default());
         }
-        fs::remove_dir_all(&dir).unwrap();
     }
 }

@@ -5,8 +5,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::{fmt, io};
 
-use crate::bolt::{DbFile, Disk, Map, Metas, OpenOptions, Snapshot};
+use rustix::fs::OFlags;
+
+use crate::bolt::{Disk, Map, Metas, OpenOptions, Snapshot};
 use crate::journal::{self, Op, Origin, Reader};
+use crate::store::database::OpenMode;
 use crate::view::plural;
 
 /// The relation of a journal to a database.
@@ -76,13 +79,14 @@ pub fn relation_of<'a>(
             let is_own = txid > origin.txid && has_state(mounted.metas(), txid, checksum);
             committed = committed.or(is_own.then_some(txid));
         }
+        // A restored and edited copy can have the same meta page, so the new pages must match too.
         Op::Bytes { offset, mark } => {
-            let has_them = || {
+            let has_bytes = || {
                 let start = usize::try_from(offset).ok()?;
                 let bytes = mounted.map().get(start..)?.get(..(mark >> 32) as usize)?;
                 Some(journal::mark(bytes) == mark)
             };
-            committed = committed.filter(|_| has_them() == Some(true));
+            committed = committed.filter(|_| has_bytes() == Some(true));
         }
         Op::Directory { .. } | Op::Stored { .. } => {}
         _ => *edits += 1,
@@ -133,7 +137,7 @@ pub fn open_to_read(path: &Path) -> io::Result<File> {
     let file = fs::OpenOptions::new()
         .read(true)
         // Opening a FIFO without a writer would block forever.
-        .custom_flags(libc::O_NONBLOCK)
+        .custom_flags(OFlags::NONBLOCK.bits().cast_signed())
         .open(path)?;
     if file.metadata()?.is_file() {
         Ok(file)
@@ -153,7 +157,8 @@ pub fn fits(journal: &Path, database: &Path) -> bool {
         meta: None,
         allow_truncated: true,
     };
-    let snapshot = DbFile::open(database, false)
+    let snapshot = OpenMode::Read
+        .open(database)
         .and_then(|file| file.map())
         .ok()
         .and_then(|map| Snapshot::open(map, options).ok());

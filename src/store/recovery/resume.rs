@@ -69,27 +69,24 @@ pub fn recover(
 }
 
 /// Like [`recover`], for a three-way merge with the database. The result gets a new journal at
-/// `own`; the whole journal is kept under another name. `has_changed`: the journal starts from
-/// another state.
+/// `own`; the whole journal is kept under another name. `bytes` is the content of `file`.
 pub fn recover_partial(
     store: &Store,
     leftover: &LeftoverJournal,
     own: &Path,
-    (file, bytes): (DbFile, &Map),
-    has_changed: bool,
+    file: DbFile,
+    bytes: &Map,
+    base: JournalBase,
     damage: Option<&JournalDamage>,
 ) -> Result<Resumed> {
-    let (vfs, path) = (store.vfs(), &leftover.path);
+    let vfs = store.vfs();
+    let path = &leftover.path;
     let whole = Reader::new(bytes).ok_or_else(|| refusals::foreign(path))?;
     adopt_origin(store, path, whole.origin())?;
-    if !has_changed && vfs.can_replay(&whole) {
+    if matches!(base, JournalBase::Same) && vfs.can_replay(&whole) {
         return recover(store, leftover, own, file, whole, damage);
     }
-    let base = if has_changed {
-        JournalBase::Changed
-    } else {
-        JournalBase::Same
-    };
+
     let merged = vfs.merge_journal(&whole, base);
     let kept_path = if leftover.is_read_only {
         path.clone()
@@ -157,7 +154,8 @@ fn report_skipped(
 /// Verifies that this mount presents values as the earlier one did, and adopts its
 /// `--bump-revision`.
 fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
-    let (vfs, journal) = (store.vfs(), path.maybe_quote());
+    let vfs = store.vfs();
+    let journal = path.maybe_quote();
     if origin.raw != vfs.options().view.raw {
         return Err(refusals::option_differs(path, "--raw", origin.raw));
     }
@@ -241,7 +239,8 @@ fn warn_of_lost_end(
     reader: &Reader<'_>,
     damage: Option<&JournalDamage>,
 ) -> Result<()> {
-    let (journal, incomplete) = (leftover.path.maybe_quote(), reader.rest());
+    let journal = leftover.path.maybe_quote();
+    let incomplete = reader.rest();
     match damage {
         Some(damage) if leftover.is_read_only => {
             log::warn!("{journal} is {damage}. Only the edits before the damage were recovered")

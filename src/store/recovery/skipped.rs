@@ -20,8 +20,11 @@ const SHOWN: usize = 50;
 pub fn report(skipped: &[Skipped], view: &ViewOptions, kept: &Path) {
     let lines: Vec<_> = skipped.iter().map(|one| describe(one, view)).collect();
     // Without the file, the terminal gets the whole list.
-    let file = (lines.len() > SHOWN).then(|| save(&lines, kept).ok());
-    let file = file.flatten();
+    let file = if lines.len() > SHOWN {
+        save(&lines, kept).ok()
+    } else {
+        None
+    };
     let shown = if file.is_some() { SHOWN } else { lines.len() };
     for text in lines.iter().take(shown) {
         log::warn!("not recovered: {text}");

@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
+use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
 use crate::journal::{database_of, path_of};
+use crate::store::database::OpenMode;
 use crate::store::recovery::journal_file::{is_in_use, others};
 use crate::store::recovery::journal_state::{JournalRelation, open_to_read, relation_of};
 use crate::store::recovery::journal_xattr::{self, RecordedJournal};
@@ -75,7 +76,9 @@ fn current_state(database: &Path) -> Option<Snapshot> {
         meta: None,
         allow_truncated: true,
     };
-    let map = DbFile::open(database, false).and_then(|file| Map::of(file.file()));
+    let map = OpenMode::Read
+        .open(database)
+        .and_then(|file| Map::of(file.file()));
     Snapshot::open(map.ok()?, options).ok()
 }
 
@@ -83,7 +86,7 @@ fn current_state(database: &Path) -> Option<Snapshot> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Recovery {
     /// The database lacks no edit.
-    Needless,
+    NotNeeded,
     /// `--recover`.
     Whole,
     /// `--recover-partial`, because the edits start from another state.
@@ -100,7 +103,7 @@ fn recovery(journal: &Path, snapshot: Option<&Snapshot>) -> Recovery {
     let (relation, _) = relation_of(&bytes, snapshot);
     match relation {
         _ if bytes.has_lost_since(0) => Recovery::Whole,
-        JournalRelation::Empty | JournalRelation::Committed(_) => Recovery::Needless,
+        JournalRelation::Empty | JournalRelation::Committed(_) => Recovery::NotNeeded,
         JournalRelation::Pending(_) => Recovery::Whole,
         JournalRelation::OtherMeta(_) | JournalRelation::Outdated(_) => Recovery::Partial,
         JournalRelation::Foreign | JournalRelation::Headless => Recovery::Impossible,
@@ -153,7 +156,7 @@ pub(super) fn warn_of_hidden(database: &Path, journal: &Path, snapshot: Option<&
     }
     let path = journal.maybe_quote();
     let next = match recovery(journal, snapshot) {
-        Recovery::Needless => return,
+        Recovery::NotNeeded => return,
         Recovery::Whole => format!("To recover them: boltfs --recover {shown} MOUNTPOINT"),
         Recovery::Partial => format!(
             "They start from another state of the database. To recover those that still fit: \

@@ -1,0 +1,99 @@
+//! The notes that a commit adds to its report: on its edits, its transaction, and the way back.
+
+use os_display::Quotable;
+
+use crate::bolt::{Committed, Disk, OpenOptions, Snapshot};
+use crate::store::commit::notes::{self, CommitNotes, NoteCollector};
+use crate::store::copy::snapshot_hash::{SnapshotHash, WRONG_HASH};
+use crate::store::open_store::{CommitState, Store};
+use crate::vfs::StagedSnapshot;
+
+impl Store {
+    /// Returns the notes on a transaction that do not concern its edits.
+    pub(super) fn notes_on_transaction(
+        &self,
+        written: &CommitState,
+        done: &Committed,
+    ) -> Vec<String> {
+        let mut notes = Vec::new();
+        let base = self.vfs.snapshot();
+        let is_first_commit = written.prior.is_none();
+        if is_first_commit && let Some(newer) = base.newer() {
+            notes.push(format!(
+                "the commit starts from transaction {} (meta page {}), and gives up transaction \
+                 {}, which was newer",
+                base.meta().txid,
+                base.slot(),
+                newer.txid
+            ));
+        }
+        // The freelist of an older state is never used, so errors in it do not matter.
+        if done.freelist_abandoned && base.newer().is_none() {
+            notes.push(
+                "the stored freelist was wrong and was dropped; bbolt rebuilds it when it opens \
+                 the database"
+                    .to_owned(),
+            );
+        }
+        notes.extend(notes::unlisted_pages(done.pages_unlisted));
+        if self.writes_new_file() && self.trailer() == SnapshotHash::Wrong {
+            notes.push(format!(
+                "{WRONG_HASH}, and is left out: restore needs --skip-hash-check, and `boltfs \
+                 check` or a comparison must show whether the values are right"
+            ));
+        }
+        notes
+    }
+
+    /// Returns a note if the commit has left the database empty, or unusable for its application.
+    pub(super) fn notes_on_result(
+        &self,
+        written: &CommitState,
+        done: &Committed,
+    ) -> Option<String> {
+        let map = written.file_or(&self.base).map().ok()?;
+        let now = Snapshot::open(map, OpenOptions::default()).ok()?;
+        let before = self.vfs.snapshot();
+        let is_empty = |snapshot: &Snapshot| snapshot.root().iter().next().is_none();
+        if self.destination.writes_database() && is_empty(&now) && !is_empty(before) {
+            let how = self.rollback_advice(1 - done.slot.min(1));
+            return Some(format!("the database is now empty. To undo that, {how}"));
+        }
+        notes::startup_error(before, &now)
+    }
+
+    /// Collects the warnings for the report. After the first commit of a mount, also counts the
+    /// changes since the last one.
+    pub(super) fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
+        let mut survey = NoteCollector::with_damage(&self.known_damage.lock());
+        let counted = self
+            .vfs
+            .survey_at(staged, &mut |change| survey.add(&change.pending));
+        let mut surveyed = survey.finish(&self.vfs.options().about, self.live_mount_point());
+        match counted {
+            Ok(counted) => surveyed.counted = counted,
+            Err(e) => surveyed.notes.extend(notes::failed(&e.to_string()).notes),
+        }
+        surveyed
+    }
+
+    /// Returns the note on how to undo the last commit; `None` after a dry run.
+    pub(super) fn how_to_undo(&self) -> Option<String> {
+        if let Some(commit_target) = &self.commit_target {
+            return commit_target.undo();
+        }
+        let slot = self.written.lock().prior.as_ref()?.slot;
+        let how = self.rollback_advice(1 - slot.min(1));
+        Some(format!("to undo this commit, {how}"))
+    }
+
+    /// Returns the end of a sentence with the command that rolls back to the meta page `slot`.
+    fn rollback_advice(&self, slot: u8) -> String {
+        // A mount holds the lock. Its later edits must not be committed over that meta page.
+        let unmount = self.live_mount_point().map_or(String::new(), |point| {
+            format!("boltfs umount --discard {}; ", point.maybe_quote())
+        });
+        let file = self.target().maybe_quote();
+        format!("before anything else is committed: {unmount}boltfs repair {file} --meta {slot}")
+    }
+}
