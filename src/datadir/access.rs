@@ -19,6 +19,11 @@ use crate::view::plural;
 /// The UIDs of people, as opposed to system accounts: `UID_MIN` to `UID_MAX` of login.defs(5).
 const PEOPLE: Range<u32> = 1000..60001;
 
+/// The positions of the three `rwx` groups in a file mode.
+const OWNER: u32 = 6;
+const GROUP: u32 = 3;
+const OTHERS: u32 = 0;
+
 /// The account that etcd runs as, if that is not root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EtcdUser {
@@ -53,13 +58,13 @@ impl EtcdUser {
             return true;
         };
         let needed = needed_bits(path, &metadata);
-        let allows = |shift: u32| metadata.mode() >> shift & needed == needed;
+        let allows = |class: u32| (metadata.mode() >> class) & needed == needed;
         if metadata.uid() == self.uid {
-            return allows(6);
+            return allows(OWNER);
         }
         // The supplementary groups of the service are unknown, and can include any but root's.
         let may_be_in_group = metadata.gid() == self.gid || metadata.gid() != 0;
-        allows(0) || allows(3) && (may_be_in_group || has_acl(path))
+        allows(OTHERS) || (allows(GROUP) && (may_be_in_group || has_acl(path)))
     }
 }
 
@@ -119,6 +124,8 @@ impl Inaccessible {
         Err(Failure::new(what, next).with_kind(FailureKind::PermissionDenied))
     }
 
+    /// Gives one path to etcd's user.
+    ///
     /// etcd's user can create links in the directory, and root runs the repair. So no file is
     /// changed that a symbolic link leads to, or that has another name.
     fn give(&self, path: &Path) -> io::Result<()> {
@@ -130,7 +137,7 @@ impl Inaccessible {
         if metadata.uid() != self.user.uid {
             fchown(&file, Some(self.user.uid), Some(self.user.gid))?;
         }
-        let mode = metadata.mode() & 0o3777 | needed_bits(path, &metadata) << 6;
+        let mode = (metadata.mode() & 0o3777) | (needed_bits(path, &metadata) << OWNER);
         file.set_permissions(Permissions::from_mode(mode))?;
         file.sync_all()
     }
@@ -178,11 +185,12 @@ fn opened_by_etcd(directory: &DataDir) -> Vec<PathBuf> {
     };
     let (root, member) = (directory.root(), directory.member());
     // `member` may have been copied into a directory that has other purposes.
-    let is_etcds = |path: &PathBuf| {
+    let belongs_to_etcd = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().as_encoded_bytes();
         name.starts_with(b"member") || name == b"lost+found"
     };
-    let root = (root != member && entries(root).iter().all(is_etcds)).then(|| root.to_owned());
+    let root =
+        (root != member && entries(root).iter().all(belongs_to_etcd)).then(|| root.to_owned());
     // Only the links that the user has typed as --wal-dir are resolved.
     let wal = match directory.wal().canonicalize() {
         Ok(resolved) if !directory.wal().starts_with(member) => resolved,

@@ -42,7 +42,8 @@ impl Discarded {
 
     /// Returns the next step. Its paths are valid only until `member` is replaced.
     pub fn advice(&self) -> String {
-        let (segment, copy) = (&self.segment, self.segment.with_extension(BROKEN));
+        let segment = &self.segment;
+        let copy = segment.with_extension(BROKEN);
         let shown = copy.maybe_quote();
         if self.is_overwritten {
             format!(
@@ -72,18 +73,20 @@ impl DataDir {
         let broken = read(&bytes);
         let damage = broken.damage.iter().find(|damage| !damage.is_last)?;
         let kept = read(bytes.get(..usize::try_from(damage.at).ok()?)?);
-        let cut = kept.last_entry().map_or(0, |entry| entry.index);
+        let last_kept = kept.last_entry().map_or(0, |entry| entry.index);
         let commit = broken.hard_state.commit;
         let last = broken.entry(commit).or(broken.last_entry())?;
         // The leader sends a follower the same entries again, or a snapshot.
-        let is_back = wal.entry(last.index) == Some(last)
-            || wal.entry(last.index).is_none() && wal.snapshot >= last.index;
-        if commit <= cut || is_back {
+        let is_resent = match wal.entry(last.index) {
+            Some(entry) => entry == last,
+            None => wal.snapshot >= last.index,
+        };
+        if commit <= last_kept || is_resent {
             return None;
         }
         // etcd does not apply new entries until the WAL has reached the `consistent_index`.
         let reaches_database = wal.last_entry().is_some_and(|last| last.index >= applied);
-        let mut later = wal.all_entries().filter(|entry| entry.index > cut);
+        let mut later = wal.all_entries().filter(|entry| entry.index > last_kept);
         Some(Discarded {
             is_overwritten: reaches_database && later.any(is_client_write),
             committed: commit,

@@ -9,7 +9,7 @@ use super::layer::state_of;
 use super::member::NewMember;
 use super::notices;
 use super::state::BUMP;
-use super::target::DataDirTarget;
+use super::target::{DataDirTarget, Replacement};
 use crate::bolt::writer;
 use crate::bolt::{Changes, CommitError, Committed, DbFile, Error};
 use crate::host::failure::Failure;
@@ -17,9 +17,24 @@ use crate::store::copy;
 use crate::store::open_store::{CommitState, CommitTarget, Store};
 use crate::vfs::{Committing, StagedSnapshot, Vfs};
 
+impl DataDirTarget {
+    /// Records the `latest` replacement. Only the backup from before the first commit of a mount is
+    /// kept; the `member` and WAL directories of its earlier commits are removed.
+    fn record(&self, mut latest: Replacement) {
+        let earlier = self.committed.lock().take();
+        if let Some(earlier) = earlier {
+            for interim in latest.kept.member.iter().chain(&latest.kept.wal) {
+                let _ = fs::remove_dir_all(interim);
+            }
+            latest.kept = earlier.kept;
+        }
+        *self.committed.lock() = Some(latest);
+    }
+}
+
 impl CommitTarget for DataDirTarget {
     fn refusal(&self, vfs: &Vfs, staged: &StagedSnapshot) -> Option<Failure> {
-        self.refusal(vfs, staged)
+        self.refusal_of_losses(vfs, staged)
     }
 
     fn write(
@@ -33,8 +48,9 @@ impl CommitTarget for DataDirTarget {
             let failed = |e| Error::io("raise the revision", io::Error::other(format!("{e}")));
             vfs.recover_bump(BUMP).map_err(failed)?;
         }
-        let (source, mounted) = (written.file_or(store.base()), vfs.snapshot().file_len());
-        let new = NewMember::start(&self.layout, source, mounted, &store.progress)?;
+        let source = written.file_or(store.base());
+        let min_len = vfs.snapshot().file_len();
+        let new = NewMember::start(&self.layout, source, min_len, &store.progress)?;
         let database = new.database().clone();
         let mut replaced = None;
         let prior = written.prior.as_ref();
@@ -47,21 +63,12 @@ impl CommitTarget for DataDirTarget {
                 let mut done = done.map_err(copy::abandoned)?;
                 uncounted.correct(&mut done.stats);
                 let kept = new.finish(&cluster, &done.meta, Some(store.placed(written)))?;
-                replaced = Some((kept, cluster));
+                replaced = Some(Replacement { kept, cluster });
                 Ok::<_, CommitError>(done)
             })
         })?;
-        if let Some((mut kept, cluster)) = replaced {
-            let first = self.committed.lock().take();
-            if let Some((first, _)) = first {
-                // Remove the `member` and WAL directories of an earlier commit of this mount; keep
-                // the backup from before the first commit.
-                for interim in kept.member.iter().chain(&kept.wal) {
-                    let _ = fs::remove_dir_all(interim);
-                }
-                kept = first;
-            }
-            *self.committed.lock() = Some((kept, cluster));
+        if let Some(replacement) = replaced {
+            self.record(replacement);
         }
         let alarm = state_of(&database)
             .ok()
@@ -74,11 +81,11 @@ impl CommitTarget for DataDirTarget {
     }
 
     fn notes(&self) -> Vec<String> {
-        self.notes()
+        self.notes_on_last_commit()
     }
 
     fn undo(&self) -> Option<String> {
-        let (kept, _) = self.committed.lock().clone()?;
+        let kept = self.committed.lock().clone()?.kept;
         // For a cluster of one member, the way back is the last of these notes.
         notices::after_replacement(&self.layout, &kept, 1).pop()
     }

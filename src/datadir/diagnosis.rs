@@ -92,9 +92,8 @@ impl DirectoryFiles {
             return false;
         };
         let wal = wal.continuing(applied);
-        let is_continued = wal
-            .range()
-            .is_none_or(|run| run.first <= applied.saturating_add(1));
+        let next = applied.saturating_add(1);
+        let is_continued = wal.range().is_none_or(|run| run.first <= next);
         size > SMALL
             && is_continued
             && wal.behind_gap().next().is_none()
@@ -114,11 +113,11 @@ impl DirectoryFiles {
     ) -> Result<OpenDatabase, Fault> {
         let opened = Snapshot::open(self.map.clone(), OpenOptions::default());
         let is_new = |state: &Snapshot| last_revision(state).is_ok_and(|last| last <= 1);
-        let own = opened.as_ref().map_or(0, applied_of);
+        let own_applied = opened.as_ref().map_or(0, applied_of);
         // etcd opens `db` before it looks for a database from the leader.
         let can_open = opened.is_ok() || self.map.is_empty();
         let is_pending = |received: &&ReceivedDatabase| {
-            can_open && received.index == snapshot.index && own < snapshot.index
+            can_open && received.index == snapshot.index && own_applied < snapshot.index
         };
         if let Some(received) = self.received.iter().find(is_pending) {
             return Ok(received.database.clone());
@@ -126,7 +125,7 @@ impl DirectoryFiles {
 
         match (&self.database, opened) {
             // A failed start leaves a new, empty database in place of a missing one.
-            (Some(_), Ok(state)) if own == 0 && wal.is_restored() && is_new(&state) => {
+            (Some(_), Ok(state)) if own_applied == 0 && wal.is_restored() && is_new(&state) => {
                 Err(Fault::empty_database(snapshot, wal))
             }
             (Some(file), Ok(state)) => Ok(OpenDatabase {

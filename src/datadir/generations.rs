@@ -30,7 +30,10 @@ impl DataDir {
     pub fn served_revision(&self) -> Option<ServedRevision> {
         let served = self.other_generations().into_iter().filter_map(|member| {
             let other = DataDir::of_member(&member);
-            let revision = other.has_run().then(|| other.revision_on_disk())??;
+            if !other.has_run() {
+                return None;
+            }
+            let revision = other.revision_on_disk()?;
             Some(ServedRevision { member, revision })
         });
         served.max_by_key(|served| served.revision)

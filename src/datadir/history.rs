@@ -147,8 +147,9 @@ impl Unapplied {
     ) -> Option<Unapplied> {
         let directory = DataDir::of_database(path).filter(|_| !options.ignore)?;
         let files = WalFiles::open(directory.with_wal_dir(options.dir.as_deref()).wal()).ok()?;
+        let cluster = Cluster::read(shown);
         // The ID is 0 if the start of each segment is damaged.
-        let (cluster, id) = (Cluster::read(shown), files.metadata().member);
+        let id = files.metadata().member;
         let is_own = is_replayed || id == 0 || cluster.members.is_empty() || is_member(shown, id);
         is_own.then(|| Unapplied {
             files,
@@ -206,12 +207,12 @@ impl WalHistory {
         if let Some(cached) = &*cached {
             return Ok(cached.clone());
         }
-        let found = self.find()?;
+        let found = self.rebuild()?;
         *cached = Some(found.clone());
         Ok(found)
     }
 
-    fn find(&self) -> Result<Option<RebuiltHistory>> {
+    fn rebuild(&self) -> Result<Option<RebuiltHistory>> {
         let OpenDatabase {
             file,
             snapshot: replayed,
@@ -301,8 +302,10 @@ impl keyspace::HistorySource for WalHistory {
     fn own_ciphertexts<'k>(&self, values: &HashMap<&'k [u8], &[u8]>) -> HashSet<&'k [u8]> {
         let mut ciphertexts = values.clone();
         ciphertexts.retain(|_, value| value.starts_with(ENCRYPTED));
-        let cached = (!ciphertexts.is_empty()).then(|| self.read().ok().flatten());
-        let Some((state, _)) = cached.flatten() else {
+        if ciphertexts.is_empty() {
+            return HashSet::new();
+        }
+        let Ok(Some((state, _))) = self.read() else {
             return HashSet::new();
         };
         let own = records(&state).flatten().filter_map(|record| {

@@ -1,8 +1,9 @@
 //! The inputs of a recovery other than the directory's own files: etcd snapshots, and the data
 //! directories of other members.
 //!
-//! An acknowledged write is in the WALs of a quorum. So if the members whose WALs are whole are too
-//! many to leave a quorum without them, a state with all their requests has every such write.
+//! An acknowledged write is in the WALs of a quorum. If the members that were not compared, or
+//! whose WALs have lost their end, are too few to be a quorum, then one of the complete WALs has
+//! that write. So a state with all requests of those WALs has every acknowledged write.
 
 use std::path::PathBuf;
 
@@ -27,6 +28,13 @@ pub struct Input {
 }
 
 impl Input {
+    /// Returns true if the cluster provably had this state: the input is a snapshot, or the plan
+    /// for its directory says so.
+    pub fn is_true_state(&self) -> bool {
+        let member = self.member.as_ref();
+        member.is_none_or(|member| member.plan.is_true_state())
+    }
+
     /// Returns true if the state has the member `id`, or if that is lost and so 0.
     pub fn has_member(&self, id: u64) -> bool {
         let members = Cluster::read(&self.state).members;
@@ -75,14 +83,7 @@ impl RaftLog {
             committed: wal.superseded_after(0).unwrap_or(wal.hard_state.commit),
             // A torn end may be an interrupted write, or acknowledged entries that the disk has
             // lost.
-            has_end: !wal.has_torn_end()
-                && !doubts.iter().any(|doubt| {
-                    use Unproved::{DiscardedEntries, LaterRecords, LaterRoot, LostWalEnd};
-                    matches!(
-                        doubt,
-                        LostWalEnd { .. } | LaterRecords | LaterRoot { .. } | DiscardedEntries
-                    )
-                }),
+            has_end: !wal.has_torn_end() && !doubts.iter().any(concerns_end_of_wal),
             ..RaftLog::default()
         };
         for entry in wal.continuing(u64::MAX).after(0) {
@@ -130,6 +131,7 @@ impl RaftLog {
             let log = logs.find(|log| log.metadata.member == voter);
             log.map_or(0, |log| self.shared_with(log))
         }));
+        // In descending order, a quorum has reached the index in the middle.
         held.sort_unstable_by(|one, other| other.cmp(one));
         let by_quorum = held.get(voters.len() / 2).copied();
         recorded.chain(by_quorum).max().unwrap_or(0)
@@ -146,6 +148,17 @@ impl RaftLog {
     }
 }
 
+/// Returns true if `doubt` means that the member may have had more entries than its WAL has.
+fn concerns_end_of_wal(doubt: &Unproved) -> bool {
+    matches!(
+        doubt,
+        Unproved::LostWalEnd { .. }
+            | Unproved::LaterRecords
+            | Unproved::LaterRoot { .. }
+            | Unproved::DiscardedEntries
+    )
+}
+
 /// Returns true if a quorum of `voters` can have the entry `committed`. Otherwise one of the `logs`
 /// is an older copy, and proves nothing about later writes.
 pub fn are_current(logs: &[&RaftLog], committed: u64, voters: &[u64]) -> bool {
@@ -157,7 +170,8 @@ pub fn are_current(logs: &[&RaftLog], committed: u64, voters: &[u64]) -> bool {
         let mut own = logs.iter().filter(|log| log.metadata.member == **voter);
         own.any(|log| log.has_end && log.last.max(log.committed) < committed)
     };
-    voters.len() - voters.iter().filter(lacks_entry).count() > voters.len() / 2
+    let may_have_entry = voters.len() - voters.iter().filter(lacks_entry).count();
+    may_have_entry > voters.len() / 2
 }
 
 /// Returns true if the `logs` prove that no member of `voters` has an acknowledged write beyond the

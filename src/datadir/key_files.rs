@@ -24,7 +24,8 @@ const MAX_LEN: u64 = 16 << 20;
 /// # Errors
 /// A file cannot be read, or has no keys.
 pub fn read_keys(files: &[PathBuf]) -> Result<Arc<EncryptionKeys>> {
-    let (mut named, mut archives) = (Vec::new(), Vec::new());
+    let mut named = Vec::new();
+    let mut archives = Vec::new();
     for file in files {
         match openshift::backup_in(file)? {
             Some(backup) => archives.push(backup.resources),

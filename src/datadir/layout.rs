@@ -1,4 +1,4 @@
-//! Where the parts of a new `member` go, so that each stays on the disk of the part it replaces.
+//! The locations of the parts of a new `member`. Each stays on the disk of the part it replaces.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -86,7 +86,8 @@ impl DataDir {
     /// # Errors
     /// This directory has no `member`, and contains the data directory `default`.
     pub fn refuse_debian_parent(&self) -> Result<()> {
-        let (root, inner) = (self.root(), self.root().join(DEBIAN_NAME));
+        let root = self.root();
+        let inner = root.join(DEBIAN_NAME);
         if self.member().exists() || DataDir::find(&inner).is_none() {
             return Ok(());
         }
@@ -109,11 +110,9 @@ impl DataDir {
 fn verify_not_shared(directory: &DataDir, wal: &Path, written: Option<SystemTime>) -> Result<()> {
     let member = directory.member();
     let created = fs::metadata(member).and_then(|metadata| metadata.created());
-    if created
-        .ok()
-        .zip(written)
-        .is_none_or(|(created, written)| created <= written)
-    {
+    let looks_like_copy =
+        matches!((created, written), (Ok(created), Some(written)) if created > written);
+    if !looks_like_copy {
         return Ok(());
     }
     let (shown, wal) = (member.maybe_quote(), wal.maybe_quote());

@@ -1,9 +1,21 @@
 //! A new `member` of etcd's data directory: a database, and the WAL of a new cluster.
 //!
-//! The directory is built under a hidden name and exchanged for the old one in one step, so a
-//! process that is killed leaves the old `member` or the new one. A WAL outside of `member` takes a
-//! second exchange. Between the two, [`GUARD`] keeps etcd from replaying the old WAL over the new
-//! database.
+//! # Invariant
+//!
+//! Whenever the process is killed or the power fails, etcd finds the old database with the old WAL,
+//! finds the new database with the new WAL, or refuses to start. A mixed pair would apply the
+//! entries of one cluster to the keys of another. The old database and WAL are kept.
+//!
+//! 1. The new directory is filled and synced under a hidden name.
+//! 2. It is renamed to `member.old-DATE`, and then exchanged for `member` in one `renameat2`. So
+//!    `member` exists at all times, and the old one has its final name as soon as it is replaced.
+//! 3. A WAL outside of `member` takes a second exchange. From before the first exchange until the
+//!    second, the old WAL directory holds a durable [`GUARD`], with which etcd does not start.
+//! 4. A process that has the old database open would pair it with the new WAL. [`waiters`] turns
+//!    such a process away, before the exchange and again after it.
+//!
+//! Before the first exchange, a failure removes the new directories. After it they are needed, and
+//! a failure is reported as [`CommitError::Unknown`].
 
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Write};
@@ -15,6 +27,7 @@ use std::path::{Path, PathBuf};
 use jiff::ZonedDateTime;
 use os_display::Quotable;
 use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
+use rustix::io::Errno;
 
 use super::access::EtcdUser;
 use super::layout::Layout;
@@ -96,8 +109,10 @@ impl NewMember {
             let e = io::Error::other("etcd has started there in the meantime; stop it");
             return Err(cannot_make(&place, e));
         }
-        let same = old.map(|old| waiters::turn_away(old, &database, meta));
-        let same = same.transpose()?.flatten();
+        let old_copy = match old {
+            Some(old) => waiters::turn_away(old, &database, meta)?,
+            None => None,
+        };
         let guarded = wal.as_mut().map(StagedDirectory::guard).transpose();
         let kept = guarded.and_then(|_| member.put()).map_err(|e| {
             if let Some(wal) = &wal {
@@ -106,38 +121,44 @@ impl NewMember {
             cannot_make(&place, e)
         })?;
         let unknown = |e| CommitError::Unknown {
-            why: Error::io(finishing(&place, kept.as_deref()), e),
+            why: Error::io(describe_last_step(&place, kept.as_deref()), e),
             shows: Some(meta.txid),
             txid: meta.txid,
         };
         if let Some(kept) = &kept {
+            // The journal belongs to the new `member`, which has a hard link to it.
             let _ = fs::remove_file(journal::path_of(&kept.join("snap/db")));
         }
         // The new database needs this WAL now, whatever fails.
-        wal.iter_mut().for_each(|wal| wal.is_needed = true);
+        if let Some(wal) = &mut wal {
+            wal.is_needed = true;
+        }
         // A process may have opened the old database since the first look.
-        if let (Some(old), Some(kept)) = (same.as_ref().or(old), &kept)
+        if let (Some(old), Some(kept)) = (old_copy.as_ref().or(old), &kept)
             && let Err(CommitError::NotCommitted(e)) =
                 waiters::turn_away(old, &kept.join("snap/db"), meta)
         {
             log::warn!("{e}");
         }
         sync_parent(&place).map_err(unknown)?;
-        let wal = wal.map(|wal| wal.put_wal(kept.as_deref()));
-        let wal = wal.transpose().map_err(unknown)?.flatten();
+        let wal = match wal {
+            Some(wal) => wal.put_wal(kept.as_deref()).map_err(unknown)?,
+            None => None,
+        };
         Ok(Kept { member: kept, wal })
     }
 
     /// Writes all files durably, with the owners and modes of those that they replace.
     fn fill(self, cluster: &NewCluster) -> io::Result<(StagedDirectory, Option<StagedDirectory>)> {
         let (member, wal) = (&self.member, &self.wal);
-        let (old, old_snap) = (&member.place, member.place.join("snap"));
+        let old = &member.place;
+        let old_snap = old.join("snap");
         let parent = fs::metadata(old).or_else(|_| fs::metadata(parent_of(old)))?;
-        let owner = Owner {
+        let owner = &Owner {
             etcd: EtcdUser::of(old),
             directory: parent,
         };
-        let owner = &owner;
+
         let snap = member.path.join("snap");
         let (old_wal, new_wal) = match wal {
             Some(wal) => (wal.place.clone(), wal.path.clone()),
@@ -183,11 +204,11 @@ fn link_journals(old: &Path, new: &Path) -> io::Result<()> {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries?,
     };
-    let journal = format!("db{}", journal::SUFFIX);
+    let prefix = format!("db{}", journal::SUFFIX);
     for entry in entries {
-        let (entry, prefix) = (entry?, journal.as_bytes());
+        let entry = entry?;
         let name = entry.file_name();
-        if name.as_encoded_bytes().starts_with(prefix) && !entry.file_type()?.is_dir() {
+        if name.as_encoded_bytes().starts_with(prefix.as_bytes()) && !entry.file_type()?.is_dir() {
             fs::hard_link(entry.path(), new.join(name))?;
         }
     }
@@ -197,6 +218,7 @@ fn link_journals(old: &Path, new: &Path) -> io::Result<()> {
 /// A new directory that will replace `place`. It is removed on drop unless it is needed.
 struct StagedDirectory {
     place: PathBuf,
+    /// The path of the new directory and, after the exchange, of the old one.
     path: PathBuf,
     is_needed: bool,
     /// Locked, so that no other process removes it as a leftover.
@@ -338,7 +360,7 @@ fn write(path: &Path, content: &[u8], mode: u32, len: u64) -> io::Result<File> {
     let mut file = options.write(true).create_new(true).mode(mode).open(path)?;
     if len > 0 {
         match fallocate(&file, FallocateFlags::empty(), 0, len) {
-            Err(rustix::io::Errno::NOSPC) => return Err(rustix::io::Errno::NOSPC.into()),
+            Err(Errno::NOSPC) => return Err(Errno::NOSPC.into()),
             Err(_) => file.set_len(len)?,
             Ok(()) => {}
         }
@@ -361,7 +383,7 @@ pub fn backup_name(place: &Path) -> PathBuf {
     let is_free = |name: &str| place.with_file_name(name).symlink_metadata().is_err();
     let free = names.find(|name| is_free(name) && is_free(&format!("{name}.undone")));
     let free = free.map(|name| place.with_file_name(name));
-    free.unwrap_or_default() // never: there are numbers enough
+    free.unwrap_or_default() // `names` is endless, so one is found
 }
 
 /// Lists the backups of the directory `place` that commits and restores have left, oldest first.
@@ -379,7 +401,7 @@ pub fn backups_of(place: &Path) -> Vec<PathBuf> {
 }
 
 /// Describes the step after the exchange of `member`, for an error message.
-fn finishing(place: &Path, kept: Option<&Path>) -> String {
+fn describe_last_step(place: &Path, kept: Option<&Path>) -> String {
     let kept = kept.map(|kept| format!(", and the old one is {}", kept.maybe_quote()));
     let (place, kept) = (place.maybe_quote(), kept.unwrap_or_default());
     format!("make the new directory durable (the new {place} is in place{kept})")

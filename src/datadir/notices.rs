@@ -74,12 +74,12 @@ pub fn identity(cluster: &NewCluster) -> String {
 /// Returns advice on clearing the alarms that the new cluster has inherited from `state`, if any.
 pub fn alarms(state: &Snapshot) -> Option<String> {
     let alarm = Cluster::read(state).alarms.first()?.kind;
-    let cure = match alarm {
+    let advice = match alarm {
         AlarmKind::NoSpace => "`boltfs etcd compact` frees space and clears it, or else run",
         _ => "When its cause is fixed, run",
     };
     Some(format!(
-        "the alarm {alarm} is still active, so etcd refuses writes. {cure} `etcdctl alarm disarm`"
+        "the alarm {alarm} is still active, so etcd refuses writes. {advice} `etcdctl alarm disarm`"
     ))
 }
 

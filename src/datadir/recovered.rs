@@ -55,7 +55,10 @@ pub fn save(
     progress: &Progress,
 ) -> Result<(), Failure> {
     let write = || {
-        let checksum = checksum.map_or_else(|| checksum_of(&state_of(file)?), Ok)?;
+        let checksum = match checksum {
+            Some(checksum) => checksum,
+            None => checksum_of(&state_of(file)?)?,
+        };
         let new = copy::start(file, target, 0, progress)?;
         let written = state_of(&new.file)?;
         read_back(&written, checksum, progress)?;

@@ -3,6 +3,17 @@
 //! Each source gives a candidate, and each candidate is audited against all inputs. The first one
 //! with a clean audit is taken, or else the one with the fewest contradictions. An input that is
 //! ahead of the directory can then take its place.
+//!
+//! # Invariant
+//!
+//! The choice of a source can make the result worse, but cannot make it look better than it is.
+//! Whichever candidate is taken, the plan carries that candidate's own doubts and its audit, and
+//! [`Plan::is_exact`] requires both to be empty. The audit compares keys and executes no request,
+//! so it does not repeat a mistake of the replay or the rebuild.
+//!
+//! Only one doubt of the chosen source is ever withdrawn: a lost end of the WAL, if the WALs of
+//! other members prove that the state has every acknowledged write. Without that proof, other
+//! members that may be ahead add a doubt. The files of the directory are only read.
 
 mod candidate;
 mod options;
@@ -45,27 +56,29 @@ pub fn recover(
     let own_log = RaftLog::of(&wal, &best.report.unproved);
     let mut source_log = &own_log;
     for input in options.inputs {
-        if let Some(ahead) = sources
-            .as_it_is(input)
-            .filter(|ahead| ahead.replaces(&best, input))
+        if let Some(ahead) = sources.without_replay(input)
+            && ahead.replaces(&best, input)
         {
             best = ahead;
             source_log = input.member.as_ref().map_or(&own_log, |member| &member.log);
         }
     }
-    files.wal.iter().try_for_each(|wal| wal.verify())?;
+    if let Some(wal_files) = &files.wal {
+        wal_files.verify()?;
+    }
 
-    let (index, voters) = (applied_of(&best.snapshot), voters(&best.snapshot));
+    let index = applied_of(&best.snapshot);
+    let voters = voters(&best.snapshot);
     let members = files.members(&best.snapshot, &wal, options.inputs);
     let member_id = member_id(&wal, &voters, &peers);
     let other_members = Peers::of(&members, member_id).possibly_ahead();
     let logs = Vec::from_iter(peers.iter().copied().chain([&own_log]));
     let applied = files.peek().as_ref().map_or(0, applied_of);
+    let doubts = &mut best.report.unproved;
     if are_current(&logs, applied, &voters) && has_every_write(&logs, source_log, index, &voters) {
-        let doubts = &mut best.report.unproved;
         doubts.retain(|doubt| !matches!(doubt, Unproved::LostWalEnd { .. }));
     } else if other_members > 0 {
-        let (doubts, members) = (&mut best.report.unproved, other_members as u64);
+        let members = other_members as u64;
         doubts.push(Unproved::OtherMembers { members });
     }
     let served = files.directory.served_revision();
@@ -106,6 +119,7 @@ fn evidence<'a>(files: &'a DirectoryFiles, wal: &Wal<'a>, inputs: &'a [Input]) -
     Evidence::read(&files.map, &received, wal, &others)
 }
 
+/// Describes `input` for the audit.
 fn witness<'a>(input: &'a Input, wal: &Wal<'_>) -> OtherState<'a> {
     let applied = Cluster::read(&input.state).consistent_index.unwrap_or(0);
     let wal = wal.continuing(applied);
@@ -113,7 +127,7 @@ fn witness<'a>(input: &'a Input, wal: &Wal<'_>) -> OtherState<'a> {
     let continuity = index.map(|index| continuity::check(&input.state, &index, &wal));
     OtherState {
         database: &input.state,
-        is_true: (input.member.as_ref()).is_none_or(|member| member.plan.is_true_state()),
+        is_true: input.is_true_state(),
         has_other_members: !input.has_member(wal.metadata.member),
         is_continued: continuity == Some(Ok(Continuity::SharesWrites))
             && !wal.has_lost_after(applied),
@@ -141,14 +155,12 @@ fn member_id(wal: &Wal<'_>, voters: &[u64], peers: &[&RaftLog]) -> u64 {
     }
 }
 
+/// Returns the reasons not to write the state of `plan`, the gravest first.
 fn refusals(plan: &Plan, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Vec<Refusal> {
     let is_own = !matches!(plan.source, Source::Input(_));
     let drops_most = plan.audit.drops_most_of_tree || plan.dropped_keys() > plan.keys;
-    let named = plan.members.iter().filter(|one| !one.name.is_empty());
-    let has_name = match named.clone().count() {
-        1 => true,
-        _ => named.into_iter().any(|member| member.id == plan.member_id),
-    };
+    let mut named = plan.members.iter().filter(|one| !one.name.is_empty());
+    let has_name = named.clone().count() == 1 || named.any(|member| member.id == plan.member_id);
     let discarded = diagnosis.discarded.clone().filter(|_| is_own);
     let refusals = [
         discarded.map(Refusal::DiscardedEntries),
@@ -156,7 +168,7 @@ fn refusals(plan: &Plan, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Vec<R
         plan.report.lacks_database.then_some(Refusal::LostDatabase),
         drops_most.then_some(Refusal::MostKeysDropped),
         (plan.other_members > 0).then_some(Refusal::OtherMembers),
-        (files.wal.is_none()).then_some(Refusal::NoWalDirectory),
+        files.wal.is_none().then_some(Refusal::NoWalDirectory),
         (!has_name).then_some(Refusal::NoMemberName),
         (plan.v2_keys > 0).then_some(Refusal::V2Keys),
     ];

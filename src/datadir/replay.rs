@@ -36,10 +36,10 @@ pub fn committed_limit(base: &Snapshot, wal: &Wal<'_>, options: ReplayOptions) -
     let committed = committed_index(wal, options).max(applied);
     // A member records the commit index with the first entry after a membership change took effect.
     // So the quorum at the commit index is the one under which all later entries were appended.
-    let is_committed = || membership(&cluster, wal, committed).is_only_voter(wal.metadata.member);
+    let is_only_voter = || membership(&cluster, wal, committed).is_only_voter(wal.metadata.member);
     let limit = match wal.superseded_after(applied) {
         Some(last_valid) => Some(last_valid),
-        None if options.include_uncommitted || is_committed() => None,
+        None if options.include_uncommitted || is_only_voter() => None,
         None => Some(committed),
     };
     ReplayLimit {
@@ -48,7 +48,8 @@ pub fn committed_limit(base: &Snapshot, wal: &Wal<'_>, options: ReplayOptions) -
     }
 }
 
-/// etcd does not flush the WAL for a new commit index alone, so the database can be ahead of it.
+/// Returns the highest index that is known to be committed. etcd does not flush the WAL for a new
+/// commit index alone, so the database can be ahead of it.
 fn committed_index(wal: &Wal<'_>, options: ReplayOptions) -> u64 {
     let applied = options.applied_beside_wal.unwrap_or(0);
     wal.hard_state.commit.max(applied)
@@ -77,7 +78,8 @@ pub fn replay_over_snapshot<'a>(
     wal: &Wal<'a>,
     options: ReplayOptions,
 ) -> Result<Replayed<'a>> {
-    let (shown, from) = (path.maybe_quote(), index.revision());
+    let shown = path.maybe_quote();
+    let from = index.revision();
     if let Some(asked) = options.revision.filter(|&asked| asked < from) {
         return Err(Failure::new(
             format!("{shown} is at revision {from} already, after {asked}"),
@@ -114,7 +116,8 @@ pub fn replay_over_snapshot<'a>(
         );
     }
     warn_of_ambiguities(&replayed.ambiguities);
-    let (last, committed) = (replayed.applied, committed_index(wal, options));
+    let last = replayed.applied;
+    let committed = committed_index(wal, options);
     if options.revision.is_none() && last < committed {
         log::warn!(
             "the cluster had committed entry {committed}, but this WAL ends at entry {last}: later \

@@ -13,6 +13,12 @@ use crate::etcd::startup::{SnapshotSource, StartingSnapshot};
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::snap::RaftSnapshot;
 
+/// The raft index and term of a snapshot.
+struct SnapshotId {
+    index: u64,
+    term: u64,
+}
+
 impl DataDir {
     /// Lists the files whose name ends in a hexadecimal raft index and `suffix`, newest first.
     fn by_index(&self, suffix: &str) -> Vec<(u64, PathBuf)> {
@@ -55,11 +61,14 @@ impl DataDir {
         files.find(|file| RaftSnapshot::read(file).is_some())
     }
 
-    /// Iterates over the index and the term of the intact raft snapshots, newest first.
-    fn raft_snapshots(&self) -> impl Iterator<Item = (u64, u64)> {
+    /// Iterates over the intact raft snapshots, newest first.
+    fn raft_snapshots(&self) -> impl Iterator<Item = SnapshotId> {
         self.by_index(".snap").into_iter().filter_map(|(_, path)| {
             let file = fs::read(path).ok()?;
-            RaftSnapshot::read(&file).map(|snapshot| (snapshot.index, snapshot.term))
+            RaftSnapshot::read(&file).map(|snapshot| SnapshotId {
+                index: snapshot.index,
+                term: snapshot.term,
+            })
         })
     }
 
@@ -69,10 +78,8 @@ impl DataDir {
         database: Option<&Snapshot>,
         wal: &Wal<'_>,
     ) -> StartingSnapshot {
-        let (version, recorded) = (
-            Version::of_directory(database, wal),
-            wal.committed_snapshot(),
-        );
+        let version = Version::of_directory(database, wal);
+        let recorded = wal.committed_snapshot();
         if version >= Some(Version::V3_7) {
             return StartingSnapshot {
                 index: recorded,
@@ -81,7 +88,7 @@ impl DataDir {
         }
         let mut files = self.raft_snapshots();
         let file = files
-            .find(|&(index, term)| wal.has_snapshot(index, term) && index <= wal.hard_state.commit);
+            .find(|id| wal.has_snapshot(id.index, id.term) && id.index <= wal.hard_state.commit);
         let is_lost = database.and_then(applied_index).unwrap_or(0) == 0;
         if version.is_none() && is_lost && file.is_none() {
             return StartingSnapshot {
@@ -90,7 +97,7 @@ impl DataDir {
             };
         }
         StartingSnapshot {
-            index: file.map_or(0, |(index, _)| index),
+            index: file.map_or(0, |id| id.index),
             source: SnapshotSource::SnapFile,
         }
     }
@@ -99,7 +106,7 @@ impl DataDir {
     /// The WAL had reached that index. A snapshot from the leader comes with a database.
     pub fn last_own_snapshot(&self) -> u64 {
         let received = self.received_databases();
-        let mut indexes = self.raft_snapshots().map(|(index, _)| index);
+        let mut indexes = self.raft_snapshots().map(|id| id.index);
         let own = indexes.find(|index| received.iter().all(|(other, _)| other != index));
         own.unwrap_or(0)
     }

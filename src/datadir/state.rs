@@ -64,7 +64,8 @@ pub struct WalSummary {
 /// # Errors
 /// The WAL cannot be read, or a commit was interrupted while it replaced the WAL.
 pub fn open_wal(directory: &DataDir, base: &Snapshot) -> Result<WalFiles> {
-    let (wal, guard) = (directory.wal(), directory.wal().join(GUARD));
+    let wal = directory.wal();
+    let guard = wal.join(GUARD);
     let Ok(new) = fs::read_link(&guard) else {
         let mut files = WalFiles::open(wal)?;
         files.snap_file = directory.newest_snap_file();
@@ -72,9 +73,10 @@ pub fn open_wal(directory: &DataDir, base: &Snapshot) -> Result<WalFiles> {
         return Ok(files);
     };
     let old = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
-    let belongs = WalFiles::open(&new).is_ok_and(|new| is_member(base, new.metadata().member));
+    // The guard links to the new WAL. If the database has its member, `member` was exchanged.
+    let is_exchanged = WalFiles::open(&new).is_ok_and(|new| is_member(base, new.metadata().member));
     let (shown, new) = (old.maybe_quote(), new.maybe_quote());
-    let next = if belongs && old != fs::read_link(&guard).unwrap_or_default() {
+    let next = if is_exchanged && old != fs::read_link(&guard).unwrap_or_default() {
         format!(
             "The new database is in place. Move its WAL there too:\n    mv {shown} {new}.replaced \
              && mv {new} {shown} && rm {new}.replaced/{GUARD}"

@@ -1,5 +1,5 @@
-//! A data directory as the target of commits: what a commit would do to the cluster, and which
-//! edits it cannot store.
+//! A data directory as the target of commits: the effect of a commit on the cluster, and the
+//! edits that it cannot store.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::SystemTime;
@@ -42,14 +42,25 @@ pub struct DataDirTarget {
     pub(super) new_cluster: ForceNewCluster,
     /// Number of members of the old cluster.
     members: usize,
-    /// The backups of the first commit, and the cluster of the last one.
-    pub(super) committed: Mutex<Option<(Kept, NewCluster)>>,
+    /// The result of the commits so far, if any.
+    pub(super) committed: Mutex<Option<Replacement>>,
     /// The note on an alarm that the last commit has left active.
     pub(super) alarm: Mutex<Option<String>>,
 }
 
+/// The result of replacing `member`, once or several times.
+#[derive(Clone)]
+pub(super) struct Replacement {
+    /// The directories from before the first commit.
+    pub kept: Kept,
+    /// The cluster of the last commit.
+    pub cluster: NewCluster,
+}
+
 /// Returns a cluster token that no earlier cluster had, so that member and cluster IDs are new.
 pub fn unique_token() -> String {
+    // The token is no secret. `RandomState` is seeded by the operating system, on every platform,
+    // and has no error to report.
     let random = || RandomState::new().hash_one(SystemTime::now());
     format!("boltfs-{:016x}{:016x}", random(), random())
 }
@@ -97,8 +108,9 @@ impl DataDirTarget {
     }
 
     /// Returns the reason why the `staged` edits would lose data or not be stored, if any.
-    pub(super) fn refusal(&self, vfs: &Vfs, staged: &StagedSnapshot) -> Option<Failure> {
-        let (mut is_edited, mut dropped) = (vfs.pending_revision_bump().is_some(), Vec::new());
+    pub(super) fn refusal_of_losses(&self, vfs: &Vfs, staged: &StagedSnapshot) -> Option<Failure> {
+        let mut is_edited = vfs.pending_revision_bump().is_some();
+        let mut dropped = Vec::new();
         // The commit reports damage itself.
         let _ = vfs.pending_at(staged, Selection::All, &mut |change| {
             let pending = &change.pending;
@@ -134,8 +146,8 @@ impl DataDirTarget {
     }
 
     /// Returns the notes on the last commit.
-    pub(super) fn notes(&self) -> Vec<String> {
-        let Some((kept, cluster)) = self.committed.lock().clone() else {
+    pub(super) fn notes_on_last_commit(&self) -> Vec<String> {
+        let Some(Replacement { kept, cluster }) = self.committed.lock().clone() else {
             return Vec::new();
         };
         let identity = notices::identity(&cluster);

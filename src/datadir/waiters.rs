@@ -46,14 +46,14 @@ pub fn turn_away(old: &DbFile, path: &Path, meta: &Meta) -> Result<Option<DbFile
     let quiet = Progress::default();
     let replace = || -> Result<_, CommitError> {
         let new = copy::start(&old, path, 0, &quiet)?;
-        let same = new.finish(
+        let identical = new.finish(
             old.file(),
             &meta,
             SnapshotHash::None,
             Placement::OverSource,
             &quiet,
         )?;
-        Ok(Some(same))
+        Ok(Some(identical))
     };
     replace().map_err(|e| match e {
         CommitError::NotCommitted(why) | CommitError::Unknown { why, .. } => refused(&why),

@@ -30,10 +30,18 @@ pub struct WalFiles {
     /// The `consistent_index` of the database, which selects the run of a damaged WAL.
     pub applied: Option<u64>,
     directory: PathBuf,
-    /// The name and content of each segment, and the offset at which its last hole begins.
-    files: Vec<(String, Map, usize)>,
+    /// The segments, in the order of their names.
+    files: Vec<SegmentFile>,
     /// The records, once they were read.
     parsed: OnceLock<Wal<'static>>,
+}
+
+/// One mapped segment.
+struct SegmentFile {
+    name: String,
+    map: Map,
+    /// The offset at which the last hole of the preallocated file begins.
+    written: usize,
 }
 
 impl WalFiles {
@@ -55,7 +63,9 @@ impl WalFiles {
     }
 
     fn map(directory: &Path) -> io::Result<WalFiles> {
-        let (mut files, mut changed, mut is_in_use) = (Vec::new(), None, false);
+        let mut files = Vec::new();
+        let mut changed = None;
+        let mut is_in_use = false;
         for entry in fs::read_dir(directory)? {
             let entry = entry?;
             let Ok(name) = entry.file_name().into_string() else {
@@ -72,10 +82,14 @@ impl WalFiles {
                 };
                 changed = changed.max(file.metadata()?.modified().ok());
                 is_in_use |= is_locked(&file);
-                files.push((name, Map::of(&file)?, written_len(&file)?));
+                files.push(SegmentFile {
+                    name,
+                    map: Map::of(&file)?,
+                    written: written_len(&file)?,
+                });
             }
         }
-        files.sort_by(|(one, ..), (other, ..)| one.cmp(other));
+        files.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(WalFiles {
             changed,
             is_in_use,
@@ -94,7 +108,7 @@ impl WalFiles {
 
     /// Returns the number of bytes that were written to the segments.
     pub fn written(&self) -> u64 {
-        self.files.iter().map(|&(.., written)| written as u64).sum()
+        self.files.iter().map(|file| file.written as u64).sum()
     }
 
     /// Reads all records, at the first call.
@@ -102,12 +116,12 @@ impl WalFiles {
     /// # Errors
     /// As [`verify`](Self::verify).
     pub fn read(&self) -> Result<Wal<'_>> {
-        let segments = self
-            .files
-            .iter()
-            .map(|(name, map, _)| Segment { name, bytes: map });
+        let segments = self.files.iter().map(|file| Segment {
+            name: &file.name,
+            bytes: &file.map,
+        });
         let parsed = self.parsed.get_or_init(|| {
-            let written = Vec::from_iter(self.files.iter().map(|&(.., written)| written));
+            let written = Vec::from_iter(self.files.iter().map(|file| file.written));
             Wal::read_sparse(segments.clone().collect(), &written).over(Vec::new())
         });
         let wal = parsed.over(segments.collect());
@@ -121,9 +135,9 @@ impl WalFiles {
     /// 0 if no segment has them.
     pub fn metadata(&self) -> Metadata {
         const START: usize = 4096;
-        let segments = self.files.iter().map(|(name, map, _)| Segment {
-            name,
-            bytes: map.get(..START).unwrap_or(map),
+        let segments = self.files.iter().map(|file| Segment {
+            name: &file.name,
+            bytes: file.map.get(..START).unwrap_or(&file.map),
         });
         Wal::read(segments.collect()).metadata
     }
@@ -133,13 +147,13 @@ impl WalFiles {
     /// # Errors
     /// The disk failed, or a program truncated a segment.
     pub fn verify(&self) -> Result<()> {
-        let lost = self.files.iter().find(|(_, map, _)| map.has_lost_since(0));
+        let lost = self.files.iter().find(|file| file.map.has_lost_since(0));
         match lost {
             None => Ok(()),
-            Some((name, ..)) => Err(Failure::new(
+            Some(file) => Err(Failure::new(
                 format!(
                     "{} cannot be read to its end: its disk fails, or a program has truncated it",
-                    self.directory.join(name).maybe_quote()
+                    self.directory.join(&file.name).maybe_quote()
                 ),
                 "If etcd is running, try again. Otherwise copy as much of the directory as can be \
                  read to another disk, and work there.",
@@ -150,7 +164,8 @@ impl WalFiles {
 
 /// Returns the offset after the last part of `segment` that is not a hole.
 fn written_len(segment: &File) -> io::Result<usize> {
-    let (mut end, len) = (0, segment.metadata()?.len());
+    let len = segment.metadata()?.len();
+    let mut end = 0;
     while let Some(data) = next_data(segment, end, len)? {
         end = data.end;
     }
@@ -159,6 +174,8 @@ fn written_len(segment: &File) -> io::Result<usize> {
 
 /// Returns true if a process holds a write lock (`fcntl(2)`) on `segment`.
 fn is_locked(segment: &File) -> bool {
+    // rustix's `fcntl_getlk` asserts that the PID is not negative, but the kernel reports -1 for an
+    // open file description lock, which is what etcd takes.
     let mut lock = libc::flock {
         l_type: libc::F_RDLCK as _,
         l_whence: libc::SEEK_SET as _,

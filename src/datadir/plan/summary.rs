@@ -34,7 +34,8 @@ impl Plan {
     /// Describes the state and its losses with numbers: "516 keys as of revision 1758; nothing is
     /// lost."
     pub fn outcome(&self) -> String {
-        let (keys, revision) = (count(self.keys, "key"), self.revision);
+        let keys = count(self.keys, "key");
+        let revision = self.revision;
         if self.report.lacks_database {
             let missing = match self.missing_revisions() {
                 0 => String::new(),
@@ -42,7 +43,8 @@ impl Plan {
             };
             return format!("only {keys}; most keys are lost: the database is gone{missing}.");
         }
-        let (mut losses, doubts) = (self.later_losses(), self.counted_losses());
+        let mut losses = self.later_losses();
+        let doubts = self.counted_losses();
         if self.is_mixture() {
             losses.splice(..0, doubts);
             let kind = match &self.report.base {
@@ -75,19 +77,16 @@ impl Plan {
         } else if has(ends_state_early) {
             losses.push("any later write is lost".to_owned());
         }
-        losses.extend(
-            self.report
-                .unproved
-                .iter()
-                .filter_map(|doubt| match *doubt {
-                    Unproved::Uncommitted { requests } => Some(format!(
-                        "{} left out (see --include-uncommitted)",
-                        subject(requests, "later request")
-                    )),
-                    Unproved::OtherMembers { .. } => Some(doubt.to_string()),
-                    _ => None,
-                }),
-        );
+        for doubt in &self.report.unproved {
+            match *doubt {
+                Unproved::Uncommitted { requests } => losses.push(format!(
+                    "{} left out (see --include-uncommitted)",
+                    subject(requests, "later request")
+                )),
+                Unproved::OtherMembers { .. } => losses.push(doubt.to_string()),
+                _ => {}
+            }
+        }
         if self.served.is_some() {
             losses.push("the writes since an earlier repair or restore are left out".to_owned());
         }
@@ -133,7 +132,9 @@ impl Plan {
             .iter()
             .filter(|(_, doubt)| *doubt == Doubt::LeftOut);
         let lost = self.audit.losses.keys().chain(left_out.map(|(key, _)| key));
-        let lost = BTreeSet::from_iter(lost).into_iter().map(|key| short(key));
+        let lost = BTreeSet::from_iter(lost)
+            .into_iter()
+            .map(|key| shorten_key(key));
         let missing = report.missing.iter().map(|&RevisionRange { first, last }| {
             if first == last {
                 first.to_string()
@@ -141,8 +142,8 @@ impl Plan {
                 format!("{first} to {last}")
             }
         });
-        let doubtful = self.kept_in_doubt().into_iter().map(short);
-        let offered = self.offered_keys().into_iter().map(short);
+        let doubtful = self.kept_in_doubt().into_iter().map(shorten_key);
+        let offered = self.offered_keys().into_iter().map(shorten_key);
         let lists = [
             first_items("lost:", lost),
             first_items("missing: revisions", missing),
@@ -162,11 +163,13 @@ impl Plan {
             let doubts = report.unproved.iter().filter(|doubt| test(doubt));
             Vec::from_iter(doubts.map(ToString::to_string))
         };
-        let (minor, in_outcome) = (texts(is_minor), texts(is_in_outcome));
+        let minor = texts(is_minor);
+        let in_outcome = texts(is_in_outcome);
         let mut major = self.doubts();
         major.retain(|doubt| !minor.contains(doubt) && !in_outcome.contains(doubt));
         let not_proved = |doubt: &String| format!("not proved: {doubt}");
         lines.extend(major.iter().map(not_proved));
+        // Minor doubts get a line only if there is no other finding.
         let max_lines = max_lines.min(lines.len().clamp(1, MAX_FINDINGS));
         lines.extend(minor.iter().map(not_proved));
         fit(lines, max_lines, rest)
@@ -191,7 +194,7 @@ fn is_in_outcome(doubt: &Unproved) -> bool {
         )
 }
 
-/// Returns true for a doubt on which an operator cannot act. It is printed only for want of others.
+/// Returns true for a doubt on which an operator cannot act.
 fn is_minor(doubt: &Unproved) -> bool {
     matches!(
         doubt,
@@ -214,7 +217,7 @@ fn first_items(label: &str, items: impl ExactSizeIterator<Item = String>) -> Opt
     (!shown.is_empty()).then(|| format!("{label} {}{more}", shown.join(", ")))
 }
 
-fn short(key: &[u8]) -> String {
+fn shorten_key(key: &[u8]) -> String {
     match key.split_at_checked(SHOWN_KEY_LEN) {
         Some((head, [_, ..])) => quoted(head) + "…",
         _ => quoted(key),

@@ -1,5 +1,7 @@
 //! A state that one source gives, with its audit.
 
+use std::cmp::Ordering;
+
 use crate::bolt::{DbFile, Snapshot};
 use crate::datadir::input::Input;
 use crate::datadir::plan::Source;
@@ -40,14 +42,21 @@ impl Candidate {
         }
     }
 
+    /// Compares the numbers of contradictions in the audits: `Less` if this candidate has fewer.
+    pub fn cmp_contradictions(&self, other: &Candidate) -> Ordering {
+        let own = self.audit.contradictions();
+        own.cmp(&other.audit.contradictions())
+    }
+
     /// Returns true if this state of an input is better than `own`. The state must lose nothing
     /// that any input has. A restore by etcdutl reuses member IDs, so the directory must also know
     /// one of the values of a snapshot, or have none.
     pub fn replaces(&self, own: &Candidate, input: &Input) -> bool {
         let is_related = input.member.is_some() || self.audit.confirmed > 0 || own.keys == 0;
-        let is_better = !own.audit.is_clean()
-            || !own.report.is_exact() && self.report.is_exact()
-            || own.source == Source::Pages && !own.report.is_exact();
+        // A state without history that is in doubt gives way to an input that is in doubt too.
+        let is_more_certain =
+            !own.report.is_exact() && (self.report.is_exact() || own.source == Source::Pages);
+        let is_better = !own.audit.is_clean() || is_more_certain;
         let is_clean = self.audit.contradictions() == 0 && self.audit.renumbered == 0;
         is_related && is_clean && is_better && self.revision >= own.revision
     }

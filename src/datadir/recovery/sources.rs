@@ -10,6 +10,12 @@
 //!
 //! All but the sixth are replayed exactly as etcd would. A replay counts only if it reaches every
 //! revision that a page shows: the WAL may have lost its end.
+//!
+//! The first of the sources 1 to 5 whose audit is clean is taken, and later ones are not built. If
+//! none is clean, the sixth always gives a candidate, and the least contradicted of all wins. The
+//! exception is a database of another history: its pages are used only if no replay was possible.
+
+mod pages;
 
 use std::path::PathBuf;
 
@@ -20,19 +26,17 @@ use crate::bolt::writer::{Shape, write_whole};
 use crate::bolt::{CommitError, DbFile, Error, OpenOptions, Snapshot};
 use crate::datadir::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
 use crate::datadir::input::Input;
-use crate::datadir::layer::{commit_to, state_of};
+use crate::datadir::layer::state_of;
 use crate::datadir::plan::{NotReplayed, Source};
 use crate::datadir::replay::{ReplayOptions, committed_limit, find_assumptions};
 use crate::datadir::state::layered;
-use crate::etcd::audit::{Evidence, Horizon, LiveKeys};
-use crate::etcd::membership::members::raft;
-use crate::etcd::meta::Compaction;
+use crate::etcd::audit::{Evidence, LiveKeys};
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::rebuild::inspect::inspect;
 use crate::etcd::rebuild::report::{Report, Unproved};
-use crate::etcd::rebuild::{Content, JoinOptions, Rebuilder};
-use crate::etcd::wal::continuity::{self, Continuity, Mismatch};
+use crate::etcd::rebuild::{Content, Rebuilder};
+use crate::etcd::wal::continuity::{self, Continuity};
 use crate::etcd::wal::frame::FrameError;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay;
@@ -40,9 +44,6 @@ use crate::host::failure::Result;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::copy;
 use crate::store::database::OpenDatabase;
-
-/// The number of gaps in the WAL that are listed.
-const MAX_GAPS: usize = 10;
 
 /// A source to try.
 enum Attempt<'a> {
@@ -63,6 +64,8 @@ pub struct Sources<'a> {
     progress: &'a Progress,
     /// The `consistent_index` of the database, or 0 if it is unreadable.
     applied: u64,
+    /// The WAL begins at entry 1, but the database is older: etcd has started a new WAL beside it.
+    is_new_wal: bool,
     /// The highest raft index that other members show to be committed.
     pub committed: u64,
     /// The inputs over which the WAL was not replayed.
@@ -89,6 +92,7 @@ impl<'a> Sources<'a> {
             options,
             progress,
             applied,
+            is_new_wal: false,
             committed: 0,
             not_replayed: Vec::new(),
         }
@@ -96,25 +100,38 @@ impl<'a> Sources<'a> {
 
     /// Returns the first candidate with a clean audit, or else the least contradicted one.
     pub fn best(&mut self, diagnosis: &Diagnosis) -> Result<Candidate> {
-        let (mut refuted, mut is_new_wal) = (Vec::new(), false);
+        let mut refuted = Vec::new();
         for attempt in self.attempts(diagnosis) {
             let Some(candidate) = self.attempt(&attempt)? else {
                 continue;
             };
             if candidate.audit.is_clean() {
-                return Ok(self.with_doubts(candidate, diagnosis, is_new_wal));
+                return Ok(self.with_doubts(candidate, diagnosis));
             }
             // etcd also starts a WAL at entry 1 beside an existing database.
             if candidate.source == Source::WalAlone && candidate.audit.is_refuted_by_pages() {
                 self.wal = self.wal.without_beginning();
-                is_new_wal = true;
+                self.is_new_wal = true;
             }
             refuted.push(candidate);
         }
         // The pages of a foreign database refute the right state, and are no source for it.
         if diagnosis.is_foreign && !refuted.is_empty() {
-            return Ok(self.with_doubts(refuted.swap_remove(0), diagnosis, is_new_wal));
+            return Ok(self.with_doubts(refuted.swap_remove(0), diagnosis));
         }
+        let best = self.least_contradicted(refuted, diagnosis)?;
+        // An input that the join has used as its base was of use after all.
+        self.not_replayed
+            .retain(|(path, _)| best.report.base.as_ref() != Some(path));
+        Ok(self.with_doubts(best, diagnosis))
+    }
+
+    /// Chooses among the join of all pages, a contradicted database, and the `refuted` replays.
+    fn least_contradicted(
+        &self,
+        refuted: Vec<Candidate>,
+        diagnosis: &Diagnosis,
+    ) -> Result<Candidate> {
         let mut best = self.join_pages()?;
         if let Some(OpenDatabase { file, snapshot }) = &diagnosis.contradicted
             && is_well_formed(snapshot)
@@ -122,27 +139,22 @@ impl<'a> Sources<'a> {
                 self.replay(file, snapshot, Source::ContradictedDatabase)?
         {
             candidate.report.unproved.push(Unproved::OtherHistory);
-            let (own, other) = (
-                candidate.audit.contradictions(),
-                best.audit.contradictions(),
-            );
             // The join applies every request, also those that the database has never seen.
-            if own < other || own == other && is_new_wal {
+            let order = candidate.cmp_contradictions(&best);
+            if order.is_lt() || (order.is_eq() && self.is_new_wal) {
                 best = candidate;
             }
         }
+        // In reverse, so that the earliest source wins a tie. A new WAL alone wins none: it has
+        // numbered its revisions anew.
         for candidate in refuted.into_iter().rev() {
-            let has_revisions = !is_new_wal || candidate.source != Source::WalAlone;
-            let (own, other) = (
-                candidate.audit.contradictions(),
-                best.audit.contradictions(),
-            );
-            if own < other || own == other && has_revisions {
+            let wins_tie = !self.is_new_wal || candidate.source != Source::WalAlone;
+            let order = candidate.cmp_contradictions(&best);
+            if order.is_lt() || (order.is_eq() && wins_tie) {
                 best = candidate;
             }
         }
-        (self.not_replayed).retain(|(path, _)| best.report.base.as_ref() != Some(path));
-        Ok(self.with_doubts(best, diagnosis, is_new_wal))
+        Ok(best)
     }
 
     /// Lists the sources that are replayed exactly.
@@ -150,9 +162,12 @@ impl<'a> Sources<'a> {
     where
         'a: 'd,
     {
-        let database = diagnosis.database.iter();
-        let database = database.filter(|database| is_well_formed(&database.snapshot));
-        let mut attempts = Vec::from_iter(database.map(Attempt::Database));
+        let mut attempts = Vec::new();
+        if let Some(database) = &diagnosis.database
+            && is_well_formed(&database.snapshot)
+        {
+            attempts.push(Attempt::Database(database));
+        }
         // The same B+tree is not tried twice.
         let lowest = self.applied.saturating_add(attempts.len() as u64);
         let has_newer_tree = self.rebuilder.applied() >= lowest;
@@ -160,10 +175,13 @@ impl<'a> Sources<'a> {
         attempts.extend(received.map(|received| Attempt::Received(&received.database)));
         attempts.push(Attempt::WalAlone);
         attempts.extend(self.true_inputs().into_iter().map(Attempt::Backup));
-        attempts.extend((has_newer_tree && !diagnosis.is_foreign).then_some(Attempt::NewestTree));
+        if has_newer_tree && !diagnosis.is_foreign {
+            attempts.push(Attempt::NewestTree);
+        }
         attempts
     }
 
+    /// Builds the candidate of one source. Returns `None` if the source gives none.
     fn attempt(&mut self, attempt: &Attempt<'_>) -> Result<Option<Candidate>> {
         // An older source needs the WAL up to where the database was.
         let last = self.wal.last_entry().map_or(0, |entry| entry.index);
@@ -196,7 +214,8 @@ impl<'a> Sources<'a> {
                 self.replay(&file, &state, Source::WalAlone)
             }
             Attempt::Backup(input) if last < self.applied && self.is_of_cluster(input) => {
-                (self.not_replayed).push((input.path.clone(), NotReplayed::WalEndsEarly));
+                let reason = NotReplayed::WalEndsEarly;
+                self.not_replayed.push((input.path.clone(), reason));
                 Ok(None)
             }
             Attempt::Backup(input) => self.replay_backup(input),
@@ -215,16 +234,19 @@ impl<'a> Sources<'a> {
     }
 
     /// Adds the doubts that concern the directory, whatever the source.
-    fn with_doubts(&self, mut best: Candidate, found: &Diagnosis, is_new_wal: bool) -> Candidate {
+    fn with_doubts(&self, mut best: Candidate, diagnosis: &Diagnosis) -> Candidate {
         let wal = self.wal.continuing(self.applied);
         let has_run_truncated = self.files.directory.has_run_truncated(&wal, self.applied);
         let is_from_file = matches!(best.source, Source::NewestTree | Source::Pages);
-        let is_mixed = is_from_file && (is_new_wal || found.is_foreign);
+        let is_mixed = is_from_file && (self.is_new_wal || diagnosis.is_foreign);
+        let is_discarded = diagnosis.discarded.is_some();
         let doubts = [
             self.rebuilder.doubt().filter(|_| is_from_file),
             is_mixed.then_some(Unproved::OtherHistory),
-            (self.rebuilder.is_recreated).then_some(Unproved::RanWithoutKeys),
-            (found.discarded.is_some()).then_some(Unproved::DiscardedEntries),
+            self.rebuilder
+                .is_recreated
+                .then_some(Unproved::RanWithoutKeys),
+            is_discarded.then_some(Unproved::DiscardedEntries),
             has_run_truncated.then_some(Unproved::RanTruncated),
         ];
         best.report.unproved.extend(doubts.into_iter().flatten());
@@ -232,7 +254,7 @@ impl<'a> Sources<'a> {
     }
 
     /// Returns the state of `input` without the WAL, unless it is of another cluster.
-    pub fn as_it_is(&self, input: &Input) -> Option<Candidate> {
+    pub fn without_replay(&self, input: &Input) -> Option<Candidate> {
         if !self.is_of_cluster(input) {
             return None;
         }
@@ -247,7 +269,8 @@ impl<'a> Sources<'a> {
                 ..Report::default()
             },
         };
-        (report.unproved).retain(|doubt| !matches!(doubt, Unproved::OtherMembers { .. }));
+        let doubts = &mut report.unproved;
+        doubts.retain(|doubt| !matches!(doubt, Unproved::OtherMembers { .. }));
         let source = Source::Input(input.path.clone());
         let (file, state) = (&input.file, &input.state);
         Some(Candidate::of(
@@ -273,9 +296,9 @@ impl<'a> Sources<'a> {
             },
             Ok(continuity) => match self.replay(&input.file, &input.state, source)? {
                 Some(mut candidate) => {
-                    let is_weak = continuity == Continuity::SharesMembers;
-                    let doubts = &mut candidate.report.unproved;
-                    doubts.extend(is_weak.then_some(Unproved::OnlyMemberIdsMatch));
+                    if continuity == Continuity::SharesMembers {
+                        candidate.report.unproved.push(Unproved::OnlyMemberIdsMatch);
+                    }
                     return Ok(Some(candidate));
                 }
                 None => NotReplayed::Gap,
@@ -291,7 +314,7 @@ impl<'a> Sources<'a> {
         let applied = applied_of(base);
         let wal = self.wal.continuing(applied);
         // The first entry of a restored cluster was not applied to an empty database.
-        if applied == 0 && wal.is_restored() || wal.behind_gap().next().is_some() {
+        if (applied == 0 && wal.is_restored()) || wal.behind_gap().next().is_some() {
             return Ok(None);
         }
         let Ok(index) = replay::index(base, &wal) else {
@@ -304,13 +327,15 @@ impl<'a> Sources<'a> {
             revision_beside_wal: own.and_then(|own| last_revision(&own).ok()),
             revision: None,
         };
-        // A damaged database may have a wrong revision, so a mismatch only settles nothing.
-        let settled =
-            (applied < self.applied).then(|| find_assumptions(base, &index, &wal, options));
-        let settled = settled.and_then(|settled| settled.ok().flatten());
+        // A damaged database may have a wrong revision, so a mismatch with it is no error.
+        let confirmed = if applied < self.applied {
+            find_assumptions(base, &index, &wal, options).unwrap_or(None)
+        } else {
+            None
+        };
         options.applied_beside_wal = Some(self.known_committed(&source));
         let limit = committed_limit(base, &wal, options);
-        let assumptions = settled.unwrap_or_default();
+        let assumptions = confirmed.unwrap_or_default();
         let Ok(replayed) = replay::replay_assuming(base, &index, &wal, limit, assumptions) else {
             return Ok(None);
         };
@@ -322,11 +347,12 @@ impl<'a> Sources<'a> {
             return Ok(None);
         }
         let mut report = Report::default();
-        let open = replayed.ambiguities.iter();
-        let open = open.filter(|one| settled.is_none() || one.entry > self.applied);
-        report
-            .unproved
-            .extend(open.copied().map(Unproved::Ambiguous));
+        for &ambiguity in &replayed.ambiguities {
+            // The revision of the database confirms only the entries that it has applied.
+            if confirmed.is_none() || ambiguity.entry > self.applied {
+                report.unproved.push(Unproved::Ambiguous(ambiguity));
+            }
+        }
         let at_end = self.doubts_about_end(replayed.applied, replayed.uncommitted);
         report.unproved.extend(at_end);
         let OpenDatabase { file, snapshot } = layered(file, base, &replayed)?;
@@ -343,117 +369,45 @@ impl<'a> Sources<'a> {
         self.applied.max(self.committed).max(on_pages)
     }
 
-    /// Returns the reasons why there may have been writes after the entry `last`.
-    fn doubts_about_end(&self, last: u64, requests: u64) -> impl Iterator<Item = Unproved> {
+    /// Returns the reasons why there may have been writes after the entry `last`. `requests` is the
+    /// number of later requests that are not known to be committed.
+    fn doubts_about_end(&self, last: u64, requests: u64) -> Vec<Unproved> {
+        let mut doubts = Vec::new();
+        if self.has_lost_end(last) {
+            doubts.push(Unproved::LostWalEnd { last });
+        }
+        if requests > 0 {
+            doubts.push(Unproved::Uncommitted { requests });
+        }
+        doubts
+    }
+
+    /// Returns true if the WAL may have had more entries, given a state that ends at entry `last`.
+    fn has_lost_end(&self, last: u64) -> bool {
         let wal = &self.wal;
         let end = wal.last_entry().map_or(0, |entry| entry.index);
         let end = end.max(wal.snapshot);
         let last_damage = wal.damage.last().filter(|damage| damage.is_last);
         // etcd preallocates a segment, so an interrupted write does not end the file.
-        let is_cut = last_damage.is_some_and(|damage| damage.error == FrameError::Truncated);
-        let has_lost_end = is_cut
-            || last.max(end) < self.files.directory.last_own_snapshot()
-            || match wal.unread_up_to().filter(|_| !wal.has_torn_end()) {
-                Some(unread) => unread > last || end.max(wal.hard_state.commit) < last,
-                None => end < last.max(1) || end < wal.hard_state.commit,
-            };
-        let doubts = [
-            has_lost_end.then_some(Unproved::LostWalEnd { last }),
-            (requests > 0).then_some(Unproved::Uncommitted { requests }),
-        ];
-        doubts.into_iter().flatten()
-    }
-
-    /// Joins the records of all pages with the WAL.
-    fn join_pages(&self) -> Result<Candidate> {
-        let (wal, applied) = (&self.wal, self.rebuilder.applied());
-        let end = wal.last_entry().map_or(0, |entry| entry.index);
-        let members = raft::from_wal(wal, end, None);
-        let is_alone = members.is_none_or(|members| members.is_only_voter(wal.metadata.member));
-        let last = if is_alone || self.options.include_uncommitted {
-            end
-        } else {
-            let committed = self.known_committed(&Source::Pages);
-            wal.hard_state.commit.max(committed).min(end)
-        };
-        let backups = self.options.inputs.iter().map(|input| &input.state);
-        let base = self.base();
-        let options = JoinOptions {
-            last,
-            auth: backups.max_by_key(|state| last_revision(state).unwrap_or(0)),
-            base: base.map(|(input, _)| &input.state),
-            keep_later: self.options.keep_later,
-        };
-        let rebuilt = self.rebuilder.join(wal, options);
-        let has_horizon = rebuilt.report.cut.is_some() || rebuilt.wal_revision < rebuilt.revision;
-        let earlier = has_horizon.then(|| {
-            self.evidence.up_to(Horizon {
-                revision: rebuilt.revision,
-                entry: rebuilt.last_entry,
-                wal_revision: rebuilt.wal_revision,
-            })
-        });
-        let (mut content, mut report) = (rebuilt.content, rebuilt.report);
-        if let Some((input, continuity)) = base.filter(|_| rebuilt.has_base) {
-            report.base = Some(input.path.clone());
-            let is_weak = continuity == Continuity::SharesMembers && report.is_exact();
-            (report.unproved).extend(is_weak.then_some(Unproved::OnlyMemberIdsMatch));
+        if last_damage.is_some_and(|damage| damage.error == FrameError::Truncated) {
+            return true;
         }
-        let at_end = self.doubts_about_end(last.max(applied), end - last);
-        report.unproved.extend(at_end);
-        if !report.is_exact() {
-            let gaps = wal.runs().zip(wal.runs().skip(1));
-            let gaps = gaps.map(|(before, after)| (before.last + 1, after.first - 1));
-            let gaps = gaps.filter(|&(_, last)| last > applied).take(MAX_GAPS);
-            let gaps = gaps.map(|(first, last)| Unproved::WalGap { first, last });
-            report.unproved.extend(gaps);
+        // The member had reached the index of each raft snapshot that it has taken.
+        if last.max(end) < self.files.directory.last_own_snapshot() {
+            return true;
         }
-        let mut live = LiveKeys::new(content.records.iter().map(|record| record.kv), 0);
-        let newest = content.records.last();
-        let newest = newest.map_or(0, |record| record.key.revision.main);
-        if self.options.place.is_none() {
-            content.records.clear();
+        match wal.unread_up_to().filter(|_| !wal.has_torn_end()) {
+            // Unreadable entries follow the state, or the state is ahead of all that the WAL shows.
+            Some(unread) => unread > last || end.max(wal.hard_state.commit) < last,
+            // The WAL is empty, or ends before the state or before its own commit index.
+            None => end < last.max(1) || end < wal.hard_state.commit,
         }
-        let OpenDatabase {
-            file,
-            snapshot: state,
-        } = self.write(&content)?;
-        let changes = replay::replay_cluster_state(&state, wal, last);
-        let done = commit_to(&file, &state, changes.edits(&state)).and_then(|_| state_of(&file));
-        let snapshot = done.map_err(|e| copy::failed(file.path(), &e))?;
-        live.revision = Compaction::read(&snapshot).revision().max(newest);
-        let evidence = earlier.as_ref().unwrap_or(self.evidence);
-        Ok(Candidate::of(
-            Source::Pages,
-            &file,
-            &snapshot,
-            &live,
-            report,
-            evidence,
-        ))
-    }
-
-    /// Returns the newest input that is an earlier state of this cluster, as far as the WAL shows.
-    fn base(&self) -> Option<(&'a Input, Continuity)> {
-        let inputs = self.true_inputs().into_iter();
-        inputs
-            .filter(|input| self.is_of_cluster(input))
-            .find_map(|input| {
-                let index = Index::latest(&input.state).ok()?;
-                let wal = self.wal.continuing(applied_of(&input.state));
-                match continuity::check(&input.state, &index, &wal) {
-                    Ok(continuity) => Some((input, continuity)),
-                    // The pages may go on where the WAL ends.
-                    Err(Mismatch::EndsEarlier { .. }) => Some((input, Continuity::SharesMembers)),
-                    Err(_) => None,
-                }
-            })
     }
 
     /// Returns the inputs whose states the cluster provably had, the newest first.
     fn true_inputs(&self) -> Vec<&'a Input> {
         let mut inputs = Vec::from_iter(self.options.inputs);
-        inputs.retain(|input| input.member.as_ref().is_none_or(|m| m.plan.is_true_state()));
+        inputs.retain(|input| input.is_true_state());
         inputs.sort_by_key(|input| std::cmp::Reverse(applied_of(&input.state)));
         inputs
     }

@@ -1,0 +1,126 @@
+//! The source of last resort: the records of all pages, joined with the WAL and with an input.
+
+use super::Sources;
+use crate::datadir::diagnosis::applied_of;
+use crate::datadir::input::Input;
+use crate::datadir::layer::{commit_to, state_of};
+use crate::datadir::plan::Source;
+use crate::datadir::recovery::candidate::Candidate;
+use crate::etcd::audit::{Horizon, LiveKeys};
+use crate::etcd::membership::members::raft;
+use crate::etcd::meta::Compaction;
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::rebuild::JoinOptions;
+use crate::etcd::rebuild::report::Unproved;
+use crate::etcd::wal::continuity::{self, Continuity, Mismatch};
+use crate::etcd::wal::replay;
+use crate::host::failure::Result;
+use crate::store::copy;
+use crate::store::database::OpenDatabase;
+
+/// The number of gaps in the WAL that are listed.
+const MAX_GAPS: usize = 10;
+
+impl<'a> Sources<'a> {
+    /// Joins the records of all pages with the WAL.
+    pub(super) fn join_pages(&self) -> Result<Candidate> {
+        let wal = &self.wal;
+        let applied = self.rebuilder.applied();
+        let end = wal.last_entry().map_or(0, |entry| entry.index);
+        let last = self.last_entry_to_apply(end);
+        let backups = self.options.inputs.iter().map(|input| &input.state);
+        let base = self.base_input();
+        let options = JoinOptions {
+            last,
+            auth: backups.max_by_key(|state| last_revision(state).unwrap_or(0)),
+            base: base.map(|(input, _)| &input.state),
+            keep_later: self.options.keep_later,
+        };
+        let rebuilt = self.rebuilder.join(wal, options);
+        // A state that ends early is audited against the evidence up to its own end.
+        let has_horizon = rebuilt.report.cut.is_some() || rebuilt.wal_revision < rebuilt.revision;
+        let earlier = has_horizon.then(|| {
+            self.evidence.up_to(Horizon {
+                revision: rebuilt.revision,
+                entry: rebuilt.last_entry,
+                wal_revision: rebuilt.wal_revision,
+            })
+        });
+        let mut content = rebuilt.content;
+        let mut report = rebuilt.report;
+        if let Some((input, continuity)) = base.filter(|_| rebuilt.has_base) {
+            report.base = Some(input.path.clone());
+            if continuity == Continuity::SharesMembers && report.is_exact() {
+                report.unproved.push(Unproved::OnlyMemberIdsMatch);
+            }
+        }
+        let at_end = self.doubts_about_end(last.max(applied), end - last);
+        report.unproved.extend(at_end);
+        if !report.is_exact() {
+            report.unproved.extend(self.wal_gaps_after(applied));
+        }
+        let mut live = LiveKeys::new(content.records.iter().map(|record| record.kv), 0);
+        let newest = content.records.last();
+        let newest = newest.map_or(0, |record| record.key.revision.main);
+        if self.options.place.is_none() {
+            content.records.clear();
+        }
+        let OpenDatabase {
+            file,
+            snapshot: state,
+        } = self.write(&content)?;
+        let changes = replay::replay_cluster_state(&state, wal, last);
+        let done = commit_to(&file, &state, changes.edits(&state)).and_then(|_| state_of(&file));
+        let snapshot = done.map_err(|e| copy::failed(file.path(), &e))?;
+        live.revision = Compaction::read(&snapshot).revision().max(newest);
+        let evidence = earlier.as_ref().unwrap_or(self.evidence);
+        Ok(Candidate::of(
+            Source::Pages,
+            &file,
+            &snapshot,
+            &live,
+            report,
+            evidence,
+        ))
+    }
+
+    /// Returns the index of the last entry that the join applies, for a WAL that ends at `end`.
+    fn last_entry_to_apply(&self, end: u64) -> u64 {
+        let wal = &self.wal;
+        let members = raft::from_wal(wal, end, None);
+        let is_alone = members.is_none_or(|members| members.is_only_voter(wal.metadata.member));
+        if is_alone || self.options.include_uncommitted {
+            return end;
+        }
+        let committed = self.known_committed(&Source::Pages);
+        wal.hard_state.commit.max(committed).min(end)
+    }
+
+    /// Returns a doubt for each of the first gaps in the WAL that end after the entry `applied`.
+    fn wal_gaps_after(&self, applied: u64) -> Vec<Unproved> {
+        let neighbours = self.wal.runs().zip(self.wal.runs().skip(1));
+        let gaps = neighbours.filter_map(|(before, after)| {
+            let (first, last) = (before.last + 1, after.first - 1);
+            (last > applied).then_some(Unproved::WalGap { first, last })
+        });
+        gaps.take(MAX_GAPS).collect()
+    }
+
+    /// Returns the newest input that is an earlier state of this cluster, as far as the WAL shows.
+    fn base_input(&self) -> Option<(&'a Input, Continuity)> {
+        let inputs = self.true_inputs().into_iter();
+        inputs
+            .filter(|input| self.is_of_cluster(input))
+            .find_map(|input| {
+                let index = Index::latest(&input.state).ok()?;
+                let wal = self.wal.continuing(applied_of(&input.state));
+                match continuity::check(&input.state, &index, &wal) {
+                    Ok(continuity) => Some((input, continuity)),
+                    // The pages may go on where the WAL ends.
+                    Err(Mismatch::EndsEarlier { .. }) => Some((input, Continuity::SharesMembers)),
+                    Err(_) => None,
+                }
+            })
+    }
+}
