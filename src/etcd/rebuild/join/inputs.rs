@@ -1,0 +1,35 @@
+//! The facts from which a state is joined.
+
+use std::collections::HashSet;
+
+use crate::etcd::rebuild::anchors::Anchor;
+use crate::etcd::rebuild::records::{PageRecord, PageRecords};
+use crate::etcd::rebuild::steps::{Start, Steps};
+
+/// An upper bound for every revision, which leaves room to count on.
+pub const UNBOUNDED: i64 = i64::MAX / 4;
+
+/// The records of the pages, the steps of the WAL, and the state around them.
+pub struct Inputs<'p, 'a> {
+    pub pages: &'p PageRecords<'a>,
+    /// The records of `pages`, sorted by key and revision.
+    pub by_key: &'p [&'p PageRecord<'a>],
+    pub steps: &'p Steps<'a>,
+    pub anchors: &'p [Anchor<'a>],
+    pub start: Start,
+    /// No page is newer than the last step, as far as the files show.
+    pub has_wal_end: bool,
+    /// An alarm may have been active.
+    pub may_have_alarm: bool,
+    /// Authentication may have been enabled.
+    pub may_have_auth: bool,
+    /// The leases of the newest root.
+    pub leases: HashSet<i64>,
+}
+
+/// Returns the highest revision that the pages show.
+pub fn last_revision(pages: &PageRecords<'_>) -> i64 {
+    let last = pages.records.last();
+    let last = last.map_or(1, |last| last.record.key.revision.main);
+    last.max(pages.compacted).min(UNBOUNDED)
+}

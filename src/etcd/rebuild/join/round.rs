@@ -1,0 +1,375 @@
+//! One round of a join: executes every step once, and keeps the invariant that `join` states.
+
+use std::collections::HashMap;
+
+use super::inputs::{Inputs, last_revision};
+use crate::etcd::rebuild::joined_key::{Change, JoinedKey, WalPoint};
+use crate::etcd::rebuild::joined_keys::{JoinedKeys, KeyMap};
+use crate::etcd::rebuild::leases::{LeaseChange, LeaseRequest};
+use crate::etcd::rebuild::ranges::{Ranges, RevisionRange};
+use crate::etcd::rebuild::steps::{Start, Step};
+use crate::etcd::wal::alarms::Alarms;
+use crate::etcd::wal::answer::Answer;
+use crate::etcd::wal::apply::leases::is_valid_grant;
+use crate::etcd::wal::buckets::Buckets;
+use crate::etcd::wal::evaluate::{Action, Given, Lookup, evaluate};
+use crate::etcd::wal::key_state::{KeyState, satisfies};
+use crate::etcd::wal::request::{
+    Compare, CompareOperator, CompareTarget, KeyRange, Put, Request, Txn,
+};
+use crate::etcd::wal::timeline::{Interval, Timeline};
+
+/// Requests that the WAL lacks.
+#[derive(Debug, Clone, Copy)]
+pub struct Unseen {
+    /// The revisions that they can have created.
+    pub revisions: Interval,
+    /// The raft index of the last readable entry before them.
+    pub after_entry: u64,
+}
+
+/// The result of a join.
+pub struct Joined<'p, 'a> {
+    pub keys: KeyMap<'p, 'a>,
+    /// The likeliest revision after the last step.
+    pub wal_revision: i64,
+    /// The same, or the revision of the last record if that is higher.
+    pub revision: i64,
+    /// The unreadable steps.
+    pub unseen: Vec<Unseen>,
+    pub timeline: Timeline,
+    /// The revisions that neither the WAL nor the B+tree accounts for.
+    pub unknown: Vec<RevisionRange>,
+    /// The requests on leases that etcd may have executed, in raft order.
+    pub lease_requests: Vec<LeaseRequest>,
+    /// A record has a revision that no entry of the WAL can have created.
+    pub has_later_records: bool,
+}
+
+/// One pass over the steps.
+pub struct Round<'i, 'p, 'a> {
+    inputs: &'i Inputs<'p, 'a>,
+    timeline: Timeline,
+    /// The number of the current step.
+    step: usize,
+    /// The point before the current step.
+    now: WalPoint,
+    keys: JoinedKeys<'p, 'a>,
+    /// The keys that a record or a put attaches to each lease.
+    attached: HashMap<i64, Vec<&'a [u8]>>,
+    /// The existence of the leases of which anything is known since the last unseen requests.
+    leases: HashMap<i64, Answer>,
+    lease_requests: Vec<LeaseRequest>,
+    /// The alarms that the WAL has raised.
+    alarms: Alarms,
+    unknown: Vec<RevisionRange>,
+    unseen: Vec<Unseen>,
+}
+
+impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
+    pub fn new(inputs: &'i Inputs<'p, 'a>, timeline: Timeline) -> Self {
+        let mut attached: HashMap<_, Vec<_>> = HashMap::new();
+        for one in inputs.by_key.iter().filter(|one| one.record.kv.lease != 0) {
+            attached
+                .entry(one.record.kv.lease)
+                .or_default()
+                .push(one.record.kv.key);
+        }
+        let start = timeline.at(0);
+        let mut round = Round {
+            inputs,
+            step: 0,
+            now: WalPoint {
+                revision: start,
+                estimate: start.min,
+                wal_end: timeline.end().max,
+                compacted: inputs.pages.compacted,
+                unseen_periods: 0,
+                last_unseen: 0,
+                last_unknown: 0,
+            },
+            timeline,
+            keys: JoinedKeys::before(inputs.by_key),
+            attached,
+            leases: HashMap::new(),
+            lease_requests: Vec::new(),
+            alarms: Alarms::new(&[]),
+            unknown: Vec::new(),
+            unseen: Vec::new(),
+        };
+        if inputs.start != Start::Empty {
+            round.note_unseen(Interval {
+                min: 1,
+                max: start.max,
+            });
+            let old = inputs
+                .leases
+                .iter()
+                .filter(|&&id| !inputs.steps.may_grant(id));
+            round.leases.extend(old.map(|&id| (id, Answer::Yes)));
+        }
+        round
+    }
+
+    pub fn run(mut self) -> Joined<'p, 'a> {
+        let mut anchors = self.inputs.anchors.iter().peekable();
+        for (number, step) in self.inputs.steps.steps.iter().enumerate() {
+            self.step = number;
+            self.timeline.count_step(number);
+            self.move_to(self.timeline.at(number));
+            let anchor = anchors.next_if(|anchor| anchor.step == number);
+            match step.encoded {
+                Some(encoded) => self.execute(step, encoded, anchor.map(|anchor| anchor.put)),
+                None => self.skip_unreadable(step),
+            }
+            self.timeline.count_step(number);
+        }
+        self.timeline.count();
+        let (end, last) = (self.timeline.end(), last_revision(self.inputs.pages));
+        self.move_to(end);
+        // All records are in the past now.
+        (self.now.revision, self.now.wal_end) = (Interval::exactly(i64::MAX), end.max);
+        Joined {
+            keys: self.keys.finish(&self.now),
+            wal_revision: self.now.estimate,
+            unseen: self.unseen,
+            revision: self.now.estimate.max(last),
+            timeline: self.timeline,
+            unknown: self.unknown,
+            lease_requests: self.lease_requests,
+            has_later_records: last > end.max,
+        }
+    }
+
+    fn move_to(&mut self, revision: Interval) {
+        self.now.revision = revision;
+        self.now.estimate = self.now.estimate.clamp(revision.min, revision.max);
+    }
+
+    /// Accounts for requests that the WAL lacks, which created no revision outside `revisions`.
+    fn note_unseen(&mut self, revisions: Interval) {
+        let all = Ranges::between(revisions.min, revisions.max);
+        let Ranges(unknown) = all.intersection(&self.inputs.pages.gaps);
+        let now = &mut self.now;
+        now.unseen_periods += 1;
+        now.last_unseen = revisions.max;
+        now.last_unknown = unknown.last().map_or(now.last_unknown, |range| range.last);
+        self.unknown.extend(unknown);
+    }
+
+    fn skip_unreadable(&mut self, step: &Step<'a>) {
+        let revisions = self.timeline.created_by(self.step);
+        self.note_unseen(revisions);
+        self.unseen.push(Unseen {
+            revisions,
+            after_entry: step.after_entry,
+        });
+        self.now.estimate = self.now.estimate.saturating_add(step.max_revisions.into());
+        self.leases.clear();
+    }
+
+    /// Executes a request. `anchor` is the put that a record proves.
+    fn execute(&mut self, step: &Step<'a>, encoded: &'a [u8], anchor: Option<Put<'a>>) {
+        let request = Request::read(encoded).unwrap_or(Request::Nothing);
+        let is_admitted = self.admits(&request);
+        match request {
+            Request::Revoke(id) => {
+                self.revoke(id, is_admitted);
+                self.change_lease(step, id, LeaseChange::Revoke, is_admitted);
+            }
+            Request::Grant { id, ttl } if is_valid_grant(id, ttl) => {
+                self.change_lease(step, id, LeaseChange::Grant { ttl }, is_admitted);
+            }
+            Request::Checkpoint(checkpoints) => {
+                for (id, remaining) in checkpoints {
+                    self.change_lease(step, id, LeaseChange::Checkpoint { remaining }, is_admitted);
+                }
+            }
+            Request::Alarm { on, member, kind } => {
+                self.alarms.set(on, member, kind, &mut Buckets::default());
+            }
+            request => {
+                if let Some(txn) = request.into_txn() {
+                    self.transaction(&txn, is_admitted, anchor);
+                }
+            }
+        }
+    }
+
+    /// Answers whether the request has passed etcd's checks of alarms and permissions.
+    fn admits(&self, request: &Request<'a>) -> Answer {
+        let may_be_refused = match request {
+            Request::Checkpoint(_) => false,
+            Request::Grant { .. } => self.inputs.may_have_alarm,
+            _ => self.inputs.may_have_alarm || self.inputs.may_have_auth,
+        };
+        if may_be_refused && self.timeline.wrote(self.step) != Answer::Yes {
+            Answer::likely(!self.alarms.refuse(request))
+        } else {
+            Answer::Yes
+        }
+    }
+
+    fn transaction(&mut self, txn: &Txn<'a>, is_admitted: Answer, anchor: Option<Put<'a>>) {
+        txn.visit_keys(&mut |range| self.keys.catch_up(range, &self.now));
+        let given = Given {
+            has_written: self.timeline.wrote(self.step) == Answer::Yes,
+            put: anchor,
+        };
+        let evaluation = evaluate(txn, self, given);
+        let writes = is_admitted.and(evaluation.writes(self));
+        let held = txn
+            .comparisons
+            .iter()
+            .filter(|_| evaluation.succeeds.guess());
+        for compare in held.filter(|compare| compare.keys.end.is_empty()) {
+            self.assume(compare, evaluation.succeeds);
+        }
+        let mut changes = Vec::new();
+        for chosen in evaluation.actions {
+            let is_executed = is_admitted
+                .and(evaluation.is_accepted)
+                .and(chosen.is_chosen);
+            match chosen.action {
+                Action::Put(put) => changes.push((KeyRange::one(put.key), Some(put), is_executed)),
+                Action::Delete(range) => changes.push((range, None, is_executed)),
+                Action::Read(_) => {}
+            }
+        }
+        if self.may_write(writes) {
+            for (range, put, is_executed) in changes {
+                self.change(range, put, is_executed);
+            }
+        }
+        txn.visit_keys(&mut |range| self.keys.park(range, &self.now));
+        self.now.estimate += i64::from(writes.guess());
+    }
+
+    fn assume(&mut self, compare: &Compare<'a>, has_held: Answer) {
+        if let (CompareOperator::Equal, CompareTarget::Modified(revision)) =
+            (compare.operator, compare.with)
+            && revision <= self.now.revision.max
+        {
+            self.now.estimate = self.now.estimate.max(revision);
+        }
+        self.keys.get(compare.keys.key).assume(compare, has_held);
+    }
+
+    fn revoke(&mut self, lease: i64, is_admitted: Answer) {
+        let mut candidates = self.attached.remove(&lease).unwrap_or_default();
+        candidates.sort_unstable();
+        candidates.dedup();
+        let mut deletions = Vec::new();
+        for &name in &candidates {
+            let key = self.keys.get(name);
+            key.catch_up(&self.now);
+            let guess = || Answer::likely(key.guess.is_some_and(|kv| kv.lease == lease));
+            let is_attached = key.known.is_attached(lease).unless_unknown(guess);
+            deletions.push((name, is_admitted.and(is_attached)));
+        }
+        let has_unnamed = Answer::Unlikely.and(!Answer::certain(self.has_all_keys()));
+        let writes = deletions.iter().map(|&(_, is_executed)| is_executed);
+        let writes = writes.fold(has_unnamed, Answer::or);
+        if self.may_write(writes) {
+            for (name, is_executed) in deletions {
+                self.change(KeyRange::one(name), None, is_executed);
+            }
+        }
+        self.now.estimate += i64::from(writes.guess());
+        if is_admitted != Answer::Yes {
+            self.attached.insert(lease, candidates);
+        }
+    }
+
+    fn change_lease(&mut self, step: &Step<'a>, id: i64, change: LeaseChange, is_executed: Answer) {
+        let before = self.has_lease(id);
+        let after = match change {
+            LeaseChange::Grant { .. } => Answer::Yes,
+            LeaseChange::Revoke => Answer::No,
+            LeaseChange::Checkpoint { .. } => before,
+        };
+        self.leases.insert(id, is_executed.select(after, before));
+        self.lease_requests.push(LeaseRequest {
+            index: step.index,
+            id,
+            change,
+            is_executed,
+        });
+    }
+
+    /// Tells the timeline whether the current step writes. Returns false if it certainly does not.
+    fn may_write(&mut self, writes: Answer) -> bool {
+        if writes.is_certain() {
+            self.timeline.set_wrote(self.step, writes);
+            self.timeline.count_step(self.step);
+        }
+        writes == Answer::Yes
+            || writes != Answer::No && self.timeline.wrote(self.step) != Answer::No
+    }
+
+    /// Puts a key, or deletes the keys of `range`. The keys have caught up.
+    fn change(&mut self, range: KeyRange<'a>, put: Option<Put<'a>>, is_executed: Answer) {
+        if is_executed == Answer::No {
+            return;
+        }
+        let revision = self.timeline.created_by(self.step);
+        let change = Change {
+            put,
+            is_executed,
+            revision,
+            estimate: (self.now.estimate + 1).min(revision.max).max(revision.min),
+            is_in_gap: self.inputs.pages.gaps.overlaps(revision.min, revision.max),
+        };
+        if let Some(put) = put.filter(|put| put.lease != 0) {
+            self.attached.entry(put.lease).or_default().push(put.key);
+        }
+        self.keys.change(range, &change, &self.now);
+    }
+
+    /// Returns true if no key exists that neither a record nor a request so far names.
+    fn has_all_keys(&self) -> bool {
+        let now = &self.now;
+        now.unseen_periods == 0 || now.compacted <= now.revision.min && now.last_unknown == 0
+    }
+
+    fn keys_in(&self, range: KeyRange<'a>) -> impl Iterator<Item = &JoinedKey<'p, 'a>> {
+        self.keys.active_in(range).map(|(_, key)| key)
+    }
+}
+
+/// The keys of the current request have caught up.
+impl<'a> Lookup<'a> for Round<'_, '_, 'a> {
+    fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>> {
+        let has_unknown = !range.end.is_empty() && !self.has_all_keys()
+            || self.keys.undecided_in(range).next().is_some();
+        let named = self.keys_in(range).map(|key| key.known);
+        named.chain(has_unknown.then_some(KeyState::Unknown))
+    }
+
+    fn has_lease(&self, id: i64) -> Answer {
+        let unnamed = Answer::Likely.and(Answer::certain(self.now.unseen_periods > 0));
+        self.leases.get(&id).copied().unwrap_or(unnamed)
+    }
+
+    fn can_read(&self, revision: i64) -> Answer {
+        // The answer is never No: members differ in whether a refused read stops the writes.
+        let lowest = self.now.compacted.max(self.inputs.steps.compacted);
+        if (lowest..=self.now.revision.min).contains(&revision) {
+            Answer::Yes
+        } else {
+            Answer::likely(revision <= self.now.revision.max)
+        }
+    }
+
+    fn is_likely(&self, compare: &Compare<'a>) -> bool {
+        let mut keys = self.keys_in(compare.keys);
+        if compare.keys.end.is_empty() {
+            return keys.all(|key| key.is_likely(compare, &self.now));
+        }
+        let mut live = keys.filter(|key| key.guess.is_some()).peekable();
+        if live.peek().is_none() {
+            return satisfies(None, compare);
+        }
+        live.all(|key| key.is_likely(compare, &self.now))
+    }
+}
