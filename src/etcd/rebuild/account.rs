@@ -32,23 +32,26 @@ pub struct Account<'r, 'p, 'a> {
 impl<'a> Account<'_, '_, 'a> {
     /// Returns the records of the live keys, in revision order, and accounts for each key.
     pub fn live_records(&self, leases: &Leases<'_>, report: &mut Report) -> Vec<Record<'a>> {
-        let (mut live, mut estimated, mut unverified) = (Vec::new(), 0, 0);
+        let mut live = Vec::new();
+        let mut estimated = 0;
+        let mut unverified = 0;
         // An empty key is the placeholder of a revision bump.
         for (&name, key) in self.joined.keys.iter().filter(|(name, _)| !name.is_empty()) {
             let (kv, doubt) = self.judge(name, key);
             // The end of a lease deletes its keys, whatever else is unknown of them.
             let has_expired = |last: &PageRecord<'_>| !leases.may_exist(last.record.kv.lease);
             let is_gone = kv.is_none() && key.last_record.is_some_and(has_expired);
-            let doubt = doubt.filter(|_| !is_gone);
-            let doubt = doubt.or(key.is_contradicted.then_some(Doubt::Contradiction));
-            report
-                .doubtful
-                .extend(doubt.map(|doubt| (name.to_vec(), doubt)));
+            let doubt = doubt
+                .filter(|_| !is_gone)
+                .or(key.is_contradicted.then_some(Doubt::Contradiction));
+            if let Some(doubt) = doubt {
+                report.doubtful.push((name.to_vec(), doubt));
+            }
             let Some(kv) = kv.filter(|kv| leases.may_exist(kv.lease) || self.outlives_lease(key))
             else {
-                report
-                    .deleted
-                    .extend(doubt.is_none().then(|| name.to_vec()));
+                if doubt.is_none() {
+                    report.deleted.push(name.to_vec());
+                }
                 continue;
             };
             if key.is_from_wal {
@@ -57,12 +60,9 @@ impl<'a> Account<'_, '_, 'a> {
             } else {
                 report.from_pages += 1;
             }
-            let is_verified = || {
-                let record = key.last_record.filter(|last| last.record.kv == kv);
-                record.is_some_and(|record| record.origin != Origin::Pages)
-                    || !self.inputs.steps.puts_of(name, Some(kv.value)).is_empty()
-            };
-            unverified += u64::from(kv.value.len() >= self.page_size && !is_verified());
+            if kv.value.len() >= self.page_size && !self.is_verified(name, key, kv) {
+                unverified += 1;
+            }
             live.push(kv);
         }
         self.summarize_free_pages(report);
@@ -79,14 +79,22 @@ impl<'a> Account<'_, '_, 'a> {
         in_revision_order(live)
     }
 
+    /// Returns true if the snapshot or the WAL has the value of `kv`, the final state of `key`. A
+    /// page alone cannot show that the overflow pages of a long value are current.
+    fn is_verified(&self, name: &[u8], key: &JoinedKey<'_, 'a>, kv: KeyValue<'a>) -> bool {
+        let record = key.last_record.filter(|last| last.record.kv == kv);
+        record.is_some_and(|record| record.origin != Origin::Pages)
+            || !self.inputs.steps.puts_of(name, Some(kv.value)).is_empty()
+    }
+
     /// Replaces the doubts about the keys below a lost branch page with one doubt. Nearly all of
     /// their leaves are in use, and a list of them would hide the keys that are really in doubt.
     fn summarize_free_pages(&self, report: &mut Report) {
         let gap_of = |(name, doubt): &(Vec<u8>, Doubt)| {
             let key = self.joined.keys.get(&name[..]);
             let last = key.filter(|_| *doubt == Doubt::FreePage)?.last_record?;
-            let (gaps, revision) = (&self.inputs.pages.gaps.0, last.record.key.revision.main);
-            Some(gaps.partition_point(|gap| gap.last < revision))
+            let Ranges(gaps) = &self.inputs.pages.gaps;
+            Some(gaps.partition_point(|gap| gap.last < last.revision()))
         };
         let mut counts: HashMap<usize, usize> = HashMap::new();
         for gap in report.doubtful.iter().filter_map(gap_of) {
@@ -98,14 +106,14 @@ impl<'a> Account<'_, '_, 'a> {
             count.is_none_or(|&count| count <= MAX_KEYS_OF_LEAVES)
         });
         let keys = (before - report.doubtful.len()) as u64;
-        (report.unproved).extend((keys > 0).then_some(Unproved::UnlinkedKeys { keys }));
+        if keys > 0 {
+            report.unproved.push(Unproved::UnlinkedKeys { keys });
+        }
     }
 
     /// Returns true if a key counts as live although bucket `lease` lacks its lease.
     fn outlives_lease(&self, key: &JoinedKey<'_, 'a>) -> bool {
-        let is_recent = |last: &PageRecord<'_>| {
-            last.is_in_tree || last.record.key.revision.main > self.compacted
-        };
+        let is_recent = |last: &PageRecord<'_>| last.is_in_tree || last.revision() > self.compacted;
         key.known.has_content()
             || self.has_other_leases && (key.is_from_wal || key.last_record.is_some_and(is_recent))
     }
@@ -117,7 +125,8 @@ impl<'a> Account<'_, '_, 'a> {
         name: &'a [u8],
         key: &JoinedKey<'_, 'a>,
     ) -> (Option<KeyValue<'a>>, Option<Doubt>) {
-        let (kv, is_proved) = (key.result(name), key.known.has_content());
+        let kv = key.result(name);
+        let is_proved = key.known.has_content();
         if key.is_from_wal {
             return (kv, (!is_proved).then_some(Doubt::Outcome));
         }
@@ -126,7 +135,7 @@ impl<'a> Account<'_, '_, 'a> {
         let Some(last) = last else {
             return (kv, outcome);
         };
-        let may_be_compacted = !last.is_in_tree && last.record.key.revision.main <= self.compacted;
+        let may_be_compacted = !last.is_in_tree && last.revision() <= self.compacted;
         let (kv, doubt) = match last.removal {
             Removal::ByLeaf => (None, last.is_in_tree.then_some(Doubt::LeftOut)),
             // The leaf that lacks the record could be an older version of itself.
@@ -134,14 +143,10 @@ impl<'a> Account<'_, '_, 'a> {
                 (None, (!key.is_touched()).then_some(Doubt::LeftOut))
             }
             _ if last.is_suspect => return (kv, Some(Doubt::Value)),
-            _ if last.origin == Origin::Snapshot => (
-                kv,
-                (may_be_compacted && !is_proved).then_some(Doubt::Snapshot),
-            ),
-            _ => (
-                kv,
-                (may_be_compacted && !is_proved).then_some(Doubt::FreePage),
-            ),
+            _ if is_proved || !may_be_compacted => (kv, None),
+            // A compaction may have removed this record together with a later tombstone.
+            _ if last.origin == Origin::Snapshot => (kv, Some(Doubt::Snapshot)),
+            _ => (kv, Some(Doubt::FreePage)),
         };
         (kv, outcome.or(doubt))
     }
@@ -152,10 +157,7 @@ impl<'a> Account<'_, '_, 'a> {
         let unknown = Ranges::new(self.joined.unknown.clone());
         // With no anchor the WAL may begin anywhere after the last record.
         let end = if self.is_unanchored() {
-            pages
-                .records
-                .last()
-                .map_or(1, |last| last.record.key.revision.main)
+            pages.records.last().map_or(1, PageRecord::revision)
         } else {
             self.joined.revision
         };
@@ -181,13 +183,17 @@ impl<'a> Account<'_, '_, 'a> {
     /// between the two may be lost.
     pub fn report_inputs(&self, older: Option<&Base<'_>>, report: &mut Report) {
         if self.inputs.pages.is_grafted {
-            (report.unproved).retain(|doubt| *doubt != Unproved::FreePagesOnly);
+            report
+                .unproved
+                .retain(|doubt| *doubt != Unproved::FreePagesOnly);
             report.unproved.push(Unproved::EarlierBranch);
         }
         if let Some(&Base { revision, .. }) = older
             && (self.is_unanchored() || !report.missing.is_empty())
         {
-            (report.unproved).retain(|doubt| *doubt != Unproved::FreePagesOnly);
+            report
+                .unproved
+                .retain(|doubt| *doubt != Unproved::FreePagesOnly);
             report.unproved.push(Unproved::OlderSnapshot { revision });
         }
     }
@@ -204,8 +210,11 @@ impl<'a> Account<'_, '_, 'a> {
             && first.is_none_or(|first| missing >= first.revision / 2)
     }
 
-    /// Decides exactness, after all specific doubts are in `report`: the invariant of `join` must
-    /// leave one state, and no premise may have failed.
+    /// Decides exactness, after all specific doubts are in `report`.
+    ///
+    /// The invariant of `join` says that etcd's state is among the possible ones. So the result is
+    /// etcd's state if only one is possible, and no premise has visibly failed. Each other case
+    /// leaves a doubt in `report`: a specific one, or else one of the general ones below.
     pub fn conclude(&self, report: &mut Report) {
         let Joined { keys, timeline, .. } = self.joined;
         if self.joined.has_later_records {

@@ -40,27 +40,27 @@ impl<'a> Anchors<'a> {
     ) -> Anchors<'a> {
         let mut by_step = HashMap::new();
         let before = start.revision().unwrap_or(0);
-        for record in records.filter(|one| !one.key.is_tombstone && one.key.revision.main > before)
-        {
+        let is_candidate =
+            |one: &Record<'a>| !one.key.is_tombstone && one.key.revision.main > before;
+        for record in records.filter(is_candidate) {
+            // A put with `ignore_value` could have copied the value to a later revision.
             if let [only] = steps.puts_of(record.kv.key, Some(record.kv.value))
                 && steps.puts_of(record.kv.key, None).is_empty()
             {
+                let anchor = Anchor {
+                    step: only.step,
+                    revision: record.key.revision.main,
+                    put: only.put,
+                };
                 // Of several records with that value, the earlier ones are older than the WAL.
-                let (step, revision, put) = (only.step, record.key.revision.main, only.put);
-                by_step.insert(
-                    step,
-                    Anchor {
-                        step,
-                        revision,
-                        put,
-                    },
-                );
+                by_step.insert(only.step, anchor);
             }
         }
         let mut anchors: Vec<_> = by_step.into_values().collect();
         anchors.sort_unstable_by_key(|anchor| anchor.step);
-        // Revisions rise with the steps, and by at most one in each.
+        // Revisions rise with the steps.
         let anchors = longest_rising(anchors, |anchor| (anchor.revision, 0));
+        // They rise by at most one in each, so the number of steps that wrote nothing never falls.
         let idle = |anchor: &Anchor<'_>| {
             let position = steps.steps.get(anchor.step).map_or(0, |step| step.position);
             (position.saturating_sub(anchor.revision), anchor.step)
@@ -80,11 +80,11 @@ impl<'a> Anchors<'a> {
     /// none has its value.
     pub fn rule_out(&self, record: Record<'a>, steps: &Steps<'a>) -> Option<usize> {
         let Record { key, kv } = record;
-        let next = (self.anchors).partition_point(|anchor| anchor.revision < key.revision.main);
-        let (before, after) = (
-            self.anchors.get(next.checked_sub(1)?)?,
-            self.anchors.get(next)?,
-        );
+        let next = self
+            .anchors
+            .partition_point(|anchor| anchor.revision < key.revision.main);
+        let before = self.anchors.get(next.checked_sub(1)?)?;
+        let after = self.anchors.get(next)?;
         let holes_before =
             |anchor: &Anchor<'_>| steps.unreadable.partition_point(|&hole| hole < anchor.step);
         let is_ruled_out = holes_before(before) == holes_before(after)
@@ -99,7 +99,8 @@ impl<'a> Anchors<'a> {
 /// Returns the longest subsequence of `items` whose keys rise strictly.
 fn longest_rising<T: Copy>(items: Vec<T>, key: impl Fn(&T) -> (i64, usize)) -> Vec<T> {
     // The last item of the best subsequence of each length, and the predecessor of each item.
-    let (mut ends, mut before): (Vec<usize>, Vec<Option<usize>>) = (Vec::new(), Vec::new());
+    let mut ends: Vec<usize> = Vec::new();
+    let mut before: Vec<Option<usize>> = Vec::new();
     for (at, item) in items.iter().enumerate() {
         let length = ends.partition_point(|&end| key(&items[end]) < key(item));
         before.push(length.checked_sub(1).map(|shorter| ends[shorter]));

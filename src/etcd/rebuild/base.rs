@@ -54,7 +54,8 @@ impl<'a> Base<'a> {
 
     /// Returns true unless `pages` have other keys at the snapshot's revisions.
     pub fn is_related_to(&self, pages: &PageRecords<'_>) -> bool {
-        let (mut matches, mut conflicts) = (0_usize, 0_usize);
+        let mut matches: usize = 0;
+        let mut conflicts: usize = 0;
         for own in &self.records {
             match pages.get(own.key.revision) {
                 Some(other) if other.record.kv.key == own.kv.key => matches += 1,
@@ -80,20 +81,21 @@ impl<'a> Base<'a> {
                 origin: Origin::Snapshot,
                 removal: Removal::None,
             };
-            match pages.get(record.key.revision) {
-                _ if is_tree => {}
-                Some(copy) => {
-                    (added.is_in_tree, added.removal) = (copy.is_in_tree, copy.removal);
-                    added.origin = Origin::Both;
-                }
-                None if pages.is_removed(record.key) => added.removal = Removal::ByLeaf,
-                None => {}
+            if is_tree {
+                return added;
+            }
+            if let Some(copy) = pages.get(record.key.revision) {
+                added.is_in_tree = copy.is_in_tree;
+                added.removal = copy.removal;
+                added.origin = Origin::Both;
+            } else if pages.is_removed(record.key) {
+                added.removal = Removal::ByLeaf;
             }
             added
         };
         let mut records = Vec::from_iter(self.records.iter().map(add));
         let later = pages.records.iter();
-        records.extend(later.filter(|one| one.record.key.revision.main > self.revision));
+        records.extend(later.filter(|one| one.revision() > self.revision));
         pages.records = records;
 
         let own = RevisionRange::new(FIRST_REVISION, self.revision);

@@ -183,11 +183,14 @@ impl<'f, 'a> Grafts<'f, 'a> {
                 part.leaf = None;
             }
             let to = part.to.or(to);
-            let is_lost = part.leaf.is_none() && level < MAX_LEVELS;
-            match is_lost.then(|| self.take(part.from, to)).flatten() {
-                Some(earlier) => self.graft(earlier, to, level + 1, seen),
-                None if part.leaf.is_none() => self.parts.push(Part { to, ..part }),
-                None => self.parts.push(part),
+            if part.leaf.is_some() {
+                self.parts.push(part);
+            } else if level < MAX_LEVELS
+                && let Some(earlier) = self.take(part.from, to)
+            {
+                self.graft(earlier, to, level + 1, seen);
+            } else {
+                self.parts.push(Part { to, ..part });
             }
         }
     }
@@ -246,7 +249,9 @@ fn rate(children: &[(RecordKey, u64)], subtrees: &HashMap<u64, Subtree>) -> Opti
 /// Returns true if the leaf `last` ends so shortly before the key `next` that no page is missing.
 fn is_seam(last: &Part<'_>, next: Option<&[u8]>) -> bool {
     let revision = |key: Option<&[u8]>| Some(RecordKey::from_bytes(key?).ok()?.revision.main);
-    let end = (last.leaf).and_then(|leaf| leaf.key(leaf.count().checked_sub(1)?).ok());
+    let end = last
+        .leaf
+        .and_then(|leaf| leaf.key(leaf.count().checked_sub(1)?).ok());
     let distance = revision(next)
         .zip(revision(end))
         .map(|(next, end)| next - end);

@@ -7,13 +7,14 @@ use super::anchors::Anchors;
 use super::leaf::{Found, Trust};
 use super::records::PageRecord;
 use super::recreated::is_recreated;
-use super::root::Root;
+use super::root::{Root, RootBuckets};
 use super::scan::Survey;
 use super::steps::{Attempt, Start, Steps};
 use super::tree::{self, Tree};
 use crate::bolt::Map;
 use crate::bolt::bucket::BucketRef;
 use crate::bolt::raw::RawFile;
+use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{Operation, Put, Request};
@@ -55,7 +56,8 @@ pub(super) fn inspect_root<'a>(
     if is_recreated(file, root, wal) {
         return Some(Defect::Recreated);
     }
-    let (mut verifier, mut zeroed) = (Verifier::new(wal), Zeroed::default());
+    let mut verifier = Verifier::new(wal);
+    let mut zeroed = Zeroed::default();
     let tree = tree::walk(file, root, &mut |leaf| {
         tick();
         for found in leaf.records {
@@ -71,11 +73,15 @@ pub(super) fn inspect_root<'a>(
         let top = BucketRef::read(&root.records, 0).map_or(0, |bucket| bucket.root);
         return Some(Defect::Pages(vec![top]));
     }
-    let (buckets, lost) = root.small_buckets(file);
+    let RootBuckets {
+        intact: buckets,
+        lost,
+        ..
+    } = root.small_buckets(file);
     if let Some(bucket) = lost.into_iter().next() {
         return Some(Defect::Bucket(bucket));
     }
-    if let Some(key) = find_zeroed_value(file, (wal, root.applied), &verifier, &zeroed) {
+    if let Some(key) = find_zeroed_value(file, wal, root.applied, &verifier, &zeroed) {
         return Some(Defect::Value(key.to_vec()));
     }
     let applied = Applied {
@@ -104,7 +110,9 @@ fn changed_before_gap<'a>(file: &RawFile<'a>, root: &Root<'a>, wal: &Wal<'a>) ->
     });
     let steps = Steps::read(wal, u64::MAX);
     let anchors = Anchors::find(&steps, records.iter().copied(), Start::of(wal));
-    let step = (records.into_iter()).find_map(|record| anchors.rule_out(record, &steps))?;
+    let step = records
+        .iter()
+        .find_map(|&record| anchors.rule_out(record, &steps))?;
     steps.steps.get(step).map(|step| step.index)
 }
 
@@ -133,18 +141,22 @@ fn has_stale_top<'a>(
         let step = steps.steps.get(put.step);
         step.is_some_and(|step| step.index <= root.applied)
     };
-    pages.records.iter().any(|PageRecord { record, .. }| {
-        let revision = record.key.revision.main;
-        let puts = steps.puts_of(record.kv.key, Some(record.kv.value));
-        first_gap.is_some_and(|gap| gap.contains(revision))
-            || revision > tree.revision(root)
-                && revision == record.kv.mod_revision
-                && !puts.is_empty()
-                && puts.iter().all(is_applied)
-                && wal
-                    .last_entry()
-                    .is_some_and(|last| last.index >= root.applied)
-    })
+    let has_applied_entries = wal
+        .last_entry()
+        .is_some_and(|last| last.index >= root.applied);
+    let is_in_first_gap =
+        |one: &PageRecord<'_>| first_gap.is_some_and(|gap| gap.contains(one.revision()));
+    let is_applied_after_end = |one: &PageRecord<'a>| {
+        let kv = one.record.kv;
+        let puts = steps.puts_of(kv.key, Some(kv.value));
+        has_applied_entries
+            && one.revision() > tree.revision(root)
+            && one.revision() == kv.mod_revision
+            && !puts.is_empty()
+            && puts.iter().all(is_applied)
+    };
+    let mut records = pages.records.iter();
+    records.any(|one| is_in_first_gap(one) || is_applied_after_end(one))
 }
 
 /// Returns the last few puts of any branch, up to the entry `applied`.
@@ -156,7 +168,7 @@ fn last_puts<'a>(wal: &Wal<'a>, applied: u64) -> Vec<Put<'a>> {
         let Some(EntryData::Request(data)) = wal.entry(index).map(|entry| entry.content) else {
             continue;
         };
-        for txn in Request::read(data).ok().and_then(Request::into_txn).iter() {
+        if let Some(txn) = Request::read(data).ok().and_then(Request::into_txn) {
             txn.visit(&mut |operation| {
                 if let Operation::Put(put) = operation {
                     puts.push(*put);
@@ -191,7 +203,8 @@ impl<'a> Zeroed<'a> {
 /// another page has without the zeros. A value may really contain zeros.
 fn find_zeroed_value<'a>(
     file: &RawFile<'a>,
-    (wal, applied): (&Wal<'a>, u64),
+    wal: &Wal<'a>,
+    applied: u64,
     verifier: &Verifier<'a>,
     zeroed: &Zeroed<'a>,
 ) -> Option<&'a [u8]> {
@@ -207,20 +220,19 @@ fn find_zeroed_value<'a>(
     copies.retain(|copy| copy.trust >= Trust::Overflow);
     copies.sort_unstable_by_key(|copy| copy.record.key);
     let is_damaged = |found: &&Found<'a>| {
-        let (key, kv) = (found.record.key, found.record.kv);
-        let copy = copies
-            .binary_search_by_key(&key, |copy| copy.record.key)
-            .ok();
-        let copy = copy
-            .and_then(|at| copies.get(at))
-            .map(|copy| copy.record.kv.value);
+        let Record { key, kv } = found.record;
+        // The WAL has checksums, so a value that it puts is intact.
+        if steps.values(kv.key).any(|value| value == kv.value) {
+            return false;
+        }
+        let position = copies.binary_search_by_key(&key, |copy| copy.record.key);
+        let copy = position.ok().and_then(|at| copies.get(at));
         // A value that another record has belongs to a different revision.
         let is_unexplained = |value| verifier.values(kv.key).all(|own| own != value);
         let mut puts = steps.values(kv.key);
-        steps.values(kv.key).all(|value| value != kv.value)
-            && (is_aligned(found)
-                || puts.any(|put| found.is_zeroed_copy_of(put) && is_unexplained(put))
-                || copy.is_some_and(|copy| found.is_zeroed_copy_of(copy)))
+        is_aligned(found)
+            || puts.any(|put| found.is_zeroed_copy_of(put) && is_unexplained(put))
+            || copy.is_some_and(|copy| found.is_zeroed_copy_of(copy.record.kv.value))
     };
     zeroed
         .iter()

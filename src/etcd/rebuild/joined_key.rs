@@ -125,7 +125,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
 
     /// Returns the revision of the first record that is not known to be in the past.
     pub fn next_revision(&self) -> Option<i64> {
-        self.later.first().map(|next| revision_of(next))
+        self.later.first().map(|next| next.revision())
     }
 
     /// Raises the bounds of an unknown key's changes as if all `missed` deletions had included it.
@@ -134,7 +134,8 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
             self.change_in_gap = missed.last_in_gap;
         }
         if missed.last > self.last_change {
-            (self.earlier_change, self.last_change) = (missed.last, missed.last);
+            self.earlier_change = missed.last;
+            self.last_change = missed.last;
         }
     }
 
@@ -150,19 +151,23 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     /// Brings the key to `now`: accounts for unseen requests, and takes in the records so far.
     pub fn catch_up(&mut self, now: &WalPoint) {
         if self.unseen_periods != now.unseen_periods {
-            (self.known, self.unseen_periods) = (KeyState::Unknown, now.unseen_periods);
+            // An unseen request can have done anything to the key.
+            self.known = KeyState::Unknown;
+            self.unseen_periods = now.unseen_periods;
             self.is_interrupted = true;
         }
         while let Some((&next, rest)) = self.later.split_first()
-            && revision_of(next) <= now.revision.min
+            && next.revision() <= now.revision.min
         {
-            (self.later, self.last_record) = (rest, Some(next));
+            self.later = rest;
+            self.last_record = Some(next);
             self.take_in(next, now);
         }
         let proved = self.proved_state(now);
         if let Some(state) = proved.filter(|&state| self.known.admits(state)) {
             self.is_from_wal &= self.known.has_content();
-            (self.known, self.guess) = (KeyState::of(state), state);
+            self.known = KeyState::of(state);
+            self.guess = state;
             return;
         }
         self.is_contradicted |= proved.is_some();
@@ -172,7 +177,8 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     }
 
     fn take_in(&mut self, next: &PageRecord<'a>, now: &WalPoint) {
-        let (revision, kv) = (revision_of(next), next.record.kv);
+        let revision = next.revision();
+        let kv = next.record.kv;
         let is_put = !next.record.key.is_tombstone;
         let is_same = |own: KeyValue<'_>| (own.value, own.lease) == (kv.value, kv.lease);
         if revision > self.last_change {
@@ -180,10 +186,13 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
             let needs_request = is_put || self.known.exists() == Answer::Yes;
             let is_of_wal = revision > now.last_unseen && revision <= now.wal_end;
             self.is_contradicted |= needs_request && is_of_wal;
-            (self.known, self.change_in_gap) = (KeyState::Unknown, 0);
+            self.known = KeyState::Unknown;
+            self.change_in_gap = 0;
             self.guess_from_record();
         } else if is_put && revision >= self.lowest && self.guess.is_some_and(is_same) {
-            (self.guess, self.lowest) = (Some(kv), revision);
+            // The record is probably that of the guessed put, and has its true counters.
+            self.guess = Some(kv);
+            self.lowest = revision;
         }
     }
 
@@ -193,28 +202,39 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     ///    if no request can have changed the key after it.
     /// 2. The B+tree shows the state if it has every change of the key since the record.
     fn proved_state(&self, now: &WalPoint) -> Option<Option<KeyValue<'a>>> {
+        // The B+tree has every change of the key after this revision.
         let last_missing = self.change_in_gap.max(now.last_unknown);
-        let is_tree_current = self.is_tree_current(now);
         let Some(last) = self.last_record else {
-            return (is_tree_current && last_missing == 0).then_some(None);
+            // A complete B+tree without a record of the key shows that it does not exist.
+            return (self.is_tree_current(now) && last_missing == 0).then_some(None);
         };
-        let (revision, state) = (revision_of(last), self.recorded());
-        if last.is_suspect && !(self.known.has_content() && self.known.admits(state)) {
+        let state = self.recorded();
+        // A value that may be damaged counts only if the requests yield the same.
+        let is_confirmed = self.known.has_content() && self.known.admits(state);
+        if last.is_suspect && !is_confirmed {
             return None;
         }
-        let is_latest = revision > now.last_unseen.max(self.earlier_change)
-            && if last.record.key.is_tombstone {
-                revision >= self.last_change
-            } else {
-                state.is_some()
-            };
         let has_all_changes = if last.is_in_tree {
-            revision > last_missing
+            last.revision() > last_missing
         } else {
+            // A record on a free page that a complete B+tree lacks shows only that the key is gone.
             state.is_none() && last_missing == 0
         };
-        (is_latest && self.has_no_record_near(now) || is_tree_current && has_all_changes)
-            .then_some(state)
+        let is_shown_by_tree = self.is_tree_current(now) && has_all_changes;
+        (self.is_last_change(last, now) || is_shown_by_tree).then_some(state)
+    }
+
+    /// Returns true if no request up to `now` can have changed the key after its record `last`.
+    fn is_last_change(&self, last: &PageRecord<'a>, now: &WalPoint) -> bool {
+        // Neither an unseen request nor any but the key's last request reaches that revision.
+        let is_recent = last.revision() > now.last_unseen.max(self.earlier_change);
+        let is_current = if last.record.key.is_tombstone {
+            // The end of a lease leaves a tombstone without a change, so a change may follow it.
+            last.revision() >= self.last_change
+        } else {
+            self.recorded().is_some()
+        };
+        is_recent && is_current && self.has_no_record_near(now)
     }
 
     /// Returns true if the B+tree has the revision of `now`, apart from its gaps.
@@ -225,7 +245,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     /// Returns true if the next record is certainly in the future.
     fn has_no_record_near(&self, now: &WalPoint) -> bool {
         let next = self.later.first();
-        next.is_none_or(|next| revision_of(next) > now.revision.max)
+        next.is_none_or(|next| next.revision() > now.revision.max)
     }
 
     /// Returns the state that the last record shows.
@@ -237,8 +257,9 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     }
 
     fn guess_from_record(&mut self) {
-        (self.guess, self.is_from_wal) = (self.recorded(), false);
-        self.lowest = self.last_record.map_or(0, revision_of);
+        self.guess = self.recorded();
+        self.is_from_wal = false;
+        self.lowest = self.last_record.map_or(0, PageRecord::revision);
     }
 
     /// Applies a change. The key has caught up with the point before the request.
@@ -262,11 +283,13 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         } else {
             self.known.or(after)
         };
-        (self.earlier_change, self.last_change) = (self.last_change, revision.max);
+        self.earlier_change = self.last_change;
+        self.last_change = revision.max;
         if change.is_executed.guess() {
             let before = self.guess.or(self.unrecorded.take());
             self.guess = put.map(|put| record_of_put(&put, before, change.estimate));
-            (self.is_from_wal, self.is_interrupted) = (true, false);
+            self.is_from_wal = true;
+            self.is_interrupted = false;
             self.lowest = match put {
                 Some(_) => self
                     .lowest
@@ -285,7 +308,8 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         }
         match compare.with {
             target if means_absent(target) && has_held == Answer::Yes => {
-                (self.known, self.guess) = (KeyState::Absent, None);
+                self.known = KeyState::Absent;
+                self.guess = None;
             }
             CompareTarget::Modified(revision) => {
                 self.lowest = self.lowest.max(revision);
@@ -296,7 +320,9 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
                 });
             }
             CompareTarget::Version(version @ 1..) => {
-                self.guess.iter_mut().for_each(|kv| kv.version = version);
+                if let Some(kv) = &mut self.guess {
+                    kv.version = version;
+                }
             }
             _ => {}
         }
@@ -313,7 +339,9 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
                 holds || is_open && !self.last_record.is_some_and(|last| last.is_in_tree)
             }
             (CompareOperator::Equal, CompareTarget::Modified(revision)) => {
-                let lowest = self.lowest.max(self.last_record.map_or(0, revision_of));
+                let lowest = self
+                    .lowest
+                    .max(self.last_record.map_or(0, PageRecord::revision));
                 let highest = if is_open {
                     now.revision.max
                 } else {
@@ -336,10 +364,6 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
             _ => self.guess,
         }
     }
-}
-
-fn revision_of(record: &PageRecord<'_>) -> i64 {
-    record.record.key.revision.main
 }
 
 /// Returns true if only a missing key is equal to `target`.

@@ -84,24 +84,24 @@ pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<Found<'a>>) -
             // A wrong key shows that its page is stale, and the previous value ends in that page.
             let key = RecordKey::from_bytes(element.key).ok();
             let is_stale = key_at > page_size && key <= previous.map(|one| one.record.key);
-            found.truncate(found.len() - usize::from(is_stale && previous.is_some()));
+            if is_stale && previous.is_some() {
+                found.pop();
+            }
             return false;
         };
         let value_end = value_at + element.value.len();
         end = Some(value_end);
-        let trust = trust(
-            page,
-            page_size,
-            &record,
-            value_end,
-            index + 1 == page.count(),
-        );
+        let is_last = index + 1 == page.count();
+        let trust = trust(page, page_size, &record, value_end, is_last);
         found.push(Found { record, trust });
     }
     let padding = end.filter(|&end| end > page_size && page.overflow() > 0);
     let padding = padding.and_then(|end| page.bytes().get(end..end.next_multiple_of(page_size)));
     let is_clean = padding.is_none_or(is_zeros);
-    found.truncate(found.len() - usize::from(!is_clean));
+    if !is_clean {
+        // The last value ends in the stale page.
+        found.pop();
+    }
     is_clean
 }
 

@@ -4,7 +4,7 @@
 use std::collections::{HashMap, HashSet};
 
 use super::root::{Entries, SmallBuckets};
-use super::steps::Steps;
+use super::steps::{Start, Steps};
 use super::unproved::{LOST_TTL, Unproved};
 use crate::etcd::buckets::LEASE_BUCKET;
 use crate::etcd::wal::answer::Answer;
@@ -41,7 +41,7 @@ pub struct Leases<'b> {
 }
 
 impl<'b> Leases<'b> {
-    /// Applies `requests` to the bucket. `starts_empty` is true if the WAL begins with the cluster.
+    /// Applies `requests` to the bucket. `start` is the state before the first of `steps`.
     ///
     /// If the bucket agrees with the last applied grant or revocation of a lease, it has that
     /// lease as etcd stored it. Otherwise the page is stale or etcd refused the request, and all
@@ -50,12 +50,12 @@ impl<'b> Leases<'b> {
         buckets: &'b mut SmallBuckets,
         requests: &[LeaseRequest],
         steps: &Steps<'_>,
-        starts_empty: bool,
+        start: Start,
     ) -> Self {
-        let is_lost = !buckets.0.contains_key(LEASE_BUCKET) && !starts_empty;
+        let is_lost = !buckets.by_name.contains_key(LEASE_BUCKET) && start != Start::Empty;
         let applied = buckets.cluster().consistent_index.unwrap_or(0);
         let mut leases = Leases {
-            entries: buckets.0.entry(LEASE_BUCKET.to_vec()).or_default(),
+            entries: buckets.by_name.entry(LEASE_BUCKET.to_vec()).or_default(),
             is_lost,
             required: 0,
             uncertain: HashSet::new(),
@@ -64,18 +64,19 @@ impl<'b> Leases<'b> {
         let past = requests.iter().filter(|request| request.index <= applied);
         for request in past.filter(|request| request.is_executed.guess()) {
             let exists = leases.has(request.id);
-            is_outdated.extend(match request.change {
-                LeaseChange::Grant { .. } => Some((request.id, !exists)),
-                LeaseChange::Revoke => Some((request.id, exists)),
-                LeaseChange::Checkpoint { .. } => None,
-            });
+            match request.change {
+                LeaseChange::Grant { .. } => is_outdated.insert(request.id, !exists),
+                LeaseChange::Revoke => is_outdated.insert(request.id, exists),
+                LeaseChange::Checkpoint { .. } => continue,
+            };
         }
         let last_hole = steps.unreadable.last().and_then(|&at| steps.steps.get(at));
         let last_hole = last_hole.map_or(0, |step| step.index);
         for request in requests {
             if request.index > applied || is_outdated.get(&request.id) == Some(&true) {
-                let may_be_undone = request.index < last_hole;
-                if request.is_executed != Answer::Yes || may_be_undone && request.index <= applied {
+                // The bucket may be right: an unreadable entry may have undone the request.
+                let may_be_undone = request.index < last_hole && request.index <= applied;
+                if request.is_executed != Answer::Yes || may_be_undone {
                     leases.uncertain.insert(request.id);
                 }
                 leases.apply(request);
@@ -85,9 +86,11 @@ impl<'b> Leases<'b> {
     }
 
     fn apply(&mut self, request: &LeaseRequest) {
+        if !request.is_executed.guess() {
+            return;
+        }
         let key = request.id.to_be_bytes().to_vec();
         match request.change {
-            _ if !request.is_executed.guess() => {}
             LeaseChange::Grant { ttl } => {
                 self.entries
                     .entry(key)

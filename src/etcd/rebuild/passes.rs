@@ -15,7 +15,7 @@ use super::leases::Leases;
 use super::ranges::{Ranges, RevisionRange};
 use super::records::PageRecords;
 use super::report::{Cut, Doubt, Fragment, Report, Unproved};
-use super::root::Root;
+use super::root::{Root, SmallBuckets};
 use super::state::{Content, Rebuilder};
 use super::steps::{Start, Steps};
 use crate::bolt::Snapshot;
@@ -103,26 +103,25 @@ impl<'a> Rebuilder<'a> {
         if report.is_exact() {
             return all.rebuilt;
         }
-        let is_old = |(_, doubt): &(_, Doubt)| matches!(doubt, Doubt::FreePage | Doubt::LeftOut);
-        let lacks_tree = !report.missing.is_empty()
-            || report.unproved.contains(&Unproved::FreePagesOnly)
-            || report.has_unlinked_keys()
-            || report.doubtful.iter().any(is_old);
+        // A WAL that begins with the cluster has every write, so a graft would add nothing.
+        let needs_graft = lacks_tree(report) && !wal.begins_with_cluster();
         let base = options.base.and_then(Base::read);
         let base = base.filter(|base| self.can_start_from(base, wal, options.last));
-        pass.graft_until = (lacks_tree && !wal.begins_with_cluster()).then_some(all.before_wal);
+        pass.graft_until = needs_graft.then_some(all.before_wal);
         pass.base = base.as_ref();
         if pass.graft_until.is_some() || pass.base.is_some() {
             all = self.run(wal, options, pass);
         }
 
-        let mut holes = all.holes.iter();
-        let first = holes.find(|hole| hole.first > all.compacted);
-        let is_wanted = !options.keep_later && !all.rebuilt.report.lacks_database;
-        let Some(first) = first.filter(|_| is_wanted) else {
+        if options.keep_later || all.rebuilt.report.lacks_database {
+            return all.rebuilt;
+        }
+        // A compaction beyond a hole may have removed records of the state before the hole.
+        let Some(hole) = all.holes.iter().find(|hole| hole.first > all.compacted) else {
             return all.rebuilt;
         };
-        (pass.last, pass.until) = (first.after_entry, first.first - 1);
+        pass.last = hole.after_entry;
+        pass.until = hole.first - 1;
         let before = self.run(wal, options, pass).rebuilt;
         // A state from long ago is of less use than a mixture that lacks a few writes.
         if before.content.records.len() * 2 < all.rebuilt.content.records.len() {
@@ -138,13 +137,12 @@ impl<'a> Rebuilder<'a> {
         (has_later_entries || self.last_revision() > base.revision) && base.is_related_to(&pages())
     }
 
+    /// Runs one pass.
     fn run(&self, wal: &Wal<'a>, options: JoinOptions<'a>, pass: Pass<'_, 'a>) -> Outcome<'a> {
         let continued = pass.base.filter(|base| base.is_reached_by(wal));
         let (start, steps) = steps_after(continued, wal, pass.last);
         let root = self.survey.roots.first();
-        let compacted = (steps.compacted)
-            .max(root.map_or(0, |root| root.compacted))
-            .max(pass.base.map_or(0, |base| base.compacted));
+        let compacted = self.max_compacted(&steps, pass.base);
         let mut pages = self.pages_of(pass, compacted, continued.map(|_| &steps));
         let anchors = Anchors::find(&steps, pages.records.iter().map(|one| one.record), start);
         drop_corrupted(&mut pages, wal, &steps, &anchors);
@@ -159,9 +157,7 @@ impl<'a> Rebuilder<'a> {
             steps: &steps,
             anchors: &anchors.anchors,
             start,
-            has_wal_end: wal.unread_up_to().is_none()
-                && self.applied() <= pass.last
-                && wal.last_entry().is_some_and(|end| end.index <= pass.last),
+            has_wal_end: self.has_wal_end(wal, pass.last),
             may_have_alarm: steps.changes_alarms || !cluster.alarms.is_empty(),
             may_have_auth: steps.switches_auth || cluster.auth,
             leases: buckets.lease_ids(),
@@ -175,11 +171,7 @@ impl<'a> Rebuilder<'a> {
             page_size: self.file.page_size(),
             has_other_leases: self.applied() > pass.last || joined.has_later_records,
         };
-        let requests = &joined.lease_requests;
-        let mut leases = Leases::update(&mut buckets, requests, &steps, start == Start::Empty);
-        let records = account.live_records(&leases, &mut report);
-        (records.iter()).for_each(|record| leases.require(record.kv.lease));
-        report.unproved.extend(leases.doubts());
+        let records = live_records(&account, &mut buckets, &mut report);
         if steps.changes_auth && root.is_some_and(Root::has_auth_pages) {
             report.unproved.push(Unproved::AuthPages);
         }
@@ -208,6 +200,20 @@ impl<'a> Rebuilder<'a> {
         }
     }
 
+    /// Returns the highest revision up to which any compaction can have removed records.
+    fn max_compacted(&self, steps: &Steps<'a>, base: Option<&Base<'a>>) -> i64 {
+        let of_root = self.survey.roots.first().map_or(0, |root| root.compacted);
+        let of_base = base.map_or(0, |base| base.compacted);
+        steps.compacted.max(of_root).max(of_base)
+    }
+
+    /// Returns true if no page is newer than the entry `last`, as far as the files show.
+    fn has_wal_end(&self, wal: &Wal<'a>, last: u64) -> bool {
+        wal.unread_up_to().is_none()
+            && self.applied() <= last
+            && wal.last_entry().is_some_and(|end| end.index <= last)
+    }
+
     /// Returns the records of a pass. `steps` are those that continue its base.
     fn pages_of(
         &self,
@@ -216,13 +222,14 @@ impl<'a> Rebuilder<'a> {
         steps: Option<&Steps<'a>>,
     ) -> PageRecords<'a> {
         let (survey, root) = (&self.survey, self.survey.roots.first());
-        let grafted = (pass.graft_until)
+        let grafted = pass
+            .graft_until
             .and_then(|until| survey.grafted_records(&self.file, root, compacted, until));
         let mut pages = grafted.unwrap_or_else(|| survey.records(&self.file, root, compacted));
         if let Some(base) = pass.base {
             base.add_to(&mut pages, compacted, steps);
         }
-        (pages.records).retain(|one| one.record.key.revision.main <= pass.until);
+        pages.records.retain(|one| one.revision() <= pass.until);
         if let Some(after) = pass.until.checked_add(1) {
             pages.gaps = pages.gaps.with(RevisionRange::starting_at(after));
         }
@@ -241,12 +248,16 @@ impl<'a> Rebuilder<'a> {
             (account.compacted.max(1), Suspects::AreKept)
         };
         let mut unseen = joined.unseen.clone();
-        unseen.extend((after < joined.revision).then_some(Unseen {
-            revisions: Interval::at_least(after.saturating_add(1)),
-            after_entry: pass.last,
-        }));
+        if after < joined.revision {
+            unseen.push(Unseen {
+                revisions: Interval::at_least(after.saturating_add(1)),
+                after_entry: pass.last,
+            });
+        }
         // All revisions of a base are accounted for, whether or not it has their records.
-        let old = (account.compacted).max(pass.base.map_or(0, |base| base.revision));
+        let old = account
+            .compacted
+            .max(pass.base.map_or(0, |base| base.revision));
         holes::find(
             account.inputs.pages,
             &unseen,
@@ -255,6 +266,31 @@ impl<'a> Rebuilder<'a> {
             suspects,
         )
     }
+}
+
+/// Returns true if `report` has a doubt that a more complete B+tree could remove.
+fn lacks_tree(report: &Report) -> bool {
+    let mut doubts = report.doubtful.iter().map(|&(_, doubt)| doubt);
+    !report.missing.is_empty()
+        || report.unproved.contains(&Unproved::FreePagesOnly)
+        || report.has_unlinked_keys()
+        || doubts.any(|doubt| matches!(doubt, Doubt::FreePage | Doubt::LeftOut))
+}
+
+/// Returns the records of the live keys, and updates bucket `lease` to have all their leases.
+fn live_records<'a>(
+    account: &Account<'_, '_, 'a>,
+    buckets: &mut SmallBuckets,
+    report: &mut Report,
+) -> Vec<Record<'a>> {
+    let Inputs { steps, start, .. } = *account.inputs;
+    let mut leases = Leases::update(buckets, &account.joined.lease_requests, steps, start);
+    let records = account.live_records(&leases, report);
+    for record in &records {
+        leases.require(record.kv.lease);
+    }
+    report.unproved.extend(leases.doubts());
+    records
 }
 
 /// Reads the steps after `base`, or else all, up to the entry `last`.
@@ -295,8 +331,8 @@ fn with_cut<'a>(mut before: Rebuilt<'a>, all: &Outcome<'a>) -> Rebuilt<'a> {
         holes: Ranges::new(holes.collect()).0,
         fragments: fragments.collect(),
     });
-    let (doubts, revision) = (&mut before.report.unproved, before.revision);
-    doubts.push(Unproved::Hole { revision });
+    let revision = before.revision;
+    before.report.unproved.push(Unproved::Hole { revision });
     before
 }
 
@@ -308,10 +344,9 @@ fn drop_corrupted<'a>(
     anchors: &Anchors<'a>,
 ) {
     let mut verifier = Verifier::new(wal);
-    pages
-        .records
-        .iter()
-        .for_each(|one| verifier.add(one.record));
+    for one in &pages.records {
+        verifier.add(one.record);
+    }
     let changed = verifier.changed_values(wal, None);
     let mut gaps = std::mem::take(&mut pages.gaps.0);
     pages.records.retain(|one| {
@@ -319,7 +354,7 @@ fn drop_corrupted<'a>(
             .binary_search_by_key(&one.record.key, |value| value.record)
             .is_ok();
         let is_corrupted = is_changed || anchors.rule_out(one.record, steps).is_some();
-        let revision = one.record.key.revision.main;
+        let revision = one.revision();
         if is_corrupted {
             gaps.push(RevisionRange::only(revision));
         }

@@ -34,6 +34,13 @@ pub struct PageRecord<'a> {
     pub removal: Removal,
 }
 
+impl PageRecord<'_> {
+    /// Returns the main revision.
+    pub fn revision(&self) -> i64 {
+        self.record.key.revision.main
+    }
+}
+
 /// The records of a file.
 #[derive(Default)]
 pub struct PageRecords<'a> {

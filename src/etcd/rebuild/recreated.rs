@@ -24,7 +24,7 @@ pub(super) fn is_recreated<'a>(file: &RawFile<'a>, root: &Root<'a>, wal: &Wal<'_
     if !wal.is_restored()
         || wal.snap_file.is_some()
         || root.compacted > 0
-        || Version::of_cluster(&root.small_buckets(file).0.cluster()) >= Some(Version::V3_7)
+        || Version::of_cluster(&root.small_buckets(file).intact.cluster()) >= Some(Version::V3_7)
     {
         return false;
     }

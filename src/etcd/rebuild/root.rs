@@ -22,12 +22,25 @@ const MAX_ROOT_LEAVES: usize = 8;
 pub type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
 /// The buckets other than `key`, by name.
 #[derive(Debug, Clone, Default)]
-pub struct SmallBuckets(pub BTreeMap<Vec<u8>, Entries>);
+pub struct SmallBuckets {
+    pub by_name: BTreeMap<Vec<u8>, Entries>,
+}
+
+/// The small buckets of one root, as far as they are readable.
+#[derive(Default)]
+pub struct RootBuckets {
+    /// The `consistent_index` of the root.
+    pub applied: u64,
+    pub intact: SmallBuckets,
+    /// The names of the damaged buckets.
+    pub lost: Vec<Vec<u8>>,
+}
 
 impl SmallBuckets {
     /// Reads the buckets of an undamaged database.
     pub fn read(state: &Snapshot) -> Option<SmallBuckets> {
-        let (root, mut buckets) = (state.root(), BTreeMap::new());
+        let root = state.root();
+        let mut buckets = BTreeMap::new();
         for element in root.iter() {
             let element = element.ok()?;
             if element.is_bucket() && element.key != KEY_BUCKET {
@@ -39,11 +52,11 @@ impl SmallBuckets {
                 buckets.insert(element.key.to_vec(), entries);
             }
         }
-        Some(SmallBuckets(buckets))
+        Some(SmallBuckets { by_name: buckets })
     }
 
     fn entries(&self, bucket: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> + use<'_> {
-        let entries = self.0.get(bucket).into_iter().flatten();
+        let entries = self.by_name.get(bucket).into_iter().flatten();
         entries.map(|(key, value)| (&key[..], &value[..]))
     }
 
@@ -56,7 +69,11 @@ impl SmallBuckets {
     }
 
     pub fn lease_ids(&self) -> HashSet<i64> {
-        let keys = self.0.get(LEASE_BUCKET).into_iter().flat_map(Entries::keys);
+        let keys = self
+            .by_name
+            .get(LEASE_BUCKET)
+            .into_iter()
+            .flat_map(Entries::keys);
         keys.filter_map(|key| key.as_slice().try_into().ok())
             .map(i64::from_be_bytes)
             .collect()
@@ -80,17 +97,20 @@ pub struct Root<'a> {
 impl<'a> Root<'a> {
     /// Reads the root bucket at page `pgid`. Returns `None` if it is damaged or not etcd's.
     pub fn read(file: &RawFile<'a>, pgid: u64) -> Option<Root<'a>> {
-        let (mut buckets, mut leaves, mut is_whole) = (Vec::new(), 0, true);
+        let mut buckets = Vec::new();
+        let mut leaves = 0;
+        let mut is_whole = true;
         file.walk(pgid, &mut |part| {
             leaves += 1;
             is_whole = leaves <= MAX_ROOT_LEAVES && collect(&part, &mut buckets);
             is_whole
         });
+        if !is_whole {
+            return None;
+        }
         let named = |name| buckets.iter().find(|b| b.key == name && b.is_bucket());
-        let (&records, meta) = named(KEY_BUCKET)
-            .zip(named(META_BUCKET))
-            .filter(|_| is_whole)?;
-        let meta = values(file, meta, MAX_ROOT_LEAVES)?;
+        let records = *named(KEY_BUCKET)?;
+        let meta = values(file, named(META_BUCKET)?, MAX_ROOT_LEAVES)?;
         let cluster = Cluster::of(|bucket| {
             let entries = meta.iter().filter(move |_| bucket == META_BUCKET);
             entries.map(|element| (element.key, element.value))
@@ -132,25 +152,30 @@ impl<'a> Root<'a> {
         auth.any(|bucket| BucketRef::read(bucket, 0).is_ok_and(|bucket| !bucket.is_inline()))
     }
 
-    /// Reads the buckets other than `key`. Returns the names of the damaged ones, too.
-    pub fn small_buckets(&self, file: &RawFile<'a>) -> (SmallBuckets, Vec<Vec<u8>>) {
-        let (mut read, mut lost) = (SmallBuckets::default(), Vec::new());
-        let buckets = self.buckets.iter().filter(|bucket| bucket.is_bucket());
-        // Buckets that share pages would take more memory and time than the file.
+    /// Reads the buckets other than `key`.
+    pub fn small_buckets(&self, file: &RawFile<'a>) -> RootBuckets {
+        let mut read = RootBuckets {
+            applied: self.applied,
+            ..RootBuckets::default()
+        };
+        // Buckets that share pages would take more memory and time than the file. Once the budget
+        // is exceeded, all further buckets count as lost.
         let mut budget = Some(file.pages() as usize * file.page_size());
+        let buckets = self.buckets.iter().filter(|bucket| bucket.is_bucket());
         for bucket in buckets.filter(|bucket| bucket.key != KEY_BUCKET) {
+            let name = bucket.key.to_vec();
             let found = budget.and_then(|_| values(file, bucket, usize::MAX));
             let sizes = found.iter().flatten().map(|e| e.key.len() + e.value.len());
             budget = budget.and_then(|budget| budget.checked_sub(sizes.sum()));
-            match found.filter(|_| budget.is_some()) {
-                Some(found) => {
+            match found {
+                Some(found) if budget.is_some() => {
                     let entries = found.iter().map(|e| (e.key.to_vec(), e.value.to_vec()));
-                    read.0.insert(bucket.key.to_vec(), entries.collect());
+                    read.intact.by_name.insert(name, entries.collect());
                 }
-                None => lost.push(bucket.key.to_vec()),
+                _ => read.lost.push(name),
             }
         }
-        (read, lost)
+        read
     }
 }
 
@@ -159,7 +184,8 @@ fn collect<'a>(part: &Part<'a>, elements: &mut Vec<Element<'a>>) -> bool {
     let Some(leaf) = part.leaf.filter(|leaf| leaf.verify_order().is_ok()) else {
         return false;
     };
-    let (before, mut size) = (elements.len(), 0);
+    let before = elements.len();
+    let mut size = 0;
     let read = (0..leaf.count()).map_while(|index| leaf.leaf(index).ok());
     // Elements that overlap would take more memory than their page.
     elements.extend(read.take_while(|element| {
@@ -176,7 +202,9 @@ fn values<'a>(
     bucket: &Element<'a>,
     max_leaves: usize,
 ) -> Option<Vec<Element<'a>>> {
-    let (mut elements, mut leaves, mut is_whole) = (Vec::new(), 0, true);
+    let mut elements = Vec::new();
+    let mut leaves = 0;
+    let mut is_whole = true;
     file.walk_bucket(bucket, &mut |part| {
         leaves += 1;
         is_whole = leaves <= max_leaves && collect(&part, &mut elements);

@@ -67,7 +67,7 @@ pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<Salvag
     let judged = || pages.records.iter().zip(verdicts.iter().copied());
     // A stale page can be well-formed. Then other pages have records that the B+tree must have.
     let has_stale_page = judged().any(|(one, verdict)| {
-        !one.is_in_tree && verdict == Verdict::Restore && revision_of(one) > compacted
+        !one.is_in_tree && verdict == Verdict::Restore && one.revision() > compacted
     });
     if root.is_some() && tree.damaged_pages.is_empty() && !has_stale_page {
         return None;
@@ -78,12 +78,18 @@ pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<Salvag
     if root.is_none() {
         content.mark_compacted(compacted);
     }
-    let (mut found, mut suspect) = (Vec::new(), Vec::new());
+    // The revisions of the restored records that the B+tree lacks, in order.
+    let mut found = Vec::new();
+    let mut suspect = Vec::new();
     for (one, verdict) in judged() {
         if verdict == Verdict::Restore || verdict == Verdict::Probable && likely {
             content.records.push(one.record);
-            found.extend((!one.is_in_tree).then_some(revision_of(one)));
-            suspect.extend(one.is_suspect.then_some(one.record.kv.key));
+            if !one.is_in_tree {
+                found.push(one.revision());
+            }
+            if one.is_suspect {
+                suspect.push(one.record.kv.key);
+            }
         } else {
             content.strays.push(one.record);
         }
@@ -101,7 +107,9 @@ pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<Salvag
         gaps.filter(|gap| gap.revisions.last < i64::MAX || gap.restored > 0 || !tree.has_end);
     Some(SalvagedRecords {
         gaps: gaps.collect(),
-        probable: judged().filter(|(_, is)| *is == Verdict::Probable).count(),
+        probable: judged()
+            .filter(|&(_, verdict)| verdict == Verdict::Probable)
+            .count(),
         damaged_pages: tree.damaged_pages,
         has_lost_root: root.is_none(),
         content,
@@ -144,7 +152,7 @@ fn judge(pages: &PageRecords<'_>, compacted: i64) -> Vec<Verdict> {
     let old = pages
         .records
         .iter()
-        .filter(|one| revision_of(one) <= compacted);
+        .filter(|one| one.revision() <= compacted);
     let last_old = old.clone().map(|one| (one.record.kv.key, one.record.key));
     let last_old: HashMap<_, _> = last_old.collect();
     let in_tree = old
@@ -152,7 +160,7 @@ fn judge(pages: &PageRecords<'_>, compacted: i64) -> Vec<Verdict> {
         .map(|one| one.record.kv.key);
     let in_tree: HashSet<_> = in_tree.collect();
     let verdict = |one: &PageRecord<'_>| {
-        let (revision, key) = (revision_of(one), one.record.kv.key);
+        let (revision, key) = (one.revision(), one.record.kv.key);
         let is_lost = one.removal == Removal::None && pages.gaps.contains(revision);
         if one.is_in_tree && one.removal != Removal::ByLeaf || is_lost && revision > compacted {
             Verdict::Restore
@@ -169,8 +177,4 @@ fn judge(pages: &PageRecords<'_>, compacted: i64) -> Vec<Verdict> {
         }
     };
     pages.records.iter().map(verdict).collect()
-}
-
-fn revision_of(record: &PageRecord<'_>) -> i64 {
-    record.record.key.revision.main
 }

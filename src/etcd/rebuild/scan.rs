@@ -32,19 +32,30 @@ pub struct Survey<'a> {
     branches: Vec<u64>,
 }
 
+/// A record on one page.
+struct RecordCopy<'a> {
+    found: Found<'a>,
+    /// The page is in the B+tree of the newest root.
+    is_in_tree: bool,
+}
+
 /// The leaves of one B+tree.
 #[derive(Default)]
 struct Walked<'a> {
     tree: Tree,
-    /// The records, each with the flag that it is in the B+tree.
-    copies: Vec<(Found<'a>, bool)>,
+    copies: Vec<RecordCopy<'a>>,
     spans: HashMap<u64, Span>,
     compacted: i64,
 }
 
 impl<'a> Walked<'a> {
     fn add(&mut self, leaf: &Leaf<'_, 'a>) {
-        (self.copies).extend(leaf.records.iter().map(|&found| (found, true)));
+        for &found in leaf.records {
+            self.copies.push(RecordCopy {
+                found,
+                is_in_tree: true,
+            });
+        }
         if let Some(span) = Span::of(leaf.records, leaf.next.is_some()) {
             let next = leaf.next;
             self.spans.insert(leaf.pgid, Span { next, ..span });
@@ -102,9 +113,10 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// Returns the copies of the record `key` that lie in any leaf.
+    /// Returns the copies of the records `keys` that lie in any leaf.
     pub fn copies(&self, file: &RawFile<'a>, keys: &HashSet<RecordKey>) -> Vec<Found<'a>> {
-        let (mut copies, mut found) = (Vec::new(), Vec::new());
+        let mut copies = Vec::new();
+        let mut found = Vec::new();
         for page in self.leaves.iter().filter_map(|&pgid| file.page(pgid)) {
             leaf::read(&page, file.page_size(), &mut found);
             copies.extend(
@@ -146,10 +158,15 @@ impl<'a> Survey<'a> {
         };
         let leaves = self.leaves.iter().filter_map(first_key);
         let grafts = Grafts::new(file, &self.branches(file), leaves, until, max_compacted);
-        let (mut walked, mut found) = (Walked::default(), Vec::new());
-        walked.compacted = max_compacted;
+        let mut walked = Walked {
+            compacted: max_compacted,
+            ..Walked::default()
+        };
+        let mut found = Vec::new();
         for part in grafts.parts(root)? {
-            let leaf = (walked.tree).add_part(&part, file.page_size(), max_compacted, &mut found);
+            let leaf = walked
+                .tree
+                .add_part(&part, file.page_size(), max_compacted, &mut found);
             walked.add(&leaf);
         }
         let mut pages = self.with_free_pages(file, walked, max_compacted);
@@ -168,9 +185,10 @@ impl<'a> Survey<'a> {
         mut walked: Walked<'a>,
         max_compacted: i64,
     ) -> PageRecords<'a> {
-        let (mut copies, spans) = (std::mem::take(&mut walked.copies), &mut walked.spans);
-        let start = copies.first().map(|(first, _)| TreeStart {
-            key: first.record.key,
+        let mut copies = std::mem::take(&mut walked.copies);
+        let spans = &mut walked.spans;
+        let start = copies.first().map(|first| TreeStart {
+            key: first.found.record.key,
             records: copies.len(),
         });
         let mut found = Vec::new();
@@ -182,7 +200,10 @@ impl<'a> Survey<'a> {
                     is_whole &= leaf::drop_foreign(&mut found, max_compacted);
                 }
                 spans.extend(Span::of(&found, is_whole).map(|span| (pgid, span)));
-                copies.extend(found.drain(..).map(|found| (found, false)));
+                copies.extend(found.drain(..).map(|found| RecordCopy {
+                    found,
+                    is_in_tree: false,
+                }));
             }
         }
         let branches = self.branches(file);
@@ -268,6 +289,7 @@ fn with_coverage<'a>(
     } else {
         last
     };
+    // Even an undamaged last leaf can be stale, so every later revision counts as a gap.
     let mut gaps = tree.gaps.clone();
     gaps.push(RevisionRange::starting_at(end.saturating_add(1)));
     let mut covered: Vec<_> = spans.values().map(Span::revisions).collect();
@@ -291,7 +313,9 @@ fn with_coverage<'a>(
             }
             covered.push(before);
         }
-        gaps.extend((!is_top || earlier > 0 && !is_current).then_some(before));
+        if !is_top || earlier > 0 && !is_current {
+            gaps.push(before);
+        }
     } else if !records.is_empty() {
         gaps.push(RevisionRange::starting_at(FIRST_REVISION));
     }
@@ -318,24 +342,22 @@ fn with_coverage<'a>(
     }
 }
 
-/// Chooses the best copy of each record. Returns the number of its copies, too. The flag of a copy
-/// says that it is in the newest B+tree.
-fn best_copies(mut copies: Vec<(Found<'_>, bool)>) -> (Vec<PageRecord<'_>>, Vec<i64>) {
-    copies.sort_unstable_by_key(|(found, is_in_tree)| {
-        (found.record.key, Reverse((found.trust, *is_in_tree)))
+/// Chooses the best copy of each record. Returns the number of its copies, too.
+fn best_copies(mut copies: Vec<RecordCopy<'_>>) -> (Vec<PageRecord<'_>>, Vec<i64>) {
+    copies.sort_unstable_by_key(|copy| {
+        let rank = (copy.found.trust, copy.is_in_tree);
+        (copy.found.record.key, Reverse(rank))
     });
-    let groups = copies.chunk_by(|one, other| one.0.record.key == other.0.record.key);
+    let groups = copies.chunk_by(|one, other| one.found.record.key == other.found.record.key);
     let chosen = groups.filter_map(|group| {
-        let (best, _) = group.first()?;
-        let mut rivals = group
-            .iter()
-            .skip(1)
-            .filter(|(other, _)| other.trust == best.trust);
+        let (RecordCopy { found: best, .. }, others) = group.split_first()?;
+        let is_rival = |RecordCopy { found, .. }: &RecordCopy<'_>| {
+            found.trust == best.trust && found.record != best.record
+        };
         let record = PageRecord {
             record: best.record,
-            is_in_tree: group.iter().any(|&(_, is_in_tree)| is_in_tree),
-            is_suspect: matches!(best.trust, Trust::ZeroPage(_))
-                || rivals.any(|(other, _)| other.record != best.record),
+            is_in_tree: group.iter().any(|copy| copy.is_in_tree),
+            is_suspect: matches!(best.trust, Trust::ZeroPage(_)) || others.iter().any(is_rival),
             origin: Origin::Pages,
             removal: Removal::None,
         };
@@ -344,31 +366,45 @@ fn best_copies(mut copies: Vec<(Found<'_>, bool)>) -> (Vec<PageRecord<'_>>, Vec<
     chosen.unzip()
 }
 
-/// Marks the records that more leaves span than hold.
+/// The number of leaves that span a record, or the change in that number from the previous record.
+#[derive(Clone, Copy, Default)]
+struct Spanning {
+    /// The record lies between the first and the last record of the leaf.
+    leaves: i64,
+    /// The record lies after the leaf, and before the next key of a branch page.
+    extensions: i64,
+}
+
+/// Marks the records that more leaves span than hold. `holders` has the number of copies of each.
+///
+/// A leaf that spans a record and lacks it was written after the record's removal. One sweep over
+/// the changes at the ends of the leaves counts the spanning leaves of all records.
 fn mark_removed(
     records: &mut [PageRecord<'_>],
     holders: &[i64],
     spans: &HashMap<u64, Span>,
     max_compacted: i64,
 ) {
-    // The changes in the number of leaves, and of extensions of leaves, that span each record.
-    let mut steps = vec![(0, 0); records.len() + 1];
+    let mut changes = vec![Spanning::default(); records.len() + 1];
     for span in spans.values() {
         let position = |key| records.partition_point(|one| one.record.key < key);
-        let (first, after_last) = (position(span.first), position(span.last) + 1);
+        let first = position(span.first);
+        let after_last = position(span.last) + 1;
         let next = span.next.map_or(after_last, position);
         for (at, leaves, extensions) in [(first, 1, 0), (after_last, -1, 1), (next, 0, -1)] {
-            if let Some(step) = steps.get_mut(at) {
-                *step = (step.0 + leaves, step.1 + extensions);
+            if let Some(change) = changes.get_mut(at) {
+                change.leaves += leaves;
+                change.extensions += extensions;
             }
         }
     }
-    let (mut leaves, mut extensions) = (0, 0);
-    for ((record, &holders), step) in records.iter_mut().zip(holders).zip(steps) {
-        (leaves, extensions) = (leaves + step.0, extensions + step.1);
-        if leaves > holders {
+    let mut spanning = Spanning::default();
+    for ((record, &holders), change) in records.iter_mut().zip(holders).zip(changes) {
+        spanning.leaves += change.leaves;
+        spanning.extensions += change.extensions;
+        if spanning.leaves > holders {
             record.removal = Removal::ByLeaf;
-        } else if extensions > 0 && record.record.key.revision.main <= max_compacted {
+        } else if spanning.extensions > 0 && record.revision() <= max_compacted {
             record.removal = Removal::ByBranch;
         }
     }

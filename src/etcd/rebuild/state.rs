@@ -9,7 +9,7 @@ use super::inspect::inspect_root;
 use super::leaf::Trust;
 use super::recreated::is_recreated;
 use super::report::{Report, Unproved};
-use super::root::{Root, SmallBuckets};
+use super::root::{Root, RootBuckets, SmallBuckets};
 use super::scan::Survey;
 use super::steps::Steps;
 use super::tree;
@@ -19,7 +19,7 @@ use crate::etcd::buckets::{
     ALL_BUCKETS, AUTH_BUCKET, AUTH_BUCKETS, KEY_BUCKET, LEASE_BUCKET, META_BUCKET,
 };
 use crate::etcd::meta::{CONSISTENT_INDEX, FINISHED, SCHEDULED};
-use crate::etcd::mvcc::record::{Record, Revision};
+use crate::etcd::mvcc::record::{Record, RecordKey, Revision};
 use crate::etcd::wal::read::Wal;
 
 /// The number of roots, newest first, that are tried.
@@ -49,7 +49,11 @@ impl Content<'_> {
     /// Records a finished compaction at `revision`.
     pub(super) fn mark_compacted(&mut self, revision: i64) {
         let revision = Revision::first_of(revision).to_bytes();
-        let meta = self.buckets.0.entry(META_BUCKET.to_vec()).or_default();
+        let meta = self
+            .buckets
+            .by_name
+            .entry(META_BUCKET.to_vec())
+            .or_default();
         meta.extend([SCHEDULED, FINISHED].map(|name| (name.to_vec(), revision.to_vec())));
     }
 
@@ -60,7 +64,7 @@ impl Content<'_> {
             all.entry(name)
                 .or_insert_with(|| Box::new(std::iter::empty()));
         }
-        for (name, entries) in &self.buckets.0 {
+        for (name, entries) in &self.buckets.by_name {
             let puts = entries
                 .iter()
                 .map(|(key, value)| Ok((key.into(), Edit::Put(value.into()))));
@@ -161,20 +165,21 @@ impl<'a> Rebuilder<'a> {
         if inspect_root(&self.file, root, wal, &|| {}).is_some() {
             return None;
         }
-        let (mut records, mut is_suspect) = (Vec::new(), false);
+        let mut records = Vec::new();
+        let mut has_zero_page = false;
         let tree = tree::walk(&self.file, root, &mut |leaf| {
-            records.extend(leaf.records.iter().map(|found| found.record));
-            is_suspect |= leaf
-                .records
-                .iter()
-                .any(|found| found.trust < Trust::Overflow);
+            for found in leaf.records {
+                records.push(found.record);
+                has_zero_page |= found.trust < Trust::Overflow;
+            }
         });
         // Any stale leaf with compacted revisions passes for a whole B+tree of few records.
-        is_suspect |= tree
-            .last
-            .is_none_or(|last| last.revision.main <= root.compacted);
-        let buckets = root.small_buckets(&self.file).0;
-        (tree.gaps.is_empty() && !is_suspect).then(|| Content {
+        let is_recent = |last: RecordKey| last.revision.main > root.compacted;
+        if has_zero_page || !tree.gaps.is_empty() || !tree.last.is_some_and(is_recent) {
+            return None;
+        }
+        let buckets = root.small_buckets(&self.file).intact;
+        Some(Content {
             records,
             ..Content::of_buckets(buckets)
         })
@@ -204,9 +209,12 @@ impl<'a> Rebuilder<'a> {
                     own.has_lost_auth = !buckets.cluster().auth && steps.has_user();
                 }
             }
-            Some(base) if !buckets.0.contains_key(LEASE_BUCKET) => {
-                let leases = base.buckets.0.get_key_value(LEASE_BUCKET);
-                (buckets.0).extend(leases.map(|(name, all)| (name.clone(), all.clone())));
+            Some(base) if !buckets.by_name.contains_key(LEASE_BUCKET) => {
+                if let Some(leases) = base.buckets.by_name.get(LEASE_BUCKET) {
+                    buckets
+                        .by_name
+                        .insert(LEASE_BUCKET.to_vec(), leases.clone());
+                }
                 let index = base.applied;
                 own.unproved.push(Unproved::OldClusterState { index });
             }
@@ -217,7 +225,26 @@ impl<'a> Rebuilder<'a> {
         buckets
     }
 
-    /// Returns the buckets other than `key`, from the newest root that has all of them but `lease`.
+    /// Chooses the root whose small buckets are the start for the new ones.
+    ///
+    /// An older root is as good as the newest if the WAL has every entry since, because those are
+    /// applied again. A lost bucket `lease` does not count: `leases` rebuilds it. Returns `None` if
+    /// there is no root, or if no root is whole and the WAL has the cluster's whole history.
+    fn choose_buckets(&self, wal: &Wal<'a>) -> Option<RootBuckets> {
+        let read = |root: &Root<'a>| root.small_buckets(&self.file);
+        let is_usable = |buckets: &RootBuckets| {
+            (buckets.applied == self.applied() || is_continued(wal, buckets.applied))
+                && buckets.lost.iter().all(|name| name == LEASE_BUCKET)
+        };
+        let usable = self.survey.roots.iter().map(read).find(is_usable);
+        if usable.is_some() || wal.begins_with_cluster() {
+            return usable;
+        }
+        self.survey.roots.first().map(read)
+    }
+
+    /// Returns the buckets other than `key`, and reports their losses. `backup` supplies lost
+    /// authentication buckets.
     pub(super) fn small_buckets(
         &self,
         wal: &Wal<'a>,
@@ -225,37 +252,25 @@ impl<'a> Rebuilder<'a> {
         backup: Option<&Snapshot>,
         report: &mut Report,
     ) -> SmallBuckets {
-        let starts_empty = wal.begins_with_cluster();
-        let read = |root: &Root<'a>| (root.applied, root.small_buckets(&self.file));
-        let is_continued = |applied: u64| {
-            let last = wal.runs().last();
-            last.is_none_or(|run| run.first <= applied.saturating_add(1))
-        };
-        let mut all = self.survey.roots.iter().map(read);
-        let whole = all.find(|(applied, (_, lost))| {
-            (*applied == self.applied() || is_continued(*applied))
-                && lost.iter().all(|name| name == LEASE_BUCKET)
-        });
-        let chosen = whole.or_else(|| {
-            self.survey
-                .roots
-                .first()
-                .filter(|_| !starts_empty)
-                .map(read)
-        });
-        let is_found = chosen.is_some() || starts_empty;
-        let (applied, (mut buckets, lost)) = chosen.unwrap_or_default();
+        let chosen = self.choose_buckets(wal);
+        let is_found = chosen.is_some() || wal.begins_with_cluster();
+        let RootBuckets {
+            applied,
+            intact: mut buckets,
+            lost,
+        } = chosen.unwrap_or_default();
         for name in lost.iter().filter(|name| *name != LEASE_BUCKET) {
-            report
-                .unproved
-                .push(Unproved::LostBucket { name: name.clone() });
+            let name = name.clone();
+            report.unproved.push(Unproved::LostBucket { name });
         }
-        let is_current = is_found && is_continued(applied);
+        let is_current = is_found && is_continued(wal, applied);
         if !is_current {
             report
                 .unproved
                 .push(Unproved::OldClusterState { index: applied });
         }
+
+        // A state that has silently lost its users would be open to every client.
         let has_user = steps.has_user();
         let is_lost = |name: &[u8]| lost.iter().any(|lost| lost == name);
         let was_enabled = buckets.cluster().auth;
@@ -264,20 +279,25 @@ impl<'a> Rebuilder<'a> {
         } else {
             is_lost(AUTH_BUCKET) || !is_current && has_user
         };
-        if let Some(backup) = backup.filter(|_| report.has_lost_auth) {
-            let old = SmallBuckets::read(backup);
-            if let Some(old) = old.filter(|old| old.cluster().auth || !was_enabled && !has_user) {
-                let auth = old
-                    .0
-                    .into_iter()
-                    .filter(|(name, _)| AUTH_BUCKETS.contains(&&name[..]));
-                buckets.0.extend(auth);
-                report.has_lost_auth = false;
-                report.unproved.push(Unproved::AuthFromSnapshot);
-            }
+        // A backup without authentication is no substitute if anything shows that it was in use.
+        if report.has_lost_auth
+            && let Some(mut old) = backup.and_then(SmallBuckets::read)
+            && (old.cluster().auth || !was_enabled && !has_user)
+        {
+            old.by_name
+                .retain(|name, _| AUTH_BUCKETS.contains(&&name[..]));
+            buckets.by_name.extend(old.by_name);
+            report.has_lost_auth = false;
+            report.unproved.push(Unproved::AuthFromSnapshot);
         }
-        let meta = buckets.0.entry(META_BUCKET.to_vec()).or_default();
+        let meta = buckets.by_name.entry(META_BUCKET.to_vec()).or_default();
         meta.insert(CONSISTENT_INDEX.to_vec(), applied.to_be_bytes().to_vec());
         buckets
     }
+}
+
+/// Returns true if no entry is missing between the index `applied` and the last run of `wal`.
+fn is_continued(wal: &Wal<'_>, applied: u64) -> bool {
+    let last = wal.runs().last();
+    last.is_none_or(|run| run.first <= applied.saturating_add(1))
 }

@@ -101,36 +101,32 @@ impl<'a> Steps<'a> {
         none.extended(wal, last)
     }
 
-    fn extended(self, wal: &Wal<'a>, last: u64) -> Steps<'a> {
-        let mut all = self;
-        let superseded = wal.last_superseded();
-        let skipped = superseded.max(all.previous.unwrap_or(0));
+    fn extended(mut self, wal: &Wal<'a>, last: u64) -> Steps<'a> {
+        let skipped = wal.last_superseded().max(self.previous.unwrap_or(0));
         let entries = wal.all_entries().skip_while(|entry| entry.index <= skipped);
         for entry in entries.take_while(|entry| entry.index <= last) {
-            let missing = all
-                .previous
-                .map_or(0, |previous| entry.index - previous - 1);
-            if missing > 0 {
-                all.push(
-                    entry.index - 1,
-                    None,
-                    missing.try_into().unwrap_or(u32::MAX),
-                );
+            if let Some(previous) = self.previous
+                && entry.index - previous > 1
+            {
+                // Each missing entry can have created one revision.
+                let missing = u32::try_from(entry.index - previous - 1).unwrap_or(u32::MAX);
+                self.push(entry.index - 1, None, missing);
             }
             if let EntryData::Request(encoded) = entry.content {
-                all.add(entry.index, encoded);
+                self.add(entry.index, encoded);
             }
-            all.previous = Some(entry.index);
+            self.previous = Some(entry.index);
         }
-        for puts in all.puts.values_mut() {
+        for puts in self.puts.values_mut() {
             puts.sort_unstable_by_key(Attempt::value);
         }
-        all
+        self
     }
 
     fn add(&mut self, index: u64, encoded: &'a [u8]) {
         let mut can_write = false;
         match Request::read(encoded).unwrap_or(Request::Other(0)) {
+            // An unknown request can have changed anything, like an unreadable one.
             Request::Other(_) => return self.push(index, None, 1),
             Request::Compact(revision) => {
                 self.compacted = self.compacted.max(revision);
@@ -140,7 +136,9 @@ impl<'a> Steps<'a> {
                 return;
             }
             Request::Revoke(_) => can_write = true,
-            Request::Grant { id, .. } => self.granted.extend([id]),
+            Request::Grant { id, .. } => {
+                self.granted.insert(id);
+            }
             Request::Checkpoint(_) => {}
             Request::Alarm { .. } => self.changes_alarms = true,
             Request::Auth(change) => {
@@ -195,8 +193,8 @@ impl<'a> Steps<'a> {
     pub fn puts_of(&self, key: &[u8], value: Option<&[u8]>) -> &[Attempt<'a>] {
         let puts = self.puts.get(key).map_or(&[][..], Vec::as_slice);
         let (_, rest) = puts.split_at(puts.partition_point(|put| put.value() < value));
-        rest.split_at(rest.partition_point(|put| put.value() == value))
-            .0
+        let (equal, _) = rest.split_at(rest.partition_point(|put| put.value() == value));
+        equal
     }
 
     /// Iterates over the values that requests put to `key`.

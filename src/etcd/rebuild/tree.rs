@@ -34,10 +34,10 @@ pub struct Leaf<'l, 'a> {
 
 /// Calls `visit` for each readable leaf of bucket `key`, in revision order.
 pub fn walk<'a>(file: &RawFile<'a>, root: &Root<'a>, visit: &mut dyn FnMut(Leaf<'_, 'a>)) -> Tree {
-    let (mut tree, mut records) = (Tree::default(), Vec::new());
+    let mut tree = Tree::default();
+    let mut records = Vec::new();
     file.walk_bucket(&root.records, &mut |part| {
-        let (page_size, compacted) = (file.page_size(), root.compacted);
-        visit(tree.add_part(&part, page_size, compacted, &mut records));
+        visit(tree.add_part(&part, file.page_size(), root.compacted, &mut records));
         true
     });
     tree
@@ -55,7 +55,9 @@ impl Tree {
         let bound = |key: Option<&[u8]>| key.and_then(|key| RecordKey::from_bytes(key).ok());
         let (from, to) = (bound(part.from), bound(part.to));
         records.clear();
-        let mut is_whole = (part.leaf).is_some_and(|page| leaf::read(&page, page_size, records));
+        let mut is_whole = part
+            .leaf
+            .is_some_and(|page| leaf::read(&page, page_size, records));
         let is_in_place = |found: &Found<'_>| {
             self.last < Some(found.record.key) && to.is_none_or(|to| found.record.key < to)
         };
@@ -67,12 +69,16 @@ impl Tree {
             self.add(found.record.key, compacted);
         }
         if !is_whole {
-            let first = records.last().map(|found| found.record.key).or(from);
-            let last = to.map(|to| to.revision.main - i64::from(to.revision.sub == 0));
-            let first = first.or(self.last);
-            let first = first.map_or(FIRST_REVISION, |first| first.revision.main);
-            self.gaps
-                .push(RevisionRange::new(first, last.unwrap_or(i64::MAX)));
+            // The gap reaches from the last record that is known, up to the next part.
+            let known = records.last().map(|found| found.record.key);
+            let known = known.or(from).or(self.last);
+            let first = known.map_or(FIRST_REVISION, |key| key.revision.main);
+            let last = match to {
+                Some(to) if to.revision.sub == 0 => to.revision.main - 1,
+                Some(to) => to.revision.main,
+                None => i64::MAX,
+            };
+            self.gaps.push(RevisionRange::new(first, last));
             self.damaged_pages.push(part.pgid);
         }
         self.has_end = is_whole;
@@ -85,10 +91,8 @@ impl Tree {
 
     /// Notes the next record. After the last compaction every revision has its records.
     fn add(&mut self, key: RecordKey, compacted: i64) {
-        let (last, now) = (
-            self.last.map(|last| last.revision).unwrap_or_default(),
-            key.revision,
-        );
+        let last = self.last.map(|last| last.revision).unwrap_or_default();
+        let now = key.revision;
         let expected_sub = if now.main == last.main {
             last.sub.saturating_add(1)
         } else {

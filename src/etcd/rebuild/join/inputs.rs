@@ -29,7 +29,6 @@ pub struct Inputs<'p, 'a> {
 
 /// Returns the highest revision that the pages show.
 pub fn last_revision(pages: &PageRecords<'_>) -> i64 {
-    let last = pages.records.last();
-    let last = last.map_or(1, |last| last.record.key.revision.main);
+    let last = pages.records.last().map_or(1, PageRecord::revision);
     last.max(pages.compacted).min(UNBOUNDED)
 }

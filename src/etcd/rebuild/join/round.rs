@@ -125,10 +125,12 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             self.timeline.count_step(number);
         }
         self.timeline.count();
-        let (end, last) = (self.timeline.end(), last_revision(self.inputs.pages));
+        let end = self.timeline.end();
+        let last = last_revision(self.inputs.pages);
         self.move_to(end);
         // All records are in the past now.
-        (self.now.revision, self.now.wal_end) = (Interval::exactly(i64::MAX), end.max);
+        self.now.revision = Interval::exactly(i64::MAX);
+        self.now.wal_end = end.max;
         Joined {
             keys: self.keys.finish(&self.now),
             wal_revision: self.now.estimate,
@@ -218,27 +220,20 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         };
         let evaluation = evaluate(txn, self, given);
         let writes = is_admitted.and(evaluation.writes(self));
-        let held = txn
-            .comparisons
-            .iter()
-            .filter(|_| evaluation.succeeds.guess());
-        for compare in held.filter(|compare| compare.keys.end.is_empty()) {
-            self.assume(compare, evaluation.succeeds);
-        }
-        let mut changes = Vec::new();
-        for chosen in evaluation.actions {
-            let is_executed = is_admitted
-                .and(evaluation.is_accepted)
-                .and(chosen.is_chosen);
-            match chosen.action {
-                Action::Put(put) => changes.push((KeyRange::one(put.key), Some(put), is_executed)),
-                Action::Delete(range) => changes.push((range, None, is_executed)),
-                Action::Read(_) => {}
+        if evaluation.succeeds.guess() {
+            for compare in txn.comparisons.iter().filter(|one| one.keys.end.is_empty()) {
+                self.assume(compare, evaluation.succeeds);
             }
         }
         if self.may_write(writes) {
-            for (range, put, is_executed) in changes {
-                self.change(range, put, is_executed);
+            let is_accepted = is_admitted.and(evaluation.is_accepted);
+            for chosen in evaluation.actions {
+                let is_executed = is_accepted.and(chosen.is_chosen);
+                match chosen.action {
+                    Action::Put(put) => self.change(KeyRange::one(put.key), Some(put), is_executed),
+                    Action::Delete(range) => self.change(range, None, is_executed),
+                    Action::Read(_) => {}
+                }
             }
         }
         txn.visit_keys(&mut |range| self.keys.park(range, &self.now));
@@ -267,7 +262,12 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             let is_attached = key.known.is_attached(lease).unless_unknown(guess);
             deletions.push((name, is_admitted.and(is_attached)));
         }
-        let has_unnamed = Answer::Unlikely.and(!Answer::certain(self.has_all_keys()));
+        // A key that nothing names can be attached too, and its deletion creates a revision.
+        let has_unnamed = if self.has_all_keys() {
+            Answer::No
+        } else {
+            Answer::Unlikely
+        };
         let writes = deletions.iter().map(|&(_, is_executed)| is_executed);
         let writes = writes.fold(has_unnamed, Answer::or);
         if self.may_write(writes) {
@@ -347,7 +347,12 @@ impl<'a> Lookup<'a> for Round<'_, '_, 'a> {
     }
 
     fn has_lease(&self, id: i64) -> Answer {
-        let unnamed = Answer::Likely.and(Answer::certain(self.now.unseen_periods > 0));
+        // Only an unseen request can have granted a lease that no step has named.
+        let unnamed = if self.now.unseen_periods > 0 {
+            Answer::Likely
+        } else {
+            Answer::No
+        };
         self.leases.get(&id).copied().unwrap_or(unnamed)
     }
 
