@@ -3,6 +3,22 @@
 //! The pages that a power cut destroys were written last. Their records are new, and so in the WAL;
 //! or a compaction has just moved them, and the old copy is usually still on a free page.
 //!
+//! Each stage adds one kind of knowledge:
+//!
+//! 1. **Records.** After `scan`, the best copy of every record on any page is known, with the
+//!    *gaps*: the revisions of which the newest B+tree may lack records. etcd never changes a
+//!    record, so an intact one was the state of its key at its revision. Outside the gaps, the
+//!    absence of a record is evidence too.
+//! 2. **Steps.** After `steps`, the requests are known in their order, but neither their outcomes
+//!    nor their revisions. `anchors` pins some of them to the revisions of records.
+//! 3. **Possible states.** After `join`, each key has a set of states that includes the true one,
+//!    and a guess among them. The revision has bounds that include the true one.
+//! 4. **Doubts.** After `account`, the report names everything that was guessed.
+//!
+//! A state is *exact* if the report has no doubt. That is a proof, given the premises that `join`
+//! lists: the true state is among the possible ones, and only one is left. It covers values,
+//! leases, revisions and versions. `etcd::audit` then tries to refute the state independently.
+//!
 //! | module | content |
 //! | --- | --- |
 //! | `ranges` | sets of revisions |

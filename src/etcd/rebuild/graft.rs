@@ -7,6 +7,10 @@
 //! The result may be the B+tree of an earlier transaction. That is as good a start for a join,
 //! since each of its puts is followed by its tombstone, if the key was deleted. But the file does
 //! not prove that the pages belong together, so a state that relies on a graft is never exact.
+//!
+//! **Invariant.** The parts are in key order, and use no leaf twice. Each graft is followed by a
+//! lost part for the keys that its page lacks, so that these count as a gap and not as deleted.
+//! Only a seam between two sibling pages is closed.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Bound;
@@ -121,6 +125,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
         match (self.first_sibling(top), better) {
             (Some(first), _) => self.graft_siblings(first, &mut seen),
             (None, Some(_)) => self.graft_siblings(top, &mut seen),
+            // The top page is right, and only lower pages can be lost.
             (None, None) => self.walk(top, None, 0, &mut seen),
         }
         self.is_grafted.then_some(self.parts)
@@ -150,6 +155,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
         self.graft(pgid, None, 0, seen);
     }
 
+    /// Returns the best branch page among those that begin first after `pgid` ends.
     fn sibling_after(&self, pgid: u64) -> Option<u64> {
         let after = Bound::Excluded(self.subtrees.get(&pgid)?.reach);
         let mut later = self.by_first.range((after, Bound::Unbounded));
@@ -165,6 +171,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
         let Some(own) = named.and_then(|named| self.subtrees.get(&named)) else {
             return Some(pgid);
         };
+        // The substitute must reach as far as the named page, or at least to the start of the WAL.
         let is_recent = best.reach.revision.main >= own.reach.revision.main.min(self.before_wal);
         let has_more = own.lost > 0 || best.first < own.first;
         (is_recent && has_more && best.score() > own.score()).then_some(pgid)
@@ -235,6 +242,7 @@ fn rate(children: &[(RecordKey, u64)], subtrees: &HashMap<u64, Subtree>) -> Opti
     };
     for &(key, child) in children {
         sum.lost = sum.lost.saturating_add(sum.has_lost_end.into());
+        // A child with another first key is a page of another commit, and counts as lost.
         let child = subtrees.get(&child).filter(|child| child.first == key);
         sum.has_lost_end = child.is_none_or(|child| child.has_lost_end);
         sum.reach = child.map_or(key, |child| child.reach);

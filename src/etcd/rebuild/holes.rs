@@ -2,10 +2,15 @@
 //!
 //! A state that has writes from after such a *hole* never existed. The state before the first hole
 //! did, and its records are all there unless a compaction has gone beyond it.
+//!
+//! A revision of an unseen request is no hole if the pages account for it. After the last
+//! compaction every revision has records, so all of them must be found. Up to it a revision may
+//! have none, so it suffices that the B+tree has no gap there, or that some leaf covers it.
 
 use super::join::Unseen;
 use super::ranges::{Ranges, RevisionRange};
 use super::records::{PageRecord, PageRecords};
+use crate::etcd::mvcc::record::Revision;
 
 /// Revisions without records or requests.
 #[derive(Debug, Clone, Copy)]
@@ -37,18 +42,17 @@ pub fn find(
     if unseen.is_empty() {
         return Vec::new();
     }
-    // Up to the last compaction a revision may have no record, so only the leaves can vouch for it.
-    let old = Ranges::between(0, compacted);
-    let old = old.without(&pages.gaps.without(&pages.covered));
+    let uncovered = pages.gaps.without(&pages.covered);
+    let Ranges(old) = Ranges::between(0, compacted).without(&uncovered);
     let mut accounted = whole_revisions(pages, compacted, suspects);
-    accounted.extend(old.0);
+    accounted.extend(old);
     let accounted = Ranges::new(accounted);
 
     let mut holes = Vec::new();
     for period in unseen {
         let revisions = Ranges::between(period.revisions.min, period.revisions.max.min(end));
-        let lost = revisions.without(&accounted);
-        holes.extend(lost.0.into_iter().map(|range| Hole {
+        let Ranges(lost) = revisions.without(&accounted);
+        holes.extend(lost.into_iter().map(|range| Hole {
             first: range.first,
             last: range.last,
             after_entry: period.after_entry,
@@ -64,7 +68,9 @@ fn whole_revisions(
     suspects: Suspects,
 ) -> Vec<RevisionRange> {
     let revision = |one: &PageRecord<'_>| one.record.key.revision;
-    let start = (pages.records).partition_point(|one| revision(one).main <= compacted);
+    let start = pages
+        .records
+        .partition_point(|one| one.revision() <= compacted);
     let later = pages.records.get(start..).unwrap_or_default();
     let mut groups = later
         .chunk_by(|a, b| revision(a).main == revision(b).main)
@@ -74,7 +80,8 @@ fn whole_revisions(
         let Some(last) = group.last() else {
             continue;
         };
-        let (main, sub) = (revision(last).main, revision(last).sub);
+        let Revision { main, sub } = revision(last);
+        // Sub revisions count from 0 without gaps.
         let has_all_so_far = usize::try_from(sub) == Ok(group.len() - 1);
         // The records of a revision can continue in a leaf that is lost. Without a sign of that, a
         // revision is taken to end before the next one, and a lone put to be a whole revision.

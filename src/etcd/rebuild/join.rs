@@ -8,6 +8,10 @@
 //! no bound or known state depends on one. So the result is exact if one revision and one state of
 //! each key are left at the end; `account` reports everything else.
 //!
+//! A key that no record and no request names has no state here. Only an unseen request can have
+//! created it, and then its record lies in a gap of the B+tree. [`Joined::unknown`] has those
+//! revisions, and `account` reports them.
+//!
 //! **Premises**, which the files cannot prove:
 //!
 //! 1. An anchor was created by its request (see `anchors`).
@@ -29,6 +33,10 @@ use crate::etcd::wal::timeline::Timeline;
 const MAX_ROUNDS: usize = 3;
 
 /// Joins the steps with the pages.
+///
+/// A late step can settle the revision of an early one, and with it which records were in the past
+/// there. So the steps are executed again with the narrower timeline. Only the timeline carries
+/// over, and a round adds no guess to it, so each round keeps the invariant by itself.
 pub fn join<'p, 'a>(inputs: &Inputs<'p, 'a>) -> Joined<'p, 'a> {
     let mut timeline = first_timeline(inputs);
     let mut rounds = 0;
@@ -59,11 +67,14 @@ fn first_timeline(inputs: &Inputs<'_, '_>) -> Timeline {
         // A guess, with which no result is exact: the WAL begins after the last record.
         timeline.at_least(0, last);
     }
+    // The revision of an anchor does not exist before its step, and exists after it.
     for anchor in inputs.anchors {
         timeline.at_most(anchor.step, anchor.revision.saturating_sub(1));
         timeline.at_least(anchor.step + 1, anchor.revision);
     }
     timeline.count();
+    // If the WAL is complete, its end has reached every record. If it cannot have, the caller
+    // reports the later records instead of a contradiction.
     if inputs.has_wal_end && last <= timeline.end().max {
         timeline.at_least(steps.len(), last);
         timeline.count();

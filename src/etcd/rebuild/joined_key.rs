@@ -3,6 +3,21 @@
 //! [`JoinedKey::known`] keeps the invariant that `join` states. Only requests and the two rules of
 //! [`JoinedKey::proved_state`] narrow it. The guess decides the result if several states are left,
 //! and never enters a proof.
+//!
+//! A record shows the state at its own revision. It shows the *current* state only if no later
+//! change can be hidden. These bounds say where a change can be; all err on the high side, which
+//! can only withhold a proof:
+//!
+//! | bound | the highest revision of |
+//! | --- | --- |
+//! | `last_change` | the last request that may have changed the key |
+//! | `earlier_change` | all such requests before that one |
+//! | `change_in_gap` | such a request whose record the B+tree may have lost |
+//! | [`WalPoint::last_unseen`] | a request that the WAL lacks |
+//! | [`WalPoint::last_unknown`] | a request that both the WAL and the B+tree may lack |
+//!
+//! Of the flags, `is_contradicted` rules out an exact result. `is_from_wal` and `is_interrupted`
+//! describe only the guess.
 
 use super::records::{PageRecord, Removal};
 use crate::etcd::mvcc::record::KeyValue;
@@ -11,7 +26,7 @@ use crate::etcd::wal::key_state::{KeyState, record_of_put, satisfies};
 use crate::etcd::wal::request::{Compare, CompareOperator, CompareTarget, Put};
 use crate::etcd::wal::timeline::Interval;
 
-/// One point of the WAL, and what the pages show of the time up to it.
+/// One point of the WAL, with the bounds that hold for all keys there.
 #[derive(Debug, Clone, Copy)]
 pub struct WalPoint {
     /// The bounds of the revision.
@@ -40,7 +55,7 @@ impl WalPoint {
     }
 }
 
-/// The uncertain deletions of ranges that parked keys were not told of.
+/// The uncertain deletions of ranges that were not applied to the parked keys.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct MissedDeletions {
     /// The highest revision that one can have created, or 0.
@@ -163,6 +178,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
             self.last_record = Some(next);
             self.take_in(next, now);
         }
+        // The pages may only narrow the known states. If they show another, a premise is false.
         let proved = self.proved_state(now);
         if let Some(state) = proved.filter(|&state| self.known.admits(state)) {
             self.is_from_wal &= self.known.has_content();
@@ -176,13 +192,15 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         }
     }
 
+    /// Accounts for `next`, a record that has just come into the past.
     fn take_in(&mut self, next: &PageRecord<'a>, now: &WalPoint) {
         let revision = next.revision();
         let kv = next.record.kv;
         let is_put = !next.record.key.is_tombstone;
         let is_same = |own: KeyValue<'_>| (own.value, own.lease) == (kv.value, kv.lease);
         if revision > self.last_change {
-            // The end of a lease deletes a key whose state is unknown without a change of its own.
+            // No request that was applied to the key has created the record. An unseen request may
+            // have, or the end of a lease, if the state of the key was unknown.
             let needs_request = is_put || self.known.exists() == Answer::Yes;
             let is_of_wal = revision > now.last_unseen && revision <= now.wal_end;
             self.is_contradicted |= needs_request && is_of_wal;
@@ -229,7 +247,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         // Neither an unseen request nor any but the key's last request reaches that revision.
         let is_recent = last.revision() > now.last_unseen.max(self.earlier_change);
         let is_current = if last.record.key.is_tombstone {
-            // The end of a lease leaves a tombstone without a change, so a change may follow it.
+            // The end of a lease may have left the tombstone, before the last request.
             last.revision() >= self.last_change
         } else {
             self.recorded().is_some()
@@ -248,7 +266,8 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         next.is_none_or(|next| next.revision() > now.revision.max)
     }
 
-    /// Returns the state that the last record shows.
+    /// Returns the state that the last record shows: `None` for a tombstone, and for a put that a
+    /// compaction has removed.
     fn recorded(&self) -> Option<KeyValue<'a>> {
         let last = self
             .last_record
@@ -278,6 +297,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         } else if is_certain && (put.is_some() || self.known.exists() == Answer::Yes) {
             self.change_in_gap = 0;
         }
+        // A change that may not have run keeps the earlier states possible.
         self.known = if is_certain {
             after
         } else {

@@ -1,5 +1,13 @@
 //! Assembles the content of a new database: an undamaged B+tree whose meta page is lost, and the
 //! buckets other than `key`.
+//!
+//! After [`Rebuilder::new`], the roots are sorted from the newest to the oldest, and the first is
+//! taken for etcd's last commit. Roots that are not of the WAL's history are gone; if one was
+//! dropped without proof, [`Rebuilder::doubt`] says so.
+//!
+//! The small buckets have no revisions, so they cannot be joined like keys. They are taken from one
+//! root or from the snapshot, and the `consistent_index` among them says which entries of the WAL
+//! they lack. If the WAL does not have all of those, the report says so.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -97,11 +97,13 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             unknown: Vec::new(),
             unseen: Vec::new(),
         };
+        // Unless the WAL begins with the cluster, unseen requests have run before it.
         if inputs.start != Start::Empty {
             round.note_unseen(Interval {
                 min: 1,
                 max: start.max,
             });
+            // A lease that the root has, and that no step can have granted, existed all along.
             let old = inputs
                 .leases
                 .iter()
@@ -159,6 +161,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         self.unknown.extend(unknown);
     }
 
+    /// Passes over unreadable entries. Every key and every lease is unknown afterwards.
     fn skip_unreadable(&mut self, step: &Step<'a>) {
         let revisions = self.timeline.created_by(self.step);
         self.note_unseen(revisions);
@@ -205,6 +208,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             Request::Grant { .. } => self.inputs.may_have_alarm,
             _ => self.inputs.may_have_alarm || self.inputs.may_have_auth,
         };
+        // A request that has created a revision was admitted.
         if may_be_refused && self.timeline.wrote(self.step) != Answer::Yes {
             Answer::likely(!self.alarms.refuse(request))
         } else {
@@ -212,6 +216,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         }
     }
 
+    /// Executes a Txn: brings its keys to the present, evaluates it, and applies what may have run.
     fn transaction(&mut self, txn: &Txn<'a>, is_admitted: Answer, anchor: Option<Put<'a>>) {
         txn.visit_keys(&mut |range| self.keys.catch_up(range, &self.now));
         let given = Given {
@@ -240,16 +245,19 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         self.now.estimate += i64::from(writes.guess());
     }
 
+    /// Notes that `compare` has held, certainly or by a guess.
     fn assume(&mut self, compare: &Compare<'a>, has_held: Answer) {
         if let (CompareOperator::Equal, CompareTarget::Modified(revision)) =
             (compare.operator, compare.with)
             && revision <= self.now.revision.max
         {
+            // The client has read that revision, so it probably exists.
             self.now.estimate = self.now.estimate.max(revision);
         }
         self.keys.get(compare.keys.key).assume(compare, has_held);
     }
 
+    /// Deletes the keys that are, or may be, attached to `lease`.
     fn revoke(&mut self, lease: i64, is_admitted: Answer) {
         let mut candidates = self.attached.remove(&lease).unwrap_or_default();
         candidates.sort_unstable();
@@ -276,11 +284,13 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             }
         }
         self.now.estimate += i64::from(writes.guess());
+        // If etcd may have refused the request, a later one can still delete the keys.
         if is_admitted != Answer::Yes {
             self.attached.insert(lease, candidates);
         }
     }
 
+    /// Updates the existence of a lease, and keeps the request for bucket `lease`.
     fn change_lease(&mut self, step: &Step<'a>, id: i64, change: LeaseChange, is_executed: Answer) {
         let before = self.has_lease(id);
         let after = match change {
@@ -303,8 +313,11 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             self.timeline.set_wrote(self.step, writes);
             self.timeline.count_step(self.step);
         }
-        writes == Answer::Yes
-            || writes != Answer::No && self.timeline.wrote(self.step) != Answer::No
+        match writes {
+            Answer::Yes => true,
+            Answer::No => false,
+            Answer::Likely | Answer::Unlikely => self.timeline.wrote(self.step) != Answer::No,
+        }
     }
 
     /// Puts a key, or deletes the keys of `range`. The keys have caught up.
@@ -326,7 +339,8 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         self.keys.change(range, &change, &self.now);
     }
 
-    /// Returns true if no key exists that neither a record nor a request so far names.
+    /// Returns true if no key exists that neither a record nor a request so far names: no request
+    /// is unseen, or the B+tree has the current revision and every record of the unseen ones.
     fn has_all_keys(&self) -> bool {
         let now = &self.now;
         now.unseen_periods == 0 || now.compacted <= now.revision.min && now.last_unknown == 0
