@@ -7,22 +7,15 @@ mod common;
 
 mod advice;
 mod check_json;
-mod databases;
+mod diff;
+mod direct;
 mod dump;
-mod exported;
-mod foreign_files;
-#[cfg(feature = "mount")]
-mod guesses;
-mod interrupted;
-mod merged;
+mod fast_paths;
 #[cfg(feature = "mount")]
 mod messages;
 mod names;
-mod notes;
-mod one_command;
-mod redacted;
-mod replaced;
-mod saved_meanwhile;
-mod sequence;
-mod whole_buckets;
+mod redact;
+#[cfg(feature = "mount")]
+mod suggestions;
 mod without_fuse;
+mod worktree;

@@ -1,7 +1,7 @@
 //! cp, install, tar and busybox: contents that go from place to place.
 
-use crate::bench::{A, B, Bench, MEMBER_A, MEMBER_B, sample};
 use crate::common::tree::Node;
+use crate::harness::{A, B, Bench, MEMBER_A, MEMBER_B, sample};
 
 as_everybody! {
     // Proves V9.

@@ -1,8 +1,8 @@
 //! Editors, with a terminal and somebody at the keys: vim, nano, emacs, busybox vi.
 
-use crate::bench::{A, B, Bench, MEMBER_A, sample};
 use crate::common::Rng;
 use crate::common::tree::{Node, Tree};
+use crate::harness::{A, B, Bench, MEMBER_A, sample};
 use crate::terminal::Terminal;
 
 /// Values as programs in Go store them.

@@ -1,6 +1,6 @@
 //! Values changed by commands: stream editors, redirections, and what writes at an offset.
 
-use crate::bench::{A, B, Bench, MEMBER_A, MEMBER_B};
+use crate::harness::{A, B, Bench, MEMBER_A, MEMBER_B};
 
 /// A pending change and its warning.
 const WARNINGS: [(&str, &str); 8] = [
@@ -261,7 +261,7 @@ as_everybody! {
         bench.expect("config/python", "");
         bench.expect("config/new", vec![0; 10_000]);
         bench.expect("config/solid", vec![0; 5000]);
-        let blob = crate::bench::sample();
+        let blob = crate::harness::sample();
         let blob = blob
             .value(&[b"large".to_vec()], b"blob")
             .expect("it is there")[..100_000]
@@ -290,7 +290,7 @@ as_everybody! {
         bench.expect("config/with-newline", "{cut");
         bench.expect("config/empty", "end");
         bench.expect("large/zeros", vec![0; 9 << 20]);
-        let sample = crate::bench::sample();
+        let sample = crate::harness::sample();
         let mut blob = sample
             .value(&[b"large".to_vec()], b"blob")
             .expect("it is there")

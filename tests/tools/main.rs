@@ -5,32 +5,32 @@
 #[path = "../common/mod.rs"]
 mod common;
 
-mod bench;
+mod harness;
 mod terminal;
 
 /// Makes two tests of each function: one as the caller, one as an ordinary user.
 macro_rules! as_everybody {
     ($($(#[$doc:meta])* fn $name:ident($user:ident) $body:block)*) => {
-        $($(#[$doc])* fn $name($user: $crate::bench::User) $body)*
+        $($(#[$doc])* fn $name($user: $crate::harness::User) $body)*
 
         mod as_the_caller {
-            $(#[test] fn $name() { super::$name($crate::bench::User::Caller) })*
+            $(#[test] fn $name() { super::$name($crate::harness::User::Caller) })*
         }
 
         mod as_an_ordinary_user {
-            $(#[test] fn $name() { super::$name($crate::bench::User::Ordinary) })*
+            $(#[test] fn $name() { super::$name($crate::harness::User::Ordinary) })*
         }
     };
 }
 
+mod concurrency;
 mod copies;
 mod editors;
 mod in_place;
-mod leftovers;
 mod many_keys;
 mod mistakes;
 mod moves;
 mod names;
-mod reading;
-mod sharing;
-mod sync;
+mod read_only;
+mod rsync;
+mod stray_files;

@@ -1,6 +1,6 @@
 //! A hundred thousand keys.
 
-use crate::bench::{Bench, User};
+use crate::harness::{Bench, User};
 
 const KEYS: u32 = 100_000;
 

@@ -1,7 +1,7 @@
 //! What is typed at three in the morning, right or wrong: it does what it says, or says why not,
 //! and nothing is lost.
 
-use crate::bench::{A, Bench, MEMBER_A};
+use crate::harness::{A, Bench, MEMBER_A};
 use crate::terminal::Terminal;
 
 as_everybody! {

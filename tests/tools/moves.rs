@@ -1,6 +1,6 @@
 //! mv and rm: keys and buckets that change their places, and that go.
 
-use crate::bench::{A, B, Bench, MEMBER_A, MEMBER_B};
+use crate::harness::{A, B, Bench, MEMBER_A, MEMBER_B};
 
 /// Takes a key or bucket out of what is expected, and puts it somewhere else.
 fn carry(bench: &mut Bench, from: (&str, &str), to: (&str, &str)) {

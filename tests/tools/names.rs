@@ -1,8 +1,8 @@
 //! Keys whose names are longer than a file name may be, and mounts of another kind: raw, read-only.
 
-use crate::bench::{A, Bench, MEMBER_A, sample};
 use crate::common::Tree;
 use crate::common::tree::{Edit, Node};
+use crate::harness::{A, Bench, MEMBER_A, sample};
 
 const BUCKET: &str = "long";
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use nix::pty::{Winsize, openpty};
 
-use crate::bench::Bench;
 use crate::common::process::{PATIENCE, wait_until};
+use crate::harness::Bench;
 
 /// A program on a terminal of its own; killed on drop.
 pub struct Terminal {

@@ -1,5 +1,13 @@
 //! `boltfs export` and `boltfs apply`: the tree of a mount as plain files, and the way back.
 
+mod concurrent_saves;
+mod directory_replacement;
+mod foreign_files;
+mod full_disk;
+mod interruption;
+mod merge;
+mod sequence;
+
 use std::fs;
 
 use crate::common::Oracle;

@@ -1,6 +1,6 @@
 //! What only looks, and so must leave the file as it was, and what compares.
 
-use crate::bench::{A, Bench};
+use crate::harness::{A, Bench};
 use crate::terminal::Terminal;
 
 as_everybody! {

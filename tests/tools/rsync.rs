@@ -1,6 +1,6 @@
 //! rsync, in both directions.
 
-use crate::bench::{A, Bench, MEMBER_A};
+use crate::harness::{A, Bench, MEMBER_A};
 
 /// What rsync says it did, a line a change.
 const RSYNC: &str = "rsync -a --delete --itemize-changes";

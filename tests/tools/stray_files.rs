@@ -1,8 +1,8 @@
 //! What editors and tools leave behind would be stray keys: `pending` and the commit's report point
 //! them out.
 
-use crate::bench::{Bench, sample};
 use crate::common::tree::{Edit, Node};
+use crate::harness::{Bench, sample};
 
 const WARNING: &str = "looks like an editor's leftover";
 

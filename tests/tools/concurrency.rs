@@ -1,7 +1,7 @@
 //! Several at once: shared memory, processes that write at the same time, files that are open while
 //! they change or go.
 
-use crate::bench::{A, B, Bench, MEMBER_A, MEMBER_B};
+use crate::harness::{A, B, Bench, MEMBER_A, MEMBER_B};
 
 as_everybody! {
     // Proves F6.
