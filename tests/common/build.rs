@@ -1,4 +1,4 @@
-//! Databases built page by page, with whatever is wrong with them that a test needs.
+//! Builds databases page by page, so that a test can introduce any kind of corruption.
 
 use boltfs::bolt::Meta;
 use boltfs::bolt::page::{BRANCH, BUCKET_FLAG, FREELIST, HEADER, Header, LEAF};
@@ -11,7 +11,7 @@ pub struct Item {
     pub value: Vec<u8>,
 }
 
-/// A plain key.
+/// Returns an element for a key and its value.
 pub fn plain(key: &[u8], value: &[u8]) -> Item {
     Item {
         flags: 0,
@@ -20,7 +20,7 @@ pub fn plain(key: &[u8], value: &[u8]) -> Item {
     }
 }
 
-/// A bucket with its root page elsewhere.
+/// Returns an element for a bucket whose root is the page `root`.
 pub fn paged(name: &[u8], root: u64) -> Item {
     Item {
         flags: BUCKET_FLAG,
@@ -29,7 +29,7 @@ pub fn paged(name: &[u8], root: u64) -> Item {
     }
 }
 
-/// A bucket inside its value.
+/// Returns an element for an inline bucket.
 pub fn inline(name: &[u8], items: &[Item]) -> Item {
     Item {
         flags: BUCKET_FLAG,
@@ -38,7 +38,7 @@ pub fn inline(name: &[u8], items: &[Item]) -> Item {
     }
 }
 
-/// A leaf page as long as its content.
+/// Returns the bytes of a leaf page, without padding.
 pub fn leaf_image(id: u64, overflow: u32, items: &[Item]) -> Vec<u8> {
     let header = Header {
         id,
@@ -46,7 +46,8 @@ pub fn leaf_image(id: u64, overflow: u32, items: &[Item]) -> Vec<u8> {
         count: u16::try_from(items.len()).expect("a page has at most 65535 elements"),
         overflow,
     };
-    let (mut heads, mut data) = (header.to_bytes().to_vec(), Vec::new());
+    let mut page_bytes = header.to_bytes().to_vec();
+    let mut data = Vec::new();
     for (i, item) in items.iter().enumerate() {
         let pos = HEADER * (items.len() - i) + data.len();
         for n in [
@@ -55,27 +56,27 @@ pub fn leaf_image(id: u64, overflow: u32, items: &[Item]) -> Vec<u8> {
             item.key.len() as u32,
             item.value.len() as u32,
         ] {
-            heads.extend_from_slice(&n.to_le_bytes());
+            page_bytes.extend_from_slice(&n.to_le_bytes());
         }
         data.extend_from_slice(&item.key);
         data.extend_from_slice(&item.value);
     }
-    heads.extend_from_slice(&data);
-    heads
+    page_bytes.extend_from_slice(&data);
+    page_bytes
 }
 
-/// A file in the making. Pages are numbered from 2; the two metas are added at the end.
+/// A database file under construction. Pages are numbered from 2; the meta pages are added last.
 pub struct Build {
     pub page_size: usize,
     pub root: u64,
     pub freelist: u64,
-    /// `None`: the number of pages.
+    /// The high-water mark. The default is the number of pages.
     pub hwm: Option<u64>,
     pages: Vec<u8>,
 }
 
 impl Build {
-    /// A file without a stored freelist; give it a `root`.
+    /// Creates a file without a stored freelist. The caller must set `root`.
     pub fn new(page_size: usize) -> Build {
         Build {
             page_size,
@@ -86,7 +87,7 @@ impl Build {
         }
     }
 
-    /// The number that the next page gets.
+    /// Returns the ID of the next page.
     pub fn next(&self) -> u64 {
         (self.pages.len() / self.page_size) as u64
     }
@@ -102,13 +103,13 @@ impl Build {
         (len.div_ceil(self.page_size) - 1) as u32
     }
 
-    /// A leaf run just long enough.
+    /// Appends a leaf page, with overflow pages as needed, and returns its ID.
     pub fn leaf(&mut self, items: &[Item]) -> u64 {
         let overflow = self.overflow(leaf_image(0, 0, items).len());
         self.add(leaf_image(self.next(), overflow, items))
     }
 
-    /// A branch run just long enough.
+    /// Appends a branch page, with overflow pages as needed, and returns its ID.
     pub fn branch(&mut self, children: &[(&[u8], u64)]) -> u64 {
         let len = children
             .iter()
@@ -120,19 +121,20 @@ impl Build {
             count: u16::try_from(children.len()).expect("a page has at most 65535 elements"),
             overflow: self.overflow(HEADER + len),
         };
-        let (mut heads, mut data) = (header.to_bytes().to_vec(), Vec::new());
+        let mut page_bytes = header.to_bytes().to_vec();
+        let mut data = Vec::new();
         for (i, (key, child)) in children.iter().enumerate() {
             let pos = HEADER * (children.len() - i) + data.len();
-            heads.extend_from_slice(&(pos as u32).to_le_bytes());
-            heads.extend_from_slice(&(key.len() as u32).to_le_bytes());
-            heads.extend_from_slice(&child.to_le_bytes());
+            page_bytes.extend_from_slice(&(pos as u32).to_le_bytes());
+            page_bytes.extend_from_slice(&(key.len() as u32).to_le_bytes());
+            page_bytes.extend_from_slice(&child.to_le_bytes());
             data.extend_from_slice(key);
         }
-        heads.extend_from_slice(&data);
-        self.add(heads)
+        page_bytes.extend_from_slice(&data);
+        self.add(page_bytes)
     }
 
-    /// The stored freelist.
+    /// Appends the freelist, and returns its page ID.
     pub fn list(&mut self, ids: &[u64]) -> u64 {
         let header = Header {
             id: self.next(),
@@ -148,12 +150,12 @@ impl Build {
         self.freelist
     }
 
-    /// A page of zeros.
+    /// Appends a page of zeros, and returns its ID.
     pub fn empty(&mut self) -> u64 {
         self.add(vec![0])
     }
 
-    /// The bytes from page `pgid` on, to be spoilt.
+    /// Returns the bytes from page `pgid` to the end of the file.
     pub fn at(&mut self, pgid: u64) -> &mut [u8] {
         &mut self.pages[pgid as usize * self.page_size..]
     }
@@ -163,7 +165,7 @@ impl Build {
         self.at(pgid)[offset..offset + bytes].copy_from_slice(&number.to_le_bytes()[..bytes]);
     }
 
-    /// The meta of transaction `txid`.
+    /// Returns the meta page for transaction `txid`.
     pub fn meta(&self, txid: u64) -> Meta {
         Meta {
             page_size: self.page_size as u32,
@@ -176,12 +178,12 @@ impl Build {
         }
     }
 
-    /// The file, with the same state in both metas.
+    /// Returns the file, with the same state in both meta pages.
     pub fn file(&self) -> Vec<u8> {
         self.file_with(self.meta(2), self.meta(1))
     }
 
-    /// The file with these two metas.
+    /// Returns the file with the given meta pages.
     pub fn file_with(&self, first: Meta, second: Meta) -> Vec<u8> {
         let mut file = self.pages.clone();
         for (slot, meta) in [first, second].iter().enumerate() {

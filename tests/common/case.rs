@@ -1,86 +1,96 @@
-//! A directory with a database `db` and an empty directory `mnt`, and the shell lines that are
-//! tried in it.
+//! A test directory with a database `db` and a mount point `mnt`, and helpers to run commands in
+//! it.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
+use std::io::Read;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
-use super::mount::{BOLTFS, need_fuse};
+use super::fixture::Fixture;
+use super::fs::{bucket, tree, value};
+use super::mount::{BOLTFS, mount_table, need_fuse};
 use super::oracle::{Options, Oracle};
 use super::process::{
     Output, PATIENCE, as_root, assert_says_as_root, is_root, processes_with, run, script,
     wait_until,
 };
 use super::temp::TempDir;
-use super::tree::{Node, Tree};
+use super::tree::Tree;
 
-/// A place to try `boltfs` in. What is mounted or still runs there at the end is taken away.
+/// A test directory. Dropping it kills its mount daemons and removes its mounts.
 pub struct Case {
     dir: TempDir,
 }
 
 impl Case {
-    /// A database with bucket `b`, in which key `k` holds `value`.
+    /// Creates a case whose database has a bucket `b`, in which key `k` holds `value`.
     pub fn new() -> Case {
-        let mut bucket = Tree::default();
-        bucket
-            .nodes
-            .insert(b"k".to_vec(), Node::Value(b"value".to_vec()));
-        let mut tree = Tree::default();
-        tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
+        let content = tree([("b", bucket([("k", value("value"))]))]);
         Case::with(|db| {
             Oracle::shared()
-                .create(db, &tree, Options::default())
-                .expect("bbolt makes a database");
+                .create(db, &content, Options::default())
+                .unwrap();
         })
     }
 
-    /// A database with every kind of value: bucket `b` has `json`, `text`, `line` (ends in a
-    /// newline), `binary` and `empty`; bucket `c/deep` has `k`; bucket `d` is empty.
+    /// Creates a case with every kind of value: bucket `b` has `json`, `text`, `line` (which ends
+    /// in a newline), `binary` and `empty`; bucket `c/deep` has `k`; bucket `d` is empty.
     pub fn rich() -> Case {
         Case::with(make_rich)
     }
 
-    /// A database that `make` puts at the path it is given.
+    /// Creates a case with a copy of examples/cluster.db, the database of a small etcd cluster.
+    pub fn cluster() -> Case {
+        Case::copy_of(&Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/cluster.db"))
+    }
+
+    /// Creates a case with a copy of the fixture `name`.
+    pub fn of_fixture(name: &str) -> Case {
+        let (_directory, path) = Fixture::named(name).copy();
+        Case::copy_of(&path)
+    }
+
+    /// Creates a case with a copy of the database `source`.
+    pub fn copy_of(source: &Path) -> Case {
+        Case::with(|db| {
+            fs::copy(source, db).expect("failed to copy the database");
+        })
+    }
+
+    /// Creates a case whose database is written by `make`.
     pub fn with(make: impl FnOnce(&Path)) -> Case {
         need_fuse();
         let dir = TempDir::new("case");
-        fs::create_dir(dir.join("mnt")).expect("an empty directory can be made");
+        fs::create_dir(dir.join("mnt")).unwrap();
         let case = Case { dir };
         make(&case.db());
         case
     }
 
-    /// The directory.
     pub fn dir(&self) -> &Path {
         self.dir.path()
     }
 
-    /// A path in it.
     pub fn join(&self, path: &str) -> PathBuf {
         self.dir.join(path)
     }
 
-    /// The database.
+    /// Returns the path of the database.
     pub fn db(&self) -> PathBuf {
         self.join("db")
     }
 
-    /// A program that is to run in the directory and finds `boltfs` in its path.
+    /// Returns a command that runs in the directory, with `boltfs` in its `PATH`.
     pub fn command(&self, program: &str) -> Command {
-        let mut path = Path::new(BOLTFS)
-            .parent()
-            .expect("the program lies in a directory")
-            .as_os_str()
-            .to_owned();
+        let mut path = Path::new(BOLTFS).parent().unwrap().as_os_str().to_owned();
         path.push(":");
         path.push(std::env::var_os("PATH").unwrap_or_default());
         let mut command = Command::new(program);
         command.current_dir(self.dir()).env("PATH", path);
         command.env("boltfs", BOLTFS);
-        // For the few lines that need it, in tests that an ordinary user runs.
+        // Scripts put `$as_root` before a command that needs root.
         command.env("as_root", if is_root() { "" } else { "sudo -n" });
         command
     }
@@ -91,22 +101,22 @@ impl Case {
         run(self.command(BOLTFS).args(args))
     }
 
-    /// Runs `boltfs` in the directory, which must end with 1 and leave the database as it was. What
-    /// it says is in `tests/messages`.
+    /// Runs `boltfs`, and asserts that it exits with 1 and leaves the database unchanged.
+    /// `tests/messages` checks the message.
     #[track_caller]
     pub fn refuses(&self, args: &[&str]) {
-        let before = fs::read(self.db()).expect("the database is there");
+        let before = fs::read(self.db()).unwrap();
         let output = self.boltfs(args);
         assert_eq!(output.code(), Some(1), "{output}");
-        let now = fs::read(self.db()).expect("the database is still there");
-        assert!(now == before, "it has changed the database: {output}");
+        let now = fs::read(self.db()).unwrap();
+        assert!(now == before, "the database was changed: {output}");
     }
 
-    /// Runs lines of bash in the directory, up to the first that fails.
+    /// Runs a bash script in the directory. The script stops at the first failing command.
     #[track_caller]
     pub fn sh(&self, lines: &str) -> Output {
         if lines.contains("$as_root ") {
-            // A test's thread has its name, unless all of them run in one.
+            // The thread is named after the test, unless all tests run on the main thread.
             let thread = std::thread::current();
             if let Some(test) = thread.name().filter(|name| name.contains("::")) {
                 assert_says_as_root(test);
@@ -117,8 +127,8 @@ impl Case {
             .args(["-euo", "pipefail", "-c", &script(lines)]))
     }
 
-    /// Runs lines of bash in the directory, in a mount namespace of their own, which only root can
-    /// make. It sees unmounts outside: a copy of another test's mount would keep that alive.
+    /// Runs a bash script in a new mount namespace, which requires root. Unmounts propagate into
+    /// the namespace, so that it does not keep the mounts of other tests alive.
     #[track_caller]
     pub fn sh_in_namespace(&self, lines: &str) -> Output {
         let script = script(lines);
@@ -127,25 +137,23 @@ impl Case {
         run(self.command("unshare").args(words))
     }
 
-    /// Starts a line of bash in the directory, in a process group of its own.
+    /// Starts a bash command line in the directory, in a new process group.
     pub fn start(&self, line: &str) -> Running {
-        use std::os::unix::process::CommandExt;
         let mut command = self.command("bash");
-        // Whoever runs the tests in the background ignores SIGINT, and all that is started then
-        // does so too.
+        // A shell ignores SIGINT in background jobs, and their children inherit that.
         let line = format!("exec env --default-signal=INT,QUIT {line}");
         command.args(["-c", &line]).process_group(0);
         Running::start(&mut command)
     }
 
-    /// The line of `mnt` in the table of mounts, if something is mounted there.
+    /// Returns the line of `mnt` in the mount table, if it is mounted.
     pub fn mount_entry(&self) -> Option<String> {
         self.mount_entry_of("mnt")
     }
 
-    /// The line of a directory in the table of mounts.
+    /// Returns the line of the directory `name` in the mount table, if it is mounted.
     pub fn mount_entry_of(&self, name: &str) -> Option<String> {
-        let table = crate::common::mount::mount_table();
+        let table = mount_table();
         let point = self.join(name);
         let line = table
             .lines()
@@ -153,7 +161,7 @@ impl Case {
         line.map(str::to_owned)
     }
 
-    /// Kills the process that serves `mnt`, and removes the dead mount.
+    /// Kills the mount daemon of `mnt`, and removes the dead mount.
     #[track_caller]
     pub fn kill(&self) {
         signal("KILL", &self.daemon().to_string());
@@ -161,42 +169,41 @@ impl Case {
         let _ = self.boltfs(&["umount", "mnt"]);
     }
 
-    /// Whether bbolt would have to wait to open the database.
+    /// Returns true if a process holds the lock on the database.
     pub fn is_locked(&self) -> bool {
-        let file = File::open(self.db()).expect("the database is there");
-        // A lock that is taken here would stay with what another test starts at this moment.
+        let file = File::open(self.db()).unwrap();
+        // Unlock explicitly: a child that another test is forking would inherit the lock.
         file.try_lock().is_err() || file.unlock().is_err()
     }
 
-    /// The processes that serve a mount here.
+    /// Returns the PIDs of the mount daemons of this directory.
     pub fn daemons(&self) -> Vec<i32> {
         processes_with(&[OsStr::new("--serving")])
             .into_iter()
             .filter(|pid| {
-                // Not every command line has an absolute path; the open files do. Those of another
-                // mount namespace are named from its root, which is another one where the tests run
-                // in a chroot.
+                // A command line may have relative paths, so look at the open files. If the tests
+                // run in a chroot, the paths of another mount namespace have a different prefix.
                 let files = fs::read_dir(format!("/proc/{pid}/fd"))
                     .into_iter()
                     .flatten();
                 files
                     .flatten()
                     .filter_map(|file| fs::read_link(file.path()).ok())
-                    .any(|file| contains(&file, self.dir()))
+                    .any(|file| is_inside(&file, self.dir()))
             })
             .collect()
     }
 
-    /// The one process that serves the mount. The one of the mount before releases the database
-    /// first, and may still be ending.
+    /// Returns the PID of the mount daemon. Waits until there is exactly one: the daemon of a
+    /// previous mount releases the database before it exits.
     #[track_caller]
     pub fn daemon(&self) -> i32 {
-        let mut servers = Vec::new();
-        wait_until("one process serves the mount", PATIENCE, || {
-            servers = self.daemons();
-            servers.len() == 1
+        let mut daemons = Vec::new();
+        wait_until("there is one mount daemon", PATIENCE, || {
+            daemons = self.daemons();
+            daemons.len() == 1
         });
-        servers[0]
+        daemons[0]
     }
 
     /// Waits until `mnt` is mounted.
@@ -205,19 +212,19 @@ impl Case {
         wait_until("mnt is mounted", PATIENCE, || self.mount_entry().is_some());
     }
 
-    /// Waits until bbolt would have to wait for the database.
+    /// Waits until the database is locked.
     #[track_caller]
     pub fn await_locked(&self) {
         wait_until("the database is locked", PATIENCE, || self.is_locked());
     }
 
-    /// Waits until the process that served the mount is gone, after it was killed.
+    /// Waits until the database is unlocked, for example after its daemon was killed.
     #[track_caller]
     pub fn await_unlocked(&self) {
         wait_until("the lock is free", PATIENCE, || !self.is_locked());
     }
 
-    /// Waits until `mnt` is not mounted and the database is free.
+    /// Waits until `mnt` is unmounted and the database is unlocked.
     #[track_caller]
     pub fn await_end(&self) {
         wait_until("the mount has ended", PATIENCE, || {
@@ -225,16 +232,14 @@ impl Case {
         });
     }
 
-    /// What the database holds, by bbolt, which must find it sound.
+    /// Returns the content as bbolt reads it. Asserts that bbolt's check passes.
     #[track_caller]
     pub fn content(&self) -> Tree {
         Oracle::shared().assert_sound(&self.db());
-        Oracle::shared()
-            .dump(&self.db())
-            .expect("bbolt reads the database")
+        Oracle::shared().dump(&self.db()).unwrap()
     }
 
-    /// The value of `key` in bucket `bucket`, by bbolt.
+    /// Returns the value of `key` in `bucket`, as bbolt reads it.
     #[track_caller]
     pub fn value(&self, bucket: &str, key: &str) -> Option<String> {
         self.content()
@@ -245,15 +250,15 @@ impl Case {
 
 impl Drop for Case {
     fn drop(&mut self) {
-        // Never commits on the way out of a failed test: kill first, then take the mounts away.
+        // Kill the daemons before unmounting, so that a failed test does not commit.
         for pid in self.daemons() {
             let _ = run(Command::new("kill").args(["-9", &pid.to_string()]));
         }
-        let table = crate::common::mount::mount_table();
+        let table = mount_table();
         for point in table.lines().filter_map(|line| line.split(' ').nth(4)) {
             if Path::new(point).starts_with(self.dir()) {
-                let gone = run(Command::new("fusermount3").args(["-u", "-z", "-q", point]));
-                if !gone.is_success() {
+                let unmounted = run(Command::new("fusermount3").args(["-u", "-z", "-q", point]));
+                if !unmounted.is_success() {
                     let _ = run(as_root("umount").args(["-i", "-l", point]));
                 }
             }
@@ -261,26 +266,28 @@ impl Drop for Case {
     }
 }
 
-/// Whether `path` leads through a directory of the path `directory`, which may be seen from another
-/// root.
-fn contains(path: &Path, directory: &Path) -> bool {
+/// Returns true if `path` is inside `directory`, allowing for a different root directory.
+fn is_inside(path: &Path, directory: &Path) -> bool {
     let mut ancestors = path.ancestors();
     let relative = directory.strip_prefix("/").unwrap_or(directory);
     ancestors.any(|ancestor| ancestor.ends_with(relative))
 }
 
-/// Fails the test unless a command ended with `status` and said `said`.
+/// Asserts that a command exited with `status`, and that its stderr contains `message`.
 #[track_caller]
-pub fn assert_failed(output: &Output, status: i32, said: &str) {
+pub fn assert_failed(output: &Output, status: i32, message: &str) {
     assert_eq!(output.code(), Some(status), "{output}");
-    assert!(output.stderr.contains(said), "not {said:?} but {output}");
+    assert!(
+        output.stderr.contains(message),
+        "expected {message:?} in {output}"
+    );
 }
 
-/// A process of ours, ended on drop with its group.
+/// A child process, which is killed on drop.
 pub struct Running(Child);
 
 impl Running {
-    /// Starts it, with what it says on standard error to be [`read`](Self::end).
+    /// Starts `command`. [`end`](Self::end) returns its stderr.
     pub fn start(command: &mut Command) -> Running {
         let child = command
             .stdin(Stdio::null())
@@ -290,61 +297,58 @@ impl Running {
         Running(child.unwrap_or_else(|e| panic!("cannot run {command:?}: {e}")))
     }
 
-    /// Its number.
+    /// Returns the PID.
     pub fn id(&self) -> u32 {
         self.0.id()
     }
 
-    /// Waits until it is the program of this name, or one that it has started: not the shell that
-    /// becomes it. Then what it was started with is open.
+    /// Waits until the program `name` runs in the child's process group. The shell has then set up
+    /// the program's redirections.
     #[track_caller]
     pub fn await_program(&self, name: &str) {
         let group = self.id().to_string();
-        let is_it = |process: fs::DirEntry| {
+        let is_program = |process: fs::DirEntry| {
             let stat = fs::read_to_string(process.path().join("stat")).unwrap_or_default();
-            // Number, (name), state, parent, group.
+            // The fields are: PID, (name), state, parent PID, process group.
             let rest = stat.split_once(&format!("({name}) "));
             rest.is_some_and(|(_, rest)| rest.split(' ').nth(2) == Some(&group))
         };
         wait_until(&format!("{name} runs"), PATIENCE, || {
-            let mut all = fs::read_dir("/proc").expect("it is there").flatten();
-            all.any(is_it)
+            let mut all = fs::read_dir("/proc").unwrap().flatten();
+            all.any(is_program)
         });
     }
 
-    /// Whether it still runs.
     pub fn is_running(&mut self) -> bool {
         self.0.try_wait().is_ok_and(|status| status.is_none())
     }
 
-    /// Sends it a signal, by name.
+    /// Sends the signal `name` to the process.
     #[track_caller]
     pub fn signal(&self, name: &str) {
         signal(name, &self.id().to_string());
     }
 
-    /// Sends its process group a signal, as a key of the terminal does.
+    /// Sends the signal `name` to the process group, as a terminal does.
     #[track_caller]
     pub fn signal_group(&self, name: &str) {
         signal(name, &format!("-{}", self.id()));
     }
 
-    /// Waits for its end. Returns its exit status as a shell sees it, and what it said.
+    /// Waits for the process to exit. Returns the exit status as a shell reports it, and stderr.
     #[track_caller]
     pub fn end(mut self) -> (i32, String) {
-        use std::io::Read;
-        use std::os::unix::process::ExitStatusExt;
         wait_until("a process has ended", PATIENCE, || !self.is_running());
-        let status = self.0.wait().expect("it has ended");
-        let mut said = String::new();
+        let status = self.0.wait().unwrap();
+        let mut message = String::new();
         if let Some(mut stderr) = self.0.stderr.take() {
-            // Its own words only: a process that it left behind may keep the pipe open.
+            // Read only once: a process that the child left behind may keep the pipe open.
             let mut bytes = vec![0; 64 << 10];
             let n = stderr.read(&mut bytes).unwrap_or(0);
-            said = String::from_utf8_lossy(&bytes[..n]).into_owned();
+            message = String::from_utf8_lossy(&bytes[..n]).into_owned();
         }
         let code = status.code().or(status.signal().map(|signal| 128 + signal));
-        (code.unwrap_or(-1), said)
+        (code.unwrap_or(-1), message)
     }
 }
 
@@ -357,45 +361,34 @@ impl Drop for Running {
     }
 }
 
-/// Sends a signal, by name.
+/// Sends the signal `name` to `pid`.
 #[track_caller]
 pub fn signal(name: &str, pid: &str) {
     run(Command::new("kill").args(["-s", name, "--", pid])).expect_success();
 }
 
-/// Does something while another program has a database open. Its lock ends with this: else it would
-/// stay as long as a process has the file that another test starts at this moment.
+/// Runs `act` while the database is locked, as if by another program. The lock is released
+/// explicitly, because a child that another test is forking shares the descriptor.
 pub fn while_in_use<T>(database: &Path, act: impl FnOnce() -> T) -> T {
     let holder = File::options().read(true).write(true).open(database);
-    let holder = holder.expect("it can be opened");
-    holder.lock().expect("nobody else has it");
-    let done = act();
-    holder.unlock().expect("it is locked");
-    done
+    let holder = holder.unwrap();
+    holder.lock().unwrap();
+    let result = act();
+    holder.unlock().unwrap();
+    result
 }
 
 fn make_rich(db: &Path) {
-    let bucket = |entries: &[(&str, Node)]| {
-        let mut tree = Tree::default();
-        for (key, node) in entries {
-            tree.nodes.insert(key.as_bytes().to_vec(), node.clone());
-        }
-        Node::Bucket(tree)
-    };
-    let value = |value: &[u8]| Node::Value(value.to_vec());
-    let b = bucket(&[
-        ("binary", value(&[0, 1, 0xff])),
-        ("empty", value(b"")),
-        ("json", value(br#"{"id":9223940723929199765,"name":"x"}"#)),
-        ("line", value(b"one\ntwo\nthree\n")),
-        ("text", value(b"some text")),
+    let b = bucket([
+        ("binary", value([0, 1, 0xff])),
+        ("empty", value("")),
+        ("json", value(r#"{"id":9223940723929199765,"name":"x"}"#)),
+        ("line", value("one\ntwo\nthree\n")),
+        ("text", value("some text")),
     ]);
-    let c = bucket(&[("deep", bucket(&[("k", value(b"v"))]))]);
-    let d = bucket(&[]);
-    let Node::Bucket(tree) = bucket(&[("b", b), ("c", c), ("d", d)]) else {
-        unreachable!("a bucket was asked for")
-    };
+    let c = bucket([("deep", bucket([("k", value("v"))]))]);
+    let content = tree([("b", b), ("c", c), ("d", bucket([]))]);
     Oracle::shared()
-        .create(db, &tree, Options::default())
-        .expect("bbolt makes a database");
+        .create(db, &content, Options::default())
+        .unwrap();
 }

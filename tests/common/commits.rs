@@ -1,6 +1,7 @@
-//! Random commits by our writer on a disk in memory, each of them judged.
+//! Random commits to an in-memory disk, and the assertions that verify each of them.
 
 use boltfs::bolt::check::{self, Report};
+use boltfs::bolt::page::{BRANCH, FREELIST, LEAF};
 use boltfs::bolt::{CommitOptions, Committed, PageSet, Snapshot, commit};
 
 use super::disk::MemDisk;
@@ -8,7 +9,7 @@ use super::rng::Rng;
 use super::staged::{Item, Staged};
 use super::tree::Tree;
 
-/// A check of ours: the report, and each finding in words.
+/// Checks `snapshot`. Returns the report, and each finding as text.
 pub fn findings(snapshot: &Snapshot) -> (Report, Vec<String>) {
     let options = check::Options {
         threads: 1,
@@ -21,7 +22,7 @@ pub fn findings(snapshot: &Snapshot) -> (Report, Vec<String>) {
     (report, texts)
 }
 
-/// The pages that a state is made of, but for its meta.
+/// Returns the pages that a state uses, except for its meta page.
 pub fn pages(snapshot: &Snapshot, report: &Report) -> PageSet {
     let mut pages = report.reachable.clone();
     if let Ok((header, _)) = snapshot.run(snapshot.meta().freelist) {
@@ -66,20 +67,18 @@ pub fn assert_content(snapshot: &Snapshot, expected: &Tree, leaks: Leaks) {
     expected.assert_same(&reading.tree, "content");
 }
 
-/// Every run of the pages in `pages` is packed as bbolt packs it: data in order right behind the
-/// element headers, zeros to the end.
+/// Asserts that `pages` are packed as bbolt packs them: the data follows the element headers in
+/// order, and the rest of the page is zero.
 #[track_caller]
 pub fn assert_packed(snapshot: &Snapshot, pages: &PageSet) {
-    let number =
+    let u32_at =
         |b: &[u8], at: usize| u32::from_le_bytes(b[at..at + 4].try_into().unwrap()) as usize;
     let mut next = 0;
     for pgid in pages.iter() {
         if pgid < next {
-            continue; // a continuation page
+            continue; // an overflow page
         }
-        let (header, run) = snapshot
-            .run(pgid)
-            .expect("a page that was written can be read");
+        let (header, run) = snapshot.run(pgid).unwrap();
         next = pgid + u64::from(header.overflow) + 1;
         assert!((pgid..next).all(|page| pages.contains(page)), "page {pgid}");
         let count = usize::from(header.count);
@@ -87,19 +86,19 @@ pub fn assert_packed(snapshot: &Snapshot, pages: &PageSet) {
         for element in 0..count {
             let at = 16 + 16 * element;
             let (pos, size) = match header.flags {
-                1 => (number(run, at), number(run, at + 4)),
-                2 => (
-                    number(run, at + 4),
-                    number(run, at + 8) + number(run, at + 12),
+                BRANCH => (u32_at(run, at), u32_at(run, at + 4)),
+                LEAF => (
+                    u32_at(run, at + 4),
+                    u32_at(run, at + 8) + u32_at(run, at + 12),
                 ),
                 _ => break,
             };
             assert_eq!(at + pos, end, "page {pgid} element {element}");
             end += size;
         }
-        if header.flags == 16 {
+        if header.flags == FREELIST {
             let long = header.count == 0xffff;
-            let n = if long { number(run, 16) } else { count };
+            let n = if long { u32_at(run, 16) } else { count };
             end = 16 + 8 * (n + usize::from(long));
         } else {
             assert!(
@@ -109,25 +108,24 @@ pub fn assert_packed(snapshot: &Snapshot, pages: &PageSet) {
         }
         assert!(
             run[end..].iter().all(|&b| b == 0),
-            "page {pgid}: remains behind {end}"
+            "page {pgid}: nonzero bytes after {end}"
         );
     }
 }
 
 /// A database under test.
 pub struct Db {
-    /// The file.
     pub disk: MemDisk,
-    /// What is in it.
+    /// The expected content.
     pub tree: Tree,
-    /// Bytes.
+    /// The page size in bytes.
     pub page_size: usize,
-    /// Plain keys in the root bucket, which bbolt's interface cannot make.
+    /// Allows plain keys in the root bucket, which bbolt's API cannot create.
     pub root_keys: bool,
 }
 
 impl Db {
-    /// One mount: one commit or several on the same base.
+    /// Simulates one mount: one or more random commits over the same base.
     pub fn mount(&mut self, rng: &mut Rng) {
         let base = self.disk.snapshot();
         let (report, _) = findings(&base);
@@ -149,7 +147,7 @@ impl Db {
                     .nodes
                     .retain(|_, item| matches!(item, Item::Bucket(_)));
             }
-            // Neither the base, which stays mounted, nor the state that is current may be touched.
+            // A commit must overwrite neither the mounted base nor the current state.
             self.disk.reset();
             self.disk.guard(&base_pages, self.page_size);
             let now = self.disk.snapshot();
@@ -186,9 +184,10 @@ impl Db {
     }
 }
 
-/// What the commit says it did adds up.
-fn assert_counts(was: &Tree, is: &Tree, done: &Committed) {
-    let ((keys, buckets), (keys_now, buckets_now)) = (was.count(), is.count());
+/// Asserts that the statistics of a commit account for the change in size.
+fn assert_counts(before: &Tree, after: &Tree, done: &Committed) {
+    let (keys, buckets) = before.count();
+    let (keys_now, buckets_now) = after.count();
     let stats = done.stats;
     assert_eq!(
         keys as u64 + stats.keys_added - stats.keys_deleted,

@@ -1,5 +1,5 @@
-//! A disk in memory that records what is done to it, guards what must not be touched, and fails on
-//! demand.
+//! An in-memory disk that records its operations, guards pages against writes, and injects
+//! failures.
 
 use std::io;
 use std::ops::Range;
@@ -20,7 +20,7 @@ pub enum Op {
     Failed,
 }
 
-/// The disk.
+/// An in-memory implementation of [`Disk`].
 #[derive(Default)]
 pub struct MemDisk {
     state: Mutex<State>,
@@ -35,19 +35,19 @@ struct State {
     unmappable: bool,
 }
 
-/// How a call fails.
+/// A failure to inject.
 #[derive(Clone, Copy, Debug)]
 pub struct Fail {
-    /// The call that fails: how many are made before it.
+    /// The number of calls that succeed before the failing one.
     pub at: usize,
-    /// How many bytes get through if it is a write.
+    /// The number of bytes that a failing write still stores.
     pub through: usize,
     /// The error number.
     pub errno: i32,
 }
 
 impl MemDisk {
-    /// A file of these bytes.
+    /// Creates a disk with this content.
     pub fn new(bytes: Vec<u8>) -> Self {
         let disk = MemDisk::default();
         disk.lock().bytes = bytes;
@@ -60,18 +60,18 @@ impl MemDisk {
             .unwrap_or_else(|poisoned| poisoned.into_inner())
     }
 
-    /// The file as it is now.
+    /// Returns a copy of the content.
     pub fn bytes(&self) -> Vec<u8> {
         self.lock().bytes.clone()
     }
 
-    /// Its current state.
+    /// Opens the current state of the database.
     pub fn snapshot(&self) -> Snapshot {
         let map = Map::from(self.bytes());
-        Snapshot::open(map, OpenOptions::default()).expect("what the writer left can be opened")
+        Snapshot::open(map, OpenOptions::default()).unwrap()
     }
 
-    /// Forgets what was recorded and guarded.
+    /// Clears the recorded operations, the guards and the pending failure.
     pub fn reset(&self) {
         let mut state = self.lock();
         state.ops.clear();
@@ -79,7 +79,7 @@ impl MemDisk {
         state.fail = None;
     }
 
-    /// From now on writing to these pages fails the test.
+    /// Makes any later write to `pages` panic.
     pub fn guard(&self, pages: &PageSet, page_size: usize) {
         let size = page_size as u64;
         let ranges = pages
@@ -88,26 +88,26 @@ impl MemDisk {
         self.lock().guarded.extend(ranges);
     }
 
-    /// One call from now on fails.
+    /// Schedules a failure, counting calls from now.
     pub fn fail(&self, mut fail: Fail) {
         let mut state = self.lock();
         fail.at += state.ops.len();
         state.fail = Some(fail);
     }
 
-    /// It cannot be mapped from now on, as where there is no room for that. So whoever reads it
-    /// sees what becomes of it: a map is a copy here.
+    /// Makes `map` fail with ENOMEM. A map of this disk is a copy, so only a reader without one
+    /// sees later writes.
     pub fn refuse_maps(&self) {
         self.lock().unmappable = true;
     }
 
-    /// What was done since the last reset.
+    /// Returns the operations since the last reset.
     pub fn ops(&self) -> Vec<Op> {
         self.lock().ops.clone()
     }
 }
 
-/// Does `op` to a file.
+/// Applies `op` to the content of a file.
 pub fn apply(bytes: &mut Vec<u8>, op: &Op) {
     match op {
         Op::Write { offset, bytes: new } => {
@@ -178,10 +178,9 @@ impl Disk for MemDisk {
     }
 
     fn map(&self) -> io::Result<Map> {
-        let unmappable = self.lock().unmappable;
-        match unmappable {
-            true => Err(io::ErrorKind::OutOfMemory.into()),
-            false => Ok(Map::from(self.bytes())),
+        if self.lock().unmappable {
+            return Err(io::ErrorKind::OutOfMemory.into());
         }
+        Ok(Map::from(self.bytes()))
     }
 }

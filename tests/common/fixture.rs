@@ -1,4 +1,4 @@
-//! The databases of tests/fixtures and what their manifest says about them.
+//! The databases in tests/fixtures, and their manifest.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -11,12 +11,11 @@ use super::temp::TempDir;
 
 /// One database of the manifest.
 pub struct Fixture {
-    /// Its entry, as written.
+    /// The entry in the manifest.
     pub entry: &'static Value,
 }
 
 impl Fixture {
-    /// All of them.
     pub fn all() -> impl Iterator<Item = Fixture> {
         let list = manifest()["fixtures"]
             .as_array()
@@ -24,43 +23,43 @@ impl Fixture {
         list.iter().map(|entry| Fixture { entry })
     }
 
-    /// Those of one class: healthy, quirk, recoverable or corrupt.
+    /// Returns the fixtures of one class: healthy, quirk, recoverable or corrupt.
     pub fn of_class(class: &str) -> impl Iterator<Item = Fixture> {
         Fixture::all().filter(move |fixture| fixture.class() == class)
     }
 
-    /// The one of this name, `.gz` left out.
+    /// Returns the fixture whose file name, without `.gz`, is `name`.
     pub fn named(name: &str) -> Fixture {
         let found = Fixture::all().find(|fixture| fixture.name() == name);
         found.unwrap_or_else(|| panic!("there is no fixture {name}"))
     }
 
-    /// File name without `.gz`.
+    /// Returns the file name without `.gz`.
     pub fn name(&self) -> &'static str {
         let file = self.text("file");
         file.strip_suffix(".gz").unwrap_or(file)
     }
 
-    /// healthy, quirk, recoverable or corrupt.
+    /// Returns the class: healthy, quirk, recoverable or corrupt.
     pub fn class(&self) -> &'static str {
         self.text("class")
     }
 
-    /// A string of the entry.
+    /// Returns a string field of the entry.
     pub fn text(&self, field: &str) -> &'static str {
         self.entry[field]
             .as_str()
             .unwrap_or_else(|| panic!("{} has no {field}", self.entry["file"]))
     }
 
-    /// A number of the entry; `None` where it is absent or null.
+    /// Returns a numeric field of the entry, or `None` if it is absent or null.
     pub fn number(&self, field: &str) -> Option<u64> {
         self.entry[field].as_u64()
     }
 
-    /// Puts a copy of the database into `directory`, unpacked and writable.
+    /// Copies the database into `directory`, decompressing it if necessary.
     pub fn copy_to(&self, directory: &Path) -> PathBuf {
-        let source = directory_of_fixtures().join(self.text("file"));
+        let source = fixtures_dir().join(self.text("file"));
         let target = directory.join(self.name());
         if self.entry["gzip"] == true {
             let out = File::create(&target)
@@ -80,7 +79,7 @@ impl Fixture {
         target
     }
 
-    /// A copy in a temporary directory of its own.
+    /// Copies the database into a new temporary directory.
     pub fn copy(&self) -> (TempDir, PathBuf) {
         let directory = TempDir::new("fixture");
         let file = self.copy_to(directory.path());
@@ -88,17 +87,17 @@ impl Fixture {
     }
 }
 
-/// tests/fixtures/MANIFEST.json.
+/// Returns the parsed tests/fixtures/MANIFEST.json.
 pub fn manifest() -> &'static Value {
     static MANIFEST: OnceLock<Value> = OnceLock::new();
     MANIFEST.get_or_init(|| {
-        let file = directory_of_fixtures().join("MANIFEST.json");
+        let file = fixtures_dir().join("MANIFEST.json");
         let text =
             fs::read(&file).unwrap_or_else(|e| panic!("cannot read {}: {e}", file.display()));
         serde_json::from_slice(&text).expect("the manifest is JSON")
     })
 }
 
-fn directory_of_fixtures() -> PathBuf {
+fn fixtures_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures")
 }

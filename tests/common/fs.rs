@@ -1,5 +1,4 @@
-//! The file system without a mount: [`Vfs`] over a database in memory, driven by path as a shell
-//! user thinks.
+//! Drives a [`Vfs`] over an in-memory database by path, without a mount.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -25,25 +24,24 @@ pub const GID: u32 = 1001;
 
 /// A file system over a database in memory.
 pub struct Fs {
-    /// It.
     pub vfs: Vfs,
-    /// What a commit writes to.
+    /// The disk that commits write to.
     pub disk: MemDisk,
     prior: Option<Committed>,
     journal: MemJournal,
 }
 
-/// A bucket with these entries.
+/// Returns a bucket with these entries.
 pub fn bucket<const N: usize>(entries: [(&str, Node); N]) -> Node {
     Node::Bucket(tree(entries))
 }
 
-/// A key's value.
+/// Returns the node of a plain key.
 pub fn value(bytes: impl AsRef<[u8]>) -> Node {
     Node::Value(bytes.as_ref().to_vec())
 }
 
-/// A database with these entries.
+/// Returns a root bucket with these entries.
 pub fn tree<const N: usize>(entries: [(&str, Node); N]) -> Tree {
     let nodes = entries
         .into_iter()
@@ -54,12 +52,12 @@ pub fn tree<const N: usize>(entries: [(&str, Node); N]) -> Tree {
     }
 }
 
-/// A database file of this content, by our own writer.
+/// Returns a database file with this content, written by boltfs.
 pub fn database(content: &Tree, page_size: u32) -> Vec<u8> {
-    fn made(tree: &Tree) -> Staged {
+    fn stage(tree: &Tree) -> Staged {
         let item = |node: &Node| match node {
             Node::Value(value) => Item::Value(value.clone()),
-            Node::Bucket(sub) => Item::Bucket(made(sub)),
+            Node::Bucket(sub) => Item::Bucket(stage(sub)),
         };
         let nodes = tree.nodes.iter();
         Staged {
@@ -69,34 +67,35 @@ pub fn database(content: &Tree, page_size: u32) -> Vec<u8> {
         }
     }
     let disk = MemDisk::new(empty_database(page_size));
-    let (base, nothing) = (disk.snapshot(), Tree::default());
+    let base = disk.snapshot();
+    let empty = Tree::default();
     let staged = Staged {
         origin: Some(Vec::new()),
-        ..made(content)
+        ..stage(content)
     };
-    let changes = staged.changes(&base, &nothing);
-    commit(&disk, &base, None, changes, &CommitOptions::default()).expect("a database is written");
+    let changes = staged.changes(&base, &empty);
+    commit(&disk, &base, None, changes, &CommitOptions::default()).unwrap();
     disk.bytes()
 }
 
-/// What a database file that belongs to root and is readable by all gives.
+/// Returns the options for a database file that root owns, with mode 0644.
 pub fn options() -> VfsOptions {
     let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1_000_000_000);
     VfsOptions::of_file(0, 0, 0o644, time)
 }
 
 impl Fs {
-    /// Over a database of this content.
+    /// Creates a file system over a database with this content.
     pub fn new(content: &Tree) -> Fs {
         Fs::with(content, options())
     }
 
-    /// Over a database of this content, with other options.
+    /// Like [`new`](Self::new), with other options.
     pub fn with(content: &Tree, options: VfsOptions) -> Fs {
         Fs::over(database(content, 4096), options)
     }
 
-    /// Over a database file.
+    /// Creates a file system over the bytes of a database file.
     pub fn over(bytes: Vec<u8>, options: VfsOptions) -> Fs {
         let disk = MemDisk::new(bytes);
         Fs {
@@ -112,22 +111,22 @@ impl Fs {
         self.vfs.keep_journal(Box::new(self.journal.clone()), None);
     }
 
-    /// The journal, while there is one.
+    /// Returns the journal file, if it exists.
     pub fn journal(&self) -> Option<Arc<MemDisk>> {
         self.journal.disk()
     }
 
-    /// What a new mount of the database finds after the process was killed now: the edits of the
-    /// journal, made again.
+    /// Simulates a crash: returns a new file system over the database, with the journal replayed.
     pub fn recover(&self) -> Fs {
         let recovered = Fs::over(self.disk.bytes(), self.vfs.options().clone());
         if let Some(journal) = self.journal() {
             let journal = journal.bytes();
             let mut reader = Reader::new(&journal).expect("a journal starts with its header");
-            let (meta, raw) = (recovered.vfs.snapshot().meta(), self.vfs.options().view.raw);
+            let meta = recovered.vfs.snapshot().meta();
+            let raw = self.vfs.options().view.raw;
             assert_eq!(reader.origin(), Origin::of(meta, raw));
-            let made = recovered.vfs.replay(&mut reader);
-            made.unwrap_or_else(|(number, e)| {
+            let replayed = recovered.vfs.replay(&mut reader);
+            replayed.unwrap_or_else(|(number, e)| {
                 let op = reader.again().nth(number as usize - 1);
                 panic!("operation {number} of the journal, {op:?}: {e:?}")
             });
@@ -136,21 +135,18 @@ impl Fs {
         recovered
     }
 
-    /// Over a fixture.
+    /// Creates a file system over the fixture `name`.
     pub fn of_fixture(name: &str) -> Fs {
         let (_directory, file) = Fixture::named(name).copy();
-        Fs::over(
-            std::fs::read(file).expect("the copy can be read"),
-            options(),
-        )
+        Fs::over(std::fs::read(file).unwrap(), options())
     }
 
-    /// The node at `path`, as file names from the root.
+    /// Resolves `path`, which is relative to the root.
     pub fn at(&self, path: &str) -> Result<Ino> {
         self.attr_at(path.as_bytes()).map(|attr| attr.ino)
     }
 
-    /// What stat(2) says of `path`.
+    /// Returns the attributes of `path`.
     pub fn stat(&self, path: &str) -> Result<Attr> {
         self.vfs.getattr(self.at(path)?)
     }
@@ -162,38 +158,38 @@ impl Fs {
         })
     }
 
-    /// The directory that `path` lies in, and its last name.
+    /// Returns the parent directory of `path`, and its file name.
     pub fn split<'p>(&self, path: &'p str) -> Result<(Ino, &'p [u8])> {
         let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
         Ok((self.at(dir)?, name.as_bytes()))
     }
 
-    /// The content of a file.
+    /// Returns the content of a file.
     pub fn read(&self, path: &str) -> Result<Vec<u8>> {
         self.read_node(self.at(path)?)
     }
 
-    /// The content of a file by number, read in pieces.
+    /// Returns the content of an inode, read in chunks.
     pub fn read_node(&self, ino: Ino) -> Result<Vec<u8>> {
         let mut content = Vec::new();
         loop {
             let offset = content.len() as u64;
-            let piece = self.vfs.read(ino, offset, 4096, <[u8]>::to_vec)?;
-            if piece.is_empty() {
+            let chunk = self.vfs.read(ino, offset, 4096, <[u8]>::to_vec)?;
+            if chunk.is_empty() {
                 return Ok(content);
             }
-            content.extend(piece);
+            content.extend(chunk);
         }
     }
 
-    /// The content of a file that must be text.
+    /// Returns the content of a file that must be UTF-8.
     #[track_caller]
     pub fn text(&self, path: &str) -> String {
         let content = self.read(path).unwrap_or_else(|e| panic!("{path}: {e:?}"));
-        String::from_utf8(content).expect("text")
+        String::from_utf8(content).unwrap()
     }
 
-    /// What `> path` and a write do: makes the file or empties it, then writes.
+    /// Creates or truncates the file and writes `content`, like the shell's `> path`.
     pub fn save(&self, path: &str, content: impl AsRef<[u8]>) -> Result<Ino> {
         let ino = match self.at(path) {
             Ok(ino) => {
@@ -207,21 +203,21 @@ impl Fs {
         Ok(ino)
     }
 
-    /// What an editor does: writes a temporary file beside it and renames that.
+    /// Saves like an editor: writes a temporary file, and renames it over `path`.
     pub fn save_by_rename(&self, path: &str, content: impl AsRef<[u8]>) -> Result<Ino> {
         let ino = self.save(&format!("{path}.tmp"), content)?;
         self.mv(&format!("{path}.tmp"), path)?;
         Ok(ino)
     }
 
-    /// The same by way of a temporary file of any name.
+    /// Like [`save_by_rename`](Self::save_by_rename), with a given temporary file.
     pub fn save_by_rename_from(&self, temporary: &str, path: &str, content: &str) -> Result<Ino> {
         let ino = self.save(temporary, content)?;
         self.mv(temporary, path)?;
         Ok(ino)
     }
 
-    /// Cuts or extends a file.
+    /// Truncates or extends a file.
     pub fn truncate(&self, ino: Ino, size: u64) -> Result<Attr> {
         let set = SetAttr {
             size: Some(size),
@@ -230,13 +226,13 @@ impl Fs {
         self.vfs.setattr(ino, set)
     }
 
-    /// Makes an empty file.
+    /// Creates an empty file.
     pub fn create(&self, path: &str) -> Result<Ino> {
         let (dir, name) = self.split(path)?;
         Ok(self.vfs.create(dir, name, 0o644, UID, GID)?.ino)
     }
 
-    /// Makes a directory.
+    /// Creates a directory.
     pub fn mkdir(&self, path: &str) -> Result<Ino> {
         let (dir, name) = self.split(path)?;
         Ok(self.vfs.mkdir(dir, name, 0o755, UID, GID)?.ino)
@@ -254,7 +250,7 @@ impl Fs {
         self.vfs.rmdir(dir, name)
     }
 
-    /// Removes all there is.
+    /// Removes a file or a directory recursively.
     pub fn rm_r(&self, path: &str) -> Result<()> {
         if self.stat(path)?.kind == Kind::File {
             return self.rm(path);
@@ -265,37 +261,37 @@ impl Fs {
         self.rmdir(path)
     }
 
-    /// Renames, replacing what is there.
+    /// Renames `from`, replacing `to` if it exists.
     pub fn mv(&self, from: &str, to: &str) -> Result<()> {
         self.rename(from, to, RenameMode::Replace)
     }
 
-    /// Renames.
     pub fn rename(&self, from: &str, to: &str, mode: RenameMode) -> Result<()> {
-        let ((dir, name), (new_dir, new_name)) = (self.split(from)?, self.split(to)?);
+        let (dir, name) = self.split(from)?;
+        let (new_dir, new_name) = self.split(to)?;
         self.vfs.rename(dir, name, new_dir, new_name, mode)
     }
 
-    /// The names in a directory, sorted.
+    /// Returns the sorted names in a directory.
     #[track_caller]
     pub fn ls(&self, path: &str) -> Vec<String> {
         let dir = self.at(path).unwrap_or_else(|e| panic!("{path}: {e:?}"));
         let (names, end) = self.list(dir, usize::MAX);
         end.unwrap_or_else(|e| panic!("{path}: {e:?}"));
-        let text = |name| String::from_utf8(name).expect("a name of text");
+        let text = |name| String::from_utf8(name).unwrap();
         let mut names: Vec<_> = names.into_iter().map(text).collect();
         names.sort();
         names
     }
 
-    /// The names in a directory in the order in which they are listed, `.` and `..` left out, and
-    /// how it ended; `room` entries at a time.
-    pub fn list(&self, dir: Ino, room: usize) -> (Vec<Vec<u8>>, Result<()>) {
+    /// Reads a directory, `batch_size` entries at a time. Returns the names in listing order,
+    /// without `.` and `..`, and the result of the last call.
+    pub fn list(&self, dir: Ino, batch_size: usize) -> (Vec<Vec<u8>>, Result<()>) {
         let mut names = Vec::new();
         let mut cookie = 0;
         loop {
             let before = cookie;
-            let mut left = room;
+            let mut left = batch_size;
             let end = self.vfs.readdir(dir, cookie, &mut |entry| {
                 if left == 0 {
                     return false;
@@ -307,14 +303,14 @@ impl Fs {
                 }
                 true
             });
-            // As the kernel does: an error counts only where nothing came before it.
+            // Like the kernel, report an error only if the call returned no entries.
             if cookie == before {
                 return (names, end);
             }
         }
     }
 
-    /// The lines of `.boltfs/pending`.
+    /// Returns the lines of `.boltfs/pending`.
     #[track_caller]
     pub fn pending(&self) -> Vec<String> {
         self.text(".boltfs/pending")
@@ -323,29 +319,28 @@ impl Fs {
             .collect()
     }
 
-    /// Commits, and returns what the real bbolt finds in the database then. Fails the test unless
-    /// it is sound.
+    /// Commits, and returns the content as bbolt reads it. Asserts that the checks pass.
     #[track_caller]
     pub fn commit(&mut self) -> Tree {
         self.try_commit().unwrap_or_else(|e| panic!("commit: {e}"));
-        judged(&self.disk)
+        verified_content(&self.disk)
     }
 
-    /// Commits to a database that is damaged, and returns the file.
+    /// Commits without checking the result, and returns the file. For corrupted databases.
     #[track_caller]
     pub fn commit_unchecked(&mut self) -> Vec<u8> {
         self.try_commit().unwrap_or_else(|e| panic!("commit: {e}"));
         self.disk.bytes()
     }
 
-    /// Commits.
+    /// Checks the base, and commits.
     pub fn try_commit(&mut self) -> std::result::Result<(), CommitError> {
         let (report, _) = commits::findings(self.vfs.snapshot());
         self.try_commit_with(&CommitOptions::proven_by(&report))
     }
 
-    /// Puts the database with the edits into a copy, leaving out what is lost: what it holds then,
-    /// and the keys of which something was left out.
+    /// Commits to a copy, omitting unreadable values. Returns the content of the copy, and the
+    /// paths of the incomplete keys.
     #[track_caller]
     pub fn salvage(&self) -> (Tree, Vec<String>) {
         let (report, _) = commits::findings(self.vfs.snapshot());
@@ -359,13 +354,14 @@ impl Fs {
                 commit(disk, base, prior, changes, &options)
             });
         done.unwrap_or_else(|e: CommitError| panic!("salvage: {e}"));
-        (judged(&copy), self.vfs.paths(&left_out.all()))
+        (verified_content(&copy), self.vfs.paths(&left_out.all()))
     }
 
     /// Returns what the database would hold after a commit. The edits stay pending.
     #[track_caller]
     pub fn would_commit(&self) -> Tree {
-        let (copy, options) = (MemDisk::new(self.disk.bytes()), CommitOptions::default());
+        let copy = MemDisk::new(self.disk.bytes());
+        let options = CommitOptions::default();
         let done = self.vfs.copy(&copy, None, |disk, base, changes| {
             commit(disk, base, self.prior.as_ref(), changes, &options)
         });
@@ -373,7 +369,7 @@ impl Fs {
         super::read::read(&copy.snapshot()).tree
     }
 
-    /// Commits, knowing this much about the database.
+    /// Commits with the given options.
     pub fn try_commit_with(
         &mut self,
         options: &CommitOptions<'_>,
@@ -386,7 +382,7 @@ impl Fs {
         Ok(())
     }
 
-    /// Commits, and has `meanwhile` done while that is under way.
+    /// Commits, and calls `meanwhile` while the commit is in progress.
     #[track_caller]
     pub fn commit_while(&mut self, meanwhile: impl FnOnce(&Vfs)) {
         let (report, _) = commits::findings(self.vfs.snapshot());
@@ -400,18 +396,18 @@ impl Fs {
     }
 }
 
-/// Returns what the real bbolt finds in a database. Fails the test unless bbolt and we find it
-/// sound, and read the same.
+/// Returns the content as bbolt reads it. Asserts that bbolt and boltfs both find the database
+/// consistent, and read the same content.
 #[track_caller]
-fn judged(disk: &MemDisk) -> Tree {
+fn verified_content(disk: &MemDisk) -> Tree {
     let snapshot = disk.snapshot();
     let ours = super::read::read(&snapshot).tree;
     commits::assert_content(&snapshot, &ours, commits::Leaks::Forbidden);
     let directory = TempDir::new("commit");
     let file = directory.join("db");
-    std::fs::write(&file, disk.bytes()).expect("a temporary file can be written");
+    std::fs::write(&file, disk.bytes()).unwrap();
     Oracle::shared().assert_sound(&file);
-    let content = Oracle::shared().dump(&file).expect("bbolt reads it");
+    let content = Oracle::shared().dump(&file).unwrap();
     content.assert_same(&ours, "what we read");
     content
 }

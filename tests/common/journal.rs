@@ -1,4 +1,4 @@
-//! A journal in memory, beside a database in memory. It fails on demand.
+//! In-memory storage for a journal, with fault injection.
 
 use std::io;
 use std::path::Path;
@@ -10,22 +10,24 @@ use boltfs::vfs::{JournalStorage, Replaced};
 
 use super::disk::MemDisk;
 
-/// Where the journal is kept: a file that may exist or not. Clones share it.
+const ENOSPC: i32 = 28;
+
+/// The storage of one journal file, which may or may not exist. Clones share the file.
 #[derive(Clone, Default)]
 pub struct MemJournal(Arc<State>);
 
 #[derive(Default)]
 struct State {
     file: Mutex<Option<Arc<MemDisk>>>,
-    /// The errors (errno) that the next attempts to make the file end in, the last one first.
-    refusals: Mutex<Vec<i32>>,
-    /// How many of the next syncs fail.
+    /// The errno values for the next calls of `create`, in reverse order.
+    create_errors: Mutex<Vec<i32>>,
+    /// The number of upcoming syncs that fail.
     failing_syncs: Arc<AtomicU32>,
 }
 
 impl JournalStorage for MemJournal {
     fn create(&mut self) -> io::Result<Box<dyn Disk>> {
-        if let Some(errno) = self.0.refusals.lock().unwrap().pop() {
+        if let Some(errno) = self.0.create_errors.lock().unwrap().pop() {
             return Err(io::Error::from_raw_os_error(errno));
         }
         Ok(self.put(Arc::default()))
@@ -63,17 +65,17 @@ impl MemJournal {
         })
     }
 
-    /// The file, while it exists.
+    /// Returns the journal file, if it exists.
     pub fn disk(&self) -> Option<Arc<MemDisk>> {
         self.0.file.lock().unwrap().clone()
     }
 
-    /// Lets the next attempts to make the file fail with these errors (errno), the last one first.
+    /// Makes the next calls of `create` fail with these errno values, in reverse order.
     pub fn refuse(&self, errors: &[i32]) {
-        *self.0.refusals.lock().unwrap() = errors.to_vec();
+        *self.0.create_errors.lock().unwrap() = errors.to_vec();
     }
 
-    /// Lets the next `count` syncs fail, of this file and of one that replaces it.
+    /// Makes the next `count` syncs fail, of this file or of its replacement.
     pub fn fail_syncs(&self, count: u32) {
         self.0.failing_syncs.store(count, Relaxed);
     }
@@ -81,12 +83,12 @@ impl MemJournal {
 
 fn fail_once(failures: &AtomicU32) -> io::Result<()> {
     match failures.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)) {
-        Ok(_) => Err(io::Error::from_raw_os_error(28)), // ENOSPC
+        Ok(_) => Err(io::Error::from_raw_os_error(ENOSPC)),
         Err(_) => Ok(()),
     }
 }
 
-/// A disk that a test reads while it is written.
+/// A disk that a test can read while the journal writes to it.
 pub struct Shared {
     disk: Arc<MemDisk>,
     failing_syncs: Arc<AtomicU32>,

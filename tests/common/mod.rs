@@ -1,5 +1,5 @@
-//! What the tests share: the real bbolt as an oracle, databases as plain nested maps, temporary
-//! directories, seeds.
+//! Helpers that the test binaries share: the real bbolt as an oracle, a model of a database as
+//! nested maps, temporary directories and seeded random numbers.
 
 // Each test binary compiles this module for itself and uses its own part of it.
 #![allow(dead_code, unused_imports)]

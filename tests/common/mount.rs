@@ -13,16 +13,16 @@ use super::temp::TempDir;
 /// The program under test.
 pub const BOLTFS: &str = env!("CARGO_BIN_EXE_boltfs");
 
-/// A live mount in a temporary directory; unmounted, without fail, on drop.
+/// A live mount in a temporary directory, which is unmounted on drop.
 pub struct Mount {
     point: PathBuf,
-    /// What `boltfs` said while mounting, warnings for instance.
+    /// The warnings that `boltfs` printed while mounting.
     pub stderr: String,
     _directory: TempDir,
 }
 
 impl Mount {
-    /// Mounts `database`; fails the test when that fails. `options` go before the database.
+    /// Mounts `database`, and panics on failure. `options` precede the database argument.
     #[track_caller]
     pub fn new(database: &Path, options: &[&str]) -> Mount {
         match Mount::try_new(database, options) {
@@ -34,12 +34,12 @@ impl Mount {
     /// Mounts `database` in the background.
     ///
     /// # Errors
-    /// What was said by a `boltfs` that failed.
+    /// Returns the output of `boltfs` if it fails.
     #[track_caller]
     pub fn try_new(database: &Path, options: &[&str]) -> Result<Mount, Output> {
         let directory = TempDir::new("mount");
         let point = directory.join("mnt");
-        fs::create_dir(&point).expect("an empty directory can be made");
+        fs::create_dir(&point).unwrap();
         let mut mount = Mount {
             point,
             stderr: String::new(),
@@ -49,34 +49,33 @@ impl Mount {
         if !output.is_success() {
             assert!(
                 !is_mounted(&mount.point),
-                "{output}\nfailed, and is mounted all the same"
+                "{output}\nfailed, but left a mount"
             );
             return Err(output);
         }
         assert!(
             is_mounted(&mount.point),
-            "{output}\nreturned, and nothing is mounted"
+            "{output}\nsucceeded, but nothing is mounted"
         );
         mount.stderr = output.stderr;
         Ok(mount)
     }
 
-    /// Where it is mounted.
+    /// Returns the mount point.
     pub fn path(&self) -> &Path {
         &self.point
     }
 
-    /// A path in it.
     pub fn join(&self, path: &str) -> PathBuf {
         self.point.join(path)
     }
 
-    /// A path in it that need not be text.
+    /// Like [`join`](Self::join), for a path that may not be UTF-8.
     pub fn join_bytes(&self, path: &[u8]) -> PathBuf {
         self.point.join(OsStr::from_bytes(path))
     }
 
-    /// Runs a line of bash in it, which must succeed, and returns what it printed.
+    /// Runs a bash script in the mount, asserts that it succeeds, and returns its stdout.
     #[track_caller]
     pub fn sh(&self, line: &str) -> String {
         super::process::sh(&self.point, line)
@@ -84,11 +83,10 @@ impl Mount {
             .text()
     }
 
-    /// `boltfs umount`, which must succeed; returns its report.
+    /// Runs `boltfs umount`, asserts that it succeeds, and returns its report.
     ///
-    /// A test on another thread may be starting a program: between fork and exec that child has a
-    /// copy of every file open in this process, and what this test had open in the mount is then in
-    /// use for a moment longer.
+    /// Retries while the mount is busy: between fork and exec, the child of another test holds a
+    /// copy of every descriptor that this test had open in the mount.
     #[track_caller]
     pub fn umount(self) -> String {
         let started = Instant::now();
@@ -102,19 +100,18 @@ impl Mount {
         output.stderr
     }
 
-    /// `boltfs umount` with options, however it ends.
+    /// Runs `boltfs umount` with `options`, without checking the result.
     #[track_caller]
     pub fn umount_with(&self, options: &[&str]) -> Output {
         boltfs().arg("umount").args(options).arg(&self.point).run()
     }
 
-    /// The processes that serve it.
+    /// Returns the PIDs of the mount's processes.
     pub fn processes(&self) -> Vec<i32> {
         processes_with(&[self.point.as_os_str()])
     }
 
-    /// Waits until the processes that serve it are gone, after an unmount that does not wait by
-    /// itself.
+    /// Waits until the mount's processes have exited, after an asynchronous unmount.
     #[track_caller]
     pub fn wait_until_gone(&self) {
         wait_until("boltfs has ended", Duration::from_secs(30), || {
@@ -126,7 +123,7 @@ impl Mount {
 impl Drop for Mount {
     fn drop(&mut self) {
         if is_mounted(&self.point) {
-            // Never commits on the way out of a failed test: kill first, then take the mount away.
+            // Kill the daemon before unmounting, so that a failed test does not commit.
             for pid in self.processes() {
                 let _ = run(Command::new("kill").args(["-9", &pid.to_string()]));
             }
@@ -143,41 +140,39 @@ impl Drop for Mount {
     }
 }
 
-/// A command line of `boltfs`, to be run.
+/// A builder for a `boltfs` command line.
 pub struct Boltfs(Command);
 
-/// Starts a command line of `boltfs`.
+/// Returns an empty `boltfs` command line.
 pub fn boltfs() -> Boltfs {
     need_fuse();
     Boltfs(Command::new(BOLTFS))
 }
 
 impl Boltfs {
-    /// One argument.
     pub fn arg(mut self, argument: impl AsRef<OsStr>) -> Boltfs {
         self.0.arg(argument);
         self
     }
 
-    /// Several arguments.
     pub fn args(mut self, arguments: &[&str]) -> Boltfs {
         self.0.args(arguments);
         self
     }
 
-    /// Runs it to its end.
+    /// Runs the command to completion.
     #[track_caller]
     pub fn run(mut self) -> Output {
         run(&mut self.0)
     }
 
-    /// The command, to be run otherwise.
+    /// Returns the underlying command.
     pub fn command(self) -> Command {
         self.0
     }
 }
 
-/// Whether something is mounted on this very directory.
+/// Returns true if `point` is a mount point.
 pub fn is_mounted(point: &Path) -> bool {
     let table = mount_table();
     // Temporary directories have no character that the table escapes.
@@ -186,7 +181,7 @@ pub fn is_mounted(point: &Path) -> bool {
         .any(|line| line.split(' ').nth(4) == point.to_str())
 }
 
-/// Fails the test, and says what to do, where file systems cannot be mounted. Never skips it.
+/// Panics with instructions if FUSE is unavailable. Tests are never skipped silently.
 #[track_caller]
 pub fn need_fuse() {
     if cfg!(not(feature = "mount")) {
@@ -201,8 +196,8 @@ pub fn need_fuse() {
     }
 }
 
-/// The table of mounts. Other tests may have mounted something whose name is not UTF-8.
+/// Returns the mount table. Other tests may have mount points that are not UTF-8.
 pub fn mount_table() -> String {
-    let table = fs::read("/proc/self/mountinfo").expect("/proc is there");
+    let table = fs::read("/proc/self/mountinfo").unwrap();
     String::from_utf8_lossy(&table).into_owned()
 }

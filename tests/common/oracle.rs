@@ -1,4 +1,4 @@
-//! The real bbolt: tests/oracle, built once and kept running.
+//! A client of tests/oracle, a Go program that runs the real bbolt.
 
 use std::ffi::OsStr;
 use std::fmt;
@@ -15,46 +15,45 @@ use serde_json::{Map, Value, json};
 use super::process::PATIENCE;
 use super::tree::{Edit, Node, Tree, from_hex, to_hex};
 
-/// Where Debian's golang-*-dev packages put their sources.
+/// The location of the sources of Debian's golang-*-dev packages.
 const GOPATH: &str = "/usr/share/gocode";
 
-/// A running `oracle serve`. It may be shared between threads; requests wait for each other.
+/// A running `oracle serve`. Requests from several threads are serialized.
 pub struct Oracle {
     process: Mutex<Option<Process>>,
 }
 
-/// How bbolt opens or creates a file; the default is bbolt's own.
+/// The options with which bbolt opens or creates a file. The defaults are bbolt's.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
-    /// Of a file that does not exist yet; `None`: the system's. Below 1024 bytes bbolt cannot open
-    /// the file again before it has grown to 4096 bytes: put something of that size in the first
-    /// transaction.
+    /// The page size of a new file; the default is the system's. With pages below 1024 bytes, bbolt
+    /// cannot reopen a file of less than 4096 bytes, so the first transaction must write that much.
     pub page_size: Option<u32>,
-    /// FreelistType: hashmap in place of array.
+    /// Uses the hashmap freelist instead of the array.
     pub hashmap: bool,
     /// Do not store the freelist.
     pub no_freelist_sync: bool,
-    /// How full pages are packed, 0.1 to 1.0; `None`: bbolt's default, 0.5.
+    /// The fill factor of pages, from 0.1 to 1.0. The default is 0.5.
     pub fill_percent: Option<f64>,
-    /// No fsync: for tests that do not cut the power.
+    /// Skips fsync.
     pub no_sync: bool,
-    /// Wait for the lock as long as a test waits at all; otherwise two seconds.
+    /// Waits up to [`PATIENCE`] for the file lock, instead of two seconds.
     pub patient: bool,
 }
 
-/// A large database made from a seed; see tests/oracle/bulk.go.
+/// The parameters of a large generated database; see tests/oracle/bulk.go.
 #[derive(Clone, Debug, Default)]
 pub struct Bulk {
-    /// `bucket-000000`, …; 0 means 1.
+    /// The number of top-level buckets (`bucket-000000`, …); 0 means 1.
     pub buckets: u32,
-    /// Levels of a sub-bucket `sub` below each, with as many keys.
+    /// The number of nested buckets `sub` below each top-level bucket.
     pub depth: u32,
     /// Keys in each bucket.
     pub keys: u32,
     /// `"text"`: key-00000000, …; `"binary"`: 8 bytes, big-endian; `"random"`: 16 bytes. Empty:
     /// text.
     pub key: &'static str,
-    /// Bytes of each value.
+    /// The size of each value in bytes.
     pub value: u32,
     /// `"random"`: bytes; `"json"`: a compact object. Empty: random.
     pub kind: &'static str,
@@ -62,12 +61,12 @@ pub struct Bulk {
     pub seed: i64,
 }
 
-/// Why bbolt gave no result.
+/// The reason why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// An error that bbolt (or opening the file) returned.
     Error(String),
-    /// bbolt panicked or the process died; the text says how.
+    /// bbolt panicked, or the process died.
     Panic(String),
 }
 
@@ -80,42 +79,41 @@ impl fmt::Display for Failure {
     }
 }
 
-/// What bbolt does when it may write to a copy of the file.
+/// The result of letting bbolt write to a copy of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Probe {
-    /// Errors of check before writing.
+    /// The errors of bbolt's check before the writes.
     pub before: Vec<String>,
-    /// `Ok`, or how writing failed.
+    /// The result of the writes.
     pub write: Result<(), String>,
-    /// Errors of check after writing.
+    /// The errors of bbolt's check after the writes.
     pub after: Vec<String>,
 }
 
-/// A run of pages as bbolt sees it.
+/// A page as bbolt reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
-    /// Page number.
     pub id: u64,
     /// `meta`, `freelist`, `branch`, `leaf` or `free`.
     pub kind: String,
-    /// Elements.
+    /// The number of elements.
     pub count: u64,
-    /// Further pages in the run.
+    /// The number of overflow pages.
     pub overflow: u64,
 }
 
 impl Probe {
-    fn from_json(answer: &Value) -> Probe {
-        let write = answer["write"]
+    fn from_json(response: &Value) -> Probe {
+        let write = response["write"]
             .as_str()
-            .expect("the oracle says how writing went");
+            .expect("the oracle reports the result of the writes");
         Probe {
-            before: strings(&answer["errors"]),
+            before: strings(&response["errors"]),
             write: match write {
                 "ok" => Ok(()),
                 why => Err(why.to_string()),
             },
-            after: strings(&answer["errors_after"]),
+            after: strings(&response["errors_after"]),
         }
     }
 }
@@ -123,11 +121,11 @@ impl Probe {
 struct Process {
     child: Child,
     stdin: ChildStdin,
-    answers: Receiver<String>,
+    responses: Receiver<String>,
 }
 
 impl Oracle {
-    /// Builds the program if need be and starts it with the first request.
+    /// Builds the program if necessary. The first request starts it.
     pub fn new() -> Self {
         program();
         Oracle {
@@ -135,31 +133,32 @@ impl Oracle {
         }
     }
 
-    /// One for the whole test binary, for tests that ask seldom.
+    /// Returns an instance that all tests of the binary share.
     pub fn shared() -> &'static Oracle {
         static SHARED: OnceLock<Oracle> = OnceLock::new();
         SHARED.get_or_init(Oracle::new)
     }
 
-    /// The whole content, opened read-only.
+    /// Returns the whole content. Opens the file read-only.
     pub fn dump(&self, file: &Path) -> Result<Tree, Failure> {
-        let answer = self.ask(json!({"op": "dump", "file": path(file)}))?;
-        Ok(tree_from_json(&answer))
+        let response = self.ask(json!({"op": "dump", "file": path(file)}))?;
+        Ok(tree_from_json(&response))
     }
 
-    /// The content as the fixtures' manifest has it: with length and SHA-256 in place of values.
+    /// Returns the content in the format of the fixtures' manifest, with the length and SHA-256 of
+    /// each value.
     pub fn dump_hashed(&self, file: &Path) -> Result<Value, Failure> {
         self.ask(json!({"op": "dump", "file": path(file), "hash": true}))
     }
 
-    /// Everything that bbolt's check finds, and what a walk by cursor, look-up and seek finds;
-    /// opened read-only.
+    /// Returns the errors of bbolt's check, and of a traversal by cursor, lookup and seek. Opens
+    /// the file read-only.
     pub fn check(&self, file: &Path) -> Result<Vec<String>, Failure> {
-        let answer = self.ask(json!({"op": "check", "file": path(file)}))?;
-        Ok(strings(&answer["errors"]))
+        let response = self.ask(json!({"op": "check", "file": path(file)}))?;
+        Ok(strings(&response["errors"]))
     }
 
-    /// Fails the test unless check finds nothing.
+    /// Asserts that [`check`](Self::check) finds no errors.
     #[track_caller]
     pub fn assert_sound(&self, file: &Path) {
         match self.check(file) {
@@ -169,22 +168,22 @@ impl Oracle {
         }
     }
 
-    /// Opens a copy for writing, lets bbolt put, delete and create all over it, and checks before
-    /// and after.
+    /// Lets bbolt put, delete and create keys throughout a copy of the file, and checks the copy
+    /// before and after.
     pub fn probe(&self, file: &Path, options: Options) -> Result<Probe, Failure> {
-        let answer = self.ask(json!({
+        let response = self.ask(json!({
             "op": "check", "mode": "rw-copy", "file": path(file), "options": options.json(),
         }))?;
-        Ok(Probe::from_json(&answer))
+        Ok(Probe::from_json(&response))
     }
 
-    /// As [`probe`](Self::probe), by the library that bbolt comes from: boltdb/bolt 1.3.1.
+    /// Like [`probe`](Self::probe), with bbolt's ancestor boltdb/bolt 1.3.1.
     pub fn probe_by_original(&self, file: &Path) -> Result<Probe, Failure> {
-        let answer = self.ask(json!({"op": "original", "file": path(file)}))?;
-        Ok(Probe::from_json(&answer))
+        let response = self.ask(json!({"op": "original", "file": path(file)}))?;
+        Ok(Probe::from_json(&response))
     }
 
-    /// Fails the test unless that library finds nothing, and can write to a copy.
+    /// Asserts that boltdb/bolt 1.3.1 finds no errors, and can write to a copy.
     #[track_caller]
     pub fn assert_sound_for_original(&self, file: &Path) {
         let sound = Probe {
@@ -196,8 +195,8 @@ impl Oracle {
         assert_eq!(found, Ok(sound), "{}", file.display());
     }
 
-    /// Applies each list of edits in one transaction; a missing file is created. The first error
-    /// ends it and rolls that transaction back. Returns how long each `db.Update` took.
+    /// Applies each list of edits in one transaction, creating the file if necessary. Stops at the
+    /// first error, and rolls that transaction back. Returns the duration of each `db.Update`.
     pub fn edit(
         &self,
         file: &Path,
@@ -208,10 +207,10 @@ impl Oracle {
             .iter()
             .map(|edits| edits.iter().map(edit_json).collect())
             .collect();
-        let answer = self.ask(json!({
+        let response = self.ask(json!({
             "op": "edit", "file": path(file), "script": script, "options": options.json(),
         }))?;
-        let times = answer["update_ns"]
+        let times = response["update_ns"]
             .as_array()
             .expect("the oracle times each transaction");
         Ok(times
@@ -220,15 +219,15 @@ impl Oracle {
             .collect())
     }
 
-    /// Makes a file of this content.
+    /// Creates a database with this content.
     pub fn create(&self, file: &Path, content: &Tree, options: Options) -> Result<(), Failure> {
-        assert!(!file.exists(), "{} is there already", file.display());
+        assert!(!file.exists(), "{} already exists", file.display());
         self.edit(file, &[content.as_edits()], options).map(|_| ())
     }
 
-    /// Makes a large file, fast.
+    /// Generates a large database.
     pub fn create_bulk(&self, file: &Path, bulk: &Bulk, options: Options) -> Result<(), Failure> {
-        assert!(!file.exists(), "{} is there already", file.display());
+        assert!(!file.exists(), "{} already exists", file.display());
         let bulk = json!({
             "buckets": bulk.buckets, "depth": bulk.depth, "keys": bulk.keys, "key": bulk.key,
             "value": bulk.value, "kind": bulk.kind, "seed": bulk.seed,
@@ -239,18 +238,20 @@ impl Oracle {
         .map(|_| ())
     }
 
-    /// Lets bbolt make a compacted copy. Returns how long that took.
+    /// Writes a compacted copy with bbolt, and returns the time taken.
     pub fn compact(&self, file: &Path, copy: &Path) -> Result<Duration, Failure> {
         let request = json!({"op": "compact", "file": path(file), "copy": path(copy)});
-        let answer = self.ask(request)?;
-        let time = answer["update_ns"].as_u64();
-        Ok(Duration::from_nanos(time.expect("the oracle times it")))
+        let response = self.ask(request)?;
+        let time = response["update_ns"].as_u64();
+        Ok(Duration::from_nanos(
+            time.expect("the oracle reports the duration"),
+        ))
     }
 
-    /// Every run of pages, free pages one by one.
+    /// Lists all pages. Overflow pages are part of their first page, unless they are free.
     pub fn pages(&self, file: &Path) -> Result<Vec<Page>, Failure> {
-        let answer = self.ask(json!({"op": "pages", "file": path(file)}))?;
-        let pages = answer.as_array().expect("the oracle lists pages");
+        let response = self.ask(json!({"op": "pages", "file": path(file)}))?;
+        let pages = response.as_array().expect("the oracle lists pages");
         Ok(pages
             .iter()
             .map(|page| Page {
@@ -262,8 +263,8 @@ impl Oracle {
             .collect())
     }
 
-    /// bbolt's statistics: `page_size`, `txid`, `size` (high-water mark in bytes), `buckets`
-    /// (bbolt's BucketStats) and `each` (the same by name, in hex).
+    /// Returns bbolt's statistics: `page_size`, `txid`, `size` (the high-water mark in bytes),
+    /// `buckets` (bbolt's `BucketStats`) and `each` (the same for each bucket, by hex name).
     pub fn stats(&self, file: &Path) -> Result<Value, Failure> {
         self.ask(json!({"op": "stats", "file": path(file)}))
     }
@@ -276,25 +277,25 @@ impl Oracle {
             .lock()
             .unwrap_or_else(|poisoned| poisoned.into_inner());
         let mut process = slot.take().unwrap_or_else(Process::start);
-        // A broken pipe shows below, as an answer that does not come.
+        // A broken pipe is reported below, as a missing response.
         let _ = writeln!(process.stdin, "{request}").and_then(|()| process.stdin.flush());
-        let line = match process.answers.recv_timeout(PATIENCE) {
+        let line = match process.responses.recv_timeout(PATIENCE) {
             Ok(line) => line,
             Err(RecvTimeoutError::Timeout) => {
                 return Err(Failure::Panic(format!("no answer within {PATIENCE:?}")));
             }
             Err(RecvTimeoutError::Disconnected) => {
-                return Err(Failure::Panic(process.last_words()));
+                return Err(Failure::Panic(process.crash_message()));
             }
         };
-        let mut answer: Value = serde_json::from_str(&line).expect("the oracle answers in JSON");
-        if let Some(text) = answer["panic"].as_str() {
+        let mut response: Value = serde_json::from_str(&line).expect("the oracle answers in JSON");
+        if let Some(text) = response["panic"].as_str() {
             return Err(Failure::Panic(text.to_string()));
         }
         *slot = Some(process);
-        match answer["error"].as_str() {
+        match response["error"].as_str() {
             Some(text) => Err(Failure::Error(text.to_string())),
-            None => Ok(answer["result"].take()),
+            None => Ok(response["result"].take()),
         }
     }
 }
@@ -316,7 +317,7 @@ impl Process {
             .expect("the oracle starts");
         let stdin = child.stdin.take().expect("stdin is a pipe");
         let mut stdout = BufReader::new(child.stdout.take().expect("stdout is a pipe"));
-        let (send, answers) = channel();
+        let (send, responses) = channel();
         std::thread::spawn(move || {
             let mut line = String::new();
             while matches!(stdout.read_line(&mut line), Ok(n) if n > 0) {
@@ -328,12 +329,12 @@ impl Process {
         Process {
             child,
             stdin,
-            answers,
+            responses,
         }
     }
 
-    /// What a dead process left on stderr: the first lines say what happened, the rest is a stack.
-    fn last_words(&mut self) -> String {
+    /// Returns the first lines of a dead process's stderr. The rest is a stack trace.
+    fn crash_message(&mut self) -> String {
         let mut text = String::new();
         if let Some(mut stderr) = self.child.stderr.take() {
             let mut bytes = Vec::new();
@@ -386,12 +387,12 @@ fn edit_json(edit: &Edit) -> Value {
 }
 
 fn tree_from_json(bucket: &Value) -> Tree {
-    let none = Map::new();
+    let empty = Map::new();
     let mut tree = Tree {
         seq: bucket["seq"].as_u64().unwrap_or(0),
         ..Tree::default()
     };
-    for (key, value) in bucket["keys"].as_object().unwrap_or(&none) {
+    for (key, value) in bucket["keys"].as_object().unwrap_or(&empty) {
         let value = from_hex(
             value
                 .as_str()
@@ -399,7 +400,7 @@ fn tree_from_json(bucket: &Value) -> Tree {
         );
         tree.nodes.insert(from_hex(key), Node::Value(value));
     }
-    for (name, sub) in bucket["buckets"].as_object().unwrap_or(&none) {
+    for (name, sub) in bucket["buckets"].as_object().unwrap_or(&empty) {
         let before = tree
             .nodes
             .insert(from_hex(name), Node::Bucket(tree_from_json(sub)));
@@ -422,7 +423,7 @@ fn path(file: &Path) -> &str {
     file.to_str().expect("test files have names in UTF-8")
 }
 
-/// The built program, `target/oracle/oracle`; built anew when a source is newer.
+/// Returns the path of `target/oracle/oracle`, rebuilding it if a source file is newer.
 pub fn program() -> &'static Path {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
     PROGRAM.get_or_init(build)
@@ -445,18 +446,18 @@ fn build() -> PathBuf {
     {
         return program;
     }
-    let needs = "The tests compare with the real bbolt: apt-get install golang-go \
+    let install_hint = "The tests compare with the real bbolt: apt-get install golang-go \
                  golang-github-coreos-bbolt-dev golang-github-boltdb-bolt-dev (scripts/test \
                  does it).";
     for library in ["src/go.etcd.io/bbolt", "src/github.com/boltdb/bolt"] {
         let library = Path::new(GOPATH).join(library);
         assert!(
             library.is_dir(),
-            "{} is missing. {needs}",
+            "{} is missing. {install_hint}",
             library.display()
         );
     }
-    // Two test binaries may build at once: each under a name of its own, then moved into place.
+    // Two test binaries may build at once, so each writes to its own file and then renames it.
     let fresh = directory.join(format!("oracle.{}", std::process::id()));
     let output = Command::new("go")
         .args([OsStr::new("build"), OsStr::new("-o"), fresh.as_os_str()])
@@ -467,11 +468,11 @@ fn build() -> PathBuf {
         .env("GOFLAGS", "")
         .env("GOCACHE", directory.join("go-cache"))
         .output()
-        .unwrap_or_else(|e| panic!("cannot run go: {e}. {needs}"));
+        .unwrap_or_else(|e| panic!("cannot run go: {e}. {install_hint}"));
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(
         output.status.success(),
-        "go build of tests/oracle failed: {errors}\n{needs}"
+        "go build of tests/oracle failed: {errors}\n{install_hint}"
     );
     fs::rename(&fresh, &program).unwrap_or_else(|e| panic!("cannot move {}: {e}", fresh.display()));
     program
@@ -481,7 +482,7 @@ fn sources() -> Vec<PathBuf> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/oracle");
     let entries = fs::read_dir(&directory)
         .unwrap_or_else(|e| panic!("cannot read {}: {e}", directory.display()));
-    let files = entries.map(|entry| entry.expect("a directory entry").path());
+    let files = entries.map(|entry| entry.unwrap().path());
     files
         .filter(|file| file.extension() == Some(OsStr::new("go")))
         .collect()

@@ -1,5 +1,4 @@
-//! Running other programs: with a limit in time, and with their output in the message when they
-//! fail.
+//! Runs programs with a time limit, and captures their output for failure messages.
 
 use std::ffi::OsStr;
 use std::fmt;
@@ -9,15 +8,16 @@ use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-/// Ends a test that hangs. Nothing that works takes so long, however busy the machine is.
+/// The time limit that ends a hanging test. It is far above the duration of any working step, even
+/// on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(600);
 
-/// What a program left.
+/// The result of running a program.
 #[derive(Clone, Debug)]
 pub struct Output {
     /// The command line, for messages.
     pub command: String,
-    /// How it ended; `None`: it did not within the time given, and was killed.
+    /// The exit status, or `None` if the program timed out and was killed.
     pub status: Option<ExitStatus>,
     /// Standard output.
     pub stdout: Vec<u8>,
@@ -26,29 +26,29 @@ pub struct Output {
 }
 
 impl Output {
-    /// It exited with 0.
+    /// Returns true if the program exited with 0.
     pub fn is_success(&self) -> bool {
         self.status.is_some_and(|status| status.success())
     }
 
-    /// The exit status; `None` when it was killed.
+    /// Returns the exit code, or `None` if the program was killed.
     pub fn code(&self) -> Option<i32> {
         self.status.and_then(|status| status.code())
     }
 
-    /// Standard output as text.
+    /// Returns stdout as text.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.stdout).into_owned()
     }
 
-    /// The output of a program that succeeded; fails the test otherwise.
+    /// Asserts that the program succeeded.
     #[track_caller]
     pub fn expect_success(self) -> Output {
         assert!(self.is_success(), "{self}");
         self
     }
 
-    /// Fails the test when the program did not fail, or did not end.
+    /// Asserts that the program failed without timing out.
     #[track_caller]
     pub fn expect_failure(self) -> Output {
         assert!(
@@ -63,7 +63,7 @@ impl fmt::Display for Output {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ended = match self.status {
             Some(status) => status.to_string(),
-            None => "did not end in time".to_string(),
+            None => "timed out".to_string(),
         };
         write!(
             f,
@@ -75,16 +75,16 @@ impl fmt::Display for Output {
     }
 }
 
-/// Runs to the end, at most [`PATIENCE`].
+/// Runs `command` to completion, for at most [`PATIENCE`].
 #[track_caller]
 pub fn run(command: &mut Command) -> Output {
     run_within(PATIENCE, command)
 }
 
-/// Runs to the end, or kills it after `patience`. Output goes through files, not pipes: a program
-/// that stays in the background and keeps them open does not keep us waiting.
+/// Runs `command`, and kills it after `timeout`. The output goes to files, because a daemon that
+/// the command starts would keep a pipe open.
 #[track_caller]
-pub fn run_within(patience: Duration, command: &mut Command) -> Output {
+pub fn run_within(timeout: Duration, command: &mut Command) -> Output {
     let line = std::iter::once(command.get_program()).chain(command.get_args());
     let line = line
         .map(OsStr::to_string_lossy)
@@ -93,20 +93,20 @@ pub fn run_within(patience: Duration, command: &mut Command) -> Output {
     let (mut stdout, mut stderr) = (output_file(), output_file());
     let mut child = command
         .stdin(Stdio::null())
-        .stdout(stdout.try_clone().expect("a descriptor can be doubled"))
-        .stderr(stderr.try_clone().expect("a descriptor can be doubled"))
+        .stdout(stdout.try_clone().unwrap())
+        .stderr(stderr.try_clone().unwrap())
         .spawn()
         .unwrap_or_else(|e| panic!("cannot run `{line}`: {e}"));
     let started = Instant::now();
     let status = loop {
-        match child.try_wait().expect("a child can be waited for") {
+        match child.try_wait().unwrap() {
             Some(status) => break Some(status),
-            None if started.elapsed() > patience => {
+            None if started.elapsed() > timeout => {
                 let _ = child.kill();
                 let _ = child.wait();
                 break None;
             }
-            None => std::thread::sleep(Duration::from_millis(5)),
+            None => pause(started, Duration::from_millis(5)),
         }
     };
     let read = |file: &mut File| {
@@ -118,7 +118,7 @@ pub fn run_within(patience: Duration, command: &mut Command) -> Output {
     };
     let stdout = read(&mut stdout);
     let stderr = String::from_utf8_lossy(&read(&mut stderr)).into_owned();
-    // Whatever is tried, boltfs speaks in words.
+    // No message of boltfs may contain the `Display` output of a raw `io::Error`.
     let mut ours = stderr.lines().filter(|line| line.starts_with("boltfs: "));
     assert!(!ours.any(|line| line.contains("(os error ")), "{stderr}");
     Output {
@@ -129,10 +129,9 @@ pub fn run_within(patience: Duration, command: &mut Command) -> Output {
     }
 }
 
-/// A script for bash of `lines`, in which `not` is in front of a command that must fail.
+/// Returns `lines` as a bash script, in which `not COMMAND` asserts that the command fails.
 ///
-/// After `!`, bash goes on whatever the command did, so a line that begins with that asserts
-/// nothing.
+/// `! COMMAND` is rejected: `set -e` ignores its status, so it would assert nothing.
 #[track_caller]
 pub fn script(lines: &str) -> String {
     const NOT: &str = "not() { if \"$@\"; then echo \"succeeded: $*\" >&2; exit 1; fi; }\n";
@@ -140,13 +139,13 @@ pub fn script(lines: &str) -> String {
     for command in commands.map(str::trim_start) {
         assert!(
             !command.starts_with("! "),
-            "this asserts nothing, say `not`: {command}"
+            "this asserts nothing, use `not`: {command}"
         );
     }
     [NOT, lines].concat()
 }
 
-/// Runs a [`script`], stopping at the first command that fails, in `directory`.
+/// Runs a [`script`] in `directory`, stopping at the first command that fails.
 #[track_caller]
 pub fn sh(directory: &Path, line: &str) -> Output {
     run(Command::new("bash")
@@ -154,8 +153,7 @@ pub fn sh(directory: &Path, line: &str) -> Output {
         .current_dir(directory))
 }
 
-/// The first line of a test that only root can run: an ordinary user runs it again through `sudo
-/// -n`, and is done.
+/// Starts a test that needs root. For an ordinary user, reruns the test with `sudo -n` and returns.
 #[allow(unused_macros)]
 macro_rules! needs_root {
     () => {
@@ -167,12 +165,12 @@ macro_rules! needs_root {
 }
 pub(crate) use needs_root;
 
-/// Whether the tests are run by root.
+/// Returns true if the tests run as root.
 pub fn is_root() -> bool {
     rustix::process::geteuid().is_root()
 }
 
-/// A program that root runs, through `sudo -n` if the tests are run by somebody else.
+/// Returns a command that runs as root, through `sudo -n` if necessary.
 pub fn as_root(program: impl AsRef<OsStr>) -> Command {
     if is_root() {
         return Command::new(program);
@@ -182,27 +180,27 @@ pub fn as_root(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// Runs a test of this test binary again, as root. `inside` is the path of a function in it:
+/// Reruns a test of this binary as root. `inside` is the path of a function inside the test:
 /// `binary::module::test::here`.
 #[track_caller]
 pub fn again_as_root(inside: &str) {
     let test = inside
         .split_once("::")
         .and_then(|(_, path)| path.rsplit_once("::"));
-    let (test, _) = test.expect("a path of modules");
+    let (test, _) = test.expect("the test is in a module");
     assert_says_as_root(test);
-    let myself = std::env::current_exe().expect("a test knows its own file");
-    let mut command = as_root(&myself);
+    let test_binary = std::env::current_exe().unwrap();
+    let mut command = as_root(&test_binary);
     command.args(["--exact", test, "--nocapture"]);
-    let output = run_within(Duration::from_secs(600), &mut command);
+    let output = run_within(PATIENCE, &mut command);
     assert!(
         output.is_success() && output.text().contains("\ntest result: ok. 1 passed;"),
         "{test} must run as root, here through `sudo -n`:\n{output}"
     );
 }
 
-/// Tests that need root have `as_root` in their names: who has no `sudo` leaves them out by `--skip
-/// as_root`.
+/// Asserts that the name of a test contains `as_root`, so that a user without `sudo` can exclude it
+/// with `--skip as_root`.
 #[track_caller]
 pub fn assert_says_as_root(test: &str) {
     assert!(
@@ -211,51 +209,56 @@ pub fn assert_says_as_root(test: &str) {
     );
 }
 
-/// Waits until `done` is true; fails the test with `what` when that takes longer than `patience`.
+/// Polls until `done` returns true. Panics after `timeout`, naming the condition `what`.
 #[track_caller]
-pub fn wait_until(what: &str, patience: Duration, mut done: impl FnMut() -> bool) {
+pub fn wait_until(what: &str, timeout: Duration, mut done: impl FnMut() -> bool) {
     let started = Instant::now();
     while !done() {
         assert!(
-            started.elapsed() < patience,
-            "waited {patience:?} in vain until {what}"
+            started.elapsed() < timeout,
+            "timed out after {timeout:?} while waiting until {what}"
         );
-        std::thread::sleep(Duration::from_millis(20));
+        pause(started, Duration::from_millis(20));
     }
 }
 
-/// The numbers of the processes whose command line holds all these words.
-pub fn processes_with(words: &[&OsStr]) -> Vec<i32> {
-    let processes = fs::read_dir("/proc").expect("/proc is there");
-    let numbers = processes
-        .flatten()
-        .filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-    numbers
-        .filter(|pid| {
-            let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-            let arguments: Vec<_> = line.split(|&byte| byte == 0).collect();
-            words
-                .iter()
-                .all(|word| arguments.contains(&word.as_encoded_bytes()))
-        })
-        .collect()
+/// Sleeps between two polls, for a tenth of the time since `started` and at most `longest`. Short
+/// waits end promptly, and long ones use little CPU.
+fn pause(started: Instant, longest: Duration) {
+    std::thread::sleep((started.elapsed() / 10).clamp(Duration::from_millis(1), longest));
 }
 
-/// A port on 127.0.0.1 that nobody listens on now. No port is returned twice, so a server that is
-/// stopped can be started on its port again.
+/// Returns the PIDs of the processes that have all of `words` as arguments.
+pub fn processes_with(words: &[&OsStr]) -> Vec<i32> {
+    let processes = fs::read_dir("/proc").unwrap();
+    let pids = processes
+        .flatten()
+        .filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
+    pids.filter(|pid| {
+        let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        let arguments: Vec<_> = line.split(|&byte| byte == 0).collect();
+        words
+            .iter()
+            .all(|word| arguments.contains(&word.as_encoded_bytes()))
+    })
+    .collect()
+}
+
+/// Returns a free port on 127.0.0.1. No port is returned twice, so a stopped server can be
+/// restarted on its port.
 pub fn free_port() -> u16 {
-    static GIVEN: std::sync::Mutex<Vec<u16>> = std::sync::Mutex::new(Vec::new());
-    let mut given = GIVEN.lock().unwrap_or_else(|e| e.into_inner());
-    // The kernel takes the ports of outgoing connections from above this range.
+    static TAKEN: std::sync::Mutex<Vec<u16>> = std::sync::Mutex::new(Vec::new());
+    let mut taken = TAKEN.lock().unwrap_or_else(|e| e.into_inner());
+    // The kernel's ephemeral ports are above this range.
     const PORTS: std::ops::Range<u32> = 10_000..20_000;
-    // Processes start at different places, as several test binaries may run at once.
+    // Several test binaries may run at once, so each starts at a different offset.
     let start = std::process::id().wrapping_mul(997) as usize % PORTS.len();
     let ports = PORTS.cycle().skip(start).take(PORTS.len());
     let port = ports.map(|port| port as u16).find(|port| {
-        !given.contains(port) && std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok()
+        !taken.contains(port) && std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok()
     });
     let port = port.expect("a port is free");
-    given.push(port);
+    taken.push(port);
     port
 }
 
@@ -269,8 +272,8 @@ fn output_file() -> File {
         .into_file()
 }
 
-/// What runs a line as an ordinary user; empty where the tests are not run by root, and everything
-/// is.
+/// Returns the prefix that runs a shell command as an ordinary user. The prefix is empty unless the
+/// tests run as root.
 pub fn as_ordinary_user() -> &'static str {
     if is_root() {
         "setpriv --reuid=65534 --regid=65534 --clear-groups"

@@ -1,4 +1,4 @@
-//! What our own reader finds in a file, as a plain tree.
+//! Reads a database with boltfs's reader into a [`Tree`].
 
 use std::fs::File;
 use std::path::Path;
@@ -7,48 +7,48 @@ use boltfs::bolt::{Bucket, Damage, Error, Map, OpenOptions, Snapshot};
 
 use super::tree::{Node, Tree};
 
-/// A readable part of a database, and what could not be read.
+/// The readable part of a database, and the problems found while reading it.
 #[derive(Debug, Default)]
 pub struct Reading {
-    /// All that could be read.
     pub tree: Tree,
-    /// Errors, each with the path of the bucket or key that it was met at.
+    /// Each error, with the path of the bucket or key at which it occurred.
     pub errors: Vec<(Vec<Vec<u8>>, Error)>,
-    /// Listed, and not found by look-up: keys that lie outside of what the branch above promises.
+    /// Keys that iteration returns but lookup misses, because they are outside the key range of
+    /// their branch element.
     pub lost: Vec<Vec<Vec<u8>>>,
-    /// Look-up finds another element of the same key than the walk does.
+    /// Keys for which lookup and iteration find different elements.
     pub doubled: Vec<Vec<Vec<u8>>>,
-    /// Entries that may still be read.
-    left: usize,
+    /// The remaining number of entries that may be read.
+    remaining: usize,
 }
 
-/// The current state of `file`.
+/// Opens the current state of `file`.
 ///
 /// # Errors
-/// Why the file as a whole cannot be used.
+/// Fails if the file as a whole is unusable.
 pub fn open(file: &Path) -> Result<Snapshot, Error> {
     let file = File::open(file).unwrap_or_else(|e| panic!("cannot open {}: {e}", file.display()));
     let map = Map::of(&file).map_err(|e| Error::io("map the file", e))?;
     Snapshot::open(map, OpenOptions::default())
 }
 
-/// Reads all that can be read; every key is read by the walk and once more by look-up.
+/// Reads everything that is readable. Each key is read by iteration, and again by lookup.
 pub fn read(snapshot: &Snapshot) -> Reading {
-    read_at_most(snapshot, usize::MAX).expect("there is no end to reading")
+    read_at_most(snapshot, usize::MAX).unwrap()
 }
 
-/// As [`read`]; `None` if there are more than `entries`, which damage can make any number of:
-/// buckets that several others lead to have all their entries several times.
+/// Like [`read`], but returns `None` if the limit of `entries` is reached. In a corrupted file,
+/// buckets can share pages, so the number of entries is not bounded by the file size.
 pub fn read_at_most(snapshot: &Snapshot, entries: usize) -> Option<Reading> {
     let mut reading = Reading {
-        left: entries,
+        remaining: entries,
         ..Reading::default()
     };
     reading.tree = reading.bucket(snapshot.root(), &mut Vec::new(), &mut Vec::new());
-    (reading.left > 0).then_some(reading)
+    (reading.remaining > 0).then_some(reading)
 }
 
-/// Reads a file that is to have no error.
+/// Reads a file, and asserts that it has no errors.
 #[track_caller]
 pub fn read_all(file: &Path) -> Tree {
     let snapshot = open(file).unwrap_or_else(|e| panic!("{}: {e}", file.display()));
@@ -58,7 +58,7 @@ pub fn read_all(file: &Path) -> Tree {
     }
     if let Some(path) = reading.lost.iter().chain(&reading.doubled).next() {
         panic!(
-            "{}: {}: listed, and not found there by look-up",
+            "{}: {}: listed, but not found by lookup",
             file.display(),
             show(path)
         );
@@ -67,28 +67,28 @@ pub fn read_all(file: &Path) -> Tree {
 }
 
 impl Reading {
-    /// `above`: the root pages of the buckets on the way here, since a damaged bucket can contain
-    /// itself.
+    /// Reads one bucket. `ancestors` holds the root pages of the enclosing buckets, to detect a
+    /// corrupted bucket that contains itself.
     fn bucket(
         &mut self,
         bucket: Bucket<'_>,
         path: &mut Vec<Vec<u8>>,
-        above: &mut Vec<u64>,
+        ancestors: &mut Vec<u64>,
     ) -> Tree {
         let mut tree = Tree {
             seq: bucket.sequence(),
             ..Tree::default()
         };
         let root = bucket.at().root;
-        if root != 0 && above.contains(&root) {
+        if root != 0 && ancestors.contains(&root) {
             self.errors
                 .push((path.clone(), Error::page(root, Damage::BucketCycle)));
             return tree;
         }
-        above.push(root);
+        ancestors.push(root);
         for element in bucket.iter() {
-            self.left = self.left.saturating_sub(1);
-            if self.left == 0 {
+            self.remaining = self.remaining.saturating_sub(1);
+            if self.remaining == 0 {
                 return tree;
             }
             let element = match element {
@@ -100,7 +100,7 @@ impl Reading {
             };
             path.push(element.key.to_vec());
             match bucket.get(element.key) {
-                // Of two elements with one key, which only damage can make, the other one.
+                // Only a corrupted bucket has two elements with the same key.
                 Ok(Some(found)) if found.offset != element.offset => {
                     self.doubled.push(path.clone())
                 }
@@ -110,7 +110,7 @@ impl Reading {
             }
             let node = if element.is_bucket() {
                 match bucket.sub_bucket(&element) {
-                    Ok(sub) => Node::Bucket(self.bucket(sub, path, above)),
+                    Ok(sub) => Node::Bucket(self.bucket(sub, path, ancestors)),
                     Err(error) => {
                         self.errors.push((path.clone(), error));
                         Node::Bucket(Tree::default())
@@ -123,12 +123,12 @@ impl Reading {
             assert!(before.is_none(), "{}: listed twice", show(path));
             path.pop();
         }
-        above.pop();
+        ancestors.pop();
         tree
     }
 }
 
-/// A path for a message.
+/// Formats a path for a message.
 pub fn show(path: &[Vec<u8>]) -> String {
     path.iter()
         .map(|name| format!("/{}", name.escape_ascii()))

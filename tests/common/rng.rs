@@ -1,19 +1,18 @@
-//! Random numbers that are the same in each run, until somebody asks for others.
+//! Reproducible random numbers.
 
 use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// SplitMix64: small, and good enough to shuffle test cases.
+/// A SplitMix64 generator.
 #[derive(Clone, Debug)]
 pub struct Rng(u64);
 
 impl Rng {
-    /// The sequence of this seed.
     pub fn new(seed: u64) -> Self {
         Rng(seed)
     }
 
-    /// The next 64 bits.
+    /// Returns the next 64 bits.
     pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -22,7 +21,7 @@ impl Rng {
         z ^ (z >> 31)
     }
 
-    /// A number in `0..n`; 0 when `n` is 0.
+    /// Returns a number in `0..n`, or 0 if `n` is 0.
     pub fn below(&mut self, n: usize) -> usize {
         if n == 0 {
             0
@@ -31,22 +30,22 @@ impl Rng {
         }
     }
 
-    /// A number in `low..=high`.
+    /// Returns a number in `low..=high`.
     pub fn range(&mut self, low: usize, high: usize) -> usize {
         low + self.below(high - low + 1)
     }
 
-    /// True once in `n` times.
+    /// Returns true with probability `1 / n`.
     pub fn one_in(&mut self, n: usize) -> bool {
         self.below(n) == 0
     }
 
-    /// One of them, which must not be none.
+    /// Returns a random element. Panics if `items` is empty.
     pub fn pick<'a, T>(&mut self, items: &'a [T]) -> &'a T {
         &items[self.below(items.len())]
     }
 
-    /// `n` bytes.
+    /// Returns `n` random bytes.
     pub fn bytes(&mut self, n: usize) -> Vec<u8> {
         let mut out = Vec::with_capacity(n + 8);
         while out.len() < n {
@@ -64,16 +63,16 @@ impl Drop for SeedGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!(
-                "seed {0}; to see it again: BOLTFS_SEED={0} cargo test …",
+                "seed {0}; to reproduce: BOLTFS_SEED={0} cargo test …",
                 self.0
             );
         }
     }
 }
 
-/// Runs `case` with `cases` seeds, each with its own generator. A test has its own seeds, the same
-/// in each run: what passed passes again. `BOLTFS_SEED=random` looks for faults with other ones,
-/// `BOLTFS_SEED=n` runs that one alone, and `BOLTFS_CASES=n` changes how many there are.
+/// Runs `case` with `cases` different seeds. The seeds derive from the name of the test, so every
+/// run uses the same ones. `BOLTFS_SEED=random` tries new seeds, `BOLTFS_SEED=n` runs only seed
+/// `n`, and `BOLTFS_CASES=n` overrides the number of cases.
 pub fn seeded(cases: usize, case: impl FnMut(u64, &mut Rng)) {
     let mix = |seed, byte: u8| Rng::new(seed ^ u64::from(byte)).next();
     let name = thread::current().name().unwrap_or_default().to_owned();
@@ -93,15 +92,16 @@ pub fn seeded_from(first_seed: u64, cases: usize, mut case: impl FnMut(u64, &mut
             let now = now.expect("the clock is past 1970").as_nanos() as u64;
             Rng::new(now).next() >> 16
         }
-        Ok(seed) => return run(number("BOLTFS_SEED", seed)),
+        Ok(seed) => return run(parse_variable("BOLTFS_SEED", seed)),
     };
-    let cases = std::env::var("BOLTFS_CASES").map_or(cases as u64, |n| number("BOLTFS_CASES", &n));
+    let cases =
+        std::env::var("BOLTFS_CASES").map_or(cases as u64, |n| parse_variable("BOLTFS_CASES", &n));
     for n in 0..cases {
         run(base + n);
     }
 }
 
-fn number(name: &str, text: &str) -> u64 {
+fn parse_variable(name: &str, text: &str) -> u64 {
     text.parse()
         .unwrap_or_else(|_| panic!("{name} must be a number, not {text:?}"))
 }

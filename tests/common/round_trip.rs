@@ -1,5 +1,6 @@
-//! A database that is exported, edited as files, applied by a program that is killed anywhere, and
-//! changed by others meanwhile: all of it beside plain maps. bbolt says what the database has.
+//! A model test of `boltfs export` and `boltfs apply`. It edits the exported files, kills `apply`
+//! at random system calls, and lets another program change the database. After each step, the
+//! content that bbolt reads must match the model.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,17 +13,17 @@ use super::process::run;
 use super::tree::{Edit, Node, Tree};
 use super::{Options, Oracle, Rng};
 
-/// Names from the root down.
+/// The keys that lead from the root to a node.
 type Path = Vec<Vec<u8>>;
 
-/// The number of a bucket whose directory is new and says none. It gets 0, or that of the bucket
-/// which it takes the place of.
+/// The model's sequence for a new directory without a sequence attribute. The bucket gets 0, or the
+/// sequence of the bucket that it replaces.
 const NEW: u64 = u64::MAX;
 
-/// Names of keys and buckets: few, so that edits meet.
+/// The names of keys and buckets. There are few, so that edits collide.
 const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
-/// The calls that an apply makes where it can be killed.
+/// The system calls at which an apply is killed.
 const CALLS: [&str; 6] = [
     "pwrite64",
     "write",
@@ -32,31 +33,38 @@ const CALLS: [&str; 6] = [
     "ftruncate",
 ];
 
-/// A database and an exported directory, and what is in them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Transfer {
+    Copy,
+    Move,
+}
+
+/// A database and its exported directory, with a model of both.
 pub struct RoundTrip<'r> {
     case: Case,
     rng: &'r mut Rng,
-    /// What the directory has.
+    /// The content of the directory.
     files: Tree,
-    /// What was exported or applied last.
+    /// The content as of the last export or apply.
     synced: Tree,
-    /// What the database has.
+    /// The content of the database.
     stored: Tree,
-    /// What an interrupted apply may have committed before others have changed the database.
+    /// The paths that an interrupted apply may have committed before the external changes.
     doubtful: BTreeSet<Path>,
-    /// Where buckets were that somebody has moved in the directory. What others change there
-    /// belongs to the bucket that is gone, also if there is a new one.
+    /// The old paths of buckets that were moved in the directory. An external change at such a path
+    /// belongs to the moved bucket, even if a new one has taken its place.
     moved: BTreeSet<Path>,
-    /// Numbers that new directories have got and do not say: a copy of one gets 0.
-    unsaid: BTreeSet<u64>,
-    /// Each value and number is another one.
+    /// The sequences that new directories inherited without an attribute. A copy of such a
+    /// directory gets 0.
+    inherited: BTreeSet<u64>,
+    /// A counter that makes every value and sequence unique.
     count: u64,
-    /// What happened, for the message of a failure.
-    story: Vec<String>,
+    /// The steps so far, for failure messages.
+    history: Vec<String>,
 }
 
-/// Makes a database, exports it, and goes through `rounds` of edits with an interrupted apply.
-/// Returns how many applies were killed, and how many refused.
+/// Creates a database, exports it, and runs `rounds` rounds of edits with an interrupted apply.
+/// Returns the numbers of killed and of refused applies.
 pub fn round_trip(rng: &mut Rng, rounds: usize) -> [usize; 2] {
     let case = Case::new();
     let stored = case.content();
@@ -68,27 +76,28 @@ pub fn round_trip(rng: &mut Rng, rounds: usize) -> [usize; 2] {
         stored,
         doubtful: BTreeSet::new(),
         moved: BTreeSet::new(),
-        unsaid: BTreeSet::new(),
+        inherited: BTreeSet::new(),
         count: 0,
-        story: Vec::new(),
+        history: Vec::new(),
     };
     for _ in 0..20 {
-        trip.others_edit();
+        trip.external_edit();
     }
     trip.export();
-    let mut ends = [0; 2];
+    let mut killed = 0;
+    let mut refused = 0;
     for _ in 0..rounds {
         trip.edit_all();
-        ends[0] += usize::from(trip.apply_killed());
+        killed += usize::from(trip.apply_killed());
         trip.edit_all();
-        ends[1] += usize::from(!trip.apply());
+        refused += usize::from(!trip.apply());
     }
-    ends
+    [killed, refused]
 }
 
 impl RoundTrip<'_> {
     fn export(&mut self) {
-        self.story = vec![format!("export {:?}", self.stored.bucket_paths().len())];
+        self.history = vec![format!("export {:?}", self.stored.bucket_paths().len())];
         self.case
             .sh("rm -rf out; boltfs export db out")
             .expect_success();
@@ -104,7 +113,7 @@ impl RoundTrip<'_> {
         }
         if self.rng.one_in(3) {
             for _ in 0..self.rng.range(1, 2) {
-                self.others_edit();
+                self.external_edit();
             }
         }
     }
@@ -114,7 +123,7 @@ impl RoundTrip<'_> {
         self.count
     }
 
-    /// A bucket that `tree` has, or a place below one or below the root.
+    /// Picks an existing bucket of `tree`, or a random name in a bucket or in the root.
     fn place(&mut self, tree: &Tree) -> Path {
         let mut buckets = tree.bucket_paths();
         if self.rng.one_in(3) && !buckets.is_empty() {
@@ -136,12 +145,13 @@ impl RoundTrip<'_> {
             .collect()
     }
 
-    /// Another program changes the database.
-    fn others_edit(&mut self) {
+    /// Changes the database with bbolt, as another program would.
+    fn external_edit(&mut self) {
         let ours: Vec<_> = changes(&self.synced, &self.files).into_iter().collect();
-        let path = match ours.is_empty() || !self.rng.one_in(8) {
-            true => self.place(&self.stored.clone()),
-            false => self.rng.pick(&ours).clone(),
+        let path = if !ours.is_empty() && self.rng.one_in(8) {
+            self.rng.pick(&ours).clone()
+        } else {
+            self.place(&self.stored.clone())
         };
         if !path.iter().all(|name| name.len() == 1)
             || path.len() > 1 && self.stored.bucket(&path[..path.len() - 1]).is_none()
@@ -149,9 +159,9 @@ impl RoundTrip<'_> {
             return;
         }
         let number = self.next();
-        let there = node(&self.stored, &path).cloned();
-        let (key, bucket) = path.split_last().expect("a name");
-        let edit = match (there, self.rng.below(4)) {
+        let existing = node(&self.stored, &path).cloned();
+        let (key, bucket) = path.split_last().unwrap();
+        let edit = match (existing, self.rng.below(4)) {
             (Some(Node::Bucket(_)), _) => Edit::SetSequence { path, seq: number },
             (None, 0 | 1) if path.len() < 4 => Edit::CreateBucket { path },
             _ if bucket.is_empty() => return,
@@ -161,27 +171,29 @@ impl RoundTrip<'_> {
                 value: format!("theirs {number}").into_bytes(),
             },
         };
-        self.story.push(format!("others: {edit:?}"));
-        self.stored.apply(&edit).expect("it can be made");
+        self.history.push(format!("others: {edit:?}"));
+        self.stored.apply(&edit).unwrap();
         let done = Oracle::shared().edit(&self.case.db(), &[vec![edit]], Options::default());
-        done.expect("bbolt makes the edit");
+        done.unwrap();
     }
 
-    /// Somebody edits the directory.
+    /// Makes one random edit in the directory.
     fn edit(&mut self) {
         let path = self.place(&self.files.clone());
         let file = self.file(&path);
-        let there = node(&self.files, &path).cloned();
+        let existing = node(&self.files, &path).cloned();
         let number = self.next();
-        match (there, self.rng.below(8)) {
-            (Some(Node::Bucket(bucket)), how @ 0..=4) => self.move_or_copy(path, bucket, how == 0),
+        match (existing, self.rng.below(8)) {
+            (Some(Node::Bucket(bucket)), 0) => self.transfer(path, bucket, Transfer::Copy),
+            (Some(Node::Bucket(bucket)), 1..=4) => self.transfer(path, bucket, Transfer::Move),
             (Some(Node::Bucket(_)), 5) => {
-                self.story.push(format!("rm -r {}", shown(&path)));
-                fs::remove_dir_all(&file).expect("it is there");
+                self.history.push(format!("rm -r {}", display_path(&path)));
+                fs::remove_dir_all(&file).unwrap();
                 remove(&mut self.files, &path);
             }
             (Some(Node::Bucket(mut bucket)), _) => {
-                self.story.push(format!("number {} {number}", shown(&path)));
+                self.history
+                    .push(format!("number {} {number}", display_path(&path)));
                 let mut set = Command::new("setfattr");
                 let digits = number.to_string();
                 set.args(["-n", "user.bbolt.sequence", "-v", &digits])
@@ -191,8 +203,8 @@ impl RoundTrip<'_> {
                 put(&mut self.files, &path, Node::Bucket(bucket));
             }
             (None, 0..=2) if path.len() < 4 => {
-                self.story.push(format!("mkdir {}", shown(&path)));
-                fs::create_dir(&file).expect("nothing is there");
+                self.history.push(format!("mkdir {}", display_path(&path)));
+                fs::create_dir(&file).unwrap();
                 let new = Tree {
                     seq: NEW,
                     ..Tree::default()
@@ -200,39 +212,45 @@ impl RoundTrip<'_> {
                 put(&mut self.files, &path, Node::Bucket(new));
             }
             (Some(Node::Value(_)), 0 | 1) => {
-                self.story.push(format!("rm {}", shown(&path)));
-                fs::remove_file(&file).expect("it is there");
+                self.history.push(format!("rm {}", display_path(&path)));
+                fs::remove_file(&file).unwrap();
                 remove(&mut self.files, &path);
             }
             _ if path.len() == 1 => {}
             _ => {
-                // An edit is taken back, or made.
+                // Either revert an edit or make a new one.
                 let before = node(&self.synced, &path).cloned();
                 let value = match before {
                     Some(Node::Value(value)) if self.rng.one_in(2) => value,
                     _ => format!("ours {number}").into_bytes(),
                 };
-                self.story
-                    .push(format!("write {} {}", shown(&path), value.escape_ascii()));
-                fs::write(&file, &value).expect("it can be written");
+                self.history.push(format!(
+                    "write {} {}",
+                    display_path(&path),
+                    value.escape_ascii()
+                ));
+                fs::write(&file, &value).unwrap();
                 put(&mut self.files, &path, Node::Value(value));
             }
         }
     }
 
-    /// Moves a bucket to a place that is free, if it finds one, or copies it.
-    fn move_or_copy(&mut self, path: Path, bucket: Tree, is_copy: bool) {
+    /// Moves or copies a bucket to a random path. Does nothing if that path is taken.
+    fn transfer(&mut self, path: Path, bucket: Tree, transfer: Transfer) {
         let to = self.place(&self.files.clone());
         if to.starts_with(&path) || node(&self.files, &to).is_some() {
             return;
         }
-        let command = if is_copy { "cp -a" } else { "mv" };
-        let (from, place) = (shown(&path), shown(&to));
-        self.story.push(format!("{command} {from} {place}"));
+        let command = match transfer {
+            Transfer::Copy => "cp -a",
+            Transfer::Move => "mv",
+        };
+        let (from, place) = (display_path(&path), display_path(&to));
+        self.history.push(format!("{command} {from} {place}"));
         self.case
             .sh(&format!("cd out; {command} {from} {place}"))
             .expect_success();
-        if !is_copy {
+        if transfer == Transfer::Move {
             if self.synced.bucket(&path).is_some() {
                 self.moved.insert(path.clone());
             }
@@ -241,60 +259,60 @@ impl RoundTrip<'_> {
         put(&mut self.files, &to, Node::Bucket(bucket));
     }
 
-    /// Kills an apply. Returns whether it came to that.
+    /// Runs an apply that is killed at a random system call. Returns false if the apply finished
+    /// first.
     fn apply_killed(&mut self) -> bool {
         let (call, number) = (*self.rng.pick(&CALLS), self.rng.range(1, 10));
         let output = self.case.sh(&format!(
             "strace -qq -f -o trace -e trace={call} -e inject={call}:signal=KILL:when={number} \
              {BOLTFS} apply --merge out"
         ));
-        let trace = fs::read_to_string(self.case.join("trace")).expect("strace writes it");
+        let trace = fs::read_to_string(self.case.join("trace")).unwrap();
         let is_killed = trace.contains("killed by SIGKILL");
-        self.story.push(format!(
+        self.history.push(format!(
             "apply, {call} {number}, killed: {is_killed}: {}",
             output.stderr
         ));
-        let wanted = self.merged();
+        let expected = self.merged();
         let found = self.found();
-        if wanted.is_none() && self.is_same(&self.stored, &found).is_err() {
-            // Both have made the same change.
+        if expected.is_none() && self.compare_trees(&self.stored, &found).is_err() {
+            // Both sides changed the same path.
             self.stored = found;
             self.export();
-        } else if wanted.is_some_and(|wanted| self.is_same(&wanted, &found).is_ok()) {
+        } else if expected.is_some_and(|expected| self.compare_trees(&expected, &found).is_ok()) {
             self.doubtful = changes(&self.synced, &self.files);
             self.applied(&found);
-        } else if let Err(difference) = self.is_same(&self.stored, &found) {
+        } else if let Err(difference) = self.compare_trees(&self.stored, &found) {
             self.fail(&format!("neither before nor after the apply: {difference}"));
         }
         is_killed
     }
 
-    /// Applies all of it. Returns whether it was done: it may be refused where others have changed
-    /// the same.
+    /// Runs an apply to completion. Returns false if it is refused because of a conflict.
     fn apply(&mut self) -> bool {
         let output = self.case.boltfs(&["apply", "--merge", "out"]);
-        self.story.push(format!("apply: {output}"));
-        let wanted = self.merged();
+        self.history.push(format!("apply: {output}"));
+        let expected = self.merged();
         let found = self.found();
         if !output.is_success() {
-            let others = changes(&self.synced, &self.stored);
-            let is_doubtful = meet(&self.doubtful, &others) || meet(&self.moved, &others);
-            if wanted.is_some() && !is_doubtful {
-                self.fail("refused although others have changed nothing of it");
+            let external = changes(&self.synced, &self.stored);
+            let is_doubtful = overlap(&self.doubtful, &external) || overlap(&self.moved, &external);
+            if expected.is_some() && !is_doubtful {
+                self.fail("refused without a conflict");
             }
-            if let Err(difference) = self.is_same(&self.stored, &found) {
+            if let Err(difference) = self.compare_trees(&self.stored, &found) {
                 self.fail(&format!("refused, and changed: {difference}"));
             }
             self.export();
             return false;
         }
-        let Some(wanted) = wanted else {
-            // Both have made the same change, or one that does not matter.
+        let Some(expected) = expected else {
+            // Both sides made the same change, or one without effect.
             self.stored = found;
             self.export();
             return true;
         };
-        if let Err(difference) = self.is_same(&wanted, &found) {
+        if let Err(difference) = self.compare_trees(&expected, &found) {
             self.fail(&difference);
         }
         self.applied(&found);
@@ -302,36 +320,36 @@ impl RoundTrip<'_> {
         self.moved.clear();
         let again = self.case.boltfs(&["apply", "--merge", "out"]);
         if !again.stderr.contains("nothing to commit") {
-            self.fail(&format!("it is not done: {again}"));
+            self.fail(&format!("a second apply found changes: {again}"));
         }
         true
     }
 
-    /// What bbolt finds.
+    /// Returns the content that bbolt reads.
     fn found(&self) -> Tree {
         let oracle = Oracle::shared();
         oracle.assert_sound(&self.case.db());
-        oracle.dump(&self.case.db()).expect("bbolt reads it")
+        oracle.dump(&self.case.db()).unwrap()
     }
 
-    /// The database has what the directory has, and what others have changed.
+    /// Updates the model after a successful apply.
     fn applied(&mut self, found: &Tree) {
-        settle(&mut self.files, found, &mut self.unsaid);
+        resolve_new_sequences(&mut self.files, found, &mut self.inherited);
         self.stored = found.clone();
         self.synced = self.files.clone();
     }
 
-    /// What an apply comes to; `None` where both have changed the same.
+    /// Returns the expected result of an apply, or `None` if both sides changed the same path.
     fn merged(&self) -> Option<Tree> {
-        let others = changes(&self.synced, &self.stored);
-        if meet(&others, &changes(&self.synced, &self.files)) {
+        let external = changes(&self.synced, &self.stored);
+        if overlap(&external, &changes(&self.synced, &self.files)) {
             return None;
         }
         let mut merged = self.files.clone();
-        for path in &others {
+        for path in &external {
             match (node(&self.stored, path), path.split_last()) {
-                (Some(there), _) => put(&mut merged, path, there.clone()),
-                // The number of a bucket.
+                (Some(existing), _) => put(&mut merged, path, existing.clone()),
+                // The path denotes the sequence of a bucket.
                 (None, Some((_, bucket))) => {
                     let seq = self.stored.bucket(bucket)?.seq;
                     merged.bucket_mut(bucket)?.seq = seq;
@@ -342,70 +360,68 @@ impl RoundTrip<'_> {
         Some(merged)
     }
 
-    fn is_same(&self, wanted: &Tree, found: &Tree) -> Result<(), String> {
-        let mut wanted = wanted.clone();
-        for path in wanted.bucket_paths() {
+    fn compare_trees(&self, expected: &Tree, found: &Tree) -> Result<(), String> {
+        let mut expected = expected.clone();
+        for path in expected.bucket_paths() {
             let is = found.bucket(&path).map(|bucket| bucket.seq);
             let was = self.synced.bucket(&path).map_or(0, |bucket| bucket.seq);
-            let bucket = wanted.bucket_mut(&path).expect("it is listed");
+            let bucket = expected.bucket_mut(&path).unwrap();
             if bucket.seq == NEW {
-                // What it takes the place of can have been moved here with its parent.
+                // The replaced bucket may have been moved here with its parent.
                 let replaced = |is: &u64| {
                     let buckets = self.synced.bucket_paths().into_iter();
-                    let mut namesakes = buckets.filter(|old| old.last() == path.last());
-                    namesakes.any(|old| self.synced.bucket(&old).is_some_and(|old| old.seq == *is))
+                    let mut same_name = buckets.filter(|old| old.last() == path.last());
+                    same_name.any(|old| self.synced.bucket(&old).is_some_and(|old| old.seq == *is))
                 };
                 let is = is.filter(|is| *is == was || replaced(is));
                 bucket.seq = is.unwrap_or(0);
-            } else if self.unsaid.contains(&bucket.seq) && was == 0 && is == Some(0) {
+            } else if self.inherited.contains(&bucket.seq) && was == 0 && is == Some(0) {
                 bucket.seq = 0;
             }
         }
-        wanted.difference(found).map_or(Ok(()), Err)
+        expected.difference(found).map_or(Ok(()), Err)
     }
 
     fn fail(&self, why: &str) -> ! {
-        panic!("{why}\n{}", self.story.join("\n"))
+        panic!("{why}\n{}", self.history.join("\n"))
     }
 }
 
-/// Gives new buckets the numbers that they have got.
-fn settle(files: &mut Tree, found: &Tree, unsaid: &mut BTreeSet<u64>) {
+/// Replaces the placeholder sequences of new buckets by the stored ones.
+fn resolve_new_sequences(files: &mut Tree, found: &Tree, inherited: &mut BTreeSet<u64>) {
     for path in files.bucket_paths() {
-        let bucket = files.bucket_mut(&path).expect("it is listed");
+        let bucket = files.bucket_mut(&path).unwrap();
         let seq = found.bucket(&path).map_or(0, |found| found.seq);
-        if bucket.seq == NEW || (seq == 0 && unsaid.contains(&bucket.seq)) {
+        if bucket.seq == NEW || (seq == 0 && inherited.contains(&bucket.seq)) {
             bucket.seq = seq;
-            unsaid.extend(Some(seq).filter(|&seq| seq != 0));
+            inherited.extend(Some(seq).filter(|&seq| seq != 0));
         }
     }
 }
 
-fn shown(path: &[Vec<u8>]) -> String {
+fn display_path(path: &[Vec<u8>]) -> String {
     String::from_utf8_lossy(&path.join(&b'/')).into_owned()
 }
 
-/// What is at a path.
+/// Returns the node at `path`.
 fn node<'t>(tree: &'t Tree, path: &[Vec<u8>]) -> Option<&'t Node> {
-    let (name, above) = path.split_last()?;
-    tree.bucket(above)?.nodes.get(name)
+    let (name, parent) = path.split_last()?;
+    tree.bucket(parent)?.nodes.get(name)
 }
 
 fn put(tree: &mut Tree, path: &[Vec<u8>], node: Node) {
-    let (name, above) = path.split_last().expect("a name");
-    let above = tree.bucket_mut(above).expect("a bucket is there");
-    above.nodes.insert(name.clone(), node);
+    let (name, parent) = path.split_last().unwrap();
+    let parent = tree.bucket_mut(parent).unwrap();
+    parent.nodes.insert(name.clone(), node);
 }
 
 fn remove(tree: &mut Tree, path: &[Vec<u8>]) {
-    let (name, above) = path.split_last().expect("a name");
-    tree.bucket_mut(above)
-        .expect("a bucket is there")
-        .nodes
-        .remove(name);
+    let (name, parent) = path.split_last().unwrap();
+    tree.bucket_mut(parent).unwrap().nodes.remove(name);
 }
 
-/// The places where two trees differ. That of a number is below its bucket.
+/// Returns the paths at which two trees differ. A bucket's sequence counts as a child of the
+/// bucket.
 fn changes(was: &Tree, is: &Tree) -> BTreeSet<Path> {
     fn compare(was: &Tree, is: &Tree, at: &mut Path, found: &mut BTreeSet<Path>) {
         let names: BTreeSet<_> = was.nodes.keys().chain(is.nodes.keys()).collect();
@@ -421,7 +437,9 @@ fn changes(was: &Tree, is: &Tree) -> BTreeSet<Path> {
                     compare(was, is, at, found);
                 }
                 (was, is) if was == is => {}
-                _ => drop(found.insert(at.clone())),
+                _ => {
+                    found.insert(at.clone());
+                }
             }
             at.pop();
         }
@@ -431,10 +449,10 @@ fn changes(was: &Tree, is: &Tree) -> BTreeSet<Path> {
     found
 }
 
-/// Whether a change of the one is the same place as one of the other, or inside it.
-fn meet(one: &BTreeSet<Path>, other: &BTreeSet<Path>) -> bool {
+/// Returns true if a path of one set equals or contains a path of the other.
+fn overlap(one: &BTreeSet<Path>, other: &BTreeSet<Path>) -> bool {
     one.iter().any(|one| {
-        let mut others = other.iter();
-        others.any(|other| one.starts_with(other) || other.starts_with(one))
+        let mut external = other.iter();
+        external.any(|other| one.starts_with(other) || other.starts_with(one))
     })
 }

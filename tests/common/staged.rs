@@ -1,5 +1,5 @@
-//! A database's content with changes in it that remembers where each bucket came from: what a mount
-//! stages, and the change set that the writer takes.
+//! A model of staged edits: the new content of a database, with the origin of each bucket. It
+//! produces the change set that the writer takes.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
@@ -9,19 +9,22 @@ use boltfs::bolt::{BucketEdit, Changes, Edit, Element, Snapshot, Source};
 use super::rng::Rng;
 use super::tree::{Node, Tree};
 
+/// bbolt's limit on the length of a key.
+const MAX_KEY_SIZE: usize = 32768;
+
 /// A path of keys from the root.
 pub type Path = Vec<Vec<u8>>;
 
-/// A bucket as it is to be.
+/// The staged content of a bucket.
 #[derive(Clone, Debug, Default)]
 pub struct Staged {
     pub seq: u64,
-    /// Where it is in the base; none for a new one.
+    /// The bucket's path in the base, or `None` for a new bucket.
     pub origin: Option<Path>,
     pub nodes: BTreeMap<Vec<u8>, Item>,
 }
 
-/// An entry of a bucket as it is to be.
+/// A staged entry of a bucket.
 #[derive(Clone, Debug)]
 pub enum Item {
     Value(Vec<u8>),
@@ -29,7 +32,7 @@ pub enum Item {
 }
 
 impl Staged {
-    /// Nothing changed yet.
+    /// Stages `tree`, which is at `path` in the base, without changes.
     pub fn new(tree: &Tree, path: Path) -> Staged {
         let item = |name: &Vec<u8>, node: &Node| match node {
             Node::Value(value) => Item::Value(value.clone()),
@@ -49,7 +52,7 @@ impl Staged {
         }
     }
 
-    /// The content.
+    /// Returns the staged content.
     pub fn tree(&self) -> Tree {
         let node = |item: &Item| match item {
             Item::Value(value) => Node::Value(value.clone()),
@@ -73,7 +76,7 @@ impl Staged {
             })
     }
 
-    /// The change set that makes this of `tree`, which is the content of `base`.
+    /// Returns the changes from `tree`, the content of `base`, to the staged content.
     pub fn changes<'a>(&'a self, base: &'a Snapshot, tree: &'a Tree) -> Changes<'a> {
         let mut moved = HashSet::new();
         let edits = self.edits(base, tree, Some(tree), &mut moved);
@@ -86,18 +89,21 @@ impl Staged {
     fn edits<'a>(
         &'a self,
         base: &'a Snapshot,
-        all: &'a Tree,
-        was: Option<&'a Tree>,
+        base_root: &'a Tree,
+        base_bucket: Option<&'a Tree>,
         moved: &mut HashSet<u64>,
     ) -> Vec<(Cow<'a, [u8]>, Edit<'a>)> {
         let mut edits: BTreeMap<&'a [u8], Edit<'a>> = BTreeMap::new();
-        for name in was.iter().flat_map(|was| was.nodes.keys()) {
+        for name in base_bucket
+            .iter()
+            .flat_map(|base_bucket| base_bucket.nodes.keys())
+        {
             if !self.nodes.contains_key(name) {
                 edits.insert(name, Edit::Delete);
             }
         }
         for (name, item) in &self.nodes {
-            let old = was.and_then(|was| was.nodes.get(name));
+            let old = base_bucket.and_then(|base_bucket| base_bucket.nodes.get(name));
             let edit = match item {
                 Item::Value(value) => match old {
                     Some(Node::Value(old)) if old == value => continue,
@@ -117,10 +123,14 @@ impl Staged {
                             Source::Moved(element)
                         }
                     };
-                    let was = sub.origin.as_ref().and_then(|origin| all.bucket(origin));
-                    let edits = sub.edits(base, all, was, moved);
-                    let sequence =
-                        Some(sub.seq).filter(|&seq| was.is_none_or(|was| was.seq != seq));
+                    let base_bucket = sub
+                        .origin
+                        .as_ref()
+                        .and_then(|origin| base_root.bucket(origin));
+                    let edits = sub.edits(base, base_root, base_bucket, moved);
+                    let sequence = Some(sub.seq).filter(|&seq| {
+                        base_bucket.is_none_or(|base_bucket| base_bucket.seq != seq)
+                    });
                     let same = matches!(source, Source::Existing);
                     if same && edits.is_empty() && sequence.is_none() {
                         continue;
@@ -140,19 +150,19 @@ impl Staged {
             .collect()
     }
 
-    /// Changes a little or a lot, of one kind or several.
+    /// Applies one to three random mutations.
     pub fn mutate(&mut self, rng: &mut Rng, page_size: usize) {
         for _ in 0..rng.range(1, 3) {
             let paths = self.paths();
             let path = rng.pick(&paths).clone();
-            let most = (40 * 1024 / page_size).clamp(4, 60);
+            let max = (40 * 1024 / page_size).clamp(4, 60);
             match rng.below(12) {
-                0 | 1 => self.few(rng, page_size, &path),
-                2 => self.fill(rng, page_size, &path, most),
-                3 => self.fill(rng, page_size, &path, 4 * most),
-                4 | 5 => self.thin(rng, &path),
+                0 | 1 => self.edit_few_keys(rng, page_size, &path),
+                2 => self.fill(rng, page_size, &path, max),
+                3 => self.fill(rng, page_size, &path, 4 * max),
+                4 | 5 => self.delete_many(rng, &path),
                 6 => self.resize(rng, page_size, &path),
-                7 | 8 => self.buckets(rng, page_size, &path),
+                7 | 8 => self.edit_buckets(rng, page_size, &path),
                 9 => {
                     let at = self.bucket_mut(&path);
                     if at.origin.as_ref().is_none_or(|origin| !origin.is_empty()) {
@@ -160,12 +170,12 @@ impl Staged {
                     }
                 }
                 10 => self.shift(rng, &path),
-                _ => self.scatter(rng, page_size, &path),
+                _ => self.edit_scattered_keys(rng, page_size, &path),
             }
         }
     }
 
-    /// The paths of all buckets, the root's among them.
+    /// Returns the paths of all buckets, including the root.
     pub fn paths(&self) -> Vec<Path> {
         let mut paths = vec![vec![]];
         for (name, item) in &self.nodes {
@@ -177,7 +187,7 @@ impl Staged {
         paths
     }
 
-    fn few(&mut self, rng: &mut Rng, page_size: usize, path: &Path) {
+    fn edit_few_keys(&mut self, rng: &mut Rng, page_size: usize, path: &Path) {
         let at = self.bucket_mut(path);
         for _ in 0..rng.range(1, 6) {
             let names: Vec<_> = at.nodes.keys().cloned().collect();
@@ -193,20 +203,20 @@ impl Staged {
         }
     }
 
-    /// Puts a value, in place of a bucket of that name too.
+    /// Sets a value, replacing any bucket of that name.
     fn put(&mut self, key: Vec<u8>, value: Vec<u8>) {
-        if key.len() <= 32768 {
+        if key.len() <= MAX_KEY_SIZE {
             self.nodes.insert(key, Item::Value(value));
         }
     }
 
-    /// New keys in ascending order, behind, before or between those that are there.
-    fn fill(&mut self, rng: &mut Rng, page_size: usize, path: &Path, most: usize) {
+    /// Inserts a run of ascending keys.
+    fn fill(&mut self, rng: &mut Rng, page_size: usize, path: &Path, max: usize) {
         let at = self.bucket_mut(path);
         let style = rng.below(5);
         let start = rng.below(1000);
         let step = rng.range(1, 3);
-        for n in 0..rng.range(1, most) {
+        for n in 0..rng.range(1, max) {
             at.put(
                 key(rng, style, start + n * step, page_size),
                 value(rng, page_size),
@@ -214,14 +224,16 @@ impl Staged {
         }
     }
 
-    fn scatter(&mut self, rng: &mut Rng, page_size: usize, path: &Path) {
+    fn edit_scattered_keys(&mut self, rng: &mut Rng, page_size: usize, path: &Path) {
         let at = self.bucket_mut(path);
         let names: Vec<_> = at.nodes.keys().cloned().collect();
         let nth = rng.range(1, 20);
         for name in names {
             if rng.one_in(nth) {
                 match rng.below(3) {
-                    0 => drop(at.nodes.remove(&name)),
+                    0 => {
+                        at.nodes.remove(&name);
+                    }
                     1 => at.put(name, value(rng, page_size)),
                     _ => at.put([&name[..], b"+"].concat(), value(rng, page_size)),
                 }
@@ -230,7 +242,7 @@ impl Staged {
     }
 
     /// Deletes a range, or all but a few.
-    fn thin(&mut self, rng: &mut Rng, path: &Path) {
+    fn delete_many(&mut self, rng: &mut Rng, path: &Path) {
         let at = self.bucket_mut(path);
         let names: Vec<_> = at.nodes.keys().cloned().collect();
         if rng.one_in(2) {
@@ -245,7 +257,7 @@ impl Staged {
         }
     }
 
-    /// Gives many values another size.
+    /// Resizes most values of a bucket.
     fn resize(&mut self, rng: &mut Rng, page_size: usize, path: &Path) {
         let size = rng.below(page_size);
         for item in self.bucket_mut(path).nodes.values_mut() {
@@ -258,7 +270,7 @@ impl Staged {
     }
 
     /// Creates, deletes, moves and exchanges buckets; turns keys into buckets and back.
-    fn buckets(&mut self, rng: &mut Rng, page_size: usize, path: &Path) {
+    fn edit_buckets(&mut self, rng: &mut Rng, page_size: usize, path: &Path) {
         let paths = self.paths();
         let others: Vec<_> = paths.iter().filter(|p| !p.is_empty()).cloned().collect();
         match rng.below(6) {
@@ -270,9 +282,10 @@ impl Staged {
                     .keys()
                     .cloned()
                     .collect::<Vec<_>>();
-                let name = match names.is_empty() || rng.one_in(2) {
-                    true => key(rng, 0, 0, page_size),
-                    false => rng.pick(&names).clone(),
+                let name = if names.is_empty() || rng.one_in(2) {
+                    key(rng, 0, 0, page_size)
+                } else {
+                    rng.pick(&names).clone()
                 };
                 for n in 0..rng.below(20) {
                     new.put(key(rng, 1, n, page_size), value(rng, page_size));
@@ -280,28 +293,30 @@ impl Staged {
                 self.bucket_mut(path).nodes.insert(name, Item::Bucket(new));
             }
             2 if !others.is_empty() => {
-                let gone = rng.pick(&others);
-                let (name, parent) = gone.split_last().expect("not the root");
+                let victim = rng.pick(&others);
+                let (name, parent) = victim.split_last().expect("the path is not the root");
                 let parent = self.bucket_mut(parent);
-                match rng.one_in(3) {
-                    true => parent.put(name.clone(), value(rng, page_size)),
-                    false => drop(parent.nodes.remove(name)),
+                if rng.one_in(3) {
+                    parent.put(name.clone(), value(rng, page_size));
+                } else {
+                    parent.nodes.remove(name);
                 }
             }
             3 | 4 if !others.is_empty() => {
-                // A move: not into itself.
+                // Move a bucket, but not into itself.
                 let from = rng.pick(&others).clone();
                 let targets: Vec<_> = paths.iter().filter(|p| !p.starts_with(&from)).collect();
                 let to = (*rng.pick(&targets)).clone();
-                let (name, parent) = from.split_last().expect("not the root");
+                let (name, parent) = from.split_last().expect("the path is not the root");
                 let Some(item) = self.bucket_mut(parent).nodes.remove(name) else {
                     return;
                 };
-                let name = match rng.one_in(2) {
-                    true => name.clone(),
-                    false => key(rng, 0, 0, page_size),
+                let name = if rng.one_in(2) {
+                    name.clone()
+                } else {
+                    key(rng, 0, 0, page_size)
                 };
-                // What is replaced is gone, even a bucket.
+                // The move replaces any existing key or bucket.
                 self.bucket_mut(&to).nodes.insert(name, item);
             }
             5 if others.len() > 1 => {
@@ -317,7 +332,7 @@ impl Staged {
         }
     }
 
-    /// Takes keys away at one end and puts as many at the other.
+    /// Moves keys from the start of a bucket to its end.
     fn shift(&mut self, rng: &mut Rng, path: &Path) {
         let at = self.bucket_mut(path);
         let n = rng.below(at.nodes.len() + 1);
@@ -326,22 +341,22 @@ impl Staged {
                 return;
             };
             let name = [&[0xfe][..], &name].concat();
-            if name.len() <= 32768 {
+            if name.len() <= MAX_KEY_SIZE {
                 at.nodes.insert(name, item);
             }
         }
     }
 }
 
-/// The element of the bucket at `path`.
+/// Returns the element of the bucket at `path`.
 pub fn element<'a>(base: &'a Snapshot, path: &[Vec<u8>]) -> Element<'a> {
     let mut found: Option<Element<'a>> = None;
     for name in path {
         let bucket = match &found {
             None => base.root(),
-            Some(element) => base.root().sub_bucket(element).expect("it was read before"),
+            Some(element) => base.root().sub_bucket(element).unwrap(),
         };
-        // By a walk: where keys are out of order, a look-up may miss it.
+        // Iterate, because a lookup may miss a key that is out of order.
         let element = bucket.iter().find_map(|e| e.ok().filter(|e| e.key == name));
         found = Some(element.unwrap_or_else(|| panic!("{path:?} is not in the base")));
     }
@@ -361,12 +376,12 @@ fn key(rng: &mut Rng, style: usize, n: usize, page_size: usize) -> Vec<u8> {
             key
         }
         _ => {
-            let most = if rng.one_in(8) {
+            let max = if rng.one_in(8) {
                 3 * page_size
             } else {
                 page_size / 2
             };
-            let len = rng.range(1, most.min(32768));
+            let len = rng.range(1, max.min(MAX_KEY_SIZE));
             let mut key = format!("{n:04}").into_bytes();
             key.resize(len.max(4), b'k');
             key

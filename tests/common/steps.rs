@@ -1,4 +1,4 @@
-//! A command that is killed, stopped, or meets an error, at each system call of a kind.
+//! Fault injection with strace: kills, stops or fails a command at its system calls.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use super::case::{Case, Running};
 use super::process::{PATIENCE, run, wait_until};
 use super::temp::TempDir;
 
-/// The calls by which a new file comes into being.
+/// The system calls that create a new file.
 const CALLS: [&str; 8] = [
     "pwrite64",
     "ftruncate",
@@ -18,19 +18,20 @@ const CALLS: [&str; 8] = [
     "fchmod",
 ];
 
-/// One run that did not go through.
+/// One injected fault.
 #[derive(Debug)]
 pub struct Step {
-    /// For messages.
+    /// A description for messages.
     pub what: String,
-    /// The process was killed; otherwise the call failed.
+    /// True if the process was killed, false if the call failed.
     pub is_kill: bool,
 }
 
-/// Runs `command` again and again: each time another system call kills it, or fails. `after` looks
-/// at what is left, and puts everything back. The last runs go through.
+/// Runs `command` repeatedly, killing it or injecting EIO at a different system call each time.
+/// After each run, `after` inspects the result and restores the initial state. The last run for
+/// each kind of fault completes undisturbed.
 ///
-/// Returns how many did not.
+/// Returns the number of injected faults.
 #[track_caller]
 pub fn at_each_step(command: &[&str], mut after: impl FnMut(&Step)) -> usize {
     let directory = TempDir::new("steps");
@@ -39,7 +40,7 @@ pub fn at_each_step(command: &[&str], mut after: impl FnMut(&Step)) -> usize {
     for call in CALLS {
         for (how, is_kill) in [("signal=KILL", true), ("error=EIO", false)] {
             for number in 1.. {
-                assert!(number < 200, "it never ends");
+                assert!(number < 200, "too many calls of {call}");
                 let what = format!("{how} at {call} {number}");
                 let output = run(Command::new("strace")
                     .args(["-f", "-o"])
@@ -47,12 +48,12 @@ pub fn at_each_step(command: &[&str], mut after: impl FnMut(&Step)) -> usize {
                     .args(["-e", &format!("trace={call}")])
                     .args(["-e", &format!("inject={call}:{how}:when={number}")])
                     .args(command));
-                let said = std::fs::read_to_string(&trace).expect("strace writes what it saw");
-                let is_through =
-                    !said.contains("(INJECTED)") && !said.contains("killed by SIGKILL");
-                assert!(!is_through || output.is_success(), "{what}: {output}");
+                let calls = std::fs::read_to_string(&trace).unwrap();
+                let is_undisturbed =
+                    !calls.contains("(INJECTED)") && !calls.contains("killed by SIGKILL");
+                assert!(!is_undisturbed || output.is_success(), "{what}: {output}");
                 after(&Step { what, is_kill });
-                if is_through {
+                if is_undisturbed {
                     break;
                 }
                 steps += 1;
@@ -62,8 +63,8 @@ pub fn at_each_step(command: &[&str], mut after: impl FnMut(&Step)) -> usize {
     steps
 }
 
-/// Runs `boltfs` with `args` under strace until its system call `call` is made for the `number`th
-/// time by one thread, or it ends. Returns the process, and the number of what is stopped there.
+/// Runs `boltfs` with `args` until one thread makes its `number`th `call`, and stops it there.
+/// Returns the process and the ID of the stopped thread, or no ID if `boltfs` exited first.
 #[track_caller]
 pub fn stopped_at(case: &Case, call: &str, number: u32, args: &str) -> (Running, Option<String>) {
     let _ = std::fs::remove_file(case.join("trace"));

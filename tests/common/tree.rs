@@ -1,4 +1,4 @@
-//! A database as a plain nested map: what a test expects, what bbolt says is there, what we read.
+//! A model of a database as nested maps, for comparing expected and actual content.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ pub enum Node {
     Bucket(Tree),
 }
 
-/// One step of a transaction, as bbolt's interface has it. A path names a bucket from the root.
+/// One operation of bbolt's API. A path names a bucket, starting at the root.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Edit {
     /// Sets a key. Fails if a bucket has that name.
@@ -29,18 +29,18 @@ pub enum Edit {
         key: Vec<u8>,
         value: Vec<u8>,
     },
-    /// Removes a key; nothing happens if it is not there. Fails if it is a bucket.
+    /// Removes a key, if it exists. Fails if it is a bucket.
     Delete { path: Vec<Vec<u8>>, key: Vec<u8> },
-    /// Makes the bucket at `path`. Fails if anything has that name, or the parent is missing.
+    /// Creates the bucket at `path`. Fails if the name is taken, or the parent is missing.
     CreateBucket { path: Vec<Vec<u8>> },
-    /// Removes the bucket at `path` with all that is in it. Fails if there is none.
+    /// Removes the bucket at `path` recursively. Fails if there is none.
     DeleteBucket { path: Vec<Vec<u8>> },
     /// Sets the bucket's sequence.
     SetSequence { path: Vec<Vec<u8>>, seq: u64 },
 }
 
 impl Tree {
-    /// The bucket at `path`.
+    /// Returns the bucket at `path`.
     pub fn bucket(&self, path: &[Vec<u8>]) -> Option<&Tree> {
         path.iter()
             .try_fold(self, |tree, name| match tree.nodes.get(name) {
@@ -49,7 +49,6 @@ impl Tree {
             })
     }
 
-    /// The bucket at `path`, to be changed.
     pub fn bucket_mut(&mut self, path: &[Vec<u8>]) -> Option<&mut Tree> {
         path.iter()
             .try_fold(self, |tree, name| match tree.nodes.get_mut(name) {
@@ -58,7 +57,7 @@ impl Tree {
             })
     }
 
-    /// The value of `key` in the bucket at `path`.
+    /// Returns the value of `key` in the bucket at `path`.
     pub fn value(&self, path: &[Vec<u8>], key: &[u8]) -> Option<&[u8]> {
         match self.bucket(path)?.nodes.get(key) {
             Some(Node::Value(value)) => Some(value),
@@ -66,7 +65,7 @@ impl Tree {
         }
     }
 
-    /// How many keys there are in all, and how many buckets, itself not counted.
+    /// Returns the total numbers of keys and of buckets below this bucket.
     pub fn count(&self) -> (usize, usize) {
         self.nodes
             .values()
@@ -79,22 +78,22 @@ impl Tree {
             })
     }
 
-    /// The paths of all buckets, parents first, the root (an empty path) left out.
+    /// Returns the paths of all buckets except the root, parents first.
     pub fn bucket_paths(&self) -> Vec<Vec<Vec<u8>>> {
         let mut paths = Vec::new();
         for (name, node) in &self.nodes {
             if let Node::Bucket(sub) = node {
                 paths.push(vec![name.clone()]);
-                for mut below in sub.bucket_paths() {
-                    below.insert(0, name.clone());
-                    paths.push(below);
+                for mut child_path in sub.bucket_paths() {
+                    child_path.insert(0, name.clone());
+                    paths.push(child_path);
                 }
             }
         }
         paths
     }
 
-    /// Does what bbolt would do; an error leaves the tree as it was.
+    /// Applies `edit` as bbolt would. On an error, the tree is unchanged.
     pub fn apply(&mut self, edit: &Edit) -> Result<(), String> {
         let missing = || "bucket not found".to_string();
         match edit {
@@ -150,7 +149,7 @@ impl Tree {
         Ok(())
     }
 
-    /// The edits that make this tree out of an empty database.
+    /// Returns the edits that build this tree in an empty database.
     pub fn as_edits(&self) -> Vec<Edit> {
         let mut edits = Vec::new();
         self.add_edits(&[], &mut edits);
@@ -166,39 +165,39 @@ impl Tree {
                     value: value.clone(),
                 }),
                 Node::Bucket(sub) => {
-                    let mut below = path.to_vec();
-                    below.push(name.clone());
+                    let mut child_path = path.to_vec();
+                    child_path.push(name.clone());
                     edits.push(Edit::CreateBucket {
-                        path: below.clone(),
+                        path: child_path.clone(),
                     });
                     if sub.seq != 0 {
                         edits.push(Edit::SetSequence {
-                            path: below.clone(),
+                            path: child_path.clone(),
                             seq: sub.seq,
                         });
                     }
-                    sub.add_edits(&below, edits);
+                    sub.add_edits(&child_path, edits);
                 }
             }
         }
     }
 
-    /// The edits that make `target` of this tree.
+    /// Returns the edits that turn this tree into `target`.
     pub fn edits_to(&self, target: &Tree) -> Vec<Edit> {
-        fn change(was: &Tree, is: &Tree, path: &[Vec<u8>], edits: &mut Vec<Edit>) {
-            for (name, node) in &was.nodes {
-                let below = [path, std::slice::from_ref(name)].concat();
-                match (node, is.nodes.get(name)) {
-                    (Node::Bucket(was), Some(Node::Bucket(is))) => {
-                        if was.seq != is.seq {
+        fn change(before: &Tree, after: &Tree, path: &[Vec<u8>], edits: &mut Vec<Edit>) {
+            for (name, node) in &before.nodes {
+                let child_path = [path, std::slice::from_ref(name)].concat();
+                match (node, after.nodes.get(name)) {
+                    (Node::Bucket(before), Some(Node::Bucket(after))) => {
+                        if before.seq != after.seq {
                             edits.push(Edit::SetSequence {
-                                path: below.clone(),
-                                seq: is.seq,
+                                path: child_path.clone(),
+                                seq: after.seq,
                             });
                         }
-                        change(was, is, &below, edits);
+                        change(before, after, &child_path, edits);
                     }
-                    (Node::Bucket(_), _) => edits.push(Edit::DeleteBucket { path: below }),
+                    (Node::Bucket(_), _) => edits.push(Edit::DeleteBucket { path: child_path }),
                     (Node::Value(_), Some(Node::Value(_))) => {}
                     (Node::Value(_), _) => edits.push(Edit::Delete {
                         path: path.to_vec(),
@@ -207,11 +206,13 @@ impl Tree {
                 }
             }
             let mut new = Tree::default();
-            for (name, node) in &is.nodes {
-                match (was.nodes.get(name), node) {
+            for (name, node) in &after.nodes {
+                match (before.nodes.get(name), node) {
                     (Some(Node::Bucket(_)), Node::Bucket(_)) => {}
-                    (Some(was), is) if was == is => {}
-                    _ => drop(new.nodes.insert(name.clone(), node.clone())),
+                    (Some(before), after) if before == after => {}
+                    _ => {
+                        new.nodes.insert(name.clone(), node.clone());
+                    }
                 }
             }
             new.add_edits(path, edits);
@@ -221,7 +222,7 @@ impl Tree {
         edits
     }
 
-    /// The first difference, in words; `None` when they are equal.
+    /// Describes the first difference, or returns `None` if the trees are equal.
     pub fn difference(&self, other: &Tree) -> Option<String> {
         self.difference_at(other, "")
     }
@@ -229,7 +230,7 @@ impl Tree {
     fn difference_at(&self, other: &Tree, at: &str) -> Option<String> {
         if self.seq != other.seq {
             return Some(format!(
-                "bucket {at}/: sequence {} against {}",
+                "bucket {at}/: sequence {} vs. {}",
                 self.seq, other.seq
             ));
         }
@@ -244,7 +245,7 @@ impl Tree {
                 }
                 (Node::Value(a), Some(Node::Value(b))) if a == b => {}
                 (Node::Value(a), Some(Node::Value(b))) => {
-                    return Some(format!("{here}: value {} against {}", show(a), show(b)));
+                    return Some(format!("{here}: value {} vs. {}", show(a), show(b)));
                 }
                 _ => return Some(format!("{here}: a key in one, a bucket in the other")),
             }
@@ -256,16 +257,16 @@ impl Tree {
         Some(format!("{at}/{}: only in the second", show(extra)))
     }
 
-    /// Fails the test with the first difference in words.
+    /// Asserts that the trees are equal, and describes the first difference otherwise.
     #[track_caller]
     pub fn assert_same(&self, found: &Tree, what: &str) {
         if let Some(difference) = self.difference(found) {
-            panic!("{what}: expected against found: {difference}");
+            panic!("{what}: expected vs. found: {difference}");
         }
     }
 }
 
-/// Bytes for a message: as text where printable, and not too long.
+/// Formats bytes for a message, escaped and truncated.
 fn show(bytes: &[u8]) -> String {
     let start = &bytes[..bytes.len().min(40)];
     let tail = if bytes.len() > 40 {
@@ -276,7 +277,7 @@ fn show(bytes: &[u8]) -> String {
     format!("{}{tail}", start.escape_ascii())
 }
 
-/// Lower-case hex.
+/// Encodes bytes as lowercase hex.
 pub fn to_hex(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let mut text = String::with_capacity(bytes.len() * 2);
@@ -287,7 +288,7 @@ pub fn to_hex(bytes: &[u8]) -> String {
     text
 }
 
-/// The bytes of a hex text; panics on any other.
+/// Decodes hex. Panics on invalid input.
 pub fn from_hex(text: &str) -> Vec<u8> {
     let digit = |c: u8| {
         (c as char)
