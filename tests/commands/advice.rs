@@ -1,4 +1,4 @@
-//! Errors and warnings of the commands without a mount are true, and their advice is safe.
+//! The errors and warnings of commands without a mount are accurate, and their advice is safe.
 
 use std::fs;
 
@@ -32,16 +32,16 @@ fn cat_reports_a_bucket_and_prints_the_later_keys() {
 #[test]
 fn the_advice_for_a_decimal_id_never_overwrites_a_record() {
     let case = with_users();
-    case.sh("printf new | boltfs put db users/14 2>said
-         boltfs mv db users/14 $(grep -o 'rename it to [^ ]*' said | cut -d ' ' -f 4)
+    case.sh("printf new | boltfs put db users/14 2>stderr
+         boltfs mv db users/14 $(grep -o 'rename it to [^ ]*' stderr | cut -d ' ' -f 4)
          [ $(boltfs cat db users/0x000000000000000e) = new ]")
         .expect_success();
-    let said = case.sh("printf new | boltfs put db users/2").to_string();
+    let printed = case.sh("printf new | boltfs put db users/2").to_string();
     assert!(
-        said.contains("exists already as users/0x0000000000000002"),
-        "{said}"
+        printed.contains("exists already as users/0x0000000000000002"),
+        "{printed}"
     );
-    assert!(!said.contains("rename it to"), "{said}");
+    assert!(!printed.contains("rename it to"), "{printed}");
 }
 
 // Proves U10.
@@ -79,7 +79,7 @@ fn sequence_shows_every_refusal_that_force_overrides() {
 }
 
 #[test]
-fn messages_about_names_and_empty_json_are_true() {
+fn messages_about_invalid_names_and_empty_json_are_accurate() {
     let case = with_users();
     let long = format!("users/{}", "n".repeat(300));
     assert_failed(
@@ -90,9 +90,9 @@ fn messages_about_names_and_empty_json_are_true() {
     let dots = case.boltfs(&["rm", "-n", "-r", "db", "users/.."]);
     assert_failed(&dots, 1, "has no 'users/..'");
     assert_failed(&dots, 1, "cannot contain");
-    let said = case
+    let printed = case
         .sh("echo {} | boltfs put -p db notes/empty")
         .to_string();
-    assert!(said.contains("without its final newline"), "{said}");
+    assert!(printed.contains("without its final newline"), "{printed}");
     assert_eq!(case.value("notes", "empty").as_deref(), Some("{}"));
 }

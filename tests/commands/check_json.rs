@@ -1,14 +1,11 @@
 //! `boltfs check --json`.
 
-use std::fs;
-
 use serde_json::Value;
 
-use crate::common::Fixture;
 use crate::common::case::Case;
 
 /// Returns the JSON, after comparing it with the text output and its exit status.
-fn checked(case: &Case) -> Value {
+fn json_report(case: &Case) -> Value {
     let text = case.boltfs(&["check", "db"]);
     let json = case.boltfs(&["check", "--json", "db"]);
     assert_eq!(json.code(), text.code(), "{json}");
@@ -25,29 +22,21 @@ fn checked(case: &Case) -> Value {
     report
 }
 
-fn fixture(name: &str) -> Case {
-    let (_directory, path) = Fixture::named(name).copy();
-    Case::with(|db| fs::rename(&path, db).unwrap())
-}
-
 // Proves D14.
 #[test]
-fn json_has_all_that_the_text_has() {
-    let sound = checked(&Case::new());
-    assert_eq!([&sound["errors"], &sound["keys"]], [0, 1]);
+fn json_report_has_everything_that_the_text_report_has() {
+    let healthy = json_report(&Case::new());
+    assert_eq!([&healthy["errors"], &healthy["keys"]], [0, 1]);
 
-    let damaged = checked(&fixture("page-zeroed.db"));
+    let damaged = json_report(&Case::of_fixture("page-zeroed.db"));
     let first = &damaged["findings"][0];
     assert_eq!([&first["severity"], &first["bucket"]], ["error", "bad"]);
     assert!(first["page"].is_u64(), "{first}");
 
-    let etcd = Case::with(|db| {
-        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
-        fs::copy(sample, db).unwrap();
-    });
+    let etcd = Case::cluster();
     etcd.sh("printf junk | boltfs put --force db members/junk")
         .expect_success();
-    let report = checked(&etcd);
+    let report = json_report(&etcd);
     let mut findings = report["findings"].as_array().unwrap().iter();
     assert!(findings.any(|f| f["layer"] == "etcd" && f["place"] == "members/junk"));
 }

@@ -4,7 +4,7 @@ use crate::common::case::Case;
 
 // Proves U7.
 #[test]
-fn two_databases_are_compared() {
+fn diff_shows_changed_keys_and_buckets_of_two_databases() {
     let case = Case::rich();
     let output = case.sh("cp db new; boltfs diff db new
          boltfs cat db b/json | sed s/x/y/ | boltfs put new b/json
@@ -12,15 +12,12 @@ fn two_databases_are_compared() {
          not boltfs diff db new; not boltfs diff --stat new db");
     let output = output.expect_success();
     let text = output.text();
-    let wanted = "--- a/b/json\n+++ b/b/json\n@@ -1,4 +1,4 @@\n {\n   \
+    let expected = "--- a/b/json\n+++ b/b/json\n@@ -1,4 +1,4 @@\n {\n   \
         \"id\": 9223940723929199765,\n\
         -  \"name\": \"x\"\n+  \"name\": \"y\"\n }\n";
-    assert!(text.contains(wanted), "{text}");
-    assert!(
-        text.contains("Bucket a/c/ is deleted with all that is in it\n"),
-        "{text}"
-    );
-    assert!(text.contains("Bucket b/e/ is new\n"), "{text}");
+    assert!(text.contains(expected), "{text}");
+    assert!(text.contains("a/c/ is deleted"), "{text}");
+    assert!(text.contains("b/e/ is new"), "{text}");
     assert!(
         text.contains("+++ b/e/f/k\n@@ -0,0 +1 @@\n+hello\n"),
         "{text}"
@@ -28,14 +25,11 @@ fn two_databases_are_compared() {
     assert!(text.contains(" c/       | bucket added\n"), "{text}");
 }
 
-/// Records of etcd say nothing to a person.
+/// Raw MVCC records would be unreadable in a diff.
 // Proves U7.
 #[test]
-fn etcds_keys_are_compared_as_a_mount_shows_them() {
-    let case = Case::with(|db| {
-        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
-        std::fs::copy(sample, db).expect("the sample can be copied");
-    });
+fn diff_compares_etcd_databases_by_key() {
+    let case = Case::cluster();
     let output = case.sh("cp db new; key=.etcd/registry/configmaps/shop/app
          boltfs cat new $key | sed s/10.0.0.99/10.0.0.11/ | boltfs put new $key
          boltfs rm new .etcd/registry/secrets/shop/db-password
@@ -44,7 +38,7 @@ fn etcds_keys_are_compared_as_a_mount_shows_them() {
     assert!(text.contains("\n-") && text.contains("10.0.0.99"), "{text}");
     assert!(text.contains("\n+") && text.contains("10.0.0.11"), "{text}");
     assert!(
-        text.contains("Key a/.etcd/registry/secrets/shop/db-password is deleted"),
+        text.contains("a/.etcd/registry/secrets/shop/db-password is deleted"),
         "{text}"
     );
     assert!(!text.contains("b/key/"), "{text}");

@@ -1,4 +1,5 @@
-//! `boltfs ls`, `cat`, `put`, `mv` and `rm` need no mount, and do what the shell's tools do in one.
+//! `boltfs ls`, `cat`, `put`, `mv` and `rm` work without a mount, and behave like the shell tools
+//! in a mount.
 
 use std::fs;
 
@@ -6,16 +7,13 @@ use crate::common::Oracle;
 use crate::common::case::{Case, assert_failed};
 use crate::common::steps::at_each_step;
 
-/// With names and values of every kind.
+/// The fixtures cover every kind of name and value.
 // Proves U1.
 #[cfg(feature = "mount")]
 #[test]
 fn ls_and_cat_show_what_a_mount_shows() {
     for name in ["all-bytes.db", "weird-keys.db", "long-keys.db", "json.db"] {
-        let case = Case::with(|db| {
-            let (_directory, path) = crate::common::Fixture::named(name).copy();
-            fs::copy(path, db).expect("a fixture can be copied");
-        });
+        let case = Case::of_fixture(name);
         case.sh("boltfs -r db mnt
              list() {
                  find mnt -mindepth 1 -type d -printf \"$1%P/\\n\" -o -printf \"$2%P\\n\" | sort
@@ -31,10 +29,10 @@ fn ls_and_cat_show_what_a_mount_shows() {
     }
 }
 
-/// Each line of JSON has the bytes of a value, whatever they are.
+/// Each JSON line holds the exact bytes of a value, whether text or binary.
 // Proves U1.
 #[test]
-fn ls_exports_a_bucket_as_lines_of_json() {
+fn ls_json_prints_exact_values() {
     let case = Case::rich();
     let output = case.sh(
         "boltfs ls --json db b | jq -r 'select(.text) | .path, .text' | head -2
@@ -46,24 +44,27 @@ fn ls_exports_a_bucket_as_lines_of_json() {
 
 // Proves U2.
 #[test]
-fn edits_are_transactions_of_bbolt() {
+fn each_edit_command_commits_one_transaction() {
     let case = Case::rich();
     let before = case.content();
-    // The value comes from the database itself, which is free once `cat` has ended.
+    // The input of `put` comes from the same database, which `cat` unlocks when it exits.
     let output = case.sh("boltfs cat db b/text | sed s/^/new-/ | boltfs put db b/text
          printf 1 > one; boltfs put db -p x/y/z one
          boltfs mv db b/line c/deep
          boltfs mv db c/deep/k c/k
          boltfs rm db 'b/e*' b/binary
          boltfs rm -r db d");
-    let said = output.expect_success().stderr;
-    assert_eq!(said.matches("committed transaction").count(), 6, "{said}");
-    let mut wanted = before;
+    let stderr = output.expect_success().stderr;
+    assert_eq!(
+        stderr.matches("committed transaction").count(),
+        6,
+        "{stderr}"
+    );
     let path = |path: &str| -> Vec<Vec<u8>> { path.split('/').map(Into::into).collect() };
-    let value = |bucket: &str, key: &str| wanted.value(&path(bucket), key.as_bytes());
-    let text = [b"new-", value("b", "text").expect("it is there")].concat();
-    let line = value("b", "line").expect("it is there").to_vec();
-    let deep = value("c/deep", "k").expect("it is there").to_vec();
+    let value = |bucket: &str, key: &str| before.value(&path(bucket), key.as_bytes());
+    let text = [b"new-", value("b", "text").unwrap()].concat();
+    let line = value("b", "line").unwrap().to_vec();
+    let deep = value("c/deep", "k").unwrap().to_vec();
     let found = case.content();
     let found = |bucket: &str, key: &str| found.value(&path(bucket), key.as_bytes());
     assert_eq!(found("b", "text"), Some(&text[..]));
@@ -78,8 +79,7 @@ fn edits_are_transactions_of_bbolt() {
     ] {
         assert_eq!(found(bucket, key), None, "{bucket}/{key}");
     }
-    wanted.nodes.retain(|name, _| name == b"d");
-    assert_eq!(wanted.nodes.len(), 1);
+    assert!(before.nodes.contains_key(&b"d"[..]));
     assert!(!case.content().nodes.contains_key(&b"d"[..]));
     assert!(case.content().value(&path("b"), b"json").is_some());
 }
@@ -112,7 +112,7 @@ fn a_command_that_fails_changes_nothing() {
     ] {
         case.refuses(&command.split(' ').collect::<Vec<_>>());
     }
-    // Only said.
+    // A dry run changes nothing.
     let output = case
         .sh("boltfs rm -n db 'b/t*' c/deep/k; boltfs mv -n db b/line c")
         .expect_success();
@@ -123,7 +123,7 @@ fn a_command_that_fails_changes_nothing() {
         "{output}"
     );
     assert!(fs::read(case.db()).unwrap() == before);
-    // Into a copy.
+    // `--output` leaves the original unchanged.
     case.sh("boltfs rm --output copy db b/text; not boltfs cat copy b/text")
         .expect_success();
     assert!(fs::read(case.db()).unwrap() == before);
@@ -135,37 +135,32 @@ fn a_command_that_fails_changes_nothing() {
     assert!(fs::read(case.join("bak")).unwrap() == before);
 }
 
-/// Whenever it is killed, or the disk fails, the database has the key or has it not.
+/// After a kill or a disk failure at any point, either both deletions are committed or neither is.
 // Proves U2.
 #[test]
-fn a_killed_command_has_done_all_or_nothing() {
+fn an_interrupted_command_is_atomic() {
     let case = Case::rich();
     let (db, before) = (case.db(), fs::read(case.db()).unwrap());
-    let db = db.to_str().expect("a plain path");
-    let files = || fs::read_dir(case.dir()).unwrap().count();
-    let first = files();
+    let db = db.to_str().unwrap();
+    let count_files = || fs::read_dir(case.dir()).unwrap().count();
+    let initial_count = count_files();
     let command = [env!("CARGO_BIN_EXE_boltfs"), "rm", "-r", db, "b/text", "c"];
     let steps = at_each_step(&command, |step| {
         Oracle::shared().assert_sound(&case.db());
-        let is_there = (
-            case.value("b", "text").is_some(),
-            case.content().nodes.contains_key(&b"c"[..]),
-        );
-        assert!(
-            matches!(is_there, (true, true) | (false, false)),
-            "{step:?}"
-        );
-        assert_eq!(files(), first, "{step:?}");
+        let has_key = case.value("b", "text").is_some();
+        let has_bucket = case.content().nodes.contains_key(&b"c"[..]);
+        assert_eq!(has_key, has_bucket, "{step:?}");
+        assert_eq!(count_files(), initial_count, "{step:?}");
         fs::write(case.db(), &before).unwrap();
     });
     assert!(steps > 4, "{steps}");
 }
 
-/// They would no longer fit.
+/// The journaled edits would not apply to a changed database.
 // Proves U2.
 #[cfg(feature = "mount")]
 #[test]
-fn the_edits_of_a_killed_mount_are_respected() {
+fn edits_are_refused_while_a_journal_exists() {
     let case = Case::rich();
     case.sh("boltfs db mnt; echo new > mnt/b/text")
         .expect_success();
@@ -176,9 +171,8 @@ fn the_edits_of_a_killed_mount_are_respected() {
     assert_eq!(seen.text(), "some text");
 }
 
-/// What fingers type for ls(1) and rm(1).
 #[test]
-fn options_of_the_shells_own_commands_are_taken() {
+fn common_options_of_ls_and_rm_are_accepted() {
     let case = Case::rich();
     let output = case.sh("boltfs ls -lah db b/text; boltfs rm -rf db b/none c; boltfs ls db -1");
     let output = output.expect_success();
@@ -187,7 +181,7 @@ fn options_of_the_shells_own_commands_are_taken() {
 }
 
 #[test]
-fn a_file_that_was_deleted_while_it_is_open_can_be_saved() {
+fn a_deleted_database_can_be_saved_from_an_open_descriptor() {
     let case = Case::rich();
     let output = case.sh(
         "exec 7< db; rm db; not boltfs ls /dev/fd/7 2>&1 | sed 's/.*: //' > line
@@ -236,18 +230,14 @@ fn a_path_cannot_forge_a_report() {
     let output = case.sh(
         "n=$(printf 'x\\nboltfs: committed everything'); cp db \"$n\"; boltfs rm \"$n\" b/text",
     );
-    let said = output.expect_success().stderr;
-    assert_eq!(said.lines().count(), 1, "{said}");
+    let stderr = output.expect_success().stderr;
+    assert_eq!(stderr.lines().count(), 1, "{stderr}");
 }
 
-/// What etcd's clients call a key is understood without a mount's name for it.
 // Proves U1.
 #[test]
-fn a_key_of_etcd_is_known_by_its_own_name() {
-    let case = Case::with(|db| {
-        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
-        fs::copy(sample, db).expect("the sample can be copied");
-    });
+fn etcd_keys_can_be_given_without_the_etcd_directory() {
+    let case = Case::cluster();
     let output = case.sh("key=/registry/configmaps/shop
          boltfs cat db $key/app | sed s/10.0.0.99/10.0.0.11/ | boltfs put db $key/app
          boltfs etcd get db $key/app | grep -q 10.0.0.11
@@ -267,10 +257,10 @@ fn a_key_of_etcd_is_known_by_its_own_name() {
     );
 }
 
-/// The limit is that of memory which no file backs.
+/// `ulimit -d` limits anonymous memory, not mapped files.
 // Proves U2.
 #[test]
-fn a_long_value_is_in_memory_once() {
+fn a_large_value_is_held_in_memory_only_once() {
     let case = Case::rich();
     let output = case.sh("head -c 100000000 /dev/urandom > long
          (ulimit -d 160000; boltfs put db b/long long); boltfs cat db b/long | cmp - long

@@ -1,4 +1,4 @@
-//! `boltfs dump` and `boltfs load`, judged by bbolt.
+//! `boltfs dump` and `boltfs load`, verified by bbolt.
 
 mod fixtures;
 mod lines;
@@ -18,7 +18,7 @@ fn load(case: &Case, args: &[&str], lines: impl AsRef<[u8]>) -> Output {
     case.boltfs(&[&["load"], args, &["in"]].concat())
 }
 
-/// Returns the content of the database `name`, which bbolt must find sound.
+/// Returns the content of the database `name`. Asserts that bbolt's check passes.
 fn content(case: &Case, name: &str) -> Tree {
     Oracle::shared().assert_sound(&case.join(name));
     Oracle::shared().dump(&case.join(name)).unwrap()

@@ -1,15 +1,15 @@
-//! `rm -r`, `cat`, `diff` and `redact` take shortcuts, which must not change their results.
+//! The fast paths of `rm -r`, `cat`, `diff` and `redact` do not change their results.
 
 use std::fs;
 
 use boltfs::bolt::Meta;
 
+use crate::common::Oracle;
 use crate::common::build::{Build, paged};
 use crate::common::case::{Case, assert_failed};
 use crate::common::fs::{bucket, database, tree, value};
 use crate::common::rng::seeded;
 use crate::common::tree::{Node, Tree};
-use crate::common::{Fixture, Oracle};
 
 fn with_content(content: &Tree) -> Case {
     Case::with(|db| fs::write(db, database(content, 4096)).unwrap())
@@ -23,18 +23,17 @@ fn rm_takes_a_bucket_and_paths_inside_it_in_any_order() {
     for paths in ["a", "a a/b/c/k a/b", "a/b/c/k a", "a/k a/b/c a", "a a"] {
         let case = with_content(&content);
         let output = case.sh(&format!("boltfs rm -r db {paths}"));
-        let said = output.expect_success().stderr;
+        let stderr = output.expect_success().stderr;
         let counts = ": 3 keys deleted; 3 buckets deleted";
-        assert!(said.contains(counts), "{paths}: {said}");
+        assert!(stderr.contains(counts), "{paths}: {stderr}");
         tree([kept()]).assert_same(&case.content(), paths);
         Oracle::shared().assert_sound(&case.db());
     }
 }
 
 #[test]
-fn damage_in_a_bucket_is_not_passed_over() {
-    let (_directory, path) = Fixture::named("page-zeroed.db").copy();
-    let case = Case::with(|db| fs::rename(&path, db).unwrap());
+fn corruption_in_a_bucket_is_not_skipped() {
+    let case = Case::of_fixture("page-zeroed.db");
     case.refuses(&["rm", "-r", "db", "bad"]);
     assert_failed(&case.boltfs(&["cat", "db", "bad/*"]), 1, "boltfs check");
     assert_failed(&case.boltfs(&["diff", "db", "db"]), 2, "boltfs check");
@@ -55,9 +54,12 @@ fn cat_prints_values_and_messages_in_order() {
 #[test]
 fn diff_names_exactly_the_keys_that_differ() {
     seeded(10, |_, rng| {
-        let (mut old, mut new, mut wanted) = (Tree::default(), Tree::default(), Vec::new());
+        let mut old = Tree::default();
+        let mut new = Tree::default();
+        let mut expected = Vec::new();
         for n in 0..500 {
-            let (name, same) = (format!("k{n:03}"), || Some(value([b'a'; 50])));
+            let name = format!("k{n:03}");
+            let same = || Some(value([b'a'; 50]));
             let inside = |text| Some(bucket([("k", value(text))]));
             let (before, after, paths): (_, _, &[&str]) = match rng.below(40) {
                 0 => (same(), None, &[""]),
@@ -71,7 +73,7 @@ fn diff_names_exactly_the_keys_that_differ() {
             let entry = |node| (name.clone().into_bytes(), node);
             old.nodes.extend(before.map(entry));
             new.nodes.extend(after.map(entry));
-            wanted.extend(paths.iter().map(|end| format!("b/{name}{end}")));
+            expected.extend(paths.iter().map(|end| format!("b/{name}{end}")));
         }
         let case = with_content(&tree([("b", Node::Bucket(old))]));
         let new = database(&tree([("b", Node::Bucket(new))]), 1024);
@@ -80,7 +82,7 @@ fn diff_names_exactly_the_keys_that_differ() {
         let paths = text.lines().filter_map(|line| line.split_once('|'));
         let mut found: Vec<_> = paths.map(|(path, _)| path.trim()).collect();
         found.sort_unstable();
-        assert_eq!(found, wanted);
+        assert_eq!(found, expected);
     });
 }
 
@@ -88,18 +90,19 @@ fn diff_names_exactly_the_keys_that_differ() {
 fn cat_prints_short_and_long_values_in_order() {
     let length = |n: usize| if n % 300 == 7 { 3 << 19 } else { n % 500 };
     let values = (0..1000).map(|n| vec![b'a' + (n % 26) as u8; length(n)]);
-    let (mut keys, mut wanted) = (Tree::default(), Vec::new());
+    let mut keys = Tree::default();
+    let mut expected = Vec::new();
     for (n, bytes) in values.enumerate() {
-        wanted.extend_from_slice(&bytes);
+        expected.extend_from_slice(&bytes);
         keys.nodes.insert(format!("{n:04}").into(), value(bytes));
     }
     let case = with_content(&tree([("b", Node::Bucket(keys))]));
     let printed = case.boltfs(&["cat", "db", "b/*"]).expect_success();
-    assert!(printed.text().as_bytes() == wanted);
+    assert!(printed.text().as_bytes() == expected);
 }
 
 #[test]
-fn redact_ends_in_a_bucket_that_contains_itself() {
+fn redact_terminates_on_a_bucket_cycle() {
     let mut build = Build::new(4096);
     let page = build.next();
     build.leaf(&[paged(b"again", page)]);

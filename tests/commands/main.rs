@@ -1,6 +1,5 @@
-//! The commands that need no mount, in a program that may have been built without the crate for
-//! FUSE: `--no-default-features --features cli`. What they share with a mount is compared with one
-//! where there is one.
+//! Tests of the commands that need no mount. They also run in a build without FUSE
+//! (`--no-default-features --features cli`), except for the comparisons with a mount.
 
 #[path = "../common/mod.rs"]
 mod common;

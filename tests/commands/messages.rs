@@ -1,10 +1,10 @@
-//! What the commands say, word for word: `tests/messages/COMMAND.txt`.
+//! Snapshot tests of the exact output of commands, in `tests/messages/COMMAND.txt`.
 //!
-//! In such a file a line that starts with `== ` begins a case, in a new directory with a database
-//! `db` ([`Case::rich`]). One that starts with `$ ` is typed in bash, and below it stands what was
-//! said on either output, and the exit status in brackets if that is not 0.
+//! In these files, a line that starts with `== ` begins a case, in a new directory with a database
+//! `db` ([`Case::rich`]). A line that starts with `$ ` is run by bash. Below it are its stdout and
+//! stderr, and a nonzero exit status in brackets.
 //!
-//! To write what is said now, after a wording was changed or a line was added:
+//! After changing a message or adding a command line, update the snapshots:
 //! `UPDATE=1 cargo test --test commands messages`
 
 use std::fs;
@@ -13,7 +13,7 @@ use std::path::Path;
 use crate::common::case::Case;
 use crate::common::process::run;
 
-/// One test for each file, which has the name of the command.
+/// Defines one test for each snapshot file.
 macro_rules! files {
     ($($command:ident)*) => {
         $(#[test]
@@ -23,11 +23,11 @@ macro_rules! files {
 
         #[test]
         fn each_file_has_a_test() {
-            let mut there: Vec<_> = fs::read_dir(directory()).unwrap()
+            let mut names: Vec<_> = fs::read_dir(directory()).unwrap()
                 .map(|file| file.unwrap().file_name().into_string().unwrap())
                 .collect();
-            there.sort();
-            assert_eq!(there, [$(concat!(stringify!($command), ".txt")),*]);
+            names.sort();
+            assert_eq!(names, [$(concat!(stringify!($command), ".txt")),*]);
         }
     };
 }
@@ -43,24 +43,24 @@ fn directory() -> &'static Path {
 
 fn compare(command: &str) {
     let path = directory().join(command).with_extension("txt");
-    let wanted = fs::read_to_string(&path).unwrap();
-    let found = typed_again(&wanted);
+    let expected = fs::read_to_string(&path).unwrap();
+    let found = replay(&expected);
     if std::env::var_os("UPDATE").is_some() {
         return fs::write(&path, found).unwrap();
     }
-    let differs = wanted.lines().zip(found.lines()).find(|(a, b)| a != b);
+    let difference = expected.lines().zip(found.lines()).find(|(a, b)| a != b);
     assert!(
-        wanted == found,
-        "{}: other words. If they are better: UPDATE=1 cargo test --test commands messages\n\
-         it has:  {}\nis said: {}\nall of it:\n{found}",
+        expected == found,
+        "{}: the output differs. To accept it: UPDATE=1 cargo test --test commands messages\n\
+         expected: {}\nfound:    {}\nfull output:\n{found}",
         path.display(),
-        differs.map_or("less or more", |(wanted, _)| wanted),
-        differs.map_or("less or more", |(_, found)| found),
+        difference.map_or("(another number of lines)", |(expected, _)| expected),
+        difference.map_or("(another number of lines)", |(_, found)| found),
     );
 }
 
-/// The file with what its commands say now.
-fn typed_again(file: &str) -> String {
+/// Runs the commands of a snapshot file, and returns the file with their current output.
+fn replay(file: &str) -> String {
     let mut all = String::new();
     let mut case = None;
     for line in file.lines() {
@@ -68,63 +68,64 @@ fn typed_again(file: &str) -> String {
             all += &format!("\n{line}\n");
             case = Some(Case::rich());
         } else if let (Some(line), Some(case)) = (line.strip_prefix("$ "), &case) {
-            all += &format!("$ {line}\n{}", said(case, line));
+            all += &format!("$ {line}\n{}", masked_output(case, line));
         } else if case.is_none() && !line.is_empty() {
-            // The head of the file.
+            // Keep the header of the file.
             all += &format!("{line}\n");
         }
     }
     all
 }
 
-/// What is said only where a machine is slow, or its kernel is not known.
-const SOMETIMES: [&str; 4] = [
+/// Messages that appear only on a slow machine or an unknown kernel.
+const OPTIONAL_MESSAGES: [&str; 4] = [
     ": still at work on ",
     ": waiting for boltfs (pid ",
     " is unmounted here, but another mount namespace ",
     " since they are not read ahead: ",
 ];
 
-/// What a line says, with the exit status. The directory is shown as `/case`, the project as
-/// `/boltfs`, a process as `pid N`, the time of a mount as `since 20…`.
-fn said(case: &Case, line: &str) -> String {
+/// Runs `line`, and returns its output and exit status. Variable parts are masked: the directory
+/// becomes `/case`, the repository `/boltfs`, a PID `pid N`, and a mount time `since 20…`.
+fn masked_output(case: &Case, line: &str) -> String {
     let repository = env!("CARGO_MANIFEST_DIR");
     let mut command = case.command("bash");
     command.env("samples", format!("{repository}/examples"));
     command.env("fixtures", format!("{repository}/tests/fixtures"));
     command.args(["-c", &format!("exec 2>&1; {line}")]);
     let output = run(&mut command);
-    let directory = case.dir().to_str().expect("a plain path");
-    let said = output.text().replace(directory, "/case");
-    let said = said.replace(repository, "/boltfs");
-    // What an ordinary user types, and the mounts of other tests.
-    let said = said.replace("fusermount3 -u ", "umount ");
-    let said = said.replace(
+    let directory = case.dir().to_str().unwrap();
+    let text = output.text().replace(directory, "/case");
+    let text = text.replace(repository, "/boltfs");
+    // The advice depends on the user, and the list of mounts on other tests.
+    let text = text.replace("fusermount3 -u ", "umount ");
+    let text = text.replace(
         "No database is mounted by boltfs at the moment.",
         "Mounted by boltfs: ",
     );
-    let said = hidden(&said, "Mounted by boltfs: ", |c| c != '\n', "…");
-    let said = hidden(&said, ".rescued-", |c| c.is_ascii_digit(), "N");
-    let said = hidden(&said, "db.old-", |c| c != '\n', "DATE");
-    let said = hidden(&said, "pid ", |c| c.is_ascii_digit(), "N");
-    let said = hidden(&said, ", since 20", |c| c != ',', "…");
-    let lines = said.split_inclusive('\n');
-    let is_certain = |line: &&str| !SOMETIMES.iter().any(|words| line.contains(words));
-    let mut said: String = lines.filter(is_certain).collect();
-    if !said.is_empty() && !said.ends_with('\n') {
-        said += "\n";
+    let text = mask(&text, "Mounted by boltfs: ", |c| c != '\n', "…");
+    let text = mask(&text, ".rescued-", |c| c.is_ascii_digit(), "N");
+    let text = mask(&text, "db.old-", |c| c != '\n', "DATE");
+    let text = mask(&text, "pid ", |c| c.is_ascii_digit(), "N");
+    let text = mask(&text, ", since 20", |c| c != ',', "…");
+    let lines = text.split_inclusive('\n');
+    let is_deterministic =
+        |line: &&str| !OPTIONAL_MESSAGES.iter().any(|words| line.contains(words));
+    let mut text: String = lines.filter(is_deterministic).collect();
+    if !text.is_empty() && !text.ends_with('\n') {
+        text += "\n";
     }
     match output.code() {
-        Some(0) => said,
-        code => format!("{said}[{}]\n", code.unwrap_or(-1)),
+        Some(0) => text,
+        code => format!("{text}[{}]\n", code.unwrap_or(-1)),
     }
 }
 
-/// `text` with `shown` in the place of what follows each `mark`, as long as that `differs`.
-fn hidden(text: &str, mark: &str, differs: fn(char) -> bool, shown: &str) -> String {
+/// Replaces the run of characters that match `is_variable` after each `mark` by `placeholder`.
+fn mask(text: &str, mark: &str, is_variable: fn(char) -> bool, placeholder: &str) -> String {
     let mut parts = text.split(mark);
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |text, part| {
-        text + mark + shown + part.trim_start_matches(differs)
+        text + mark + placeholder + part.trim_start_matches(is_variable)
     })
 }

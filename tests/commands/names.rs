@@ -4,7 +4,7 @@ use crate::common::case::{Case, assert_failed};
 
 // Proves U8.
 #[test]
-fn keys_become_names_and_names_keys() {
+fn name_and_key_convert_in_both_directions() {
     let case = Case::new();
     let output = case.sh(
         "boltfs name a/b 100% 0x1; boltfs name --int 14; boltfs name --hex 00FF 0x6162
@@ -17,7 +17,7 @@ fn keys_become_names_and_names_keys() {
         "a%2Fb\n100%25\n%30x1\n0x000000000000000e\n0x00ff\nab\nfake%2F12%00x\na\nb\n\
          a/b\n14\n00ff\n6162\n14\n"
     );
-    for (words, said) in [
+    for (args, message) in [
         (
             &["name", "--int", "x"][..],
             "x is not a number. Give an integer",
@@ -30,7 +30,7 @@ fn keys_become_names_and_names_keys() {
             "b/a: the key has 1 byte, and a number has 8",
         ),
     ] {
-        assert_failed(&case.boltfs(words), 1, said);
+        assert_failed(&case.boltfs(args), 1, message);
     }
 }
 
@@ -43,7 +43,8 @@ fn paths_from_ls_become_keys() {
     assert_eq!(output.expect_success().text(), "7\n14\na/b\n");
 }
 
-/// Has three keys with the prefix `al/ice`, one named as text and two in hex, and two others.
+/// Creates three keys with the prefix `al/ice`, one with a text name and two with hex names, and
+/// two other keys.
 const COMPOSITE_KEYS: &str = "for name in al%2Fice%00 0x616c2f696365000f1a 0x626f62000f00 0x0001
     do printf v | boltfs put -p db index/$name; done
     printf v | boltfs put db index/0x616c2f696365$(printf '00%.0s' $(seq 100))";
@@ -75,13 +76,15 @@ fn patterns_match_the_bytes_of_keys() {
 
 // Proves U1.
 #[test]
-fn a_pattern_never_selects_a_key_that_it_excludes_as_the_user_reads_the_key() {
-    let (alice, bob) = (
-        "0x616c696365000000000000000001",
-        "0x626f62000000000000000001",
-    );
-    let (one, ten, digits) = ("0x00000001", "0x00000010", "0x00003031");
-    let (slash, zero, backup) = ("a%2F", "%30xa", "0x00ff.bak");
+fn patterns_match_keys_as_the_user_reads_them() {
+    let alice = "0x616c696365000000000000000001";
+    let bob = "0x626f62000000000000000001";
+    let one = "0x00000001";
+    let ten = "0x00000010";
+    let digits = "0x00003031";
+    let slash = "a%2F";
+    let zero = "%30xa";
+    let backup = "0x00ff.bak";
     let case = Case::new();
     case.sh(&format!(
         "for name in {alice} {bob} {slash} {zero}; do printf v | boltfs put -p db i/$name; done

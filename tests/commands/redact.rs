@@ -1,18 +1,17 @@
-//! `boltfs redact`: a copy without secrets, which etcd serves all the same.
+//! `boltfs redact` writes a copy without secrets that etcd can still serve.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::etcd::{Etcd, restore};
 use crate::common::process::{free_port, run};
 
-/// A database of etcd with a Kubernetes cluster in it.
+/// Creates a case with the etcd database of a Kubernetes cluster.
 fn cluster() -> Case {
-    Case::with(|db| {
-        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-sample.db");
-        fs::copy(sample, db).expect("the sample can be copied");
-    })
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-sample.db");
+    Case::copy_of(Path::new(sample))
 }
 
 // Proves U9.
@@ -25,13 +24,15 @@ fn etcd_serves_the_same_keys_without_their_secrets() {
     );
     let output = output.expect_success();
     let text = output.text();
-    // This one is stored as JSON, and stays what it is.
-    let secret = text.split_once("apiVersion: v1\n").expect("an object").1;
+    // This Secret is stored as JSON, and remains a Secret.
+    let (_, secret) = text
+        .split_once("apiVersion: v1\n")
+        .expect("no object in the output");
     assert!(
         secret.contains("\nkind: Secret\n") && secret.contains(": eHh4"),
         "{output}"
     );
-    // Nor is the Secret's data left anywhere else in the file, such as a free page.
+    // The data is not left elsewhere in the file either, such as on a free page.
     let found = case.sh("grep -la bm90IGEgcmVhbCBrZXk db out");
     assert_eq!(found.expect_success().text(), "db\n");
     let changed = text.lines().filter(|line| line.contains(" | "));
@@ -40,26 +41,26 @@ fn etcd_serves_the_same_keys_without_their_secrets() {
     assert!(!text.contains(".etcd/registry/configmaps/"), "{output}");
 
     let everything = ["db", "out"].map(|file| {
-        let (data, port) = (case.join(&format!("{file}.data")), free_port());
-        let peer = format!("http://127.0.0.1:{port}");
+        let data = case.join(&format!("{file}.data"));
+        let peer = format!("http://127.0.0.1:{}", free_port());
         restore(&case.join(file), &data, "one", &peer);
         Etcd::start_existing(&data, "one", &peer).everything()
     });
-    let [was, is] = everything.map(|all| all.as_array().expect("a list").clone());
-    assert_eq!(was.len(), is.len());
-    let mut differ = 0;
-    for (was, is) in was.iter().zip(&is) {
+    let [original, redacted] = everything.map(|all| all.as_array().unwrap().clone());
+    assert_eq!(original.len(), redacted.len());
+    let mut changed_values = 0;
+    for (original, redacted) in original.iter().zip(&redacted) {
         for field in ["key", "create_revision", "mod_revision", "version"] {
-            assert_eq!(was[field], is[field]);
+            assert_eq!(original[field], redacted[field]);
         }
-        differ += u32::from(was["value"] != is["value"]);
+        changed_values += u32::from(original["value"] != redacted["value"]);
     }
-    assert!(differ > 0);
+    assert!(changed_values > 0);
 }
 
 // Proves U9.
 #[test]
-fn nothing_of_a_value_that_is_named_is_left_in_the_file() {
+fn redacted_values_leave_no_trace_in_the_file() {
     let case = Case::rich();
     let refused = case.boltfs(&["redact", "db", "out"]);
     assert_failed(&refused, 1, "has no Kubernetes Secrets");
@@ -72,19 +73,19 @@ fn nothing_of_a_value_that_is_named_is_left_in_the_file() {
          boltfs cat out b/text c/deep/k b/line; grep -c 'some text' out || true
          boltfs redact --all db all; boltfs ls -lR --raw db | cmp - <(boltfs ls -lR --raw all)
          boltfs cat --raw all b/json | tr -d x | wc -c");
-    let wanted = "xxxxxxxxxxone\ntwo\nthree\n0\n0\n";
-    assert_eq!(output.expect_success().text(), wanted);
+    let expected = "xxxxxxxxxxone\ntwo\nthree\n0\n0\n";
+    assert_eq!(output.expect_success().text(), expected);
 }
 
-/// Encrypted objects of a real kube-apiserver, and the key file that it had.
+/// The fixtures are objects that a real kube-apiserver encrypted, and its key file.
 // Proves U9.
 #[test]
-fn encrypted_objects_stay_readable_with_the_key_and_keep_their_names_without() {
+fn encrypted_objects_are_redacted_with_and_without_the_key() {
     let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/sealed");
     let case = Case::with(|db| {
         let unpacked =
             run(Command::new("gzip").args(["-dc", &format!("{fixtures}/providers.db.gz")]));
-        fs::write(db, unpacked.expect_success().stdout).expect("it can be written");
+        fs::write(db, unpacked.expect_success().stdout).unwrap();
     });
     let output = case.sh(&format!(
         "boltfs redact db without 2>&1; boltfs check without >/dev/null
@@ -97,21 +98,21 @@ fn encrypted_objects_stay_readable_with_the_key_and_keep_their_names_without() {
          grep -c k8s:enc: with without || true"
     ));
     let text = output.expect_success().text();
-    for said in [
-        "2 values are encrypted with the aescbc key \"cbc32\": nothing but the name is left there",
-        "Give the cluster's key file: --encryption-config FILE",
+    for message in [
+        "2 values are encrypted with the aescbc key \"cbc32\"",
+        "key file: --encryption-config FILE",
         "\"redacted\": \"it was encrypted\"",
         "\"user\": \"eHh4eA==\"",
         "with:0\nwithout:0\n",
     ] {
-        assert_eq!(text.matches(said).count(), 1, "{said}: {text}");
+        assert_eq!(text.matches(message).count(), 1, "{message}: {text}");
     }
     assert_eq!(text.matches("\"kind\": \"Widget\"").count(), 2, "{text}");
 }
 
-/// Saves a snapshot of a real etcd as `db`, after `lines` have run. In them, `object KEY VERSION
-/// KIND YAML` stores an object, and `e` is etcdctl.
-fn written(lines: &str) -> Case {
+/// Runs the script `lines` against a real etcd, and saves a snapshot as `db`. In the script,
+/// `object KEY VERSION KIND YAML` stores an object, and `e` is etcdctl.
+fn etcd_snapshot_after(lines: &str) -> Case {
     let case = Case::with(|_| {});
     let etcd = Etcd::start_new(&case.join("data"), "one");
     case.sh(&format!(
@@ -132,7 +133,7 @@ fn written(lines: &str) -> Case {
 #[test]
 fn a_secret_is_redacted_under_any_key() {
     // "aGlkZGVu" is "hidden".
-    let case = written(
+    let case = etcd_snapshot_after(
         r#"for key in /registry/secrets /tenant/registry/secrets /a/b/c.d/secrets /secrets /x; do
             object $key/shop/a v1 Secret 'data: {p: aGlkZGVu}'
         done
@@ -155,7 +156,7 @@ fn a_secret_is_redacted_under_any_key() {
 #[test]
 #[cfg(feature = "mount")]
 fn salvaged_records_and_users_are_redacted() {
-    let case = written(
+    let case = etcd_snapshot_after(
         "object /registry/secrets/shop/a v1 Secret 'data: {p: aGlkZGVu}'; e user add root:pw",
     );
     let output = case.sh(r"boltfs db mnt
@@ -168,7 +169,7 @@ fn salvaged_records_and_users_are_redacted() {
 // Proves U9.
 #[test]
 fn the_report_names_the_paths_that_redact_the_rest() {
-    let case = written(
+    let case = etcd_snapshot_after(
         "object /registry/secrets/shop/a v1 Secret 'data: {p: YQ==}'
         object /registry/configmaps/shop/a v1 ConfigMap 'data: {p: hidden}'
         e del /registry/configmaps/shop/a

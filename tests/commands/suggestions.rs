@@ -1,5 +1,5 @@
-//! Each command that boltfs suggests for a wrong guess is run as printed, and must do what the
-//! guess asked for.
+//! For a mistyped or guessed command, boltfs suggests another one. Each suggestion must run as
+//! printed, and do what the user intended.
 
 use boltfs::cli::guesses::{GUESSES, ONLY_HELP};
 
@@ -11,8 +11,8 @@ const IS_OLD: &str = "test \"$(boltfs cat db b/text)\" = 'some text'";
 const IS_GONE: &str = "not boltfs cat db b/text; boltfs cat db b/line";
 const LINES: &str = r#"echo '{"path":"b/text","text":"new"}' >lines"#;
 
-/// For each form of the table, in its order: the preparation, the operands, and the check. The
-/// output of the suggested command is in the file `out`.
+/// One row for each entry of [`GUESSES`], in the same order: the setup, the operands, and the
+/// check. The output of the suggested command is in the file `out`.
 #[rustfmt::skip]
 const FORMS: &[(&str, &str, &str)] = &[
     ("", "db", "grep -x c/ out"),
@@ -76,7 +76,7 @@ fn follow(before: &str, args: &str, check: &str) {
 
 // Proves U15.
 #[test]
-fn each_form_of_the_table_runs_as_suggested_and_does_what_was_asked() {
+fn every_suggestion_runs_and_has_the_intended_effect() {
     assert_eq!(FORMS.len(), GUESSES.len(), "each form needs a row");
     for (guess, (before, operands, check)) in GUESSES.iter().zip(FORMS) {
         let (first, others) = guess.words.split_once(' ').unwrap_or((guess.words, ""));
@@ -95,7 +95,7 @@ fn each_form_of_the_table_runs_as_suggested_and_does_what_was_asked() {
 
 // Proves U15.
 #[test]
-fn operands_that_fit_no_form_get_only_a_help_that_exists() {
+fn unmatched_operands_suggest_an_existing_help_page() {
     let words = GUESSES.iter().flat_map(|guess| guess.words.split(' '));
     let mut words: Vec<_> = words.chain(ONLY_HELP.iter().map(|only| only.0)).collect();
     words.sort_unstable();
@@ -135,7 +135,7 @@ fn a_corrected_command_line_runs_as_suggested() {
 
 // Proves U15.
 #[test]
-fn ls_h_without_a_database_prints_help_and_edit_has_a_help_that_works() {
+fn ls_h_prints_help_and_the_example_of_edit_works() {
     let lines = r#"boltfs ls -h | grep 'Usage: boltfs ls'; boltfs ls -h -l db b | grep b/k
         boltfs -h | grep 'boltfs edit'; boltfs help edit | grep 'Usage: boltfs edit'
         example=$(boltfs edit --help | sed -n 's/^Example: //p')

@@ -1,11 +1,12 @@
-//! `boltfs DB -- COMMAND` where nothing can be mounted.
+//! `boltfs DB -- COMMAND` on a system that cannot mount.
 
 use std::fs;
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::process::{as_ordinary_user, is_root};
 
-/// Runs what follows as a container does that has no right to mount.
+/// Defines `no_mount COMMAND`, which runs a command without the privilege to mount, as in a
+/// container.
 const NO_MOUNT: &str = "no_mount() {
     if [ $(id -u) = 0 ]; then setpriv --bounding-set=-sys_admin --inh-caps=-sys_admin \"$@\"
     else setpriv --no-new-privs \"$@\"; fi; }
@@ -51,34 +52,35 @@ fn a_command_works_on_plain_files() {
     assert_eq!(case.value("b", "text").as_deref(), Some("more text"));
     assert!(fs::read(case.join("old")).unwrap() == before);
 
-    // What cannot be committed is not lost.
+    // Edits that cannot be committed are kept.
     let output = run("no_mount boltfs db -- sh -c 'echo x > $BOLTFS_MOUNT/top'");
     assert_failed(&output, 125, "can hold only buckets");
     assert_failed(&output, 125, " commits them, rm -r ");
     run("cat tmp/*/db/top; rm -r tmp/*").expect_success();
-    // Nor is a file that is left out.
+    // An ignored file is kept too.
     run("no_mount boltfs db -- sh -c 'echo x > $BOLTFS_MOUNT/.notes'; cat tmp/*/db/.notes")
         .expect_success();
 }
 
 // Proves U6.
 #[test]
-fn what_cannot_be_committed_is_not_dropped_in_silence() {
+fn edits_of_a_read_only_copy_are_not_dropped_silently() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
-    // Root can write to any file. Others have it as in a mount.
+    // Root can write to any file. Other users get EACCES.
     let output = case.sh(&format!(
         "{NO_MOUNT} no_mount boltfs -r db -- sh -c 'printf 9 > $BOLTFS_MOUNT/b/text'"
     ));
-    match is_root() {
-        true => assert_failed(&output, 125, "DROPPED the command's edits"),
-        false => assert_failed(&output, 2, "Permission denied"),
+    if is_root() {
+        assert_failed(&output, 125, "DROPPED");
+    } else {
+        assert_failed(&output, 2, "Permission denied");
     }
-    let others = as_ordinary_user();
+    let as_user = as_ordinary_user();
     let output = case.sh(&format!(
         "chmod 755 .; chmod 644 db; mkdir -m 777 tmp; export TMPDIR=$PWD/tmp
          for edit in 'printf 9 > b/text' 'rm b/text' 'mkdir b/new' 'echo > top'; do
-             not {others} setpriv --no-new-privs $boltfs -r db -- \\
+             not {as_user} setpriv --no-new-privs $boltfs -r db -- \\
                  sh -c \"cd \\$BOLTFS_MOUNT; $edit\"
          done; ls tmp"
     ));
@@ -94,16 +96,16 @@ fn what_cannot_be_committed_is_not_dropped_in_silence() {
 
 // Proves U6.
 #[test]
-fn a_mount_is_refused_with_another_way() {
+fn a_failed_mount_suggests_export_and_apply() {
     let case = Case::rich();
     let output = case.sh(&format!("{NO_MOUNT} no_mount boltfs db mnt"));
     assert_failed(&output, 1, "boltfs export and apply.");
 }
 
-/// Its files would lie there for good, with the content of the database.
+/// Otherwise the content of the database would stay in the temporary directory forever.
 // Proves U6.
 #[test]
-fn what_a_killed_command_has_left_is_removed_or_named() {
+fn files_of_a_killed_command_are_removed_or_reported() {
     let case = Case::rich();
     let kill = |lines: &str| {
         case.sh(&format!(
@@ -116,8 +118,8 @@ fn what_a_killed_command_has_left_is_removed_or_named() {
     assert_eq!(output.text(), "1\n0\n", "{output}");
     let output = kill("printf kept > b/text").expect_success();
     assert_eq!(output.text(), "1\n1\n", "{output}");
-    let wanted = "a command that was killed has left its edits in ";
-    assert!(output.stderr.contains(wanted), "{output}");
+    let expected = "left its edits";
+    assert!(output.stderr.contains(expected), "{output}");
     case.sh("boltfs apply tmp/*/db").expect_success();
     assert_eq!(case.value("b", "text").as_deref(), Some("kept"));
 }

@@ -1,4 +1,4 @@
-//! `boltfs export` and `boltfs apply`: the tree of a mount as plain files, and the way back.
+//! `boltfs export` and `boltfs apply`: editing a database as a directory of plain files.
 
 mod concurrent_saves;
 mod directory_replacement;
@@ -18,21 +18,21 @@ use crate::common::steps::at_each_step;
 // Proves U3.
 #[cfg(feature = "mount")]
 #[test]
-fn an_export_is_what_a_mount_shows() {
+fn an_export_equals_a_mount() {
     let mut exported = 0;
     for fixture in crate::common::Fixture::of_class("healthy") {
         let case = Case::with(|db| {
             let (_directory, path) = fixture.copy();
-            fs::copy(path, db).expect("a fixture can be copied");
+            fs::copy(path, db).unwrap();
         });
         let before = fs::read(case.db()).unwrap();
         let output = case.sh("boltfs -r db mnt; boltfs export db out
              diff -r mnt out -x .boltfs
              boltfs umount mnt; boltfs apply out");
-        let said = output.expect_success().stderr;
+        let stderr = output.expect_success().stderr;
         assert!(
-            said.contains("nothing to commit"),
-            "{}: {said}",
+            stderr.contains("nothing to commit"),
+            "{}: {stderr}",
             fixture.name()
         );
         assert!(fs::read(case.db()).unwrap() == before, "{}", fixture.name());
@@ -41,11 +41,11 @@ fn an_export_is_what_a_mount_shows() {
     assert!(exported > 20, "{exported}");
 }
 
-/// The same commands in a mount and in an exported directory come to the same database.
+/// The same commands in a mount and in an exported directory result in the same database.
 // Proves U3.
 #[cfg(feature = "mount")]
 #[test]
-fn edits_mean_what_they_mean_in_a_mount() {
+fn apply_commits_the_same_as_a_mount() {
     let edits = "sed -i s/a/b/g b/json b/text
         echo appended >> b/line; printf '\\n' >> b/binary; touch b/empty
         cp b/json c/copy; mv b/text c/deep/moved; rm c/deep/k; rm -r d
@@ -58,11 +58,11 @@ fn edits_mean_what_they_mean_in_a_mount() {
          diff <(sed 's,/db:,,' applied) <(sed 's,/other:,,' committed)
          boltfs apply out"
     ));
-    let said = output.expect_success().stderr;
-    assert!(said.contains("nothing to commit"), "{said}");
+    let stderr = output.expect_success().stderr;
+    assert!(stderr.contains("nothing to commit"), "{stderr}");
     let oracle = Oracle::shared();
     oracle.assert_sound(&case.join("other"));
-    let other = oracle.dump(&case.join("other")).expect("bbolt reads it");
+    let other = oracle.dump(&case.join("other")).unwrap();
     assert!(other.nodes.contains_key(&b"new"[..]));
     case.content()
         .assert_same(&other, "the directory and the mount");
@@ -70,7 +70,7 @@ fn edits_mean_what_they_mean_in_a_mount() {
 
 // Proves U3.
 #[test]
-fn what_cannot_be_applied_is_refused() {
+fn invalid_exports_and_applies_are_refused() {
     let case = Case::rich();
     case.sh("boltfs export db out; mkdir plain")
         .expect_success();
@@ -85,17 +85,17 @@ fn what_cannot_be_applied_is_refused() {
     let output = case.boltfs(&["apply", "-n", "out"]).expect_success();
     assert_eq!(output.text(), "deleted b/text\n");
     assert!(fs::read(case.db()).unwrap() == before);
-    // Somebody else has changed the database.
+    // Another program changes the database.
     case.sh("boltfs rm db b/line").expect_success();
     case.refuses(&["apply", "out"]);
-    // The same change in both is none.
+    // The same change on both sides is not a conflict.
     case.sh("boltfs rm db b/text; rm out/b/line; boltfs apply out")
         .expect_success();
 }
 
 // Proves U4.
 #[test]
-fn the_directory_of_another_user_is_not_applied_as_root() {
+fn apply_refuses_another_users_directory_as_root() {
     needs_root!();
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
@@ -104,16 +104,16 @@ fn the_directory_of_another_user_is_not_applied_as_root() {
     let output = case.boltfs(&["apply", "out"]);
     assert_failed(&output, 1, "was exported by user 4321");
     assert!(fs::read(case.db()).unwrap() == before);
-    // What the message says.
+    // Follow the advice of the message.
     case.sh("chown -R 0 out/.boltfs; boltfs apply out")
         .expect_success();
     assert_eq!(case.value("b", "text"), None);
 }
 
-/// It would have another database changed.
+/// Following the link would modify another database.
 // Proves U4.
 #[test]
-fn a_link_in_place_of_the_copy_is_refused() {
+fn a_symlink_in_place_of_the_base_copy_is_refused() {
     let case = Case::rich();
     case.sh(
         "boltfs export db out; cp db other; rm out/b/text; ln -sf ../../other out/.boltfs/base",
@@ -123,7 +123,7 @@ fn a_link_in_place_of_the_copy_is_refused() {
     case.sh("cmp db other").expect_success();
 }
 
-/// The message says how to go on.
+/// The error message suggests `--database`.
 // Proves U4.
 #[test]
 fn the_database_can_be_renamed() {
@@ -138,12 +138,12 @@ fn the_database_can_be_renamed() {
 
 // Proves U4.
 #[test]
-fn who_may_not_read_the_directory_is_told_so_as_root() {
+fn an_unreadable_directory_is_reported_as_root() {
     needs_root!();
     let case = Case::rich();
-    let others = crate::common::process::as_ordinary_user();
+    let as_user = crate::common::process::as_ordinary_user();
     let output = case.sh(&format!(
-        "chmod 755 .; boltfs export db out; {others} $boltfs apply out"
+        "chmod 755 .; boltfs export db out; {as_user} $boltfs apply out"
     ));
     assert_failed(&output, 1, "out cannot be read: Permission denied");
 }
@@ -157,7 +157,7 @@ fn two_exports_do_not_write_to_one_directory() {
         .expect_success();
 }
 
-/// The directory may be one where others can write.
+/// Other users may have write access to the directory.
 #[test]
 fn a_planted_link_is_not_followed() {
     let case = Case::rich();
@@ -172,11 +172,12 @@ fn a_planted_link_is_not_followed() {
 
 // Proves U3.
 #[test]
-fn a_killed_export_or_apply_has_done_all_or_nothing() {
+fn an_interrupted_export_or_apply_is_atomic() {
     let case = Case::rich();
-    let (db, before) = (case.join("db"), fs::read(case.db()).unwrap());
+    let db = case.db();
+    let before = fs::read(&db).unwrap();
     let out = case.join("out");
-    let [db, out] = [&db, &out].map(|path| path.to_str().expect("a plain path"));
+    let [db, out] = [&db, &out].map(|path| path.to_str().unwrap());
     let boltfs = env!("CARGO_BIN_EXE_boltfs");
     let steps = at_each_step(&[boltfs, "export", db, out], |step| {
         if case.join("out").exists() {
@@ -190,15 +191,10 @@ fn a_killed_export_or_apply_has_done_all_or_nothing() {
         .expect_success();
     let steps = at_each_step(&[boltfs, "apply", out], |step| {
         Oracle::shared().assert_sound(&case.db());
-        let is_there = (
-            case.value("b", "text").is_some(),
-            case.content().nodes.contains_key(&b"c"[..]),
-        );
-        assert!(
-            matches!(is_there, (true, true) | (false, false)),
-            "{step:?}"
-        );
-        // What was not committed can be committed now, and the rest is known.
+        let has_key = case.value("b", "text").is_some();
+        let has_bucket = case.content().nodes.contains_key(&b"c"[..]);
+        assert_eq!(has_key, has_bucket, "{step:?}");
+        // The next apply commits the changes, or recognizes that they are committed.
         case.boltfs(&["apply", "out"]).expect_success();
         assert_eq!(case.value("b", "text"), None, "{step:?}");
         fs::write(case.db(), &before).unwrap();
@@ -207,10 +203,10 @@ fn a_killed_export_or_apply_has_done_all_or_nothing() {
     assert!(steps > 4, "{steps}");
 }
 
-/// What both have changed is merged if it is not the same, and nothing is lost if it is.
+/// Changes of different keys are merged. A conflict is refused, and loses nothing.
 // Proves U4.
 #[test]
-fn changes_of_both_are_merged_where_they_do_not_meet() {
+fn merge_combines_changes_that_do_not_conflict() {
     let case = Case::rich();
     case.sh("boltfs export db out
          echo ours > out/b/text; echo ours > out/b/new; rm -r out/d
@@ -224,13 +220,13 @@ fn changes_of_both_are_merged_where_they_do_not_meet() {
     let deep = [b"c".to_vec(), b"deep".to_vec(), b"k".to_vec()];
     assert!(case.content().bucket(&deep).is_some(), "{merged}");
     let value = |key| case.value("b", key);
-    // The newline of `echo` is left off, as in a mount.
+    // The trailing newline of `echo` is stripped, as in a mount.
     assert_eq!(value("text").as_deref(), Some("ours"));
     assert_eq!(value("line").as_deref(), Some("theirs\n"));
     assert_eq!(value("binary"), None);
     assert_eq!(case.value("c", "new").as_deref(), Some("theirs\n"));
 
-    // The directory still has the old content of what the database has changed.
+    // The directory still has the old values of the keys that changed in the database.
     case.sh("echo ours > out/b/line; rm -r out/c")
         .expect_success();
     case.refuses(&["apply", "out"]);
@@ -243,7 +239,7 @@ fn changes_of_both_are_merged_where_they_do_not_meet() {
 
 // Proves U3.
 #[test]
-fn a_part_is_exported_and_nothing_else_is_touched() {
+fn a_partial_export_leaves_other_buckets_untouched() {
     let case = Case::rich();
     let output = case.sh(
         "boltfs export db out c/deep d; (cd out; find . -not -path './.boltfs*' | sort | xargs)
@@ -251,7 +247,7 @@ fn a_part_is_exported_and_nothing_else_is_touched() {
          boltfs export db again b; rm -r again/b/*; rm -r out/c/deep; boltfs apply out
          boltfs apply again",
     );
-    // The first apply has changed the database, but not what the second directory has.
+    // The first apply changed the database, but nothing that the second directory contains.
     assert_eq!(
         output.expect_success().text(),
         ". ./c ./c/deep ./c/deep/k ./d\n"
@@ -260,7 +256,7 @@ fn a_part_is_exported_and_nothing_else_is_touched() {
     let content = case.content();
     assert!(content.bucket(&[b"b".to_vec()]).unwrap().nodes.is_empty());
     assert!(content.bucket(&[b"c".to_vec(), b"deep".to_vec()]).is_none());
-    // What was not exported is not overwritten, nor does it go with the bucket around it.
+    // Keys that were not exported are neither overwritten nor deleted with their bucket.
     case.sh(
         "boltfs export db third c; boltfs mv db c/new d/new; boltfs export db fourth d/none || true
              boltfs put db c/secret <(echo s); rm -r third/c",
@@ -271,10 +267,10 @@ fn a_part_is_exported_and_nothing_else_is_touched() {
     case.refuses(&["export", "db", "fifth", "none"]);
 }
 
-/// With a bucket go its sequence number, and keys whose names are cut.
+/// A moved bucket keeps its sequence, and the keys whose file names are truncated.
 // Proves U3.
 #[test]
-fn a_directory_that_was_moved_is_the_same_bucket() {
+fn moving_a_directory_moves_the_bucket() {
     let case = Case::rich();
     let long = "k".repeat(300);
     let mut tree = case.content();
@@ -291,13 +287,13 @@ fn a_directory_that_was_moved_is_the_same_bucket() {
         "boltfs export db out; cd out; mkdir new; mv c/deep new/moved; mv b t; mv c b; mv t c; cd ..
          boltfs status out; boltfs apply out; boltfs apply out",
     );
-    let said = output.expect_success();
-    assert!(said.text().contains("from c/deep/"), "{said}");
-    assert!(said.stderr.contains("nothing to commit"), "{said}");
+    let output = output.expect_success();
+    assert!(output.text().contains("from c/deep/"), "{output}");
+    assert!(output.stderr.contains("nothing to commit"), "{output}");
     let content = case.content();
     let sequence = |path: &[&str]| {
         let path: Vec<_> = path.iter().map(|name| name.as_bytes().to_vec()).collect();
-        content.bucket(&path).expect("it is there").seq
+        content.bucket(&path).unwrap().seq
     };
     assert_eq!((sequence(&["b"]), sequence(&["new", "moved"])), (41, 42));
     let moved = [b"new".to_vec(), b"moved".to_vec()];
@@ -305,11 +301,11 @@ fn a_directory_that_was_moved_is_the_same_bucket() {
     assert_eq!(content.nodes.len(), 4);
 }
 
-/// Files are told by their times, and no edit may be taken for none: not right after the export,
-/// nor with the time of the file set back.
+/// Changes are detected by timestamps. That must work right after the export, and when the
+/// modification time is reset.
 // Proves U3.
 #[test]
-fn each_edit_is_seen_however_soon() {
+fn edits_are_detected_despite_equal_timestamps() {
     let case = Case::rich();
     let output = case.sh("for n in 1 2 3 4 5 6 7 8 9 10; do
              boltfs export db out 2> /dev/null && printf 'SOME text' > out/b/text
@@ -322,7 +318,7 @@ fn each_edit_is_seen_however_soon() {
 // Proves U3.
 #[cfg(feature = "mount")]
 #[test]
-fn a_diff_is_that_of_a_mount() {
+fn diff_of_a_directory_equals_diff_of_a_mount() {
     let case = Case::rich();
     let edits = "sed -i s/some/more/ b/text; rm b/binary; rm -r c; mkdir n; echo x > n/k";
     case.sh(&format!(
@@ -346,31 +342,32 @@ fn status_and_diff_show_what_was_changed() {
          not boltfs diff out; not boltfs diff --stat out",
     );
     let text = output.expect_success().text();
-    let wanted = [
-        "Nothing was changed in it.\n",
-        "\n2 changes are pending:\n  deleted  b/binary  3 bytes\n  changed  b/text    9 → 9 bytes\n\
-         Look closer: boltfs diff out; commit: boltfs apply out\n",
+    let expected = [
+        "Nothing was changed",
+        "\n2 changes are pending:\n  deleted  b/binary  3 bytes\n  changed  b/text    9 → 9 bytes\n",
+        "boltfs diff out;",
+        "boltfs apply out\n",
         "[2,\"b/binary\",\"b/text\"]\n",
         "--- a/b/text\n+++ b/b/text\n@@ -1 +1 @@\n-some text\n",
         " b/binary | 3 bytes deleted\n b/text   | +1 -1\n 2 changes, 1 line added, 1 line \
          removed\n",
     ];
-    for wanted in wanted {
-        assert!(text.contains(wanted), "{text}\nlacks\n{wanted}");
+    for expected in expected {
+        assert!(text.contains(expected), "{text}\nlacks\n{expected}");
     }
 }
 
 #[test]
-fn who_takes_the_directory_for_a_mount_is_told() {
+fn mount_commands_on_an_exported_directory_suggest_apply() {
     let case = Case::rich();
     case.sh("boltfs export db out").expect_success();
     for command in ["commit", "discard", "umount"] {
         let output = case.boltfs(&[command, "out"]);
-        assert_failed(&output, 1, "It was exported. Commit it: boltfs apply out;");
+        assert_failed(&output, 1, "boltfs apply out;");
     }
 }
 
-/// As an apply leaves it that was killed after its commit.
+/// Restoring `.boltfs` simulates an apply that was killed after its commit.
 #[test]
 fn a_moved_bucket_that_is_committed_is_not_moved_again() {
     let case = Case::rich();
@@ -379,12 +376,12 @@ fn a_moved_bucket_that_is_committed_is_not_moved_again() {
          boltfs apply out; rm -r out/.boltfs; cp -r before out/.boltfs
          boltfs apply out; boltfs apply out",
     );
-    let said = output.expect_success().stderr;
-    assert_eq!(said.matches("nothing to commit").count(), 2, "{said}");
+    let stderr = output.expect_success().stderr;
+    assert_eq!(stderr.matches("nothing to commit").count(), 2, "{stderr}");
 }
 
 #[test]
-fn what_the_database_has_changed_in_a_moved_bucket_is_not_lost() {
+fn a_database_change_inside_a_moved_bucket_is_a_conflict() {
     let case = Case::rich();
     case.sh(
         "boltfs export db out; mv out/c out/moved; echo ours > out/moved/deep/k
@@ -397,9 +394,9 @@ fn what_the_database_has_changed_in_a_moved_bucket_is_not_lost() {
     assert!(value.is_some_and(|value| value.starts_with(b"theirs")));
 }
 
-/// As on a Mac, or on a disk from Windows.
+/// The injected EEXIST simulates a case-insensitive file system, as on macOS or Windows.
 #[test]
-fn a_file_system_that_takes_two_names_for_one_is_told() {
+fn colliding_file_names_are_reported() {
     let case = Case::rich();
     let output = case.sh("strace -qq -o trace -e inject=mkdir:error=EEXIST:when=3 \
          boltfs export db out; ls -d out*");

@@ -1,4 +1,4 @@
-//! Every fixture is dumped in full, or the exit status says that it was not.
+//! Every fixture is either dumped completely, or the exit status reports a failure.
 
 use std::fs;
 
@@ -10,10 +10,11 @@ use crate::common::{Fixture, Oracle, read};
 #[test]
 fn dump_and_load_give_equal_content_for_every_readable_fixture() {
     let readable = Fixture::all().filter(|fixture| fixture.class() != "corrupt");
-    // boltfs does not read the byte order of other machines.
+    // boltfs does not read databases of another byte order.
     for fixture in readable.filter(|fixture| fixture.name() != "big-endian-s390x.db") {
         let case = Case::new();
-        let (name, file) = (fixture.name(), fixture.copy_to(case.dir()));
+        let name = fixture.name();
+        let file = fixture.copy_to(case.dir());
         let dump = case.boltfs(&["dump", name]);
         let is_doubtful = dump.stderr.contains("may lack writes");
         assert_eq!(dump.is_success(), !is_doubtful, "{name}: {}", dump.stderr);
@@ -98,7 +99,7 @@ fn both_json_listings_have_the_sequence_and_can_be_loaded() {
 
 // Proves U14.
 #[test]
-fn each_reading_command_names_snapshot_for_a_held_lock_and_works_with_it() {
+fn read_commands_suggest_snapshot_for_a_locked_database() {
     let commands = [
         ("boltfs ls db b", "b/text"),
         ("boltfs cat db b/text", "some text"),

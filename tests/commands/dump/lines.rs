@@ -1,4 +1,4 @@
-//! Seeded properties of the writer and the parser of lines, through the fuzzer's checks.
+//! Property tests of the dump format, using the assertions of the fuzz target.
 
 #[path = "../../fuzz/src/dump.rs"]
 mod target;
@@ -51,9 +51,10 @@ fn json(rng: &mut Rng, depth: usize, space: &str) -> String {
 
 // Proves U11.
 #[test]
-fn any_key_and_value_are_parsed_as_they_were_written() {
+fn any_key_and_value_round_trip_through_a_dump_line() {
     seeded(3000, |_, rng| {
-        let (depth, space) = (rng.below(4), *rng.pick(&["", "", " ", "\n"]));
+        let depth = rng.below(4);
+        let space = *rng.pick(&["", "", " ", "\n"]);
         let value = json(rng, depth, space) + *rng.pick(&["", "", "\n", " ", "\r\n"]);
         target::round_trip(&Entry {
             path: vec![key(rng), key(rng)],

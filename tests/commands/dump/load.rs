@@ -17,7 +17,7 @@ const FIXTURE: &str = r#"{"path": "users/bob", "text": "away\n"}
 
 // Proves U12.
 #[test]
-fn a_fixture_gives_the_same_database_however_it_was_saved() {
+fn line_endings_and_blank_lines_do_not_affect_a_load() {
     let users = bucket([
         ("a/b", value("plain")),
         (
@@ -62,7 +62,7 @@ fn the_order_of_the_lines_does_not_matter() {
 
 // Proves U12.
 #[test]
-fn a_load_into_a_database_is_one_commit_that_keeps_other_keys_and_higher_sequences() {
+fn load_is_one_commit_that_keeps_other_keys_and_higher_sequences() {
     let case = Case::rich();
     case.boltfs(&["sequence", "db", "b", "9"]).expect_success();
     let before = case.content();
@@ -122,14 +122,14 @@ fn strict_refuses_a_rounded_number_and_ids_without_a_sequence() {
 
 // Proves U12.
 #[test]
-fn ids_above_the_sequence_are_damage_in_any_bucket_and_the_advised_line_repairs_that() {
+fn ids_above_the_sequence_are_reported_and_the_advice_fixes_them() {
     for keys in [
         ["0x0000000000000002", "0x0000000000000009"],
         ["0x02000000", "0x09000000"],
         ["2", "9"],
     ] {
         let records = keys.map(|key| format!("{{\"path\":\"u/{key}\",\"json\":{{}}}}\n"));
-        let with = |sequence| {
+        let with_sequence = |sequence| {
             format!(
                 r#"{}{{"path":"u","sequence":{sequence}}}"#,
                 records.concat()
@@ -139,18 +139,18 @@ fn ids_above_the_sequence_are_damage_in_any_bucket_and_the_advised_line_repairs_
         let first = format!(r#"{}{{"path":"u","sequence":2}}"#, records[0]);
         load(&case, &["--strict", "existing"], first).expect_success();
         for database in ["new", "db", "existing"] {
-            let refused = load(&case, &["--strict", database], with(1));
+            let refused = load(&case, &["--strict", database], with_sequence(1));
             assert_failed(&refused, 1, r#"in the input: {"path":"u","sequence":9}"#);
             assert!(!refused.stderr.contains("exported"), "{refused}");
-            let warned = load(&case, &["-n", database], with(1)).expect_success();
+            let warned = load(&case, &["-n", database], with_sequence(1)).expect_success();
             assert!(warned.stderr.contains("warning"), "{warned}");
-            load(&case, &["--strict", database], with(9)).expect_success();
+            load(&case, &["--strict", database], with_sequence(9)).expect_success();
         }
-        // The sequence 0 says that the application has its own counter.
-        load(&case, &["--strict", "unused"], with(0)).expect_success();
+        // A sequence of 0 means that the application has its own counter.
+        load(&case, &["--strict", "unused"], with_sequence(0)).expect_success();
         let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
         std::fs::copy(sample, case.join("etcd")).unwrap();
-        load(&case, &["--strict", "etcd"], with(0)).expect_success();
+        load(&case, &["--strict", "etcd"], with_sequence(0)).expect_success();
     }
 }
 
@@ -158,7 +158,8 @@ fn ids_above_the_sequence_are_damage_in_any_bucket_and_the_advised_line_repairs_
 #[test]
 fn dump_and_load_need_less_memory_than_the_data() {
     let case = Case::new();
-    let (mut lines, text) = (String::new(), "x".repeat(2000));
+    let text = "x".repeat(2000);
+    let mut lines = String::new();
     for n in 0..24_000 {
         let path = format!("big/{:02}/{n:05}", n / 1000);
         writeln!(lines, r#"{{"path":"{path}","text":"{text}"}}"#).unwrap();

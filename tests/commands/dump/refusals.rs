@@ -1,11 +1,11 @@
-//! Bad input is refused with the number of its line, and nothing is written.
+//! Invalid input is refused with its line number, and nothing is written.
 
 use std::fs;
 
 use super::load;
 use crate::common::case::{Case, assert_failed};
 
-/// Lines that are bad after [`GOOD`], and words of the message.
+/// Lines that are invalid after [`GOOD`], each with a part of the expected message.
 #[rustfmt::skip]
 const BAD: &[(&[u8], &str)] = &[
     (br#"{"path":"x/k","text":"again"}"#, "x/k is on line 1 already"),
@@ -92,7 +92,7 @@ fn a_contradiction_is_found_between_distant_lines_and_with_the_database() {
 
 // Proves U13.
 #[test]
-fn a_dump_that_is_cut_anywhere_is_refused() {
+fn a_truncated_dump_is_refused() {
     let case = Case::new();
     let dump = case.boltfs(&["dump", "db"]).expect_success().stdout;
     for len in 0..dump.len() - 1 {

@@ -5,15 +5,15 @@ use std::fs;
 use crate::common::case::{Case, signal};
 use crate::common::steps::stopped_at;
 
-/// What a file has before an apply, while it is read, and after that.
+/// The content of a file before, during and after an apply.
 struct Save {
     before: &'static str,
     meanwhile: &'static str,
     after: &'static str,
 }
 
-/// Stops `boltfs apply` whenever it opens a file, and saves the file again. Whatever was committed,
-/// the next apply commits what the file has then.
+/// Stops `boltfs apply` at each `openat2` in turn, and saves the file meanwhile. Whichever value
+/// that apply commits, the next one must commit the final content.
 // Proves U3.
 #[test]
 fn a_file_saved_during_an_apply_is_seen_by_the_next_one() {
@@ -24,7 +24,7 @@ fn a_file_saved_during_an_apply_is_seen_by_the_next_one() {
             meanwhile: "",
             after: "ours",
         },
-        // An edit is taken back.
+        // An edit is reverted.
         Save {
             before: "ours",
             meanwhile: "some text",
@@ -37,34 +37,34 @@ fn a_file_saved_during_an_apply_is_seen_by_the_next_one() {
         },
     ] {
         let mut opened = 0;
-        while is_saved_at(opened + 1, &save) {
+        while save_at_open(opened + 1, &save) {
             opened += 1;
         }
-        assert!(opened > 0, "the file is read");
+        assert!(opened > 0, "the apply never opened a file");
     }
 }
 
-/// Returns whether the file is opened so often.
-fn is_saved_at(number: u32, save: &Save) -> bool {
+/// Saves the file at the `number`th `openat2`. Returns false if the apply makes fewer calls.
+fn save_at_open(number: u32, save: &Save) -> bool {
     let case = Case::rich();
     let file = case.join("out/b/text");
     case.sh("boltfs export db out").expect_success();
-    fs::write(&file, save.before).expect("a file can be written");
+    fs::write(&file, save.before).unwrap();
     let (apply, stopped) = stopped_at(&case, "openat2", number, "apply out");
     let is_opened = stopped.is_some();
     if let Some(pid) = stopped {
-        fs::write(&file, save.meanwhile).expect("a file can be written");
+        fs::write(&file, save.meanwhile).unwrap();
         signal("CONT", &pid);
     }
-    let (status, said) = apply.end();
-    assert_eq!(status, 0, "{said}");
-    fs::write(&file, save.after).expect("a file can be written");
+    let (status, stderr) = apply.end();
+    assert_eq!(status, 0, "{stderr}");
+    fs::write(&file, save.after).unwrap();
     let second = case.boltfs(&["apply", "out"]).expect_success();
     let value = case.value("b", "text");
     assert_eq!(
         value.as_deref(),
         Some(save.after),
-        "{number}: {said}{second}"
+        "{number}: {stderr}{second}"
     );
     is_opened
 }

@@ -1,10 +1,10 @@
-//! Directories of an export that take the places of other ones.
+//! Exported directories that are moved over other directories.
 
-use std::fs;
+use std::path::Path;
 
 use crate::common::case::Case;
 
-/// Each pair of buckets has the same keys, and no file is touched.
+/// Exports buckets that all have the same key names, so only a directory's identity reveals a move.
 const BUCKETS: &str = "boltfs rm -r db '*' 2> /dev/null
     for bucket in old new x/a x/b; do printf $bucket | boltfs put -p db $bucket/k 2> /dev/null; done
     boltfs export db out 2> /dev/null; cd out; ";
@@ -45,15 +45,15 @@ fn a_bucket_that_replaces_another_one_is_moved() {
         ));
         let output = output.expect_success();
         assert_eq!(output.text(), format!("{status}\n{keys}\n"), "{edits}");
-        let said = output.stderr;
-        assert!(said.contains("nothing to commit"), "{edits}: {said}");
+        let stderr = output.stderr;
+        assert!(stderr.contains("nothing to commit"), "{edits}: {stderr}");
     }
 }
 
-/// As on a file system that does not say when a directory was made.
+/// Simulates a file system without birth times.
 // Proves U3.
 #[test]
-fn untouched_files_of_another_directory_are_read() {
+fn a_replaced_directory_is_detected_without_birth_times() {
     let case = Case::rich();
     let output = case.sh(&format!(
         "{BUCKETS} rm -r old; mv new old; cd ..
@@ -63,14 +63,12 @@ fn untouched_files_of_another_directory_are_read() {
     assert_eq!(output.expect_success().text(), "new");
 }
 
-/// There, directories are parts of keys.
+/// In the etcd tree, directories are key prefixes instead of buckets.
 // Proves U3.
 #[test]
-fn a_directory_of_etcds_keys_that_replaces_another_one_is_read() {
-    let case = Case::with(|db| {
-        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-sample.db");
-        fs::copy(sample, db).expect("a fixture can be copied");
-    });
+fn a_replaced_etcd_directory_is_detected() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-sample.db");
+    let case = Case::copy_of(Path::new(sample));
     let output = case.sh(
         "boltfs export --etcd db out; mkdir out/one out/two; printf 1 > out/one/k
          printf 2 > out/two/k; boltfs apply out; rm -r out; boltfs export --etcd db out

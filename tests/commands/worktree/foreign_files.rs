@@ -1,10 +1,10 @@
-//! What other programs keep in an exported directory.
+//! Files that other programs, such as git, create in an exported directory.
 
 use crate::common::case::Case;
 
 // Proves U4.
 #[test]
-fn versions_of_the_directory_are_not_applied() {
+fn version_control_files_are_not_applied() {
     let case = Case::rich();
     let output = case.sh(
         "boltfs export db out/; cd out; git init -q; git add .; cd b; git init -q; cd ../..
@@ -12,19 +12,18 @@ fn versions_of_the_directory_are_not_applied() {
          boltfs status out | tail -1; rm out/b/text; boltfs apply out; boltfs ls db b",
     );
     let output = output.expect_success();
-    let wanted = "Nothing was changed in it.\nb/binary\nb/empty\nb/json\nb/line\n";
-    assert_eq!(output.text(), wanted);
+    let expected = "Nothing was changed in it.\nb/binary\nb/empty\nb/json\nb/line\n";
+    assert_eq!(output.text(), expected);
     assert!(!output.stderr.contains("is ignored"), "{output}");
-    // Of a file that is not known, a person is told.
+    // An unknown file causes a warning.
     let output = case.sh("touch out/.other; boltfs status out | tail -1");
-    let said = output.expect_success().stderr;
-    assert_eq!(said.matches(".other is ignored").count(), 1, "{said}");
+    let stderr = output.expect_success().stderr;
+    assert_eq!(stderr.matches(".other is ignored").count(), 1, "{stderr}");
 }
 
-/// They can be called as they like.
 // Proves U4.
 #[test]
-fn buckets_and_keys_that_look_like_versions_are_not_left_out() {
+fn buckets_and_keys_named_like_git_files_are_applied() {
     let case = Case::rich();
     let output = case.sh("for key in .git/HEAD b/.git/HEAD b/.gitignore; do
              printf 1 | boltfs put -p db $key 2> /dev/null

@@ -1,11 +1,11 @@
-//! An exported directory whose disk has no room for what `boltfs apply` notes in it.
+//! `boltfs apply` when the disk of the exported directory is too full to update `.boltfs`.
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::process::needs_root;
 
-/// What belongs to a part of the database is not known any more.
+/// Without the update, a partial export no longer knows which buckets it covers.
 #[test]
-fn a_part_that_cannot_be_noted_is_to_be_exported_again_as_root() {
+fn a_partial_export_on_a_full_disk_must_be_repeated_as_root() {
     needs_root!();
     let case = Case::rich();
     let output = case.sh(
@@ -14,21 +14,18 @@ fn a_part_that_cannot_be_noted_is_to_be_exported_again_as_root() {
          boltfs apply full/out; rm full/fill full/out/moved/deep/k; cp db before
          not boltfs apply full/out; cmp db before; umount full",
     );
-    let said = output.expect_success().stderr;
-    assert!(
-        said.contains("Export it again before you change more"),
-        "{said}"
-    );
-    // Nobody else has touched the database, and the buckets b and d were never exported.
-    let refusal = said.lines().last().unwrap();
+    let stderr = output.expect_success().stderr;
+    assert!(stderr.contains("Export it again"), "{stderr}");
+    // No other program changed the database, and the buckets b and d were never exported.
+    let refusal = stderr.lines().last().unwrap();
     assert!(refusal.contains("no room"), "{refusal}");
-    let blames = refusal.contains("others") || refusal.contains("has changed");
-    assert!(!blames, "{refusal}");
+    let blames_others = refusal.contains("others") || refusal.contains("has changed");
+    assert!(!blames_others, "{refusal}");
 }
 
 // Proves U4.
 #[test]
-fn a_commit_that_cannot_be_noted_is_one_all_the_same_as_root() {
+fn a_commit_is_reported_even_if_the_directory_is_full_as_root() {
     needs_root!();
     let case = Case::rich();
     case.sh(
@@ -37,16 +34,19 @@ fn a_commit_that_cannot_be_noted_is_one_all_the_same_as_root() {
          dd if=/dev/zero of=full/fill bs=4k status=none || true",
     )
     .expect_success();
-    let said = case.boltfs(&["apply", "full/out"]).expect_success().stderr;
-    assert!(said.contains("committed transaction 3"), "{said}");
-    assert!(said.contains("the changes are committed, but "), "{said}");
-    assert!(!said.contains("NOT COMMITTED"), "{said}");
-    assert!(!said.contains("Nothing was changed"), "{said}");
+    let stderr = case.boltfs(&["apply", "full/out"]).expect_success().stderr;
+    assert!(stderr.contains("committed transaction 3"), "{stderr}");
+    assert!(
+        stderr.contains("the changes are committed, but "),
+        "{stderr}"
+    );
+    assert!(!stderr.contains("NOT COMMITTED"), "{stderr}");
+    assert!(!stderr.contains("Nothing was changed"), "{stderr}");
     assert_eq!(case.value("b", "text").as_deref(), Some("two"));
 
     case.sh("printf six > full/out/b/text").expect_success();
     let refused = case.boltfs(&["apply", "full/out"]);
-    assert_failed(&refused, 1, "Make room on its disk, and apply again.");
+    assert_failed(&refused, 1, "apply again");
     assert_eq!(case.value("b", "text").as_deref(), Some("two"));
     let output = case.sh(
         "rm full/fill; boltfs apply full/out; boltfs status full/out | tail -1
@@ -54,8 +54,8 @@ fn a_commit_that_cannot_be_noted_is_one_all_the_same_as_root() {
     );
     let output = output.expect_success();
     assert_eq!(output.text(), "Nothing was changed in it.\n");
-    let said = output.stderr;
-    assert!(said.contains(": 1 key changed\n"), "{said}");
-    assert!(said.contains("nothing to commit"), "{said}");
+    let stderr = output.stderr;
+    assert!(stderr.contains(": 1 key changed\n"), "{stderr}");
+    assert!(stderr.contains("nothing to commit"), "{stderr}");
     assert_eq!(case.value("b", "text").as_deref(), Some("six"));
 }

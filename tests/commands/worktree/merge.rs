@@ -1,11 +1,11 @@
-//! `boltfs apply --merge` where the database has deleted or moved what the directory has changed.
-//! What the message says must be possible, and help.
+//! `boltfs apply --merge` when the database has deleted or moved something that the directory has
+//! changed. The advice of each refusal must resolve the conflict.
 
 use crate::common::case::Case;
 
 // Proves U4.
 #[test]
-fn a_key_in_a_bucket_that_the_database_has_deleted() {
+fn a_new_key_in_a_deleted_bucket_is_a_conflict() {
     let case = Case::rich();
     case.sh("boltfs export db out; printf F > out/c/deep/new; boltfs rm -r db c")
         .expect_success();
@@ -19,7 +19,7 @@ fn a_key_in_a_bucket_that_the_database_has_deleted() {
 
 // Proves U4.
 #[test]
-fn a_bucket_that_both_have_moved() {
+fn a_bucket_moved_on_both_sides_is_a_conflict() {
     for (theirs, left) in [
         ("boltfs mv db c/deep x3", "x3/\nx3/k\n"),
         ("boltfs rm -r db c/deep", ""),
@@ -37,10 +37,10 @@ fn a_bucket_that_both_have_moved() {
     }
 }
 
-/// The directory has another bucket in the place of the one that was deleted.
+/// The directory has moved another bucket to the path of the deleted one.
 // Proves U4.
 #[test]
-fn a_bucket_that_both_have_deleted_can_be_replaced() {
+fn a_bucket_deleted_on_both_sides_can_be_replaced() {
     let case = Case::rich();
     let output = case.sh(
         "boltfs export db out; rm -r out/c; mv out/b out/c; printf F > out/c/new; boltfs rm -r db c
@@ -49,10 +49,10 @@ fn a_bucket_that_both_have_deleted_can_be_replaced() {
     assert_eq!(output.expect_success().text(), "c/\nd/\nF");
 }
 
-/// Its transaction number and its meta are those of the export then.
+/// The database then has the same txid and meta page as at the export.
 // Proves U4.
 #[test]
-fn a_database_that_was_restored_and_changed_again_is_another_one() {
+fn a_restored_database_with_the_same_txid_is_detected() {
     let case = Case::rich();
     let output = case.sh(
         "cp db copy; boltfs put db b/text <(printf AAAA); boltfs export db out
@@ -63,6 +63,6 @@ fn a_database_that_was_restored_and_changed_again_is_another_one() {
     );
     let output = output.expect_success();
     assert_eq!(output.text(), "BBBBBBBBnew", "{output}");
-    let said = "was changed since the export: changed b/text";
-    assert_eq!(output.stderr.matches(said).count(), 2, "{output}");
+    let printed = "was changed since the export: changed b/text";
+    assert_eq!(output.stderr.matches(printed).count(), 2, "{output}");
 }

@@ -1,12 +1,12 @@
-//! The sequence numbers of buckets whose directories are moved and copied. A program takes its next
-//! id from it: a number that is lost gives ids twice.
+//! The sequences of buckets whose directories are moved or copied. Applications take their next ID
+//! from the sequence, so a lost sequence causes duplicate IDs.
 
 use crate::common::case::Case;
 use crate::common::tree::{Node, Tree};
 use crate::common::{Options, Oracle};
 
-/// Buckets `a/x/y` and `b/x`, each with its number and a key that says it.
-fn numbered() -> Case {
+/// Creates the buckets `a/x/y` and `b/x`. Each bucket has a key `n` that repeats its sequence.
+fn with_sequences() -> Case {
     Case::with(|db| {
         let bucket = |seq: u64, inside: Option<(&str, Tree)>| {
             let key = (b"n".to_vec(), Node::Value(seq.to_string().into_bytes()));
@@ -26,18 +26,18 @@ fn numbered() -> Case {
             seq: 0,
             nodes: nodes.into(),
         };
-        let made = Oracle::shared().create(db, &tree, Options::default());
-        made.expect("bbolt makes a database");
+        let created = Oracle::shared().create(db, &tree, Options::default());
+        created.unwrap();
     })
 }
 
-/// All buckets in the order of their paths, each with its number.
-fn numbers(case: &Case) -> String {
+/// Lists all buckets as `PATH=SEQUENCE`, ordered by path.
+fn sequences(case: &Case) -> String {
     let content = case.content();
     let paths = content.bucket_paths().into_iter();
     let shown = paths.map(|path| {
-        let bucket = content.bucket(&path).expect("it is there");
-        let name = String::from_utf8(path.join(&b'/')).expect("plain names");
+        let bucket = content.bucket(&path).unwrap();
+        let name = String::from_utf8(path.join(&b'/')).unwrap();
         if let Some(Node::Value(key)) = bucket.nodes.get(&b"n"[..]) {
             assert_eq!(key, bucket.seq.to_string().as_bytes(), "{name}");
         }
@@ -48,8 +48,8 @@ fn numbers(case: &Case) -> String {
 
 // Proves U3.
 #[test]
-fn a_bucket_keeps_its_number_wherever_its_directory_goes() {
-    for (edits, wanted) in [
+fn a_bucket_keeps_its_sequence_when_its_directory_moves() {
+    for (edits, expected) in [
         (
             "mv a old; mkdir a; mv old/x a/x",
             "a=0 a/x=2 a/x/y=3 b=4 b/x=5 old=1",
@@ -80,38 +80,38 @@ fn a_bucket_keeps_its_number_wherever_its_directory_goes() {
             "a=1 b=4 b/x=7",
         ),
     ] {
-        let case = numbered();
+        let case = with_sequences();
         let output = case.sh(&format!(
             "boltfs export db out; cd out; {edits}; cd $OLDPWD; cd {}; boltfs apply out
              boltfs apply out",
             case.dir().display()
         ));
-        let said = output.expect_success().stderr;
-        assert!(said.contains("nothing to commit"), "{edits}: {said}");
-        assert_eq!(numbers(&case), wanted, "{edits}");
+        let stderr = output.expect_success().stderr;
+        assert!(stderr.contains("nothing to commit"), "{edits}: {stderr}");
+        assert_eq!(sequences(&case), expected, "{edits}");
     }
 }
 
-/// What a program has counted meanwhile is not set back.
+/// A sequence that the application has advanced meanwhile is not reset.
 // Proves U4.
 #[test]
-fn a_number_that_both_have_changed_is_a_conflict() {
-    let case = numbered();
+fn a_sequence_changed_on_both_sides_is_a_conflict() {
+    let case = with_sequences();
     let set = |number: u64| {
         let edit = crate::common::Edit::SetSequence {
             path: vec![b"b".to_vec()],
             seq: number,
         };
         let done = Oracle::shared().edit(&case.db(), &[vec![edit]], Options::default());
-        done.expect("bbolt sets it");
+        done.unwrap();
     };
     case.sh("boltfs export db out; rm out/b/n").expect_success();
     set(40);
     case.sh("boltfs apply --merge out").expect_success();
-    assert_eq!(numbers(&case), "a=1 a/x=2 a/x/y=3 b=40 b/x=5");
+    assert_eq!(sequences(&case), "a=1 a/x=2 a/x/y=3 b=40 b/x=5");
     case.sh("setfattr -n user.bbolt.sequence -v 9 out/b; not boltfs apply --merge out")
         .expect_success();
-    assert_eq!(numbers(&case), "a=1 a/x=2 a/x/y=3 b=40 b/x=5");
+    assert_eq!(sequences(&case), "a=1 a/x=2 a/x/y=3 b=40 b/x=5");
     case.sh("setfattr -n user.bbolt.sequence -v x out/b")
         .expect_success();
     case.refuses(&["apply", "out"]);
