@@ -1,4 +1,4 @@
-//! A database with a bit of everything, mounted, with a scratch directory beside it.
+//! The test harness: a mounted sample database, its expected content, and a scratch directory.
 
 mod sample;
 
@@ -11,87 +11,71 @@ use std::time::{Duration, SystemTime};
 
 use crate::common::mount::{BOLTFS, is_mounted, need_fuse};
 use crate::common::process::{
-    Output, PATIENCE, processes_with, run, run_within, script, wait_until,
+    Output, PATIENCE, is_root, processes_with, run, run_within, script, wait_until,
 };
 use crate::common::tree::{Edit, Tree};
 use crate::common::{Bulk, Options, Oracle, TempDir};
 pub use sample::{MEMBER_A, MEMBER_B, sample};
 
-/// Whose fingers they are.
+/// The user who mounts the database and runs the tools.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum User {
-    /// Whoever runs the tests.
+    /// The user who runs the tests.
     Caller,
-    /// Debian's `nobody`, who mounts through `fusermount3`; the caller, if that is not root.
+    /// `nobody`, who mounts through `fusermount3`. If the caller is not root, the caller.
     Ordinary,
 }
 
 const NOBODY: u32 = 65_534;
 
-/// The keys of [`MEMBER_A`] and [`MEMBER_B`] in `members`.
+/// The paths of [`MEMBER_A`] and [`MEMBER_B`].
 pub const A: &str = "members/80020537c70f3495";
 pub const B: &str = "members/cebdf10928a06f3c";
 
-/// A mounted database, what it is to hold in the end, and a place to work in.
-pub struct Bench {
+/// A mounted database, and the content that is expected after the commit.
+pub struct TestMount {
     user: User,
-    /// `db`, `mnt`, `out` (a scratch directory) and `home` are in it.
+    /// Contains `db`, `mnt`, `out` (a scratch directory) and `home`.
     directory: TempDir,
-    /// What the database held at the start.
+    /// The content at the time of the mount.
     before: Tree,
-    /// What it is to hold after the commit.
+    /// The content that is expected after the commit.
     expected: Tree,
 }
 
-impl Bench {
-    /// The sample, mounted.
+impl TestMount {
+    /// Mounts the sample database.
     #[track_caller]
-    pub fn new(user: User) -> Bench {
-        Bench::of(user, sample())
+    pub fn new(user: User) -> TestMount {
+        TestMount::of(user, sample())
     }
 
-    /// This content, mounted.
+    /// Mounts a database with this content.
     #[track_caller]
-    pub fn of(user: User, content: Tree) -> Bench {
-        let bench = Bench::with_file(user, content, |file, content| {
-            Oracle::shared().create(
-                file,
-                content,
-                Options {
-                    no_sync: true,
-                    ..Options::default()
-                },
-            )
+    pub fn of(user: User, content: Tree) -> TestMount {
+        let mount = TestMount::with_file(user, content, |file, content| {
+            Oracle::shared().create(file, content, without_fsync())
         });
-        bench.mount(&[]);
-        bench
+        mount.start(&[]);
+        mount
     }
 
-    /// Bucket `bucket-000000` with this many keys, mounted.
+    /// Mounts a database whose bucket `bucket-000000` has `keys` keys.
     #[track_caller]
-    pub fn large(user: User, keys: u32) -> Bench {
+    pub fn large(user: User, keys: u32) -> TestMount {
         let bulk = Bulk {
             keys,
             value: 100,
             seed: 1,
             ..Bulk::default()
         };
-        let mut bench = Bench::with_file(user, Tree::default(), |file, _| {
-            Oracle::shared().create_bulk(
-                file,
-                &bulk,
-                Options {
-                    no_sync: true,
-                    ..Options::default()
-                },
-            )
+        let mut mount = TestMount::with_file(user, Tree::default(), |file, _| {
+            Oracle::shared().create_bulk(file, &bulk, without_fsync())
         });
-        bench.before = Oracle::shared()
-            .dump(&bench.database())
-            .expect("bbolt reads it");
-        bench.expected = bench.before.clone();
-        bench.mount(&[]);
-        bench
+        mount.before = Oracle::shared().dump(&mount.database()).unwrap();
+        mount.expected = mount.before.clone();
+        mount.start(&[]);
+        mount
     }
 
     #[track_caller]
@@ -99,79 +83,65 @@ impl Bench {
         user: User,
         content: Tree,
         create: impl FnOnce(&Path, &Tree) -> Result<(), E>,
-    ) -> Bench {
+    ) -> TestMount {
         need_fuse();
         let directory = TempDir::new("tools");
-        let bench = Bench {
+        let mount = TestMount {
             user,
             directory,
             expected: content.clone(),
             before: content,
         };
-        // vim puts a swap file into ~/tmp if it cannot lie beside the file. Its next choice is
-        // /var/tmp, which all tests share.
+        // If vim cannot put a swap file next to the file, it tries ~/tmp and then /var/tmp, which
+        // all tests share.
         for name in ["mnt", "out", "home", "home/tmp"] {
-            fs::create_dir(bench.directory.join(name)).expect("a directory can be made");
+            fs::create_dir(mount.directory.join(name)).unwrap();
         }
-        create(&bench.database(), &bench.before)
-            .unwrap_or_else(|e| panic!("bbolt makes a database: {e}"));
-        // Older than what a test writes: rsync and find compare times.
+        create(&mount.database(), &mount.before)
+            .unwrap_or_else(|e| panic!("failed to create the database: {e}"));
+        // rsync and find compare times, so the database must be older than the test's files.
         let an_hour_ago = SystemTime::now() - Duration::from_secs(3600);
         let file = fs::File::options()
             .write(true)
-            .open(bench.database())
-            .expect("the database is there");
-        file.set_modified(an_hour_ago).expect("its time can be set");
-        fs::set_permissions(bench.database(), fs::Permissions::from_mode(0o644)).expect("chmod");
-        if bench.is_other() {
+            .open(mount.database())
+            .unwrap();
+        file.set_modified(an_hour_ago).unwrap();
+        fs::set_permissions(mount.database(), fs::Permissions::from_mode(0o644)).expect("chmod");
+        if mount.switches_user() {
             for name in ["", "db", "mnt", "out", "home", "home/tmp"] {
-                let path = bench.directory.join(name);
+                let path = mount.directory.join(name);
                 chown(&path, Some(NOBODY), Some(NOBODY))
                     .unwrap_or_else(|e| panic!("chown {}: {e}", path.display()));
             }
         }
-        bench
+        mount
     }
 
-    /// The database.
     pub fn database(&self) -> PathBuf {
         self.directory.join("db")
     }
 
-    /// The mount point.
     pub fn point(&self) -> PathBuf {
         self.directory.join("mnt")
     }
 
-    /// The scratch directory, `$OUT` in shell lines.
+    /// Returns the scratch directory, which is `$OUT` in scripts.
     pub fn out(&self) -> PathBuf {
         self.directory.join("out")
     }
 
-    /// Another user than the one who runs the tests.
-    fn is_other(&self) -> bool {
+    /// Returns true if commands must switch from root to `nobody`.
+    fn switches_user(&self) -> bool {
         self.user == User::Ordinary && is_root()
     }
 
-    /// A command line as this user, with the mount in `$MNT`, the scratch directory in `$OUT`, and
-    /// a home of its own.
+    /// Returns a command that runs as the test's user, with the mount point in `$MNT`, the scratch
+    /// directory in `$OUT`, and its own home directory.
     pub fn command(&self, program: &str) -> Command {
-        let mut command = match self.is_other() {
-            true => {
-                let mut command = Command::new("setpriv");
-                let id = NOBODY.to_string();
-                command.args([
-                    "--reuid",
-                    &id,
-                    "--regid",
-                    &id,
-                    "--clear-groups",
-                    "--inh-caps=-all",
-                    program,
-                ]);
-                command
-            }
-            false => Command::new(program),
+        let mut command = if self.switches_user() {
+            as_nobody(program)
+        } else {
+            Command::new(program)
         };
         command
             .env("MNT", self.point())
@@ -187,11 +157,20 @@ impl Bench {
         command
     }
 
-    /// Mounts it.
+    /// Returns the path by which the test's user can run `boltfs`.
+    fn boltfs(&self) -> &'static str {
+        if self.switches_user() {
+            boltfs_for_nobody()
+        } else {
+            BOLTFS
+        }
+    }
+
+    /// Mounts the database.
     #[track_caller]
-    pub fn mount(&self, options: &[&str]) {
+    pub fn start(&self, options: &[&str]) {
         run(self
-            .command(boltfs(self.is_other()))
+            .command(self.boltfs())
             .args(options)
             .arg(self.database())
             .arg(self.point()))
@@ -199,10 +178,10 @@ impl Bench {
         assert!(is_mounted(&self.point()));
     }
 
-    /// Runs a line of bash in the mount, however it ends.
+    /// Runs a bash script in the mount, without checking the result.
     #[track_caller]
     pub fn try_sh(&self, line: &str) -> Output {
-        // Root may not even enter another user's mount, so the shell goes there by itself.
+        // Even root cannot enter another user's mount, so the shell changes directory itself.
         let line = script(&format!("cd \"$MNT\"\n{line}"));
         run_within(
             PATIENCE,
@@ -210,8 +189,8 @@ impl Bench {
         )
     }
 
-    /// Runs a line of bash in the mount, which must succeed and say nothing on standard error; what
-    /// it printed.
+    /// Runs a bash script in the mount, and returns its stdout. Asserts that it succeeds with an
+    /// empty stderr.
     #[track_caller]
     pub fn sh(&self, line: &str) -> String {
         let output = self.try_sh(line).expect_success();
@@ -219,9 +198,9 @@ impl Bench {
         output.text()
     }
 
-    /// Runs a line of bash in the mount, which must fail with this in its message.
+    /// Runs a bash script in the mount, and asserts that it fails with `message` in its stderr.
     #[track_caller]
-    pub fn fails(&self, line: &str, message: &str) {
+    pub fn assert_fails(&self, line: &str, message: &str) {
         let output = self.try_sh(line).expect_failure();
         assert!(
             output.stderr.contains(message),
@@ -229,7 +208,7 @@ impl Bench {
         );
     }
 
-    /// The lines of `.boltfs/pending`, columns divided by one space, empty ones left out.
+    /// Returns the lines of `.boltfs/pending`, with the nonempty columns joined by a space.
     #[track_caller]
     pub fn pending(&self) -> Vec<String> {
         let columns = |line: &str| {
@@ -246,26 +225,26 @@ impl Bench {
 
     /// Waits until no process has its working directory in the mount.
     #[track_caller]
-    pub fn wait_until_nobody_is_there(&self) {
-        let is_there = |pid: &str| {
+    pub fn wait_until_unused(&self) {
+        let is_inside = |pid: &str| {
             fs::read_link(format!("/proc/{pid}/cwd")).is_ok_and(|at| at.starts_with(self.point()))
         };
-        wait_until("nobody is in the mount", PATIENCE, || {
-            let processes = fs::read_dir("/proc").expect("/proc is there").flatten();
+        wait_until("no process uses the mount", PATIENCE, || {
+            let processes = fs::read_dir("/proc").unwrap().flatten();
             !processes
                 .filter_map(|entry| entry.file_name().into_string().ok())
-                .any(|pid| is_there(&pid))
+                .any(|pid| is_inside(&pid))
         });
     }
 
-    /// Fails the test unless exactly this is pending.
+    /// Asserts that exactly these changes are pending.
     #[track_caller]
     pub fn assert_pending(&self, expected: &[&str]) {
         assert_eq!(self.pending(), expected);
     }
 
-    /// The key at `path` is to have this value in the end.
-    pub fn expect(&mut self, path: &str, value: impl AsRef<[u8]>) {
+    /// Expects the key at `path` to have this value after the commit.
+    pub fn expect_value(&mut self, path: &str, value: impl AsRef<[u8]>) {
         let (path, key) = split(path);
         self.apply(Edit::Put {
             path,
@@ -274,27 +253,37 @@ impl Bench {
         });
     }
 
-    /// The key at `path` is to be gone in the end.
-    pub fn expect_no(&mut self, path: &str) {
+    /// Expects the key at `path` to be deleted.
+    pub fn expect_deleted(&mut self, path: &str) {
         let (path, key) = split(path);
         self.apply(Edit::Delete { path, key });
     }
 
-    /// There is to be a bucket at `path`, empty unless more is expected.
+    /// Expects a new, empty bucket at `path`.
     pub fn expect_bucket(&mut self, path: &str) {
         self.apply(Edit::CreateBucket { path: keys(path) });
     }
 
-    /// The bucket at `path` is to be gone in the end.
-    pub fn expect_no_bucket(&mut self, path: &str) {
+    /// Expects the bucket at `path` to be deleted.
+    pub fn expect_bucket_deleted(&mut self, path: &str) {
         self.apply(Edit::DeleteBucket { path: keys(path) });
     }
 
-    /// The bucket at `path`, as it is to be in the end.
+    /// Expects the key or bucket at `from` to be moved to `to`.
+    pub fn expect_moved(&mut self, from: &str, to: &str) {
+        let (bucket, key) = split(from);
+        let source = self.expected.bucket_mut(&bucket).unwrap();
+        let node = source.nodes.remove(&key).unwrap();
+        let (bucket, key) = split(to);
+        let target = self.expected.bucket_mut(&bucket).unwrap();
+        target.nodes.insert(key, node);
+    }
+
+    /// Returns the expected content of the bucket at `path`.
     pub fn expected(&mut self, path: &str) -> &mut Tree {
         self.expected
             .bucket_mut(&keys(path))
-            .expect("there is such a bucket")
+            .expect("no such bucket")
     }
 
     fn apply(&mut self, edit: Edit) {
@@ -303,22 +292,19 @@ impl Bench {
             .unwrap_or_else(|e| panic!("{edit:?}: {e}"));
     }
 
-    /// Unmounts. What was expected, and nothing else, is in the database then, and it is sound.
-    /// Returns the report.
+    /// Unmounts, and asserts that the database is consistent and has exactly the expected content.
+    /// Returns the commit's report.
     #[track_caller]
     pub fn commit(mut self) -> String {
-        self.end()
+        self.unmount_and_verify()
     }
 
     #[track_caller]
-    fn end(&mut self) -> String {
+    fn unmount_and_verify(&mut self) -> String {
         let pending = self.pending();
-        let old = self.state_of_file();
-        let output = run(self
-            .command(boltfs(self.is_other()))
-            .arg("umount")
-            .arg(self.point()))
-        .expect_success();
+        let old = self.file_state();
+        let output =
+            run(self.command(self.boltfs()).arg("umount").arg(self.point())).expect_success();
         assert!(!is_mounted(&self.point()), "{output}\nstill mounted");
         let found = Oracle::shared()
             .dump(&self.database())
@@ -331,7 +317,7 @@ impl Bench {
         if pending.is_empty() {
             assert!(output.stderr.contains("nothing to commit"), "{output}");
             assert!(
-                old == self.state_of_file(),
+                old == self.file_state(),
                 "{output}\nthe file was written to"
             );
         } else {
@@ -341,24 +327,23 @@ impl Bench {
         output.stderr
     }
 
-    /// Commits, and mounts it once more with these options.
+    /// Commits, and mounts again with these options.
     #[track_caller]
     pub fn commit_and_mount(&mut self, options: &[&str]) {
-        self.end();
-        self.mount(options);
+        self.unmount_and_verify();
+        self.start(options);
     }
 
-    fn state_of_file(&self) -> (Vec<u8>, u64, SystemTime) {
-        let metadata = fs::metadata(self.database()).expect("the database is there");
-        let content = fs::read(self.database()).expect("the database is readable");
-        (
-            content,
-            metadata.ino(),
-            metadata.modified().expect("it has a time"),
-        )
+    fn file_state(&self) -> FileState {
+        let metadata = fs::metadata(self.database()).unwrap();
+        FileState {
+            content: fs::read(self.database()).unwrap(),
+            inode: metadata.ino(),
+            modified: metadata.modified().unwrap(),
+        }
     }
 
-    /// [`commit`](Bench::commit), where nothing is to be committed.
+    /// Like [`commit`](Self::commit), and asserts that nothing is pending.
     #[track_caller]
     pub fn commit_nothing(self) {
         assert!(self.expected == self.before, "the test expects a change");
@@ -367,12 +352,12 @@ impl Bench {
     }
 }
 
-impl Drop for Bench {
+impl Drop for TestMount {
     fn drop(&mut self) {
         let point = self.point();
         let processes = || processes_with(&[point.as_os_str()]);
         if is_mounted(&point) {
-            // Never commits on the way out of a failed test: kill first, then take the mount away.
+            // Kill the daemon before unmounting, so that a failed test does not commit.
             for pid in processes() {
                 let _ = run(Command::new("kill").args(["-9", &pid.to_string()]));
             }
@@ -386,44 +371,55 @@ impl Drop for Bench {
     }
 }
 
-fn is_root() -> bool {
-    nix::unistd::geteuid().is_root()
+/// The properties of the database file that an empty commit must not change.
+#[derive(PartialEq, Eq)]
+struct FileState {
+    content: Vec<u8>,
+    inode: u64,
+    modified: SystemTime,
 }
 
-/// The program under test; for another user a copy, if the build directory is closed to that user.
-fn boltfs(other: bool) -> &'static str {
-    static OPEN_TO_ALL: OnceLock<PathBuf> = OnceLock::new();
-    if !other {
-        return BOLTFS;
+fn without_fsync() -> Options {
+    Options {
+        no_sync: true,
+        ..Options::default()
     }
-    let program = OPEN_TO_ALL.get_or_init(|| {
-        let mut command = Command::new("setpriv");
-        command.args([
-            "--reuid=65534",
-            "--regid=65534",
-            "--clear-groups",
-            BOLTFS,
-            "--help",
-        ]);
+}
+
+fn as_nobody(program: &str) -> Command {
+    let id = NOBODY.to_string();
+    let mut command = Command::new("setpriv");
+    command.args(["--reuid", &id, "--regid", &id]);
+    command.args(["--clear-groups", "--inh-caps=-all", program]);
+    command
+}
+
+/// Returns the path of `boltfs`, or of a copy if `nobody` cannot access the build directory.
+fn boltfs_for_nobody() -> &'static str {
+    static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
+    let program = PROGRAM.get_or_init(|| {
+        let mut command = as_nobody(BOLTFS);
+        command.arg("--help");
         let status = command.stdout(Stdio::null()).stderr(Stdio::null()).status();
         if status.expect("setpriv of util-linux runs").success() {
             return BOLTFS.into();
         }
-        // One name for all runs, so that they do not fill the disk.
+        // A static is never dropped, so a temporary directory would leak in every run. All runs
+        // share one path instead.
         let directory = std::env::temp_dir().join("boltfs-tools-program");
-        fs::create_dir_all(&directory).expect("a directory can be made");
-        let (fresh, program) = (
-            directory.join(std::process::id().to_string()),
-            directory.join("boltfs"),
-        );
-        fs::copy(BOLTFS, &fresh).expect("the program can be copied");
-        fs::rename(&fresh, &program).expect("and moved into place");
+        fs::create_dir_all(&directory).unwrap();
+        let program = directory.join("boltfs");
+        let copy = tempfile::NamedTempFile::new_in(&directory)
+            .unwrap()
+            .into_temp_path();
+        fs::copy(BOLTFS, &copy).unwrap();
+        copy.persist(&program).unwrap();
         program
     });
-    program.to_str().expect("a plain path")
+    program.to_str().unwrap()
 }
 
-/// Keys divided by slashes; none is the root.
+/// Splits a path into keys. An empty path is the root.
 fn keys(path: &str) -> Vec<Vec<u8>> {
     path.split('/')
         .filter(|key| !key.is_empty())

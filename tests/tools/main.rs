@@ -1,6 +1,5 @@
-//! What a shell user's fingers know, through a real mount, and what then stands in the database, as
-//! the real bbolt reads it. Each test runs twice: as whoever runs the tests (root, in the
-//! continuous integration) and as an ordinary user.
+//! Runs common shell tools in a real mount, and verifies the resulting database with bbolt. Each
+//! test runs twice: as the caller (root in CI) and as an ordinary user.
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -8,7 +7,7 @@ mod common;
 mod harness;
 mod terminal;
 
-/// Makes two tests of each function: one as the caller, one as an ordinary user.
+/// Defines two tests for each function: one as the caller, and one as an ordinary user.
 macro_rules! as_everybody {
     ($($(#[$doc:meta])* fn $name:ident($user:ident) $body:block)*) => {
         $($(#[$doc])* fn $name($user: $crate::harness::User) $body)*

@@ -1,83 +1,84 @@
-//! A hundred thousand keys.
+//! Tools on buckets with up to 100,000 keys.
 
-use crate::harness::{Bench, User};
+use crate::common::Node;
+use crate::harness::{TestMount, User};
 
 const KEYS: u32 = 100_000;
 
 // Proves B3.
 #[test]
 fn rm_of_a_bucket_with_100_000_keys() {
-    let mut bench = Bench::large(User::Caller, KEYS);
-    bench.sh("rm -r bucket-000000");
-    assert_eq!(bench.sh("ls -A"), "");
-    bench.assert_pending(&["deleted bucket-000000/"]);
-    bench.expect_no_bucket("bucket-000000");
-    bench.commit();
+    let mut mount = TestMount::large(User::Caller, KEYS);
+    mount.sh("rm -r bucket-000000");
+    assert_eq!(mount.sh("ls -A"), "");
+    mount.assert_pending(&["deleted bucket-000000/"]);
+    mount.expect_bucket_deleted("bucket-000000");
+    mount.commit();
 }
 
 // Proves B4.
 #[test]
 fn mv_of_a_bucket_with_100_000_keys() {
-    let mut bench = Bench::large(User::Caller, KEYS);
-    bench.sh("mv bucket-000000 renamed");
-    bench.assert_pending(&["moved renamed/ from bucket-000000/"]);
-    let content = bench.expected("bucket-000000").clone();
-    bench.expect_no_bucket("bucket-000000");
-    bench.expect_bucket("renamed");
-    *bench.expected("renamed") = content;
-    bench.commit();
+    let mut mount = TestMount::large(User::Caller, KEYS);
+    mount.sh("mv bucket-000000 renamed");
+    mount.assert_pending(&["moved renamed/ from bucket-000000/"]);
+    let content = mount.expected("bucket-000000").clone();
+    mount.expect_bucket_deleted("bucket-000000");
+    mount.expect_bucket("renamed");
+    *mount.expected("renamed") = content;
+    mount.commit();
 }
 
-/// Globs, completion, listings that are edited while they are read, and many processes at once.
+/// Covers globs, completion, deletions during a listing, and parallel processes.
 // Proves B10.
 #[test]
-fn looking_at_and_thinning_out_100_000_keys() {
-    let mut bench = Bench::large(User::Caller, KEYS);
-    let counted = bench.sh("cd bucket-000000; set -- *; echo $#; ls -U | wc -l; \
+fn listing_and_deleting_among_100_000_keys() {
+    let mut mount = TestMount::large(User::Caller, KEYS);
+    let counted = mount.sh("cd bucket-000000; set -- *; echo $#; ls -U | wc -l; \
                             ls -f | sort | uniq -d | wc -l; find . -type f | wc -l");
     assert_eq!(counted, "100000\n100000\n0\n100000\n");
     assert_eq!(
-        bench.sh("compgen -f bucket-000000/key-000999 | wc -l"),
+        mount.sh("compgen -f bucket-000000/key-000999 | wc -l"),
         "100\n"
     );
     assert_eq!(
-        bench.sh("cd bucket-000000; ls -l key-0000001? | wc -l; du -s --apparent-size . | cut -f1"),
+        mount.sh("cd bucket-000000; ls -l key-0000001? | wc -l; du -s --apparent-size . | cut -f1"),
         "10\n9766\n"
     );
-    bench.sh("cd bucket-000000; find . -name 'key-*[1-9]' -delete");
-    assert_eq!(bench.sh("ls bucket-000000 | wc -l"), "10000\n");
-    bench.sh("cd bucket-000000; ls -f | grep 00$ | xargs -P 4 -n 50 rm");
-    bench.sh("cd bucket-000000; seq -f new-%06g 2000 | xargs -P 4 -n 100 touch");
-    bench.sh("cd bucket-000000; ls | grep ^key | sed -n 1,400p | xargs -P 4 -n 20 sed -i 's/^/x/'");
-    assert_eq!(bench.sh("ls bucket-000000 | wc -l"), "11000\n");
-    let nodes = &mut bench.expected("bucket-000000").nodes;
+    mount.sh("cd bucket-000000; find . -name 'key-*[1-9]' -delete");
+    assert_eq!(mount.sh("ls bucket-000000 | wc -l"), "10000\n");
+    mount.sh("cd bucket-000000; ls -f | grep 00$ | xargs -P 4 -n 50 rm");
+    mount.sh("cd bucket-000000; seq -f new-%06g 2000 | xargs -P 4 -n 100 touch");
+    mount.sh("cd bucket-000000; ls | grep ^key | sed -n 1,400p | xargs -P 4 -n 20 sed -i 's/^/x/'");
+    assert_eq!(mount.sh("ls bucket-000000 | wc -l"), "11000\n");
+    let nodes = &mut mount.expected("bucket-000000").nodes;
     nodes.retain(|key, _| key.ends_with(b"0") && !key.ends_with(b"00"));
     let first: Vec<_> = nodes.keys().take(400).cloned().collect();
     for key in first {
-        let Some(crate::common::Node::Value(value)) = nodes.get_mut(&key) else {
+        let Some(Node::Value(value)) = nodes.get_mut(&key) else {
             panic!("no key")
         };
         *value = with_x_before_each_line(value);
     }
     for number in 1..=2000 {
-        bench.expect(&format!("bucket-000000/new-{number:06}"), "");
+        mount.expect_value(&format!("bucket-000000/new-{number:06}"), "");
     }
-    bench.commit();
+    mount.commit();
 }
 
-/// What `sed s/^/x/` makes of it.
+/// Returns the output of `sed s/^/x/` for `value`.
 fn with_x_before_each_line(value: &[u8]) -> Vec<u8> {
     let lines = value.split_inclusive(|&byte| byte == b'\n');
     lines.flat_map(|line| [b"x", line].concat()).collect()
 }
 
-/// As many creates.
+/// Each copied key is a separate create request.
 #[test]
 fn cp_of_a_bucket_with_20_000_keys() {
-    let mut bench = Bench::large(User::Caller, 20_000);
-    bench.sh("cp -r bucket-000000 copy");
-    let content = bench.expected("bucket-000000").clone();
-    bench.expect_bucket("copy");
-    *bench.expected("copy") = content;
-    bench.commit();
+    let mut mount = TestMount::large(User::Caller, 20_000);
+    mount.sh("cp -r bucket-000000 copy");
+    let content = mount.expected("bucket-000000").clone();
+    mount.expect_bucket("copy");
+    *mount.expected("copy") = content;
+    mount.commit();
 }

@@ -1,40 +1,39 @@
-//! A program on a terminal, with somebody at the keys who waits for what is on the screen.
+//! Drives an interactive program on a pseudo-terminal: sends keys, and waits for output.
 
 use std::fs::File;
 use std::io::{Read, Write};
+use std::os::fd::OwnedFd;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use nix::pty::{Winsize, openpty};
+use rustix::fs::{Mode, OFlags};
+use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
+use rustix::termios::{Winsize, tcsetwinsize};
 
 use crate::common::process::{PATIENCE, wait_until};
-use crate::harness::Bench;
+use crate::harness::TestMount;
 
-/// A program on a terminal of its own; killed on drop.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// A program on its own pseudo-terminal, which is killed on drop.
 pub struct Terminal {
     keys: File,
-    /// All that was written to the screen.
+    /// All output so far.
     screen: Arc<Mutex<Vec<u8>>>,
-    /// How much of it, as plain text, was waited for already.
+    /// The offset in the plain text up to which `wait_for` has consumed the output.
     seen: usize,
     child: Child,
 }
 
 impl Terminal {
-    /// Runs a line of bash in the mount of `bench`, on a terminal.
-    pub fn start(bench: &Bench, line: &str) -> Terminal {
-        let size = Winsize {
-            ws_row: 24,
-            ws_col: 100,
-            ws_xpixel: 0,
-            ws_ypixel: 0,
-        };
-        let pty = openpty(&size, None).expect("a terminal can be had");
-        let end = || Stdio::from(pty.slave.try_clone().expect("a descriptor can be doubled"));
-        // setsid makes it the controlling terminal: editors open /dev/tty, and ^C is to work. It
-        // does not where the tests run in the background of a script, unless env sees to it.
-        let mut command = bench.command("setsid");
+    /// Runs a bash command line in the mount, on a new terminal.
+    pub fn start(mount: &TestMount, line: &str) -> Terminal {
+        let pty = Pty::open().expect("failed to open a pseudo-terminal");
+        let slave = || Stdio::from(pty.slave.try_clone().unwrap());
+        // setsid makes this the controlling terminal, because editors open /dev/tty. env restores
+        // SIGINT for ^C, which is ignored if the tests run as a background job.
+        let mut command = mount.command("setsid");
         command.args([
             "--ctty",
             "--wait",
@@ -44,22 +43,19 @@ impl Terminal {
             "-c",
             &format!("cd \"$MNT\"\n{line}"),
         ]);
-        command.stdin(end()).stdout(end()).stderr(end());
+        command.stdin(slave()).stdout(slave()).stderr(slave());
         let child = spawn(&mut command);
         drop(command);
         drop(pty.slave);
         let keys = File::from(pty.master);
-        let mut output = keys.try_clone().expect("a descriptor can be doubled");
+        let mut output = keys.try_clone().unwrap();
         let screen = Arc::new(Mutex::new(Vec::new()));
         let written = screen.clone();
         std::thread::spawn(move || {
             let mut buffer = [0; 4096];
-            // An error is the end: no program has the terminal open any more.
+            // Reading fails once no program has the terminal open.
             while let Ok(n @ 1..) = output.read(&mut buffer) {
-                written
-                    .lock()
-                    .expect("nobody panics with it")
-                    .extend_from_slice(&buffer[..n]);
+                written.lock().unwrap().extend_from_slice(&buffer[..n]);
             }
         });
         Terminal {
@@ -70,47 +66,46 @@ impl Terminal {
         }
     }
 
-    /// All that was shown, without what moves the cursor and sets colours.
+    /// Returns the output so far, without escape sequences.
     fn text(&self) -> String {
-        plain(&self.screen.lock().expect("nobody panics with it"))
+        strip_escapes(&self.screen.lock().unwrap())
     }
 
-    /// Waits until `text` is shown, behind what was waited for before.
+    /// Waits until `text` appears after the previous match.
     #[track_caller]
     pub fn wait_for(&mut self, text: &str) -> &mut Terminal {
-        let mut found = None;
-        let deadline = std::time::Instant::now() + PATIENCE;
-        while found.is_none() {
-            let shown = self.text();
-            found = shown
-                .get(self.seen..)
-                .and_then(|new| new.find(text))
-                .map(|at| self.seen + at + text.len());
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let screen = self.text();
+            if let Some(offset) = screen.get(self.seen..).and_then(|new| new.find(text)) {
+                self.seen += offset + text.len();
+                // Let the program finish drawing before it gets the next keys.
+                std::thread::sleep(POLL_INTERVAL);
+                return self;
+            }
             assert!(
-                found.is_some() || std::time::Instant::now() < deadline,
-                "`{text}` was never shown; the screen: {shown}"
+                Instant::now() < deadline,
+                "`{text}` never appeared on the screen: {screen}"
             );
-            std::thread::sleep(Duration::from_millis(10));
+            std::thread::sleep(POLL_INTERVAL);
         }
-        self.seen = found.unwrap_or_default();
-        self
     }
 
-    /// Types.
+    /// Sends `keys` to the program.
     #[track_caller]
     pub fn keys(&mut self, keys: &str) -> &mut Terminal {
         self.keys
             .write_all(keys.as_bytes())
-            .expect("somebody reads the keys");
+            .expect("failed to write to the terminal");
         self
     }
 
-    /// Waits until the program has ended, which it must do well.
+    /// Waits for the program to exit, and asserts that it succeeded.
     #[track_caller]
-    pub fn ends(mut self) {
+    pub fn expect_exit(mut self) {
         let mut status: Option<ExitStatus> = None;
         wait_until("the program on the terminal has ended", PATIENCE, || {
-            status = self.child.try_wait().expect("a child can be waited for");
+            status = self.child.try_wait().unwrap();
             status.is_some()
         });
         assert!(
@@ -129,24 +124,51 @@ impl Drop for Terminal {
     }
 }
 
+/// The two ends of a pseudo-terminal.
+struct Pty {
+    master: OwnedFd,
+    slave: OwnedFd,
+}
+
+impl Pty {
+    /// Opens a terminal of 24 rows and 100 columns.
+    fn open() -> rustix::io::Result<Pty> {
+        let master = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC)?;
+        grantpt(&master)?;
+        unlockpt(&master)?;
+        let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
+        let slave = rustix::fs::open(ptsname(&master, Vec::new())?, flags, Mode::empty())?;
+        let size = Winsize {
+            ws_row: 24,
+            ws_col: 100,
+            ws_xpixel: 0,
+            ws_ypixel: 0,
+        };
+        tcsetwinsize(&slave, size)?;
+        Ok(Pty { master, slave })
+    }
+}
+
 fn spawn(command: &mut Command) -> Child {
     command
         .spawn()
         .unwrap_or_else(|e| panic!("cannot run {command:?}: {e}"))
 }
 
-/// The text among control sequences.
-fn plain(bytes: &[u8]) -> String {
+/// Removes the escape sequences from terminal output.
+fn strip_escapes(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(bytes);
     let mut plain = String::new();
     let mut rest = text.chars().peekable();
     while let Some(c) = rest.next() {
         match c {
             '\x1b' => match rest.next() {
-                // Ends with the first letter.
+                // A CSI sequence ends with its first byte in `@..=~`.
                 Some('[') => while rest.next().is_some_and(|c| !('@'..='~').contains(&c)) {},
                 Some(']') => while rest.next().is_some_and(|c| c != '\x07') {},
-                Some('(' | ')' | '#') => drop(rest.next()),
+                Some('(' | ')' | '#') => {
+                    rest.next();
+                }
                 _ => {}
             },
             c => plain.push(c),

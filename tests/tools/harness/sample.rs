@@ -5,24 +5,24 @@ use crate::common::tree::{Edit, Tree};
 
 use super::keys;
 
-/// A member as etcd stores it; its id does not fit a double.
+/// A member as etcd stores it. Its ID does not fit in a double.
 pub const MEMBER_A: &str = r#"{"id":9223940723929199765,"peerURLs":["https://10.0.0.12:2380"]}"#;
 
-/// Another, with all that a started member has.
+/// A member that has been started, and so has all fields.
 pub const MEMBER_B: &str = concat!(
     r#"{"id":14897328164050071356,"peerURLs":["https://10.0.0.11:2380"],"#,
     r#""name":"control-plane-1","clientURLs":["https://10.0.0.11:2379"]}"#
 );
 
-/// A bit of everything: etcd's buckets, styles of JSON, odd names, binary keys and values, several
-/// pages, nesting, sequences.
+/// Returns the sample content: etcd's buckets, several JSON styles, unusual names, binary keys and
+/// values, multi-page values, nested buckets and a sequence.
 pub fn sample() -> Tree {
     let mut tree = Tree::default();
     let mut put = |path: &[&[u8]], key: &[u8], value: &[u8]| {
         for depth in 1..=path.len() {
             let path: Vec<_> = path[..depth].iter().map(|name| name.to_vec()).collect();
             if tree.bucket(&path).is_none() {
-                tree.apply(&Edit::CreateBucket { path }).expect("a bucket");
+                tree.apply(&Edit::CreateBucket { path }).unwrap();
             }
         }
         if !key.is_empty() {
@@ -32,7 +32,7 @@ pub fn sample() -> Tree {
                 key: key.to_vec(),
                 value: value.to_vec(),
             })
-            .expect("a key");
+            .unwrap();
         }
     };
     put(&[b"members"], b"80020537c70f3495", MEMBER_A.as_bytes());
@@ -72,8 +72,6 @@ pub fn sample() -> Tree {
             format!("this is row {number}\n").repeat(8).as_bytes(),
         );
     }
-    tree.bucket_mut(&keys("config/nested"))
-        .expect("made above")
-        .seq = 7;
+    tree.bucket_mut(&keys("config/nested")).unwrap().seq = 7;
     tree
 }
