@@ -52,6 +52,14 @@ impl Case {
         Case::copy_of(&path)
     }
 
+    /// Creates a case with the database of a real program, from tests/fixtures/programs.
+    pub fn of_program(name: &str) -> Case {
+        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/programs");
+        let packed = fixtures.join(format!("{name}.db.gz"));
+        let unpacked = run(Command::new("gzip").arg("-dc").arg(packed)).expect_success();
+        Case::with(|db| fs::write(db, unpacked.stdout).unwrap())
+    }
+
     /// Creates a case with a copy of the database `source`.
     pub fn copy_of(source: &Path) -> Case {
         Case::with(|db| {

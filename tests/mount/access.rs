@@ -1,7 +1,6 @@
-//! Who may look, who may write, and what a database, or a stranger beside it, can do to whoever
-//! mounts it.
+//! Access control, and protection from hostile databases and hostile local users.
 //!
-//! The ordinary user here is a stranger: the database is root's.
+//! In these tests root owns the database, and `nobody` is the untrusted user.
 
 mod hostile_names;
 mod new_files;
@@ -13,14 +12,14 @@ use std::fs;
 use crate::common::case::Case;
 use crate::common::process::{Output, run};
 
-/// What every script here starts with: a stranger, and a `db` that is made anew.
+/// Defines `nobody COMMAND`, and `fresh`, which restores `db`.
 const PREAMBLE: &str = r#"
 nobody() { setpriv --reuid=65534 --regid=65534 --clear-groups env PATH=/usr/bin:/bin "$@"; }
 fresh() { rm -rf db* bak* out*; cp orig db; }
 "#;
 
-/// A directory that everybody may enter and nobody but root may write to, with `orig`: bucket `b`,
-/// in which key `k` holds `value`. The program lies where a stranger can run it.
+/// Creates a world-readable directory with `orig`, a copy of the default database, and a copy of
+/// `boltfs` that other users can run.
 fn case() -> Case {
     let case = Case::new();
     case.sh(
@@ -31,13 +30,13 @@ fn case() -> Case {
     case
 }
 
-/// Runs lines of bash, up to the first that fails.
+/// Runs a bash script after [`PREAMBLE`], stopping at the first failing command.
 #[track_caller]
 fn script(case: &Case, lines: &str) -> Output {
     fs::write(
         case.join("script"),
         crate::common::process::script(&[PREAMBLE, lines].concat()),
     )
-    .expect("a file can be written");
+    .unwrap();
     run(case.command("bash").args(["-euo", "pipefail", "script"]))
 }

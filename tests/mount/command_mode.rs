@@ -1,5 +1,5 @@
-//! `boltfs DB -- COMMAND`: the mount lives as long as the command, whose exit status decides about
-//! the edits.
+//! `boltfs DB -- COMMAND`: the mount lasts as long as the command, whose exit status decides
+//! whether the edits are committed.
 
 mod failed_command;
 mod recovered_edits;
@@ -10,7 +10,7 @@ use std::path::Path;
 use crate::common::case::{Case, assert_failed};
 
 #[test]
-fn the_exit_status_decides_about_the_edits() {
+fn edits_are_committed_only_if_the_command_succeeds() {
     let case = Case::new();
     let output = case.boltfs(&[
         "db",
@@ -31,7 +31,7 @@ fn the_exit_status_decides_about_the_edits() {
     assert_eq!(output.code(), Some(128 + 15), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("one"));
 
-    // A commit that fails is boltfs's failure, not the command's.
+    // A failed commit has its own exit status.
     let output = case.sh("boltfs db mnt -- sh -c 'echo two > mnt/b/k; mv db away'");
     assert_eq!(output.code(), Some(125), "{output}");
     case.sh("mv away db").expect_success();
@@ -40,16 +40,16 @@ fn the_exit_status_decides_about_the_edits() {
 
 // Proves T29.
 #[test]
-fn who_takes_the_current_directory_for_the_mount_is_told() {
+fn a_command_that_ignores_the_mount_gets_a_hint() {
     let case = Case::new();
     let output = case.boltfs(&["db", "--", "ls"]).expect_success();
     assert!(output.stderr.contains("note: "), "{output}");
-    for fine in [
+    for script in [
         "ls \"$BOLTFS_MOUNT\"",
         "cat \"$BOLTFS_MOUNT\"/b/k",
         "no-such-program",
     ] {
-        let output = case.boltfs(&["db", "--", "sh", "-c", fine]);
+        let output = case.boltfs(&["db", "--", "sh", "-c", script]);
         assert!(!output.stderr.contains("note: "), "{output}");
     }
     let output = case.sh("SHELL=true boltfs db --shell");
@@ -65,14 +65,14 @@ fn signals_reach_the_command_and_not_the_mount() {
         .expect_success();
     // Ctrl-C goes to the whole process group.
     run.signal_group("INT");
-    let (status, said) = run.end();
-    assert_eq!(status, 128 + 2, "{said}");
-    assert!(said.contains("discarded 1 change"), "{said}");
+    let (status, stderr) = run.end();
+    assert_eq!(status, 128 + 2, "{stderr}");
+    assert!(stderr.contains("discarded 1 change"), "{stderr}");
     let run = case.start("boltfs db mnt -- sleep 600");
     run.await_program("sleep");
     run.signal("TERM");
-    let (status, said) = run.end();
-    assert_eq!(status, 128 + 15, "{said}");
+    let (status, stderr) = run.end();
+    assert_eq!(status, 128 + 15, "{stderr}");
     assert!(case.mount_entry().is_none() && !case.is_locked());
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
 }
@@ -83,7 +83,7 @@ fn after_an_unmount_the_command_still_decides() {
     let case = Case::new();
     let output = case.sh("boltfs db mnt -- sh -c 'echo x > mnt/b/k; fusermount3 -u mnt; exit 3'");
     assert_failed(&output, 3, "discarded 1 change");
-    // The command goes on until it is told.
+    // The command keeps running until the warning appears.
     let output = case.sh(
         "touch said; boltfs db mnt -- sh -c 'echo x > mnt/b/k; fusermount3 -u mnt
          until grep \"was unmounted while the command runs: \" said; do sleep 0.05; \
@@ -96,7 +96,7 @@ fn after_an_unmount_the_command_still_decides() {
 
 // Proves T10.
 #[test]
-fn the_mount_of_a_command_ends_only_with_it() {
+fn umount_is_refused_while_the_command_runs() {
     let case = Case::new();
     let output = case.sh("boltfs db mnt -- bash -c 'echo x > mnt/b/k; \
                           if boltfs umount mnt || boltfs umount --discard mnt; then exit 0; fi
@@ -105,20 +105,20 @@ fn the_mount_of_a_command_ends_only_with_it() {
          [ -e mnt/b ] && exit 3' ||
          [ $? = 3 ]");
     let output = output.expect_success();
-    let named = "belongs to a running command";
-    assert_eq!(output.stderr.matches(named).count(), 3, "{output}");
+    let refusal = "belongs to a running command";
+    assert_eq!(output.stderr.matches(refusal).count(), 3, "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("x"));
-    // From outside as well; a refused discard decides nothing.
+    // The same holds from outside the command, and a refused discard has no later effect.
     let run = case
         .start("boltfs db mnt -- bash -c 'echo z > mnt/b/k; until [ -e go ]; do sleep 0.05; done'");
     case.await_mounted();
     case.sh("until grep -q z mnt/b/k; do sleep 0.05; done")
         .expect_success();
     let discard = case.boltfs(&["umount", "--discard", "mnt"]);
-    assert_failed(&discard, 1, named);
+    assert_failed(&discard, 1, refusal);
     assert!(case.mount_entry().is_some());
     case.sh("touch go").expect_success();
-    let (status, said) = run.end();
-    assert_eq!(status, 0, "{said}");
+    let (status, stderr) = run.end();
+    assert_eq!(status, 0, "{stderr}");
     assert_eq!(case.value("b", "k").as_deref(), Some("z"));
 }

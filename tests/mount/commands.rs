@@ -1,5 +1,5 @@
-//! What a person asks a live mount: `status`, `diff`, `discard`, `.boltfs/info`; and the report of
-//! a commit.
+//! Commands for a live mount (`status`, `diff`, `discard`), `.boltfs/info`, and the report of a
+//! commit.
 
 mod commit_report;
 mod diff;

@@ -1,28 +1,12 @@
-//! `.boltfs/decoded`: what values of other programs can be.
-
-use std::fs;
-use std::path::Path;
+//! `.boltfs/decoded`: best-guess decoding of the values of other programs.
 
 use crate::common::case::Case;
 
-/// A database that another program has made.
-pub fn case(name: &str) -> Case {
-    Case::with(|db| {
-        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/programs");
-        let packed = fs::File::open(fixtures.join(format!("{name}.db.gz"))).expect("a fixture");
-        let output = std::process::Command::new("gzip")
-            .arg("-dc")
-            .stdin(packed)
-            .output();
-        fs::write(db, output.expect("gzip runs").stdout).expect("it can be written");
-    })
-}
-
-/// Those of containerd: times, sizes, labels.
+/// containerd stores times, sizes and labels.
 // Proves C9.
 #[test]
 fn values_of_containerd_can_be_read_and_searched() {
-    let case = case("containerd");
+    let case = Case::of_program("containerd");
     let output = case.sh("boltfs -r db mnt; cd mnt/.boltfs/decoded/v1
          cat k8s.io/leases/*/createdat version; grep -rl 'can be a time' . | wc -l
          cat k8s.io/labels/a; find . -type f -printf '%s ' -exec wc -c {} \\; | awk '$1 != $2'
@@ -36,11 +20,11 @@ fn values_of_containerd_can_be_read_and_searched() {
     );
 }
 
-/// Those of the log of Consul 1.8.7, after `consul kv put config/db/host 10.0.0.7`.
+/// The fixture is the raft log of Consul 1.8.7, after `consul kv put config/db/host 10.0.0.7`.
 // Proves C9.
 #[test]
 fn values_of_consul_can_be_read_and_searched() {
-    let case = case("consul");
+    let case = Case::of_program("consul");
     let output = case.sh("boltfs -r db mnt; cd mnt/.boltfs/decoded/logs
          grep -l 10.0.0.7 *; grep -A4 'after the type byte' 0x0000000000000007; cd ../../../..
          boltfs umount mnt");
@@ -51,10 +35,11 @@ fn values_of_consul_can_be_read_and_searched() {
     );
 }
 
-/// Those of Vault 2.0.1, after `vault kv put kv/db host=10.0.0.7` and `vault token create`, twice.
+/// The fixture is from Vault 2.0.1, after `vault kv put kv/db host=10.0.0.7` and two `vault token
+/// create`.
 #[test]
 fn values_of_vault_are_named_and_its_leases_can_be_deleted() {
-    let case = case("vault");
+    let case = Case::of_program("vault");
     let output = case.sh("boltfs db mnt; cd mnt/.boltfs/decoded
          cat config/latest_config; head -3 config/latest_indexes
          grep -l 'encrypted by Vault, with key 1 of' data/* | wc -l; cd ../..
@@ -67,11 +52,11 @@ fn values_of_vault_are_named_and_its_leases_can_be_deleted() {
     );
 }
 
-/// Those of the networks of Docker 20.10: JSON behind a number, which an edit leaves there.
+/// The networks of Docker 20.10 are JSON after a numeric prefix, which an edit preserves.
 // Proves C9.
 #[test]
 fn values_of_docker_can_be_read_and_edited() {
-    let case = case("docker");
+    let case = Case::of_program("docker");
     let output = case.sh("boltfs db mnt; cd mnt/libnetwork
          count=$(grep -l '\"Count\":1' *)
          sed -i 's/\"Count\":1/\"Count\":0/' \"$count\"; cd ../..
@@ -82,11 +67,11 @@ fn values_of_docker_can_be_read_and_edited() {
     );
 }
 
-/// Those of bolthold, which Go's gob has written: they name their fields.
+/// bolthold uses Go's gob encoding, which includes field names.
 // Proves C9.
 #[test]
 fn values_of_bolthold_can_be_read_and_searched() {
-    let case = case("bolthold");
+    let case = Case::of_program("bolthold");
     let output = case.sh(
         "boltfs -r db mnt; cd mnt/.boltfs/decoded; grep -rh Email .; cat User/*
          cd ../../..; boltfs umount mnt",
@@ -99,11 +84,11 @@ fn values_of_bolthold_can_be_read_and_searched() {
     );
 }
 
-/// Consul ends at its start if the length before a text is wrong.
+/// Consul fails to start if the length prefix of a string is wrong.
 // Proves V14.
 #[test]
-fn a_structure_that_an_edit_breaks_is_named() {
-    for (program, edit, said) in [
+fn an_edit_that_breaks_an_encoding_is_reported() {
+    for (program, edit, message) in [
         (
             "consul",
             "sed -i s/10.0.0.7/10.0.0.17/ logs/0x0000000000000007",
@@ -120,13 +105,13 @@ fn a_structure_that_an_edit_breaks_is_named() {
             "valid protobuf: the error is at 2.3, which is 13 bytes long",
         ),
     ] {
-        let case = case(program);
+        let case = Case::of_program(program);
         let output = case.sh(&format!(
             "boltfs --strict db mnt; cd mnt; {edit}; cd ..; not boltfs umount mnt
              boltfs umount --discard mnt; boltfs db mnt; cd mnt; {edit}; cd ..; boltfs umount mnt"
         ));
         let output = output.expect_success();
-        assert_eq!(output.stderr.matches(said).count(), 2, "{output}");
+        assert_eq!(output.stderr.matches(message).count(), 2, "{output}");
         assert!(
             output.stderr.contains("--strict commits no damage"),
             "{output}"
@@ -140,7 +125,7 @@ fn a_structure_that_an_edit_breaks_is_named() {
 
 // Proves C9.
 #[test]
-fn nothing_can_be_changed_there() {
+fn the_decoded_tree_is_read_only() {
     let case = Case::rich();
     let output = case.sh("boltfs db mnt; cd mnt/.boltfs/decoded
          for edit in 'touch b/new' 'rm b/text' 'mkdir c/new' 'mv b/text b/other' 'rmdir d' \
@@ -153,12 +138,11 @@ fn nothing_can_be_changed_there() {
     assert_eq!(output.expect_success().text(), "74657874some text");
 }
 
-/// As long as the tree is looked at there while it is edited.
 // Proves C9.
 #[test]
-fn edits_are_seen_there() {
+fn the_decoded_tree_reflects_edits() {
     let case = Case::rich();
-    // MessagePack: a map with one number.
+    // Each value is a MessagePack map with one number.
     let output = case.sh(r"boltfs db mnt; cd mnt; there=.boltfs/decoded
          see() { cat $there/$1 | head -n 3 | sed 's/  */ /g'; }
          see b/text; echo; printf '\x81\xa3one\x01' > b/text; see b/text

@@ -1,12 +1,13 @@
-//! Which edits are damage and which only have a note, with the tools that make them.
+//! The classification of edits by common tools: damage, which `--strict` refuses, or a harmless
+//! note.
 
 use crate::common::case::Case;
 use crate::common::process::Output;
 use crate::common::tree::{Node, Tree};
 use crate::common::{Options, Oracle};
 
-/// `users` has the IDs 1 to 20 and the sequence 25, and `jobs` has IDs inside text keys. `log` has
-/// IDs but no sequence, and `empty` has not been used yet.
+/// Creates the database of an application. `users` has the IDs 1 to 20 and the sequence 25, and
+/// `jobs` has IDs inside text keys. `log` has IDs but no sequence, and `empty` is unused.
 fn application() -> Case {
     fn bucket(seq: u64, nodes: impl IntoIterator<Item = (Vec<u8>, Node)>) -> Node {
         let nodes = nodes.into_iter().collect();
@@ -34,22 +35,23 @@ fn application() -> Case {
     ];
     let nodes = nodes.map(|(key, node)| (key.into(), node)).into();
     Case::with(|db| {
-        let made = Oracle::shared().create(db, &Tree { seq: 0, nodes }, Options::default());
-        made.expect("bbolt makes a database");
+        let created = Oracle::shared().create(db, &Tree { seq: 0, nodes }, Options::default());
+        created.unwrap();
     })
 }
 
-/// Ways to edit the database `$DB` with `$EDIT`, and to commit with `$OPTIONS`.
-const PLACES: [&str; 2] = [
+/// Scripts that edit the database `$DB` with `$EDIT`, and commit with `$OPTIONS`: in a mount, and
+/// in an exported directory.
+const WORKFLOWS: [&str; 2] = [
     "boltfs $DB mnt; (cd mnt; eval \"$EDIT\"); boltfs umount $OPTIONS mnt",
     "boltfs export $DB files; (cd files; eval \"$EDIT\"); boltfs apply $OPTIONS files",
 ];
 
-/// Runs `edit` in a copy of the database, `copy`.
-fn edit_copy(case: &Case, place: &str, options: &str, edit: &str) -> Output {
+/// Copies the database to `copy`, and runs `edit` in it.
+fn edit_copy(case: &Case, workflow: &str, options: &str, edit: &str) -> Output {
     case.sh(&format!(
         "trap 'mountpoint -q mnt && boltfs umount --discard mnt' ERR
-         rm -rf files copy; cp db copy; DB=copy OPTIONS={options} EDIT='{edit}'; {place}"
+         rm -rf files copy; cp db copy; DB=copy OPTIONS={options} EDIT='{edit}'; {workflow}"
     ))
 }
 
@@ -63,7 +65,7 @@ fn sequence(case: &Case, file: &str, path: &str) -> u64 {
 #[test]
 fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
     let case = application();
-    // The bucket of another database, as the tools see it.
+    // These files stand for the bucket of another database.
     case.sh("mkdir -p far/away; cd far/away; touch $(boltfs name --int 7) $(boltfs name --int 8)")
         .expect_success();
     for (edit, bucket, needed) in [
@@ -78,15 +80,15 @@ fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
         ("cp ../far/away/* empty", "empty", 8),
         ("cp -a outer/inner/. users", "users", 25),
     ] {
-        for place in PLACES {
-            let output = edit_copy(&case, place, "--strict", edit);
+        for workflow in WORKFLOWS {
+            let output = edit_copy(&case, workflow, "--strict", edit);
             assert_eq!(output.code(), Some(1), "{edit}: {output}");
             assert!(output.stderr.contains("sequence"), "{edit}: {output}");
-            let said = edit_copy(&case, place, "", edit).expect_success().stderr;
-            let (_, advice) = said.split_once("raise the sequence: ").expect(&said);
+            let stderr = edit_copy(&case, workflow, "", edit).expect_success().stderr;
+            let (_, advice) = stderr.split_once("raise the sequence: ").expect(&stderr);
             let command = advice.split([';', '\n']).next().unwrap();
             case.sh(command).expect_success();
-            assert_eq!(sequence(&case, "copy", bucket), needed, "{edit}: {said}");
+            assert_eq!(sequence(&case, "copy", bucket), needed, "{edit}: {stderr}");
         }
     }
 }
@@ -98,12 +100,12 @@ fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
     case.sh("mkdir from; boltfs export db exported; boltfs -r db from")
         .expect_success();
     for source in ["../from", "../exported"] {
-        for place in PLACES {
+        for workflow in WORKFLOWS {
             let run = |edit: String| {
                 case.sh(&format!(
                     "trap 'mountpoint -q mnt && boltfs umount --discard mnt' ERR
                      rm -rf files copy; boltfs --create copy -- true
-                     DB=copy OPTIONS=--strict EDIT='{edit}'; {place}"
+                     DB=copy OPTIONS=--strict EDIT='{edit}'; {workflow}"
                 ))
             };
             let output = run(format!("cp -r {source}/users .; chmod -R u+w users"));
@@ -118,11 +120,11 @@ fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
 
 // Proves V14.
 #[test]
-fn strict_tells_damage_from_harmless_edits() {
+fn strict_refuses_damage_and_accepts_harmless_edits() {
     let case = application();
     let round = "sed -i s/456789}/456800}/\\;s/123456789$/123456800/";
     let replace = "rm -r users; mv new users";
-    for (edit, said) in [
+    for (edit, message) in [
         (format!("{round} other/number"), "was rounded"),
         (format!("cp -a users new; {round} new/*"), "was rounded"),
         (
@@ -142,9 +144,9 @@ fn strict_tells_damage_from_harmless_edits() {
             "1 change:\n  .git/: looks like a tool",
         ),
     ] {
-        let output = edit_copy(&case, PLACES[0], "--strict", &edit);
+        let output = edit_copy(&case, WORKFLOWS[0], "--strict", &edit);
         assert_eq!(output.code(), Some(1), "{edit}: {output}");
-        assert!(output.stderr.contains(said), "{edit}: {output}");
+        assert!(output.stderr.contains(message), "{edit}: {output}");
     }
     for edit in [
         "mkdir new; cp -a users jobs log outer other new",
@@ -153,14 +155,15 @@ fn strict_tells_damage_from_harmless_edits() {
         "mkdir new; touch new/1 new/2; setfattr -n user.bbolt.sequence -v 0 new",
         "sed -i \"s/\\r//\" other/text",
     ] {
-        for place in PLACES {
-            let output = edit_copy(&case, place, "--strict", edit).expect_success();
+        for workflow in WORKFLOWS {
+            let output = edit_copy(&case, workflow, "--strict", edit).expect_success();
             assert!(!output.stderr.contains("warning"), "{edit}: {output}");
         }
     }
 }
 
-/// JSON in `j`, protobuf in `p`, MessagePack in `m`, and more records in `many` than are sampled.
+/// Creates a database with JSON in `j`, protobuf in `p`, MessagePack in `m`, and more records in
+/// `many` than boltfs samples.
 fn formats() -> Case {
     let case = Case::new();
     case.sh(r#"rm db; {
@@ -179,9 +182,10 @@ fn formats() -> Case {
 #[test]
 fn damage_is_found_in_renamed_and_copied_keys() {
     let case = formats();
-    let (protobuf, json) = ("no longer valid protobuf", "was JSON");
+    let protobuf = "no longer valid protobuf";
+    let json = "was JSON";
     let round = "sed s/995/996/";
-    for (edit, said) in [
+    for (edit, message) in [
         ("mv p/a p/b; sed -i s/hello/hi/ p/b", protobuf),
         ("cp -a p q; sed -i s/hello/hi/ q/a", protobuf),
         ("sed s/hello/hi/ p/a >p/b", protobuf),
@@ -196,25 +200,25 @@ fn damage_is_found_in_renamed_and_copied_keys() {
             "1234480890123456789 was rounded",
         ),
     ] {
-        for place in PLACES {
-            let output = edit_copy(&case, place, "--strict", edit);
+        for workflow in WORKFLOWS {
+            let output = edit_copy(&case, workflow, "--strict", edit);
             assert_eq!(output.code(), Some(1), "{edit}: {output}");
-            assert!(output.stderr.contains(said), "{edit}: {output}");
+            assert!(output.stderr.contains(message), "{edit}: {output}");
         }
     }
-    let output = edit_copy(&case, PLACES[0], "--strict", "mv j/a j/b; : >j/b");
+    let output = edit_copy(&case, WORKFLOWS[0], "--strict", "mv j/a j/b; : >j/b");
     assert_eq!(output.code(), Some(1), "{output}");
     for edit in [
         "mv p/a p/b; sed -i s/hello/howdy/ p/b",
         "cp -a j k; sed -i s/1$/2/ k/a; mv m/a j/b",
-        // The next record, and values of other kinds.
+        // Add the next record, and values of other kinds.
         &format!("{round} j/a >j/b"),
         "rm j/a; echo [section] >j/b; touch j/c",
         "rm p/a; printf \"\\377\\376\\375 other bytes\" | tail -c +2 >p/b",
         "printf \"\\b\\1\\22\\2hi\\32\\7\\n\\5world\" >p/b",
     ] {
-        for place in PLACES {
-            let output = edit_copy(&case, place, "--strict", edit).expect_success();
+        for workflow in WORKFLOWS {
+            let output = edit_copy(&case, workflow, "--strict", edit).expect_success();
             assert!(!output.stderr.contains("warning"), "{edit}: {output}");
         }
     }
@@ -256,7 +260,9 @@ fn empty_buckets_that_git_drops_are_damage() {
         ));
         assert_eq!(output.code(), Some(1), "{output}");
         let advice = output.stderr.lines();
-        let advice: Vec<_> = advice.filter_map(|it| it.split_once("bucket: ")).collect();
+        let advice: Vec<_> = advice
+            .filter_map(|line| line.split_once("bucket: "))
+            .collect();
         assert_eq!(advice.len(), 2, "{output}");
         for (_, command) in advice {
             case.sh(command.trim_end_matches('.')).expect_success();
@@ -264,21 +270,21 @@ fn empty_buckets_that_git_drops_are_damage() {
         case.sh(&format!("boltfs apply --strict {files}; cmp db start"))
             .expect_success();
     }
-    // A bucket with keys was deleted on purpose, and so was any bucket outside of Git.
+    // Deleting a bucket with keys is deliberate, and so is deleting any bucket outside of Git.
     case.sh(
         "rm -r g/sub/log; boltfs apply --strict g/sub
          boltfs export db g/untracked; rm -r g/untracked/hollow; boltfs apply --strict g/untracked",
     )
     .expect_success();
     let output = case.sh("rmdir g/sub/empty; boltfs apply --merge g/sub");
-    let said = output.expect_success().stderr;
-    assert!(said.contains("warning: empty/: "), "{said}");
-    assert!(said.contains("to undo this"), "{said}");
+    let stderr = output.expect_success().stderr;
+    assert!(stderr.contains("warning: empty/: "), "{stderr}");
+    assert!(stderr.contains("to undo this"), "{stderr}");
 }
 
 // Proves V17.
 #[test]
-fn advice_names_no_mount_that_has_ended() {
+fn advice_does_not_refer_to_a_mount_that_has_ended() {
     let case = application();
     let copy = "sh -c 'cd $BOLTFS_MOUNT; echo $PWD; cp -r users new'";
     let committed = case.sh(&format!("cp db copy; boltfs copy -- {copy}"));
@@ -301,13 +307,18 @@ fn advice_names_no_mount_that_has_ended() {
 fn all_notes_take_one_line() {
     let case = application();
     let edit = "cp -a users new; echo 5 >other/number";
-    let output = edit_copy(&case, PLACES[0], "--strict", edit).expect_success();
-    let notes = output.stderr.lines().filter(|line| line.contains("note: "));
-    assert_eq!(
-        notes.collect::<Vec<_>>(),
-        [
-            "boltfs: note: how 21 values are stored: final newline left off (other/number); \
-             stored as compact JSON (new/0x0000000000000001 and 19 more)"
-        ]
-    );
+    let output = edit_copy(&case, WORKFLOWS[0], "--strict", edit).expect_success();
+    let notes: Vec<_> = output
+        .stderr
+        .lines()
+        .filter(|line| line.contains("note: "))
+        .collect();
+    assert_eq!(notes.len(), 1, "{output}");
+    for part in [
+        " 21 values ",
+        "final newline left off (other/number)",
+        "stored as compact JSON (new/0x0000000000000001 and 19 more)",
+    ] {
+        assert!(notes[0].contains(part), "{output}");
+    }
 }

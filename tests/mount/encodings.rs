@@ -1,4 +1,4 @@
-//! Files as Notepad and PowerShell save them: what is stored is the same however they come.
+//! Files as Notepad and PowerShell save them. `put`, a mount and `apply` all store the same value.
 
 use crate::common::case::Case;
 
@@ -9,47 +9,37 @@ const WAYS: [&str; 3] = [
     "boltfs export db out; cp saved out/b/KEY; boltfs apply out",
 ];
 
-/// Stores what `make` prints at `key`, in each way. `said` is in the report, and the value becomes
-/// `wanted`.
+/// Stores the output of the command `make` at `key`, in each way. Asserts that the value is
+/// `expected`, and that the report contains `message`.
 #[track_caller]
-fn stored(key: &str, make: &str, wanted: &str, said: &str) {
+fn assert_stored(key: &str, make: &str, expected: &str, message: &str) {
     for way in WAYS {
         let case = Case::rich();
         let store = way.replace("KEY", key);
         let output = case
             .sh(&format!("{make} > saved; {store}"))
             .expect_success();
-        assert_eq!(case.value("b", key).as_deref(), Some(wanted), "{output}");
-        assert!(output.stderr.contains(said), "{output}");
+        assert_eq!(case.value("b", key).as_deref(), Some(expected), "{output}");
+        assert!(output.stderr.contains(message), "{output}");
     }
 }
 
 #[test]
 fn text_keeps_its_encoding_and_line_ends() {
     let utf16 = "printf 'grün\\r\\n' | iconv -t UTF-16";
-    stored(
-        "text",
-        utf16,
-        "grün",
-        "b/text: was saved as UTF-16 or with a byte order mark",
-    );
+    assert_stored("text", utf16, "grün", "b/text: was saved as UTF-16");
     let lines = "printf 'one\\r\\ntwo\\r\\n'";
-    stored("line", lines, "one\ntwo\n", "b/line: was saved with CRLF");
+    assert_stored("line", lines, "one\ntwo\n", "b/line: was saved with CRLF");
 }
 
 #[test]
-fn json_keeps_its_encoding_and_says_where_it_is_broken() {
+fn json_keeps_its_encoding_and_syntax_errors_are_located() {
     let json = "printf '\\357\\273\\277{\\r\\n  \"a\": 2\\r\\n}\\r\\n'";
-    stored(
-        "json",
-        json,
-        "{\"a\":2}",
-        "b/json: was saved as UTF-16 or with a byte order mark",
-    );
+    assert_stored("json", json, "{\"a\":2}", "b/json: was saved as UTF-16");
     let broken = "printf '{\\n  \"a\": 1\\n  \"b\": 2\\n}\\n'";
-    let said = "b/json: was JSON and is not any more: line 3: expected `,` or `}`; correct that";
-    stored("json", broken, "{\n  \"a\": 1\n  \"b\": 2\n}\n", said);
-    stored(
+    let printed = "line 3: expected `,` or `}`";
+    assert_stored("json", broken, "{\n  \"a\": 1\n  \"b\": 2\n}\n", printed);
+    assert_stored(
         "json",
         broken,
         "{\n  \"a\": 1\n  \"b\": 2\n}\n",

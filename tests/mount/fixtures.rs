@@ -1,6 +1,5 @@
-//! Every database of tests/fixtures through a real mount: names and values as the manifest has
-//! them, damage as EIO on the damaged path alone, a refusal in words, and a file that is not
-//! touched by looking at it.
+//! Mounts every database of tests/fixtures. Names and values must match the manifest, corruption
+//! must cause EIO only on the affected path, and reading must not modify the file.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
@@ -8,25 +7,27 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use rustix::io::Errno;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use crate::common::tree::{from_hex, to_hex};
 use crate::common::{Fixture, Mount};
 
-/// What a directory shows, or must show: a name with the length and SHA-256 of a file, or with what
-/// is below.
-type Listing = BTreeMap<Vec<u8>, Shown>;
+/// The content of a directory, by file name.
+type Listing = BTreeMap<Vec<u8>, Entry>;
 
 #[derive(Debug, PartialEq)]
-enum Shown {
+enum Entry {
+    /// The length and the SHA-256 of a file.
     File(u64, String),
     Directory(Listing),
 }
 
-/// The characters of a key, and the bytes that belong to none.
+/// Splits a key into printable characters and other bytes.
 fn characters(key: &[u8]) -> Vec<Result<char, u8>> {
-    let (mut found, mut rest) = (Vec::new(), key);
+    let mut found = Vec::new();
+    let mut rest = key;
     while let Some(&first) = rest.first() {
         let character = (1..=4).find_map(|len| {
             let text = std::str::from_utf8(rest.get(..len)?).ok()?;
@@ -42,8 +43,15 @@ fn is_like_an_id(key: &[u8]) -> bool {
     key.len() <= 4 || [8, 12, 16].contains(&key.len())
 }
 
-/// The file name of a key, by the rules and not by our code.
-fn name_of(key: &[u8], at_root: bool) -> Vec<u8> {
+/// The position of a bucket, which decides whether the name `.boltfs` is reserved in it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Level {
+    Root,
+    Nested,
+}
+
+/// Returns the file name of a key. Implements the documented rules independently of boltfs.
+fn name_of(key: &[u8], level: Level) -> Vec<u8> {
     let characters = characters(key);
     let text = characters
         .iter()
@@ -54,7 +62,8 @@ fn name_of(key: &[u8], at_root: bool) -> Vec<u8> {
     let parts: Vec<Vec<u8>> = if key == b"." || key == b".." {
         vec![b"%2E".repeat(key.len())]
     } else if text == key.len() || (4 * text >= 3 * key.len() && !is_like_an_id(key)) {
-        let is_first_escaped = key.starts_with(b"0x") || (at_root && key == b".boltfs");
+        let is_first_escaped =
+            key.starts_with(b"0x") || (level == Level::Root && key == b".boltfs");
         let parts = characters.iter().enumerate().map(|(at, part)| match *part {
             Ok(c) if at == 0 && is_first_escaped => escape(c as u8),
             Ok(c @ ('/' | '%')) => escape(c as u8),
@@ -85,27 +94,29 @@ fn name_of(key: &[u8], at_root: bool) -> Vec<u8> {
     name
 }
 
-fn expected(bucket: &Value, at_root: bool) -> Listing {
-    let none = serde_json::Map::new();
-    let entries = |field: &str| bucket[field].as_object().unwrap_or(&none).clone();
+/// Returns the listing that the manifest's `bucket` must have.
+fn expected(bucket: &Value, level: Level) -> Listing {
+    let empty = serde_json::Map::new();
+    let entries = |field: &str| bucket[field].as_object().unwrap_or(&empty).clone();
     let files = entries("keys").into_iter().map(|(key, value)| {
         let sum = value["sha256"].as_str().unwrap().to_string();
         (
-            name_of(&from_hex(&key), at_root),
-            Shown::File(value["len"].as_u64().unwrap(), sum),
+            name_of(&from_hex(&key), level),
+            Entry::File(value["len"].as_u64().unwrap(), sum),
         )
     });
     let directories = entries("buckets").into_iter().map(|(key, sub)| {
         (
-            name_of(&from_hex(&key), at_root),
-            Shown::Directory(expected(&sub, false)),
+            name_of(&from_hex(&key), level),
+            Entry::Directory(expected(&sub, Level::Nested)),
         )
     });
     files.chain(directories).collect()
 }
 
-/// Reads all of it; errors are noted with their path. No name may come twice.
-fn shown(directory: &Path, errors: &mut Vec<(PathBuf, io::Error)>) -> Listing {
+/// Reads a directory recursively, and collects the errors with their paths. Asserts that no name is
+/// listed twice.
+fn read_listing(directory: &Path, errors: &mut Vec<(PathBuf, io::Error)>) -> Listing {
     let mut listing = Listing::new();
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
@@ -123,17 +134,14 @@ fn shown(directory: &Path, errors: &mut Vec<(PathBuf, io::Error)>) -> Listing {
             }
         };
         let path = entry.path();
-        let is_directory = entry
-            .file_type()
-            .expect("the kind comes with the name")
-            .is_dir();
-        let what = if is_directory {
-            Some(Shown::Directory(shown(&path, errors)))
+        let is_directory = entry.file_type().unwrap().is_dir();
+        let node = if is_directory {
+            Some(Entry::Directory(read_listing(&path, errors)))
         } else {
             match fs::read(&path).and_then(|bytes| Ok((bytes, fs::metadata(&path)?))) {
                 Ok((bytes, metadata)) => {
                     assert_eq!(bytes.len() as u64, metadata.len(), "{}", path.display());
-                    Some(Shown::File(metadata.len(), to_hex(&Sha256::digest(&bytes))))
+                    Some(Entry::File(metadata.len(), to_hex(&Sha256::digest(&bytes))))
                 }
                 Err(error) => {
                     errors.push((path.clone(), error));
@@ -141,15 +149,15 @@ fn shown(directory: &Path, errors: &mut Vec<(PathBuf, io::Error)>) -> Listing {
                 }
             }
         };
-        if let Some(what) = what {
-            let before = listing.insert(entry.file_name().as_bytes().to_vec(), what);
-            assert!(before.is_none(), "{} comes twice", path.display());
+        if let Some(node) = node {
+            let before = listing.insert(entry.file_name().as_bytes().to_vec(), node);
+            assert!(before.is_none(), "{} is listed twice", path.display());
         }
     }
     listing
 }
 
-/// Length, times and bytes of a file.
+/// Returns the content and the modification time of a file.
 fn state(file: &Path) -> (Vec<u8>, std::time::SystemTime) {
     let metadata: Metadata = fs::metadata(file).unwrap();
     (fs::read(file).unwrap(), metadata.modified().unwrap())
@@ -157,7 +165,7 @@ fn state(file: &Path) -> (Vec<u8>, std::time::SystemTime) {
 
 // Proves N1, T3, V2.
 #[test]
-fn sound_and_recoverable_files_show_what_they_hold_and_are_not_touched() {
+fn readable_fixtures_show_their_content_and_are_not_modified() {
     for class in ["healthy", "quirk", "recoverable"] {
         for fixture in Fixture::of_class(class).filter(|f| f.text("byte_order") != "big") {
             let name = fixture.name();
@@ -165,33 +173,33 @@ fn sound_and_recoverable_files_show_what_they_hold_and_are_not_touched() {
             let before = state(&file);
             let mount = Mount::new(&file, &["--raw"]);
             let mut errors = Vec::new();
-            let listing = shown(mount.path(), &mut errors);
+            let listing = read_listing(mount.path(), &mut errors);
             assert!(errors.is_empty(), "{name}: {errors:?}");
             assert!(
-                listing == expected(&fixture.entry["content"], true),
+                listing == expected(&fixture.entry["content"], Level::Root),
                 "{name}: {listing:?}"
             );
             let report = mount.umount();
             assert!(report.contains("nothing to commit"), "{name}: {report}");
-            assert!(state(&file) == before, "{name}: looking at it changed it");
+            assert!(state(&file) == before, "{name}: the file was modified");
         }
     }
 }
 
 // Proves D1.
 #[test]
-fn damage_is_an_error_on_the_damaged_path_alone() {
+fn corruption_causes_eio_only_on_the_affected_path() {
     for fixture in Fixture::of_class("corrupt").filter(|f| f.entry["content"].is_object()) {
         let name = fixture.name();
         let (_dir, file) = fixture.copy();
         let before = state(&file);
         let mount = Mount::new(&file, &["--raw"]);
         let mut errors = Vec::new();
-        let mut listing = shown(mount.path(), &mut errors);
-        for (key, what) in expected(&fixture.entry["content"], true) {
+        let mut listing = read_listing(mount.path(), &mut errors);
+        for (key, node) in expected(&fixture.entry["content"], Level::Root) {
             assert_eq!(
                 listing.remove(&key),
-                Some(what),
+                Some(node),
                 "{name}: {}",
                 key.escape_ascii()
             );
@@ -215,7 +223,7 @@ fn damage_is_an_error_on_the_damaged_path_alone() {
             );
             assert_eq!(
                 error.raw_os_error(),
-                Some(libc::EIO),
+                Some(Errno::IO.raw_os_error()),
                 "{name}: {}: {error}",
                 path.display()
             );
@@ -223,47 +231,53 @@ fn damage_is_an_error_on_the_damaged_path_alone() {
         if fixture.text("expect").starts_with("error")
             && !fixture.text("expect").contains("or an empty")
         {
-            assert!(!errors.is_empty(), "{name}: the damage is not seen");
+            assert!(!errors.is_empty(), "{name}: no error occurred");
         }
         mount.umount();
-        assert!(state(&file) == before, "{name}: looking at it changed it");
+        assert!(state(&file) == before, "{name}: the file was modified");
     }
 }
 
 // Proves D6.
 #[test]
-fn what_cannot_be_opened_is_refused_in_words_and_nothing_is_mounted() {
+fn unusable_fixtures_are_refused_with_advice() {
     let unusable = Fixture::of_class("corrupt").filter(|f| !f.entry["content"].is_object());
     let foreign = Fixture::all().filter(|f| f.text("byte_order") == "big");
     let mut count = 0;
     for fixture in unusable.chain(foreign) {
         let (_dir, file) = fixture.copy();
         let before = state(&file);
-        // What is left of a file that was cut off can be looked at:
-        // tests/faults/corruption/truncated_file.rs.
-        let is_cut = fixture.name().starts_with("truncated");
-        let tried: &[&[&str]] = if is_cut { &[&[]] } else { &[&[], &["-r"]] };
-        for options in tried {
+        // A truncated file can be mounted read-only, which the tests of faults cover.
+        let is_truncated = fixture.name().starts_with("truncated");
+        let option_sets: &[&[&str]] = if is_truncated {
+            &[&[]]
+        } else {
+            &[&[], &["-r"]]
+        };
+        for options in option_sets {
             let refused = Mount::try_new(&file, options).err();
             let refused = refused.unwrap_or_else(|| panic!("{} is mounted", fixture.name()));
             assert_eq!(refused.code(), Some(1), "{refused}");
-            // The file, what is wrong with it, what to do next: three things to say, in one
-            // message.
+            // One message names the file, the problem and the next step.
             assert!(refused.stderr.starts_with("boltfs: "), "{refused}");
             assert!(refused.stderr.contains(file.to_str().unwrap()), "{refused}");
             assert!(
                 refused.stderr.trim_end().matches(". ").count() >= 1,
-                "what to do is not said: {refused}"
+                "no advice: {refused}"
             );
         }
-        assert!(state(&file) == before, "{}: it was changed", fixture.name());
+        assert!(
+            state(&file) == before,
+            "{}: the file was modified",
+            fixture.name()
+        );
         count += 1;
     }
     assert_eq!(count, 10);
 }
 
 #[test]
-fn damage_is_told_in_words_when_mounting() {
+fn corruption_is_reported_when_mounting() {
     let (_dir, file) = Fixture::named("page-zeroed.db").copy();
     let mount = Mount::new(&file, &[]);
     for words in [

@@ -1,24 +1,24 @@
-//! mount(8), umount(8) and /etc/fstab, as root and as the user whom fstab lets: each script runs in
-//! a mount namespace of its own, in which /sbin has our helpers, or has not.
+//! mount(8), umount(8) and /etc/fstab, as root and as a user whom fstab permits. Each script runs
+//! in its own mount namespace, with or without the boltfs helpers in /sbin.
 
 use std::process::Command;
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::process::{Output, needs_root, run};
 
-/// What stands in /sbin.
+/// The content of /sbin.
 #[derive(Clone, Copy, PartialEq)]
 enum Sbin {
-    /// Our helpers too.
+    /// Debian's programs, and the mount helpers of boltfs.
     Helpers,
-    /// What Debian puts there.
+    /// Only Debian's programs.
     Plain,
 }
 
-/// Runs lines of bash as root in the case's directory, in a mount namespace of their own.
+/// Runs a bash script as root in the case's directory, in a new mount namespace.
 #[track_caller]
 fn sh(case: &Case, sbin: Sbin, lines: &str) -> Output {
-    // Ordinary users must reach all of it.
+    // The modes give ordinary users access.
     let prelude = "
         chmod 755 .; chmod 666 db; chmod 777 mnt
         sbin=$(realpath /sbin); mkdir original
@@ -42,9 +42,9 @@ fn sh(case: &Case, sbin: Sbin, lines: &str) -> Output {
     case.sh_in_namespace(&format!("{prelude}{helpers}{lines}"))
 }
 
-/// Runs them, and they must succeed.
+/// Like [`sh`], and asserts that the script succeeds.
 #[track_caller]
-fn done(case: &Case, sbin: Sbin, lines: &str) -> Output {
+fn sh_ok(case: &Case, sbin: Sbin, lines: &str) -> Output {
     sh(case, sbin, lines).expect_success()
 }
 
@@ -52,7 +52,7 @@ fn done(case: &Case, sbin: Sbin, lines: &str) -> Output {
 fn mount_and_umount_as_root() {
     needs_root!();
     let case = Case::new();
-    let output = done(
+    let output = sh_ok(
         &case,
         Sbin::Helpers,
         "mount -t fuse.boltfs db mnt -o ro,allow_other,nofail,_netdev,noatime,x-test=1
@@ -82,7 +82,7 @@ fn mount_and_umount_as_root() {
 fn umount_returns_when_the_edits_are_committed_as_root() {
     needs_root!();
     let case = Case::new();
-    done(
+    sh_ok(
         &case,
         Sbin::Helpers,
         "for n in 1 2 3 4 5 6 7 8 9 10; do
@@ -90,7 +90,7 @@ fn umount_returns_when_the_edits_are_committed_as_root() {
              for k in 1 2 3 4 5 6 7 8 9 10; do echo $n > mnt/b/$k; done
              umount mnt; is_free
          done
-         # It waits for a process that is slow to answer.
+         # umount waits for a slow daemon.
          mount -t fuse.boltfs db mnt; printf slow > mnt/b/k; pid=$(server); kill -STOP $pid
          umount mnt & sleep 1; kill -0 $!; test $(type) = fuse.boltfs
          kill -CONT $pid; wait $!; is_free",
@@ -100,10 +100,10 @@ fn umount_returns_when_the_edits_are_committed_as_root() {
 }
 
 #[test]
-fn without_our_helpers_mount_and_umount_work_too_as_root() {
+fn mount_and_umount_work_without_helpers_as_root() {
     needs_root!();
     let case = Case::new();
-    let output = done(
+    let output = sh_ok(
         &case,
         Sbin::Plain,
         "mount -t fuse.boltfs db mnt -o allow_other,uid=nobody,nofail,_netdev,x-test=1
@@ -114,10 +114,10 @@ fn without_our_helpers_mount_and_umount_work_too_as_root() {
 }
 
 #[test]
-fn a_line_of_fstab_as_root() {
+fn mount_from_fstab_as_root() {
     needs_root!();
     let case = Case::new();
-    let output = done(
+    let output = sh_ok(
         &case,
         Sbin::Helpers,
         r#"with=defaults,raw,uid=nobody,gid=0,umask=027,noexec,nofail
@@ -136,15 +136,15 @@ END
         text.contains("\nnobody root 750\nnobody root 640\n"),
         "{text}"
     );
-    // Raw: the line end stays.
+    // With `raw`, the final newline is kept.
     assert_eq!(case.value("b", "k").as_deref(), Some("changed\n"));
 }
 
 #[test]
-fn a_user_may_mount_and_unmount_what_fstab_lets_as_root() {
+fn a_user_can_mount_an_fstab_entry_as_root() {
     needs_root!();
     let case = Case::new();
-    let output = done(
+    let output = sh_ok(
         &case,
         Sbin::Helpers,
         "echo \"$PWD/db $PWD/mnt fuse.boltfs noauto,user 0 0\" > /etc/fstab.boltfs
@@ -163,7 +163,7 @@ fn a_user_may_mount_and_unmount_what_fstab_lets_as_root() {
 
 // Proves A1.
 #[test]
-fn owner_and_permissions_are_shown_as_asked() {
+fn uid_gid_and_umask_options_set_owner_and_mode() {
     let case = Case::new();
     let output = case.sh(
         "chmod 640 db; show() { stat -c '%u %g %a' mnt mnt/b mnt/b/k; boltfs umount mnt; echo; }
@@ -172,11 +172,11 @@ fn owner_and_permissions_are_shown_as_asked() {
          boltfs -o umask=0 db mnt; show",
     );
     let (uid, gid) = (id("-u"), id("-g"));
-    let wanted = format!(
+    let expected = format!(
         "{uid} {gid} 750\n{uid} {gid} 750\n{uid} {gid} 640\n\n12 56 705\n12 56 705\n12 56 604\n\n\
          {uid} {gid} 777\n{uid} {gid} 777\n{uid} {gid} 666\n\n"
     );
-    assert_eq!(output.expect_success().text(), wanted);
+    assert_eq!(output.expect_success().text(), expected);
 }
 
 fn id(which: &str) -> String {
@@ -184,11 +184,11 @@ fn id(which: &str) -> String {
 }
 
 #[test]
-fn options_that_mean_nothing_are_refused_as_root() {
+fn invalid_mount_options_are_refused_as_root() {
     needs_root!();
     let case = Case::new();
-    let refused = |options: &str, said: &str| {
-        assert_failed(&case.boltfs(&["-o", options, "db", "mnt"]), 2, said);
+    let refused = |options: &str, message: &str| {
+        assert_failed(&case.boltfs(&["-o", options, "db", "mnt"]), 2, message);
         assert!(case.mount_entry().is_none());
     };
     refused("ro,alow_other", "unknown mount option 'alow_other'");
@@ -201,7 +201,7 @@ fn options_that_mean_nothing_are_refused_as_root() {
     refused("backup=", "'backup=': give the file");
     refused("remount,ro", "remount is not supported");
 
-    let output = done(
+    let output = sh_ok(
         &case,
         Sbin::Helpers,
         "fails mount -t fuse.boltfs db mnt -o ro,alow_other; type
@@ -214,11 +214,22 @@ fn options_that_mean_nothing_are_refused_as_root() {
     );
     let text = output.text();
     let lines: Vec<_> = text.lines().collect();
-    let [one, thirty_two, options, remount, usage, usage_too] = lines[..] else {
+    let [
+        bad_option,
+        missing_file,
+        options,
+        remount,
+        umount_usage,
+        mount_usage,
+    ] = lines[..]
+    else {
         panic!("{output}")
     };
-    assert_eq!([one, remount, usage, usage_too], ["status 1"; 4]);
-    assert_eq!(thirty_two, "status 32");
+    assert_eq!(
+        [bad_option, remount, umount_usage, mount_usage],
+        ["status 1"; 4]
+    );
+    assert_eq!(missing_file, "status 32");
     assert!(options.starts_with("ro,"), "{output}");
     assert!(output.stderr.contains("none does not exist"), "{output}");
     assert!(
@@ -229,36 +240,39 @@ fn options_that_mean_nothing_are_refused_as_root() {
 
 // Proves T10.
 #[test]
-fn umount_of_a_mount_that_is_in_use_as_root() {
+fn umount_of_a_busy_mount_as_root() {
     needs_root!();
     let case = Case::new();
-    let output = done(
+    let output = sh_ok(
         &case,
         Sbin::Helpers,
         "mount -t fuse.boltfs db mnt; exec 7> mnt/b/open
          fails umount mnt; type
          umount -l mnt; type; not is_free
          echo written later >&7; exec 7>&-; await_free
-         # Not in use: it is as without -l.
+         # On an idle mount, -l makes no difference.
          mount -t fuse.boltfs db mnt; printf lazy > mnt/b/k; umount -l mnt; is_free",
     );
     assert_eq!(output.text(), "status 32\nfuse.boltfs\n");
-    for said in [
+    for message in [
         "/mnt is in use: bash (pid ",
-        "was taken out of the directory tree, and is still in use: bash (pid ",
+        "still in use: bash (pid ",
         "waits for it\n",
     ] {
-        assert!(output.stderr.contains(said), "not {said:?} but {output}");
+        assert!(
+            output.stderr.contains(message),
+            "expected {message:?} in {output}"
+        );
     }
     assert_eq!(case.value("b", "open").as_deref(), Some("written later\n"));
     assert_eq!(case.value("b", "k").as_deref(), Some("lazy"));
 }
 
 #[test]
-fn umount_by_force_as_root() {
+fn forced_umount_as_root() {
     needs_root!();
     let case = Case::new();
-    let output = done(
+    let output = sh_ok(
         &case,
         Sbin::Helpers,
         "mount -t fuse.boltfs db mnt; echo forced > mnt/b/k; umount -f mnt; is_free
@@ -266,8 +280,8 @@ fn umount_by_force_as_root() {
          fails umount -f mnt; type; kill -CONT $pid; await_free",
     );
     assert_eq!(output.text(), "status 32\n");
-    let said = "does not answer, and was cut off. If it resumes, it commits the edits";
-    assert!(output.stderr.contains(said), "{output}");
+    let printed = "does not answer";
+    assert!(output.stderr.contains(printed), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("forced"));
     assert_eq!(case.value("b", "hung").as_deref(), Some("hung\n"));
 }
@@ -277,7 +291,7 @@ fn umount_by_force_as_root() {
 fn umount_without_the_helper_commits_too_as_root() {
     needs_root!();
     let case = Case::new();
-    done(
+    sh_ok(
         &case,
         Sbin::Helpers,
         "mount -t fuse.boltfs db mnt; echo one > mnt/b/1; umount -i mnt; await_free

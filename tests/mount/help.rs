@@ -1,15 +1,15 @@
 //! Tests that the example in each command's help works exactly as printed.
 
-use std::fs;
-
 use crate::common::case::Case;
 
 /// Runs each example on a copy of `examples/cluster.db`, mounted if the example needs a mount.
 // Proves U1.
 #[test]
 fn the_example_of_each_command_succeeds() {
-    let words = Case::new().boltfs(&["--help"]).expect_success().text();
-    let (_, groups) = words.split_once("\nLook:\n").expect("commands in groups");
+    let overview = Case::new().boltfs(&["--help"]).expect_success().text();
+    let (_, groups) = overview
+        .split_once("\nLook:\n")
+        .expect("commands in groups");
     let (groups, _) = groups
         .split_once("\nUsage:")
         .expect("the options come after");
@@ -19,10 +19,7 @@ fn the_example_of_each_command_succeeds() {
         .map(|line| line.split("  ").next().unwrap_or_default());
     let mut tried = 0;
     for command in commands {
-        let case = Case::with(|db| {
-            let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
-            fs::copy(sample, db).expect("the sample can be copied");
-        });
+        let case = Case::cluster();
         let help = case
             .sh(&format!("boltfs {command} --help"))
             .expect_success();
@@ -30,22 +27,23 @@ fn the_example_of_each_command_succeeds() {
         let example = help.lines().find_map(|line| line.strip_prefix("Example: "));
         let example = example.unwrap_or_else(|| panic!("boltfs {command} has no example: {help}"));
         let needs_mount = example.contains(" mnt") || example.contains("journal");
-        let before = match needs_mount {
-            true => "boltfs db mnt; printf note > mnt/cluster/note",
-            false => "printf note > note.txt; boltfs put db cluster/note note.txt",
+        let setup = if needs_mount {
+            "boltfs db mnt; printf note > mnt/cluster/note"
+        } else {
+            "printf note > note.txt; boltfs put db cluster/note note.txt"
         };
         let exported = "cp db db1; cp db db2; [[ $1 != *apply* ]] || boltfs export db files";
         let quoted = example.replace('\'', r"'\''");
         let output = case.sh(&format!(
-            "set -- '{quoted}'; {before}; {exported}
+            "set -- '{quoted}'; {setup}; {exported}
              status=0; {{ {example}; }} >out || status=$?
              [ ! -e mnt/.boltfs ] || boltfs umount --discard mnt
              exit $status"
         ));
         // `diff` exits with 1 if there are differences.
-        let status = output.status.and_then(|status| status.code());
-        let is_done = status == Some(0) || command == "diff" && status == Some(1);
-        assert!(is_done, "{example}: {output}");
+        let status = output.code();
+        let succeeded = status == Some(0) || (command == "diff" && status == Some(1));
+        assert!(succeeded, "{example}: {output}");
         tried += 1;
     }
     assert!(tried > 20, "{groups}");

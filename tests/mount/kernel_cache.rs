@@ -1,11 +1,11 @@
-//! What the kernel keeps of a file in its cache is what the file holds.
+//! The kernel's page cache agrees with the content of a file.
 
 use crate::common::case::Case;
 use crate::common::process::needs_root;
 
-/// Linux 7.3 keeps in its cache what was refused.
+/// Linux 7.3 keeps the data of a failed write in its cache.
 #[test]
-fn what_was_refused_is_not_read_as_root() {
+fn a_failed_write_is_not_read_from_the_cache_as_root() {
     needs_root!();
     let case = Case::new();
     let output = case.sh(

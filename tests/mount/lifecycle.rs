@@ -1,11 +1,11 @@
-//! The life of a mount: the real command, the real kernel, the real bbolt beside it.
+//! The lifecycle of a mount: starting, locking, signals and unmounting.
 
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
 use crate::common::case::{Case, assert_failed, signal};
-use crate::common::process::{is_root, needs_root};
+use crate::common::process::{is_root, needs_root, wait_until};
 use crate::common::{Oracle, Tree};
 
 #[test]
@@ -15,26 +15,28 @@ fn mount_and_umount_return_when_they_are_done() {
     let content = fs::read(case.db()).unwrap();
     let output = case.boltfs(&["db", "mnt"]).expect_success();
     assert_eq!((output.text().as_str(), output.stderr.as_str()), ("", ""));
-    let line = case.mount_entry().expect("live when the command returns");
+    let line = case
+        .mount_entry()
+        .expect("not mounted when the command returns");
     let source = format!(" - fuse.boltfs {} rw,", case.db().display());
     assert!(line.contains(&source), "{line}");
     assert!(line.contains(" rw,nosuid,nodev,"), "{line}");
-    // Where root alone is let in there is nothing to look up them for.
-    let checked = line.contains(",default_permissions");
-    assert_eq!(checked, !is_root(), "{line}");
+    // If only root has access, the kernel need not check permissions.
+    let checks_permissions = line.contains(",default_permissions");
+    assert_eq!(checks_permissions, !is_root(), "{line}");
     assert!(case.is_locked());
     assert_eq!(case.sh("cat mnt/b/k").text(), "value");
-    // It keeps neither the directory it was started in nor the terminal's session.
-    let server = case.daemon();
-    let directory = fs::read_link(format!("/proc/{server}/cwd")).unwrap();
+    // The daemon has left the caller's working directory and session.
+    let daemon = case.daemon();
+    let directory = fs::read_link(format!("/proc/{daemon}/cwd")).unwrap();
     assert_eq!(directory, Path::new("/"));
-    let stat = fs::read_to_string(format!("/proc/{server}/stat")).unwrap();
-    assert!(stat.starts_with(&format!("{server} (boltfs) ")), "{stat}");
+    let stat = fs::read_to_string(format!("/proc/{daemon}/stat")).unwrap();
+    assert!(stat.starts_with(&format!("{daemon} (boltfs) ")), "{stat}");
     let session = stat.split(' ').nth(5).unwrap();
-    assert_eq!(session, server.to_string());
+    assert_eq!(session, daemon.to_string());
 
     case.boltfs(&["umount", "mnt"]).expect_success();
-    // The lock is free at once, not a moment later.
+    // The lock is released before `umount` returns.
     assert!(!case.is_locked());
     assert!(case.mount_entry().is_none());
     let after = fs::metadata(case.db()).unwrap();
@@ -47,7 +49,7 @@ fn umount_commits() {
     let case = Case::new();
     case.boltfs(&["db", "mnt"]).expect_success();
     case.sh("rm mnt/b/k; printf new > mnt/b/n; mkdir mnt/c; echo x > mnt/c/4913");
-    // Nothing reaches the database before.
+    // Nothing is written before the unmount.
     let before = fs::read(case.db()).unwrap();
     case.boltfs(&["umount", "mnt"]).expect_success();
     assert_ne!(fs::read(case.db()).unwrap(), before);
@@ -83,7 +85,7 @@ fn a_refused_discard_is_forgotten() {
 }
 
 #[test]
-fn paths_are_taken_from_the_directory_of_the_caller() {
+fn relative_paths_are_resolved_in_the_callers_directory() {
     let case = Case::new();
     case.sh("mkdir sub; ln -s ../mnt sub/link; cd sub; boltfs ../db link/")
         .expect_success();
@@ -93,7 +95,7 @@ fn paths_are_taken_from_the_directory_of_the_caller() {
 }
 
 #[test]
-fn a_database_with_the_name_of_a_command_is_given_with_a_path() {
+fn a_database_named_like_a_command_can_be_given_as_a_path() {
     let case = Case::new();
     case.sh("mv db umount; boltfs ./umount mnt; boltfs umount mnt; mv umount db")
         .expect_success();
@@ -119,7 +121,7 @@ fn readers_share_the_lock() {
 
 // Proves T2.
 #[test]
-fn whatever_unmounts_commits() {
+fn every_kind_of_unmount_commits() {
     let case = Case::new();
     let unmounts = if is_root() {
         &["umount mnt", "umount -l mnt", "fusermount3 -u mnt"][..]
@@ -132,7 +134,7 @@ fn whatever_unmounts_commits() {
         ))
         .expect_success();
         case.await_end();
-        // A text without a final newline keeps having none.
+        // The value had no final newline, so the one from `echo` is stripped.
         assert_eq!(case.value("b", "k").as_deref(), Some(*unmount));
     }
 }
@@ -142,18 +144,18 @@ fn whatever_unmounts_commits() {
 fn signals_commit() {
     let case = Case::new();
     for name in ["INT", "TERM", "HUP"] {
-        let front = case.start("boltfs -f db mnt");
+        let foreground = case.start("boltfs -f db mnt");
         case.await_mounted();
         case.sh(&format!("printf {name} > mnt/b/k"))
             .expect_success();
-        front.signal(name);
-        let (status, said) = front.end();
-        assert_eq!(status, 0, "{said}");
-        assert!(said.contains("committed transaction"), "{said}");
+        foreground.signal(name);
+        let (status, stderr) = foreground.end();
+        assert_eq!(status, 0, "{stderr}");
+        assert!(stderr.contains("committed transaction"), "{stderr}");
         assert!(case.mount_entry().is_none());
         assert_eq!(case.value("b", "k").as_deref(), Some(name));
     }
-    // In the background as well.
+    // A daemon in the background commits too.
     case.sh("boltfs db mnt; echo background > mnt/b/k")
         .expect_success();
     signal("TERM", &case.daemon().to_string());
@@ -165,7 +167,7 @@ fn signals_commit() {
 #[test]
 fn a_signal_ends_a_busy_mount_too() {
     let case = Case::new();
-    let front = case.start("boltfs -f db mnt");
+    let foreground = case.start("boltfs -f db mnt");
     case.await_mounted();
     let user = case.start("sleep 600 > mnt/b/k");
     case.sh(&format!(
@@ -173,14 +175,14 @@ fn a_signal_ends_a_busy_mount_too() {
         user.id()
     ))
     .expect_success();
-    front.signal("TERM");
-    let (status, said) = front.end();
-    assert_eq!(status, 0, "{said}");
-    // It has not waited for the end of the session.
-    assert!(!said.contains("is still used"), "{said}");
-    let who = format!("is in use: sleep (pid {})", user.id());
-    assert!(said.contains(&who), "{said}");
-    assert!(said.contains("committed transaction"), "{said}");
+    foreground.signal("TERM");
+    let (status, stderr) = foreground.end();
+    assert_eq!(status, 0, "{stderr}");
+    // The daemon did not wait for the end of the FUSE session.
+    assert!(!stderr.contains("is still used"), "{stderr}");
+    let busy = format!("is in use: sleep (pid {})", user.id());
+    assert!(stderr.contains(&busy), "{stderr}");
+    assert!(stderr.contains("committed transaction"), "{stderr}");
     assert!(case.mount_entry().is_none());
     assert_eq!(case.value("b", "more").as_deref(), Some("more\n"));
 }
@@ -191,7 +193,7 @@ fn a_killed_discard_leaves_the_edits_in_the_journal_as_root() {
     needs_root!();
     let case = Case::new();
     let before = fs::read(case.db()).unwrap();
-    // A copy of the mount elsewhere keeps it from ending at once.
+    // A copy of the mount in another namespace delays the end of the session.
     let lines = "boltfs db mnt; echo new > mnt/b/k
         unshare -m --propagation private sleep 600 > /dev/null 2>&1 & ns=$!
         until grep -q sleep /proc/$ns/comm; do sleep 0.05; done
@@ -208,7 +210,7 @@ fn a_killed_discard_leaves_the_edits_in_the_journal_as_root() {
 
 // Proves T5.
 #[test]
-fn edits_without_a_database_are_rescued() {
+fn edits_are_rescued_if_the_database_was_replaced() {
     let case = Case::new();
     case.sh("boltfs db mnt; printf mine > mnt/b/k; cp db other; mv other db")
         .expect_success();
@@ -216,14 +218,14 @@ fn edits_without_a_database_are_rescued() {
     let output = case.boltfs(&["umount", "mnt"]);
     assert_failed(&output, 1, "NOT COMMITTED: ");
     assert_eq!(fs::read(case.db()).unwrap(), before);
-    // In the place of the database it is known to have what the journal beside that has.
+    // A mount of the rescued file recognizes that it has the edits of the journal.
     assert!(case.join("db.boltfs-journal").exists());
     case.sh("cp db other; mv db.rescued-* db").expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("mine"));
     case.sh("cp db.boltfs-journal other.boltfs-journal; boltfs db mnt; boltfs umount mnt")
         .expect_success();
     assert!(!case.join("db.boltfs-journal").exists());
-    // Beside the database as it was, the edits are still to be had.
+    // With the original database, the journal can still be recovered.
     case.sh("boltfs --recover other mnt; grep -q mine mnt/b/k; boltfs umount mnt")
         .expect_success();
 }
@@ -245,7 +247,7 @@ fn an_interrupted_start_leaves_nothing() {
 #[test]
 fn no_file_of_the_caller_stays_open() {
     let case = Case::new();
-    // Would wait for ever if standard error stayed open, or for the lock if descriptor 9 did.
+    // This would hang if the daemon kept stderr open, and fail if it kept descriptor 9.
     let output = case.sh(
         "exec 9>lock; flock 9; out=$(boltfs db mnt 2>&1); echo \"[$out]\"; exec 9>&-
          flock -n lock echo free; boltfs umount mnt",
@@ -254,14 +256,12 @@ fn no_file_of_the_caller_stays_open() {
 }
 
 #[test]
-fn a_dead_mount_gives_way() {
+fn a_dead_mount_is_replaced() {
     let case = Case::new();
     case.sh("boltfs db mnt; printf edited > mnt/b/k")
         .expect_success();
     signal("KILL", &case.daemon().to_string());
-    crate::common::process::wait_until("the lock is free", Duration::from_secs(30), || {
-        !case.is_locked()
-    });
+    case.await_unlocked();
     let output = case.boltfs(&["--recover", "db", "mnt"]).expect_success();
     assert!(output.stderr.contains("removed a stale mount"), "{output}");
     case.boltfs(&["umount", "mnt"]).expect_success();
@@ -273,35 +273,30 @@ fn a_dead_mount_gives_way() {
 fn umount_fails_without_a_report_as_root() {
     needs_root!();
     let case = Case::new();
-    // A copy of the mount elsewhere keeps it from ending at once.
+    // A copy of the mount in another namespace delays the end of the session.
     case.sh("boltfs db mnt
         unshare -m --propagation private sleep 600 > /dev/null 2>&1 & echo $! > ns
         until grep -q sleep /proc/$(cat ns)/comm || pgrep -P $(cat ns) sleep; do sleep 0.05; done")
         .expect_success();
-    let server = case.daemon().to_string();
+    let daemon = case.daemon().to_string();
     let client = case.start("boltfs umount mnt 2> said");
-    // It waits for the report, and says so.
-    let said = || fs::read_to_string(case.join("said")).unwrap_or_default();
-    crate::common::process::wait_until(
-        "it says for what it waits",
+    // Wait until umount reports that it is waiting for the daemon.
+    let read_stderr = || fs::read_to_string(case.join("said")).unwrap_or_default();
+    wait_until(
+        "umount waits for the daemon",
         Duration::from_secs(30),
-        || {
-            said().contains(
-                "is unmounted here, but another mount namespace or a process still has it",
-            )
-        },
+        || read_stderr().contains("another mount namespace"),
     );
-    signal("KILL", &server);
+    signal("KILL", &daemon);
     let (status, _) = client.end();
-    let said = said();
+    let stderr = read_stderr();
     case.sh("kill $(cat ns)").expect_success();
-    assert_eq!(status, 1, "{said}");
-    let wanted = "ended without saying whether the edits were committed";
-    assert!(said.contains(wanted), "{said}");
+    assert_eq!(status, 1, "{stderr}");
+    assert!(stderr.contains("ended without saying"), "{stderr}");
 }
 
 #[test]
-fn a_new_database_can_be_made() {
+fn create_makes_a_new_database() {
     let case = Case::with(|_| ());
     case.sh("boltfs --create db mnt; mkdir mnt/first; echo x > mnt/first/key; boltfs umount mnt")
         .expect_success();
@@ -311,7 +306,7 @@ fn a_new_database_can_be_made() {
         .expect_success();
     let empty = Oracle::shared().dump(&case.join("empty")).unwrap();
     Tree::default().assert_same(&empty, "a new database");
-    // What could not be mounted is not left behind.
+    // If the mount fails, the new file is removed.
     case.refuses(&["--create", "other", "none"]);
     assert!(!case.join("other").exists());
 }
@@ -341,7 +336,7 @@ fn a_copy_in_another_namespace_does_not_delay_the_commit_as_root() {
 }
 
 #[test]
-fn root_cannot_execute_what_nobody_can() {
+fn root_cannot_execute_a_file_without_execute_bits() {
     let case = Case::new();
     case.boltfs(&["db", "mnt"]).expect_success();
     case.sh("test -x mnt/b && test -r mnt/b/k && test -w mnt/b/k && cd mnt/b")

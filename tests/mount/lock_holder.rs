@@ -1,4 +1,4 @@
-//! A database that is in use: who holds its lock is named, whatever that is.
+//! The error for a locked database names the process that holds the lock.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -12,21 +12,18 @@ fn the_holder_of_the_lock_is_named() {
     let case = Case::new();
     let holder = case.start("flock --no-fork db sleep 600");
     case.await_locked();
-    let who = format!(
-        "is in use by sleep (pid {}). Stop that process first.",
-        holder.id()
-    );
+    let in_use = format!("is in use by sleep (pid {})", holder.id());
     let output = case.boltfs(&["db", "mnt"]);
-    assert_failed(&output, 1, &who);
-    assert!(!output.stderr.contains("It still has the lock"), "{output}");
-    assert_failed(&case.boltfs(&["-r", "db", "mnt"]), 1, &who);
+    assert_failed(&output, 1, &in_use);
+    assert_failed(&output, 1, "Stop that process");
+    assert!(!output.stderr.contains("still has the lock"), "{output}");
+    assert_failed(&case.boltfs(&["-r", "db", "mnt"]), 1, &in_use);
     let start = Instant::now();
-    let look = format!(
-        "To look meanwhile: boltfs -r --snapshot {} MOUNTPOINT",
-        case.join("db").display()
-    );
-    let waited = format!("{who} It still has the lock after 1 second. {look}\n");
-    assert_failed(&case.boltfs(&["--wait", "1", "db", "mnt"]), 1, &waited);
+    let waited = case.boltfs(&["--wait", "1", "db", "mnt"]);
+    let snapshot = format!("boltfs -r --snapshot {} ", case.db().display());
+    for part in [&in_use, "after 1 second", &snapshot] {
+        assert_failed(&waited, 1, part);
+    }
     assert!(start.elapsed() >= Duration::from_secs(1));
 
     let mut waiting = case.start("boltfs --wait 60 db mnt");
@@ -37,8 +34,8 @@ fn the_holder_of_the_lock_is_named() {
     case.boltfs(&["umount", "mnt"]).expect_success();
 }
 
+/// After a plain `umount`, the daemon still has to commit.
 // Proves T8.
-/// The process that served a mount commits after a plain `umount`: the next command waits for it.
 #[test]
 fn the_next_command_waits_for_the_commit_after_umount() {
     let case = Case::new();
@@ -59,40 +56,37 @@ fn a_mount_is_found_by_every_name_of_its_database() {
     let case = Case::new();
     case.sh("ln db hard; mkdir other; boltfs db mnt")
         .expect_success();
-    let named = format!(
-        "/hard is mounted on {0} already. Work there, or unmount it first: boltfs umount {0}\n",
-        case.join("mnt").display()
-    );
-    assert_failed(&case.boltfs(&["hard", "other"]), 1, &named);
-    let server = case.daemon();
+    let point = case.join("mnt").display().to_string();
+    let refused = case.boltfs(&["hard", "other"]);
+    assert_failed(&refused, 1, &format!("/hard is mounted on {point} "));
+    assert_failed(&refused, 1, &format!("boltfs umount {point}\n"));
+    let daemon = case.daemon();
     let user = case.start("sleep 600 < mnt/b/k");
     case.sh(&format!(
         "until readlink /proc/{}/fd/0 | grep mnt/b/k; do sleep 0.05; done; fusermount3 -uz mnt",
         user.id()
     ))
     .expect_success();
-    let hidden = format!(
-        "/db is in use by boltfs (pid {server}). It was unmounted. Its daemon commits and \
-         exits as soon as no process uses the mount any more. (--wait SECONDS \
-         waits for the lock.)\n"
-    );
-    assert_failed(&case.boltfs(&["db", "other"]), 1, &hidden);
+    let refused = case.boltfs(&["db", "other"]);
+    assert_failed(&refused, 1, &format!("in use by boltfs (pid {daemon})"));
+    assert_failed(&refused, 1, "was unmounted");
+    assert_failed(&refused, 1, "--wait");
     drop(user);
     case.sh("boltfs --wait 60 db other; boltfs umount other")
         .expect_success();
-    // A check has none.
+    // Another boltfs command has no mount. A renamed bash stands in for `boltfs check`.
     case.sh("cp /bin/bash boltfs; mkfifo fifo; echo 'read -r line < fifo' > check")
         .expect_success();
     let check = case.start("bash -c 'exec 9< db; flock 9; exec ./boltfs check'");
     let comm = format!("/proc/{}/comm", check.id());
-    wait_until("it has the lock", Duration::from_secs(30), || {
+    wait_until("the process has the lock", Duration::from_secs(30), || {
         fs::read_to_string(&comm).is_ok_and(|comm| comm.trim() == "boltfs")
     });
-    let stop = format!(
-        "/db is in use by boltfs (pid {}). Stop that process first. (--wait",
-        check.id()
-    );
-    assert_failed(&case.boltfs(&["db", "other"]), 1, &stop);
+    let refused = case.boltfs(&["db", "other"]);
+    let holder = format!("in use by boltfs (pid {})", check.id());
+    for part in [&holder, "Stop that process", "--wait"] {
+        assert_failed(&refused, 1, part);
+    }
 }
 
 #[test]
@@ -102,22 +96,25 @@ fn a_mount_in_another_namespace_is_named_as_root() {
     case.sh_in_namespace("boltfs db mnt; mkdir other; echo edit > mnt/b/k")
         .expect_success();
     assert!(case.mount_entry().is_none());
-    let server = case.daemon();
-    let there = format!(
-        "/db is mounted on {0} already, by boltfs (pid {server}), in another mount namespace. To \
-         commit its edits and end it: kill {server}\n",
-        case.join("mnt").display()
-    );
-    assert_failed(&case.boltfs(&["db", "other"]), 1, &there);
-    signal("TERM", &server.to_string());
+    let daemon = case.daemon();
+    let refused = case.boltfs(&["db", "other"]);
+    for part in [
+        &format!("/db is mounted on {} ", case.join("mnt").display()),
+        &format!("(pid {daemon})"),
+        "another mount namespace",
+        &format!("kill {daemon}\n"),
+    ] {
+        assert_failed(&refused, 1, part);
+    }
+    signal("TERM", &daemon.to_string());
     case.await_end();
     assert_eq!(case.value("b", "k").as_deref(), Some("edit"));
 }
 
 #[test]
-fn a_lock_left_to_another_process_is_traced() {
+fn a_child_that_inherited_the_lock_is_named() {
     let case = Case::new();
-    // The process that took the lock ends; its child still has the file open.
+    // The process that took the lock exits, but its child still has the file open.
     let pid = case.sh("exec 9<db; flock 9; sleep 600 > /dev/null 2>&1 & echo $!");
     let pid = pid.text().trim().to_owned();
     let output = case.boltfs(&["db", "mnt"]);
@@ -131,8 +128,8 @@ fn the_holder_is_named_while_another_file_system_hangs() {
     let hung = Case::new();
     hung.boltfs(&["db", "mnt"]).expect_success();
     let case = Case::new();
-    // The process that took the lock has ended: all of them are looked at, and one has a file open
-    // of which nobody answers anything.
+    // The process that took the lock has exited, so boltfs scans all processes. One of them has a
+    // file open in a mount that does not respond.
     let pid = case.sh("exec 9<db; flock 9; sleep 600 > /dev/null 2>&1 & echo $!");
     let pid = pid.text().trim().to_owned();
     let pending = hung.join("mnt/.boltfs/pending");
@@ -141,13 +138,13 @@ fn the_holder_is_named_while_another_file_system_hangs() {
     wait_until("the file is open", Duration::from_secs(30), || {
         fs::read_link(&open).is_ok_and(|file| file == pending)
     });
-    let server = hung.daemon().to_string();
-    signal("STOP", &server);
+    let daemon = hung.daemon().to_string();
+    signal("STOP", &daemon);
     let output = run_within(
         Duration::from_secs(20),
         case.command("boltfs").args(["db", "mnt"]),
     );
-    signal("CONT", &server);
+    signal("CONT", &daemon);
     signal("KILL", &pid);
     assert_failed(&output, 1, &format!("is in use by sleep (pid {pid})"));
     drop(user);

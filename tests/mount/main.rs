@@ -1,4 +1,4 @@
-//! A real mount: what it shows and takes, who may, how it begins and ends, what its commands say.
+//! Tests with real mounts: their content, access control, lifecycle and commands.
 
 #[path = "../common/mod.rs"]
 mod common;

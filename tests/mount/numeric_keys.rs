@@ -6,7 +6,8 @@ use crate::common::{Options, Oracle};
 
 const ONE: &str = "0x0000000000000001";
 
-/// `users` has the IDs 1 to 3 and the sequence 3; `meta/schema` is the uint64 7.
+/// Creates a database in which `users` has the IDs 1 to 3 and the sequence 3, and `meta/schema` is
+/// the uint64 7.
 fn application() -> Case {
     let value = |key: &[u8], value: &[u8]| (key.to_vec(), Node::Value(value.to_vec()));
     let bucket = |name: &str, seq, nodes: Vec<_>| {
@@ -25,10 +26,14 @@ fn application() -> Case {
         bucket("meta", 0, meta),
         bucket("samples", 0, vec![value(&time, &21.5f64.to_be_bytes())]),
     ];
-    let (seq, nodes) = (0, nodes.into());
     Case::with(|db| {
-        let made = Oracle::shared().create(db, &Tree { seq, nodes }, Options::default());
-        made.expect("bbolt makes a database");
+        let content = Tree {
+            seq: 0,
+            nodes: nodes.into(),
+        };
+        Oracle::shared()
+            .create(db, &content, Options::default())
+            .unwrap();
     })
 }
 
@@ -95,7 +100,7 @@ fn text_in_place_of_a_binary_number_is_refused_by_strict() {
         assert!(refused_by_strict(&case, edit).contains("boltfs value --int 8"));
     }
     assert!(refused_by_strict(&case, "printf {} >users/21").contains("0x0000000000000015"));
-    for (arguments, wanted) in [
+    for (arguments, expected) in [
         ("--int 10", 10u64.to_be_bytes()),
         ("--int -2 --little-endian", (-2i64).to_le_bytes()),
         ("--float 0.1", 0.1f64.to_be_bytes()),
@@ -105,7 +110,7 @@ fn text_in_place_of_a_binary_number_is_refused_by_strict() {
         ))
         .expect_success();
         let stored = &bucket(&case, "meta").nodes[&b"schema"[..]];
-        assert!(*stored == Node::Value(wanted.to_vec()), "{arguments}");
+        assert!(*stored == Node::Value(expected.to_vec()), "{arguments}");
     }
     let too_long = case.boltfs(&["value", "--int", "256", "--bytes", "1"]);
     assert_failed(&too_long, 1, "from -128 to 255");
@@ -122,14 +127,14 @@ fn tools_make_temporary_files_and_backups_beside_a_binary_key() {
          grep 'bak.*leftover' mnt/.boltfs/pending; rm $f.bak",
     ] {
         let case = application();
-        let mut wanted = bucket(&case, "users");
+        let mut expected = bucket(&case, "users");
         let new = Node::Value(br#"{"name":"new"}"#.to_vec());
-        wanted.nodes.insert(1u64.to_be_bytes().to_vec(), new);
+        expected.nodes.insert(1u64.to_be_bytes().to_vec(), new);
         case.sh(&format!(
             "f=mnt/users/{ONE}; boltfs --strict db mnt; {edit}; boltfs umount mnt"
         ))
         .expect_success();
-        assert!(bucket(&case, "users") == wanted, "{edit}");
+        assert!(bucket(&case, "users") == expected, "{edit}");
     }
 }
 
@@ -163,13 +168,13 @@ fn floats_and_binary_keys_are_decoded() {
     let json = case.sh(&format!(
         "boltfs cat --decoded db users/{ONE} | jq -r .name; boltfs key --decoded {ONE} a"
     ));
-    let wanted = format!("old\n{ONE}\ta number: 1\na\n");
+    let expected = format!("old\n{ONE}\ta number: 1\na\n");
     assert!(json.to_string().contains("the key can be a number: 1\n"));
-    assert_eq!(json.expect_success().text(), wanted);
+    assert_eq!(json.expect_success().text(), expected);
 }
 
 #[test]
-fn a_missing_path_is_answered_with_its_encoded_name() {
+fn the_error_for_a_missing_path_suggests_its_encoded_name() {
     let case = application();
     for (line, name) in [
         ("cat db users/1", "users/0x0000000000000001"),
@@ -180,8 +185,8 @@ fn a_missing_path_is_answered_with_its_encoded_name() {
         ("put db meta/75% /dev/null", "meta/75%25"),
         ("mv db meta/50% meta/half", "meta/50%25"),
     ] {
-        let words: Vec<_> = line.split(' ').collect();
-        assert_failed(&case.boltfs(&words), 1, name);
+        let args: Vec<_> = line.split(' ').collect();
+        assert_failed(&case.boltfs(&args), 1, name);
     }
     let restore = case.boltfs(&["restore", "db", "new"]);
     assert_failed(&restore, 2, "boltfs etcd restore --help");

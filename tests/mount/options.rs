@@ -1,4 +1,4 @@
-//! Options of a mount, each with what a commit then does.
+//! Mount options, and their effect on a commit.
 
 mod commit_forms;
 mod meta;

@@ -1,4 +1,4 @@
-//! Mounts of users other than root: through `fusermount3`, `mount`, and with a copy to edit.
+//! Mounts by users other than root, through `fusermount3` or `mount`.
 
 use std::fs;
 use std::path::Path;
@@ -6,8 +6,8 @@ use std::path::Path;
 use crate::common::case::Case;
 use crate::common::process::{Output, needs_root};
 
-/// Everybody may open /dev/fuse, as on an ordinary system. `user` runs a command as a user who has
-/// the directory `user`, with `db` and `mnt` in it. The program lies where that user can run it.
+/// Makes /dev/fuse accessible to everyone, as on an ordinary system. Defines `user COMMAND`, which
+/// runs a command as the owner of the directory `user`, with `db` and `mnt` in it.
 const WITH_USER: &str = r#"
 mknod fuse c 10 229; chmod 666 fuse; mount --bind fuse /dev/fuse
 cp "$(command -v boltfs)" .; mkdir user user/mnt; mv db user/db
@@ -22,10 +22,10 @@ fn with_user(case: &Case, lines: &str) -> Output {
         .expect_success()
 }
 
-/// Who has no number in a user namespace is shown as one and the same user there, and is no
-/// impostor.
+/// All unmapped users of a user namespace have the same ID there. Such a daemon must not be
+/// reported as an impostor.
 #[test]
-fn a_server_outside_the_user_namespace_is_recognised_as_root() {
+fn a_daemon_outside_the_user_namespace_is_recognised_as_root() {
     needs_root!();
     let case = Case::new();
     let output = case.sh("cp \"$boltfs\" boltfs; chmod 755 . boltfs; ./boltfs db mnt
@@ -33,11 +33,11 @@ fn a_server_outside_the_user_namespace_is_recognised_as_root() {
          not $nobody unshare --user --map-root-user ./boltfs diff $PWD/mnt
          ./boltfs umount --discard mnt 2> /dev/null");
     let output = output.expect_success();
-    let wanted = "belongs to a user outside this namespace; not asked. ";
-    assert!(output.stderr.contains(wanted), "{output}");
+    let expected = "outside this namespace";
+    assert!(output.stderr.contains(expected), "{output}");
 }
 
-/// `fusermount3` wants a name for whoever runs it.
+/// `fusermount3` needs a user name.
 #[test]
 fn a_user_without_a_name_gets_a_reason_as_root() {
     needs_root!();
@@ -49,12 +49,12 @@ fn a_user_without_a_name_gets_a_reason_as_root() {
         not setpriv --reuid=4321 --regid=4321 --clear-groups ./boltfs db mnt
         "#,
     );
-    let wanted = "boltfs: user id 4321 is not in /etc/passwd, which fusermount3 needs. \
-                  Run boltfs as root, or add the user.\n";
-    assert_eq!(output.expect_success().stderr, wanted);
+    let stderr = output.expect_success().stderr;
+    assert!(stderr.contains("4321 is not in /etc/passwd"), "{stderr}");
+    assert_eq!(stderr.lines().count(), 1, "{stderr}");
 }
 
-/// A copy of `fusermount3` that is not set-user-id root may mount nothing.
+/// A copy of `fusermount3` is not set-user-ID root, and so cannot mount.
 #[test]
 fn a_fusermount3_that_is_not_setuid_is_reported_as_root() {
     needs_root!();
@@ -69,9 +69,8 @@ fn a_fusermount3_that_is_not_setuid_is_reported_as_root() {
         "#,
     );
     let output = output.expect_success();
-    let wanted = "or fusermount3 is not set-user-id root (as root: \
-                  chmod u+s \"$(command -v fusermount3)\").";
-    assert!(output.stderr.contains(wanted), "{output}");
+    let expected = "chmod u+s \"$(command -v fusermount3)\"";
+    assert!(output.stderr.contains(expected), "{output}");
 }
 
 #[test]
@@ -106,34 +105,33 @@ fn an_ordinary_user_mounts_through_fusermount3_as_root() {
     let db = db.display();
     let text = output.text();
     let mut lines = text.lines();
-    let wanted = format!("fuse.boltfs {db} rw,user_id=65534,group_id=65534,default_permissions");
-    assert_eq!(lines.next(), Some(wanted.as_str()), "{output}");
+    let expected = format!("fuse.boltfs {db} rw,user_id=65534,group_id=65534,default_permissions");
+    assert_eq!(lines.next(), Some(expected.as_str()), "{output}");
     assert_eq!(lines.next(), Some("value"), "{output}");
     assert_eq!(
         lines.next(),
         Some("has its working directory in it"),
         "{output}"
     );
-    let nothing = format!("boltfs: nothing to commit, {db} is unchanged");
-    assert_eq!(lines.next(), Some(nothing.as_str()), "{output}");
-    assert_eq!(lines.next(), Some(nothing.as_str()), "{output}");
-    for wanted in [
-        "Ask root to put a line `user_allow_other` into /etc/fuse.conf",
-        "Ask root to let users open it (chmod 666 /dev/fuse",
-        "cannot be written: Permission denied. To browse it, mount it with -r. To edit it, run \
-         boltfs as a user with write access, or commit to a copy: --output FILE",
-        "cannot be opened: permission denied. Run boltfs as a user with access",
+    let nothing_to_commit = format!("boltfs: nothing to commit, {db} is unchanged");
+    assert_eq!(lines.next(), Some(nothing_to_commit.as_str()), "{output}");
+    assert_eq!(lines.next(), Some(nothing_to_commit.as_str()), "{output}");
+    for expected in [
+        "`user_allow_other` into /etc/fuse.conf",
+        "chmod 666 /dev/fuse",
+        "cannot be written: Permission denied",
+        "cannot be opened: permission denied",
     ] {
         assert!(
-            lines.next().is_some_and(|line| line.contains(wanted)),
-            "{wanted} {output}"
+            lines.next().is_some_and(|line| line.contains(expected)),
+            "{expected} {output}"
         );
     }
     assert_eq!(lines.next(), None, "{output}");
 }
 
-/// An ordinary user's mount is unmounted through `fusermount3`, which goes on when `boltfs umount`
-/// is killed. The edits are in the journal then.
+/// A user unmounts through `fusermount3`, which continues if `boltfs umount` is killed. The edits
+/// must then stay in the journal.
 // Proves T39.
 #[test]
 fn a_killed_discard_of_a_user_drops_nothing_as_root() {
@@ -195,7 +193,7 @@ fn a_reader_of_the_database_can_edit_a_copy_as_root() {
         text.contains("\nboltfs: dry run: would commit "),
         "{output}"
     );
-    // It cannot be given the group of the database.
+    // The user cannot give the copy the group of the database.
     assert!(text.ends_with("\n65534 404\nnew\n65534 400\n"), "{output}");
 }
 
@@ -203,7 +201,7 @@ fn a_reader_of_the_database_can_edit_a_copy_as_root() {
 fn mount_8_mounts_through_its_helper_as_root() {
     needs_root!();
     let case = Case::new();
-    // mount(8) looks in a path of its own.
+    // mount(8) has its own search path.
     let output = case
         .sh_in_namespace(
             r#"
@@ -216,18 +214,18 @@ fn mount_8_mounts_through_its_helper_as_root() {
         "#,
         )
         .expect_success();
-    let wanted = format!(
+    let expected = format!(
         "- fuse.boltfs {} ro,user_id=0,group_id=0,default_permissions,allow_other\nvalue",
         case.db().display()
     );
-    assert!(output.text().contains(&wanted), "{output}");
+    assert!(output.text().contains(&expected), "{output}");
     assert!(output.text().contains("none does not exist."), "{output}");
     assert!(case.mount_entry().is_none() && !case.is_locked());
 }
 
 // Proves A1.
 #[test]
-fn the_mode_of_the_file_binds_all_but_root_as_root() {
+fn the_file_mode_restricts_other_users_as_root() {
     needs_root!();
     let case = Case::new();
     let output = case

@@ -6,9 +6,10 @@ use std::fs;
 
 use crate::common::case::Case;
 
-/// A script for each command, and for the mount. It runs in a directory with an odd name, where
-/// `$db` is the sample, `$mnt` is an empty directory, `$keys` is an encryption configuration, and
-/// `$new` and `$other` do not exist. `mounted` mounts with one edit, which `edited` looks for.
+/// One or more scripts for each command, and for the mount. A script runs in a directory with an
+/// unusual name, where `$db` is the sample, `$mnt` is an empty directory, `$keys` is an encryption
+/// configuration, and `$new` and `$other` do not exist. `mounted` mounts with one edit, and
+/// `edited` checks for that edit.
 #[rustfmt::skip]
 const SCRIPTS: &[(&str, &str)] = &[
     ("", "mounted; crash; boltfs --recover $db $mnt; boltfs umount $mnt; edited $db"),
@@ -77,7 +78,7 @@ fn commands() -> BTreeSet<String> {
     words.map(str::to_owned).collect()
 }
 
-/// Runs all scripts with file names that are `stem`, a word for bash, and one more letter.
+/// Runs all scripts with file names that consist of the bash word `stem` and one more letter.
 /// `wrap` adds redirections to a script.
 fn run_all(stem: &str, wrap: fn(&str) -> String) {
     let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");

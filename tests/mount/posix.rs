@@ -1,5 +1,4 @@
-//! The POSIX file-system test suite pjdfstest, as root, in a bucket of a mount that all users may
-//! use.
+//! Runs the POSIX test suite pjdfstest as root, in a bucket of a mount that all users can access.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -14,14 +13,13 @@ use crate::common::{Mount, Oracle, TempDir};
 /// The version that tests/pjdfstest.toml is written for, which scripts/test installs.
 const VERSION: &str = "0.2.2";
 
-/// How many tests that version has on Linux.
+/// The number of tests of that version on Linux.
 const TESTS: usize = 398;
 
-/// What the suite passes over by itself: there are no hard links, and so there is no limit for
-/// them.
+/// The tests that the suite skips: without hard links, there is no limit for them.
 const SKIPPED: [&str; 1] = ["link::link_count_max"];
 
-/// The program that runs the suite.
+/// Returns the path of the suite's program.
 fn suite() -> PathBuf {
     let suite = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join(format!("target/tools/pjdfstest-{VERSION}/bin/pjdfstest"));
@@ -34,8 +32,8 @@ fn suite() -> PathBuf {
     suite
 }
 
-/// A command that runs the suite. Which names the file system refuses is seen in `trace`: the suite
-/// does not tell them.
+/// Returns a command that runs the suite under strace. The suite does not print the names that the
+/// file system refuses, but `trace` shows them.
 fn traced(suite: &Path, trace: &Path) -> Command {
     let mut command = Command::new("strace");
     command
@@ -55,23 +53,23 @@ fn pjdfstest_as_root() {
     let directory = TempDir::new("posix");
     let database = directory.join("db");
     let mount = Mount::new(&database, &["--create", "-o", "allow_other"]);
-    let place = mount.join("bucket");
-    fs::create_dir(&place).unwrap();
-    // The suite's other users must get there.
-    for on_the_way in [
+    let test_dir = mount.join("bucket");
+    fs::create_dir(&test_dir).unwrap();
+    // The suite's other users need access to every directory on the path.
+    for ancestor in [
         directory.path(),
         mount.path().parent().unwrap(),
         mount.path(),
-        &place,
+        &test_dir,
     ] {
-        fs::set_permissions(on_the_way, fs::Permissions::from_mode(0o755)).unwrap();
+        fs::set_permissions(ancestor, fs::Permissions::from_mode(0o755)).unwrap();
     }
     let configuration = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/pjdfstest.toml");
     let trace = directory.join("trace");
     let run = |configuration: &Path, tests: &[String]| {
         let mut suite = traced(&suite, &trace);
         suite.arg("--configuration-file").arg(configuration);
-        suite.arg("--path").arg(&place);
+        suite.arg("--path").arg(&test_dir);
         suite.arg("--secondary-fs").arg(directory.path());
         suite.env("PATH", path_with_mount(directory.path()));
         run_within(Duration::from_secs(300), suite.args(tests))
@@ -80,25 +78,25 @@ fn pjdfstest_as_root() {
     let output = run(&configuration, &[]);
     let text = output.text();
     assert!(text.contains(&format!(" {TESTS} total")), "{output}");
-    let (later, skipped): (Vec<_>, Vec<_>) = text
+    let (erofs_tests, skipped): (Vec<_>, Vec<_>) = text
         .lines()
         .filter_map(|line| Some(line.strip_suffix(" skipped")?.trim()))
         .partition(|test| test.contains("::erofs_"));
     assert_eq!(skipped, SKIPPED, "{output}");
-    let unlucky = unlucky(&text, &fs::read_to_string(&trace).unwrap());
-    if unlucky.is_empty() {
+    let tests_to_retry = tests_to_retry(&text, &fs::read_to_string(&trace).unwrap());
+    if tests_to_retry.is_empty() {
         let failures = failures(&text).join("\n");
         assert!(output.is_success(), "{failures}\n{output}");
     } else {
         let again = run(
             &configuration,
-            &[&["--exact".to_owned()], &unlucky[..]].concat(),
+            &[&["--exact".to_owned()], &tests_to_retry[..]].concat(),
         );
         let failures = failures(&again.text()).join("\n");
         assert!(again.is_success(), "{failures}\n{again}");
     }
 
-    // In one process with the others these fail: some of those leave files open for writing.
+    // The EROFS tests need their own process, because other tests leave files open for writing.
     let text = fs::read_to_string(&configuration).unwrap();
     let may_remount = text.replace("allow_remount = false", "allow_remount = true");
     assert_ne!(text, may_remount);
@@ -108,9 +106,9 @@ fn pjdfstest_as_root() {
     assert!(output.is_success(), "{output}");
     let text = output.text();
     let passed = text.lines().filter(|line| line.ends_with(" ok")).count();
-    assert_eq!(passed, later.len(), "{output}");
+    assert_eq!(passed, erofs_tests.len(), "{output}");
 
-    // It clears up behind itself.
+    // The suite removes its own files.
     mount.umount();
     let empty = tree([("bucket", bucket([]))]);
     let oracle = Oracle::shared();
@@ -118,10 +116,9 @@ fn pjdfstest_as_root() {
     empty.assert_same(&oracle.dump(&database).unwrap(), "committed");
 }
 
-/// A search path on which `mount` does what mount(8) does without its helper. The suite makes the
-/// mount read-only with `mount -o remount,ro`: the kernel can do that, and the suite is about what
-/// the file system answers then. Our helper refuses it, as it could not make a mount writable that
-/// was not.
+/// Returns a `PATH` in which `mount` runs mount(8) without its helper. The suite calls `mount -o
+/// remount,ro`, which the kernel supports. The boltfs helper refuses any remount, because it could
+/// not make a read-only mount writable.
 fn path_with_mount(directory: &Path) -> String {
     let mount = directory.join("mount");
     let path = std::env::var("PATH").unwrap_or_default();
@@ -136,50 +133,54 @@ fn path_with_mount(directory: &Path) -> String {
     format!("{}:{path}", directory.display())
 }
 
-/// The lines that tell of a test that did not do what it should.
+/// Returns the lines that report an unexpected result.
 fn failures(text: &str) -> Vec<&str> {
-    let bad = |line: &&str| line.ends_with(" FAILED") || line.ends_with("PASSED UNEXPECTEDLY");
-    text.lines().filter(bad).collect()
+    let is_failure =
+        |line: &&str| line.ends_with(" FAILED") || line.ends_with("PASSED UNEXPECTEDLY");
+    text.lines().filter(is_failure).collect()
 }
 
-/// The suite makes up names of letters and digits. One in 3844 starts with `0x` and is not the name
-/// of any key, so that it is refused (EINVAL). Where all failures come from that, these are the
-/// tests to be run once more: there is a refusal in the trace for each.
-fn unlucky(text: &str, trace: &str) -> Vec<String> {
+/// Returns the tests to run again, if refused names explain all failures. The suite generates
+/// random alphanumeric names. One in 3844 starts with `0x` without being valid hex, and gets
+/// EINVAL. The trace must show such a refusal for each failed test.
+fn tests_to_retry(text: &str, trace: &str) -> Vec<String> {
     let refused = trace
         .lines()
         .filter(|line| line.contains("/0x") && line.contains(" EINVAL "))
         .count();
     let lines: Vec<_> = text.lines().collect();
     let failed = failures(text);
-    let unlucky = lines.windows(2).filter_map(|pair| {
+    let tests_to_retry = lines.windows(2).filter_map(|pair| {
         let test = pair[0].strip_suffix(" FAILED")?.trim();
-        // Some tests tell the error, some only that there was one where they made their file.
-        let told = ["EINVAL", "Invalid argument", "is_ok()"];
-        let may_be = told.iter().any(|words| pair[1].contains(words));
-        may_be.then(|| format!("pjdfstest::tests::{test}"))
+        // Some tests print the error, and others only that creating their file failed.
+        let symptoms = ["EINVAL", "Invalid argument", "is_ok()"];
+        let has_symptom = symptoms.iter().any(|words| pair[1].contains(words));
+        has_symptom.then(|| format!("pjdfstest::tests::{test}"))
     });
-    let unlucky: Vec<_> = unlucky.collect();
-    if unlucky.len() == failed.len() && unlucky.len() <= refused {
-        unlucky
+    let tests_to_retry: Vec<_> = tests_to_retry.collect();
+    if tests_to_retry.len() == failed.len() && tests_to_retry.len() <= refused {
+        tests_to_retry
     } else {
         Vec::new()
     }
 }
 
 #[test]
-fn only_what_came_from_a_refused_name_is_run_again() {
+fn only_failures_from_refused_names_are_retried() {
     let one = "  a::b FAILED\nassertion failed: made.is_ok()\n  c::d ok\n";
     let refused =
         "7 mknodat(AT_FDCWD, \"/mnt/bucket/0xAb1\", S_IFREG|0644) = -1 EINVAL (Invalid argument)\n";
     let other = "7 mkdir(\"/mnt/bucket/ab1\", 0755) = -1 EINVAL (Invalid argument)\n7 \
                  open(\"/mnt/0x1\", 0) = -1 ENOENT (No such file)\n";
-    assert_eq!(unlucky(one, refused), ["pjdfstest::tests::a::b"]);
-    assert!(unlucky(one, other).is_empty());
-    assert!(unlucky(one, "").is_empty());
+    assert_eq!(tests_to_retry(one, refused), ["pjdfstest::tests::a::b"]);
+    assert!(tests_to_retry(one, other).is_empty());
+    assert!(tests_to_retry(one, "").is_empty());
     let two = format!("{one}  e::f FAILED\nEINVAL\n");
-    assert!(unlucky(&two, refused).is_empty());
-    assert_eq!(unlucky(&two, &format!("{refused}{refused}")).len(), 2);
+    assert!(tests_to_retry(&two, refused).is_empty());
+    assert_eq!(
+        tests_to_retry(&two, &format!("{refused}{refused}")).len(),
+        2
+    );
     let real = format!("{one}  e::f FAILED\nexpected ENOTDIR\n");
-    assert!(unlucky(&real, &format!("{refused}{refused}")).is_empty());
+    assert!(tests_to_retry(&real, &format!("{refused}{refused}")).is_empty());
 }

@@ -1,58 +1,67 @@
-//! Small files are put into the kernel's cache before they are read (src/fuse/prefetch.rs).
-//! Whatever others do to them meanwhile, nobody may read bytes older than the last write that has
-//! returned, no write may be lost, and nothing may hang.
+//! A stress test of prefetching, which stores small files in the page cache before they are read
+//! (src/fuse/prefetch.rs). Under concurrent writes, no read may return data older than the last
+//! completed write, no write may be lost, and nothing may hang.
+
+mod file_io;
 
 use std::borrow::Cow;
 use std::collections::HashMap;
-use std::fs::{self, File, OpenOptions};
-use std::io::{Read, Seek, Write};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::mount::Mount;
-use crate::common::process::PATIENCE;
-use crate::common::rng::Rng;
-use crate::common::temp::TempDir;
 use boltfs::bolt::{
     BucketEdit, Changes, CommitOptions, DbFile, Disk, Edit, Snapshot, Source, commit,
     empty_database,
 };
 use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
+use rustix::process::{Pid, Signal, kill_process};
 
-/// Files of the bucket. Each is stored at most once in a mount, so that it takes many mounts to
-/// meet a rare moment.
+use crate::common::mount::Mount;
+use crate::common::process::PATIENCE;
+use crate::common::rng::Rng;
+use crate::common::temp::TempDir;
+use file_io::{random_write, read_by_sendfile, read_direct, read_mapped, read_plain};
+
+/// The number of files. A mount prefetches each file at most once, so a rare race needs many
+/// mounts.
 const FILES: usize = 6000;
-/// Each file is made of records of so many bytes that tell which file and which write they are of.
+/// The size of a record. Files consist of records that identify the file and the write.
 const RECORD: usize = 16;
-/// The kernel's unit: a write of all of it makes it valid before anybody hears of it.
+/// The page size. A write of a whole page marks it valid before the daemon gets the request.
 const PAGE: usize = 4096;
 
-/// Where the files are.
+/// The location of the files.
 #[derive(Clone, Copy)]
 enum Place {
     /// In a bucket, where neighbours share a page.
     Bucket,
-    /// In a directory of etcd's keys, whose records lie anywhere.
+    /// In a directory of etcd's keys, whose MVCC records are scattered.
     Tree,
 }
 
 impl Place {
-    /// Its name, and the options of the mount.
-    fn shown(self) -> (&'static str, &'static [&'static str]) {
+    fn directory(self) -> &'static str {
         match self {
-            Place::Bucket => ("bucket", &["--raw"]),
-            Place::Tree => ("files", &["--raw", "--etcd"]),
+            Place::Bucket => "bucket",
+            Place::Tree => "files",
+        }
+    }
+
+    fn mount_options(self) -> &'static [&'static str] {
+        match self {
+            Place::Bucket => &["--raw"],
+            Place::Tree => &["--raw", "--etcd"],
         }
     }
 }
 
 fn record(file: usize, write: u64) -> [u8; RECORD] {
     let text = format!("{file:06} {write:08}\n");
-    text.into_bytes().try_into().expect("16 bytes")
+    text.into_bytes().try_into().unwrap()
 }
 
 fn content(file: usize, write: u64, len: usize) -> Vec<u8> {
@@ -63,11 +72,11 @@ fn key(file: usize) -> String {
     format!("key-{file:06}")
 }
 
-/// Where a file stands.
+/// The expected state of a file.
 struct Expected {
-    /// Odd while a write is under way.
-    turn: AtomicU64,
-    /// What is in it, when no write is under way.
+    /// A sequence counter, which is odd during a write.
+    sequence_counter: AtomicU64,
+    /// The content, valid while no write is in progress.
     content: Mutex<Vec<u8>>,
 }
 
@@ -80,16 +89,16 @@ impl Expected {
 struct Stress {
     bucket: PathBuf,
     files: Vec<Expected>,
-    /// Where the readers are.
+    /// The file that each reader is at.
     readers: [AtomicUsize; 3],
-    /// Grows with everything that is done.
+    /// The number of completed reads and writes.
     progress: AtomicU64,
-    /// Reads that were compared, and those with a write in between.
+    /// The number of reads that were compared, because no write overlapped them.
     compared: AtomicU64,
     done: AtomicBool,
 }
 
-/// The records of an etcd that has put these files in a random order.
+/// Returns the MVCC records of an etcd that stored these files in random order.
 fn records(contents: &[Vec<u8>], rng: &mut Rng) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut files: Vec<usize> = (0..contents.len()).collect();
     for last in (1..files.len()).rev() {
@@ -114,9 +123,10 @@ fn records(contents: &[Vec<u8>], rng: &mut Rng) -> Vec<(Vec<u8>, Vec<u8>)> {
     records.collect()
 }
 
-/// A database with one directory of small files, mostly some to a page, a few that fill one.
+/// Creates a database with one directory of small files, and returns their contents. Most files
+/// share a page, and a few fill one.
 fn database(path: &Path, place: Place, rng: &mut Rng) -> Vec<Vec<u8>> {
-    fs::write(path, empty_database(4096)).expect("a file can be written");
+    fs::write(path, empty_database(4096)).unwrap();
     let contents: Vec<Vec<u8>> = (0..FILES)
         .map(|file| {
             let records = match rng.below(20) {
@@ -128,9 +138,10 @@ fn database(path: &Path, place: Place, rng: &mut Rng) -> Vec<Vec<u8>> {
             content(file, 0, records * RECORD)
         })
         .collect();
-    let disk = DbFile::open(path, true).expect("it can be opened");
-    let base = Snapshot::open(disk.map().expect("it can be mapped"), Default::default());
-    let base = base.expect("it is a database");
+    let writable = true;
+    let disk = DbFile::open(path, writable).unwrap();
+    let base = Snapshot::open(disk.map().unwrap(), Default::default());
+    let base = base.unwrap();
     let buckets = match place {
         Place::Bucket => {
             let values = contents.iter().enumerate();
@@ -153,18 +164,18 @@ fn database(path: &Path, place: Place, rng: &mut Rng) -> Vec<Vec<u8>> {
         edits: Box::new(edits),
         moved: Default::default(),
     };
-    commit(&disk, &base, None, changes, &CommitOptions::default()).expect("it can be written");
+    commit(&disk, &base, None, changes, &CommitOptions::default()).unwrap();
     contents
 }
 
 impl Stress {
     fn new(mount: &Mount, place: Place, contents: &[Vec<u8>]) -> Stress {
         let files = contents.iter().map(|content| Expected {
-            turn: AtomicU64::new(0),
+            sequence_counter: AtomicU64::new(0),
             content: Mutex::new(content.clone()),
         });
         Stress {
-            bucket: mount.join(place.shown().0),
+            bucket: mount.join(place.directory()),
             files: files.collect(),
             readers: [0, FILES / 2, FILES / 4].map(AtomicUsize::new),
             progress: AtomicU64::new(0),
@@ -181,123 +192,55 @@ impl Stress {
         self.progress.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Reads a file, and compares it if nobody wrote to it meanwhile.
-    fn read(&self, file: usize, how: impl FnOnce(&Path) -> Vec<u8>) {
+    /// Reads a file, and checks its content unless a write overlapped the read.
+    fn read(&self, file: usize, read_with: impl FnOnce(&Path) -> Vec<u8>) {
         let expected = &self.files[file];
-        let before = expected.turn.load(Ordering::SeqCst);
-        let found = how(&self.path(file));
+        let before = expected.sequence_counter.load(Ordering::SeqCst);
+        let found = read_with(&self.path(file));
         self.step();
         let content = expected.content();
-        if before % 2 == 1 || expected.turn.load(Ordering::SeqCst) != before {
+        if before % 2 == 1 || expected.sequence_counter.load(Ordering::SeqCst) != before {
             return;
         }
         self.compared.fetch_add(1, Ordering::Relaxed);
         assert_same(file, &found, &content);
     }
 
-    /// Reads every file once, from where this reader starts.
-    fn walk(&self, reader: usize, how: impl Fn(&Path) -> Vec<u8>) {
+    /// Reads every file once, starting at the reader's position.
+    fn walk(&self, reader: usize, read_with: impl Fn(&Path) -> Vec<u8>) {
         let start = self.readers[reader].load(Ordering::Relaxed);
         for n in 0..FILES {
             let file = (start + n) % FILES;
             self.readers[reader].store(file, Ordering::Relaxed);
-            self.read(file, &how);
+            self.read(file, &read_with);
         }
     }
 
-    /// Writes to files close to where a reader is.
+    /// Writes to files just ahead of a reader.
     fn write(&self, writer: usize, writers: usize, rng: &mut Rng) {
         let mut write = writer as u64 + 1;
         while !self.done.load(Ordering::Relaxed) {
             let reader = rng.below(self.readers.len());
             let near = self.readers[reader].load(Ordering::Relaxed) + rng.below(80);
-            // No two write to one file.
+            // Each file has only one writer.
             let file = near % FILES / writers * writers + writer;
             if file >= FILES {
                 continue;
             }
             write += writers as u64;
             let expected = &self.files[file];
-            expected.turn.fetch_add(1, Ordering::SeqCst);
+            expected.sequence_counter.fetch_add(1, Ordering::SeqCst);
             let old = expected.content().clone();
-            let new = change(&self.path(file), file, write, old, rng);
+            let new = random_write(&self.path(file), file, write, old, rng);
             *expected.content() = new;
-            expected.turn.fetch_add(1, Ordering::SeqCst);
+            expected.sequence_counter.fetch_add(1, Ordering::SeqCst);
             self.step();
             if rng.one_in(4) {
-                self.read(file, |path| fs::read(path).expect("it can be read"));
+                self.read(file, |path| fs::read(path).unwrap());
             }
             if rng.one_in(3) {
                 thread::sleep(Duration::from_micros(rng.below(300) as u64));
             }
-        }
-    }
-}
-
-/// One write of some kind; answers what must be in the file then.
-fn change(path: &Path, file: usize, write: u64, old: Vec<u8>, rng: &mut Rng) -> Vec<u8> {
-    let open = || {
-        let mut options = OpenOptions::new();
-        options
-            .read(true)
-            .write(true)
-            .open(path)
-            .expect("it can be opened")
-    };
-    let put = |mut all: Vec<u8>, at: usize, bytes: &[u8]| {
-        all.resize(all.len().max(at + bytes.len()), 0);
-        all[at..at + bytes.len()].copy_from_slice(bytes);
-        all
-    };
-    let records = old.len() / RECORD;
-    match rng.below(8) {
-        0 => {
-            let bytes = content(file, write, old.len());
-            open().write_all_at(&bytes, 0).expect("it can be written");
-            bytes
-        }
-        1 => {
-            let at = rng.below(records + 1) * RECORD;
-            let bytes = content(file, write, RECORD);
-            open()
-                .write_all_at(&bytes, at as u64)
-                .expect("it can be written");
-            put(old, at, &bytes)
-        }
-        2 | 3 => {
-            let bytes = content(file, write, PAGE);
-            open().write_all_at(&bytes, 0).expect("it can be written");
-            put(old, 0, &bytes)
-        }
-        4 => {
-            let len = rng.below(records + 1) * RECORD;
-            open().set_len(len as u64).expect("it can be cut");
-            old[..len].to_vec()
-        }
-        5 => {
-            let bytes = content(file, write, rng.below(40) * RECORD);
-            fs::write(path, &bytes).expect("it can be written");
-            bytes
-        }
-        6 => {
-            let bytes = content(file, write, rng.range(1, 10) * RECORD);
-            let mut options = OpenOptions::new();
-            let mut end = options.append(true).open(path).expect("it can be opened");
-            end.write_all(&bytes).expect("it can be written");
-            let at = old.len();
-            put(old, at, &bytes)
-        }
-        _ => {
-            if old.is_empty() {
-                return old;
-            }
-            let bytes = content(file, write, old.len());
-            // SAFETY: nobody shortens the file: this thread is the only one that writes to it.
-            #[allow(unsafe_code)]
-            let mut map = unsafe { memmap2::MmapMut::map_mut(&open()) }.expect("it can be mapped");
-            map.copy_from_slice(&bytes);
-            map.flush().expect("it can be written");
-            bytes
         }
     }
 }
@@ -327,89 +270,39 @@ fn assert_same(file: usize, found: &[u8], expected: &[u8]) {
     );
 }
 
-fn by_read(path: &Path) -> Vec<u8> {
-    fs::read(path).expect("it can be read")
-}
-
-fn by_map(path: &Path) -> Vec<u8> {
-    let file = File::open(path).expect("it can be opened");
-    let len = file.metadata().expect("it has a length").len();
-    if len == 0 {
-        return Vec::new();
-    }
-    // SAFETY: not read here: where the file is cut meanwhile that would be a signal.
-    #[allow(unsafe_code)]
-    let map = unsafe { memmap2::Mmap::map(&file) }.expect("it can be mapped");
-    let memory = File::open("/proc/self/mem").expect("/proc is there");
-    let mut all = vec![0; map.len()];
-    match memory.read_exact_at(&mut all, map.as_ptr() as u64) {
-        Ok(()) => all,
-        // It was cut: what is there now is compared if nobody is at it any more.
-        Err(_) => by_read(path),
-    }
-}
-
-/// Reads from the page cache with sendfile(2).
-fn by_sendfile(path: &Path) -> Vec<u8> {
-    let from = File::open(path).expect("it can be opened");
-    // FUSE unlocks a page before it sends the WRITE, so a concurrent reader can refill the page
-    // with the previous content. read(2) and fstat(2) revalidate it; sendfile(2) does not (F7).
-    from.metadata().expect("it has attributes");
-    let flags = nix::sys::memfd::MFdFlags::empty();
-    let to = nix::sys::memfd::memfd_create("copy", flags).expect("memory is to be had");
-    while nix::sys::sendfile::sendfile(&to, &from, None, 1 << 16).expect("it can be sent") > 0 {}
-    let (mut to, mut all) = (File::from(to), Vec::new());
-    to.rewind().expect("a memory file has a start");
-    to.read_to_end(&mut all).expect("it can be read");
-    all
-}
-
-/// Past the kernel's cache.
-fn by_direct(path: &Path) -> Vec<u8> {
-    let mut options = OpenOptions::new();
-    options.read(true).custom_flags(nix::libc::O_DIRECT);
-    let mut file = options.open(path).expect("it can be opened");
-    let mut all = Vec::new();
-    file.read_to_end(&mut all).expect("it can be read");
-    all
-}
-
-/// Fails when nothing goes on for a long time: after ending the server, so that whoever waits for
-/// it wakes up.
-fn watch(stress: &Stress, server: &[i32], done: &AtomicBool) {
-    let (mut last, mut since) = (0, Instant::now());
+/// Panics if there is no progress for a long time. Kills the daemon first, to wake the blocked
+/// threads.
+fn watchdog(stress: &Stress, daemons: &[i32], done: &AtomicBool) {
+    let mut last = 0;
+    let mut since = Instant::now();
     while !done.load(Ordering::Relaxed) {
         thread::sleep(Duration::from_millis(50));
         let now = stress.progress.load(Ordering::Relaxed);
         if now != last {
-            (last, since) = (now, Instant::now());
+            last = now;
+            since = Instant::now();
         } else if since.elapsed() > PATIENCE {
-            for pid in server {
-                let pid = nix::unistd::Pid::from_raw(*pid);
-                let _ = nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGKILL);
+            for pid in daemons.iter().filter_map(|pid| Pid::from_raw(*pid)) {
+                let _ = kill_process(pid, Signal::KILL);
             }
-            panic!("nothing has gone on for {PATIENCE:?}: a deadlock");
+            panic!("deadlock: no progress for {PATIENCE:?}");
         }
     }
 }
 
-/// One mount: everybody reads all files while others write to those that are about to be read.
+/// Runs one mount, in which the readers read all files while the writers write just ahead of them.
+/// Returns the number of compared reads.
 fn round(database: &Path, place: Place, contents: &mut Vec<Vec<u8>>, rng: &mut Rng) -> u64 {
-    let mount = Mount::new(database, place.shown().1);
+    let mount = Mount::new(database, place.mount_options());
     let stress = Stress::new(&mount, place, contents);
-    // The kernel knows every file from here on; it takes stores for no other.
-    assert_eq!(
-        fs::read_dir(&stress.bucket)
-            .expect("it can be listed")
-            .count(),
-        FILES
-    );
-    let server = mount.processes();
+    // List the directory, because the kernel accepts prefetched data only for known inodes.
+    assert_eq!(fs::read_dir(&stress.bucket).unwrap().count(), FILES);
+    let daemons = mount.processes();
     let done = AtomicBool::new(false);
     const WRITERS: usize = 2;
     let seeds: Vec<u64> = (0..WRITERS).map(|_| rng.next()).collect();
     thread::scope(|scope| {
-        scope.spawn(|| watch(&stress, &server, &done));
+        scope.spawn(|| watchdog(&stress, &daemons, &done));
         let stress = &stress;
         let writers: Vec<_> = seeds
             .into_iter()
@@ -417,17 +310,17 @@ fn round(database: &Path, place: Place, contents: &mut Vec<Vec<u8>>, rng: &mut R
             .map(|(n, seed)| scope.spawn(move || stress.write(n, WRITERS, &mut Rng::new(seed))))
             .collect();
         let readers = [
-            scope.spawn(|| stress.walk(0, by_read)),
-            scope.spawn(|| stress.walk(1, by_map)),
-            scope.spawn(|| stress.walk(2, by_sendfile)),
+            scope.spawn(|| stress.walk(0, read_plain)),
+            scope.spawn(|| stress.walk(1, read_mapped)),
+            scope.spawn(|| stress.walk(2, read_by_sendfile)),
         ];
         let readers = readers.map(|reader| reader.join());
         stress.done.store(true, Ordering::Relaxed);
         let writers: Vec<_> = writers.into_iter().map(|writer| writer.join()).collect();
-        // What the kernel has, and what we have.
+        // Compare both the page cache and the daemon's content.
         if readers.iter().chain(&writers).all(Result::is_ok) {
-            (0..FILES).for_each(|file| stress.read(file, by_read));
-            (0..FILES).for_each(|file| stress.read(file, by_direct));
+            (0..FILES).for_each(|file| stress.read(file, read_plain));
+            (0..FILES).for_each(|file| stress.read(file, read_direct));
         }
         done.store(true, Ordering::Relaxed);
         for thread in readers.into_iter().chain(writers) {
@@ -445,21 +338,21 @@ fn round(database: &Path, place: Place, contents: &mut Vec<Vec<u8>>, rng: &mut R
     stress.compared.into_inner()
 }
 
-/// What is stored in the end, by the names of the files.
+/// Returns the committed content of each file, by name.
 fn stored(snapshot: &Snapshot, place: Place) -> HashMap<Vec<u8>, Vec<u8>> {
     let name: &[u8] = match place {
         Place::Bucket => b"bucket",
         Place::Tree => b"key",
     };
-    let bucket = snapshot.root().get(name).expect("it can be read");
-    let bucket = snapshot.root().sub_bucket(&bucket.expect("it is there"));
-    let elements = bucket.expect("it is a bucket").iter();
-    let elements = elements.map(|element| element.expect("it can be read"));
-    // Of several records of a key the last one counts.
+    let bucket = snapshot.root().get(name).unwrap();
+    let bucket = snapshot.root().sub_bucket(&bucket.unwrap());
+    let elements = bucket.unwrap().iter();
+    let elements = elements.map(|element| element.unwrap());
+    // The last record of a key is its current value.
     let values = elements.map(|element| match place {
         Place::Bucket => (element.key.to_vec(), element.value.to_vec()),
         Place::Tree => {
-            let kv = KeyValue::from_bytes(element.value).expect("it is a record");
+            let kv = KeyValue::from_bytes(element.value).unwrap();
             (kv.key["/files/".len()..].to_vec(), kv.value.to_vec())
         }
     });
@@ -473,13 +366,14 @@ fn stress(place: Place) {
         let mut contents = database(&path, place, rng);
         let seconds = std::env::var("BOLTFS_STRESS_SECONDS");
         let seconds = seconds.ok().and_then(|s| s.parse().ok()).unwrap_or(10);
-        let (started, mut compared) = (Instant::now(), 0);
+        let started = Instant::now();
+        let mut compared = 0;
         while compared == 0 || started.elapsed() < Duration::from_secs(seconds) {
             compared += round(&path, place, &mut contents, rng);
         }
-        let file = File::open(&path).expect("the database is there");
-        let map = boltfs::bolt::Map::of(&file).expect("it can be mapped");
-        let snapshot = Snapshot::open(map, Default::default()).expect("it is a database");
+        let file = File::open(&path).unwrap();
+        let map = boltfs::bolt::Map::of(&file).unwrap();
+        let snapshot = Snapshot::open(map, Default::default()).unwrap();
         let stored = stored(&snapshot, place);
         assert_eq!(stored.len(), FILES);
         for (file, content) in contents.iter().enumerate() {
@@ -490,11 +384,11 @@ fn stress(place: Place) {
 }
 
 #[test]
-fn nobody_reads_old_bytes_and_no_write_is_lost() {
+fn no_stale_read_or_lost_write_in_a_bucket() {
     stress(Place::Bucket);
 }
 
 #[test]
-fn nor_in_a_tree_of_keys() {
+fn no_stale_read_or_lost_write_in_the_etcd_tree() {
     stress(Place::Tree);
 }

@@ -1,4 +1,4 @@
-//! Requests against each other through the kernel, which has ideas of its own of what is where.
+//! Races between requests, including the kernel's own caching of names and content.
 
 use std::fs;
 
@@ -16,12 +16,12 @@ fn one_file() -> Case {
         ]);
         Oracle::shared()
             .create(db, &content, Options::default())
-            .expect("bbolt makes a database");
+            .unwrap();
     })
 }
 
-/// A bucket `b` with so many keys, each of which holds its own name.
-fn many(count: usize) -> (Case, Tree) {
+/// Creates a bucket `b` with `count` keys, each of which holds its own name.
+fn with_keys(count: usize) -> (Case, Tree) {
     let mut keys = Tree::default();
     for number in 0..count {
         let key = format!("key{number:04}");
@@ -32,7 +32,7 @@ fn many(count: usize) -> (Case, Tree) {
     let case = Case::with(|db| {
         Oracle::shared()
             .create(db, &content, Options::default())
-            .expect("bbolt makes a database");
+            .unwrap();
     });
     (case, content)
 }
@@ -41,7 +41,7 @@ fn many(count: usize) -> (Case, Tree) {
 #[test]
 fn an_open_file_whose_content_is_discarded_is_stale() {
     let case = one_file();
-    // Open for appending, and for reading and writing.
+    // Open the file for appending, and for reading and writing.
     case.sh(
         "boltfs db mnt; exec 3>> mnt/b/k 4<> mnt/b/k; head -c 50 /dev/zero | tr '\\0' x >&3
          echo discard > mnt/.boltfs/control; [ \"$(cat mnt/b/k)\" = value ]
@@ -69,20 +69,19 @@ fn an_open_file_that_was_not_edited_survives_a_discard() {
 
 // Proves C7.
 #[test]
-fn reads_and_appends_beside_discards_meet_no_zeros() {
+fn reads_and_appends_during_discards_see_no_zeros() {
     let case = one_file();
     fs::write(case.join("append.py"), APPEND_BESIDE_DISCARDS).unwrap();
     case.sh("boltfs db mnt; python3 append.py mnt; printf end >> mnt/b/k; boltfs umount mnt")
         .expect_success();
-    let stored = case.value("b", "k").expect("the key is there");
+    let stored = case.value("b", "k").unwrap();
     let is_whole = stored.starts_with("value") && stored.ends_with("end");
     assert!(is_whole && !stored.contains('\0'), "{stored:?}");
 }
 
-/// One thread discards all the time. Two append numbered lines, through a descriptor that they keep
-/// for as long as it is taken, and read. Whatever they read has the committed content first, and
-/// after it lines that were written since one discard: of each writer without a gap. To be refused
-/// (ESTALE) is no fault.
+/// One thread discards continuously. Two threads read, and append numbered lines through a
+/// descriptor that they keep until it is stale. Every read must return the committed content,
+/// followed by consecutive lines of each writer. ESTALE is allowed.
 ///
 /// Discards race with both reads and writes. A read never overlaps a write: the kernel's page cache
 /// can then return zeros without any discard (F7).
@@ -139,9 +138,9 @@ assert not faults, faults
 
 // Proves C7.
 #[test]
-fn a_discard_beside_unlinks_keeps_what_was_committed() {
+fn a_discard_during_unlinks_keeps_the_committed_values() {
     const KEYS: usize = 1000;
-    let (case, mut content) = many(KEYS);
+    let (case, mut content) = with_keys(KEYS);
     fs::write(case.join("unlink.py"), UNLINK_BESIDE_DISCARDS).unwrap();
     case.sh(&format!(
         "boltfs db mnt; python3 unlink.py mnt {KEYS} 12; echo x > mnt/b/edit; rm mnt/b/edit; \
@@ -156,8 +155,8 @@ fn a_discard_beside_unlinks_keeps_what_was_committed() {
     content.assert_same(&case.content(), "the database");
 }
 
-/// Four processes unlink, and a discard comes at any moment of it. Then each key that is there has
-/// what was committed.
+/// Four processes unlink keys, with a discard at a random time. Every remaining key must have its
+/// committed value.
 const UNLINK_BESIDE_DISCARDS: &str = r"
 import os, random, sys, time
 mnt, keys, rounds = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
@@ -198,13 +197,13 @@ for round in range(rounds):
     assert len(os.listdir(mnt + '/b')) == keys
 ";
 
-/// The kernel says that it has forgotten a node when its memory is wanted for something else, and
-/// has looked it up again by the time this is heard.
+/// Under memory pressure the kernel sends FORGET for an inode, and may look it up again before the
+/// daemon handles that request.
 // Proves C7.
 #[test]
-fn an_open_unlinked_file_survives_short_memory_as_root() {
+fn an_open_unlinked_file_survives_memory_pressure_as_root() {
     needs_root!();
-    let (case, _) = many(3000);
+    let (case, _) = with_keys(3000);
     fs::write(case.join("open.py"), OPEN_AND_UNLINK).unwrap();
     case.sh(
         "boltfs db mnt; ls -l mnt/b > /dev/null
@@ -229,10 +228,10 @@ for number in range(3000):
         assert read == content, (path, read)
 ";
 
-/// What a program writes to a mapped file, and does not flush.
+/// The program does not flush its mapping.
 // Proves F6.
 #[test]
-fn a_commit_has_what_was_written_through_a_mapping() {
+fn a_commit_includes_writes_through_a_mapping() {
     let case = Case::rich();
     let output = case.sh("mkdir other; boltfs db mnt; python3 - <<'end'
 import mmap, subprocess
@@ -249,10 +248,10 @@ end
     assert_eq!(output.expect_success().text(), "12");
 }
 
-/// The program orders the commit itself, and has written just before.
+/// The program requests the commit itself, right after its writes.
 // Proves F6.
 #[test]
-fn a_program_that_orders_a_commit_finds_what_it_has_written_through_a_mapping() {
+fn a_commit_by_the_writer_includes_its_mapped_writes() {
     const ROUNDS: usize = 40;
     let case = Case::rich();
     let output = case.sh(&format!(
@@ -270,16 +269,16 @@ with open('mnt/b/text', 'r+b') as f:
 end
          boltfs umount mnt"
     ));
-    // Whatever was late is pending after the commit.
+    // A write that missed the commit would be listed as pending.
     assert_eq!(output.expect_success().text(), "");
     let last = b'A' + ((ROUNDS - 1) % 26) as u8;
-    let value = case.value("b", "text").expect("it is there");
+    let value = case.value("b", "text").unwrap();
     assert!(value.bytes().step_by(4096).all(|byte| byte == last));
 }
 
-/// Two that mount on the same directory at once: one does, and the other leaves it alone.
+/// One of the two mounts succeeds, and the other leaves it alone.
 #[test]
-fn two_mounts_at_once_on_one_directory_do_not_end_each_other() {
+fn of_two_simultaneous_mounts_on_one_directory_one_succeeds() {
     let case = Case::rich();
     for _ in 0..10 {
         let output = case.sh("cp db db2; boltfs db mnt & one=$!; boltfs db2 mnt & two=$!

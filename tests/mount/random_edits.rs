@@ -1,6 +1,5 @@
-//! Random edits made through a real mount, as a program would make them, and on a plain map beside
-//! it. What the commit writes is judged by bbolt: the content must be the map's, its check must
-//! find nothing, and it must be able to write on.
+//! Makes random edits in a real mount and in a model. After the commit, bbolt must read the model's
+//! content, find no errors, and be able to write to the database.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;
@@ -14,7 +13,7 @@ use crate::common::{Edit, Mount, Node, Options, Oracle, Rng, TempDir, Tree};
 
 type Path = Vec<Vec<u8>>;
 
-/// Keys are text that stands for itself, or bytes that no text has.
+/// Returns either plain text, which is its own file name, or a binary key.
 fn random_key(rng: &mut Rng) -> Vec<u8> {
     if rng.one_in(4) {
         vec![0, rng.below(40) as u8, 0xff]
@@ -46,7 +45,7 @@ fn file_name(key: &[u8]) -> Vec<u8> {
     }
 }
 
-fn place(mount: &Mount, path: &[Vec<u8>]) -> PathBuf {
+fn path_in(mount: &Mount, path: &[Vec<u8>]) -> PathBuf {
     let names = path
         .iter()
         .map(|key| PathBuf::from(std::ffi::OsString::from_vec(file_name(key))));
@@ -55,11 +54,11 @@ fn place(mount: &Mount, path: &[Vec<u8>]) -> PathBuf {
         .collect()
 }
 
-fn below(path: &[Vec<u8>], key: &[u8]) -> Path {
+fn child(path: &[Vec<u8>], key: &[u8]) -> Path {
     path.iter().cloned().chain([key.to_vec()]).collect()
 }
 
-/// A bucket and a key for it: of an entry that is there, or one that mostly is not.
+/// Picks a bucket and a key, which is either an existing or a random one.
 fn choose(rng: &mut Rng, tree: &Tree, buckets: &[Path]) -> (Path, Vec<u8>) {
     let bucket = if buckets.is_empty() {
         vec![]
@@ -81,31 +80,35 @@ fn choose(rng: &mut Rng, tree: &Tree, buckets: &[Path]) -> (Path, Vec<u8>) {
     (bucket, key)
 }
 
-/// One random edit, made in the mount and in the tree.
+/// Makes one random edit, both in the mount and in the model.
 fn edit(rng: &mut Rng, mount: &Mount, tree: &mut Tree) {
     let buckets = tree.bucket_paths();
     let (bucket, key) = choose(rng, tree, &buckets);
-    let target = place(mount, &below(&bucket, &key));
-    let there = tree.bucket(&bucket).unwrap().nodes.get(&key).cloned();
-    match (rng.below(12), there) {
-        // A new bucket, in the root as well.
+    let target = path_in(mount, &child(&bucket, &key));
+    let existing = tree.bucket(&bucket).unwrap().nodes.get(&key).cloned();
+    match (rng.below(12), existing) {
+        // Create a bucket, possibly in the root.
         (0, _) => {
             let parent = if rng.one_in(3) { vec![] } else { bucket };
-            let path = below(&parent, &key);
-            let made = fs::create_dir(place(mount, &path));
+            let path = child(&parent, &key);
+            let created = fs::create_dir(path_in(mount, &path));
             let expected = tree.apply(&Edit::CreateBucket { path: path.clone() });
-            assert_eq!(made.is_ok(), expected.is_ok(), "mkdir {path:?}: {made:?}");
+            assert_eq!(
+                created.is_ok(),
+                expected.is_ok(),
+                "mkdir {path:?}: {created:?}"
+            );
         }
         (1, Some(Node::Bucket(_))) if rng.one_in(3) => {
             fs::remove_dir_all(&target).unwrap();
             tree.apply(&Edit::DeleteBucket {
-                path: below(&bucket, &key),
+                path: child(&bucket, &key),
             })
             .unwrap();
         }
-        // A bucket moves, with all that is in it.
+        // Move a bucket with its content.
         (2 | 3, Some(Node::Bucket(_))) => {
-            let from = below(&bucket, &key);
+            let from = child(&bucket, &key);
             let outside = buckets.iter().filter(|path| !path.starts_with(&from));
             let parents: Vec<Path> = outside.cloned().collect();
             let is_to_root = parents.is_empty() || rng.one_in(4);
@@ -114,7 +117,7 @@ fn edit(rng: &mut Rng, mount: &Mount, tree: &mut Tree) {
             } else {
                 rng.pick(&parents).clone()
             };
-            let to = below(&parent, &random_key(rng));
+            let to = child(&parent, &random_key(rng));
             if node(tree, &to).is_none() {
                 move_node(mount, tree, &from, &to);
             }
@@ -123,21 +126,21 @@ fn edit(rng: &mut Rng, mount: &Mount, tree: &mut Tree) {
             assert!(fs::remove_file(&target).is_err(), "unlink of a bucket");
             assert!(File::create(&target).is_err(), "writing to a bucket");
         }
-        // The root takes no keys.
+        // The root cannot hold keys.
         _ if bucket.is_empty() => assert!(File::create(&target).is_err(), "a key in the root"),
         (0..=3, Some(Node::Value(_))) => {
             fs::remove_file(&target).unwrap();
             tree.apply(&Edit::Delete { path: bucket, key }).unwrap();
         }
-        // A key moves, over another one perhaps.
+        // Move a key, possibly over another one.
         (4 | 5, Some(Node::Value(_))) => {
-            let to = below(&rng.pick(&buckets).clone(), &random_key(rng));
+            let to = child(&rng.pick(&buckets).clone(), &random_key(rng));
             if !matches!(node(tree, &to), Some(Node::Bucket(_))) {
-                move_node(mount, tree, &below(&bucket, &key), &to);
+                move_node(mount, tree, &child(&bucket, &key), &to);
             }
         }
-        (_, there) => {
-            let value = match there {
+        (_, existing) => {
+            let value = match existing {
                 Some(Node::Value(value)) => value,
                 _ => vec![],
             };
@@ -154,21 +157,15 @@ fn node<'a>(tree: &'a Tree, path: &[Vec<u8>]) -> Option<&'a Node> {
 }
 
 fn move_node(mount: &Mount, tree: &mut Tree, from: &[Vec<u8>], to: &[Vec<u8>]) {
-    fs::rename(place(mount, from), place(mount, to)).unwrap();
-    let mut nodes = |path: &[Vec<u8>], node: Option<Node>| {
-        let (key, bucket) = path.split_last().unwrap();
-        let nodes = &mut tree.bucket_mut(bucket).unwrap().nodes;
-        match node {
-            Some(node) => nodes.insert(key.clone(), node),
-            None => nodes.remove(key),
-        }
-    };
-    let moved = nodes(from, None);
-    nodes(to, moved);
+    fs::rename(path_in(mount, from), path_in(mount, to)).unwrap();
+    let (key, bucket) = from.split_last().unwrap();
+    let moved = tree.bucket_mut(bucket).unwrap().nodes.remove(key).unwrap();
+    let (key, bucket) = to.split_last().unwrap();
+    let target = tree.bucket_mut(bucket).unwrap();
+    target.nodes.insert(key.clone(), moved);
 }
 
-/// Writes to the file `target` in one of several ways. Returns what it holds then; `value` is what
-/// it held.
+/// Makes one random kind of write to `target`, whose content is `value`. Returns the new content.
 fn write(rng: &mut Rng, target: &std::path::Path, mut value: Vec<u8>) -> Vec<u8> {
     let open = || {
         OpenOptions::new()
@@ -189,9 +186,10 @@ fn write(rng: &mut Rng, target: &std::path::Path, mut value: Vec<u8>) -> Vec<u8>
             open().unwrap().set_len(length as u64).unwrap();
             value.resize(length, 0);
         }
-        // In the middle, or behind the end.
+        // Write in the middle, or past the end.
         2 => {
-            let (at, bytes) = (rng.below(3_000), rng.bytes(50));
+            let at = rng.below(3_000);
+            let bytes = rng.bytes(50);
             open().unwrap().write_all_at(&bytes, at as u64).unwrap();
             value.resize(value.len().max(at + bytes.len()), 0);
             value[at..at + bytes.len()].copy_from_slice(&bytes);
@@ -204,7 +202,7 @@ fn write(rng: &mut Rng, target: &std::path::Path, mut value: Vec<u8>) -> Vec<u8>
     value
 }
 
-fn shown(directory: &std::path::Path) -> Tree {
+fn read_tree(directory: &std::path::Path) -> Tree {
     let mut tree = Tree::default();
     for entry in fs::read_dir(directory).unwrap() {
         let entry = entry.unwrap();
@@ -214,7 +212,7 @@ fn shown(directory: &std::path::Path) -> Tree {
             None => name,
         };
         let node = if entry.file_type().unwrap().is_dir() {
-            Node::Bucket(shown(&entry.path()))
+            Node::Bucket(read_tree(&entry.path()))
         } else {
             Node::Value(fs::read(entry.path()).unwrap())
         };
@@ -223,7 +221,7 @@ fn shown(directory: &std::path::Path) -> Tree {
     tree
 }
 
-/// A directory does not show a bucket's sequence.
+/// Clears all sequences, which a directory listing does not show.
 fn without_sequences(tree: &Tree) -> Tree {
     let nodes = tree.nodes.iter().map(|(key, node)| match node {
         Node::Bucket(sub) => (key.clone(), Node::Bucket(without_sequences(sub))),
@@ -289,7 +287,7 @@ fn bbolt_finds_what_was_edited_in_a_mount() {
                 edit(rng, &mount, &mut tree);
             }
             without_sequences(&tree).assert_same(
-                &shown(mount.path()),
+                &read_tree(mount.path()),
                 &format!("{what}: what the mount shows"),
             );
             if rng.one_in(5) {
@@ -310,7 +308,7 @@ fn bbolt_finds_what_was_edited_in_a_mount() {
                 (vec![], Ok(()), vec![]),
                 "{what}"
             );
-            // And back: bbolt edits what we wrote.
+            // bbolt then edits the database that boltfs wrote.
             if let Some(path) = tree.bucket_paths().first() {
                 let edit = Edit::Put {
                     path: path.clone(),

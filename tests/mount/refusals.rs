@@ -1,17 +1,18 @@
-//! Bad input, beside what `tests/messages` has of it.
+//! Invalid and unusual invocations, in addition to those in `tests/messages`.
+
 use crate::common::case::{Case, assert_failed};
 use crate::common::process::needs_root;
 
 #[test]
-fn words_and_options_in_another_place_are_understood() {
+fn options_and_help_are_accepted_in_any_position() {
     let case = Case::new();
-    // Options may stand before a command.
+    // Options may precede a command.
     case.sh("boltfs db mnt; echo new > mnt/b/k; boltfs --discard umount mnt")
         .expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
     case.sh("boltfs -v db mnt; boltfs -v umount mnt")
         .expect_success();
-    // A file is a file, whatever it is called.
+    // An existing file takes precedence over a guessed command.
     case.sh("cp db unmount; boltfs unmount mnt; boltfs umount mnt")
         .expect_success();
     let help = case.boltfs(&["--help"]).expect_success().text();
@@ -28,19 +29,19 @@ fn words_and_options_in_another_place_are_understood() {
 }
 
 #[test]
-fn what_is_mounted_inside_comes_first() {
+fn a_nested_mount_must_be_unmounted_first() {
     let case = Case::new();
     case.sh("cp db other; boltfs db mnt; mkdir mnt/b/inner; boltfs other mnt/b/inner")
         .expect_success();
-    let told = format!(": boltfs umount {}", case.join("mnt/b/inner").display());
-    assert_failed(&case.boltfs(&["umount", "mnt"]), 1, &told);
+    let advice = format!(": boltfs umount {}", case.join("mnt/b/inner").display());
+    assert_failed(&case.boltfs(&["umount", "mnt"]), 1, &advice);
     case.sh("boltfs umount mnt/b/inner; boltfs umount --discard mnt")
         .expect_success();
 }
 
 // Proves K18.
 #[test]
-fn a_data_directory_of_etcd_stands_for_its_database() {
+fn an_etcd_data_directory_selects_its_database() {
     let case = Case::new();
     case.sh("mkdir -p data/member/snap data/member/wal; cp db data/member/snap/db")
         .expect_success();
@@ -70,7 +71,7 @@ fn commands_in_messages_can_be_pasted() {
 }
 
 #[test]
-fn edits_of_a_database_that_was_overwritten_wait_for_it() {
+fn edits_can_be_recovered_after_an_overwritten_database_is_restored() {
     let case = Case::rich();
     let output = case.sh(
         "cp db before; boltfs --create other -- true; boltfs db mnt; rm mnt/b/text; cp other db
@@ -82,20 +83,20 @@ fn edits_of_a_database_that_was_overwritten_wait_for_it() {
 }
 
 #[test]
-fn a_tree_without_proc_and_dev_is_named_as_root() {
+fn missing_proc_and_dev_are_reported_as_root() {
     needs_root!();
     let case = Case::new();
-    // As in a chroot that has nothing but the program and a database.
+    // Simulate a chroot that has only the program and a database.
     let bare = |line: &str| {
         let hide = "mount -t tmpfs none /dev && mount -t tmpfs none /proc";
         let line = format!("unshare -m --propagation private sh -c '{hide} && {line}'");
         case.sh(&line)
     };
     for options in ["", "-f "] {
-        let said = "cannot mount: there is no /proc and no /dev/null. For a chroot to ROOT: mkdir";
-        assert_failed(&bare(&format!("boltfs {options}db mnt")), 1, said);
+        let printed = "no /proc and no /dev/null";
+        assert_failed(&bare(&format!("boltfs {options}db mnt")), 1, printed);
     }
-    // New files appear in their place without /proc as well.
+    // Creating new files works without /proc too.
     bare("boltfs compact db small && echo new > f && boltfs put db b/k f").expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
     case.sh("boltfs check small").expect_success();

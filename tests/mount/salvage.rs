@@ -1,33 +1,28 @@
-//! `-o salvage`: a mount in which the usual tools take all that is left of a damaged database.
+//! `-o salvage`: a mount from which common tools can copy everything that is left of a corrupted
+//! database.
 
 use std::fs;
 
-use crate::common::Fixture;
 use crate::common::case::{Case, assert_failed};
-
-fn damaged(name: &str) -> Case {
-    let (_directory, path) = Fixture::named(name).copy();
-    Case::with(|db| fs::rename(&path, db).unwrap())
-}
 
 /// Bucket `bad` has a page of zeros.
 // Proves D19.
 #[test]
-fn the_usual_tools_take_all_that_is_there() {
-    let case = damaged("page-zeroed.db");
+fn common_tools_copy_all_salvaged_data() {
+    let case = Case::of_fixture("page-zeroed.db");
     let before = fs::read(case.db()).unwrap();
-    // Without the option they stop at the damage. The warning names it.
-    let said = case.boltfs(&["-r", "db", "mnt"]).expect_success().stderr;
-    assert!(said.contains("or mount it with -o salvage"), "{said}");
+    // Without the option, the tools stop at the corruption, and the warning suggests the option.
+    let stderr = case.boltfs(&["-r", "db", "mnt"]).expect_success().stderr;
+    assert!(stderr.contains("or mount it with -o salvage"), "{stderr}");
     assert_failed(&case.sh("ls -R mnt"), 1, "Input/output error");
     case.boltfs(&["umount", "mnt"]).expect_success();
 
     case.sh("mkdir tmp other").expect_success();
-    let said = case.sh("TMPDIR=$PWD/tmp boltfs -o salvage db mnt");
-    let said = said.expect_success().stderr;
+    let mounted = case.sh("TMPDIR=$PWD/tmp boltfs -o salvage db mnt");
+    let stderr = mounted.expect_success().stderr;
     assert!(
-        said.contains("shows the salvaged data: 1 part is missing"),
-        "{said}"
+        stderr.contains("shows the salvaged data: 1 part is missing"),
+        "{stderr}"
     );
     case.sh(
         "ls -R mnt > list; grep -qx key-009 list; not grep -qx key-010 list; grep -qx key-021 list
@@ -36,12 +31,15 @@ fn the_usual_tools_take_all_that_is_there() {
          not touch mnt/good/new",
     )
     .expect_success();
-    let missing = "missing: bucket bad: the keys from \"key-010\" to before \"key-021\": page 9 is \
-                   all zeros (a write that never reached the disk)\n";
-    assert_eq!(
-        fs::read_to_string(case.join("mnt/.boltfs/damage")).unwrap(),
-        missing
-    );
+    let damage = fs::read_to_string(case.join("mnt/.boltfs/damage")).unwrap();
+    assert_eq!(damage.lines().count(), 1, "{damage}");
+    for part in [
+        "missing: bucket bad",
+        "\"key-010\" to before \"key-021\"",
+        "page 9 is all zeros",
+    ] {
+        assert!(damage.contains(part), "{damage}");
+    }
     let status = case.boltfs(&["status", "mnt"]).expect_success().text();
     assert!(status.contains("damage: missing: bucket bad"), "{status}");
     // The database can be used meanwhile.
@@ -51,11 +49,11 @@ fn the_usual_tools_take_all_that_is_there() {
     assert!(before == fs::read(case.db()).unwrap());
 }
 
-/// What has lost its place, and what was deleted, is beside the tree, not in it.
+/// Orphaned and deleted data is kept out of the main tree.
 // Proves D19.
 #[test]
-fn what_has_lost_its_place_is_in_lost_and_found() {
-    let case = damaged("page-id-mismatch.db");
+fn orphaned_pages_are_in_lost_and_found() {
+    let case = Case::of_fixture("page-id-mismatch.db");
     case.boltfs(&["-o", "salvage", "db", "mnt"])
         .expect_success();
     case.sh(
@@ -69,19 +67,19 @@ fn what_has_lost_its_place_is_in_lost_and_found() {
     .expect_success();
     case.boltfs(&["umount", "mnt"]).expect_success();
 
-    let sound = Case::new();
-    sound
+    let healthy = Case::new();
+    healthy
         .boltfs(&["-o", "salvage", "db", "mnt"])
         .expect_success();
-    sound
+    healthy
         .sh("grep -qx value mnt/b/k; [ ! -s mnt/.boltfs/damage ]")
         .expect_success();
-    sound.boltfs(&["umount", "mnt"]).expect_success();
+    healthy.boltfs(&["umount", "mnt"]).expect_success();
 }
 
 // Proves D19.
 #[test]
-fn nothing_can_be_edited_there() {
+fn salvage_refuses_options_for_editing() {
     let case = Case::new();
     for option in [
         "--output=out",

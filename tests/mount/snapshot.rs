@@ -1,4 +1,4 @@
-//! `-r --snapshot`: a mount of a copy, made now, of a database that its program has open.
+//! `-r --snapshot`: mounting a copy of a database that another program has open.
 
 use std::fs;
 
@@ -9,10 +9,10 @@ use crate::common::process::{PATIENCE, wait_until};
 
 // Proves R7.
 #[test]
-fn a_database_in_use_can_be_looked_at() {
+fn a_database_in_use_can_be_mounted_as_a_snapshot() {
     let case = Case::new();
     case.sh("mkdir tmp other").expect_success();
-    // bbolt, which commits as fast as it can.
+    // Start a bbolt process that commits continuously.
     let writer = case.start(&format!("{} churn live 16", oracle::program().display()));
     wait_until("bbolt writes", PATIENCE, || {
         fs::metadata(case.join("live")).is_ok_and(|file| file.len() > 1 << 16)
@@ -26,7 +26,7 @@ fn a_database_in_use_can_be_looked_at() {
     assert_eq!(before, case.sh(marks).expect_success().text());
     let status = case.boltfs(&["status", "mnt"]).expect_success();
     assert!(status.text().contains("live"), "{status}");
-    // The program has the lock, not the mount.
+    // The writer has the lock, not the mount.
     let refused = case.boltfs(&["live", "other"]);
     assert!(refused.stderr.contains("is in use by oracle"), "{refused}");
     assert!(
@@ -41,7 +41,7 @@ fn a_database_in_use_can_be_looked_at() {
 
 // Proves R7.
 #[test]
-fn a_database_that_nobody_uses_stays_free() {
+fn a_snapshot_mount_does_not_lock_the_database() {
     let case = Case::new();
     case.boltfs(&["-r", "--snapshot", "db", "mnt"])
         .expect_success();
@@ -54,24 +54,27 @@ fn a_database_that_nobody_uses_stays_free() {
 
 // Proves R7.
 #[test]
-fn a_mounted_database_can_be_looked_at_as_it_was_committed() {
+fn a_snapshot_of_a_mounted_database_has_its_committed_state() {
     let case = Case::new();
     case.sh("mkdir copy other").expect_success();
     case.boltfs(&["db", "mnt"]).expect_success();
     case.sh("printf edited > mnt/b/k; sync mnt/b/k; cp db.boltfs-journal journal")
         .expect_success();
-    let look = case.boltfs(&["-r", "--snapshot", "db", "copy"]);
-    let look = look.expect_success().stderr;
-    assert!(look.contains("db is mounted for editing now. "), "{look}");
-    assert!(!look.contains("earlier"), "{look}");
+    let mounted = case.boltfs(&["-r", "--snapshot", "db", "copy"]);
+    let warning = mounted.expect_success().stderr;
+    assert!(
+        warning.contains("db is mounted for editing now. "),
+        "{warning}"
+    );
+    assert!(!warning.contains("earlier"), "{warning}");
     case.sh("grep -qx value copy/b/k").expect_success();
-    // The mount that has the lock is named, not that of the copy.
+    // The error names the mount that has the lock, not the mount of the copy.
     let refused = case.boltfs(&["db", "other"]);
-    let next = format!(
+    let advice = format!(
         "unmount it first: boltfs umount {}\n",
         case.join("mnt").display()
     );
-    assert!(refused.stderr.ends_with(&next), "{refused}");
+    assert!(refused.stderr.ends_with(&advice), "{refused}");
     case.boltfs(&["umount", "copy"]).expect_success();
     case.sh("cmp db.boltfs-journal journal").expect_success();
     case.boltfs(&["umount", "mnt"]).expect_success();

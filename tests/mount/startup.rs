@@ -1,24 +1,28 @@
-//! A mount that says it is there is there; one that cannot be leaves nothing behind.
+//! Starting a mount under adverse conditions. Success means a working mount, and a failure leaves
+//! nothing behind.
 
 use std::time::Duration;
 
 use crate::common::case::{Case, assert_failed};
-use crate::common::process::{Output, needs_root, run, run_within};
+use crate::common::process::{needs_root, run, run_within};
 
-/// Runs `boltfs db mnt` under a limit, as a line of bash, and returns whether it is mounted. Fails
-/// the test unless that is what was said, and true.
+/// Runs the bash command `line`, which mounts `db` under a resource limit. Returns true if it
+/// succeeded, and asserts that the exit status matches the state of the mount.
 #[track_caller]
-fn is_honest(case: &Case, line: &str) -> bool {
+fn try_mount(case: &Case, line: &str) -> bool {
     let output = run(case.command("bash").args(["-c", line]));
-    let Some(0) = output.code() else {
-        assert!(!output.stderr.is_empty(), "not a word: {output}");
+    if !output.is_success() {
+        assert!(!output.stderr.is_empty(), "no error message: {output}");
         assert!(
             case.mount_entry().is_none(),
-            "it failed, and is mounted: {output}"
+            "failed, but left a mount: {output}"
         );
         return false;
-    };
-    assert!(case.mount_entry().is_some(), "it is not mounted: {output}");
+    }
+    assert!(
+        case.mount_entry().is_some(),
+        "succeeded, but nothing is mounted: {output}"
+    );
     let listed = run_within(Duration::from_secs(20), case.command("ls").arg("mnt"));
     assert_eq!(listed.text(), "b\n", "{output}{listed}");
     true
@@ -26,19 +30,19 @@ fn is_honest(case: &Case, line: &str) -> bool {
 
 // Proves T27.
 #[test]
-fn with_little_memory_a_mount_is_there_or_fails() {
+fn under_a_memory_limit_a_mount_works_or_fails_cleanly() {
     let case = Case::new();
-    let (mut failed, mut mounted) = (0, 0);
+    let mut failed = 0;
+    let mut mounted = 0;
     for megabytes in (20..300).step_by(10) {
         let kilobytes = megabytes << 10;
         let line = format!("ulimit -v {kilobytes}; exec boltfs db mnt");
-        match is_honest(&case, &line) {
-            true => {
-                mounted += 1;
-                case.sh("fusermount3 -u mnt").expect_success();
-                case.await_end();
-            }
-            false => failed += 1,
+        if try_mount(&case, &line) {
+            mounted += 1;
+            case.sh("fusermount3 -u mnt").expect_success();
+            case.await_end();
+        } else {
+            failed += 1;
         }
     }
     assert!(
@@ -49,22 +53,23 @@ fn with_little_memory_a_mount_is_there_or_fails() {
 
 // Proves T27.
 #[test]
-fn with_few_open_files_a_mount_can_be_unmounted_or_fails() {
+fn under_a_descriptor_limit_a_mount_works_or_fails_cleanly() {
     let case = Case::new();
-    let (mut failed, mut mounted) = (0, 0);
+    let mut failed = 0;
+    let mut mounted = 0;
     for files in 6..40 {
         if mounted == 8 {
             break;
         }
         let line = format!("ulimit -n {files}; exec boltfs db mnt");
-        if !is_honest(&case, &line) {
+        if !try_mount(&case, &line) {
             case.sh("not grep \" $PWD/mnt \" /proc/self/mountinfo")
                 .expect_success();
             failed += 1;
             continue;
         }
         mounted += 1;
-        // The journal takes one of them, and so does each command that is waited for.
+        // The journal needs a descriptor, and so does each connected command.
         let lines = format!(
             "printf {files} > mnt/b/k; boltfs status mnt > /dev/null; boltfs commit mnt
              printf {files}. > mnt/b/k; boltfs umount mnt"
@@ -80,17 +85,18 @@ fn with_few_open_files_a_mount_can_be_unmounted_or_fails() {
 
 // Proves T27.
 #[test]
-fn with_few_threads_a_mount_is_there_or_fails_as_root() {
+fn under_a_thread_limit_a_mount_works_or_fails_cleanly_as_root() {
     needs_root!();
     let case = Case::new();
-    // A user whom fusermount3 knows, and who has no other process.
+    // `games` has a user name, which fusermount3 needs, and no other processes.
     case.sh(
         "chmod 755 .; cp \"$(command -v boltfs)\" boltfs; mkdir -p own/mnt; mv db own/db; \
          chown -R games own",
     )
     .expect_success();
     let user = "setpriv --reuid games --regid games --clear-groups";
-    let (mut failed, mut mounted) = (0, 0);
+    let mut failed = 0;
+    let mut mounted = 0;
     for threads in 1..100 {
         if mounted == 3 {
             break;
@@ -101,7 +107,7 @@ fn with_few_threads_a_mount_is_there_or_fails_as_root() {
         assert_eq!(output.is_success(), is_mounted, "{threads}: {output}");
         if !is_mounted {
             failed += 1;
-            assert!(!output.stderr.is_empty(), "not a word: {output}");
+            assert!(!output.stderr.is_empty(), "no error message: {output}");
             continue;
         }
         mounted += 1;
@@ -121,14 +127,14 @@ fn with_few_threads_a_mount_is_there_or_fails_as_root() {
 fn a_link_in_place_of_the_mount_point_is_refused_as_root() {
     needs_root!();
     let case = Case::new();
-    // strace keeps mount(2) from beginning while the directory is swapped.
+    // strace delays mount(2) while the directory is swapped.
     let output = case.sh("mkdir victim own own/mnt; echo important > victim/file
          (timeout 60 strace -f -o calls -e trace=mount -e inject=mount:delay_enter=3000000 boltfs \
                           db own/mnt \\
             || echo status $?) > said 2>&1 &
          for n in $(seq 300); do grep -q 'mount(' calls && break; sleep 0.02; done
          mv own/mnt own/moved; ln -s ../victim own/mnt; wait; cat said victim/file");
-    let output: Output = output.expect_success();
+    let output = output.expect_success();
     let text = output.text();
     assert!(
         text.contains("something else was put in the place of "),
@@ -144,7 +150,7 @@ fn a_link_in_place_of_the_mount_point_is_refused_as_root() {
 #[test]
 fn a_new_database_is_locked_until_it_is_mounted() {
     let case = Case::new();
-    // The mount point is looked at, and found missing, long after the file was made.
+    // strace delays the check of the missing mount point until long after the file is created.
     let output = case.sh(
         "(timeout 60 strace -f -o calls -e trace=readlink,readlinkat -e \
          inject=readlink,readlinkat:delay_enter=400000 \\

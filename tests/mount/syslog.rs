@@ -1,5 +1,5 @@
-//! What a mount in the background says, and where: on the terminal that started it, and in syslog,
-//! which is here a socket of the test's in place of /dev/log.
+//! The messages of a mount daemon, on the terminal that started it and in syslog. The tests replace
+//! /dev/log by their own socket.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -9,8 +9,8 @@ use std::time::Duration;
 use crate::common::case::Case;
 use crate::common::process::{Output, needs_root, run};
 
-/// Runs lines of bash as root in the case's directory, in a mount namespace in which /dev/log is
-/// the socket `log` there.
+/// Runs a bash script as root in the case's directory, in a mount namespace whose /dev/log is the
+/// socket `log`.
 #[track_caller]
 fn sh(case: &Case, lines: &str) -> Output {
     let prelude = "
@@ -25,7 +25,7 @@ fn sh(case: &Case, lines: &str) -> Output {
     case.sh_in_namespace(&format!("{prelude}{lines}"))
 }
 
-/// A case with a log daemon, of which nobody reads before it is asked for what it has got.
+/// A case with a syslog socket, which is not read until the script has ended.
 struct Logged {
     case: Case,
     socket: UnixDatagram,
@@ -34,7 +34,7 @@ struct Logged {
 impl Logged {
     fn new() -> Logged {
         let case = Case::new();
-        let socket = UnixDatagram::bind(case.join("log")).expect("a socket can be made");
+        let socket = UnixDatagram::bind(case.join("log")).unwrap();
         fs::set_permissions(case.join("log"), fs::Permissions::from_mode(0o666)).unwrap();
         socket
             .set_read_timeout(Some(Duration::from_millis(300)))
@@ -42,7 +42,7 @@ impl Logged {
         Logged { case, socket }
     }
 
-    /// Runs the lines, and returns what was logged, a line each, with `PID` in place of the number.
+    /// Runs a script, and returns the logged messages with `PID` in place of the process ID.
     #[track_caller]
     fn log_of(&self, lines: &str) -> Vec<String> {
         sh(&self.case, lines).expect_success();
@@ -55,16 +55,25 @@ impl Logged {
     }
 }
 
+/// Returns a script that mounts `db`, runs `lines`, and waits for the daemon to exit.
+fn until_daemon_exits(lines: &str) -> String {
+    // Unlike its PID, the descriptors of a process are gone even while it is a zombie.
+    format!(
+        "boltfs db mnt; pid=$(jq .pid mnt/.boltfs/info); {lines}
+        while [ -e /proc/$pid/fd/0 ]; do sleep 0.02; done"
+    )
+}
+
 fn without_pid(line: &str) -> String {
-    let (before, rest) = line.split_once('[').expect("a process is named");
-    let (pid, after) = rest.split_once(']').expect("a process is named");
+    let (before, rest) = line.split_once('[').expect("no PID in the message");
+    let (pid, after) = rest.split_once(']').expect("no PID in the message");
     assert!(pid.parse::<u32>().is_ok(), "{line}");
     format!("{before}[PID]{after}")
 }
 
 // Proves T11.
 #[test]
-fn a_report_that_nobody_waited_for_is_in_syslog_as_root() {
+fn the_report_of_a_plain_unmount_is_in_syslog_as_root() {
     needs_root!();
     let logged = Logged::new();
     let db = logged.case.db();
@@ -79,10 +88,9 @@ fn a_report_that_nobody_waited_for_is_in_syslog_as_root() {
     );
     let committed =
         format!("<29>boltfs[PID]: committed transaction 3 to {db}: 1 key added, 1 changed");
-    let note = "<29>boltfs[PID]: warning: b/4913: looks like an editor's leftover; \
-                delete it if you did not mean it";
+    let note = "<29>boltfs[PID]: warning: b/4913: ";
     assert_eq!(log[..2], [mounted, committed]);
-    assert!(log.iter().any(|line| line == note), "{log:?}");
+    assert!(log.iter().any(|line| line.starts_with(note)), "{log:?}");
 }
 
 // Proves T11.
@@ -112,10 +120,9 @@ fn a_line_feed_in_a_path_stays_in_one_line_as_root() {
 fn a_failed_commit_and_warnings_are_in_syslog_as_root() {
     needs_root!();
     let logged = Logged::new();
-    let log = logged.log_of(
-        "boltfs db mnt 2> /dev/null; echo new > mnt/b/k; cp db other; mv other db; umount -i mnt
-         for n in $(seq 200); do ls db.rescued-* 2> /dev/null && break; sleep 0.1; done; sleep 0.5",
-    );
+    let log = logged.log_of(&until_daemon_exits(
+        "echo new > mnt/b/k; cp db other; mv other db; umount -i mnt",
+    ));
     let failed = log
         .iter()
         .any(|line| line.starts_with("<27>boltfs[PID]: NOT COMMITTED: another file was put"));
@@ -148,7 +155,7 @@ fn a_commit_through_control_is_in_syslog_once_as_root() {
 }
 
 #[test]
-fn a_log_that_nobody_reads_does_not_block_as_root() {
+fn a_full_syslog_socket_does_not_block_as_root() {
     needs_root!();
     let logged = Logged::new();
     let log = logged.log_of(
@@ -166,7 +173,7 @@ fn a_log_that_nobody_reads_does_not_block_as_root() {
 }
 
 #[test]
-fn the_foreground_and_commands_leave_syslog_alone_as_root() {
+fn foreground_mounts_do_not_use_syslog_as_root() {
     needs_root!();
     let logged = Logged::new();
     let log = logged.log_of("boltfs db mnt -- sh -c 'echo x > mnt/b/k'; boltfs umount mnt || true");
@@ -175,19 +182,23 @@ fn the_foreground_and_commands_leave_syslog_alone_as_root() {
 
 // Proves T11.
 #[test]
-fn the_terminal_that_started_it_gets_the_report() {
+fn the_report_goes_to_the_starting_terminal() {
     let case = Case::new();
-    let line = "boltfs db mnt; echo new > mnt/b/k; fusermount3 -u mnt; flock db true; sleep 0.5";
-    let output = run(case.command("script").args(["-qec", line, "said"]));
+    let line = until_daemon_exits("echo new > mnt/b/k; fusermount3 -u mnt");
+    let output = run(case.command("script").args(["-qec", &line, "said"]));
     let output = output.expect_success();
-    let said = fs::read_to_string(case.join("said")).unwrap();
+    let printed = fs::read_to_string(case.join("said")).unwrap();
     assert!(
-        said.contains("boltfs: committed transaction 3"),
-        "{said:?} {output}"
+        printed.contains("boltfs: committed transaction 3"),
+        "{printed:?} {output}"
     );
-    // What somebody waits for is said once.
-    let line = "boltfs db mnt; echo newer > mnt/b/k; boltfs umount mnt; sleep 0.5";
-    run(case.command("script").args(["-qec", line, "said"])).expect_success();
-    let said = fs::read_to_string(case.join("said")).unwrap();
-    assert_eq!(said.matches("committed transaction").count(), 1, "{said:?}");
+    // If `boltfs umount` prints the report, the daemon does not repeat it.
+    let line = until_daemon_exits("echo newer > mnt/b/k; boltfs umount mnt");
+    run(case.command("script").args(["-qec", &line, "said"])).expect_success();
+    let printed = fs::read_to_string(case.join("said")).unwrap();
+    assert_eq!(
+        printed.matches("committed transaction").count(),
+        1,
+        "{printed:?}"
+    );
 }

@@ -1,19 +1,21 @@
-//! The statements of docs/semantics.md that the tools' tests do not come to, through a real mount.
+//! The guarantees of docs/semantics.md that the tests of tools do not reach, in a real mount.
 
-use std::ffi::CString;
 use std::fs::{self, File};
 use std::io::Write;
-use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rustix::fs::{
+    CWD, FallocateFlags, FileType, Mode, RenameFlags, fallocate, ftruncate, mknodat, renameat_with,
+    statvfs,
+};
+use rustix::io::Errno;
+
 use crate::common::case::Case;
 use crate::common::fs::{bucket, database, tree, value};
-use crate::common::process::{run, sh};
-use crate::common::{Fixture, Mount, Oracle, TempDir, Tree};
-use nix::errno::Errno;
-use nix::fcntl::{RenameFlags, renameat2};
+use crate::common::process::{needs_root, run, sh};
+use crate::common::{Fixture, Mount, Oracle, TempDir, Tree, read};
 
 fn sample() -> Tree {
     tree([
@@ -29,7 +31,7 @@ fn sample() -> Tree {
     ])
 }
 
-/// A database of this content, in a directory of its own.
+/// Creates a database with this content in a new temporary directory.
 fn file(content: &Tree) -> (TempDir, PathBuf) {
     let directory = TempDir::new("mounted");
     let file = directory.join("db");
@@ -37,7 +39,7 @@ fn file(content: &Tree) -> (TempDir, PathBuf) {
     (directory, file)
 }
 
-/// What bbolt finds in the database.
+/// Returns the content as bbolt reads it. Asserts that bbolt's check passes.
 fn dump(file: &Path) -> Tree {
     let oracle = Oracle::shared();
     oracle.assert_sound(file);
@@ -55,16 +57,12 @@ fn commands_to_the_control_file() {
         ("c", bucket([])),
         ("d", bucket([("k", value("edited"))])),
     ]);
-    committed.assert_same(
-        &crate::common::read::read_all(&file),
-        "after the first commit",
-    );
-    let told = mount.sh("cat .boltfs/control .boltfs/pending");
-    assert!(told.starts_with("committed transaction "), "{told}");
-    assert_eq!(told.lines().count(), 1, "{told}");
+    committed.assert_same(&read::read_all(&file), "after the first commit");
+    let report = mount.sh("cat .boltfs/control .boltfs/pending");
+    assert!(report.starts_with("committed transaction "), "{report}");
+    assert_eq!(report.lines().count(), 1, "{report}");
 
-    // The mount goes on. What is dropped is dropped for the kernel, too, whatever it has in its
-    // caches.
+    // The mount continues. A discard also invalidates the kernel's caches.
     mount.sh(
         "echo dropped > b/k; echo dropped > b/new; mv d e; rmdir c; cat b/k b/new e/k; ls . \
          b e; stat b/k",
@@ -94,7 +92,7 @@ fn commands_to_the_control_file() {
 
 // Proves C1.
 #[test]
-fn the_control_directory_is_there_and_not_listed() {
+fn the_control_directory_exists_but_is_not_listed() {
     let (_directory, file) = file(&sample());
     let mount = Mount::new(&file, &[]);
     assert_eq!(
@@ -111,7 +109,7 @@ fn the_control_directory_is_there_and_not_listed() {
 
 // Proves A5.
 #[test]
-fn set_user_id_and_devices_mean_nothing() {
+fn the_mount_is_nosuid_and_nodev() {
     let (_directory, file) = file(&sample());
     let mount = Mount::new(&file, &[]);
     let table = crate::common::mount::mount_table();
@@ -129,32 +127,29 @@ fn set_user_id_and_devices_mean_nothing() {
 
 // Proves B7.
 #[test]
-fn renames_that_must_not_replace_and_that_exchange() {
+fn rename_with_noreplace_and_exchange() {
     let (_directory, file) = file(&sample());
     let mount = Mount::new(&file, &[]);
     let rename = |from: &str, to: &str, flags| {
         let here = File::open(mount.path()).unwrap();
-        renameat2(&here, from, &here, to, flags)
+        renameat_with(&here, from, &here, to, flags)
     };
     assert_eq!(
-        rename("b/k", "b/l", RenameFlags::RENAME_NOREPLACE),
-        Err(Errno::EEXIST)
+        rename("b/k", "b/l", RenameFlags::NOREPLACE),
+        Err(Errno::EXIST)
     );
-    assert_eq!(rename("b/k", "b/m", RenameFlags::RENAME_NOREPLACE), Ok(()));
+    assert_eq!(rename("b/k", "b/m", RenameFlags::NOREPLACE), Ok(()));
     assert_eq!(
-        rename("b/m", "b/none", RenameFlags::RENAME_EXCHANGE),
-        Err(Errno::ENOENT)
+        rename("b/m", "b/none", RenameFlags::EXCHANGE),
+        Err(Errno::NOENT)
     );
-    assert_eq!(rename("b/m", "b/sub", RenameFlags::RENAME_EXCHANGE), Ok(()));
+    assert_eq!(rename("b/m", "b/sub", RenameFlags::EXCHANGE), Ok(()));
     assert_eq!(
-        rename("b/sub", "c", RenameFlags::RENAME_EXCHANGE),
-        Err(Errno::EPERM)
+        rename("b/sub", "c", RenameFlags::EXCHANGE),
+        Err(Errno::PERM)
     );
-    assert_eq!(rename("b", "c", RenameFlags::RENAME_EXCHANGE), Ok(()));
-    assert_eq!(
-        rename("b", "d", RenameFlags::RENAME_WHITEOUT),
-        Err(Errno::EINVAL)
-    );
+    assert_eq!(rename("b", "c", RenameFlags::EXCHANGE), Ok(()));
+    assert_eq!(rename("b", "d", RenameFlags::WHITEOUT), Err(Errno::INVAL));
     mount.umount();
     let expected = tree([
         ("b", bucket([])),
@@ -172,13 +167,13 @@ fn renames_that_must_not_replace_and_that_exchange() {
 
 // Proves A7, A8.
 #[test]
-fn a_files_number_and_links() {
+fn inode_numbers_and_link_counts() {
     let (_directory, file) = file(&sample());
     let mount = Mount::new(&file, &[]);
-    let number = |path: &str| fs::metadata(mount.join(path)).unwrap().ino();
-    let before = (number("b"), number("b/k"));
+    let inode = |path: &str| fs::metadata(mount.join(path)).unwrap().ino();
+    let before = (inode("b"), inode("b/k"));
     mount.sh("echo x > b/k; mv b/k c/moved; mv b e");
-    assert_eq!((number("e"), number("c/moved")), before);
+    assert_eq!((inode("e"), inode("c/moved")), before);
     let open = File::options()
         .read(true)
         .write(true)
@@ -197,7 +192,7 @@ fn a_files_number_and_links() {
 
 // Proves D1, D3.
 #[test]
-fn what_cannot_be_read_is_an_error_and_can_be_removed() {
+fn an_unreadable_bucket_gives_eio_and_can_be_removed() {
     let (_directory, file) = Fixture::named("page-zeroed.db").copy();
     let good = dump_readable(&file, "good");
     let mount = Mount::new(&file, &[]);
@@ -205,7 +200,7 @@ fn what_cannot_be_read_is_an_error_and_can_be_removed() {
     assert!(listed.stderr.contains("Input/output error"), "{listed}");
     assert!(
         !listed.text().is_empty(),
-        "what can be read is listed first: {listed}"
+        "the readable keys are not listed: {listed}"
     );
     sh(
         mount.path(),
@@ -213,14 +208,15 @@ fn what_cannot_be_read_is_an_error_and_can_be_removed() {
     )
     .expect_success();
     sh(mount.path(), "rmdir bad").expect_failure();
-    // rm says that it could not see everything, and has removed what it saw. The rest goes with the
-    // bucket.
+    // rm removes the keys that it can list, and reports an error. rmdir removes the rest.
     sh(mount.path(), "rm -r bad").expect_failure();
     mount.sh("test ! -e bad || rmdir bad");
     assert_eq!(mount.sh("ls"), "good\n");
     mount.umount();
-    let after = crate::common::read::read_all(&file);
-    assert_eq!(after.count().1, 1 + good.count().1);
+    let after = read::read_all(&file);
+    let (_, buckets) = after.count();
+    let (_, good_buckets) = good.count();
+    assert_eq!(buckets, 1 + good_buckets);
     good.assert_same(
         after.bucket(&[b"good".to_vec()]).unwrap(),
         "the sound bucket",
@@ -228,7 +224,7 @@ fn what_cannot_be_read_is_an_error_and_can_be_removed() {
 }
 
 fn dump_readable(file: &Path, bucket: &str) -> Tree {
-    let reading = crate::common::read::read(&crate::common::read::open(file).unwrap());
+    let reading = read::read(&read::open(file).unwrap());
     assert!(!reading.errors.is_empty());
     reading
         .tree
@@ -237,12 +233,12 @@ fn dump_readable(file: &Path, bucket: &str) -> Tree {
         .clone()
 }
 
-/// The disk beside the database is full: edits are refused as on any full disk, those before are
-/// kept, and all goes on when there is room again.
+/// If the journal's disk is full, new edits fail with ENOSPC and earlier ones are kept. The mount
+/// works again once there is space.
 // Proves T5, T7.
 #[test]
-fn a_full_disk_as_root() {
-    crate::common::process::needs_root!();
+fn edits_survive_a_full_disk_as_root() {
+    needs_root!();
     let directory = TempDir::new("full");
     let disk = SmallDisk::new(directory.join("disk"));
     let file = disk.0.join("db");
@@ -254,13 +250,13 @@ fn a_full_disk_as_root() {
     let full = sh(mount.path(), "head -c 100000 /dev/zero > b/large").expect_failure();
     assert!(full.stderr.contains("No space left on device"), "{full}");
     assert_eq!(mount.sh("cat b/k b/l"), "first\n{\n  \"a\": 1\n}\n");
-    // There is no room for a commit either; it says so, and what is staged stays.
+    // A commit fails too, and the edits stay staged.
     let commit = sh(mount.path(), "echo commit > .boltfs/control").expect_failure();
     assert!(
         mount.sh("cat .boltfs/control").contains("NOT COMMITTED"),
         "{commit}"
     );
-    sample().assert_same(&crate::common::read::read_all(&file), "the database");
+    sample().assert_same(&read::read_all(&file), "the database");
     assert!(
         mount
             .sh("cat .boltfs/pending")
@@ -311,75 +307,54 @@ impl Drop for SmallDisk {
     }
 }
 
-/// Answers of the kernel that no shell tool asks for.
+/// Covers system calls that no shell tool makes.
 // Proves B1, F3, F4, X1.
 #[test]
 fn errors_of_system_calls() {
     let (_directory, file) = file(&sample());
     let mount = Mount::new(&file, &[]);
-    let path = |p: &str| CString::new(mount.join(p).as_os_str().as_bytes()).unwrap();
     let k = File::options()
         .read(true)
         .write(true)
         .open(mount.join("b/k"))
         .unwrap();
-    let answer = |result: nix::Result<()>| result.err();
-    use nix::sys::stat::{Mode, SFlag, mknod};
+    let mknod = |path: &str, kind| mknodat(CWD, mount.join(path), kind, Mode::RUSR, 0);
     for kind in [
-        SFlag::S_IFIFO,
-        SFlag::S_IFCHR,
-        SFlag::S_IFBLK,
-        SFlag::S_IFSOCK,
+        FileType::Fifo,
+        FileType::CharacterDevice,
+        FileType::BlockDevice,
+        FileType::Socket,
     ] {
-        assert_eq!(
-            answer(mknod(path("b/x").as_c_str(), kind, Mode::S_IRUSR, 0)),
-            Some(Errno::EPERM),
-            "{kind:?}"
-        );
+        assert_eq!(mknod("b/x", kind), Err(Errno::PERM), "{kind:?}");
     }
+    assert_eq!(mknod("b/made", FileType::RegularFile), Ok(()));
+    assert_eq!(mknod("made", FileType::RegularFile), Err(Errno::PERM));
+
+    let punch = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+    assert_eq!(fallocate(&k, punch, 0, 1), Err(Errno::OPNOTSUPP));
     assert_eq!(
-        answer(mknod(
-            path("b/made").as_c_str(),
-            SFlag::S_IFREG,
-            Mode::S_IRUSR,
-            0
-        )),
-        None
+        fallocate(&k, FallocateFlags::empty(), 0, 3 << 30),
+        Err(Errno::FBIG)
     );
-    assert_eq!(
-        answer(mknod(
-            path("made").as_c_str(),
-            SFlag::S_IFREG,
-            Mode::S_IRUSR,
-            0
-        )),
-        Some(Errno::EPERM)
-    );
-    use nix::fcntl::{FallocateFlags, fallocate};
-    let punch = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
-    assert_eq!(answer(fallocate(&k, punch, 0, 1)), Some(Errno::EOPNOTSUPP));
-    assert_eq!(
-        answer(fallocate(&k, FallocateFlags::empty(), 0, 3 << 30)),
-        Some(Errno::EFBIG)
-    );
-    assert_eq!(
-        answer(nix::unistd::ftruncate(&k, 2 << 30)),
-        Some(Errno::EFBIG)
-    );
+    assert_eq!(ftruncate(&k, 2 << 30), Err(Errno::FBIG));
     assert_eq!(k.metadata().unwrap().len(), 1);
-    let s = nix::sys::statvfs::statvfs(path("b").as_c_str()).unwrap();
-    assert_eq!((s.name_max(), s.fragment_size()), (255, 4096));
+
+    let limits = statvfs(mount.join("b")).unwrap();
+    assert_eq!((limits.f_namemax, limits.f_frsize), (255, 4096));
 }
 
 #[test]
-fn a_list_and_a_long_write_take_one_request() {
+fn a_listing_and_a_large_write_take_one_request_each() {
     let case = Case::new();
     case.sh(
         "boltfs -vv -f db mnt 2> said & until mountpoint -q mnt; do sleep 0.1; done; ls -l mnt/b; \
          dd if=/dev/zero of=mnt/b/long bs=1M count=1; boltfs umount mnt; wait",
     );
-    let said = fs::read_to_string(case.join("said")).unwrap();
-    // The kernel takes the attributes with the names, and hands on a whole megabyte at once.
-    assert!(said.contains(" READDIRPLUS "), "{said}");
-    assert!(said.contains(", size 1048576, write flags "), "{said}");
+    let printed = fs::read_to_string(case.join("said")).unwrap();
+    // The kernel gets the attributes with the names, and sends a whole megabyte in one write.
+    assert!(printed.contains(" READDIRPLUS "), "{printed}");
+    assert!(
+        printed.contains(", size 1048576, write flags "),
+        "{printed}"
+    );
 }

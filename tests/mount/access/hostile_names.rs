@@ -1,5 +1,5 @@
-//! What stands in a database are names and values that somebody else chose: no name leads out of
-//! the mount, and nothing that we say acts on a terminal.
+//! Keys and values are untrusted: no key leads out of the mount, and no output of boltfs contains
+//! their terminal control sequences.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,7 +10,7 @@ use crate::common::case::Case;
 use crate::common::process::Output;
 use crate::common::{Node, Options, Oracle, Tree};
 
-/// Keys that would lead elsewhere, or do something, if they were names as they are.
+/// Keys that would be dangerous as unescaped file names.
 const KEYS: [&[u8]; 22] = [
     b"..",
     b".",
@@ -36,9 +36,9 @@ const KEYS: [&[u8]; 22] = [
     b"0x2e2e",
 ];
 
-/// All [`KEYS`], as buckets in the root and as keys in each, with values that would do something
-/// too.
-fn hostile() -> Tree {
+/// Returns a database with all [`KEYS`] as top-level buckets and as keys in each. The values
+/// contain control sequences too.
+fn hostile_content() -> Tree {
     let mut bucket = Tree::default();
     for key in KEYS {
         let value = [b"\x1b[2J\x1b]0;owned\x07 ".as_slice(), key].concat();
@@ -48,7 +48,7 @@ fn hostile() -> Tree {
     bucket
         .nodes
         .insert(b"json".to_vec(), Node::Value(json.into()));
-    // Many enough for a page of its own.
+    // Add enough keys that the bucket is not inline.
     for n in 0..200 {
         let key = format!("\x1b[2J{n:03}").into_bytes();
         bucket.nodes.insert(key, Node::Value(vec![b'v'; 60]));
@@ -64,23 +64,24 @@ fn hostile() -> Tree {
 fn case() -> Case {
     Case::with(|db| {
         Oracle::shared()
-            .create(db, &hostile(), Options::default())
-            .expect("bbolt makes a database");
+            .create(db, &hostile_content(), Options::default())
+            .unwrap();
     })
 }
 
-fn acts(c: char) -> bool {
+fn is_terminal_control(c: char) -> bool {
     c.is_control() && !matches!(c, '\n' | '\t')
 }
 
-/// The keys below a directory, and fails the test for a name that is more than one.
+/// Returns the keys at each of the `depth` levels below `dir`. Asserts that every file name is a
+/// single, harmless path component.
 fn keys(dir: &Path, depth: usize) -> Vec<BTreeSet<String>> {
     let mut found = vec![BTreeSet::new(); depth];
     for entry in fs::read_dir(dir).unwrap() {
         let entry = entry.unwrap();
         let name = entry.file_name().into_string().expect("a name is text");
         assert!(
-            !name.contains(['/', '\0']) && !name.contains(acts),
+            !name.contains(['/', '\0']) && !name.contains(is_terminal_control),
             "{name:?}"
         );
         assert!(name != "." && name != "..", "{name:?}");
@@ -96,7 +97,7 @@ fn keys(dir: &Path, depth: usize) -> Vec<BTreeSet<String>> {
             for (all, new) in found[1..].iter_mut().zip(below) {
                 assert!(
                     all.is_empty() || *all == new,
-                    "{name:?} is not what it should be"
+                    "{name:?} differs from its siblings"
                 );
                 *all = new;
             }
@@ -114,12 +115,12 @@ fn no_name_leads_out_of_the_mount() {
     let found = keys(&case.join("mnt"), 2);
     let hex = |key: &[u8]| key.iter().map(|b| format!("{b:02x}")).collect::<String>();
     assert_eq!(found[0], KEYS.map(hex).into());
-    let all: BTreeSet<String> = match &hostile().nodes[KEYS[0]] {
+    let all: BTreeSet<String> = match &hostile_content().nodes[KEYS[0]] {
         Node::Bucket(bucket) => bucket.nodes.keys().map(|key| hex(key)).collect(),
         Node::Value(_) => unreachable!("it is a bucket"),
     };
     assert_eq!(found[1], all);
-    // With the tools that people copy and delete with, as they use them on any directory.
+    // Copy and delete with the usual tools and options.
     let output = case.sh(
         "cp -a mnt/. out/cp; tar -C mnt -cf t . ; mkdir out/tar; tar -C out/tar -xf t; \
          rsync -a mnt/ out/rsync
@@ -134,17 +135,17 @@ fn no_name_leads_out_of_the_mount() {
     assert!(case.content().nodes.is_empty());
 }
 
-/// Fails the test if something in the output would act on a terminal, or `seen` is not in it.
+/// Asserts that the output has no control characters, and contains `seen`.
 #[track_caller]
 fn assert_harmless(output: &Output, seen: &str) {
     for text in [&output.text(), &output.stderr] {
-        assert!(!text.contains(acts), "{text:?}");
+        assert!(!text.contains(is_terminal_control), "{text:?}");
     }
-    let said = format!("{}{}", output.text(), output.stderr);
-    assert!(said.contains(seen), "{seen}: {output}");
+    let printed = format!("{}{}", output.text(), output.stderr);
+    assert!(printed.contains(seen), "{seen}: {output}");
 }
 
-/// The name of the bucket, and of the key, that would clear the screen.
+/// The file name of the key that would clear the screen.
 const CLEAR: &str = "0x1b5b324a";
 
 // Proves S6.
@@ -171,9 +172,9 @@ fn pending_changes_do_not_control_the_terminal() {
     ] {
         assert_harmless(&case.sh(line).expect_success(), CLEAR.split_at(4).0);
     }
-    // A journal that is asked about is summed up.
-    let server = case.daemon().to_string();
-    crate::common::case::signal("KILL", &server);
+    // The prompt about an existing journal summarizes its edits.
+    let daemon = case.daemon().to_string();
+    crate::common::case::signal("KILL", &daemon);
     case.await_unlocked();
     let asked = case
         .sh("boltfs umount mnt || true; boltfs db mnt")
@@ -184,7 +185,7 @@ fn pending_changes_do_not_control_the_terminal() {
         .expect_success();
     assert_harmless(&report, "1 key added");
     assert_harmless(&report, "json: was JSON and is not any more");
-    // What has been said to the control file is said again.
+    // The control file echoes an unknown command.
     report = case.sh(
         "boltfs -f db mnt 2> said & until [ -e mnt/.boltfs ]; do sleep 0.05; done
          printf 'x\\e[2J\\n\\r\\302\\2332J' > mnt/.boltfs/control || true; \
@@ -193,8 +194,7 @@ fn pending_changes_do_not_control_the_terminal() {
     assert_harmless(&report, "unknown command \"x\\u{1b}[2J");
 }
 
-/// Damage is told by the name of the bucket: by the check, when it is mounted, and when it is come
-/// upon.
+/// Reports of corruption name the bucket: in `check`, at the mount, and on access.
 // Proves S6.
 #[test]
 fn reports_of_damage_do_not_control_the_terminal() {
@@ -202,9 +202,9 @@ fn reports_of_damage_do_not_control_the_terminal() {
     let mut bytes = fs::read(case.db()).unwrap();
     let mut broken = 0;
     for page in bytes.chunks_mut(4096).skip(4) {
-        let marks = page.windows(5).any(|w| w == b"\x1b[2J1");
-        // The flags of a leaf page, the others being a branch, a meta, a list of free pages.
-        if marks && page[8..10] == [2, 0] {
+        let has_hostile_keys = page.windows(5).any(|w| w == b"\x1b[2J1");
+        // Clear the flags of leaf pages only.
+        if has_hostile_keys && page[8..10] == [2, 0] {
             page[8..10].copy_from_slice(&[0, 0]);
             broken += 1;
         }
@@ -222,7 +222,7 @@ fn reports_of_damage_do_not_control_the_terminal() {
     assert_harmless(&output, CLEAR);
 }
 
-/// Names of files and of processes come from somebody else too.
+/// The names of files and processes are untrusted too.
 // Proves S6.
 #[test]
 fn names_of_processes_do_not_control_the_terminal() {
@@ -235,7 +235,7 @@ fn names_of_processes_do_not_control_the_terminal() {
     let holder = case.start("flock --no-fork db ./s$'\\e'[2J$'\\302\\233'2J 600");
     case.await_locked();
     crate::common::process::wait_until(
-        "it has its name",
+        "the process has its new name",
         std::time::Duration::from_secs(30),
         || fs::read(format!("/proc/{}/comm", holder.id())).is_ok_and(|comm| comm[0] == b's'),
     );

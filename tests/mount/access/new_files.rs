@@ -1,9 +1,9 @@
-//! The files that are written beside a database: whose they are, and who may read them.
+//! The owner and mode of the files that boltfs creates next to a database.
 
 use crate::access::{case, script};
 use crate::common::process::needs_root;
 
-/// Every file that comes into being, with its mode and owner.
+/// Defines `run`, which creates every kind of file, and prints its mode and owner.
 const EVERY_FILE: &str = r#"
 of() { stat -c "$1 %a %u:%g" "${2:-$1}"; }
 run() {
@@ -17,18 +17,18 @@ run() {
 }
 "#;
 
-/// What [`EVERY_FILE`] says where each file looks like the database.
-fn wanted(mode: u32, owner: &str, maker: &str) -> String {
+/// Returns the output of [`EVERY_FILE`] if each copy has the owner and mode of the database.
+fn expected_output(mode: u32, owner: &str, creator: &str) -> String {
     [
-        format!("db.boltfs-journal 600 {maker}\n"),
+        format!("db.boltfs-journal 600 {creator}\n"),
         format!("db {mode:o} {owner}\nbak {mode:o} {owner}\n"),
-        format!("out.boltfs-journal 600 {maker}\n"),
+        format!("out.boltfs-journal 600 {creator}\n"),
         format!("out {mode:o} {owner}\nrescued {mode:o} {owner}\n"),
     ]
     .concat()
 }
 
-/// Of a database, and of an etcd snapshot, which a commit replaces by a new file.
+/// Covers a database, and an etcd snapshot, which a commit replaces by a new file.
 // Proves S3.
 #[test]
 fn new_files_get_the_owner_and_mode_as_root() {
@@ -49,7 +49,7 @@ fn new_files_get_the_owner_and_mode_as_root() {
                     ),
                 );
                 let text = output.expect_success().text();
-                let rest = text.strip_prefix(&wanted(mode, "65534:12", "0:0"));
+                let rest = text.strip_prefix(&expected_output(mode, "65534:12", "0:0"));
                 let rest =
                     rest.unwrap_or_else(|| panic!("{from}, umask {umask}, {mode:o}: {text}"));
                 assert!(!rest.contains(".boltfs-new"), "{rest}");
@@ -58,15 +58,15 @@ fn new_files_get_the_owner_and_mode_as_root() {
     }
 }
 
-/// Who cannot give a file away keeps it, and then a group that would not be the database's gets
-/// nothing.
+/// An ordinary user cannot give a file away. If the new file's group differs from the database's,
+/// that group gets no permissions.
 // Proves S3.
 #[test]
 fn files_of_a_user_are_not_more_readable_as_root() {
     needs_root!();
     let case = case();
-    // The database's group and mode; the groups of the user; those and the mode of what is written.
-    for (group, mode, groups, wanted) in [
+    // The database's group and mode, the user's groups, and the mode and owner of new files.
+    for (group, mode, groups, expected) in [
         (12, 0o640, "--groups=12", "640 65534:12"),
         (12, 0o640, "--clear-groups", "600 65534:65534"),
         (12, 0o644, "--clear-groups", "604 65534:65534"),
@@ -88,13 +88,12 @@ fn files_of_a_user_are_not_more_readable_as_root() {
         let text = output.expect_success().text();
         assert_eq!(
             text,
-            format!("600 65534:65534\n{wanted}\n{wanted}\n{mode:o} 65534:{group}\n"),
+            format!("600 65534:65534\n{expected}\n{expected}\n{mode:o} 65534:{group}\n"),
             "{group} {mode:o} {groups}"
         );
     }
 }
 
-/// The files lie beside the database itself, wherever the link to it is.
 // Proves S3.
 #[test]
 fn new_files_are_beside_the_database_not_its_link_as_root() {
@@ -105,7 +104,7 @@ fn new_files_are_beside_the_database_not_its_link_as_root() {
         r#"
         mkdir -m 1777 open; mkdir -m 700 own; mv db own; nobody ln -s ../own/db open/link
         boltfs open/link mnt; echo new > mnt/b/k; ls open own
-        # The link leads elsewhere meanwhile.
+        # Redirect the link while the database is mounted.
         cp orig other; rm open/link; nobody ln -s ../other open/link
         boltfs umount mnt 2> said; grep -o "to $PWD/own/db: 1 key" said > /dev/null
         cmp other orig; ls open own

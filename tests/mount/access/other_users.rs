@@ -1,9 +1,9 @@
-//! What a stranger sees of a mount that others are let into.
+//! The access of other users to a mount with `allow_other`.
 
 use crate::access::{case, script};
 use crate::common::process::needs_root;
 
-/// Tries everything that a program can try on a mount, and says what each thing came to.
+/// Tries every operation on a mount, and prints each result.
 const INTRUDER: &str = r#"
 import errno, os, socket, sys
 mnt = sys.argv[1]
@@ -41,7 +41,7 @@ attempt("secret 0", lambda: os.getxattr(mnt, "system.boltfs.secret"))
 names = [line.split()[-1] for line in open("/proc/net/unix")
          if "@boltfs/" in line and "@boltfs/output/" not in line]
 assert names
-# Of all that there are: a name does not tell whose it is.
+# Try all sockets: a name does not identify its mount.
 for name in names:
   for request in ['{"request": "status", "most": 9}', '{"request": "changes"}',
                     '{"request": "unmount", "discard": true}', '{"hello": "00"}']:
@@ -56,11 +56,11 @@ for name in names:
 
 // Proves S1.
 #[test]
-fn who_cannot_read_the_file_sees_nothing_as_root() {
+fn a_user_who_cannot_read_the_file_sees_nothing_as_root() {
     needs_root!();
     let case = case();
     std::fs::write(case.join("intruder"), INTRUDER).unwrap();
-    // The kernel has seen all of it before, and may have what it needs to answer by itself.
+    // Root reads everything first, so that the kernel could answer from its caches.
     let output = script(
         &case,
         r#"
@@ -85,13 +85,16 @@ fn who_cannot_read_the_file_sees_nothing_as_root() {
         "#,
     );
     let output = output.expect_success();
-    let said = format!("{}{}", output.text(), output.stderr);
+    let printed = format!("{}{}", output.text(), output.stderr);
     assert!(
-        !said.contains("SECRET") && !said.contains("VALUE"),
+        !printed.contains("SECRET") && !printed.contains("VALUE"),
         "{output}"
     );
-    // Of the mount point he may know what his own ls of the directory around it shows.
-    let works: Vec<_> = said.lines().filter(|line| line.contains("WORKS")).collect();
+    // The user learns only what a listing of the mount point's parent shows.
+    let works: Vec<_> = printed
+        .lines()
+        .filter(|line| line.contains("WORKS"))
+        .collect();
     let allowed = [
         "stat 0 WORKS '0o40700'",
         "size 0 WORKS 0",
@@ -99,7 +102,7 @@ fn who_cannot_read_the_file_sees_nothing_as_root() {
         "xattrs 0 WORKS []",
     ];
     assert_eq!(works, allowed, "{output}");
-    // Whatever else there is to try fails, the mount point itself as any directory of root's.
+    // Every other operation fails.
     let failed = |line: &&str| {
         line.split(' ')
             .nth(2)
@@ -110,8 +113,8 @@ fn who_cannot_read_the_file_sees_nothing_as_root() {
         11 * 21 - 4 + 1,
         "{output}"
     );
-    // Other mounts of this machine may be among those that were asked.
-    let asked = said.matches("asked nothing").count();
+    // The script may also have reached the mounts of other tests.
+    let asked = printed.matches("asked nothing").count();
     assert!(asked >= 4 && asked.is_multiple_of(4), "{output}");
     assert_eq!(
         std::fs::read_to_string(case.join("staged")).unwrap(),
@@ -123,8 +126,9 @@ fn who_cannot_read_the_file_sees_nothing_as_root() {
     );
 }
 
-/// For the owner, one of the group, and anybody else: may he read the file, may he write to it?
-const WHO_MAY: &str = r#"
+/// Defines `may FILE...`, which prints the read and write access of the owner, a member of the
+/// group, and another user.
+const PRINT_ACCESS: &str = r#"
 may() {
     for who in "1 9" "9 2" "9 9"; do
         set -- $who "$@"
@@ -151,7 +155,7 @@ fn only_readers_of_the_file_read_the_mount_as_root() {
         let output = script(
             &case,
             &format!(
-                "{WHO_MAY} fresh; chown 1:2 db; chmod {mode:o} db; file=$(may db); \
+                "{PRINT_ACCESS} fresh; chown 1:2 db; chmod {mode:o} db; file=$(may db); \
                  boltfs -o allow_other db mnt
                  echo \"[$file][$(may mnt/b/k)]\"; \
                  stat -c %a:%u:%g mnt mnt/b mnt/.boltfs/base mnt/b/k mnt/.boltfs mnt/.boltfs/info
@@ -164,50 +168,50 @@ fn only_readers_of_the_file_read_the_mount_as_root() {
         assert_eq!(file, mount, "{mode:o}: {text}");
         let file = mode & 0o666;
         let dir = file | (file & 0o444) >> 2;
-        let wanted =
+        let expected =
             [dir, dir, dir, file, dir & 0o555, file & 0o444].map(|mode| format!("{mode:o}:1:2\n"));
-        assert_eq!(modes, wanted.concat(), "{mode:o}");
+        assert_eq!(modes, expected.concat(), "{mode:o}");
     }
 }
 
-/// A mount knows no access lists: what one gives to somebody, and takes from somebody, the mode
-/// must not give.
+/// A mount has no ACLs, so its mode must not grant access that the database's ACL denies.
 // Proves S2.
 #[test]
-fn an_access_list_lets_nobody_in_as_root() {
+fn a_mount_grants_no_more_than_the_acl_as_root() {
     needs_root!();
     let case = case();
-    // Owner rw; the user or group that is named; the file's group; the mask; others.
+    // Each entry is a tag, permissions and an ID. The entries are for the named user or group, the
+    // file's group, the mask, and others. The owner has read and write access.
     let lists = [
         (
-            "user 9 may, nobody else",
+            "only user 9 is allowed",
             [(2, 6, 9), (4, 0, 0), (16, 6, 0), (32, 0, 0)],
             "600",
         ),
         (
-            "user 9 may not, everybody else",
+            "only user 9 is denied",
             [(2, 0, 9), (4, 4, 0), (16, 4, 0), (32, 4, 0)],
             "600",
         ),
         (
-            "group 9 may not, everybody else",
+            "only group 9 is denied",
             [(8, 0, 9), (4, 4, 0), (16, 4, 0), (32, 4, 0)],
             "640",
         ),
         (
-            "all may, of whom one is named",
+            "all are allowed, and user 9 is named",
             [(2, 6, 9), (4, 4, 0), (16, 6, 0), (32, 4, 0)],
             "644",
         ),
     ];
     for (what, list, mode) in lists {
         let list = list
-            .map(|entry| format!("({}, {}, {})", entry.0, entry.1, entry.2))
+            .map(|(tag, permissions, id)| format!("({tag}, {permissions}, {id})"))
             .join(", ");
         let output = script(
             &case,
             &format!(
-                "{WHO_MAY} mkdir -p disk; mount -t tmpfs none disk; trap 'umount -l disk' EXIT; \
+                "{PRINT_ACCESS} mkdir -p disk; mount -t tmpfs none disk; trap 'umount -l disk' EXIT; \
                  cp orig disk/db; chown 1:2 disk/db; cat > set << END
 import os, struct
 entries = sorted([(1, 6, 2**32 - 1), {list}])
@@ -229,7 +233,7 @@ END
         for (file, mount) in file.chars().zip(mount.chars()) {
             assert!(mount == file || mount == '-', "{what}: {text}");
         }
-        // A copy has the list too.
+        // The backup has the same ACL.
         assert_eq!(bak, file, "{what}: {text}");
     }
 }

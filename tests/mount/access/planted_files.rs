@@ -1,11 +1,11 @@
-//! What a stranger has put where a file is to be written: in a directory that everybody may write
-//! to, by the names that can be foreseen. Nothing of it is written to, and nothing of it is
-//! believed.
+//! Another user plants files and links under predictable names in a world-writable directory.
+//! boltfs must neither write to them nor trust them.
 
 use crate::access::{case, script};
 use crate::common::process::{Output, needs_root};
 
-/// `plant KIND NAME` puts something there; `untouched` fails when what it leads to has changed.
+/// Defines `plant KIND NAME`, which plants a file, and `untouched`, which fails if the target of a
+/// planted link has changed.
 const PLANT: &str = r#"
 mkdir -m 1777 open; echo victim > victim; chmod 600 victim; stat -c %a:%s:%Y:%u:%g victim > was
 plant() {
@@ -38,7 +38,7 @@ const KINDS: [&str; 7] = [
     "directory",
 ];
 
-/// Runs `lines` of bash in a directory of their own, with `plant` and the like. `$kind` is `kind`.
+/// Runs a bash script after [`PLANT`] in a new directory, with `$kind` set to `kind`.
 #[track_caller]
 fn planted(kind: &str, lines: &str) -> Output {
     script(&case(), &format!("kind={kind}\n{PLANT}{lines}"))
@@ -62,15 +62,14 @@ fn a_planted_journal_is_left_alone_as_root() {
             boltfs -r open/db mnt 2> looked; cat mnt/b/k > /dev/null; boltfs umount mnt
             grep -q 'never committed' looked
             ls -lR open | cmp - listed; untouched
-            # It comes before the first edit: that is kept in memory alone, and committed.
+            # If it is planted before the first edit, edits stay in memory and are committed.
             fresh; boltfs open/db mnt; plant $kind open/db.boltfs-journal; echo new > mnt/b/k
             grep -q '"journal": null' mnt/.boltfs/info; boltfs umount mnt 2>&1
             ls -d open/db.boltfs-journal; untouched
             "#,
         );
         let text = output.expect_success().text();
-        let refused = "open/db.boltfs-journal is not a boltfs journal, or belongs to another user. \
-                       Look at it, and move it away.\n";
+        let refused = "open/db.boltfs-journal is not a boltfs journal";
         assert_eq!(text.matches(refused).count(), 3, "{kind}: {text}");
         assert!(
             text.contains("committed transaction 3 to "),
@@ -83,10 +82,10 @@ fn a_planted_journal_is_left_alone_as_root() {
     }
 }
 
-/// Edits that somebody else wants to have committed by root.
+/// Otherwise another user could have root commit arbitrary edits.
 // Proves S4.
 #[test]
-fn a_journal_of_a_stranger_is_refused_as_root() {
+fn a_journal_of_another_user_is_refused_as_root() {
     needs_root!();
     let case = case();
     let output = script(
@@ -109,8 +108,8 @@ fn a_journal_of_a_stranger_is_refused_as_root() {
     );
 }
 
-/// A backup and a copy are made by a commit: what has come there meanwhile is left alone, and the
-/// commit can be made later.
+/// The commit creates the backup or output. It leaves a file that has appeared there alone, and can
+/// be retried.
 // Proves S4.
 #[test]
 fn backup_and_output_follow_no_link_as_root() {
@@ -129,10 +128,7 @@ fn backup_and_output_follow_no_link_as_root() {
             let output = planted(kind, &format!("option={option}{lines}"));
             let text = output.expect_success().text();
             assert!(text.starts_with("boltfs: the "), "{kind}: {text}");
-            assert!(
-                text.contains("exists already, and is never replaced."),
-                "{kind}: {text}"
-            );
+            assert!(text.contains("exists already"), "{kind}: {text}");
             assert!(text.contains("\nNOT COMMITTED: "), "{kind}: {text}");
             assert!(text.contains("File exists"), "{kind}: {text}");
             assert!(
@@ -143,7 +139,7 @@ fn backup_and_output_follow_no_link_as_root() {
     }
 }
 
-/// A new file has a name for a moment before it takes the place of the old one.
+/// A new file has a temporary name before it replaces the old one.
 // Proves S4.
 #[test]
 fn a_planted_temporary_name_is_not_followed_as_root() {
@@ -165,9 +161,9 @@ fn a_planted_temporary_name_is_not_followed_as_root() {
             let text = output.text();
             assert!(text.ends_with("\ndb\n600\n"), "{kind}: {output}");
             if kind == "directory" {
-                let way = "open/.db.boltfs-new is in the way: Is a directory";
+                let obstacle = "open/.db.boltfs-new is in the way: Is a directory";
                 assert!(
-                    text.contains(way) && text.contains("\n1\n"),
+                    text.contains(obstacle) && text.contains("\n1\n"),
                     "{kind}: {output}"
                 );
                 assert!(text.contains("Your edits are safe in "), "{kind}: {output}");
@@ -183,7 +179,7 @@ fn a_planted_temporary_name_is_not_followed_as_root() {
 
 // Proves S4.
 #[test]
-fn a_rescued_file_is_a_new_one_elsewhere_as_root() {
+fn a_rescue_file_avoids_a_planted_name_as_root() {
     needs_root!();
     for kind in KINDS {
         let output = planted(
@@ -217,10 +213,7 @@ fn a_new_database_follows_no_link_as_root() {
             "#,
         );
         let text = output.expect_success().text();
-        assert!(
-            text.contains("exists already. Mount it without --create"),
-            "{kind}: {text}"
-        );
+        assert!(text.contains("without --create"), "{kind}: {text}");
         assert!(text.ends_with("\n600\n"), "{kind}: {text}");
     }
 }

@@ -3,7 +3,6 @@
 use std::fs;
 
 use crate::common::case::Case;
-use crate::decoded::case;
 
 /// Vault's `config/latest_config`, and the same with the node ID "vault-1".
 const OLD: &[u8] = b"\x08\x01\x12\x15\x12\x03one\x1a\x0e127.0.0.1:8201";
@@ -32,7 +31,7 @@ fn every_way_to_edit_stores_protobuf() {
          printf 1 | boltfs put db config/other; boltfs apply --merge files",
     ];
     for way in ways {
-        let case = case("vault");
+        let case = Case::of_program("vault");
         let lines = format!("k=config/latest_config\n{way}");
         case.sh(&lines).expect_success();
         assert_eq!(config(&case, "latest_config").unwrap(), NEW, "{way}");
@@ -48,7 +47,7 @@ fn rewriting_and_copying_all_values_changes_no_byte() {
         ("docker", "libnetwork", "\"Count\": 1"),
         ("vault", "config", "\"one\""),
     ] {
-        let case = case(program);
+        let case = Case::of_program(program);
         let before = case.content();
         case.sh(&format!(
             "boltfs --values json --strict db mnt; grep -rq '{word}' mnt/{bucket}
@@ -76,7 +75,7 @@ fn a_copied_or_moved_file_stays_binary() {
         ("cp $k $new; sed -i s/one/vault-1/ $new", NEW),
         ("mv $k $new; sed -i s/one/vault-1/ $new", NEW),
     ];
-    for (way, wanted) in ways {
+    for (way, expected) in ways {
         for (start, end) in [
             (
                 "boltfs --values json --strict db mnt; cd mnt",
@@ -87,15 +86,15 @@ fn a_copied_or_moved_file_stays_binary() {
                 "boltfs apply files",
             ),
         ] {
-            let case = case("vault");
+            let case = Case::of_program("vault");
             let lines =
                 format!("k=config/latest_config new=config/new; {start}; {way}; cd ..; {end}");
             case.sh(&lines).expect_success();
-            assert_eq!(config(&case, "new").unwrap(), wanted, "{lines}");
+            assert_eq!(config(&case, "new").unwrap(), expected, "{lines}");
         }
     }
-    // A copy over another value has its own encoding, and plain JSON stays plain.
-    let case = case("vault");
+    // A copy over another value keeps its own encoding, and plain JSON stays plain.
+    let case = Case::of_program("vault");
     case.sh("printf '\\201\\241k\\001' | boltfs put db config/packed
          printf '{\"a\":1}' | boltfs put db config/plain
          boltfs --values json db mnt; cd mnt/config; cp latest_config packed; cp plain copy
@@ -116,27 +115,27 @@ fn json_that_cannot_be_encoded_is_not_committed() {
         (": >$k", "the file is empty"),
         ("sed 's/\"one\"/one/' $k >config/new", "this is not JSON"),
         ("jq '.\"3\" = 1' $k >config/new", unknown),
-        // A copy of a bucket, whose other edits are judged against the original.
+        // The edits in a copy of a bucket are checked against the original.
         (
             "cp -r config copy; sed -i 's/\"one\"/[1]/' copy/latest_config",
             unknown,
         ),
-        // As a copy from the mount of another database.
+        // Simulates a copy from the mount of another database.
         ("jq -n '{Index: 7}' >config/new", unknown),
     ];
-    for (edit, said) in edits {
-        let case = case("vault");
+    for (edit, message) in edits {
+        let case = Case::of_program("vault");
         let before = fs::read(case.db()).unwrap();
         let output = case.sh(&format!(
             "k=config/latest_config; boltfs --values json db mnt; (cd mnt; {edit})
-             not boltfs umount mnt 2>said; grep -F '{said}' said; boltfs umount --discard mnt
+             not boltfs umount mnt 2>said; grep -F '{message}' said; boltfs umount --discard mnt
              boltfs export --values json db files; (cd files; {edit})
-             not boltfs apply files 2>said; grep -F '{said}' said"
+             not boltfs apply files 2>said; grep -F '{message}' said"
         ));
         output.expect_success();
         assert!(fs::read(case.db()).unwrap() == before, "{edit}");
     }
-    let case = case("vault");
+    let case = Case::of_program("vault");
     case.sh("printf '{\"1\":[[]]}' >json
          not boltfs put --values json db config/latest_config json
          boltfs put --values json --force db config/latest_config json")
@@ -157,9 +156,9 @@ fn a_number_that_is_rounded_inside_a_binary_value_is_damage() {
 
 // Proves V22.
 #[test]
-fn a_journal_is_recovered_only_with_the_option_that_it_was_written_with() {
+fn recovery_needs_the_same_values_option() {
     for recover in ["--recover", "--recover-partial"] {
-        let case = case("vault");
+        let case = Case::of_program("vault");
         case.sh(&format!(
             "boltfs --values json db mnt; sed -i s/one/vault-1/ mnt/config/latest_config
              kill -9 $(jq .pid mnt/.boltfs/info); flock db true; not boltfs umount mnt
@@ -176,7 +175,7 @@ fn a_journal_is_recovered_only_with_the_option_that_it_was_written_with() {
 // Proves V22.
 #[test]
 fn only_an_export_with_the_option_has_the_new_format() {
-    case("vault")
+    Case::of_program("vault")
         .sh(
             "boltfs export db old; jq -e '.format == 2 and .raw == false' old/.boltfs/origin
              boltfs export --values json db new
@@ -188,10 +187,7 @@ fn only_an_export_with_the_option_has_the_new_format() {
 // Proves V18.
 #[test]
 fn the_keys_of_etcd_are_shown_and_edited_too() {
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
-    let case = Case::with(|db| {
-        fs::copy(sample, db).unwrap();
-    });
+    let case = Case::cluster();
     case.sh(
         "printf '\\010\\001\\022\\003one' | boltfs put db .etcd/app/a
          boltfs --values json db mnt; cd mnt/.etcd
@@ -207,7 +203,7 @@ fn the_keys_of_etcd_are_shown_and_edited_too() {
 // Proves V23.
 #[test]
 fn diff_shows_the_fields_that_changed() {
-    let case = case("vault");
+    let case = Case::of_program("vault");
     fs::write(case.join("new"), NEW).unwrap();
     let output = case.sh("cp db old; boltfs put db config/latest_config new
          not boltfs diff old db; not boltfs diff --values json old db
@@ -220,7 +216,7 @@ fn diff_shows_the_fields_that_changed() {
          \"1\": 1,\n   \"2\": {\n-    \"2\": \"one\",\n+    \"2\": \"vault-1\",\n     \
          \"3\": \"127.0.0.1:8201\"\n   }\n }\n4\n"
     );
-    // A prefix, which JSON does not show, and a format that cannot be edited.
+    // Diff a prefix, which JSON does not show, and a format that cannot be edited.
     let output = case.sh(
         "printf '\\001{}' | boltfs put db config/k; printf a | gzip | boltfs put db config/z
          cp db old; printf '\\003{}' | boltfs put db config/k

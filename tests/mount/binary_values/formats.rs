@@ -1,4 +1,4 @@
-//! The JSON of each format, the bytes that an edit gives, and the edits that are refused.
+//! The JSON of each format, the bytes that result from an edit, and the edits that are refused.
 
 use boltfs::decoded::editable::{Lookup, Outcome, save, shown};
 
@@ -16,13 +16,13 @@ fn saved(content: impl AsRef<[u8]>, stored: &[u8]) -> Outcome {
     save(content.as_ref(), Some(stored), &|_| Lookup::Unknown)
 }
 
-/// Checks that replacing `from` by `to` in the JSON of `stored` gives `wanted`.
+/// Asserts that replacing `from` by `to` in the JSON of `stored` results in `expected`.
 #[track_caller]
-fn assert_edit(stored: &[u8], from: &str, to: &str, wanted: &[u8]) {
+fn assert_edit(stored: &[u8], from: &str, to: &str, expected: &[u8]) {
     let text = compact(stored);
     assert!(text.contains(from), "{text}");
     let outcome = saved(text.replace(from, to), stored);
-    assert_eq!(outcome, Outcome::Encoded(wanted.to_vec()), "{text}");
+    assert_eq!(outcome, Outcome::Encoded(expected.to_vec()), "{text}");
 }
 
 // Proves V18.
@@ -34,7 +34,7 @@ fn each_format_has_its_json() {
             b"\n\x03abc\n\x01d\x15\0\0\x80?",
             r#"{"1":["abc","d"],"2":"0x0000803f"}"#,
         ),
-        // The eight bytes before this JSON end in its length, and are no prefix.
+        // The eight bytes before this JSON end in its length, but are not a prefix.
         (
             b"\n\x04type\x12\x07{\"a\":1}",
             r#"{"1":"type","2":{"a":1}}"#,
@@ -65,7 +65,7 @@ fn values_that_json_cannot_restore_are_not_shown() {
         b"plain text",
         b"x{\"a\":1}",
         b"\x08\x03\x10\x31",
-        // A varint that is longer than necessary; one field number in two places.
+        // A varint that is longer than necessary, and a field number that occurs in two places.
         b"\x08\x81\x00\x12\x03abc",
         b"\n\x03abc\x10\x01\n\x03def",
         b"\x82\xa1k\x01\xa1k\x02",
@@ -124,10 +124,10 @@ fn unchanged_fields_keep_their_bytes_and_changed_ones_their_type() {
     assert_edit(b"\x81\xa1a\xa1\xff", "\"a\"", "\"b\"", b"\x81\xa1b\xa1\xff");
 
     let json = b"\x01{\"a\": \"<\\u00e9\", \"b\": [1.0, 2]}\n";
-    let wanted = b"\x01{\"a\": \"<\\u00e9\", \"b\": [1.0, 3]}\n";
+    let expected = b"\x01{\"a\": \"<\\u00e9\", \"b\": [1.0, 3]}\n";
     assert_eq!(
         saved(r#"{"a":"<é","b":[1,3]}"#, json),
-        Outcome::Encoded(wanted.to_vec())
+        Outcome::Encoded(expected.to_vec())
     );
 
     let in_zone = b"\x01\0\0\0\x0e\xe1\x0f\xe5\xc0\0\0\0\x05\0\x78";
@@ -152,7 +152,7 @@ fn protobuf_fields_can_be_added_and_repeated() {
 
 // Proves V19.
 #[test]
-fn files_as_editors_save_them_give_the_same_bytes() {
+fn line_endings_and_text_encodings_do_not_change_the_bytes() {
     let text = String::from_utf8(shown(MEMBER).unwrap())
         .unwrap()
         .replace("one", "two");
@@ -163,11 +163,11 @@ fn files_as_editors_save_them_give_the_same_bytes() {
         text.trim_end().into(),
         [0xff, 0xfe].into_iter().chain(utf16).collect(),
     ];
-    let wanted = b"\x08\x01\x12\x0c\x12\x03two\x1a\x05a:820";
+    let expected = b"\x08\x01\x12\x0c\x12\x03two\x1a\x05a:820";
     for content in contents {
-        assert_eq!(saved(content, MEMBER), Outcome::Encoded(wanted.to_vec()));
+        assert_eq!(saved(content, MEMBER), Outcome::Encoded(expected.to_vec()));
     }
-    assert_eq!(saved(wanted, MEMBER), Outcome::Other);
+    assert_eq!(saved(expected, MEMBER), Outcome::Other);
 }
 
 // Proves V20.
@@ -213,9 +213,9 @@ fn an_edit_that_cannot_be_encoded_is_refused_with_the_field() {
         ),
         (NOON, br#""2026-02-31T12:00:00Z""#, "expected a time"),
     ];
-    for (stored, content, wanted) in rows {
+    for (stored, content, expected) in rows {
         let outcome = saved(content, stored);
-        let is_refused = matches!(&outcome, Outcome::Refused(why) if why.contains(wanted));
-        assert!(is_refused, "{wanted}: {outcome:?}");
+        let is_refused = matches!(&outcome, Outcome::Refused(why) if why.contains(expected));
+        assert!(is_refused, "{expected}: {outcome:?}");
     }
 }

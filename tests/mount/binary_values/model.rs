@@ -1,4 +1,4 @@
-//! Random values and edits. An encoder of the test's own says which bytes each edit must give.
+//! A model test with random values and edits. An independent encoder computes the expected bytes.
 
 use boltfs::decoded::editable::{Lookup, Outcome, save, shown};
 use jiff::Timestamp;
@@ -36,7 +36,7 @@ fn text(rng: &mut Rng) -> Model {
 fn random_map(rng: &mut Rng, depth: usize) -> Model {
     let mut fields = vec![(1, text(rng))];
     for index in 1..rng.range(1, 6) as u64 {
-        let one = match rng.below(if depth < 3 { 7 } else { 5 }) {
+        let prototype = match rng.below(if depth < 3 { 7 } else { 5 }) {
             0 => Model::Unsigned(0),
             1 => Model::Negative(-1),
             2 => Model::Text(String::new()),
@@ -45,9 +45,13 @@ fn random_map(rng: &mut Rng, depth: usize) -> Model {
             _ => random_map(rng, depth + 1),
         };
         let field = if rng.one_in(3) {
-            Model::List((0..rng.range(2, 5)).map(|_| one.like(rng)).collect())
+            Model::List(
+                (0..rng.range(2, 5))
+                    .map(|_| prototype.random_like(rng))
+                    .collect(),
+            )
         } else {
-            one.like(rng)
+            prototype.random_like(rng)
         };
         fields.push((index * 7, field));
     }
@@ -66,7 +70,7 @@ fn varint(mut number: u64) -> Vec<u8> {
 
 impl Model {
     /// Returns a value of the same type with other content.
-    fn like(&self, rng: &mut Rng) -> Model {
+    fn random_like(&self, rng: &mut Rng) -> Model {
         let magnitude = (rng.next() >> rng.range(1, 63)) as i64;
         match self {
             Model::Unsigned(_) => Model::Unsigned(magnitude),
@@ -80,10 +84,13 @@ impl Model {
                 let seconds = rng.below(1 << 33) as i64 - (1 << 32);
                 Model::Time(Timestamp::new(seconds, rng.below(1_000_000_000) as i32).unwrap())
             }
-            Model::List(items) => Model::List(items.iter().map(|item| item.like(rng)).collect()),
+            Model::List(items) => {
+                Model::List(items.iter().map(|item| item.random_like(rng)).collect())
+            }
             Model::Map(fields) => {
-                let like = |(number, field): &(u64, Model)| (*number, field.like(rng));
-                Model::Map(fields.iter().map(like).collect())
+                let random_like =
+                    |(number, field): &(u64, Model)| (*number, field.random_like(rng));
+                Model::Map(fields.iter().map(random_like).collect())
             }
         }
     }
@@ -94,21 +101,31 @@ impl Model {
             Model::List(items) => {
                 let at = rng.below(items.len());
                 match rng.below(4) {
-                    0 => items.insert(at, items[0].like(rng)),
-                    1 if items.len() > 2 => drop(items.remove(at)),
+                    0 => items.insert(at, items[0].random_like(rng)),
+                    1 if items.len() > 2 => {
+                        items.remove(at);
+                    }
                     2 => items.rotate_left(at),
-                    _ => items[at] = items[at].like(rng),
+                    _ => items[at] = items[at].random_like(rng),
                 }
             }
             Model::Map(fields) => {
                 let at = rng.below(fields.len());
                 match rng.below(6) {
-                    0 => fields.push((fields[fields.len() - 1].0 + 1, text(rng))),
-                    1 if at > 0 => drop(fields.remove(at)),
-                    _ => fields[at].1.edit(rng),
+                    0 => {
+                        let (last_number, _) = fields[fields.len() - 1];
+                        fields.push((last_number + 1, text(rng)));
+                    }
+                    1 if at > 0 => {
+                        fields.remove(at);
+                    }
+                    _ => {
+                        let (_, field) = &mut fields[at];
+                        field.edit(rng);
+                    }
                 }
             }
-            scalar => *scalar = scalar.like(rng),
+            scalar => *scalar = scalar.random_like(rng),
         }
     }
 

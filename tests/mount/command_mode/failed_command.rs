@@ -1,9 +1,9 @@
-//! What becomes of the edits of a command that did not end well.
+//! The edits of a command that fails.
 
 use crate::common::case::Case;
 use crate::common::process::{Output, run};
 
-/// Runs a command that fails in a mount, at a terminal, where somebody types `answer` when asked.
+/// Runs a failing command on a terminal, and types `answer` at the prompt.
 fn at_a_terminal(case: &Case, answer: &str) -> Output {
     let line = format!(
         "{{ for n in $(seq 300); do grep -q 'later .k..' said && break; sleep 0.1; done; \
@@ -15,16 +15,16 @@ fn at_a_terminal(case: &Case, answer: &str) -> Output {
 
 // Proves T29.
 #[test]
-fn a_person_at_a_terminal_is_asked() {
+fn a_terminal_gets_a_prompt_to_commit_discard_or_keep() {
     let case = Case::new();
     let output = at_a_terminal(&case, "c");
     // tests/messages has no terminal, so the question and its outcomes are checked here.
-    for said in [
+    for message in [
         "the command ended with exit status 3, and 2 changes to ",
         " are pending: deleted b/k, added b/new.",
         "committed transaction 3",
     ] {
-        assert!(output.text().contains(said), "{said}: {output}");
+        assert!(output.text().contains(message), "{message}: {output}");
     }
     assert_eq!(output.code(), Some(3), "{output}");
     assert_eq!(case.value("b", "new").as_deref(), Some("new"));
@@ -58,24 +58,24 @@ fn a_closed_terminal_keeps_the_edits() {
     case.await_mounted();
     case.sh("until grep -q new mnt/b/k; do sleep 0.05; done")
         .expect_success();
-    // As the kernel tells a process group whose terminal is gone.
+    // The kernel sends SIGHUP to the process group when its terminal closes.
     running.signal_group("HUP");
-    let (status, said) = running.end();
-    assert_eq!(status, 125, "{said}");
+    let (status, stderr) = running.end();
+    assert_eq!(status, 125, "{stderr}");
     let journal = case.join("db.boltfs-journal");
     let kept = format!("safe in {}: mount again with --recover", journal.display());
-    assert!(said.contains(&kept), "{said}");
+    assert!(stderr.contains(&kept), "{stderr}");
     assert!(case.mount_entry().is_none() && !case.is_locked());
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
     case.sh("boltfs --recover db mnt; boltfs umount mnt")
         .expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
 
-    // Where nothing was edited there is nothing to keep.
+    // Without edits, no journal is kept.
     let running = case.start("env --default-signal=HUP boltfs db mnt -- sleep 600");
     running.await_program("sleep");
     running.signal_group("HUP");
-    let (_, said) = running.end();
-    assert!(said.contains("nothing to discard"), "{said}");
+    let (_, stderr) = running.end();
+    assert!(stderr.contains("nothing to discard"), "{stderr}");
     assert!(!journal.exists());
 }

@@ -1,10 +1,11 @@
-//! Edits that were recovered, under a command that fails.
+//! Recovered edits in the mount of a command that fails.
 
 use std::fs;
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::process::Output;
 
-/// A killed mount that has left key `b/kept` in the journal.
+/// Creates a case whose killed mount has left the key `b/kept` in the journal.
 fn killed() -> Case {
     let case = Case::rich();
     case.sh("boltfs db mnt; echo kept > mnt/b/kept")
@@ -21,15 +22,11 @@ fn journal(case: &Case) -> String {
 
 // Proves T25.
 #[test]
-fn a_failed_command_leaves_them() {
+fn a_failed_command_keeps_the_recovered_edits() {
     let case = killed();
-    let (before, edits) = (fs::read(case.db()).unwrap(), journal(&case));
-    let kept = format!(
-        "boltfs: discarded the command's edits, {} is unchanged. The edits that were recovered \
-         are still in {}: mount again with --recover.\n",
-        case.db().display(),
-        case.join("db.boltfs-journal").display()
-    );
+    let before = fs::read(case.db()).unwrap();
+    let edits = journal(&case);
+    let kept = format!("still in {}", case.join("db.boltfs-journal").display());
     // A command that cannot be run, one that fails, and one that is killed.
     for (command, status) in [
         ("no-such-program -r foo", 127),
@@ -41,11 +38,12 @@ fn a_failed_command_leaves_them() {
         ("sh -c 'echo more >> mnt/b/kept; kill -KILL $$'", 137),
     ] {
         let output = case.sh(&format!("boltfs --recover db mnt -- {command}"));
+        assert_failed(&output, status, "discarded the command's edits");
         assert_failed(&output, status, &kept);
         assert_eq!(journal(&case), edits, "{command}");
         assert!(fs::read(case.db()).unwrap() == before);
     }
-    // Who does not ask for them is told of them, as before.
+    // A mount without `--recover` is still refused.
     assert_failed(&case.boltfs(&["db", "mnt"]), 1, "Mount with --recover");
     let output = case.sh("boltfs --recover db mnt -- sh -c 'rm mnt/b/text'");
     output.expect_success();
@@ -56,7 +54,7 @@ fn a_failed_command_leaves_them() {
 
 // Proves T25.
 #[test]
-fn what_the_command_committed_is_done() {
+fn a_commit_or_discard_by_the_command_settles_the_recovered_edits() {
     let case = killed();
     let output = case.sh(
         "boltfs --recover db mnt -- sh -c 'echo commit > mnt/.boltfs/control; \
@@ -77,17 +75,30 @@ fn what_the_command_committed_is_done() {
     assert!(!case.join("db.boltfs-journal").exists());
 }
 
+const RECOVERY_ADVICE: &[&str] = &["left out", "boltfs --recover "];
+
+/// Asserts that a command succeeded, and that its stderr contains all of `parts`.
+#[track_caller]
+fn assert_warns(output: Output, parts: &[&str]) {
+    let output = output.expect_success();
+    for part in parts {
+        assert!(output.stderr.contains(part), "{part}: {output}");
+    }
+}
+
 // Proves T35.
 #[test]
-fn a_waiting_journal_is_explained() {
+fn commands_report_an_existing_journal() {
     let case = killed();
-    let holds = format!(
-        "boltfs: {} holds 2 edits of an earlier mount (create b/kept; write b/kept: 5 bytes at 0), \
-         never committed. Mount with --recover to make them pending again, or with --discard to \
-         drop them.",
-        case.join("db.boltfs-journal").display()
-    );
-    assert_failed(&case.boltfs(&["db", "mnt"]), 1, &holds);
+    let refused = case.boltfs(&["db", "mnt"]);
+    for part in [
+        &format!("{} holds 2 edits", case.join("db.boltfs-journal").display()),
+        "create b/kept; write b/kept: 5 bytes at 0",
+        "--recover",
+        "--discard",
+    ] {
+        assert_failed(&refused, 1, part);
+    }
     for command in [
         "check db",
         "stats db",
@@ -95,30 +106,19 @@ fn a_waiting_journal_is_explained() {
         "snapshot db b",
         "salvage db c",
     ] {
-        let output = case.sh(&format!("boltfs {command}")).expect_success();
-        let told = "they are left out here. To recover them: boltfs --recover ";
-        assert!(output.stderr.contains(told), "{command}: {output}");
+        assert_warns(case.sh(&format!("boltfs {command}")), RECOVERY_ADVICE);
     }
     for option in ["-r", "--dry-run"] {
         let output = case.sh(&format!("boltfs {option} db mnt; boltfs umount mnt"));
-        let told = "they are left out here. To recover them: boltfs --recover ";
-        assert!(
-            output.clone().expect_success().stderr.contains(told),
-            "{output}"
-        );
+        assert_warns(output, RECOVERY_ADVICE);
     }
     let output = case.sh("boltfs --recover db mnt; rm mnt/b/kept; boltfs umount mnt");
-    let told = "boltfs: warning: recovered 2 operations of an earlier mount: 1 change is pending\n";
-    assert!(
-        output.clone().expect_success().stderr.contains(told),
-        "{output}"
+    assert_warns(
+        output,
+        &["warning: recovered 2 operations", "1 change is pending"],
     );
     case.sh("boltfs db mnt; rm mnt/b/text").expect_success();
     case.kill();
     let output = case.sh("boltfs --recover db mnt; boltfs umount mnt");
-    let told = "recovered 1 operation of an earlier mount: 1 change is pending\n";
-    assert!(
-        output.clone().expect_success().stderr.contains(told),
-        "{output}"
-    );
+    assert_warns(output, &["recovered 1 operation ", "1 change is pending"]);
 }

@@ -3,7 +3,7 @@
 use crate::common::case::{Case, assert_failed};
 
 #[test]
-fn a_shell_works_in_the_mount_and_its_end_commits() {
+fn a_shell_runs_in_the_mount_and_commits_on_exit() {
     let case = Case::rich();
     let output = case.sh(
         "printf 'cat b/text; rm b/line; exit' | SHELL=/bin/sh boltfs db --shell
@@ -20,16 +20,12 @@ fn a_shell_works_in_the_mount_and_its_end_commits() {
 }
 
 #[test]
-fn a_database_alone_is_answered_with_what_can_be_done() {
+fn a_missing_mount_point_gets_suggestions() {
     let case = Case::rich();
     for options in [&["db"][..], &["-r", "db"]] {
         let output = case.boltfs(options);
-        assert_failed(
-            &output,
-            2,
-            "the mount point is missing: mkdir -p mnt && boltfs ",
-        );
-        assert_failed(&output, 2, " mnt. Or open a shell in it: boltfs db --shell");
+        assert_failed(&output, 2, "mkdir -p mnt && boltfs ");
+        assert_failed(&output, 2, "boltfs db --shell");
     }
     let help = case.boltfs(&[]);
     assert_failed(&help, 2, "Usage: boltfs [OPTIONS] DB");

@@ -1,8 +1,8 @@
-//! What the report of a commit says was done, where a mount commits more than once.
+//! The report of a commit, especially in a mount that commits more than once.
 
 use crate::common::case::Case;
 
-/// Each of them ends in something to commit.
+/// Edits that each leave something to commit.
 const STEPS: &[&str] = &[
     "rm b/text",
     "touch b/.k.swp",
@@ -15,7 +15,7 @@ const STEPS: &[&str] = &[
     "rm n/2; echo new > n/m/1",
     "mv n/m d/",
     "echo edited > d/m/2; mv d/m/3 b/three",
-    // Buckets with keys from the start, from this mount, and one that lives on.
+    // Delete buckets with original keys and with new keys, while one sub-bucket survives.
     "mv d/m/o c/; rm -r n d two",
     "rm -r c; mkdir c; echo again > c/k",
     "rm -r b; mkdir b; echo 1 > b/json; echo 1 > b/line",
@@ -23,68 +23,81 @@ const STEPS: &[&str] = &[
     "setfattr -n user.bbolt.sequence -v 7 e; mv e b; rm -r c",
 ];
 
-/// The report without the path of the database, without the word that a commit takes long, and
-/// without the commands that differ while the database is mounted.
-fn done(case: &Case, said: &str) -> String {
-    let lines = said.split_inclusive('\n');
-    let said: String = lines
+/// Removes the parts of a report that may differ: the database's path, progress messages, and
+/// advice that depends on whether the database is mounted.
+fn normalized(case: &Case, message: &str) -> String {
+    let lines = message.split_inclusive('\n');
+    let message: String = lines
         .filter(|line| !line.contains(": still at work on "))
         .filter(|line| !line.contains("to undo this") && !line.contains("raise the sequence"))
         .collect();
-    let report = said.strip_prefix("boltfs: ").unwrap_or(&said);
+    let report = message.strip_prefix("boltfs: ").unwrap_or(&message);
     report.replace(&case.db().display().to_string(), "DB")
 }
 
 // Proves T26.
 #[test]
-fn each_commit_of_a_mount_reports_what_it_did_itself() {
-    let (one, many) = (Case::rich(), Case::rich());
-    one.sh("boltfs db mnt").expect_success();
+fn each_commit_reports_only_its_own_changes() {
+    let single_mount = Case::rich();
+    let fresh_mounts = Case::rich();
+    single_mount.sh("boltfs db mnt").expect_success();
     for step in STEPS {
         let commit = "cd ..; echo commit > mnt/.boltfs/control; cat mnt/.boltfs/control";
-        let here = one
+        let report = single_mount
             .sh(&format!("cd mnt; {step}; {commit}"))
             .expect_success()
             .text();
-        let alone = many
+        let reference = fresh_mounts
             .sh(&format!(
                 "boltfs db mnt; (cd mnt; {step}); boltfs umount mnt 2>&1"
             ))
             .expect_success()
             .text();
-        assert!(here.contains("committed transaction "), "{step}: {here}");
-        // The first one is counted by the writer, over what was mounted.
-        assert_eq!(done(&one, &here), done(&many, &alone), "{step}");
+        assert!(
+            report.contains("committed transaction "),
+            "{step}: {report}"
+        );
+        // The first commit of a mount is the reference, because the writer counts its changes.
+        assert_eq!(
+            normalized(&single_mount, &report),
+            normalized(&fresh_mounts, &reference),
+            "{step}"
+        );
     }
-    let last = one.sh("mkdir mnt/last; boltfs umount mnt 2>&1").text();
+    let last = single_mount
+        .sh("mkdir mnt/last; boltfs umount mnt 2>&1")
+        .text();
     let words = ": 1 bucket added\n";
     assert!(last.contains(words), "{last}");
 }
 
-/// As after `rm -rf` of a mount point that somebody had forgotten.
+/// Simulates `rm -rf` of a forgotten mount point.
 // Proves T26.
 #[test]
-fn an_emptied_database_has_a_way_back() {
+fn emptying_a_database_can_be_undone() {
     let case = Case::rich();
     let output = case.sh("boltfs db mnt; not rm -rf mnt; boltfs umount mnt");
-    let said = output.stderr;
-    let (_, back) = said
+    let stderr = output.stderr;
+    let (_, undo) = stderr
         .split_once("before anything else is committed: ")
-        .expect(&said);
-    let command = back.lines().next().unwrap();
+        .expect(&stderr);
+    let command = undo.lines().next().unwrap();
     case.sh(&format!("{command}; boltfs cat db b/text | grep -q text"))
         .expect_success();
 }
 
 #[test]
-fn a_grave_warning_is_shown_before_editor_leftovers() {
+fn a_damage_warning_is_shown_before_editor_leftovers() {
     let case = Case::rich();
     let output = case.sh(
         "boltfs db mnt; for n in $(seq 10); do touch mnt/b/.$n.swp; done
          printf '{broken' > mnt/b/json; boltfs umount mnt",
     );
-    let said = output.expect_success().stderr;
-    let find = |word| said.find(word).expect(word);
-    assert!(find("b/json") < find(".swp"), "{said}");
-    assert!(said.contains("and 1 more change with a warning"), "{said}");
+    let message = output.expect_success().stderr;
+    let find = |word| message.find(word).expect(word);
+    assert!(find("b/json") < find(".swp"), "{message}");
+    assert!(
+        message.contains("and 1 more change with a warning"),
+        "{message}"
+    );
 }

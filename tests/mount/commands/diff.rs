@@ -4,9 +4,9 @@ use std::fs;
 
 use crate::common::case::Case;
 
-/// What is shown; it must say that something is.
+/// Returns the diff of `mnt`. Asserts that the exit status reports differences.
 #[track_caller]
-fn shown(case: &Case) -> String {
+fn pending_diff(case: &Case) -> String {
     let output = case.boltfs(&["diff", "mnt"]);
     assert_eq!(
         (output.code(), output.stderr.as_str()),
@@ -17,7 +17,7 @@ fn shown(case: &Case) -> String {
 }
 
 #[test]
-fn nothing_pending_is_no_difference() {
+fn diff_is_empty_without_pending_changes() {
     let case = Case::rich();
     for options in [&["db", "mnt"][..], &["-r", "db", "mnt"]] {
         case.boltfs(options).expect_success();
@@ -43,7 +43,7 @@ fn each_kind_of_change_is_shown() {
         setfattr -n user.bbolt.sequence -v 7 c; mkdir n/sub"#,
     )
     .expect_success();
-    let wanted = "Values a/b/binary and b/b/binary differ: 3 bytes; 1 byte
+    let expected = "Values a/b/binary and b/b/binary differ: 3 bytes; 1 byte
 -00000000: 0001 ff                                  ...
 +00000000: 00                                       .
 Key a/b/empty is deleted: empty
@@ -84,23 +84,22 @@ Note on b/n/two words: ends in a newline
 @@ -0,0 +1 @@
 +new
 ";
-    assert_eq!(shown(&case), wanted);
-    // What was committed is not pending any more, and what follows is compared with that.
+    assert_eq!(pending_diff(&case), expected);
+    // After a commit, later edits are compared with the committed state.
     case.sh("echo commit > mnt/.boltfs/control; sed -i s/2/zwei/ mnt/b/line")
         .expect_success();
     assert_eq!(
-        shown(&case),
+        pending_diff(&case),
         "--- a/b/line\n+++ b/b/line\n@@ -1,3 +1,3 @@\n one\n-2\n+zwei\n three\n"
     );
     case.boltfs(&["umount", "--discard", "mnt"])
         .expect_success();
 }
 
-/// `patch` makes the tree as it was into the tree as it is: nothing is left out, and nothing is
-/// made up.
+/// `patch` turns the base into the edited tree, so the diff is complete and accurate.
 // Proves T12.
 #[test]
-fn patch_understands_it() {
+fn patch_applies_the_diff() {
     let case = Case::rich();
     case.boltfs(&["db", "mnt"]).expect_success();
     case.sh(r#"cp -r mnt/.boltfs/base before; cd mnt
@@ -120,16 +119,16 @@ fn patch_understands_it() {
 }
 
 #[test]
-fn values_too_long_to_look_at_are_told_by_their_hash() {
+fn large_binary_values_are_shown_by_hash() {
     let case = Case::rich();
     case.sh("boltfs db mnt; head -c 5000000 /dev/zero > mnt/b/long; \
              (yes no || true) | head -c 4194304 > mnt/b/lines
          sha256sum < mnt/b/long > sum")
         .expect_success();
-    let text = shown(&case);
+    let text = pending_diff(&case);
     let sum = &fs::read_to_string(case.join("sum")).unwrap()[..64];
-    let wanted = format!("Key b/b/long is new: 5000000 bytes, sha256 {sum}\n");
-    assert!(text.ends_with(&wanted), "{}", &text[text.len() - 200..]);
+    let expected = format!("Key b/b/long is new: 5000000 bytes, sha256 {sum}\n");
+    assert!(text.ends_with(&expected), "{}", &text[text.len() - 200..]);
     assert_eq!(
         text.lines().filter(|&line| line == "+no").count(),
         1_398_101
@@ -138,16 +137,16 @@ fn values_too_long_to_look_at_are_told_by_their_hash() {
         .expect_success();
 }
 
-/// Values of hostile databases and logs have escape sequences in them.
+/// The values of a hostile database can contain escape sequences.
 // Proves T12.
 #[test]
-fn nothing_acts_on_the_terminal() {
+fn control_characters_are_escaped() {
     let case = Case::rich();
     case.sh(r"boltfs db mnt; printf '\e[2J\e]0;title\a' > mnt/b/binary
         printf '\e[31mred\e[m\r\n' > mnt/b/line
         printf 'x\302\2332J' > mnt/b/text; mkdir mnt/$'\e'[2J 2> refused || true")
         .expect_success();
-    // On a real terminal, in colours.
+    // On a terminal, the diff has colours.
     let output = case
         .sh("TERM=xterm script -qec 'boltfs diff mnt; boltfs status mnt' /dev/null")
         .expect_success();
@@ -156,10 +155,10 @@ fn nothing_acts_on_the_terminal() {
     for colour in ["\x1b[1m", "\x1b[31m", "\x1b[32m", "\x1b[36m", "\x1b[m"] {
         rest = rest.replace(colour, "");
     }
-    let acts = |c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t');
-    assert!(!rest.contains(acts), "{rest:?}");
+    let is_terminal_control = |c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t');
+    assert!(!rest.contains(is_terminal_control), "{rest:?}");
     assert!(text.contains("\x1b[32m+^[[31mred^[[m^M\x1b[m"), "{text:?}");
-    // No colours where nobody looks, or nobody wants them.
+    // There are no colours in a pipe, or with `NO_COLOR`.
     let plain = case
         .sh("boltfs diff mnt || true; NO_COLOR=1 script -qec 'boltfs diff mnt' /dev/null || true");
     assert!(!plain.text().contains('\x1b'), "{plain}");
@@ -168,14 +167,13 @@ fn nothing_acts_on_the_terminal() {
 }
 
 #[test]
-fn a_reader_may_stop_looking_and_keeps_nobody_waiting() {
+fn a_closed_or_stalled_pipe_blocks_nothing() {
     let case = Case::rich();
     case.sh("boltfs db mnt; for i in 1 2 3 4 5 6; do seq 600000 > mnt/b/$i; done")
         .expect_success();
     let head = case.sh("boltfs diff mnt | head -3 || [ ${PIPESTATUS[0]} = 1 ]");
     assert_eq!(head.expect_success().stderr, "");
-    // One that holds the pipe open and does not read: edits and the end of the mount do not wait
-    // for it.
+    // A reader that holds the pipe open without reading blocks neither edits nor the unmount.
     case.sh(
         "mkfifo pipe; sleep 600 < pipe & reader=$!; boltfs diff mnt > pipe & diff=$!; sleep 0.5
          echo x > mnt/b/x; echo commit > mnt/.boltfs/control; rm mnt/b/1; boltfs umount mnt

@@ -1,4 +1,4 @@
-//! `boltfs umount --discard`, and a mount that cannot be unmounted because somebody uses it.
+//! `boltfs umount --discard`, and unmounting a busy mount.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use crate::common::{Oracle, Tree};
 
 // Proves T4.
 #[test]
-fn a_discard_leaves_the_database_byte_for_byte_and_no_journal() {
+fn a_discard_leaves_the_database_unchanged_and_no_journal() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
     let time = fs::metadata(case.db()).unwrap().modified().unwrap();
@@ -22,14 +22,14 @@ fn a_discard_leaves_the_database_byte_for_byte_and_no_journal() {
     assert!(fs::read(case.db()).unwrap() == before);
     assert_eq!(fs::metadata(case.db()).unwrap().modified().unwrap(), time);
     assert!(!case.join("db.boltfs-journal").exists());
-    // Nothing to be asked about at the next mount.
+    // The next mount finds no journal.
     let output = case.sh("boltfs db mnt; cat mnt/.boltfs/pending; boltfs umount --discard mnt");
     assert_eq!(output.expect_success().text(), "");
 }
 
 // Proves T4.
 #[test]
-fn what_was_committed_before_stays() {
+fn a_discard_keeps_earlier_commits() {
     let case = Case::rich();
     case.sh(
         "boltfs db mnt; echo one > mnt/b/new; echo commit > mnt/.boltfs/control; \
@@ -45,7 +45,7 @@ fn what_was_committed_before_stays() {
 }
 
 #[test]
-fn control_discard_drops_what_is_staged_and_the_mount_goes_on() {
+fn a_discard_through_the_control_file_keeps_the_mount() {
     let case = Case::rich();
     let before = Oracle::shared().dump(&case.db()).unwrap();
     case.sh(
@@ -60,21 +60,21 @@ fn control_discard_drops_what_is_staged_and_the_mount_goes_on() {
     )
     .expect_success();
     case.boltfs(&["umount", "mnt"]).expect_success();
-    let mut wanted: Tree = before;
-    wanted
+    let mut expected: Tree = before;
+    expected
         .apply(&crate::common::Edit::Put {
             path: vec![b"b".to_vec()],
             key: b"after".to_vec(),
             value: b"after\n".to_vec(),
         })
         .unwrap();
-    wanted.assert_same(&case.content(), "only what followed the discard");
+    expected.assert_same(&case.content(), "only what followed the discard");
 }
 
-/// Every way of using a mount is named, with and without `--discard`, and changes nothing.
+/// With or without `--discard`, the refusal names the process and how it uses the mount.
 // Proves T4.
 #[test]
-fn a_busy_mount_is_refused_by_name_and_stays_as_it_was() {
+fn unmounting_a_busy_mount_is_refused_without_effect() {
     let case = Case::rich();
     case.sh(
         "boltfs db mnt; echo staged > mnt/b/text; cp $(which sleep) mnt/b/prog; \
@@ -105,14 +105,14 @@ fn a_busy_mount_is_refused_by_name_and_stays_as_it_was() {
             "has a file of it mapped",
         ),
     ];
-    for (line, name, does) in users {
+    for (line, name, usage) in users {
         let user = case.start(&line);
         user.await_program(name);
-        let who = format!("{name} (pid {}) has ", user.id());
+        let process = format!("{name} (pid {}) has ", user.id());
         for options in [&["umount", "mnt"][..], &["umount", "--discard", "mnt"]] {
             let output = case.boltfs(options);
-            assert_failed(&output, 1, &who);
-            assert_failed(&output, 1, does);
+            assert_failed(&output, 1, &process);
+            assert_failed(&output, 1, usage);
             assert!(case.mount_entry().is_some() && case.is_locked());
             assert_eq!(pending(), before);
             case.sh("echo staged > mnt/b/text; [ \"$(cat mnt/b/text)\" = staged ]")
@@ -123,13 +123,14 @@ fn a_busy_mount_is_refused_by_name_and_stays_as_it_was() {
     assert_eq!(case.value("b", "text").as_deref(), Some("staged"));
 }
 
-/// The one who unmounts decides. Whoever comes when it is done is told the same, or, when the
-/// process has ended, that nothing is mounted.
+/// The first process to unmount decides. The other one gets the same report or, if the daemon has
+/// exited, an error that nothing is mounted.
 // Proves T10.
 #[test]
 fn the_first_of_two_unmounts_decides() {
     let case = Case::rich();
-    let (mut both, mut discards) = (0, 0);
+    let mut both_reported = 0;
+    let mut discards = 0;
     for round in 0..50 {
         case.sh("boltfs db mnt; echo x > mnt/b/text")
             .expect_success();
@@ -139,43 +140,55 @@ fn the_first_of_two_unmounts_decides() {
         );
         let text = output.expect_success().text();
         case.await_end();
-        // On a machine that is busy a commit takes long, or a namespace of another test has the
-        // mount for a moment, which is told too.
-        let told = text
+        // Ignore the messages of a busy machine: about a slow commit, or about the mount namespace
+        // of another test.
+        let lines = text
             .lines()
             .filter(|line| !line.contains(": still at work on "))
             .filter(|line| !line.contains(" is unmounted here, but "))
             .filter(|line| !line.starts_with("boltfs: note: "));
-        let told: Vec<_> = told.collect();
-        let [one, ended, two, ended_too] = told[..] else {
+        let lines: Vec<_> = lines.collect();
+        let [
+            commit_message,
+            commit_status,
+            discard_message,
+            discard_status,
+        ] = lines[..]
+        else {
             panic!("round {round}: {text}")
         };
-        let late = |line: &str| line.starts_with("boltfs: nothing is mounted on ");
-        match (late(one), late(two)) {
-            // It was heard, when the first had unmounted already.
-            (false, false) if two.contains("NOT DISCARDED, because ") => {
-                assert_eq!((ended, ended_too), ("0", "1"), "{text}");
+        let is_late = |line: &str| line.starts_with("boltfs: nothing is mounted on ");
+        match (is_late(commit_message), is_late(discard_message)) {
+            // The discard reached the daemon after the other process had unmounted.
+            (false, false) if discard_message.contains("NOT DISCARDED, because ") => {
+                assert_eq!((commit_status, discard_status), ("0", "1"), "{text}");
                 assert_eq!(
-                    two.split_once(" first: "),
+                    discard_message.split_once(" first: "),
                     Some((
                         "boltfs: NOT DISCARDED, because another process had unmounted",
-                        &one[8..]
+                        &commit_message[8..]
                     ))
                 );
             }
-            (false, false) => assert_eq!((one, ended, ended_too), (two, "0", "0"), "{text}"),
-            (true, false) => assert_eq!((ended, ended_too), ("1", "0"), "{text}"),
-            (false, true) => assert_eq!((ended, ended_too), ("0", "1"), "{text}"),
+            (false, false) => assert_eq!(
+                (commit_message, commit_status, discard_status),
+                (discard_message, "0", "0"),
+                "{text}"
+            ),
+            (true, false) => assert_eq!((commit_status, discard_status), ("1", "0"), "{text}"),
+            (false, true) => assert_eq!((commit_status, discard_status), ("0", "1"), "{text}"),
             (true, true) => panic!("round {round}: {text}"),
         }
-        both += u32::from(!late(one) && !late(two));
-        let discarded = one.contains("discarded 1 change") || two.contains("discarded 1 change");
+        both_reported += u32::from(!is_late(commit_message) && !is_late(discard_message));
+        let discarded = commit_message.contains("discarded 1 change")
+            || discard_message.contains("discarded 1 change");
         discards += u32::from(discarded);
         assert!(
-            discarded || one.contains("committed transaction "),
+            discarded || commit_message.contains("committed transaction "),
             "{text}"
         );
-        let missed = late(two) || two.contains("NOT DISCARDED, because ");
+        let missed =
+            is_late(discard_message) || discard_message.contains("NOT DISCARDED, because ");
         assert_eq!(discarded, !missed, "{text}");
         let value = case.value("b", "text");
         let expected = if discarded { "some text" } else { "x" };
@@ -183,11 +196,11 @@ fn the_first_of_two_unmounts_decides() {
         case.sh("boltfs db mnt; printf 'some text' > mnt/b/text; boltfs umount mnt")
             .expect_success();
     }
-    println!("50 rounds: both were told {both} times, {discards} discards");
-    assert!(both > 0);
+    println!("50 rounds: both got a report {both_reported} times, {discards} discards");
+    assert!(both_reported > 0);
 }
 
-/// Several that find the mount in use are not in each other's way.
+/// Concurrent unmounts of a busy mount all fail with the same error.
 // Proves T10.
 #[test]
 fn failed_unmounts_do_not_block_others() {
@@ -205,7 +218,7 @@ fn failed_unmounts_do_not_block_others() {
     assert_eq!(case.value("b", "text").as_deref(), Some("x"));
 }
 
-/// People type it as for a file in Git.
+/// Users of Git expect a discard with a path to affect only that file.
 // Proves T33.
 #[test]
 fn a_discard_of_one_file_does_not_drop_the_others() {

@@ -13,7 +13,7 @@ fn info_is_complete() {
     let info = || -> Value {
         let text = case.sh("cat mnt/.boltfs/info").expect_success().text();
         assert!(text.ends_with("}\n"), "{text}");
-        serde_json::from_str(&text).expect("it is JSON")
+        serde_json::from_str(&text).unwrap()
     };
     let mut first = info();
     let started: jiff::Timestamp = first["started"].as_str().unwrap().parse().unwrap();
@@ -21,10 +21,10 @@ fn info_is_complete() {
     assert!((0..60).contains(&ago), "{first}");
     first["started"].take();
     let size = std::fs::metadata(case.db()).unwrap().len();
-    let wanted = json!({
+    let expected = json!({
         "database": case.db(), "mountpoint": case.join("mnt"), "mode": "read-write",
         "output": null, "backup": null, "started": null,
-        "pid": case.daemon(), "user": nix::unistd::geteuid().as_raw(),
+        "pid": case.daemon(), "user": rustix::process::geteuid().as_raw(),
         "version": env!("CARGO_PKG_VERSION"),
         "read_only": false, "raw": false, "values": "binary",
         "journal": null, "pending": 0, "committed": null,
@@ -32,7 +32,7 @@ fn info_is_complete() {
         "pages": stats["size"].as_u64().unwrap() / stats["page_size"].as_u64().unwrap(),
         "file_size": size, "freelist_stored": true, "buckets": 4, "keys": 6, "etcd": null,
     });
-    assert_eq!(first, wanted);
+    assert_eq!(first, expected);
 
     case.sh("echo x > mnt/b/new; rm mnt/b/text")
         .expect_success();
@@ -66,7 +66,7 @@ fn info_is_complete() {
     case.boltfs(&["umount", "mnt"]).expect_success();
 }
 
-/// A path of Linux is bytes, and JSON is text.
+/// A Linux path need not be UTF-8, but JSON must be.
 #[test]
 fn info_names_a_database_whose_path_is_not_text() {
     let case = Case::rich();
@@ -79,7 +79,7 @@ fn info_names_a_database_whose_path_is_not_text() {
         .text();
     let info = text.lines().take_while(|line| *line != "}");
     let info: Vec<_> = info.chain(["}"]).collect();
-    let info: Value = serde_json::from_str(&info.join("\n")).expect("it is JSON");
-    let journal = info["journal"].as_str().expect("something is staged");
+    let info: Value = serde_json::from_str(&info.join("\n")).unwrap();
+    let journal = info["journal"].as_str().expect("the journal exists");
     assert!(journal.ends_with("d\u{fffd}.boltfs-journal"), "{journal}");
 }

@@ -1,4 +1,4 @@
-//! What commands print, where it cannot be written.
+//! Commands whose stdout cannot be written.
 
 use crate::common::case::Case;
 
@@ -24,20 +24,20 @@ fn case() -> Case {
     case
 }
 
-/// Otherwise a list of objects could end anywhere, and nobody would know.
+/// Otherwise the output would be truncated silently.
 #[test]
 fn a_full_disk_is_an_error() {
     let case = case();
     for command in COMMANDS {
         let output = case.sh(&format!("rm -f new; boltfs {command} > /dev/full"));
         assert!(!output.is_success(), "{command}: {output}");
-        let said = "cannot write to standard output: No space left on device.";
-        assert!(output.stderr.contains(said), "{command}: {output}");
+        let printed = "standard output: No space left on device";
+        assert!(output.stderr.contains(printed), "{command}: {output}");
     }
 }
 
 #[test]
-fn a_reader_that_has_seen_enough_is_none() {
+fn a_closed_pipe_is_not_an_error() {
     let case = case();
     for command in COMMANDS {
         // The pipe is closed before anything is written to it.

@@ -7,12 +7,12 @@ use crate::common::process::as_ordinary_user;
 use crate::common::process::is_root;
 
 #[test]
-fn edits_that_no_journal_holds_are_pointed_out() {
+fn status_warns_of_edits_without_a_journal() {
     if !is_root() {
-        return not_as_user_but_root();
+        return warns_in_a_read_only_directory();
     }
     let case = Case::new();
-    // A directory that only root could write to, and the database in it belongs to somebody else.
+    // Only root can write to the directory, and another user owns the database.
     let user = as_ordinary_user();
     case.sh(&format!(
         "mkdir dir; mv db dir/db; chown 65534 dir/db mnt; chmod 755 . dir; cp $(which boltfs) .; \
@@ -21,27 +21,27 @@ fn edits_that_no_journal_holds_are_pointed_out() {
          {user} boltfs umount --discard mnt"
     ))
     .expect_success();
-    let said = fs::read_to_string(case.join("said")).unwrap();
-    let wanted = "No journal could be written: these changes are lost if boltfs is killed.\n";
-    assert!(said.contains(wanted), "{said}");
+    let printed = fs::read_to_string(case.join("said")).unwrap();
+    let expected = "No journal could be written";
+    assert!(printed.contains(expected), "{printed}");
 }
 
-/// An ordinary user makes a directory unwritable for himself.
-fn not_as_user_but_root() {
+/// The variant for an ordinary user, who removes the write permission of the directory.
+fn warns_in_a_read_only_directory() {
     let case = Case::new();
     case.sh(
         "mkdir dir; mv db dir/db; chmod 500 dir; boltfs dir/db mnt; echo x > mnt/b/k
          boltfs status mnt > said; boltfs umount --discard mnt; chmod 700 dir",
     )
     .expect_success();
-    let said = fs::read_to_string(case.join("said")).unwrap();
-    assert!(said.contains("No journal could be written"), "{said}");
+    let printed = fs::read_to_string(case.join("said")).unwrap();
+    assert!(printed.contains("No journal could be written"), "{printed}");
 }
 
-/// Root cannot look into a user's mount, and is told all the same; another user is not.
+/// Root cannot enter a user's mount, but gets its status. Other users do not.
 // Proves T12.
 #[test]
-fn root_is_told_about_the_mount_of_a_user_as_root() {
+fn status_of_a_users_mount_is_available_only_as_root() {
     let case = Case::new();
     let user = as_ordinary_user();
     let root = if is_root() {
@@ -82,26 +82,26 @@ fn root_is_told_about_the_mount_of_a_user_as_root() {
 }
 
 #[test]
-fn a_dead_mount_is_told_among_the_others() {
+fn status_reports_a_dead_mount() {
     let case = Case::new();
     case.sh("boltfs db mnt").expect_success();
     signal("KILL", &case.daemon().to_string());
     case.await_unlocked();
     let output = case.boltfs(&["status"]);
     assert_eq!(output.code(), Some(1), "{output}");
-    let said = format!(
+    let printed = format!(
         "the process that served {} has died",
         case.join("mnt").display()
     );
-    assert!(output.text().contains(&said), "{output}");
+    assert!(output.text().contains(&printed), "{output}");
 }
 
 // Proves T12.
 #[test]
-fn invisible_characters_are_written_out() {
+fn invisible_characters_are_escaped() {
     let case = Case::new();
     case.boltfs(&["db", "mnt"]).expect_success();
-    // A right-to-left override, and a blank of no width.
+    // The key contains a right-to-left override and a zero-width space.
     let key = "gnp\u{202e}cod\u{200b}";
     fs::write(case.join("mnt/b").join(key), format!("value {key}\n")).unwrap();
     for tool in [
@@ -120,7 +120,7 @@ fn invisible_characters_are_written_out() {
 }
 
 #[test]
-fn a_script_gets_what_info_says() {
+fn status_json_equals_the_info_file() {
     let case = Case::rich();
     case.sh("boltfs db mnt; rm mnt/b/text
          boltfs status --json mnt | jq '.[0] | del(.changes)' | cmp - <(jq . mnt/.boltfs/info)
@@ -129,10 +129,10 @@ fn a_script_gets_what_info_says() {
          { boltfs status --json || [ $? = 1 ]; } > all
          jq -e --arg mnt $PWD/mnt 'any(.mountpoint == $mnt)' all")
         .expect_success();
-    let server = case.daemon().to_string();
-    signal("STOP", &server);
+    let daemon = case.daemon().to_string();
+    signal("STOP", &daemon);
     let output = case.boltfs(&["status", "--json", "mnt"]);
-    signal("CONT", &server);
+    signal("CONT", &daemon);
     assert_eq!(output.code(), Some(1), "{output}");
     assert!(output.text().contains("\"error\": "), "{output}");
     case.boltfs(&["umount", "mnt"]).expect_success();

@@ -1,4 +1,4 @@
-//! `--strict`, `--force`, the question at a terminal and the undo command, in each form of commit.
+//! `--strict`, `--force`, the confirmation prompt and the undo command, for each way to commit.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -6,7 +6,7 @@ use std::fs;
 use crate::common::case::Case;
 use crate::common::process::Output;
 
-/// Each form that commits the file `value` as the key `$KEY`, with the options `$OPTIONS`.
+/// Scripts that each commit the file `value` as the key `$KEY`, with the options `$OPTIONS`.
 const FORMS: &[&str] = &[
     "boltfs $OPTIONS db mnt; cp value mnt/$KEY; boltfs umount mnt",
     "boltfs -o \"$(echo $OPTIONS | tr -d - | tr ' ' ,)\" db mnt; cp value mnt/$KEY
@@ -32,7 +32,7 @@ const FORMS: &[&str] = &[
     "boltfs export db files; cp value files/$KEY; boltfs apply $OPTIONS files",
 ];
 
-/// A write to a file cannot ask a question.
+/// The only form that cannot prompt, because it commits by a write to a file.
 const CONTROL_FILE: &str = "boltfs db mnt; cp value mnt/$KEY
     status=0; echo commit $OPTIONS >mnt/.boltfs/control || status=1
     cat mnt/.boltfs/control >&2; exit $status";
@@ -50,24 +50,21 @@ const FORCED: &[&str] = &[
 /// A member of the sample, whose value etcd must be able to parse.
 const MEMBER: &str = "members/dd212e7b59732e04";
 
-/// The sample, with the buckets `app` and `ids` of another application.
-struct Bench {
+/// The sample database, with the buckets `app` and `ids` of another application.
+struct Sample {
     case: Case,
 }
 
-impl Bench {
-    fn new() -> Bench {
-        let case = Case::with(|db| {
-            let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
-            fs::copy(sample, db).expect("the sample can be copied");
-        });
+impl Sample {
+    fn new() -> Sample {
+        let case = Case::cluster();
         case.sh(
             r#"boltfs db mnt; mkdir mnt/app mnt/ids; printf old >mnt/app/text
             printf '{"id":1234567890123456789}' >mnt/app/json; touch mnt/ids/{1,2,3}
             setfattr -n user.bbolt.sequence -v 3 mnt/ids; boltfs umount mnt; cp db start"#,
         )
         .expect_success();
-        Bench { case }
+        Sample { case }
     }
 
     /// Restores the database, and writes `form` with its arguments to the script `form`.
@@ -92,7 +89,7 @@ impl Bench {
         self.case.sh("bash form")
     }
 
-    /// Runs the prepared form on a terminal, where the lines of `typed` are waiting.
+    /// Runs the prepared form on a terminal, with `typed` as its input.
     fn at_a_terminal(&self, typed: &str) -> Output {
         let line = format!("printf '{typed}' | script -qec 'bash form' /dev/null");
         self.case.sh(&line)
@@ -136,20 +133,20 @@ const ROUNDED: &str = r#"{"id":1234567890123456800}"#;
 // Proves T34.
 #[test]
 fn strict_refuses_damage_and_commits_notes() {
-    let bench = Bench::new();
+    let sample = Sample::new();
     for form in FORMS {
         for options in ["--strict", "--strict --force"] {
-            let output = bench.run(form, options, "app/json", ROUNDED);
-            bench.assert_refused(form, &output);
+            let output = sample.run(form, options, "app/json", ROUNDED);
+            sample.assert_refused(form, &output);
             assert!(output.stderr.contains("was rounded"), "{form}: {output}");
         }
-        let output = bench.run(form, "--strict", "app/text", "new\n");
-        bench.assert_stored(form, &output, "app/text", "new");
+        let output = sample.run(form, "--strict", "app/text", "new\n");
+        sample.assert_stored(form, &output, "app/text", "new");
         assert!(!output.stderr.contains("undo"), "{form}: {output}");
     }
     for form in FORCED {
-        let output = bench.run(form, "--strict --force", "", "");
-        bench.assert_refused(form, &output);
+        let output = sample.run(form, "--strict --force", "", "");
+        sample.assert_refused(form, &output);
         assert!(output.stderr.contains("no damage"), "{form}: {output}");
     }
 }
@@ -157,41 +154,41 @@ fn strict_refuses_damage_and_commits_notes() {
 // Proves T34.
 #[test]
 fn strict_refuses_an_object_that_loses_its_uid() {
-    let bench = Bench::new();
+    let sample = Sample::new();
     let key = ".etcd/registry/example.com/databases/shop/orders";
     let form = "boltfs cat --raw db $KEY | jq -c 'del(.metadata.uid)' >value
         boltfs put --raw $OPTIONS db $KEY value";
-    let output = bench.run(form, "--strict", key, "");
-    bench.assert_refused(form, &output);
+    let output = sample.run(form, "--strict", key, "");
+    sample.assert_refused(form, &output);
     assert!(output.stderr.contains("metadata.uid"), "{output}");
-    bench.assert_undone_by(form, &bench.run(form, "", key, ""));
+    sample.assert_undone_by(form, &sample.run(form, "", key, ""));
 }
 
 // Proves T42.
 #[test]
 fn force_commits_what_is_refused() {
-    let bench = Bench::new();
+    let sample = Sample::new();
     for form in FORMS {
-        let output = bench.run(form, "", MEMBER, "no member");
-        bench.assert_refused(form, &output);
+        let output = sample.run(form, "", MEMBER, "no member");
+        sample.assert_refused(form, &output);
         assert!(output.stderr.contains("--force"), "{form}: {output}");
-        let output = bench.run(form, "--force", MEMBER, "no member");
-        bench.assert_stored(form, &output, MEMBER, "no member");
+        let output = sample.run(form, "--force", MEMBER, "no member");
+        sample.assert_stored(form, &output, MEMBER, "no member");
     }
     for form in FORCED {
-        bench.assert_refused(form, &bench.run(form, "", "", ""));
-        bench.assert_undone_by(form, &bench.run(form, "--force", "", ""));
+        sample.assert_refused(form, &sample.run(form, "", "", ""));
+        sample.assert_undone_by(form, &sample.run(form, "--force", "", ""));
     }
 }
 
 // Proves T43.
 #[test]
 fn a_script_commits_damage_and_gets_the_undo_command() {
-    let bench = Bench::new();
+    let sample = Sample::new();
     for form in FORMS {
-        let output = bench.run(form, "", "app/json", ROUNDED);
+        let output = sample.run(form, "", "app/json", ROUNDED);
         assert!(output.stderr.contains("warning: app/json"), "{output}");
-        bench.assert_undone_by(form, &output);
+        sample.assert_undone_by(form, &output);
     }
 }
 
@@ -199,7 +196,7 @@ fn a_script_commits_damage_and_gets_the_undo_command() {
 // Proves T43.
 #[test]
 fn the_undo_command_works_for_every_destination() {
-    let bench = Bench::new();
+    let sample = Sample::new();
     let plain = "boltfs compact start plain; mv plain db";
     let two_commits = "boltfs db mnt; printf new >mnt/app/text; boltfs commit mnt";
     for (before, damage, file) in [
@@ -217,9 +214,9 @@ fn the_undo_command_works_for_every_destination() {
         ),
     ] {
         let form = format!("{before}; {damage}");
-        let output = bench.run(&form, "", "", ROUNDED).expect_success();
+        let output = sample.run(&form, "", "", ROUNDED).expect_success();
         let (_, undo) = output.stderr.trim_end().rsplit_once(": ").unwrap();
-        let after = bench
+        let after = sample
             .case
             .sh(&format!("{undo}; boltfs cat --raw {file} app/json"));
         assert_eq!(after.expect_success().text(), EXACT, "{output}");
@@ -228,10 +225,10 @@ fn the_undo_command_works_for_every_destination() {
 
 // Proves T43.
 #[test]
-fn a_user_at_a_terminal_is_asked_about_damage_alone() {
-    let bench = Bench::new();
+fn a_terminal_gets_a_prompt_only_for_damage() {
+    let sample = Sample::new();
     for form in FORMS.iter().filter(|form| **form != CONTROL_FILE) {
-        // A mount that has ended also offers to keep the edits, so its answers differ.
+        // A mount that has ended also offers to keep the edits, so its prompt takes other answers.
         let ends_itself = ["boltfs -f", " db --", "boltfs edit"];
         let has_ended = ends_itself.iter().any(|text| form.contains(text));
         let (yes, no) = if has_ended && !form.contains("setpriv") {
@@ -239,19 +236,19 @@ fn a_user_at_a_terminal_is_asked_about_damage_alone() {
         } else {
             (r"y\n", r"n\n")
         };
-        bench.prepare(form, "", "app/json", ROUNDED);
-        let output = bench.at_a_terminal(no);
-        bench.assert_refused(form, &output);
+        sample.prepare(form, "", "app/json", ROUNDED);
+        let output = sample.at_a_terminal(no);
+        sample.assert_refused(form, &output);
         assert!(output.text().contains("1 change would damage"), "{output}");
         assert!(output.text().contains("was rounded"), "{output}");
 
-        bench.prepare(form, "", "app/json", ROUNDED);
-        bench.assert_stored(form, &bench.at_a_terminal(yes), "app/json", ROUNDED);
-        // A question without an answer would commit nothing.
-        bench.prepare(form, "--force", "app/json", ROUNDED);
-        bench.assert_stored(form, &bench.at_a_terminal(""), "app/json", ROUNDED);
-        bench.prepare(form, "", "app/text", "new\n");
-        bench.assert_stored(form, &bench.at_a_terminal(""), "app/text", "new");
+        sample.prepare(form, "", "app/json", ROUNDED);
+        sample.assert_stored(form, &sample.at_a_terminal(yes), "app/json", ROUNDED);
+        // An unanswered prompt would commit nothing.
+        sample.prepare(form, "--force", "app/json", ROUNDED);
+        sample.assert_stored(form, &sample.at_a_terminal(""), "app/json", ROUNDED);
+        sample.prepare(form, "", "app/text", "new\n");
+        sample.assert_stored(form, &sample.at_a_terminal(""), "app/text", "new");
     }
 }
 
@@ -276,7 +273,7 @@ fn the_tables_have_every_command_that_commits_edits() {
     };
     let found: BTreeSet<_> = commands.filter(commits).collect();
     assert!(found.contains("etcd put") && found.contains("commit"));
-    // etcd undelete only brings back stored values, through the same commit as apply.
+    // `etcd undelete` only restores stored values, through the same commit as `apply`.
     for command in found.into_iter().filter(|name| *name != "etcd undelete") {
         let call = format!("boltfs {command} $OPTIONS");
         let mut forms = FORMS.iter().chain(FORCED);

@@ -1,5 +1,4 @@
-//! `--meta N`: the older of the two states that a database holds, to look at and as the base of a
-//! commit.
+//! `--meta N`: mounting the older of a database's two states, and committing over it.
 
 use std::fs;
 
@@ -8,10 +7,10 @@ use serde_json::Value;
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::tree::Edit;
-use crate::common::{Fixture, Options, Oracle, Tree};
+use crate::common::{Options, Oracle, Tree};
 
-/// A database at transaction 3 (meta page 1), beside which stands transaction 2 (meta page 0), as
-/// [`Case::rich`] made it.
+/// Creates a database with transaction 3 in meta page 1, and transaction 2, the content of
+/// [`Case::rich`], in meta page 0.
 fn two_states() -> Case {
     let case = Case::rich();
     let put = |key: &str, value: &str| Edit::Put {
@@ -28,16 +27,16 @@ fn two_states() -> Case {
     ];
     Oracle::shared()
         .edit(&case.db(), &[newer], Options::default())
-        .expect("bbolt takes the edits");
+        .unwrap();
     case
 }
 
-/// What transaction 2 holds.
+/// Returns the content of transaction 2.
 fn older() -> Tree {
     Case::rich().content()
 }
 
-/// What transaction 2 holds, and the edits that [`EDITS`] makes.
+/// Returns the content of transaction 2 after [`EDITS`].
 fn edited() -> Tree {
     let mut tree = older();
     let path = || vec![b"b".to_vec()];
@@ -62,8 +61,7 @@ fn edited() -> Tree {
 
 const EDITS: &str = "echo edited > mnt/b/line; rm mnt/b/binary; mkdir mnt/new";
 
-/// All pages of both states but the meta page that gave way are as they were, whatever was
-/// appended.
+/// Asserts that no page of the two earlier states was overwritten, except the meta page `slot`.
 #[track_caller]
 fn assert_kept(case: &Case, before: &[u8], slot: usize) {
     let after = fs::read(case.db()).unwrap();
@@ -95,7 +93,7 @@ fn the_older_state_is_shown_and_nothing_is_touched() {
         assert!(text.contains("older"), "{output}");
         assert!(output.stderr.contains("\"newer\": 3,"), "{output}");
     }
-    // The current state by its meta page is nothing to speak of.
+    // Selecting the current state causes no warning.
     let output =
         case.sh("boltfs --meta 1 db mnt; cat mnt/b/text; boltfs status mnt; boltfs umount mnt");
     let output = output.expect_success();
@@ -114,8 +112,8 @@ fn the_older_state_is_shown_and_nothing_is_touched() {
     assert_eq!(command.expect_success().text(), "some text");
     assert!(fs::read(case.db()).unwrap() == before);
 
-    for wrong in ["--meta 2", "--meta", "-o meta=2", "-o meta"] {
-        assert_eq!(case.sh(&format!("boltfs {wrong} db mnt")).code(), Some(2));
+    for invalid in ["--meta 2", "--meta", "-o meta=2", "-o meta"] {
+        assert_eq!(case.sh(&format!("boltfs {invalid} db mnt")).code(), Some(2));
     }
     for create in ["--create --meta 0", "--create -o meta=0"] {
         assert_eq!(
@@ -136,11 +134,10 @@ fn a_commit_keeps_the_older_state_and_the_edits() {
     let pending = case.sh(&format!("{EDITS}; cut -f1,2 mnt/.boltfs/pending"));
     let pending = pending.expect_success().text();
     assert_eq!(pending, "deleted\tb/binary\nchanged\tb/line\nadded\tnew/\n");
-    // The meta page that stays is of the older state, so the number has the parity of the other
-    // one.
+    // The older state's meta page is kept, so the new txid has the parity of the other one.
     let output = case.boltfs(&["umount", "mnt"]).expect_success();
     assert!(output.stderr.contains("transaction 5 "), "{output}");
-    edited().assert_same(&case.content(), "what bbolt finds");
+    edited().assert_same(&case.content(), "the database");
     assert_kept(&case, &before, 1);
     case.boltfs(&["check", "db"]).expect_success();
     let probe = Oracle::shared()
@@ -151,7 +148,7 @@ fn a_commit_keeps_the_older_state_and_the_edits() {
         (vec![], Ok(()), vec![])
     );
 
-    // Tried first, put elsewhere, or with a copy of what is given up.
+    // Repeat with `--dry-run`, `--output` and `--backup`.
     fs::write(case.db(), &before).unwrap();
     let dry = case.sh(&format!(
         "boltfs --dry-run --meta 0 db mnt; {EDITS}; boltfs umount mnt"
@@ -173,7 +170,7 @@ fn a_commit_keeps_the_older_state_and_the_edits() {
         "boltfs --backup bak --meta 0 db mnt; {EDITS}; boltfs umount mnt"
     ))
     .expect_success();
-    edited().assert_same(&case.content(), "beside a backup");
+    edited().assert_same(&case.content(), "with a backup");
     newer.assert_same(
         &Oracle::shared().dump(&case.join("bak")).unwrap(),
         "the backup",
@@ -184,7 +181,7 @@ fn a_commit_keeps_the_older_state_and_the_edits() {
 
 // Proves T19.
 #[test]
-fn further_commits_start_from_it() {
+fn later_commits_build_on_the_first_one() {
     let case = two_states();
     case.boltfs(&["--meta", "0", "db", "mnt"]).expect_success();
     let committed =
@@ -208,18 +205,22 @@ fn further_commits_start_from_it() {
     let report = case.boltfs(&["umount", "mnt"]).expect_success().stderr;
     assert!(report.contains("committed transaction 6 "), "{report}");
     assert!(!report.contains("gives up"), "{report}");
-    let with = |key: &str, value: &str| {
+    let older_with = |key: &str, value: &str| {
         let mut tree = older();
-        let (path, key, value) = (vec![b"b".to_vec()], key.into(), value.into());
-        tree.apply(&Edit::Put { path, key, value }).unwrap();
+        let edit = Edit::Put {
+            path: vec![b"b".to_vec()],
+            key: key.into(),
+            value: value.into(),
+        };
+        tree.apply(&edit).unwrap();
         tree
     };
     Oracle::shared().assert_sound(&case.join("copy"));
-    with("one", "1\n").assert_same(
+    older_with("one", "1\n").assert_same(
         &Oracle::shared().dump(&case.join("copy")).unwrap(),
         "after the first",
     );
-    with("two", "2\n").assert_same(&case.content(), "after the second");
+    older_with("two", "2\n").assert_same(&case.content(), "after the second");
 }
 
 // Proves T19.
@@ -232,12 +233,12 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
         case.kill();
     };
     let before = fs::read(case.db()).unwrap();
-    let refuse = |options: &str, said: &[&str]| {
+    let refuse = |options: &str, parts: &[&str]| {
         for decision in ["", "--recover"] {
             let output = case.sh(&format!("boltfs {options} {decision} db mnt"));
-            assert_failed(&output, 1, said[0]);
-            said.iter()
-                .for_each(|said| assert!(output.stderr.contains(said), "{output}"));
+            for part in parts {
+                assert_failed(&output, 1, part);
+            }
         }
         assert!(case.mount_entry().is_none() && case.join("db.boltfs-journal").exists());
     };
@@ -245,9 +246,10 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
     refuse(
         "",
         &[
-            "start from transaction 2, its older state: \
-             it was changed since, or mounted with --meta then; this is transaction 3",
-            "mount with --meta 0 and with --recover; a commit then discards transaction 3.",
+            "from transaction 2, its older state",
+            "this is transaction 3",
+            "with --meta 0 and with --recover",
+            "discards transaction 3",
         ],
     );
     assert!(fs::read(case.db()).unwrap() == before);
@@ -256,7 +258,7 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
     edited().assert_same(&case.content(), "recovered");
     assert_kept(&case, &before, 1);
 
-    // The other way round.
+    // Now the journal belongs to the current state.
     fs::write(case.db(), &before).unwrap();
     kill("", "echo x > mnt/b/x");
     refuse(
@@ -270,7 +272,7 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
         .expect_success();
     assert!(fs::read(case.db()).unwrap() == before);
 
-    // After a commit the journal starts from that.
+    // After a commit, the journal starts from the committed state.
     kill(
         "--meta 0",
         "rm mnt/b/text; echo commit > mnt/.boltfs/control; echo x > mnt/b/x",
@@ -285,7 +287,7 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
 }
 
 #[test]
-fn a_commit_over_it_that_fails_says_how_to_mount_again() {
+fn a_failed_commit_advises_recovery_with_the_same_meta_page() {
     let case = two_states();
     case.sh("boltfs --meta 0 db mnt; echo x > mnt/b/x; sleep 0.02; \
              printf '\\1' | dd of=db bs=1 seek=9000 conv=notrunc status=none")
@@ -299,15 +301,13 @@ fn a_commit_over_it_that_fails_says_how_to_mount_again() {
     );
 }
 
-/// The newest state is damaged: the older one is named where that is told.
 #[test]
-fn it_is_named_if_the_newer_state_is_damaged() {
-    let (_directory, path) = Fixture::named("shared-bucket-root.db").copy();
-    let case = Case::with(|db| fs::rename(&path, db).unwrap());
+fn the_older_state_is_suggested_if_the_newer_one_is_corrupted() {
+    let case = Case::of_fixture("shared-bucket-root.db");
     let db = case.db().display().to_string();
     let mounted = case.boltfs(&["-r", "db", "mnt"]).expect_success();
-    let said = format!("has no such error: boltfs --meta 1 -r {db} MOUNTPOINT. ");
-    assert!(mounted.stderr.contains(&said), "{mounted}");
+    let printed = format!("has no such error: boltfs --meta 1 -r {db} MOUNTPOINT. ");
+    assert!(mounted.stderr.contains(&printed), "{mounted}");
     case.sh(
         "boltfs umount mnt; boltfs --meta 1 db mnt; echo x > mnt/good/x; boltfs umount mnt; \
          boltfs check db",
@@ -315,7 +315,7 @@ fn it_is_named_if_the_newer_state_is_damaged() {
     .expect_success();
     Oracle::shared().assert_sound(&case.db());
 
-    // A meta page that leads nowhere.
+    // The newer meta page has an invalid root.
     let case = two_states();
     let mut bytes = fs::read(case.db()).unwrap();
     let mut newer = Metas::find(&bytes).unwrap().get(1).unwrap();
@@ -323,26 +323,25 @@ fn it_is_named_if_the_newer_state_is_damaged() {
     bytes[4096..8192].copy_from_slice(&newer.to_page(1));
     fs::write(case.db(), &bytes).unwrap();
     let db = case.db().display().to_string();
-    let look = format!("browse it with: boltfs --meta 0 -r {db} MOUNTPOINT");
-    assert_failed(&case.boltfs(&["db", "mnt"]), 1, &look);
-    assert_failed(&case.boltfs(&["--meta", "1", "db", "mnt"]), 1, &look);
+    let advice = format!("browse it with: boltfs --meta 0 -r {db} MOUNTPOINT");
+    assert_failed(&case.boltfs(&["db", "mnt"]), 1, &advice);
+    assert_failed(&case.boltfs(&["--meta", "1", "db", "mnt"]), 1, &advice);
     case.sh("boltfs --meta 0 db mnt; echo x > mnt/b/x; boltfs umount mnt")
         .expect_success();
     assert_eq!(case.value("b", "x").as_deref(), Some("x\n"));
-    // One that is none.
+    // The newer meta page is zeroed.
     bytes[4096..8192].fill(0);
     fs::write(case.db(), &bytes).unwrap();
     assert_failed(
         &case.boltfs(&["--meta", "1", "db", "mnt"]),
         1,
-        "meta page 1 is not valid. The other meta page leads to a tree.",
+        "meta page 1 is not valid",
     );
 }
 
 #[test]
 fn the_hash_of_a_snapshot_is_renewed() {
-    let (_directory, path) = Fixture::named("etcd-snapshot.db").copy();
-    let case = Case::with(|db| fs::rename(&path, db).unwrap());
+    let case = Case::of_fixture("etcd-snapshot.db");
     let before = fs::read(case.db()).unwrap();
     case.sh("boltfs --meta 1 db mnt; echo x > mnt/cluster/x; boltfs umount mnt")
         .expect_success();

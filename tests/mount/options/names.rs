@@ -1,10 +1,10 @@
-//! `-o names=`: how keys are shown that are not all text.
+//! `-o names=`: the file names of keys that are only partly text.
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::tree::{Node, Tree};
 use crate::common::{Options, Oracle};
 
-/// As Loki, libkv and programs with paths in Latin-1 make them, and a number.
+/// Keys in the style of Loki and libkv, a Latin-1 path, and a number.
 const KEYS: [&[u8]; 4] = [
     b"fake/6be8:17a\0\x01\x02chunk",
     b"caf\xe9/menu",
@@ -31,8 +31,8 @@ fn keys_that_are_mostly_text_can_be_typed() {
         }
         let mut tree = Tree::default();
         tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
-        let made = Oracle::shared().create(db, &tree, Options::default());
-        made.expect("bbolt makes a database");
+        let created = Oracle::shared().create(db, &tree, Options::default());
+        created.unwrap();
     });
     assert_eq!(
         names(&case, ""),
@@ -48,7 +48,7 @@ fn keys_that_are_mostly_text_can_be_typed() {
         names(&case, "-o names=text"),
         "%00%00%00%00%00%00%00%0E\n%1B[2Jx\ncaf%E9%2Fmenu\nfake%2F6be8:17a%00%01%02chunk\n"
     );
-    // What is typed is what is stored, in each way, and the report names it so.
+    // In each mode, a typed name selects the right key, and reports use the same name.
     let output = case.sh(
         "boltfs -o names=text db mnt; echo x > mnt/b/%00%07; rm mnt/b/caf%E9%2Fmenu
          cat mnt/.boltfs/pending; boltfs umount mnt
@@ -59,6 +59,6 @@ fn keys_that_are_mostly_text_can_be_typed() {
     assert!(text.contains("added\tb/%00%07"), "{text}");
     let rest = "b/0x000000000000000e\nb/fake%2F6be8:17a%00%01%02chunk\nb/plain\n";
     assert!(text.ends_with(rest), "{text}");
-    let wrong = case.boltfs(&["-o", "names=octal", "db", "mnt"]);
-    assert_failed(&wrong, 2, "give names=hex or names=text");
+    let invalid = case.boltfs(&["-o", "names=octal", "db", "mnt"]);
+    assert_failed(&invalid, 2, "give names=hex or names=text");
 }

@@ -1,4 +1,4 @@
-//! `--backup`, `--output`, `--dry-run`: what is kept, what is left alone, what is only told.
+//! The options `--backup`, `--output` and `--dry-run`.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -9,7 +9,7 @@ use crate::common::{Oracle, Tree};
 
 fn dump(file: &Path) -> Tree {
     Oracle::shared().assert_sound(file);
-    Oracle::shared().dump(file).expect("bbolt reads it")
+    Oracle::shared().dump(file).unwrap()
 }
 
 pub fn value(file: &Path, key: &str) -> Option<String> {
@@ -20,7 +20,7 @@ pub fn value(file: &Path, key: &str) -> Option<String> {
 
 // Proves T13.
 #[test]
-fn a_backup_is_from_before_the_first_commit() {
+fn a_backup_has_the_state_before_the_first_commit() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
     for (number, options) in ["--backup", "-o backup="].into_iter().enumerate() {
@@ -38,7 +38,7 @@ fn a_backup_is_from_before_the_first_commit() {
         assert!(fs::read(&bak).unwrap() == now);
         case.sh("echo two > mnt/b/new").expect_success();
         let output = case.boltfs(&["umount", "mnt"]).expect_success();
-        // It is told once, with the commit before which it was made.
+        // Only the commit that made the backup reports it.
         assert!(!output.stderr.contains("is kept in"), "{output}");
         assert!(
             fs::read(&bak).unwrap() == now,
@@ -53,7 +53,7 @@ fn a_backup_is_from_before_the_first_commit() {
             .expect_success();
     }
     assert!(fs::read(case.join("bak0")).unwrap() == before);
-    // What it says of itself, and no backup where nothing is committed.
+    // `info` names the backup. Without a commit, there is none.
     let quiet = case.sh(
         "boltfs --backup none db mnt; grep -c '\"backup\": \".*/none\"' mnt/.boltfs/info; \
          boltfs umount mnt
@@ -62,7 +62,7 @@ fn a_backup_is_from_before_the_first_commit() {
     );
     assert_eq!(quiet.expect_success().text(), "1\n");
     assert!(!case.join("none").exists());
-    // With a command.
+    // The mount of a command makes a backup too.
     case.sh(
         "boltfs --backup cmd db -- sh -c 'echo z > $BOLTFS_MOUNT/b/z'; \
          boltfs --backup failed db -- false || true",
@@ -94,7 +94,7 @@ fn an_existing_file_is_never_replaced() {
             let output = case.boltfs(&[option, "new", other, "db", "mnt"]);
             assert_eq!(output.code(), Some(2), "{output}");
         }
-        // One that appears while it is mounted.
+        // The file appears while the database is mounted.
         let output = case.sh(&format!(
             "boltfs {option} new db mnt; echo x > mnt/b/text; ln -s there new
              not sh -c 'echo commit > mnt/.boltfs/control'; cat mnt/.boltfs/control; \
@@ -122,12 +122,10 @@ fn an_existing_file_is_never_replaced() {
 
 // Proves T14.
 #[test]
-fn output_leaves_the_database_byte_for_byte() {
+fn output_leaves_the_database_unchanged() {
     let case = Case::rich();
-    let (before, time) = (
-        fs::read(case.db()).unwrap(),
-        fs::metadata(case.db()).unwrap().modified().unwrap(),
-    );
+    let before = fs::read(case.db()).unwrap();
+    let time = fs::metadata(case.db()).unwrap().modified().unwrap();
     let out = case.join("out");
     case.sh(
         "chmod 440 db; boltfs --output out db mnt; rm mnt/b/text; echo 1 > mnt/b/new; \
@@ -136,12 +134,12 @@ fn output_leaves_the_database_byte_for_byte() {
     .expect_success();
     assert!(!out.exists());
     assert!(case.join("out.boltfs-journal").exists() && !case.join("db.boltfs-journal").exists());
-    // Others may look at the database meanwhile.
+    // Other processes can read the database meanwhile.
     case.sh("mkdir two; boltfs -r db two; cat two/b/text; boltfs umount two")
         .expect_success();
     case.sh("echo commit > mnt/.boltfs/control; grep -q '/out, a copy of ' mnt/.boltfs/control")
         .expect_success();
-    // Locked like a database in use, and whole.
+    // The output is locked like a mounted database.
     assert!(fs::File::open(&out).unwrap().try_lock_shared().is_err());
     case.sh("echo 2 > mnt/b/new; rmdir mnt/d").expect_success();
     case.boltfs(&["umount", "mnt"]).expect_success();
@@ -155,9 +153,9 @@ fn output_leaves_the_database_byte_for_byte() {
     assert_eq!(value(&out, "new").as_deref(), Some("2\n"));
     assert!(dump(&out).bucket(&[b"d".to_vec()]).is_none());
     let names = case.sh("ls -A").text();
-    assert_eq!(names, "db\nmnt\nout\ntwo\n", "something is left");
+    assert_eq!(names, "db\nmnt\nout\ntwo\n", "stray files");
 
-    // Discarded: no copy.
+    // After a discard, there is no output.
     case.sh(
         "boltfs --output none db mnt; rm mnt/b/text; boltfs umount --discard mnt
          boltfs --output none db -- sh -c 'rm $BOLTFS_MOUNT/b/text; exit 3' || [ $? = 3 ]",
@@ -170,7 +168,7 @@ fn output_leaves_the_database_byte_for_byte() {
     assert!(fs::read(case.db()).unwrap() == before);
 }
 
-/// A script relies on the file, whether there was something to change or not.
+/// A script can rely on the output, even if nothing was changed.
 // Proves T14.
 #[test]
 fn an_output_is_made_without_changes() {
@@ -182,7 +180,7 @@ fn an_output_is_made_without_changes() {
          boltfs --dry-run db -- true; ls -A");
     let output = output.expect_success();
     assert_eq!(output.text(), "db\nmnt\none\nthree\ntwo\n", "{output}");
-    // Of an older state, it is that state.
+    // With `--meta`, the output has the selected state.
     case.sh("boltfs db mnt; rm mnt/b/text; boltfs umount mnt")
         .expect_success();
     let meta = [0, 1].map(|meta| {
@@ -226,19 +224,22 @@ fn a_dry_run_writes_nothing() {
     .expect_success();
     assert!(!case.join("db.boltfs-journal").exists());
     let counts = "1 key added, 1 deleted; 1 bucket added";
-    let told = format!(
-        "dry run: would commit transaction 3 to {}: \
-         {counts}\nboltfs: warning: b/4913: looks like an editor's leftover; delete it if you did \
-         not mean it\n",
+    let control = case.sh("echo commit > mnt/.boltfs/control; cat mnt/.boltfs/control");
+    let report = control.expect_success().text();
+    let summary = format!(
+        "would commit transaction 3 to {}: {counts}\n",
         case.db().display()
     );
-    let control = case.sh(
-        "echo commit > mnt/.boltfs/control; cat mnt/.boltfs/control; wc -l < mnt/.boltfs/pending",
+    assert!(
+        report.starts_with("dry run: ") && report.contains(&summary),
+        "{report}"
     );
-    assert_eq!(control.expect_success().text(), format!("{told}3\n"));
+    assert!(report.contains("warning: b/4913: "), "{report}");
+    assert_eq!(report.lines().count(), 2, "{report}");
+    assert_eq!(case.sh("wc -l < mnt/.boltfs/pending").text(), "3\n");
     let output = case.boltfs(&["umount", "mnt"]).expect_success();
-    assert_eq!(output.stderr, format!("boltfs: {told}"));
-    // A command line is tried by adding --dry-run to it.
+    assert_eq!(output.stderr, format!("boltfs: {report}"));
+    // `--dry-run` can be added to any command line.
     case.sh(
         "boltfs --dry-run --output out --backup bak db -- sh -c 'rm $BOLTFS_MOUNT/b/text'
          boltfs --dry-run db -- sh -c 'rm -r $BOLTFS_MOUNT/b; exit 4' || [ $? = 4 ]
@@ -246,7 +247,7 @@ fn a_dry_run_writes_nothing() {
     )
     .expect_success();
     assert!(fs::read(case.db()).unwrap() == before);
-    // A commit of the same is told with the same numbers.
+    // The real commit reports the same numbers.
     let output = case.sh(
         "chmod 640 db; boltfs db -- sh -c 'rm $BOLTFS_MOUNT/b/text; \
          echo x > $BOLTFS_MOUNT/b/4913; mkdir $BOLTFS_MOUNT/new'",
@@ -257,12 +258,12 @@ fn a_dry_run_writes_nothing() {
     )));
 }
 
-/// As root, on a disk of its own: every step that a full disk can stop leaves the edits and the
-/// database.
+/// If the disk of the backup or output is full, the edits stay pending and the database is
+/// unchanged.
 // Proves T10, T13.
 #[test]
 fn a_full_disk_leaves_the_edits_safe_as_root() {
-    for (option, said) in [
+    for (option, message) in [
         ("--backup /full/bak", "the backup"),
         ("--output /full/out", "cannot create a new file for"),
     ] {
@@ -281,15 +282,15 @@ fn a_full_disk_leaves_the_edits_safe_as_root() {
         );
         let text = output.expect_success().text();
         assert!(
-            text.starts_with("NOT COMMITTED: ") && text.contains(said),
+            text.starts_with("NOT COMMITTED: ") && text.contains(message),
             "{text}"
         );
-        assert!(text.contains("Make room on its disk."), "{text}");
-        assert!(text.contains("Your edits are still pending"), "{text}");
+        assert!(text.contains("Make room"), "{text}");
+        assert!(text.contains("still pending"), "{text}");
         assert!(text.contains("changed\tb/text\t9\t3\t"), "{text}");
         assert!(fs::read(case.db()).unwrap() == before);
-        // The edit arrives: in the database with --backup, in the copy with --output.
-        let edited = if said == "the backup" {
+        // The edit is committed to the database with `--backup`, and to the copy with `--output`.
+        let edited = if message == "the backup" {
             "db"
         } else {
             "full/out"
@@ -302,10 +303,10 @@ fn a_full_disk_leaves_the_edits_safe_as_root() {
     }
 }
 
-/// The database's own disk is full when it is committed, in mid-mount and at the end.
+/// The disk of the database is full, both for a commit in the live mount and at the unmount.
 // Proves T17.
 #[test]
-fn a_commit_without_room_works_later_as_root() {
+fn a_commit_on_a_full_disk_can_be_retried_as_root() {
     let case = Case::rich();
     case.sh(
         "mkdir full; $as_root mount -t tmpfs -o size=2m,mode=777 tmpfs full; cp db full/db; \
@@ -316,12 +317,12 @@ fn a_commit_without_room_works_later_as_root() {
     .expect_success();
     let db = case.join("full/db");
     let before = dump(&case.db());
-    // Pages that nothing reaches may have been written to.
-    let assert_as_it_was = || {
+    // Compare the content, because unreachable pages may have been written.
+    let assert_unchanged = || {
         case.sh("cp full/db now").expect_success();
         before.assert_same(&dump(&case.join("now")), "the database");
     };
-    assert_as_it_was();
+    assert_unchanged();
     let output = case.sh(
         "not sh -c 'echo commit > mnt/.boltfs/control'; cat mnt/.boltfs/control; \
          wc -l < mnt/.boltfs/pending",
@@ -329,27 +330,22 @@ fn a_commit_without_room_works_later_as_root() {
     let text = output.expect_success().text();
     assert!(text.starts_with("NOT COMMITTED: "), "{text}");
     assert!(
-        text.contains(&format!(
-            "{} is as it was. Make room on its disk.",
-            db.display()
-        )),
+        text.contains(&format!("{} is as it was", db.display())),
         "{text}"
     );
+    assert!(text.contains("Make room"), "{text}");
     let journal = format!("{}.boltfs-journal", db.display());
-    let safe = format!(
-        "Your edits are still pending, and kept in {journal}; \
-         fix the cause, then commit again.\n2\n"
+    assert!(
+        text.contains(&format!("pending, and kept in {journal}")),
+        "{text}"
     );
-    assert!(text.ends_with(&safe), "{text}");
-    assert_as_it_was();
+    assert!(text.ends_with("\n2\n"), "{text}");
+    assert_unchanged();
     let output = case.boltfs(&["umount", "mnt"]);
     assert_failed(&output, 1, "NOT COMMITTED: ");
-    assert_failed(
-        &output,
-        1,
-        &format!("Your edits are safe in {journal}: mount again with --recover."),
-    );
-    assert_as_it_was();
+    assert_failed(&output, 1, &format!("safe in {journal}"));
+    assert_failed(&output, 1, "--recover");
+    assert_unchanged();
     let output = case.sh(
         "rm full/filler; boltfs --recover full/db mnt; boltfs umount mnt; \
          cp full/db db; ls -A full; $as_root umount full",

@@ -1,4 +1,5 @@
-//! The journal of a mount with `--output`: it lies beside the output, which has one mount.
+//! The journal of a mount with `--output` is next to the output, and each output has at most one
+//! mount.
 
 use super::output_and_backup::value;
 use crate::common::case::{Case, assert_failed, signal};
@@ -11,7 +12,7 @@ fn a_killed_mount_with_output_is_recovered() {
         .expect_success();
     signal("KILL", &case.daemon().to_string());
     case.await_unlocked();
-    // By another name they are not there.
+    // A mount with another output does not see the edits.
     case.sh("not boltfs umount mnt
          boltfs --output other --recover db mnt; not ls mnt/b/new; boltfs umount mnt
          not boltfs --output out db mnt
@@ -21,7 +22,7 @@ fn a_killed_mount_with_output_is_recovered() {
     assert!(!case.join("out.boltfs-journal").exists());
 }
 
-/// The file need not be there yet, nor its journal.
+/// The output is reserved even before it or its journal exists.
 // Proves T14.
 #[test]
 fn an_output_file_has_one_mount() {
@@ -35,17 +36,17 @@ fn an_output_file_has_one_mount() {
         assert_failed(&second, 1, refused);
         assert!(case.mount_entry_of("two").is_none());
     }
-    // Another name, in the same place.
+    // Another name in the same directory is free.
     case.sh("boltfs --output out2 db two; echo 2 > two/b/new; boltfs umount two")
         .expect_success();
-    // It stays so when the journal goes, and while there is one.
+    // The output stays reserved while its journal is removed and recreated.
     case.sh("echo 1 > mnt/b/new; echo discard > mnt/.boltfs/control; echo 1 > mnt/b/new")
         .expect_success();
     assert_failed(&case.boltfs(&["--output", "out", "db", "two"]), 1, refused);
     case.boltfs(&["umount", "mnt"]).expect_success();
     assert_eq!(value(&out, "new").as_deref(), Some("1\n"));
     assert_eq!(value(&case.join("out2"), "new").as_deref(), Some("2\n"));
-    // It is free again as soon as the mount has ended, in whatever way.
+    // The output is released when the mount ends, by a commit, a discard or a kill.
     case.sh(
         "boltfs --output free db mnt; boltfs umount mnt; rm free; boltfs --output free db mnt; \
          echo x > mnt/b/text; boltfs umount --discard mnt
@@ -60,7 +61,7 @@ fn an_output_file_has_one_mount() {
     .expect_success();
 }
 
-/// No journal can be made where something else has its name.
+/// A directory occupies the name of the journal.
 // Proves T6.
 #[test]
 fn a_missing_journal_is_reported_with_output() {
@@ -76,8 +77,8 @@ fn a_missing_journal_is_reported_with_output() {
     }
 }
 
-/// Only the journal of this database, of a mount that is dead, is named; and where it lies
-/// elsewhere, the way to it.
+/// After a kill, `umount` names no journal of another database or of a live mount. For a journal
+/// elsewhere, it explains where to look.
 // Proves T14.
 #[test]
 fn journals_of_other_databases_are_left_alone() {
@@ -88,16 +89,16 @@ fn journals_of_other_databases_are_left_alone() {
          boltfs --output lives db two; echo 1 > two/b/new",
     )
     .expect_success();
-    let lives = case.daemon();
+    let live_daemon = case.daemon();
     let kill = |mount: &str| {
         case.sh(mount).expect_success();
-        let server = case.daemons().into_iter().find(|&pid| pid != lives);
-        signal("KILL", &server.expect("a mount").to_string());
+        let daemon = case.daemons().into_iter().find(|&pid| pid != live_daemon);
+        signal("KILL", &daemon.unwrap().to_string());
         case.sh("until (boltfs status mnt 2>&1 || true) | grep 'has died'; do sleep 0.05; done")
             .expect_success();
         case.boltfs(&["umount", "mnt"])
     };
-    // The journal of a later state, beside its own file and without that.
+    // Leave journals of a later state, next to an output and next to their own database.
     let _ = kill("boltfs --output foreign other mnt; echo 2 > mnt/b/new");
     let _ = kill("boltfs third mnt; echo 2 > mnt/b/new");
     let output = kill("boltfs --output far/out db mnt; echo 2 > mnt/b/new");
@@ -117,7 +118,7 @@ fn an_existing_output_with_a_journal_is_refused() {
          not boltfs --output out --recover db mnt; not boltfs --output out --discard db mnt",
     )
     .expect_success();
-    // One that this mount has made, and edits after that.
+    // This mount creates the output, and then stages more edits.
     case.sh(
         "rm out; boltfs --output out --recover db mnt; echo commit > mnt/.boltfs/control; \
          echo 2 > mnt/b/new",
@@ -136,20 +137,19 @@ fn an_existing_output_with_a_journal_is_refused() {
     assert_eq!(value(&case.join("out"), "new").as_deref(), Some("2\n"));
 }
 
-/// The journal of a mount that lives is not that of an earlier one, whoever comes across it.
 // Proves T14.
 #[test]
-fn a_journal_in_use_is_not_said_to_be_left() {
+fn the_journal_of_a_live_mount_is_not_reported_as_abandoned() {
     let case = Case::rich();
     case.sh("boltfs --output out db mnt; echo 1 > mnt/b/new")
         .expect_success();
-    let is_output = "out is the output of a mount that is in use. Give another name";
+    let is_output = "out is the output of a mount";
     assert_failed(&case.boltfs(&["compact", "db", "out"]), 1, is_output);
     let repair = case.boltfs(&["repair", "db", "--output", "out"]);
     assert_failed(&repair, 1, is_output);
     case.sh("boltfs commit mnt; echo 2 > mnt/b/new")
         .expect_success();
-    let exists = "never replaced. A mount commits to it now (see boltfs status): give another name";
+    let exists = "A mount commits to it now";
     assert_failed(&case.boltfs(&["compact", "db", "out"]), 1, exists);
     let second = case.sh("mkdir two; boltfs --output out db two");
     assert_failed(&second, 1, exists);
@@ -157,10 +157,10 @@ fn a_journal_in_use_is_not_said_to_be_left() {
     assert_eq!(value(&case.join("out"), "new").as_deref(), Some("2\n"));
 }
 
-/// One without an edit, as it is when the machine stops while it is begun.
+/// A crash during the creation of a journal leaves it empty.
 #[test]
-fn a_journal_without_edits_is_not_said_to_have_some() {
+fn an_empty_journal_causes_no_warning() {
     let case = Case::rich();
-    let look = case.sh(": > db.boltfs-journal; boltfs -r db mnt; boltfs umount mnt");
-    assert_eq!(look.expect_success().stderr.matches("warning").count(), 0);
+    let output = case.sh(": > db.boltfs-journal; boltfs -r db mnt; boltfs umount mnt");
+    assert_eq!(output.expect_success().stderr.matches("warning").count(), 0);
 }

@@ -1,10 +1,10 @@
-//! `--strict`: what becomes of a mount, and of its edits, after a refusal.
+//! The state of a mount and its edits after `--strict` has refused a commit.
 
 use std::fs;
 
 use crate::common::case::Case;
 
-/// A strict mount with a leftover and an edit that is fine.
+/// Creates a strict mount with an editor's leftover and a harmless edit.
 fn case_with_warning() -> Case {
     let case = Case::new();
     case.sh("boltfs --strict db mnt; echo x > mnt/b/4913; printf fine > mnt/b/k")
@@ -19,13 +19,13 @@ fn umount_is_refused_and_the_mount_stays() {
     let before = fs::read(case.db()).unwrap();
     case.refuses(&["umount", "mnt"]);
     assert!(case.mount_entry().is_some());
-    // Nor by the control file.
+    // The control file refuses too.
     let output = case
         .sh("not sh -c 'echo commit > mnt/.boltfs/control' 2> /dev/null; cat mnt/.boltfs/control")
         .expect_success();
     assert!(output.text().contains("--strict commits"), "{output}");
     assert!(fs::read(case.db()).unwrap() == before);
-    // What it says is to be done helps.
+    // Follow the advice of the message.
     case.sh("rm mnt/b/4913; boltfs umount mnt").expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("fine"));
     assert_eq!(case.value("b", "4913"), None);
