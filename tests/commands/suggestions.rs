@@ -61,13 +61,13 @@ const FORMS: &[(&str, &str, &str)] = &[
 
 /// Defines `suggested ARGS`, which prints the command that `boltfs ARGS` suggests, if any.
 const SUGGESTED: &str = r#"suggested() {
-    not boltfs "$@" 2>said; sed -n 's/.*\. \(To [^:]*\|Try\|See\): //p' said
+    not boltfs "$@" 2>msgs; sed -n 's/.*\. \(To [^:]*\|Try\|See\): //p' msgs
 }; status=0"#;
 
 /// Runs the suggestion for `boltfs ARGS` between `before` and `check`.
 fn follow(before: &str, args: &str, check: &str) {
     let lines = format!(
-        "{SUGGESTED}\n{before}\nline=$(suggested {args}); cat said >&2; test -n \"$line\"
+        "{SUGGESTED}\n{before}\nline=$(suggested {args}); cat msgs >&2; test -n \"$line\"
          found=0; sh -c \"$line\" >out || found=$?; test $found = $status\n{check}"
     );
     let output = Case::rich().sh(&lines);
@@ -85,7 +85,7 @@ fn every_suggestion_runs_and_has_the_intended_effect() {
         let before = format!(
             "{before}\nfor word in {first} {others}; do
                  test \"$(suggested $word {operands})\" = \"$(suggested {first} {operands})\"
-                 grep -F 'To {}: ' said
+                 grep -F 'To {}: ' msgs
              done",
             guess.purpose
         );
@@ -128,7 +128,7 @@ fn a_corrected_command_line_runs_as_suggested() {
     ] {
         follow("", args, check);
     }
-    let mount = r#"not boltfs db 2>said; sh -c "$(sed 's/.*missing: //; s/\. Or .*//' said)""#;
+    let mount = r#"not boltfs db 2>msgs; sh -c "$(sed 's/.*missing: //; s/\. Or .*//' msgs)""#;
     let case = Case::new();
     case.sh(&format!("{mount}; cat mnt/b/k")).expect_success();
 }

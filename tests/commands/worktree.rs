@@ -344,7 +344,8 @@ fn status_and_diff_show_what_was_changed() {
     let text = output.expect_success().text();
     let expected = [
         "Nothing was changed",
-        "\n2 changes are pending:\n  deleted  b/binary  3 bytes\n  changed  b/text    9 → 9 bytes\n",
+        "\n2 changes are pending:\n",
+        ":\n  deleted  b/binary  3 bytes\n  changed  b/text    9 → 9 bytes\n",
         "boltfs diff out;",
         "boltfs apply out\n",
         "[2,\"b/binary\",\"b/text\"]\n",

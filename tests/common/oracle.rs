@@ -48,14 +48,14 @@ pub struct Bulk {
     pub buckets: u32,
     /// The number of nested buckets `sub` below each top-level bucket.
     pub depth: u32,
-    /// Keys in each bucket.
+    /// The number of keys in each bucket.
     pub keys: u32,
-    /// `"text"`: key-00000000, …; `"binary"`: 8 bytes, big-endian; `"random"`: 16 bytes. Empty:
-    /// text.
+    /// The format of keys: `"text"` (`key-00000000`, the default), `"binary"` (8 bytes,
+    /// big-endian) or `"random"` (16 bytes).
     pub key: &'static str,
     /// The size of each value in bytes.
     pub value: u32,
-    /// `"random"`: bytes; `"json"`: a compact object. Empty: random.
+    /// The format of values: `"random"` (the default) or `"json"` (a compact object).
     pub kind: &'static str,
     /// The same seed gives the same content.
     pub seed: i64,

@@ -113,7 +113,7 @@ pub fn run_within(timeout: Duration, command: &mut Command) -> Output {
         let mut bytes = Vec::new();
         file.rewind()
             .and_then(|()| file.read_to_end(&mut bytes))
-            .expect("a temporary file is readable");
+            .unwrap();
         bytes
     };
     let stdout = read(&mut stdout);

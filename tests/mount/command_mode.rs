@@ -85,9 +85,9 @@ fn after_an_unmount_the_command_still_decides() {
     assert_failed(&output, 3, "discarded 1 change");
     // The command keeps running until the warning appears.
     let output = case.sh(
-        "touch said; boltfs db mnt -- sh -c 'echo x > mnt/b/k; fusermount3 -u mnt
-         until grep \"was unmounted while the command runs: \" said; do sleep 0.05; \
-         done' 2> said; cat said",
+        "touch msgs; boltfs db mnt -- sh -c 'echo x > mnt/b/k; fusermount3 -u mnt
+         until grep \"was unmounted while the command runs: \" msgs; do sleep 0.05; \
+         done' 2> msgs; cat msgs",
     );
     let output = output.expect_success();
     assert!(output.text().contains("committed"), "{output}");

@@ -30,7 +30,7 @@ fn sh(case: &Case, sbin: Sbin, lines: &str) -> Output {
         options() { findmnt -n -o OPTIONS mnt; }
         is_free() { flock -n db true; }
         await_free() { timeout 20 flock db true; }
-        server() { pgrep -f -- \"^boltfs --serving $PWD/db \"; }
+        daemon() { pgrep -f -- \"^boltfs --serving $PWD/db \"; }
         fails() { local status=0; \"$@\" || status=$?; echo \"status $status\"; [ $status != 0 ]; }
         nobody() { setpriv --reuid=nobody --regid=nogroup --clear-groups env -u HOME \"$@\"; }
         ";
@@ -91,7 +91,7 @@ fn umount_returns_when_the_edits_are_committed_as_root() {
              umount mnt; is_free
          done
          # umount waits for a slow daemon.
-         mount -t fuse.boltfs db mnt; printf slow > mnt/b/k; pid=$(server); kill -STOP $pid
+         mount -t fuse.boltfs db mnt; printf slow > mnt/b/k; pid=$(daemon); kill -STOP $pid
          umount mnt & sleep 1; kill -0 $!; test $(type) = fuse.boltfs
          kill -CONT $pid; wait $!; is_free",
     );
@@ -276,7 +276,7 @@ fn forced_umount_as_root() {
         &case,
         Sbin::Helpers,
         "mount -t fuse.boltfs db mnt; echo forced > mnt/b/k; umount -f mnt; is_free
-         mount -t fuse.boltfs db mnt; echo hung > mnt/b/hung; pid=$(server); kill -STOP $pid
+         mount -t fuse.boltfs db mnt; echo hung > mnt/b/hung; pid=$(daemon); kill -STOP $pid
          fails umount -f mnt; type; kill -CONT $pid; await_free",
     );
     assert_eq!(output.text(), "status 32\n");

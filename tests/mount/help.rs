@@ -1,23 +1,27 @@
 //! Tests that the example in each command's help works exactly as printed.
 
+use std::collections::BTreeSet;
+
 use crate::common::case::Case;
+
+/// Returns the commands that `boltfs --help` lists.
+pub fn listed_commands() -> BTreeSet<String> {
+    let help = Case::new().boltfs(&["--help"]).expect_success().text();
+    let (_, groups) = help.split_once("\nLook:\n").unwrap();
+    let (groups, _) = groups.split_once("\nUsage:").unwrap();
+    groups
+        .lines()
+        .filter_map(|line| line.strip_prefix("  ")?.split("  ").next())
+        .map(str::to_owned)
+        .collect()
+}
 
 /// Runs each example on a copy of `examples/cluster.db`, mounted if the example needs a mount.
 // Proves U1.
 #[test]
 fn the_example_of_each_command_succeeds() {
-    let overview = Case::new().boltfs(&["--help"]).expect_success().text();
-    let (_, groups) = overview
-        .split_once("\nLook:\n")
-        .expect("commands in groups");
-    let (groups, _) = groups
-        .split_once("\nUsage:")
-        .expect("the options come after");
-    let commands = groups
-        .lines()
-        .filter_map(|line| line.strip_prefix("  "))
-        .map(|line| line.split("  ").next().unwrap_or_default());
-    let mut tried = 0;
+    let commands = listed_commands();
+    assert!(commands.len() > 20, "{commands:?}");
     for command in commands {
         let case = Case::cluster();
         let help = case
@@ -44,9 +48,7 @@ fn the_example_of_each_command_succeeds() {
         let status = output.code();
         let succeeded = status == Some(0) || (command == "diff" && status == Some(1));
         assert!(succeeded, "{example}: {output}");
-        tried += 1;
     }
-    assert!(tried > 20, "{groups}");
 }
 
 #[test]
@@ -57,7 +59,7 @@ fn the_opening_example_reads_and_edits_an_ordinary_database() {
         printf '{}' > mnt/users/bob; boltfs umount mnt"#;
     case.sh(fill).expect_success();
     let help = case.boltfs(&["--help"]).expect_success().text();
-    let (intro, _) = help.split_once("\nLook:\n").expect("commands in groups");
+    let (intro, _) = help.split_once("\nLook:\n").unwrap();
     let example = intro.lines().filter_map(|line| line.strip_prefix("    "));
     let example = example.collect::<Vec<_>>().join("\n");
     let mail = r#"  "mail": "alice@example.org""#;

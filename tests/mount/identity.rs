@@ -30,7 +30,7 @@ fn reused(mount: &str, ending: &str) -> Reused {
         });
         let device = |name: &str| {
             let line = case.mount_entry_of(name).unwrap();
-            line.split(' ').nth(2).expect("a device").to_owned()
+            line.split(' ').nth(2).unwrap().to_owned()
         };
         let expected = device("ma");
         case.sh(
@@ -273,8 +273,8 @@ fn a_covered_mount_is_left_alone_as_root() {
             }
         }
         case.sh(&format!(
-            "umount {covering}; [ \"$(cat r/mnt/b/k)\" = x ]; echo y > r/mnt/b/k; boltfs umount r/mnt; \
-             boltfs -r r/db r/mnt
+            "umount {covering}; [ \"$(cat r/mnt/b/k)\" = x ]; echo y > r/mnt/b/k; \
+             boltfs umount r/mnt; boltfs -r r/db r/mnt
              [ \"$(cat r/mnt/b/k)\" = y ]; boltfs umount r/mnt"
         ))
         .expect_success();
@@ -313,12 +313,12 @@ fn a_path_inside_a_mount_selects_the_mount() {
          done
          cd mnt/b; boltfs status . | grep -q '1 change is pending'; boltfs diff . \
              > ../../diff || true; cd ../..; grep -q +new diff
-         (cd mnt/b; boltfs commit .) 2> said; grep -q 'committed transaction 3' said; \
+         (cd mnt/b; boltfs commit .) 2> msgs; grep -q 'committed transaction 3' msgs; \
              boltfs status mnt | grep -q 'Nothing is pending'
-         echo newer > mnt/b/k; boltfs discard mnt/ 2> said; grep -qx 'boltfs: \
-             discarded 1 change' said; [ \"$(cat mnt/b/k)\" = new ]
-         echo newest > mnt/b/k; (cd mnt; not boltfs umount . 2> ../said); grep -q 'is in use: \
-             bash ' said
+         echo newer > mnt/b/k; boltfs discard mnt/ 2> msgs; grep -qx 'boltfs: \
+             discarded 1 change' msgs; [ \"$(cat mnt/b/k)\" = new ]
+         echo newest > mnt/b/k; (cd mnt; not boltfs umount . 2> ../msgs); grep -q 'is in use: \
+             bash ' msgs
          boltfs umount mnt/b")
         .expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("newest"));

@@ -279,9 +279,9 @@ fn umount_fails_without_a_report_as_root() {
         until grep -q sleep /proc/$(cat ns)/comm || pgrep -P $(cat ns) sleep; do sleep 0.05; done")
         .expect_success();
     let daemon = case.daemon().to_string();
-    let client = case.start("boltfs umount mnt 2> said");
+    let client = case.start("boltfs umount mnt 2> msgs");
     // Wait until umount reports that it is waiting for the daemon.
-    let read_stderr = || fs::read_to_string(case.join("said")).unwrap_or_default();
+    let read_stderr = || fs::read_to_string(case.join("msgs")).unwrap_or_default();
     wait_until(
         "umount waits for the daemon",
         Duration::from_secs(30),
@@ -316,7 +316,7 @@ fn a_second_mount_point_is_named_as_root() {
     let case = Case::new();
     let output = case.sh(
         "boltfs db mnt; mkdir second; $as_root mount --bind mnt second
-         not boltfs umount mnt 2> said; cat said; $as_root umount second; boltfs umount mnt",
+         not boltfs umount mnt 2> msgs; cat msgs; $as_root umount second; boltfs umount mnt",
     );
     assert!(output.expect_success().text().contains("/second as well"));
 }

@@ -65,7 +65,7 @@ fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
         "printf {} | boltfs put db users/$(boltfs name --int 31)".to_owned(),
     ] {
         case.sh(&format!(
-            "{{ {edit}; }} 2>said; eval \"$(grep -o 'boltfs sequence [^;]*' said)\""
+            "{{ {edit}; }} 2>msgs; eval \"$(grep -o 'boltfs sequence [^;]*' msgs)\""
         ))
         .expect_success();
         let users = bucket(&case, "users");

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use crate::common::case::Case;
+use crate::help::listed_commands;
 
 /// One or more scripts for each command, and for the mount. A script runs in a directory with an
 /// unusual name, where `$db` is the sample, `$mnt` is an empty directory, `$keys` is an encryption
@@ -68,16 +69,6 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("generate", "boltfs generate man"),
 ];
 
-/// Returns the commands that `boltfs --help` lists.
-fn commands() -> BTreeSet<String> {
-    let help = Case::new().boltfs(&["--help"]).expect_success().text();
-    let (_, groups) = help.split_once("\nLook:\n").expect("commands in groups");
-    let (groups, _) = groups.split_once("\nUsage:").expect("options follow");
-    let lines = groups.lines().filter_map(|line| line.strip_prefix("  "));
-    let words = lines.filter_map(|line| line.split("  ").next());
-    words.map(str::to_owned).collect()
-}
-
 /// Runs all scripts with file names that consist of the bash word `stem` and one more letter.
 /// `wrap` adds redirections to a script.
 fn run_all(stem: &str, wrap: fn(&str) -> String) {
@@ -112,7 +103,7 @@ fn quietly(script: &str) -> String {
 fn every_command_has_a_script() {
     let named = SCRIPTS.iter().filter(|(command, _)| !command.is_empty());
     let named: BTreeSet<_> = named.map(|(command, _)| command.to_string()).collect();
-    assert_eq!(named, commands());
+    assert_eq!(named, listed_commands());
 }
 
 #[test]
@@ -154,8 +145,8 @@ fn no_command_complains_of_a_closed_pipe() {
     run_all("plain", |script| {
         format!(
             "mkfifo ../pipe; exec 4<>../pipe 3>../pipe 4<&-; rm ../pipe
-             {{ {script}; }} >&3 2>../said || true
-             not grep -E '^boltfs: .*(Broken pipe|cannot write)|panicked' ../said >&2"
+             {{ {script}; }} >&3 2>../msgs || true
+             not grep -E '^boltfs: .*(Broken pipe|cannot write)|panicked' ../msgs >&2"
         )
     });
 }

@@ -180,7 +180,7 @@ impl Stress {
             readers: [0, FILES / 2, FILES / 4].map(AtomicUsize::new),
             progress: AtomicU64::new(0),
             compared: AtomicU64::new(0),
-            done: AtomicBool::new(false),
+            done: AtomicBool::default(),
         }
     }
 
@@ -298,7 +298,7 @@ fn round(database: &Path, place: Place, contents: &mut Vec<Vec<u8>>, rng: &mut R
     // List the directory, because the kernel accepts prefetched data only for known inodes.
     assert_eq!(fs::read_dir(&stress.bucket).unwrap().count(), FILES);
     let daemons = mount.processes();
-    let done = AtomicBool::new(false);
+    let done = AtomicBool::default();
     const WRITERS: usize = 2;
     let seeds: Vec<u64> = (0..WRITERS).map(|_| rng.next()).collect();
     thread::scope(|scope| {

@@ -58,14 +58,14 @@ fn an_etcd_data_directory_selects_its_database() {
 #[test]
 fn commands_in_messages_can_be_pasted() {
     let case = Case::rich();
-    let output = case.sh(r#"paste() { sh -c "$(sed -n "s/.*$1: //p" said)"; }
+    let output = case.sh(r#"paste() { sh -c "$(sed -n "s/.*$1: //p" msgs)"; }
            mkdir 'my files'; mv db "my files/it's"; cd 'my files'
-           not boltfs "it's" 'm p' 2> said; paste 'Create it'
+           not boltfs "it's" 'm p' 2> msgs; paste 'Create it'
            boltfs "it's" 'm p'; rm 'm p/b/text'; echo 2 > 'm p/b/line'; echo 3 > 'm p/b/a b'
            for edit in text 'a b'; do
-               not boltfs discard "m p/b/$edit" 2> said; paste 'undo this alone'
+               not boltfs discard "m p/b/$edit" 2> msgs; paste 'undo this alone'
            done; wc -l < 'm p/.boltfs/pending'
-           not boltfs rm "it's" b/text 2> said; paste 'unmount it first' 2> /dev/null
+           not boltfs rm "it's" b/text 2> msgs; paste 'unmount it first' 2> /dev/null
            boltfs cat "it's" b/line; cd ..; mv "my files/it's" db"#);
     assert_eq!(output.expect_success().text(), "1\n2\n");
 }

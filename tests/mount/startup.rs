@@ -131,9 +131,9 @@ fn a_link_in_place_of_the_mount_point_is_refused_as_root() {
     let output = case.sh("mkdir victim own own/mnt; echo important > victim/file
          (timeout 60 strace -f -o calls -e trace=mount -e inject=mount:delay_enter=3000000 boltfs \
                           db own/mnt \\
-            || echo status $?) > said 2>&1 &
+            || echo status $?) > msgs 2>&1 &
          for n in $(seq 300); do grep -q 'mount(' calls && break; sleep 0.02; done
-         mv own/mnt own/moved; ln -s ../victim own/mnt; wait; cat said victim/file");
+         mv own/mnt own/moved; ln -s ../victim own/mnt; wait; cat msgs victim/file");
     let output = output.expect_success();
     let text = output.text();
     assert!(
@@ -154,9 +154,9 @@ fn a_new_database_is_locked_until_it_is_mounted() {
     let output = case.sh(
         "(timeout 60 strace -f -o calls -e trace=readlink,readlinkat -e \
          inject=readlink,readlinkat:delay_enter=400000 \\
-            boltfs --create new none || echo status $?) > said 2>&1 &
+            boltfs --create new none || echo status $?) > msgs 2>&1 &
          for n in $(seq 500); do [ -s new ] && break; sleep 0.01; done; [ -s new ]
-         boltfs new mnt 2> second || echo second $?; wait; cat said second",
+         boltfs new mnt 2> second || echo second $?; wait; cat msgs second",
     );
     let output = output.expect_success();
     let text = output.text();

@@ -159,7 +159,7 @@ fn a_full_syslog_socket_does_not_block_as_root() {
     needs_root!();
     let logged = Logged::new();
     let log = logged.log_of(
-        "boltfs -vv db mnt 2> said
+        "boltfs -vv db mnt 2> msgs
          for n in $(seq 50); do echo $n > mnt/b/$n; done; boltfs umount mnt; umount -R devices; \
          rmdir devices",
     );
@@ -185,17 +185,17 @@ fn foreground_mounts_do_not_use_syslog_as_root() {
 fn the_report_goes_to_the_starting_terminal() {
     let case = Case::new();
     let line = until_daemon_exits("echo new > mnt/b/k; fusermount3 -u mnt");
-    let output = run(case.command("script").args(["-qec", &line, "said"]));
+    let output = run(case.command("script").args(["-qec", &line, "msgs"]));
     let output = output.expect_success();
-    let printed = fs::read_to_string(case.join("said")).unwrap();
+    let printed = fs::read_to_string(case.join("msgs")).unwrap();
     assert!(
         printed.contains("boltfs: committed transaction 3"),
         "{printed:?} {output}"
     );
     // If `boltfs umount` prints the report, the daemon does not repeat it.
     let line = until_daemon_exits("echo newer > mnt/b/k; boltfs umount mnt");
-    run(case.command("script").args(["-qec", &line, "said"])).expect_success();
-    let printed = fs::read_to_string(case.join("said")).unwrap();
+    run(case.command("script").args(["-qec", &line, "msgs"])).expect_success();
+    let printed = fs::read_to_string(case.join("msgs")).unwrap();
     assert_eq!(
         printed.matches("committed transaction").count(),
         1,

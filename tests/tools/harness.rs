@@ -106,7 +106,7 @@ impl TestMount {
             .open(mount.database())
             .unwrap();
         file.set_modified(an_hour_ago).unwrap();
-        fs::set_permissions(mount.database(), fs::Permissions::from_mode(0o644)).expect("chmod");
+        fs::set_permissions(mount.database(), fs::Permissions::from_mode(0o644)).unwrap();
         if mount.switches_user() {
             for name in ["", "db", "mnt", "out", "home", "home/tmp"] {
                 let path = mount.directory.join(name);

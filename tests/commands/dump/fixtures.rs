@@ -133,9 +133,9 @@ fn the_recovery_that_a_dump_advises_works_after_the_database_has_changed() {
         mkdir aside; mv db.boltfs-journal aside; cp db other
         for key in x y; do printf v | boltfs put other b/$key; done
         cat other >db; mv aside/* .
-        not boltfs put db b/z /dev/null 2>said; grep -e 'with --recover-partial or' said
-        boltfs dump db 2>said >/dev/null
-        $(sed 's/.*: boltfs --/boltfs --/; s/MOUNTPOINT/mnt/' said); boltfs umount mnt
+        not boltfs put db b/z /dev/null 2>msgs; grep -e 'with --recover-partial or' msgs
+        boltfs dump db 2>msgs >/dev/null
+        $(sed 's/.*: boltfs --/boltfs --/; s/MOUNTPOINT/mnt/' msgs); boltfs umount mnt
         test "$(boltfs cat db b/text b/y)" = newv"#;
     Case::rich().sh(lines).expect_success();
 }

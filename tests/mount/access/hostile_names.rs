@@ -187,9 +187,9 @@ fn pending_changes_do_not_control_the_terminal() {
     assert_harmless(&report, "json: was JSON and is not any more");
     // The control file echoes an unknown command.
     report = case.sh(
-        "boltfs -f db mnt 2> said & until [ -e mnt/.boltfs ]; do sleep 0.05; done
+        "boltfs -f db mnt 2> msgs & until [ -e mnt/.boltfs ]; do sleep 0.05; done
          printf 'x\\e[2J\\n\\r\\302\\2332J' > mnt/.boltfs/control || true; \
-         cat mnt/.boltfs/control; boltfs umount mnt; wait; cat said",
+         cat mnt/.boltfs/control; boltfs umount mnt; wait; cat msgs",
     );
     assert_harmless(&report, "unknown command \"x\\u{1b}[2J");
 }
@@ -213,9 +213,9 @@ fn reports_of_damage_do_not_control_the_terminal() {
     fs::write(case.db(), bytes).unwrap();
     assert_harmless(&case.sh("boltfs check db || true"), CLEAR);
     let output = case.sh(
-        "boltfs -f db mnt 2> said & until [ -e mnt/.boltfs ]; do sleep 0.05; done
+        "boltfs -f db mnt 2> msgs & until [ -e mnt/.boltfs ]; do sleep 0.05; done
          ls -R mnt > /dev/null 2>&1 || true; boltfs status mnt; cat mnt/.boltfs/damage
-         boltfs umount mnt; wait; cat said",
+         boltfs umount mnt; wait; cat msgs",
     );
     assert_harmless(&output, "  damage: bucket ");
     assert_harmless(&output, "of this bucket cannot be read\nbucket ");

@@ -12,7 +12,7 @@ run() {
     boltfs --output out db mnt; mkdir mnt/n2; of out.boltfs-journal
     boltfs umount mnt 2> /dev/null; of out
     boltfs db mnt; mkdir mnt/n3; mv db db.old
-    not boltfs umount mnt 2> said; grep -q "Your edits are safe" said
+    not boltfs umount mnt 2> msgs; grep -q "Your edits are safe" msgs
     of rescued db.rescued-*
 }
 "#;
@@ -106,7 +106,7 @@ fn new_files_are_beside_the_database_not_its_link_as_root() {
         boltfs open/link mnt; echo new > mnt/b/k; ls open own
         # Redirect the link while the database is mounted.
         cp orig other; rm open/link; nobody ln -s ../other open/link
-        boltfs umount mnt 2> said; grep -o "to $PWD/own/db: 1 key" said > /dev/null
+        boltfs umount mnt 2> msgs; grep -o "to $PWD/own/db: 1 key" msgs > /dev/null
         cmp other orig; ls open own
         "#,
     );

@@ -211,8 +211,8 @@ fn a_mount_grants_no_more_than_the_acl_as_root() {
         let output = script(
             &case,
             &format!(
-                "{PRINT_ACCESS} mkdir -p disk; mount -t tmpfs none disk; trap 'umount -l disk' EXIT; \
-                 cp orig disk/db; chown 1:2 disk/db; cat > set << END
+                "{PRINT_ACCESS} mkdir -p disk; mount -t tmpfs none disk; \
+                 trap 'umount -l disk' EXIT; cp orig disk/db; chown 1:2 disk/db; cat > set << END
 import os, struct
 entries = sorted([(1, 6, 2**32 - 1), {list}])
 os.setxattr('disk/db', 'system.posix_acl_access', struct.pack('<I', 2) + \

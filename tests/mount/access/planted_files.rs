@@ -96,8 +96,8 @@ fn a_journal_of_another_user_is_refused_as_root() {
         try() { cp journal open/db.boltfs-journal; chown $1 open/db.boltfs-journal; chown $2 open/db
                 boltfs --recover open/db mnt && { cat mnt/b/k; boltfs umount --discard mnt; }
                 rm -f open/db.boltfs-journal; }
-        echo stranger; try 65534 0 2> said; grep -c 'is not a boltfs journal' said
-        echo stranger; try 65534 1 2> said; grep -c 'is not a boltfs journal' said
+        echo stranger; try 65534 0 2> msgs; grep -c 'is not a boltfs journal' msgs
+        echo stranger; try 65534 1 2> msgs; grep -c 'is not a boltfs journal' msgs
         echo root; try 0 0 2> /dev/null; echo owner; try 65534 65534 2> /dev/null
         "#,
     );

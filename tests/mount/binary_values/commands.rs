@@ -128,9 +128,9 @@ fn json_that_cannot_be_encoded_is_not_committed() {
         let before = fs::read(case.db()).unwrap();
         let output = case.sh(&format!(
             "k=config/latest_config; boltfs --values json db mnt; (cd mnt; {edit})
-             not boltfs umount mnt 2>said; grep -F '{message}' said; boltfs umount --discard mnt
+             not boltfs umount mnt 2>msgs; grep -F '{message}' msgs; boltfs umount --discard mnt
              boltfs export --values json db files; (cd files; {edit})
-             not boltfs apply files 2>said; grep -F '{message}' said"
+             not boltfs apply files 2>msgs; grep -F '{message}' msgs"
         ));
         output.expect_success();
         assert!(fs::read(case.db()).unwrap() == before, "{edit}");
@@ -162,8 +162,8 @@ fn recovery_needs_the_same_values_option() {
         case.sh(&format!(
             "boltfs --values json db mnt; sed -i s/one/vault-1/ mnt/config/latest_config
              kill -9 $(jq .pid mnt/.boltfs/info); flock db true; not boltfs umount mnt
-             boltfs journal db.boltfs-journal >said; grep 'with --values json' said
-             not boltfs {recover} db mnt 2>said; grep 'Add --values json' said
+             boltfs journal db.boltfs-journal >msgs; grep 'with --values json' msgs
+             not boltfs {recover} db mnt 2>msgs; grep 'Add --values json' msgs
              boltfs {recover} --values json db mnt; boltfs umount mnt"
         ))
         .expect_success();

@@ -123,6 +123,43 @@ fn unmounting_a_busy_mount_is_refused_without_effect() {
     assert_eq!(case.value("b", "text").as_deref(), Some("staged"));
 }
 
+/// The result of one `boltfs umount`.
+struct Unmount<'a> {
+    message: &'a str,
+    succeeded: bool,
+}
+
+impl Unmount<'_> {
+    fn found_no_mount(&self) -> bool {
+        self.message.starts_with("boltfs: nothing is mounted on ")
+    }
+
+    fn came_too_late(&self) -> bool {
+        self.found_no_mount() || self.message.starts_with("boltfs: NOT DISCARDED, ")
+    }
+}
+
+/// Parses the output of two unmounts, each of which is a message and an exit status.
+fn parse_unmounts(text: &str) -> [Unmount<'_>; 2] {
+    // Ignore the messages of a busy machine: about a slow commit, or about the mount namespace of
+    // another test.
+    let lines: Vec<_> = text
+        .lines()
+        .filter(|line| !line.contains(": still at work on "))
+        .filter(|line| !line.contains(" is unmounted here, but "))
+        .filter(|line| !line.starts_with("boltfs: note: "))
+        .collect();
+    assert_eq!(lines.len(), 4, "{text}");
+    [0, 2].map(|start| {
+        let status = lines[start + 1];
+        assert!(matches!(status, "0" | "1"), "{text}");
+        Unmount {
+            message: lines[start],
+            succeeded: status == "0",
+        }
+    })
+}
+
 /// The first process to unmount decides. The other one gets the same report or, if the daemon has
 /// exited, an error that nothing is mounted.
 // Proves T10.
@@ -131,7 +168,7 @@ fn the_first_of_two_unmounts_decides() {
     let case = Case::rich();
     let mut both_reported = 0;
     let mut discards = 0;
-    for round in 0..50 {
+    for _ in 0..50 {
         case.sh("boltfs db mnt; echo x > mnt/b/text")
             .expect_success();
         let output = case.sh(
@@ -140,56 +177,31 @@ fn the_first_of_two_unmounts_decides() {
         );
         let text = output.expect_success().text();
         case.await_end();
-        // Ignore the messages of a busy machine: about a slow commit, or about the mount namespace
-        // of another test.
-        let lines = text
-            .lines()
-            .filter(|line| !line.contains(": still at work on "))
-            .filter(|line| !line.contains(" is unmounted here, but "))
-            .filter(|line| !line.starts_with("boltfs: note: "));
-        let lines: Vec<_> = lines.collect();
-        let [
-            commit_message,
-            commit_status,
-            discard_message,
-            discard_status,
-        ] = lines[..]
-        else {
-            panic!("round {round}: {text}")
-        };
-        let is_late = |line: &str| line.starts_with("boltfs: nothing is mounted on ");
-        match (is_late(commit_message), is_late(discard_message)) {
-            // The discard reached the daemon after the other process had unmounted.
-            (false, false) if discard_message.contains("NOT DISCARDED, because ") => {
-                assert_eq!((commit_status, discard_status), ("0", "1"), "{text}");
-                assert_eq!(
-                    discard_message.split_once(" first: "),
-                    Some((
-                        "boltfs: NOT DISCARDED, because another process had unmounted",
-                        &commit_message[8..]
-                    ))
-                );
-            }
-            (false, false) => assert_eq!(
-                (commit_message, commit_status, discard_status),
-                (discard_message, "0", "0"),
-                "{text}"
-            ),
-            (true, false) => assert_eq!((commit_status, discard_status), ("1", "0"), "{text}"),
-            (false, true) => assert_eq!((commit_status, discard_status), ("0", "1"), "{text}"),
-            (true, true) => panic!("round {round}: {text}"),
+        let [commit, discard] = parse_unmounts(&text);
+        assert_eq!(commit.succeeded, !commit.found_no_mount(), "{text}");
+        assert_eq!(discard.succeeded, !discard.came_too_late(), "{text}");
+        assert!(commit.succeeded || !discard.found_no_mount(), "{text}");
+        if commit.succeeded && !discard.found_no_mount() {
+            both_reported += 1;
+            // A discard that came too late quotes the report of the commit.
+            let (_, report) = commit.message.split_once("boltfs: ").unwrap();
+            let separator = if discard.succeeded {
+                "boltfs: "
+            } else {
+                " first: "
+            };
+            let quoted = discard.message.split_once(separator);
+            assert_eq!(quoted.map(|(_, quoted)| quoted), Some(report), "{text}");
         }
-        both_reported += u32::from(!is_late(commit_message) && !is_late(discard_message));
-        let discarded = commit_message.contains("discarded 1 change")
-            || discard_message.contains("discarded 1 change");
+        let discarded = [&commit, &discard]
+            .iter()
+            .any(|unmount| unmount.message.contains("discarded 1 change"));
         discards += u32::from(discarded);
         assert!(
-            discarded || commit_message.contains("committed transaction "),
+            discarded || commit.message.contains("committed transaction "),
             "{text}"
         );
-        let missed =
-            is_late(discard_message) || discard_message.contains("NOT DISCARDED, because ");
-        assert_eq!(discarded, !missed, "{text}");
+        assert_eq!(discarded, discard.succeeded, "{text}");
         let value = case.value("b", "text");
         let expected = if discarded { "some text" } else { "x" };
         assert_eq!(value.as_deref(), Some(expected), "{text}");
@@ -210,7 +222,7 @@ fn failed_unmounts_do_not_block_others() {
     let user = case.start("env -C mnt/b sleep 600");
     user.await_program("sleep");
     let output =
-        case.sh("for n in 1 2 3 4; do boltfs umount mnt 2> said$n & done; wait; cat said?");
+        case.sh("for n in 1 2 3 4; do boltfs umount mnt 2> msgs$n & done; wait; cat msgs?");
     let text = output.expect_success().text();
     assert_eq!(text.matches(" is in use: sleep (pid ").count(), 4, "{text}");
     drop(user);

@@ -17,7 +17,7 @@ fn du_in_a_mount_agrees() {
     let du = du.expect_success().text();
     let mut lines = 0;
     for line in du.lines() {
-        let (bytes, name) = line.split_once('\t').expect("two columns");
+        let (bytes, name) = line.split_once('\t').unwrap();
         let buckets = stats["buckets"].as_array().unwrap();
         let bucket = match name {
             "." => &stats["total"],

@@ -17,11 +17,11 @@ fn status_warns_of_edits_without_a_journal() {
     case.sh(&format!(
         "mkdir dir; mv db dir/db; chown 65534 dir/db mnt; chmod 755 . dir; cp $(which boltfs) .; \
          PATH=.:$PATH
-         {user} boltfs dir/db mnt; {user} sh -c 'echo x > mnt/b/k'; {user} boltfs status mnt > said
+         {user} boltfs dir/db mnt; {user} sh -c 'echo x > mnt/b/k'; {user} boltfs status mnt > msgs
          {user} boltfs umount --discard mnt"
     ))
     .expect_success();
-    let printed = fs::read_to_string(case.join("said")).unwrap();
+    let printed = fs::read_to_string(case.join("msgs")).unwrap();
     let expected = "No journal could be written";
     assert!(printed.contains(expected), "{printed}");
 }
@@ -31,10 +31,10 @@ fn warns_in_a_read_only_directory() {
     let case = Case::new();
     case.sh(
         "mkdir dir; mv db dir/db; chmod 500 dir; boltfs dir/db mnt; echo x > mnt/b/k
-         boltfs status mnt > said; boltfs umount --discard mnt; chmod 700 dir",
+         boltfs status mnt > msgs; boltfs umount --discard mnt; chmod 700 dir",
     )
     .expect_success();
-    let printed = fs::read_to_string(case.join("said")).unwrap();
+    let printed = fs::read_to_string(case.join("msgs")).unwrap();
     assert!(printed.contains("No journal could be written"), "{printed}");
 }
 
@@ -55,7 +55,7 @@ fn status_of_a_users_mount_is_available_only_as_root() {
          [ -z '{user}' ] && $as_root chown $(id -u) db mnt
          {user} boltfs db mnt; {user} sh -c 'echo x > mnt/b/k'
          {root} ls mnt > listed 2>&1 || true
-         {root} boltfs status mnt > said; {root} boltfs diff mnt > shown || [ $? = 1 ]
+         {root} boltfs status mnt > msgs; {root} boltfs diff mnt > shown || [ $? = 1 ]
          $as_root setpriv --reuid=1 --regid=1 --clear-groups $(which boltfs) status $PWD/mnt > \
          other 2>&1 || echo $? >> other
          {user} boltfs umount mnt"
@@ -68,9 +68,9 @@ fn status_of_a_users_mount_is_available_only_as_root() {
         read("listed")
     );
     assert!(
-        read("said").contains("1 change is pending:\n  changed  b/k  5 → 1 byte"),
+        read("msgs").contains("1 change is pending:\n  changed  b/k  5 → 1 byte"),
         "{}",
-        read("said")
+        read("msgs")
     );
     assert!(read("shown").contains("-value\n"), "{}", read("shown"));
     let other = read("other");

@@ -5,6 +5,7 @@ use std::fs;
 
 use crate::common::case::Case;
 use crate::common::process::Output;
+use crate::help::listed_commands;
 
 /// Scripts that each commit the file `value` as the key `$KEY`, with the options `$OPTIONS`.
 const FORMS: &[&str] = &[
@@ -260,18 +261,18 @@ fn the_tables_have_every_command_that_commits_edits() {
         let output = case.sh(&format!("boltfs {command} --help"));
         output.expect_success().text()
     };
-    let top = help("");
-    let (_, groups) = top.split_once("\nLook:\n").expect("commands in groups");
-    let (groups, _) = groups.split_once("\nUsage:").expect("the options follow");
-    let lines = groups.lines().filter_map(|line| line.strip_prefix("  "));
-    let commands = lines.filter_map(|line| line.split("  ").next());
+    let commands = listed_commands();
     let commits = |command: &&str| {
         let help = help(command);
         let [force, strict] = ["Commit even if", "--strict"].map(|text| help.contains(text));
         assert_eq!(force, strict, "{command}");
         strict
     };
-    let found: BTreeSet<_> = commands.filter(commits).collect();
+    let found: BTreeSet<_> = commands
+        .iter()
+        .map(String::as_str)
+        .filter(commits)
+        .collect();
     assert!(found.contains("etcd put") && found.contains("commit"));
     // `etcd undelete` only restores stored values, through the same commit as `apply`.
     for command in found.into_iter().filter(|name| *name != "etcd undelete") {
