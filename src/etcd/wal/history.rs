@@ -48,6 +48,15 @@ use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 /// Limits the time for a WAL whose bounds narrow slowly. Stopping early only leaves more guesses.
 const MAX_ROUNDS: usize = 24;
 
+/// The worth of the bounds of a timeline.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Bounds {
+    /// The bounds were narrowed without a contradiction.
+    Solved,
+    /// The evidence is incomplete or contradictory, so every change is a guess.
+    Unsolved,
+}
+
 /// The MVCC records that compaction has removed from a database, as far as the WAL shows them.
 #[derive(Debug, Clone, Default)]
 pub struct RebuiltRevisions<'a> {
@@ -63,30 +72,36 @@ impl<'a> RebuiltRevisions<'a> {
     /// Rebuilds the revisions that `requests` created and `database` has compacted.
     pub fn new(database: Database<'a>, requests: &Requests<'a>) -> RebuiltRevisions<'a> {
         let mut evidence = Evidence::gather(database, requests);
-        let rebuilt = [Start::Empty, Start::Unknown]
-            .into_iter()
-            .find_map(|start| {
-                if !evidence.is_complete || start == Start::Empty && !evidence.starts_empty {
-                    return None;
-                }
-                let mut timeline = solve(&evidence, start)?;
-                let rebuilt = RebuiltRevisions::collect(&evidence, start, &mut timeline, true);
-                timeline.is_consistent().then_some(rebuilt)
-            });
-        rebuilt.unwrap_or_else(|| {
-            // The database's records must not rule out any request.
-            evidence.keys.clear();
-            let mut timeline = Timeline::new(evidence.steps.len(), evidence.revision);
-            RebuiltRevisions::collect(&evidence, Start::Unknown, &mut timeline, false)
-        })
+        if evidence.is_complete {
+            if evidence.starts_empty
+                && let Some(rebuilt) = RebuiltRevisions::proved(&evidence, Start::Empty)
+            {
+                return rebuilt;
+            }
+            if let Some(rebuilt) = RebuiltRevisions::proved(&evidence, Start::Unknown) {
+                return rebuilt;
+            }
+        }
+        // The database's records must not rule out any request.
+        evidence.keys.clear();
+        let mut timeline = Timeline::new(evidence.steps.len(), evidence.revision);
+        RebuiltRevisions::collect(&evidence, Start::Unknown, &mut timeline, Bounds::Unsolved)
     }
 
-    /// Turns the outcome of each request into records. All are guesses unless `is_solved`.
+    /// Rebuilds the revisions from the state `start`. Returns `None` on a contradiction.
+    fn proved(evidence: &Evidence<'a>, start: Start) -> Option<RebuiltRevisions<'a>> {
+        let mut timeline = solve(evidence, start)?;
+        let rebuilt = RebuiltRevisions::collect(evidence, start, &mut timeline, Bounds::Solved);
+        // The last simulation narrows the bounds too, and can still find a contradiction.
+        timeline.is_consistent().then_some(rebuilt)
+    }
+
+    /// Turns the outcome of each request into records.
     fn collect(
         evidence: &Evidence<'a>,
         start: Start,
         timeline: &mut Timeline,
-        is_solved: bool,
+        bounds: Bounds,
     ) -> RebuiltRevisions<'a> {
         let mut records = BTreeMap::new();
         let mut guesses: Vec<(i64, Change<'a>)> = Vec::new();
@@ -96,7 +111,7 @@ impl<'a> RebuiltRevisions<'a> {
             if main > evidence.compacted {
                 return;
             }
-            let is_exact = is_solved && outcome.is_exact;
+            let is_exact = bounds == Bounds::Solved && outcome.is_exact;
             uncertainty.add(outcome, is_exact);
             if is_exact {
                 // No earlier request can have created this revision or a later one.
@@ -104,20 +119,28 @@ impl<'a> RebuiltRevisions<'a> {
             }
             let is_ordered = outcome.is_complete();
             for (sub, change) in (0..).zip(&outcome.changes) {
-                let is_stored =
-                    || evidence.is_stored(&change.kv, change.is_deletion, outcome.revision);
-                match (is_exact && change.is_certain, is_ordered) {
-                    (true, true) => records.extend([record(main, sub, change)]),
-                    _ if is_stored() => {}
-                    (true, false) => records.extend([record(main, UNORDERED_SUB + sub, change)]),
-                    (false, _) => guesses.push((main, *change)),
+                let is_proved = is_exact && change.is_certain;
+                // A change without its true record key would duplicate a stored record.
+                let has_record_key = is_proved && is_ordered;
+                if !has_record_key
+                    && evidence.is_stored(&change.kv, change.is_deletion, outcome.revision)
+                {
+                    continue;
+                }
+                if is_proved {
+                    let sub = if is_ordered { sub } else { UNORDERED_SUB + sub };
+                    let (key, kv) = record(main, sub, change);
+                    records.insert(key, kv);
+                } else {
+                    guesses.push((main, *change));
                 }
             }
         });
         for (sub, (main, change)) in (GUESSED_SUB..).zip(&guesses) {
             // A guess must not hide the record that the database has kept.
             if *main < evidence.known_from(change.kv.key) {
-                records.extend([record(*main, sub, change)]);
+                let (key, kv) = record(*main, sub, change);
+                records.insert(key, kv);
             }
         }
         let first = records.keys().next().map(|key| key.revision.main);
@@ -149,18 +172,18 @@ impl<'a> RebuiltRevisions<'a> {
 
 /// Narrows the bounds as far as possible. Returns `None` if they contradict each other.
 fn solve(evidence: &Evidence<'_>, start: Start) -> Option<Timeline> {
-    let use_premises = start == Start::Unknown;
     let mut timeline = Timeline::new(evidence.steps.len(), evidence.revision);
     if start == Start::Empty {
         timeline.at_most(0, 1);
-    }
-    if let Some(revision) = evidence.created_in_wal().filter(|_| use_premises) {
+    } else if let Some(revision) = evidence.created_in_wal() {
+        // The second premise.
+
         timeline.at_most(0, revision - 1);
     }
     for _ in 0..MAX_ROUNDS {
         simulate::run(evidence, start, &mut timeline, &mut |_| {});
         timeline.count();
-        align::run(evidence, use_premises, &mut timeline);
+        align::run(evidence, start, &mut timeline);
         timeline.count();
         if !timeline.is_consistent() {
             return None;

@@ -5,33 +5,35 @@
 //! exact.
 
 use super::evidence::{Evidence, KeyEvidence, KnownPut, PutAttempt};
+use super::simulate::Start;
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::timeline::Timeline;
 
 /// Narrows `timeline` with the known revisions of all keys. Revisions that only a Txn names are
-/// ignored unless `use_premises`.
-pub fn run(evidence: &Evidence<'_>, use_premises: bool, timeline: &mut Timeline) {
+/// ignored if the WAL begins with the cluster, which needs no premise.
+pub fn run(evidence: &Evidence<'_>, start: Start, timeline: &mut Timeline) {
+    let use_premises = start == Start::Unknown;
     for key in evidence.keys.values() {
-        let start = timeline.at(0).max;
-        let known = key.known_puts.iter();
-        let known = known.filter(|put| put.is_stored || use_premises && put.revision > start);
-        let known: Vec<_> = known.collect();
-        bound_from_above(key, &known, start, timeline);
+        let before_wal = timeline.at(0).max;
+        let is_usable =
+            |put: &&KnownPut<'_>| put.is_stored || use_premises && put.revision > before_wal;
+        let known: Vec<_> = key.known_puts.iter().filter(is_usable).collect();
+        bound_from_above(key, &known, before_wal, timeline);
         bound_from_below(key, &known, timeline);
     }
 }
 
-/// No revision exists before its first candidate. `start` is the highest revision that may be older
-/// than the WAL.
+/// No revision exists before its first candidate. `before_wal` is the highest revision that may be
+/// older than the WAL.
 fn bound_from_above(
     key: &KeyEvidence<'_>,
     known: &[&KnownPut<'_>],
-    start: i64,
+    before_wal: i64,
     timeline: &mut Timeline,
 ) {
     let mut attempts = &key.attempts[..];
     let mut previous = 0;
-    for put in known.iter().filter(|put| put.revision > start) {
+    for put in known.iter().filter(|put| put.revision > before_wal) {
         // An update of a revision before the previous one cannot have created this one.
         let is_stale = |attempt: &PutAttempt<'_>| (1..previous).contains(&attempt.guard);
         let first = attempts
@@ -41,6 +43,7 @@ fn bound_from_above(
             .position(|attempt| is_candidate(attempt, put, timeline) && !is_stale(attempt));
         if let Some(first) = first {
             timeline.at_most(attempts[first].step, put.revision - 1);
+            // The next revision of the key needs a later request.
             attempts = &attempts[first + 1..];
             previous = put.revision;
         }
@@ -61,6 +64,7 @@ fn bound_from_below(key: &KeyEvidence<'_>, known: &[&KnownPut<'_>], timeline: &m
                 timeline.at_least(attempts[last].step + 1, put.revision);
                 attempts = &attempts[..last];
             }
+            // No request can have created the stored revision, so it is older than the WAL.
             None if put.is_stored => timeline.at_least(0, put.revision),
             // After a restore, clients still name revisions of the history that was lost.
             None => {}
@@ -68,6 +72,7 @@ fn bound_from_below(key: &KeyEvidence<'_>, known: &[&KnownPut<'_>], timeline: &m
     }
 }
 
+/// Returns true unless the evidence rules out that `attempt` has created `put`.
 fn is_candidate(attempt: &PutAttempt<'_>, put: &KnownPut<'_>, timeline: &Timeline) -> bool {
     let values = attempt.value.zip(put.value);
     timeline.wrote(attempt.step) != Answer::No

@@ -6,6 +6,7 @@ use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, LEASE_BUCKET, bucket};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::record::{KeyValue, Record};
+use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::{IndexRange, Wal};
 use crate::etcd::wal::request::{
@@ -94,8 +95,8 @@ pub struct Step<'a> {
     pub may_be_denied: bool,
     /// The number of alarm requests before this one. Steps of one period saw the same alarms.
     pub alarm_period: usize,
-    /// True if an alarm was active; `None` if that is unknown.
-    pub has_alarm: Option<bool>,
+    /// An alarm was active.
+    pub has_alarm: Answer,
     /// Every alarm makes etcd refuse the request.
     pub needs_space: bool,
 }
@@ -128,8 +129,10 @@ pub struct KeyEvidence<'a> {
     pub known_puts: Vec<KnownPut<'a>>,
     /// The database's records, in revision order.
     records: Vec<Record<'a>>,
-    /// The highest mod revision that a Txn has named so far, and how often that has risen.
-    rising: (i64, usize),
+    /// The highest mod revision that a Txn has named so far.
+    highest_guard: i64,
+    /// The number of times that `highest_guard` has risen.
+    rises: usize,
 }
 
 /// All facts, arranged by step and by key.
@@ -180,9 +183,10 @@ impl<'a> Evidence<'a> {
                     put.value = put.value.or(next.value);
                     put.is_stored |= next.is_stored;
                     // A Txn can name a stored revision too early: as one of a lost history.
-                    put.before = match put.is_stored {
-                        true => usize::MAX,
-                        false => put.before.min(next.before),
+                    put.before = if put.is_stored {
+                        usize::MAX
+                    } else {
+                        put.before.min(next.before)
                     };
                 }
                 is_same
@@ -197,8 +201,10 @@ impl<'a> Evidence<'a> {
         self.series_ends.get(STALE_SERIES).copied()
     }
 
-    /// `alarms` and `auth` describe the state after the last request.
+    /// Adds the steps, and what is known of alarms and authentication before each. `alarms` and
+    /// `auth` describe the state after the last request.
     fn add_steps(&mut self, encoded: &[&'a [u8]], mut alarms: HashSet<(u64, u64)>, auth: bool) {
+        // An alarm or authentication that the WAL ends can have been active from its start.
         let mut uses_auth = auth;
         for data in encoded {
             match Request::read(data) {
@@ -210,7 +216,9 @@ impl<'a> Evidence<'a> {
             }
         }
         // `alarms` are now those that may be active, `raised` those that certainly are.
-        alarms.retain(|_| !self.starts_empty);
+        if self.starts_empty {
+            alarms.clear();
+        }
         let mut raised = HashSet::new();
         let mut may_be_denied = uses_auth && !self.starts_empty;
         let mut alarm_period = 0;
@@ -219,10 +227,11 @@ impl<'a> Evidence<'a> {
                 Ok(Request::Alarm { on, member, kind }) => {
                     alarm_period += 1;
                     for set in [&mut alarms, &mut raised] {
-                        match on {
-                            true => set.insert((member, kind)),
-                            false => set.remove(&(member, kind)),
-                        };
+                        if on {
+                            set.insert((member, kind));
+                        } else {
+                            set.remove(&(member, kind));
+                        }
                     }
                     continue;
                 }
@@ -230,29 +239,18 @@ impl<'a> Evidence<'a> {
                     may_be_denied |= uses_auth && change.field == AuthChange::ENABLE;
                     continue;
                 }
-                Ok(Request::Put(put)) => {
-                    self.add_attempts(&[Operation::Put(put)], 0);
-                    true
-                }
-                Ok(Request::Delete(range)) => {
-                    self.add_attempts(&[Operation::Delete(range)], 0);
-                    false
-                }
-                Ok(Request::Transaction(txn)) => {
-                    self.add_txn(&txn);
-                    let mut operations = txn.success.iter().chain(&txn.failure);
-                    operations.any(|operation| matches!(operation, Operation::Put(_)))
-                }
-                Ok(Request::Grant { id, .. }) => {
-                    self.old_leases.remove(&id);
-                    true
-                }
-                Ok(Request::Revoke(_)) => false,
-                _ => continue,
+                Ok(request) => match self.add_request(request) {
+                    Some(needs_space) => needs_space,
+                    None => continue,
+                },
+                Err(_) => continue,
             };
-            let has_alarm = match raised.is_empty() || may_be_denied {
-                true => alarms.is_empty().then_some(false),
-                false => Some(true),
+            let has_alarm = if !raised.is_empty() && !may_be_denied {
+                Answer::Yes
+            } else if alarms.is_empty() {
+                Answer::No
+            } else {
+                Answer::UNKNOWN
             };
             self.steps.push(Step {
                 encoded: data,
@@ -264,10 +262,37 @@ impl<'a> Evidence<'a> {
         }
     }
 
+    /// Adds the facts in the request of the next step. Returns true if it needs space, and `None`
+    /// if it changes no key and no lease.
+    fn add_request(&mut self, request: Request<'a>) -> Option<bool> {
+        match request {
+            Request::Put(put) => {
+                self.add_attempts(&[Operation::Put(put)], 0);
+                Some(true)
+            }
+            Request::Delete(range) => {
+                self.add_attempts(&[Operation::Delete(range)], 0);
+                Some(false)
+            }
+            Request::Transaction(txn) => {
+                self.add_txn(&txn);
+                let mut operations = txn.success.iter().chain(&txn.failure);
+                Some(operations.any(|operation| matches!(operation, Operation::Put(_))))
+            }
+            Request::Grant { id, .. } => {
+                self.old_leases.remove(&id);
+                Some(true)
+            }
+            Request::Revoke(_) => Some(false),
+            _ => None,
+        }
+    }
+
     fn add_txn(&mut self, txn: &Txn<'a>) {
         let guard = guard(txn);
         self.add_attempts(&txn.success, guard.map_or(0, |(_, revision)| revision));
         self.add_attempts(&txn.failure, 0);
+        // The premises hold only for the Txns of kube-apiserver.
         let is_kubernetes = |key: &[u8]| key.starts_with(b"/") && txn.failure.len() == 1;
         let Some((key, revision @ 2..)) = guard.filter(|(key, _)| is_kubernetes(key)) else {
             return;
@@ -279,9 +304,10 @@ impl<'a> Evidence<'a> {
             before: self.steps.len(),
             is_stored: false,
         });
-        if revision > key.rising.0 {
-            key.rising = (revision, key.rising.1 + 1);
-            if key.rising.1 >= RISING_GUARDS {
+        if revision > key.highest_guard {
+            key.highest_guard = revision;
+            key.rises += 1;
+            if key.rises >= RISING_GUARDS {
                 self.series_ends.push(revision);
             }
         }
@@ -299,6 +325,7 @@ impl<'a> Evidence<'a> {
                     });
                 }
                 Operation::Delete(range) => {
+                    // The entry makes `add_record` keep the records of the key.
                     self.keys.entry(range.key).or_default();
                 }
                 Operation::Transaction(nested) => {
@@ -349,9 +376,10 @@ impl<'a> Evidence<'a> {
     /// Returns the highest revision up to `limit` at which `key` can have been changed.
     pub fn latest_write(&self, key: &[u8], limit: i64) -> i64 {
         // Compaction removes a key's last record only if that is a tombstone.
-        match (self.last_change(key, limit), limit <= self.compacted) {
-            (Some(revision), false) => revision,
-            (Some(revision), true) if revision == self.known_from(key) => revision,
+        match self.last_change(key, limit) {
+            Some(revision) if limit > self.compacted || revision == self.known_from(key) => {
+                revision
+            }
             _ => limit.min(self.compacted),
         }
     }

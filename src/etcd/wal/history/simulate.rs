@@ -127,9 +127,9 @@ pub fn run<'a>(
     };
     for (number, step) in steps {
         let is_accepted = match step.has_alarm {
-            Some(true) if step.needs_space => Answer::No,
+            Answer::Yes if step.needs_space => Answer::No,
             _ if step.may_be_denied => Answer::UNKNOWN,
-            Some(false) => Answer::Yes,
+            Answer::No => Answer::Yes,
             _ if without_alarm.contains(&step.alarm_period) => Answer::Yes,
             _ => Answer::UNKNOWN,
         };
