@@ -9,8 +9,21 @@
 //! - `simulate` executes the requests on partly known keys, to determine which of them wrote.
 //! - `timeline` counts: a request creates one revision or none.
 //!
-//! A change is certain only if the bounds leave one revision for it. Every other possible change is
-//! kept as a guess, so that its value can still be found; `uncertainty` says what that affects.
+//! **Invariant.** The true revision at each position lies within the bounds, and during a
+//! simulation the true state of each key is among the possible ones. The first bounds are true
+//! because they come from the database's revision. Each of the three modules only removes what the
+//! evidence rules out, so the rounds can stop at any time.
+//!
+//! A rebuilt record counts as *proved* if all of this holds:
+//!
+//! 1. No applied request and no stored record is missing, and no contradiction was found.
+//! 2. The request has certainly written, and the bounds leave one revision for it.
+//! 3. The request has certainly made this change: a put with a known value and lease, or the
+//!    deletion of a key that existed.
+//!
+//! Its sub revision is etcd's only if all changes of the request are known, and else starts at
+//! [`UNORDERED_SUB`]. Every other possible change is kept as a guess, from [`GUESSED_SUB`] on, so
+//! that its value can still be found; `uncertainty` says what that affects.
 //!
 //! Every rule follows from etcd's semantics, except two premises about Kubernetes' form of Txn
 //! (`if mod_revision(key) == N then put or delete key, else get`). Without them nothing could be

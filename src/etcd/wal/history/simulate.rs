@@ -2,6 +2,10 @@
 //!
 //! A step that certainly changes a key has written. A step that cannot change any key has not. In
 //! turn, a step that is known to have written was not refused, and took a branch that writes.
+//!
+//! Each step is first planned and then executed. A plan lists every change that the step can have
+//! made, and marks those that it has certainly chosen. A change that may not have run adds its
+//! result to the possible states of its key, and removes none. So the true state stays among them.
 
 use std::collections::{HashMap, HashSet};
 
@@ -115,6 +119,7 @@ pub fn run<'a>(
     let steps = evidence.steps.iter().enumerate();
     let puts = steps.clone().filter(|(_, step)| step.needs_space);
     let puts = puts.filter(|&(number, _)| timeline.wrote(number) == Answer::Yes);
+    // Every alarm refuses a put, so one that has written shows that its period had no alarm.
     let without_alarm: HashSet<_> = puts.map(|(_, step)| step.alarm_period).collect();
     let old_leases = evidence.old_leases.iter();
     let mut simulation = Simulation {
@@ -187,9 +192,11 @@ impl<'a> Simulation<'a, '_> {
         if let Some((key, revision)) = guard(txn) {
             plan.creates = revision == 0;
             let is_open = !evaluation.succeeds.is_certain();
+            // A key never returns to an earlier mod revision, so the compare has failed.
             if is_open && self.replaced.contains(&(key, revision)) {
                 return;
             }
+            // If the compare held, the Txn has replaced that revision. If not, it was gone already.
             let is_past = (1..=self.timeline.at(step).min).contains(&revision);
             if is_open && is_past && plan.is_accepted == Answer::Yes {
                 self.replaced.insert((key, revision));
@@ -200,6 +207,7 @@ impl<'a> Simulation<'a, '_> {
         }
     }
 
+    /// Adds the effects of one action to `plan`.
     fn add(&self, chosen: Chosen<'a>, plan: &mut Plan<'a>) {
         let effect = |key, put| Effect {
             key,
@@ -212,6 +220,7 @@ impl<'a> Simulation<'a, '_> {
             Action::Delete(range) => {
                 let is_one = range.end.is_empty();
                 let mut keys: Vec<_> = self.keys.in_range(range).collect();
+                // The deletion includes the keys that the same request has put before it.
                 let puts = plan.effects.iter().filter(|effect| effect.put.is_some());
                 keys.extend(puts.map(|put| put.key).filter(|key| range.contains(key)));
                 if is_one && keys.is_empty() && self.keys.get(range.key) != KeyState::Absent {
@@ -242,6 +251,7 @@ impl<'a> Simulation<'a, '_> {
             }
         }
         self.set_lease(id, Answer::No, plan.is_accepted);
+        // The lease is gone with all its keys, so a later one with this ID has no older keys.
         if plan.is_accepted == Answer::Yes {
             self.keys.attached.remove(&id);
             self.new_leases.insert(id);
@@ -266,6 +276,7 @@ impl<'a> Simulation<'a, '_> {
         for effect in &plan.effects {
             let mut before = self.keys.get(effect.key);
             let is_executed = effect.is_chosen && plan.is_accepted == Answer::Yes;
+            // The compare with mod revision 0 has held.
             if plan.creates && is_executed {
                 before = KeyState::Absent;
             }
@@ -285,6 +296,7 @@ impl<'a> Simulation<'a, '_> {
                 before.or(after)
             };
             self.keys.set(effect.key, after);
+            // If the only effect is a deletion and the step has written, the key existed.
             let is_only = plan.effects.len() == 1 && !plan.has_unnamed_effects();
             change.is_certain |= is_only && change.is_deletion;
             change.is_certain &= is_executed && wrote == Answer::Yes;
@@ -317,6 +329,8 @@ impl<'a> Simulation<'a, '_> {
         }
         let revision = self.timeline.created_by(step);
         let is_accepted = plan.is_accepted == Answer::Yes;
+        // The database shows the latest revision at which each key can have changed. That bounds
+        // the revision of a certain change, and rules out a possible one that would be later.
         plan.effects.retain(|effect| {
             let latest = self.evidence.latest_write(effect.key, revision.max);
             let exists = self.keys.get(effect.key).exists() == Answer::Yes;
@@ -330,6 +344,7 @@ impl<'a> Simulation<'a, '_> {
         if plan.has_unnamed_effects() {
             return;
         }
+        // A step without effects has not written. One that has written has run its only effect.
         match (&mut plan.effects[..], self.timeline.wrote(step)) {
             ([], _) => self.timeline.set_wrote(step, Answer::No),
             ([only], Answer::Yes) => only.is_chosen = true,

@@ -39,7 +39,9 @@ impl Uncertainty {
     /// Returns true if the state of `key` at `revision` is unknown.
     pub fn is_unknown(&self, key: &[u8], revision: i64) -> bool {
         let first = self.keys.partition_point(|(other, _)| &other[..] < key);
-        let mut own = self.keys[first..].iter().take_while(|own| own.0 == key);
+        let mut own = self.keys[first..]
+            .iter()
+            .take_while(|(other, _)| other == key);
         own.any(|(_, revisions)| revisions.contains(&revision))
     }
 
@@ -79,6 +81,8 @@ pub(super) struct UncertaintyBuilder<'a> {
 }
 
 impl<'a> UncertaintyBuilder<'a> {
+    /// Accounts for the next step. A key is unknown from its first uncertain change up to its next
+    /// proved one. `is_exact` is true if the revision of the step is proved.
     pub fn add(&mut self, outcome: &Outcome<'a>, is_exact: bool) {
         let revision = outcome.revision;
         if is_exact {
@@ -89,8 +93,9 @@ impl<'a> UncertaintyBuilder<'a> {
             let initially = (!change.was_absent).then_some(0);
             let since = self.unknown_since.entry(change.kv.key).or_insert(initially);
             if is_exact && change.is_certain {
-                let unknown = since.take().map(|since| since..revision.min);
-                self.keys.extend(unknown.map(|run| (change.kv.key, run)));
+                if let Some(since) = since.take() {
+                    self.keys.push((change.kv.key, since..revision.min));
+                }
             } else {
                 since.get_or_insert(revision.min);
             }
@@ -103,7 +108,7 @@ impl<'a> UncertaintyBuilder<'a> {
         }
     }
 
-    /// `first` is the oldest rebuilt revision.
+    /// Returns the result. `first` is the oldest rebuilt revision.
     pub fn finish(self, evidence: &Evidence<'a>, first: i64) -> Uncertainty {
         let mut revisions = Vec::new();
         let mut next = first;
@@ -121,7 +126,7 @@ impl<'a> UncertaintyBuilder<'a> {
             (key.to_vec(), run.start..end)
         });
         let mut keys: Vec<_> = keys.filter(|(_, run)| first < run.end).collect();
-        keys.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+        keys.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         let ranges = self.ranges.into_iter();
         let ranges = ranges.map(|((key, end), until)| (key.to_vec(), end.to_vec(), until));
         let mut ranges: Vec<_> = ranges.collect();
