@@ -8,6 +8,8 @@
 //! 3. The entry at that index has the snapshot's term.
 //! 4. The entries up to that index can have produced the snapshot. `etcdutl snapshot restore`
 //!    reuses the IDs and restarts the terms, so the first three checks can pass for two histories.
+//!
+//! The checks can only refute. If none does, [`Continuity`] says how much the two have in common.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashSet};
@@ -22,9 +24,7 @@ use super::entry::EntryData;
 use super::evaluate::{Given, Lookup, evaluate};
 use super::key_state::KeyState;
 use super::read::{IndexRange, Wal};
-use super::request::{
-    Compare, CompareOperator, CompareTarget, KeyRange, Operation, Put, Request, Txn,
-};
+use super::request::{CompareOperator, CompareTarget, KeyRange, Operation, Put, Request, Txn};
 use crate::bolt::Snapshot;
 use crate::etcd::membership::members::added_member;
 use crate::etcd::membership::members::raft;
@@ -158,8 +158,12 @@ fn has_same_members(cluster: &Cluster, wal: &Wal<'_>, applied: u64) -> bool {
 
 /// A walk from the snapshot's last entry backwards. In the snapshot's own history:
 ///
-/// - A put that certainly succeeded left the live value, unless a later entry touches the key.
-/// - If n entries certainly wrote, the walk has seen a put of each key of the last n revisions.
+/// 1. A put that certainly succeeded left the live value, unless a later entry touches the key.
+/// 2. If n entries certainly wrote, the walk has seen a put of each key of the last n revisions.
+///
+/// **Invariant.** A key that no entry seen so far touches has the state that it has in the
+/// snapshot, unless a revocation has deleted it. `revision` falls only for an entry that certainly
+/// wrote, so it stays an upper bound. A violation of either rule therefore proves another history.
 struct Walk<'a> {
     base: &'a Snapshot,
     index: &'a Index,
@@ -211,7 +215,10 @@ impl<'a> Walk<'a> {
 
     fn run(mut self, wal: &Wal<'a>, indexes: RangeInclusive<u64>) -> Result<Continuity, Mismatch> {
         let newest = self.recent.last().and_then(|&(_, key)| self.live(key));
-        let (mut has_newest, mut update) = (false, None);
+        // The WAL has a put that can have created the newest live key.
+        let mut has_newest = false;
+        // The last entry that tries to update a live key.
+        let mut update = None;
         for entry in indexes.rev().filter_map(|index| wal.entry(index)) {
             let EntryData::Request(data) = entry.content else {
                 continue;
@@ -219,12 +226,14 @@ impl<'a> Walk<'a> {
             let Some(transaction) = self.transaction(data) else {
                 continue;
             };
-            let (mut puts, mut deletes) = (Vec::new(), false);
+            let mut puts = Vec::new();
+            let mut deletes = false;
             transaction.visit(&mut |operation| match operation {
                 Operation::Put(put) => puts.push(*put),
                 other => deletes |= matches!(other, Operation::Delete(_)),
             });
             has_newest |= newest.is_some_and(|kv| puts.iter().any(|put| leaves(put, &kv)));
+            // Beyond the limit the walk refutes nothing, and only looks for the newest key.
             if self.ranges.len() > MAX_RANGES {
                 if has_newest {
                     break;
@@ -235,24 +244,29 @@ impl<'a> Walk<'a> {
             if !self.can_refuse_all && !puts.is_empty() && self.is_update(&transaction) {
                 update = update.or(Some(entry.index));
             }
+            // The first rule. A Txn with a deletion may have written by that alone.
             if has_written && !deletes && !self.has_left_a_value(&puts) {
                 return Err(Mismatch::Write(entry.index));
             }
             self.note_changes(&transaction);
+            // The second rule.
             if has_written && !self.step_back() {
                 return Err(Mismatch::Write(entry.index));
             }
         }
-        match (has_newest, update) {
-            (true, _) => Ok(Continuity::SharesWrites),
+        if has_newest {
+            return Ok(Continuity::SharesWrites);
+        }
+        match update {
             // Clients retry a failed update. If the newest key is older than the WAL, no update of
             // a live key has ever succeeded.
-            (false, Some(entry)) => Err(Mismatch::Write(entry)),
-            (false, None) => Ok(Continuity::SharesMembers),
+            Some(entry) => Err(Mismatch::Write(entry)),
+            None => Ok(Continuity::SharesMembers),
         }
     }
 
-    /// Returns a request that can change keys, in the form of a transaction.
+    /// Returns a request that can change keys, in the form of a transaction. Notes the effect that
+    /// any other request has on the walk.
     fn transaction(&mut self, data: &'a [u8]) -> Option<Txn<'a>> {
         match Request::read(data) {
             Ok(Request::Alarm { .. } | Request::Auth(_) | Request::Other(_)) | Err(_) => {
@@ -289,19 +303,12 @@ impl<'a> Walk<'a> {
 
     /// Returns true if the transaction is a compare-and-swap of a live key, as Kubernetes writes.
     fn is_update(&self, transaction: &Txn<'a>) -> bool {
-        let [
-            Compare {
-                keys,
-                operator,
-                with,
-            },
-        ] = transaction.comparisons[..]
-        else {
+        let [compare] = transaction.comparisons[..] else {
             return false;
         };
-        operator == CompareOperator::Equal
-            && matches!(with, CompareTarget::Modified(1..))
-            && self.live(keys.key).is_some()
+        compare.operator == CompareOperator::Equal
+            && matches!(compare.with, CompareTarget::Modified(1..))
+            && self.live(compare.keys.key).is_some()
     }
 
     /// Returns true if the snapshot is compatible with the success of one of these puts.
@@ -313,6 +320,7 @@ impl<'a> Walk<'a> {
         })
     }
 
+    /// Marks the keys of both branches as touched.
     fn note_changes(&mut self, transaction: &Txn<'a>) {
         transaction.visit(&mut |operation| match operation {
             Operation::Put(put) => {

@@ -14,11 +14,29 @@ pub struct Uncertainty {
     revisions: Vec<RangeInclusive<i64>>,
     /// Keys, each with revisions at which its state is unknown, in key order.
     keys: Vec<(Vec<u8>, Range<i64>)>,
-    /// Ranges that were deleted, as first key and `range_end`. Before the revision paired with
-    /// each, the range may have held keys that are older than the WAL.
-    ranges: Vec<(Vec<u8>, Vec<u8>, i64)>,
+    /// The ranges that were deleted, in order.
+    ranges: Vec<DeletedRange>,
     /// Before this revision there may have been keys whose lease is older than the WAL.
     old_leases_until: i64,
+}
+
+/// A range of keys that a request may have deleted.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct DeletedRange {
+    key: Vec<u8>,
+    /// etcd's `range_end`.
+    end: Vec<u8>,
+    /// Before this revision, the range may have held keys that are older than the WAL.
+    until: i64,
+}
+
+impl DeletedRange {
+    fn keys(&self) -> KeyRange<'_> {
+        KeyRange {
+            key: &self.key,
+            end: &self.end,
+        }
+    }
 }
 
 impl Uncertainty {
@@ -48,18 +66,22 @@ impl Uncertainty {
     /// Returns the first revision after `revision` at which a range with `key` was deleted, if the
     /// key is older than the WAL.
     pub fn range_deletion(&self, key: &[u8], revision: i64) -> Option<i64> {
-        let ranges = self.ranges.iter().filter(|(first, end, until)| {
-            revision < *until && KeyRange { key: first, end }.contains(key)
-        });
-        ranges.map(|&(_, _, until)| until).min()
+        let later = self.deleted_after(revision);
+        let with_key = later.filter(|range| range.keys().contains(key));
+        with_key.map(|range| range.until).min()
     }
 
     /// Returns the ranges, as first key and `range_end`, from which keys may be missing at
     /// `revision`. No request names such a key, and a later one has deleted the range.
     pub fn incomplete_ranges(&self, revision: i64) -> impl Iterator<Item = (&[u8], &[u8])> {
-        let ranges = self.ranges.iter();
-        let ranges = ranges.filter(move |(_, _, until)| revision < *until);
-        ranges.map(|(key, end, _)| (&key[..], &end[..]))
+        self.deleted_after(revision)
+            .map(|range| (&range.key[..], &range.end[..]))
+    }
+
+    fn deleted_after(&self, revision: i64) -> impl Iterator<Item = &DeletedRange> {
+        self.ranges
+            .iter()
+            .filter(move |range| revision < range.until)
     }
 
     /// Returns true if keys may be missing at `revision` because their lease ended later. No
@@ -128,7 +150,11 @@ impl<'a> UncertaintyBuilder<'a> {
         let mut keys: Vec<_> = keys.filter(|(_, run)| first < run.end).collect();
         keys.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         let ranges = self.ranges.into_iter();
-        let ranges = ranges.map(|((key, end), until)| (key.to_vec(), end.to_vec(), until));
+        let ranges = ranges.map(|((key, end), until)| DeletedRange {
+            key: key.to_vec(),
+            end: end.to_vec(),
+            until,
+        });
         let mut ranges: Vec<_> = ranges.collect();
         ranges.sort_unstable();
         Uncertainty {
