@@ -51,11 +51,49 @@ pub struct Evidence<'a> {
     wal: Wal<'a>,
     pages: Pages<'a>,
     requests: Requests<'a>,
-    others: Vec<(OtherState<'a>, LiveKeys<'a>)>,
+    others: Vec<Other<'a>>,
     /// The revision of the newest tombstone of each key in the other states.
     tombstones: HashMap<&'a [u8], i64>,
     /// The highest compact revision that any input shows. No later tombstone was erased.
     compacted: i64,
+}
+
+/// An [`OtherState`] with its live keys. It has none if it is of another cluster.
+struct Other<'a> {
+    state: OtherState<'a>,
+    live: LiveKeys<'a>,
+}
+
+impl<'a> Other<'a> {
+    fn read(state: OtherState<'a>, pages: &Pages<'_>) -> Other<'a> {
+        let mut live = LiveKeys::read(state.database).unwrap_or_default();
+        // The state of another cluster proves nothing.
+        if state.has_other_members && pages.conflict_with(&live.keys) {
+            live = LiveKeys::default();
+        }
+        Other { state, live }
+    }
+
+    /// Returns what this state shows of the time up to `revision`.
+    fn up_to(&self, revision: i64) -> Other<'a> {
+        if self.live.revision <= revision {
+            return Other {
+                state: self.state,
+                live: self.live.clone(),
+            };
+        }
+        // A later state has the same record of each key that was not written since. It lacks the
+        // other keys of that time, so it is no longer a true state.
+        let keys = self.live.keys.values().copied();
+        let keys = keys.filter(|kv| kv.mod_revision <= revision);
+        Other {
+            state: OtherState {
+                is_true: false,
+                ..self.state
+            },
+            live: LiveKeys::new(keys, revision),
+        }
+    }
 }
 
 /// A live key of a witness.
@@ -77,24 +115,14 @@ impl<'a> Evidence<'a> {
         wal: &Wal<'a>,
         others: &[OtherState<'a>],
     ) -> Evidence<'a> {
-        let (pages, requests) = (
-            Pages::read(database, received, i64::MAX),
-            Requests::read(wal),
-        );
+        let pages = Pages::read(database, received, i64::MAX);
+        let requests = Requests::read(wal);
         let mut compacted = pages.compacted.max(requests.compacted);
         let mut tombstones = HashMap::new();
-        let read = |other: &OtherState<'a>| {
-            let live = LiveKeys::read(other.database).unwrap_or_default();
-            // The state of another cluster proves nothing.
-            if other.has_other_members && pages.conflict_with(&live.keys) {
-                return (*other, LiveKeys::default());
-            }
-            (*other, live)
-        };
-        let others = Vec::from_iter(others.iter().map(read));
-        for (other, _) in others.iter().filter(|(_, live)| live.revision > 0) {
-            compacted = compacted.max(Compaction::read(other.database).revision());
-            let records = bucket(other.database, KEY_BUCKET).ok().flatten();
+        let others = Vec::from_iter(others.iter().map(|&state| Other::read(state, &pages)));
+        for other in others.iter().filter(|other| other.live.revision > 0) {
+            compacted = compacted.max(Compaction::read(other.state.database).revision());
+            let records = bucket(other.state.database, KEY_BUCKET).ok().flatten();
             let elements = records.iter().flat_map(|records| records.iter().flatten());
             let records = elements.filter_map(|element| Record::read(&element).ok());
             for Record { key, kv } in records.filter(|record| record.key.is_tombstone) {
@@ -118,19 +146,7 @@ impl<'a> Evidence<'a> {
     /// Returns the evidence of the time up to `horizon`.
     #[must_use]
     pub fn up_to(&self, horizon: Horizon) -> Evidence<'a> {
-        let earlier = |(other, live): &(OtherState<'a>, LiveKeys<'a>)| {
-            if live.revision <= horizon.revision {
-                return (*other, live.clone());
-            }
-            // A later state has the same record of each key that was not written since.
-            let keys = live.keys.values().copied();
-            let keys = keys.filter(|kv| kv.mod_revision <= horizon.revision);
-            let is_true = false;
-            (
-                OtherState { is_true, ..*other },
-                LiveKeys::new(keys, horizon.revision),
-            )
-        };
+        let earlier = |other: &Other<'a>| other.up_to(horizon.revision);
         Evidence {
             database: self.database,
             received: self.received.clone(),
@@ -151,7 +167,7 @@ impl<'a> Evidence<'a> {
 
     fn revisions(&self) -> impl Iterator<Item = (Witness, i64)> {
         let others = self.others.iter().enumerate();
-        let others = others.map(|(at, (_, live))| (Witness::Other(at), live.revision));
+        let others = others.map(|(at, other)| (Witness::Other(at), other.live.revision));
         others.chain([(Witness::Pages, self.pages.revision)])
     }
 
@@ -183,11 +199,14 @@ impl<'a> Evidence<'a> {
             Some(horizon) => Some(horizon.entry),
             None => reaches_state.then(|| applied.max(self.wal.hard_state.commit)),
         };
-        if let Some(last) = last.filter(|_| cluster.alarms.is_empty()) {
+        // Under an alarm, any put may have been refused.
+        if let Some(last) = last
+            && cluster.alarms.is_empty()
+        {
             comparison.with_wal(certain_puts(&self.wal, last, &Auth::read(database)));
         }
-        for (at, (other, keys)) in self.others.iter().enumerate() {
-            comparison.with_other(Witness::Other(at), other, keys);
+        for (at, other) in self.others.iter().enumerate() {
+            comparison.with_other(Witness::Other(at), &other.state, &other.live);
         }
         comparison.audit
     }
@@ -211,16 +230,21 @@ struct Comparison<'c, 'a> {
 }
 
 impl Comparison<'_, '_> {
+    /// Records a loss. The first witness of a key is kept.
     fn lose(&mut self, key: &[u8], lack: Lack, witness: Witness) {
         let loss = self.audit.losses.entry(key.to_vec());
         loss.or_insert(Loss { lack, witness });
     }
 
+    /// Compares the newest record of each key on any page with the state.
     fn with_pages(&mut self) {
         let pages = &self.evidence.pages;
-        let (mut in_tree, mut dropped) = (0_u64, 0);
+        let mut in_tree: u64 = 0;
+        let mut dropped = 0;
         for (&key, newest) in &pages.newest {
             let revision = newest.record.key.revision.main;
+            // The B+tree shows that the record was still live at the tree's revision. A free page
+            // shows only that the record was written.
             let (witness, until) = if newest.is_in_tree {
                 (Witness::Tree, pages.tree_revision)
             } else {
@@ -259,15 +283,20 @@ impl Comparison<'_, '_> {
             own.mod_revision == kv.mod_revision && newest.other_values.contains(&own.value)
         };
         own.is_some_and(is_copy)
-            || others.any(|(other, live)| {
-                other.is_true && revisions.contains(&live.revision) && live.keys.get(kv.key) == own
+            || others.any(|Other { state, live }| {
+                state.is_true && revisions.contains(&live.revision) && live.keys.get(kv.key) == own
             })
     }
 
+    /// Compares the last puts that cannot have failed with the state.
     fn with_wal(&mut self, certain: HashMap<&[u8], &[u8]>) {
-        let end = (self.evidence.horizon).map_or(i64::MAX, |horizon| horizon.wal_revision);
+        let end = self
+            .evidence
+            .horizon
+            .map_or(i64::MAX, |horizon| horizon.wal_revision);
         for (key, value) in certain {
             let on_page = self.evidence.pages.newest.get(key);
+            // A write after the end of the WAL has replaced the put.
             if on_page.is_some_and(|newest| newest.record.key.revision.main > end) {
                 continue;
             }
@@ -281,6 +310,7 @@ impl Comparison<'_, '_> {
         }
     }
 
+    /// Compares the live `keys` of a snapshot or of another member with the state.
     fn with_other(&mut self, witness: Witness, other: &OtherState<'_>, keys: &LiveKeys<'_>) {
         for &kv in keys.keys.values() {
             self.with_key(Seen {
@@ -290,9 +320,12 @@ impl Comparison<'_, '_> {
                 is_continued: other.is_continued,
             });
         }
-        let own = self.live.keys.values().filter(|_| other.is_true);
-        for own in own.filter(|own| own.create_revision <= keys.revision) {
-            if !keys.keys.contains_key(own.key) {
+        if !other.is_true {
+            return;
+        }
+        // A key that is live now and was created by then was live then, too.
+        for own in self.live.keys.values() {
+            if own.create_revision <= keys.revision && !keys.keys.contains_key(own.key) {
                 self.lose(own.key, Lack::Deletion, witness);
             }
         }
@@ -313,23 +346,28 @@ impl Comparison<'_, '_> {
         } else if own.value == kv.value {
             self.audit.renumbered += u64::from(*own != kv);
         } else if own.mod_revision < kv.mod_revision || !is_intact(own) {
+            // Of two values at one revision, the own one is right only if the WAL has it.
             self.lose(kv.key, Lack::Value, witness);
         }
     }
 
+    /// Decides whether a live key of a witness, which the state lacks, was deleted or lost.
     fn with_absent_key(&mut self, seen: Seen<'_>) {
-        let (evidence, kv) = (self.evidence, seen.kv);
+        let evidence = self.evidence;
+        let kv = seen.kv;
         let on_page = evidence.pages.newest.get(kv.key).map(|new| new.record.key);
         let on_page = on_page.filter(|key| key.is_tombstone);
         let on_page = on_page.map(|key| key.revision.main);
-        let mut tombstones = evidence.tombstones.get(kv.key).copied().into_iter();
+        let in_other = evidence.tombstones.get(kv.key).copied();
         let is_since = |at: i64| kv.mod_revision < at && at <= self.live.revision;
         let is_deleted = on_page.is_some_and(is_since)
-            || tombstones.any(is_since)
+            || in_other.is_some_and(is_since)
             || kv.mod_revision < self.live.revision && evidence.requests.deletes(kv.key, kv.lease);
         if is_deleted {
             return;
         }
+        // No trace of a deletion was found. It can still have happened if a later compaction has
+        // erased the tombstone, and the WAL does not reach back to the request.
         let may_be_erased = seen.until < evidence.compacted.min(self.live.revision);
         if !may_be_erased || self.has_all_requests || seen.is_continued {
             self.lose(kv.key, Lack::Key, seen.witness);

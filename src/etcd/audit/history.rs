@@ -54,11 +54,18 @@ pub(super) fn lacks_users(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> b
     if !Auth::read(database).is_unused() {
         return false;
     }
-    let requests = wal.all_entries();
-    let requests = requests.filter_map(|entry| Some((entry.index, request(entry)?)));
-    requests
-        .take_while(|(index, (_, one))| *index <= applied || !matches!(one, Request::Auth(_)))
-        .any(|(_, (data, _))| Caller::read(data).suggests_auth())
+    for entry in wal.all_entries() {
+        let Some((data, request)) = request(entry) else {
+            continue;
+        };
+        if entry.index > applied && matches!(request, Request::Auth(_)) {
+            return false;
+        }
+        if Caller::read(data).suggests_auth() {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns true if `database` has applied no write of `wal`, although that begins with the cluster
@@ -97,7 +104,8 @@ pub fn ends_like_wal(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
     };
     let indexes = (applied.saturating_sub(ENTRIES)..=applied).rev();
     let entries = indexes.filter_map(|index| wal.entry(index));
-    let mut writes = (entries.filter_map(|entry| Some((entry, Write::of(entry)?)))).peekable();
+    let writes = entries.filter_map(|entry| Some((entry, Write::of(entry)?)));
+    let mut writes = writes.peekable();
     // A database that a restore has written is older than all writes of its WAL.
     if writes.peek().is_none() {
         return true;
@@ -115,6 +123,7 @@ pub fn ends_like_wal(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
     false
 }
 
+/// Returns the records of the last [`NEWEST_REVISIONS`] revisions, in order.
 fn newest_records(database: &Snapshot) -> Vec<Record<'_>> {
     let (Ok(last), Ok(Some(records))) = (last_revision(database), bucket(database, KEY_BUCKET))
     else {

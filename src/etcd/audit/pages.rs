@@ -3,6 +3,7 @@
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 
+use crate::bolt::page::Page;
 use crate::bolt::raw::RawFile;
 use crate::bolt::{Element, Map, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
@@ -46,7 +47,7 @@ impl<'a> Pages<'a> {
             let file = RawFile::new(map);
             let leaves = (0..file.pages()).filter_map(|pgid| file.page(pgid));
             for leaf in leaves.filter(|page| page.is_leaf()) {
-                for element in (0..leaf.count()).map_while(|index| leaf.leaf(index).ok()) {
+                for element in elements(&leaf) {
                     pages.add_element(&file, &element);
                 }
             }
@@ -87,9 +88,7 @@ impl<'a> Pages<'a> {
         }
         // A small bucket is inline, and has no page of its own. The first leaf covers that case.
         file.walk_bucket(element, &mut |part| {
-            let leaves = part.leaf.iter();
-            for inner in leaves.flat_map(|leaf| (0..leaf.count()).map_while(|i| leaf.leaf(i).ok()))
-            {
+            for inner in part.leaf.iter().flat_map(elements) {
                 if let Some(record) = intact_record(&inner) {
                     self.add(record);
                 } else if inner.key == SCHEDULED {
@@ -102,6 +101,7 @@ impl<'a> Pages<'a> {
         });
     }
 
+    /// Keeps `record` if it is the newest of its key, or its value if it is a copy of the newest.
     fn add(&mut self, record: Record<'a>) {
         if record.key.revision.main > self.until {
             return;
@@ -130,6 +130,7 @@ impl<'a> Pages<'a> {
         }
     }
 
+    /// Marks the newest records that `tree` has, and finds its revision.
     fn mark_tree(&mut self, tree: &Snapshot) {
         self.tree_revision = Compaction::read(tree).revision();
         let Ok(Some(records)) = bucket(tree, KEY_BUCKET) else {
@@ -152,6 +153,11 @@ impl Newest<'_> {
     pub fn has_value(&self, value: &[u8]) -> bool {
         self.record.kv.value == value || self.other_values.contains(&value)
     }
+}
+
+/// Iterates over the elements of a leaf, up to the first damaged one.
+fn elements<'a>(leaf: &Page<'a>) -> impl Iterator<Item = Element<'a>> {
+    (0..leaf.count()).map_while(|index| leaf.leaf(index).ok())
 }
 
 /// Parses an MVCC record. A put has its revision twice, so a flipped bit there shows.

@@ -1,4 +1,7 @@
 //! The puts and deletions that a WAL requests, whatever their outcome was.
+//!
+//! No compare is evaluated. A request that may have failed can excuse a difference, but only a put
+//! that cannot have failed ([`certain_puts`]) can show a loss.
 
 use std::collections::{HashMap, HashSet};
 
@@ -79,7 +82,8 @@ pub struct Requests<'a> {
 impl<'a> Requests<'a> {
     /// Reads all runs of `wal`.
     pub fn read(wal: &Wal<'a>) -> Requests<'a> {
-        let (mut all, mut leased) = (Requests::default(), Vec::new());
+        let mut all = Requests::default();
+        let mut leased = Vec::new();
         for entry in wal.all_entries() {
             let Some((_, request)) = request(entry) else {
                 continue;
@@ -94,11 +98,15 @@ impl<'a> Requests<'a> {
             all.revoked.extend(write.revoked);
             for put in write.puts {
                 all.puts.insert((put.key, put.value));
-                leased.extend((put.lease != 0).then_some((put.key, put.lease)));
+                if put.lease != 0 {
+                    leased.push((put.key, put.lease));
+                }
             }
             for KeyRange { key, end } in write.deletions {
                 match end {
-                    [] => all.deleted.extend([key]),
+                    [] => {
+                        all.deleted.insert(key);
+                    }
                     [0] => all.ranges.push((key, None)),
                     end => all.ranges.push((key, Some(end))),
                 }
@@ -107,6 +115,7 @@ impl<'a> Requests<'a> {
         leased.retain(|(_, lease)| all.revoked.contains(lease));
         all.deleted.extend(leased.into_iter().map(|(key, _)| key));
         all.ranges.sort_unstable();
+        // With the highest end so far, the last range that starts before a key decides.
         let mut highest = Some(&[][..]);
         for (_, end) in &mut all.ranges {
             highest = highest.zip(*end).map(|(one, other)| one.max(other));
