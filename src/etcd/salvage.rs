@@ -23,11 +23,13 @@ pub fn missing_revisions(snapshot: &Snapshot) -> Vec<RangeInclusive<i64>> {
         };
         let Revision { main, sub } = key.revision;
         let first = last.main.saturating_add(1);
-        let (is_next, is_same) = (main == first && sub == 0, main == last.main);
+        let is_next = main == first && sub == 0;
+        let is_same = main == last.main;
         if is_same && sub > last.sub + 1 {
             missing.push(main..=main);
         } else if !is_next && !is_same {
-            missing.push(first..=if sub == 0 { main - 1 } else { main });
+            let last_missing = if sub == 0 { main - 1 } else { main };
+            missing.push(first..=last_missing);
         }
         last = key.revision;
     }

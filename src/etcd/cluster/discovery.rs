@@ -30,8 +30,17 @@ pub struct Definition {
     pub plural: String,
     /// True if the objects have a namespace.
     pub is_namespaced: bool,
-    /// Each version, and whether it is served.
-    pub versions: Vec<(String, bool)>,
+    /// The versions, in the order of the CRD.
+    pub versions: Vec<DefinedVersion>,
+}
+
+/// One version of a CRD.
+#[derive(Debug, Clone)]
+pub struct DefinedVersion {
+    /// The name, such as `v1`.
+    pub name: String,
+    /// kube-apiserver serves the version.
+    pub is_served: bool,
 }
 
 impl Discovery {
@@ -78,12 +87,14 @@ impl Discovery {
                 for version in versions {
                     let served = version.get("served").map(|served| &served.value);
                     let is_served = served == Some(&Value::Bool(true));
-                    definition
-                        .versions
-                        .push((text(version, "name")?, is_served));
+                    let name = text(version, "name")?;
+                    definition.versions.push(DefinedVersion { name, is_served });
                 }
             }
-            _ => definition.versions.push((text(spec, "version")?, true)),
+            _ => definition.versions.push(DefinedVersion {
+                name: text(spec, "version")?,
+                is_served: true,
+            }),
         }
         let kind = (text(spec, "group")?, text(names, "kind")?);
         self.custom.insert(kind, definition);
@@ -96,8 +107,8 @@ impl Discovery {
         let is_match =
             |of: &str, definition: &Definition| of == group && definition.plural == plural;
         let ((_, kind), definition) = all.find(|((of, _), definition)| is_match(of, definition))?;
-        let (version, _) = definition.versions.first()?;
-        Some((join(group, version), kind))
+        let version = definition.versions.first()?;
+        Some((join(group, &version.name), kind))
     }
 
     /// Returns the CRD of a kind.
@@ -110,11 +121,8 @@ impl Discovery {
     pub fn served(&self, group: &str, kind: &str) -> Option<Vec<&str>> {
         let mut versions: Vec<&str> = match self.definition(group, kind) {
             Some(definition) => {
-                let served = definition
-                    .versions
-                    .iter()
-                    .filter(|(_, is_served)| *is_served);
-                served.map(|(name, _)| &**name).collect()
+                let served = definition.versions.iter().filter(|one| one.is_served);
+                served.map(|version| &*version.name).collect()
             }
             None if self.served.is_empty() => return None,
             // This group has no APIService of its own.

@@ -46,8 +46,8 @@ impl<'a> Layout<'a> {
     /// Returns true if `key` is stored or being written.
     pub fn has(&self, key: &str) -> bool {
         let key = key.as_bytes();
-        self.index.find(self.snapshot, key).is_ok()
-            || (self.written.binary_search_by_key(&key, |(key, _)| key)).is_ok()
+        let written = self.written.binary_search_by_key(&key, |(key, _)| key);
+        written.is_ok() || self.index.find(self.snapshot, key).is_ok()
     }
 
     /// Returns the key prefixes of the clusters in the database, usually just `/registry/`. Reads

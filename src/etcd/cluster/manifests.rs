@@ -111,7 +111,8 @@ struct Relations {
 impl Manifests {
     /// Finds the wanted objects among the live keys. Reads every value.
     pub fn find(snapshot: &Snapshot, index: &Index, wanted: ManifestScope<'_>) -> Manifests {
-        let (mut relations, mut api) = (Relations::default(), Discovery::default());
+        let mut relations = Relations::default();
+        let mut api = Discovery::default();
         let mut in_scope = Vec::new();
         for position in 0..index.len() {
             let Some(kv) = index.read(snapshot, position) else {
@@ -142,8 +143,8 @@ impl Manifests {
             };
             match manifests.classify(&kv, &relations, wanted) {
                 Ok(rank) => found.push((rank, position)),
-                Err(why) => {
-                    let left_out = manifests.left_out.entry((why, kind(&kv, wanted.roots)));
+                Err(reason) => {
+                    let left_out = manifests.left_out.entry((reason, kind(&kv, wanted.roots)));
                     left_out.or_default().push(kv.key.to_vec());
                 }
             }
@@ -198,11 +199,9 @@ impl Manifests {
     }
 
     fn applied(&self, object: Node) -> Result<Node, NotApplicable> {
-        let (group, kind) = (
-            split(object.text_at(&["apiVersion"])).0,
-            object.text_at(&["kind"]),
-        );
-        let served = self.api.served(group, kind);
+        let served = self
+            .api
+            .served(group_of(&object), object.text_at(&["kind"]));
         apply_form::applied(object, served.as_deref())
     }
 
@@ -210,7 +209,7 @@ impl Manifests {
     /// namespace or kind does not exist yet, and a pod without its service account. A webhook whose
     /// service is not running rejects everything that is applied after it.
     fn rank(&self, object: &Node) -> u8 {
-        let group = split(object.text_at(&["apiVersion"])).0;
+        let group = group_of(object);
         let kind = object.text_at(&["kind"]);
         match built_in_kind(object) {
             "Namespace" => 0,
@@ -243,6 +242,12 @@ impl Manifests {
     }
 }
 
+/// Returns the API group of an object.
+fn group_of(object: &Node) -> &str {
+    let (group, _) = split(object.text_at(&["apiVersion"]));
+    group
+}
+
 /// Returns true if the key belongs to `namespace`, or without one, to Kubernetes.
 fn is_in_scope(kv: &KeyValue<'_>, roots: &Roots, namespace: Option<&str>) -> bool {
     match (namespace, roots.object(kv.key)) {
@@ -272,7 +277,7 @@ impl Relations {
         };
         let text = |path: &[&str]| object.text_at(path).to_owned();
         // OpenShift's DeploymentConfig is the only controller outside of Kubernetes' schema.
-        let kind = match split(object.text_at(&["apiVersion"])).0 {
+        let kind = match group_of(&object) {
             "apps.openshift.io" => text(&["kind"]),
             _ => built_in_kind(&object).to_owned(),
         };
@@ -291,10 +296,8 @@ impl Relations {
     fn is_recreated(&self, object: &Node) -> bool {
         let text = |path: &[&str]| object.text_at(path).to_owned();
         let kind = built_in_kind(object);
-        let (namespace, name) = (
-            text(&["metadata", "namespace"]),
-            text(&["metadata", "name"]),
-        );
+        let namespace = text(&["metadata", "namespace"]);
+        let name = text(&["metadata", "name"]);
         let labels = object
             .get("metadata")
             .and_then(|metadata| metadata.get("labels"));

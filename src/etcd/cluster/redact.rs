@@ -250,10 +250,11 @@ fn replaced(node: &Node) -> Node {
         Value::Number(number) => Value::Number(ones(number)),
         Value::Text(text) | Value::Plain(text) => {
             let is_time = read_time(text, true).is_some() || read_duration(text).is_some();
-            let bytes = text
-                .ends_with('=')
-                .then(|| STANDARD.decode(text).ok())
-                .flatten();
+            let bytes = if text.ends_with('=') {
+                STANDARD.decode(text).ok()
+            } else {
+                None
+            };
             Value::Text(match bytes {
                 // kube-apiserver parses these strings as numbers or as base64.
                 _ if is_time || is_quantity(text) => ones(text),

@@ -47,7 +47,7 @@ impl<'a> ResourceSelector<'a> {
             Some((kinds, name)) => (kinds, Some(name)),
             None => (asked, None),
         };
-        // A key is no kind, and finding the clusters may read all keys.
+        // A word that starts with a slash is a key, and finding the clusters may read all keys.
         if kinds.is_empty() {
             return None;
         }
@@ -104,12 +104,14 @@ impl<'a> ResourceSelector<'a> {
 
     /// Returns true if `key` matches the selector.
     pub fn matches(&self, key: &[u8]) -> bool {
+        let Some(object) = self.roots.split(key) else {
+            return false;
+        };
+        let namespaces = self.namespace.zip(object.namespace);
         let mut directories = self.directories.iter();
-        let names = self.roots.split(key).map(|key| (key.namespace, key.name));
-        names.is_some_and(|(in_namespace, is_called)| {
-            let is_of = |wanted| in_namespace.is_none_or(|in_namespace| in_namespace == wanted);
-            self.namespace.is_none_or(is_of) && self.name.is_none_or(|name| name == is_called)
-        }) && directories.any(|directory| key.starts_with(directory.as_bytes()))
+        namespaces.is_none_or(|(wanted, own)| wanted == own)
+            && self.name.is_none_or(|name| name == object.name)
+            && directories.any(|directory| key.starts_with(directory.as_bytes()))
     }
 }
 

@@ -281,11 +281,7 @@ impl Validator<'_> {
         let (group, version) = split(api_version);
         let served = match api.definition(group, kind) {
             // A CRD version is valid for storage even if it is not served.
-            Some(found) => found
-                .versions
-                .iter()
-                .map(|(version, _)| &**version)
-                .collect(),
+            Some(found) => found.versions.iter().map(|one| &*one.name).collect(),
             None => api.served(group, kind)?,
         };
         (!served.contains(&version)).then(|| Concern::OtherVersion {

@@ -44,14 +44,14 @@ fn first_bytes(hashed: &[u8]) -> u64 {
     hash.first_chunk().copied().map_or(0, u64::from_be_bytes)
 }
 
-/// A value in the form in which Go's `encoding/json` writes it.
+/// Encodes a value in the form in which Go's `encoding/json` writes it.
 pub(in crate::etcd) fn go_json(value: &Value) -> String {
     let mut text = String::new();
     push_escaped(&mut text, &value.to_string());
     text
 }
 
-/// A member as bucket `members` has it.
+/// Encodes a member as bucket `members` has it.
 pub(in crate::etcd) fn member_json(member: &Member) -> String {
     let mut json = Map::new();
     json.insert("id".to_owned(), json!(member.id));
@@ -154,14 +154,8 @@ impl Membership {
 
     /// Takes the names and client URLs of the members that have a name in `other`.
     pub(in crate::etcd) fn copy_attributes(&mut self, other: &Membership) {
-        for Member {
-            id,
-            name,
-            client_urls,
-            ..
-        } in other.iter().filter(|m| !m.name.is_empty()).cloned()
-        {
-            self.set_attributes(id, name, client_urls);
+        for member in other.iter().filter(|member| !member.name.is_empty()) {
+            self.set_attributes(member.id, member.name.clone(), member.client_urls.clone());
         }
     }
 
@@ -196,8 +190,9 @@ impl Membership {
         match (kind, self.members.get_mut(&id)) {
             (UPDATE, Some(member)) if !has_conflict => {
                 member.peer_urls = given.peer_urls;
-                self.updated_learners
-                    .extend(member.is_learner.then_some(id));
+                if member.is_learner {
+                    self.updated_learners.insert(id);
+                }
             }
             (UPDATE, _) => return ConfChangeResult::Refused,
             (_, Some(member)) if is_promotion && member.is_learner => member.is_learner = false,

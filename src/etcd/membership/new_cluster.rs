@@ -22,6 +22,8 @@ pub const SEGMENT: u64 = 64_000_000;
 pub const FIRST_SEGMENT: &str = "0000000000000000-0000000000000000.wal";
 /// The raft term of the initial entries.
 const FIRST_TERM: u64 = 1;
+/// The type of a `raftpb.Entry` with a membership change.
+const ENTRY_CONF_CHANGE: u64 = 1;
 
 /// The members of a new cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -131,7 +133,7 @@ impl NewCluster {
         for (index, member) in (1..).zip(&self.members) {
             let mut change = numbers([0, 0, member.id]);
             put_bytes(&mut change, 4, member_json(member).as_bytes());
-            const ENTRY_CONF_CHANGE: u64 = 1;
+
             let mut entry = numbers([ENTRY_CONF_CHANGE, FIRST_TERM, index]);
             put_bytes(&mut entry, 4, &change);
             writer.record(RecordType::Entry, &entry);

@@ -93,7 +93,8 @@ pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan
         dropped += 1;
         bytes += (element.key.len() + element.value.len()) as u64;
     }
-    (plan.dropped, plan.dropped_bytes) = (dropped, bytes);
+    plan.dropped = dropped;
+    plan.dropped_bytes = bytes;
     plan.kept = whole.records().saturating_sub(dropped);
     Ok(plan)
 }
@@ -141,24 +142,23 @@ impl CompactionPlan {
                 KEY_BUCKET => without(bucket, |record| self.drops(record)),
                 ALARM_BUCKET if disarm => without(bucket, is_no_space),
                 META_BUCKET => {
+                    // The new compact revisions replace the stored ones.
                     let all = content(bucket).chain(compacted_at(self.revision));
                     let mut meta = BTreeMap::new();
                     for entry in all {
-                        meta.extend([entry?]);
+                        let (key, edit) = entry?;
+                        meta.insert(key, edit);
                     }
                     Box::new(meta.into_iter().map(Ok))
                 }
                 _ => content(bucket),
             };
-            let (source, sequence) = (Source::New, Some(bucket.sequence()));
-            Ok((
-                name,
-                Edit::Bucket(BucketEdit {
-                    source,
-                    sequence,
-                    edits,
-                }),
-            ))
+            let rewritten = BucketEdit {
+                source: Source::New,
+                sequence: Some(bucket.sequence()),
+                edits,
+            };
+            Ok((name, Edit::Bucket(rewritten)))
         }))
     }
 }

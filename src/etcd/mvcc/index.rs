@@ -105,7 +105,9 @@ impl Index {
         }
         let key_bucket = bucket(snapshot, KEY_BUCKET)?.ok_or(IndexError::NotEtcd)?;
         let mut latest = Latest::new();
-        let (mut records, mut damaged, mut highest) = (0, 0, compaction.revision());
+        let mut records = 0;
+        let mut damaged = 0;
+        let mut highest = compaction.revision();
         let mut is_complete = true;
         for element in key_bucket.iter() {
             let Ok(element) = element else {

@@ -95,27 +95,31 @@ struct Records {
 pub fn usage(snapshot: &Snapshot, prefix: &[u8], most: usize) -> Result<Usage> {
     let mut usage = Usage::default();
     // Keys are identified by a hash, because they are scattered over the file.
-    let (hasher, mut keys) = (RandomState::new(), HashMap::new());
+    let hasher = RandomState::new();
+    let mut keys = HashMap::new();
     let mut markers = Vec::new();
     let records = bucket(snapshot, KEY_BUCKET)?;
     for element in records.iter().flat_map(|bucket| bucket.iter()) {
-        let record = element
-            .as_ref()
-            .ok()
-            .map(|element| (element, Record::read(element)));
-        let Some((element, Ok(record))) = record else {
+        let Ok(element) = element else {
+            usage.damaged += 1;
+            continue;
+        };
+        let Ok(record) = Record::read(&element) else {
             usage.damaged += 1;
             continue;
         };
         let key = record.kv.key;
-        markers.extend(Roots::marked_by(key).map(|_| key));
+        if Roots::marked_by(key).is_some() {
+            markers.push(key);
+        }
         if key.is_empty() || !key.starts_with(prefix) {
             continue;
         }
         let known = keys.entry(hasher.hash_one(key));
-        known.or_insert_with(Records::none).add(element, &record);
+        known.or_insert_with(Records::none).add(&element, &record);
     }
-    let (roots, mut groups) = (Roots::find(markers), BTreeMap::new());
+    let roots = Roots::find(markers);
+    let mut groups = BTreeMap::new();
     for records in keys.values() {
         let Some(kv) = read(snapshot, records.last) else {
             usage.damaged += 1;
@@ -126,16 +130,13 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], most: usize) -> Result<Usage> {
         let group: &mut Amount = groups.entry(group_of(kv.key, &roots)).or_default();
         group.add(&amount);
     }
-    usage.groups =
-        Vec::from_iter(
-            groups
-                .into_iter()
-                .map(|((directory, namespace), amount)| Group {
-                    directory,
-                    namespace,
-                    amount,
-                }),
-        );
+    for ((directory, namespace), amount) in groups {
+        usage.groups.push(Group {
+            directory,
+            namespace,
+            amount,
+        });
+    }
     usage
         .groups
         .sort_by_key(|group| std::cmp::Reverse(group.amount.bytes()));

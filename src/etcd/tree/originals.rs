@@ -47,14 +47,14 @@ pub fn originals(
         if let Ok(record) = Record::read(&element)
             && !record.key.is_tombstone
         {
-            search.look_at(&record.kv, RecordLocation::Base(element.offset));
+            search.compare(&record.kv, RecordLocation::Base(element.offset));
         }
     }
     for (index, record) in earlier.iter().enumerate() {
         if let Ok(kv) = KeyValue::from_bytes(&record.bytes)
             && !record.record.is_tombstone
         {
-            search.look_at(&kv, RecordLocation::Appended(index));
+            search.compare(&kv, RecordLocation::Appended(index));
         }
     }
     let found = search.found.into_iter();
@@ -86,14 +86,20 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn look_at(&mut self, kv: &KeyValue<'_>, place: RecordLocation) {
+    fn compare(&mut self, kv: &KeyValue<'_>, place: RecordLocation) {
         if let Some((&key, text)) = self.new.get_key_value(kv.key) {
-            let likeness = match () {
-                () if kv.value == *text || is_shown_as(kv.value, text) => usize::MAX,
-                () if is_same_object(kv.value, text) => usize::MAX - 1,
-                () => 0,
+            let similarity = if kv.value == *text || is_shown_as(kv.value, text) {
+                usize::MAX
+            } else if is_same_object(kv.value, text) {
+                usize::MAX - 1
+            } else {
+                0
             };
-            self.note(key, place, likeness, true);
+            let original = Original {
+                place,
+                is_own: true,
+            };
+            self.note(key, original, similarity);
         }
         // Only these values can render with a trailing newline.
         let has_newline = matches!(kv.value, [b'{' | b'[', ..] | [.., b'\n']);
@@ -101,17 +107,21 @@ impl<'a> Search<'a> {
             let shown = text::shown(kv.value);
             for key in self.by_text.get(&*shown).cloned().unwrap_or_default() {
                 if key != kv.key {
-                    self.note(key, place, likeness(key, kv.key), false);
+                    let original = Original {
+                        place,
+                        is_own: false,
+                    };
+                    self.note(key, original, similarity(key, kv.key));
                 }
             }
         }
     }
 
-    fn note(&mut self, key: &[u8], place: RecordLocation, likeness: usize, is_own: bool) {
-        let known = self.found.get(key).map_or(1, |(likeness, _)| *likeness);
-        if likeness >= known {
-            let original = Original { place, is_own };
-            self.found.insert(key.to_vec(), (likeness, original));
+    /// Keeps `original` for `key`, unless a more similar one is known.
+    fn note(&mut self, key: &[u8], original: Original, similarity: usize) {
+        let known = self.found.get(key).map_or(1, |(similarity, _)| *similarity);
+        if similarity >= known {
+            self.found.insert(key.to_vec(), (similarity, original));
         }
     }
 }
@@ -127,7 +137,7 @@ fn is_same_object(one: &[u8], other: &[u8]) -> bool {
 }
 
 /// Returns the sum of the lengths of the common prefix and the common suffix, plus one.
-fn likeness(one: &[u8], other: &[u8]) -> usize {
+fn similarity(one: &[u8], other: &[u8]) -> usize {
     let start = one.iter().zip(other).take_while(|(a, b)| a == b).count();
     let rest = one.iter().rev().zip(other.iter().rev());
     start + rest.take_while(|(a, b)| a == b).count() + 1

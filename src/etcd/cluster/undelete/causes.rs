@@ -52,6 +52,7 @@ pub fn link<'a>(history: &History<'a>, deletions: &mut Deletions<'a>) -> Vec<usi
     (0..above.len()).map(|at| top(&mut above, at)).collect()
 }
 
+/// Returns the root of `position` in the union-find forest `above`, and shortens the path to it.
 fn top(above: &mut [usize], mut position: usize) -> usize {
     while above[position] != position {
         above[position] = above[above[position]];
@@ -115,8 +116,8 @@ impl<'d, 'a> Candidates<'d, 'a> {
         if place.directory != "services/endpoints" {
             return None;
         }
-        let (root, namespace, name) = (place.root, place.namespace?, place.name);
-        let key = format!("{root}services/specs/{namespace}/{name}");
+        let namespace = place.namespace?;
+        let key = format!("{}services/specs/{namespace}/{}", place.root, place.name);
         let cause = self.last_before(self.deletions.of(key.as_bytes()), deletion)?;
         let state = self
             .history
@@ -160,6 +161,7 @@ impl<'d, 'a> Candidates<'d, 'a> {
         })
     }
 
+    /// Returns true if `content` was deleted as a part of the deletion of `container`.
     fn includes(&self, container: &Deletion<'a>, content: &Deletion<'a>) -> bool {
         if container.first.is_inferred {
             return content.first.is_inferred;

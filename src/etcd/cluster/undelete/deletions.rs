@@ -115,7 +115,8 @@ impl<'a> Deletions<'a> {
 
     /// Returns the deletion at `position`, followed by all that it has caused, also indirectly.
     pub fn with_dependents(&self, position: usize) -> Vec<usize> {
-        let (mut found, mut done) = (vec![position], 0);
+        let mut found = vec![position];
+        let mut done = 0;
         while let Some(&next) = found.get(done) {
             found.extend(&self.all[next].dependents);
             done += 1;
@@ -127,7 +128,9 @@ impl<'a> Deletions<'a> {
 /// Returns the positions in `changes` that belong to each deletion of their key, oldest first.
 fn deletion_ranges(history: &History<'_>, changes: &[Change<'_>]) -> Vec<RangeInclusive<usize>> {
     let mut ranges = Vec::new();
-    let (mut open, mut is_gone) = (None::<usize>, false);
+    // The first change of the deletion that is in progress.
+    let mut open: Option<usize> = None;
+    let mut is_gone = false;
     for (position, change) in changes.iter().enumerate() {
         let is_marked = history.is_marked(change.kv.key, change.kv.value);
         // An update that conflicts with the mark fails, but is in the WAL.
@@ -152,17 +155,16 @@ impl<'a> Deletion<'a> {
         changes: &[Change<'a>],
         range: RangeInclusive<usize>,
     ) -> Option<Deletion<'a>> {
-        let (first, last) = (*changes.get(*range.start())?, changes.get(*range.end())?);
-        let (before, next) = (
-            changes[..*range.start()].last(),
-            changes.get(range.end() + 1),
-        );
+        let first = *changes.get(*range.start())?;
+        let last = changes.get(*range.end())?;
+        let before = changes[..*range.start()].last();
+        let next = changes.get(range.end() + 1);
         let key = first.kv.key;
-        let known = [Some(&first), before].into_iter().flatten();
+        // The marked value, or else the one before the tombstone.
+        let mut known = [Some(&first), before].into_iter().flatten();
         let value = known
-            .filter(|change| !change.is_tombstone)
-            .map(|put| put.kv);
-        let value = value.map(|kv| kv.value).next();
+            .find(|change| !change.is_tombstone)
+            .map(|put| put.kv.value);
         let is_back = |next: &&Change<'_>| {
             value.is_none_or(|value| history.is_same_object(key, value, next.kv.value))
         };

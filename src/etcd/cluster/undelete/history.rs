@@ -35,9 +35,9 @@ pub struct History<'a> {
     pub(super) is_damaged: bool,
     /// The sources that were joined, newest first.
     sources: Vec<Past<'a>>,
-    /// The number of sources at the start that leave no revision out, and of those that are not
-    /// a backup.
+    /// The number of sources at the start that leave no revision out.
     continuous: usize,
+    /// The number of those that are not a backup.
     own: usize,
     /// The revision and key of each put, in order.
     puts: Vec<(Revision, &'a [u8])>,
@@ -248,8 +248,10 @@ impl<'a> History<'a> {
 
     /// Returns true for the record of a Helm release that `helm uninstall` has rewritten.
     pub(super) fn is_uninstalled(&self, key: &[u8], value: &[u8]) -> bool {
-        let object = helm::is_record(key).then(|| self.object(key, value));
-        object.flatten().as_ref().is_some_and(helm::is_uninstalled)
+        helm::is_record(key)
+            && self
+                .object(key, value)
+                .is_some_and(|object| helm::is_uninstalled(&object))
     }
 
     /// Returns true for an updated object that cannot be decrypted.
@@ -282,7 +284,8 @@ impl<'a> History<'a> {
 
     /// Returns the source of `change`, and a revision at which that source shows the value.
     pub(super) fn locate(&self, change: &Change<'_>) -> Location {
-        let (key, source) = (change.kv.key, self.sources.get(change.source));
+        let key = change.kv.key;
+        let source = self.sources.get(change.source);
         let revision = change.revision.main.max(source.map_or(0, Past::oldest));
         let compacted = Compaction::read(self.databases.live).lowest_shown();
         let origin = match change.source.checked_sub(1) {
@@ -293,11 +296,11 @@ impl<'a> History<'a> {
             }
             Some(age) => Origin::OldMember(age),
         };
-        let gaps = source.and_then(|source| source.uncertainty);
+        let uncertainty = source.and_then(|source| source.uncertainty);
         let is_shown = !change.is_guess()
             && self.plaintext(key, change.kv.value).is_some()
-            && gaps.is_none_or(|gaps| {
-                gaps.around(revision).is_none() && !gaps.is_unknown(key, revision)
+            && uncertainty.is_none_or(|uncertainty| {
+                uncertainty.around(revision).is_none() && !uncertainty.is_unknown(key, revision)
             });
         Location {
             origin,
@@ -320,8 +323,8 @@ impl<'a> History<'a> {
             return false;
         }
         let nearest = changes.get(before.saturating_sub(1));
-        let gaps = nearest.and_then(|change| self.sources.get(change.source)?.uncertainty);
-        gaps.is_some_and(|gaps| gaps.is_unknown(key, start.revision()))
+        let uncertainty = nearest.and_then(|change| self.sources.get(change.source)?.uncertainty);
+        uncertainty.is_some_and(|uncertainty| uncertainty.is_unknown(key, start.revision()))
     }
 
     /// Returns the gaps in the oldest WAL. Older sources name the keys that a newer WAL lacks.

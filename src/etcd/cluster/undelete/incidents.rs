@@ -66,7 +66,8 @@ impl<'a> Incidents<'a> {
                 &deletions.all[next],
             )
         };
-        let (mut all, mut ranges) = (Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        let mut ranges = Vec::new();
         for burst in bursts(history, &deletions, roots) {
             let first = all.len();
             all.extend(burst.chunk_by(is_same).map(<[usize]>::to_vec));
@@ -113,7 +114,8 @@ impl<'a> Incidents<'a> {
 /// Groups the deletions at `roots`, which are in order, into bursts.
 fn bursts(history: &History<'_>, deletions: &Deletions<'_>, roots: Vec<usize>) -> Vec<Vec<usize>> {
     let mut all: Vec<Vec<usize>> = Vec::new();
-    let (mut routine, mut others) = (Vec::<usize>::new(), Vec::new());
+    let mut routine: Vec<usize> = Vec::new();
+    let mut others = Vec::new();
     for root in roots {
         let deletion = &deletions.all[root];
         let open = if deletion.is_routine() {
@@ -155,8 +157,8 @@ fn continues(history: &History<'_>, last: &Deletion<'_>, next: &Deletion<'_>) ->
     let namespaces = [one.namespace, other.namespace];
     let is_same_scope = one.namespace == other.namespace || namespaces.contains(&None);
     let is_related = is_same_kind || is_same_scope && !last.is_container() && !next.is_container();
-    let is_uninstall = last.uninstalled_release().or(next.uninstalled_release());
-    if !is_related || is_uninstall.is_some() {
+    let is_uninstall = last.uninstalled_release().is_some() || next.uninstalled_release().is_some();
+    if !is_related || is_uninstall {
         return false;
     }
     let after = Revision::first_of(next.begin.main.saturating_add(1));
@@ -206,10 +208,8 @@ fn is_same_command(
         return false;
     }
     // Without a put, the clock of the history stands still.
-    if history.is_one_run(
-        last.begin,
-        Revision::first_of(next.begin.main.saturating_add(1)),
-    ) {
+    let after_next = Revision::first_of(next.begin.main.saturating_add(1));
+    if history.is_one_run(last.begin, after_next) {
         return true;
     }
     let limit = if is_sweep { MAX_PAUSE } else { MAX_STEP };

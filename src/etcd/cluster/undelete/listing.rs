@@ -58,7 +58,8 @@ impl Listing {
             is_damaged: history.is_damaged,
             ..Listing::default()
         };
-        let (mut newest, mut is_full) = (None::<Timestamp>, false);
+        let mut newest: Option<Timestamp> = None;
+        let mut is_full = false;
         // The incidents of bursts that went on at the same time are not in order.
         let mut ordered: Vec<_> = incidents.all.iter().enumerate().collect();
         ordered.sort_by_key(|(_, roots)| all[roots[0]].begin);
@@ -70,7 +71,8 @@ impl Listing {
             }
             let members = incidents.members(incident);
             let is_selected = |&member: &usize| {
-                let (roots, key) = (history.databases.roots, all[member].key());
+                let roots = history.databases.roots;
+                let key = all[member].key();
                 namespace.is_none_or(|namespace| roots.is_in_namespace(key, namespace))
             };
             let is_open = |&member: &usize| is_open(history, &incidents, member);
@@ -118,7 +120,8 @@ impl Summary {
         };
         for &member in members {
             let deletion = &incidents.deletions.all[member];
-            let (key, begin) = (deletion.key(), deletion.begin.main);
+            let key = deletion.key();
+            let begin = deletion.begin.main;
             let end = Some(deletion.end.main).filter(|&end| end <= history.latest);
             summary.last = summary.last.max(end.unwrap_or(begin));
             match deletion.place.filter(|_| deletion.cause.is_some()) {

@@ -1,6 +1,5 @@
 //! Compares the values from before a deletion with the live keys, and decides what to store.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::helm;
@@ -23,9 +22,9 @@ pub struct Planner<'h, 'a> {
     pub single_keys: BTreeSet<&'a [u8]>,
     /// The restored claims, each with the start of its deletion.
     pub claims: BTreeMap<&'a [u8], Start>,
-    /// The objects that may depend on a named one, and the bursts and namespaces that were
-    /// searched for them.
+    /// The objects that may depend on a named one.
     pub suspects: Vec<&'a [u8]>,
+    /// The bursts and namespaces that were searched for such objects.
     pub searched: HashSet<(usize, Option<&'a str>)>,
     /// The positions of the deletions in a named directory that are next to the selected incident.
     pub nearby: Vec<usize>,
@@ -71,7 +70,8 @@ impl<'h, 'a> Planner<'h, 'a> {
         if role == Role::Selected && history.has_expired(key) {
             return Ok(());
         }
-        let (state, live) = (history.state(key, start), history.live(key));
+        let state = history.state(key, start);
+        let live = history.live(key);
         let change = match state {
             State::Value(change) | State::Later(change) => change,
             State::Unknown => {
@@ -140,7 +140,8 @@ impl<'h, 'a> Planner<'h, 'a> {
 
     /// Leaves a live value as it is, except for the mark of the deletion that is undone.
     fn keep(&mut self, old: &Change<'_>, live: &[u8], role: Role) {
-        let (history, key) = (self.history, old.kv.key);
+        let history = self.history;
+        let key = old.kv.key;
         let is_same = history.is_same_object(key, old.kv.value, live);
         if !is_same {
             self.plan.note(Finding::Recreated, key);
@@ -181,12 +182,14 @@ impl<'h, 'a> Planner<'h, 'a> {
             Some(old.to_vec())
         };
         // Encryption may have been enabled since the value was written.
-        Ok(value.map(|value| {
-            let is_plain_object =
-                !value.starts_with(ENCRYPTED) && object::kind_of(&value).is_some();
-            let encrypted = is_plain_object.then(|| keys.encrypt(key, &value, None).ok());
-            encrypted.flatten().map(Cow::into_owned).unwrap_or(value)
-        }))
+        if let Some(plain) = &value
+            && !plain.starts_with(ENCRYPTED)
+            && object::kind_of(plain).is_some()
+            && let Ok(encrypted) = keys.encrypt(key, plain, None)
+        {
+            return Ok(Some(encrypted.into_owned()));
+        }
+        Ok(value)
     }
 
     /// Removes the deletion mark from a stored value, and encrypts the result as the value was.

@@ -126,10 +126,11 @@ impl<'a> Planner<'_, 'a> {
         let Databases { live, index, .. } = self.history.databases;
         let mut seen = HashSet::new();
         for key in self.plan.puts.keys() {
-            let Some((root, name)) = self
-                .history
-                .place(key)
-                .and_then(|key| Some((key.root, key.namespace?)))
+            let Some(ObjectKey {
+                root,
+                namespace: Some(name),
+                ..
+            }) = self.history.place(key)
             else {
                 continue;
             };
@@ -139,11 +140,8 @@ impl<'a> Planner<'_, 'a> {
             if !seen.insert((root, name)) || index.range(live, directory.as_bytes()).is_empty() {
                 continue;
             }
-            let is_reported = self
-                .plan
-                .findings
-                .values()
-                .any(|keys| keys.contains(&namespace));
+            let mut reported = self.plan.findings.values();
+            let is_reported = reported.any(|keys| keys.contains(&namespace));
             let value = self.result(&namespace);
             if !is_reported && value.is_none_or(|value| self.history.is_marked(&namespace, value)) {
                 return Err(PlanError::NoNamespace(key.clone(), name.to_owned()));
@@ -152,14 +150,17 @@ impl<'a> Planner<'_, 'a> {
         Ok(())
     }
 
+    /// Splits `key` if it is that of a Service.
+    fn service_place<'k>(&self, key: &'k [u8]) -> Option<ObjectKey<'k>> {
+        let place = self.history.place(key)?;
+        (place.directory == "services/specs").then_some(place)
+    }
+
     /// Takes the Services out of the plan whose cluster IP or node port was allocated again.
     fn drop_conflicting_services(&mut self) {
         let Databases { live, index, .. } = self.history.databases;
         let services = self.plan.puts.iter().filter_map(|(key, put)| {
-            let place = self
-                .history
-                .place(key)
-                .filter(|key| key.directory == "services/specs")?;
+            let place = self.service_place(key)?;
             let service = self.history.object(key, &put.value)?;
             let is_new = self.history.live(key).is_none();
             is_new.then(|| (key.clone(), place.resource.to_vec(), allocations(&service)))
@@ -169,19 +170,14 @@ impl<'a> Planner<'_, 'a> {
             return;
         };
         let mut taken = HashMap::new();
-        for kv in index
-            .range(live, directory)
-            .filter_map(|at| index.get(live, at))
-        {
-            let used = self
-                .history
-                .object(kv.key, kv.value)
-                .map(|service| allocations(&service));
-            taken.extend(
-                used.into_iter()
-                    .flatten()
-                    .map(|address| (address, kv.key.to_vec())),
-            );
+        let positions = index.range(live, directory);
+        for kv in positions.filter_map(|at| index.get(live, at)) {
+            let Some(service) = self.history.object(kv.key, kv.value) else {
+                continue;
+            };
+            for address in allocations(&service) {
+                taken.insert(address, kv.key.to_vec());
+            }
         }
         for (key, _, addresses) in services {
             match addresses.iter().find_map(|address| taken.get(address)) {
@@ -201,10 +197,7 @@ impl<'a> Planner<'_, 'a> {
         // The key of each address, and the namespace and name of its Service.
         let mut services = HashMap::new();
         for (key, put) in &self.plan.puts {
-            if let Some(place) = self
-                .history
-                .place(key)
-                .filter(|key| key.directory == "services/specs")
+            if let Some(place) = self.service_place(key)
                 && let Some(service) = self.history.object(key, &put.value)
             {
                 let addresses = service.items_at(&["spec", "clusterIPs"]).iter();
@@ -217,13 +210,8 @@ impl<'a> Planner<'_, 'a> {
         services.retain(|key, _| self.history.live(key).is_none());
         for (key, service) in services {
             let is_own = |change: &&Change<'_>| {
-                self.history
-                    .object(&key, change.kv.value)
-                    .is_some_and(|address| {
-                        let parent =
-                            |field| address.text_at(&["spec", "parentRef", field]).to_owned();
-                        service == ["namespace", "name"].map(parent)
-                    })
+                let address = self.history.object(&key, change.kv.value);
+                address.is_some_and(|address| parent_of(&address) == service)
             };
             if let Some(change) = self.history.changes(&key).iter().rfind(is_own) {
                 let value = change.kv.value.to_vec();
@@ -278,6 +266,11 @@ fn uid(object: &Node) -> &str {
 /// Returns the namespace and the name of an object.
 fn names(key: &ObjectKey<'_>) -> [String; 2] {
     [key.namespace.unwrap_or_default(), key.name].map(str::to_owned)
+}
+
+/// Returns the namespace and the name of the Service that an IPAddress belongs to.
+fn parent_of(address: &Node) -> [String; 2] {
+    ["namespace", "name"].map(|field| address.text_at(&["spec", "parentRef", field]).to_owned())
 }
 
 /// Returns the namespace and the name of the claim that a volume is bound to.

@@ -40,9 +40,10 @@ impl<'a> Planner<'_, 'a> {
         }
         let start = all[roots[0]].start(self.history);
         // The keys of other applications are often deleted as a range.
-        let gaps = self.history.oldest_uncertainty();
+        let uncertainty = self.history.oldest_uncertainty();
         let last = roots.last().map_or(revision, |&last| all[last].begin.main);
-        let ranges = |at| gaps.map_or(0, |gaps| gaps.incomplete_ranges(at).count());
+        let ranges =
+            |at| uncertainty.map_or(0, |uncertainty| uncertainty.incomplete_ranges(at).count());
         if ranges(start.revision()) > ranges(last) {
             self.plan.findings.entry(Finding::Unnamed).or_default();
         }
@@ -79,7 +80,8 @@ impl<'a> Planner<'_, 'a> {
 
     /// Undoes the deletions in `target` that belong to the last incident that has any.
     fn add_directory(&mut self, target: &Target) -> Result<(), PlanError> {
-        let (history, incidents) = (self.history, self.incidents);
+        let history = self.history;
+        let incidents = self.incidents;
         let all = &incidents.deletions.all;
         let keys = history.content(target);
         let inside = keys.iter().flat_map(|key| incidents.deletions.of(key));
@@ -110,7 +112,9 @@ impl<'a> Planner<'_, 'a> {
         }
         let deleted = || parts.iter().map(|&position| all[position].key());
         if deleted().all(|key| history.has_expired(key)) {
-            deleted().for_each(|key| self.plan.note(Finding::Expired, key));
+            for key in deleted() {
+                self.plan.note(Finding::Expired, key);
+            }
         }
         if is_before_history && history.backup_end.is_none() {
             self.plan.note(Finding::BeganBeforeHistory, &target.key);
@@ -119,22 +123,23 @@ impl<'a> Planner<'_, 'a> {
         if !self.is_one_request(target, &parts) {
             self.note_nearby(&inside, incidents.incident_of(last));
         }
-        let is_left = |key: &&&[u8]| {
-            history.live(key).is_none() && !self.plan.mentions(key) && !history.has_expired(key)
-        };
-        let left = keys.iter().filter(is_left).count() as u64;
+        let left = keys.iter().filter(|key| self.is_left_out(key)).count() as u64;
         self.report(Subject::Key(target.key.clone()), &start, left, None);
         Ok(())
+    }
+
+    /// Returns true if `key` is gone and has not expired, and the plan says nothing about it.
+    fn is_left_out(&self, key: &[u8]) -> bool {
+        self.history.live(key).is_none()
+            && !self.plan.mentions(key)
+            && !self.history.has_expired(key)
     }
 
     /// Returns true if one request has made the deletions at `parts`, in several entries of the
     /// directory `target`, as the deletion of that prefix does.
     fn is_one_request(&self, target: &Target, parts: &[usize]) -> bool {
-        let parts = || {
-            parts
-                .iter()
-                .map(|&part| &self.incidents.deletions.all[part])
-        };
+        let all = &self.incidents.deletions.all;
+        let parts = || parts.iter().map(|&part| &all[part]);
         let revisions: HashSet<_> = parts().map(|part| part.begin.main).collect();
         let below = parts().filter_map(|part| part.key().strip_prefix(&target.key[..]));
         let entries = below.map(|rest| rest.split(|&byte| byte == b'/').next());
@@ -155,7 +160,8 @@ impl<'a> Planner<'_, 'a> {
     /// Brings back the keys of `target` that existed at `start`, and the dependents that they have
     /// lost since.
     fn add_at(&mut self, target: &Target, start: &Start) -> Result<(), PlanError> {
-        let (history, deletions) = (self.history, &self.incidents.deletions);
+        let history = self.history;
+        let deletions = &self.incidents.deletions;
         let mut keys = history.content(target);
         if let Some(first) = history.changes(&target.key).first()
             && !target.is_directory()
@@ -174,9 +180,10 @@ impl<'a> Planner<'_, 'a> {
         for key in keys {
             let mut own = deletions.of(key).iter();
             let next = own.find(|&&position| deletions.all[position].end >= start.at);
-            let found = next.filter(|&next| !seen.contains(next));
-            let found = found.map(|&next| deletions.with_dependents(next));
-            for position in found.into_iter().flatten() {
+            let Some(&next) = next.filter(|&next| !seen.contains(next)) else {
+                continue;
+            };
+            for position in deletions.with_dependents(next) {
                 let key = deletions.all[position].key();
                 if seen.insert(position) && !target.contains(key) {
                     self.restore(key, start, Role::Content)?;
@@ -239,8 +246,8 @@ impl<'a> Planner<'_, 'a> {
                 }
             }
         }
-        let (history, key) = (self.history, deletions.all[position].key());
-        if history.live(key).is_none() && !self.plan.mentions(key) && !history.has_expired(key) {
+        let key = deletions.all[position].key();
+        if self.is_left_out(key) {
             self.plan.note(Finding::NoValue, key);
         }
         Ok((start, deleted_earlier))
@@ -290,10 +297,8 @@ impl<'a> Planner<'_, 'a> {
     fn note_unreadable_dependents(&mut self, position: usize) {
         let incidents = self.incidents;
         let all = &incidents.deletions.all;
-        let (owner, burst) = (
-            &all[position],
-            incidents.burst(incidents.incident_of(position)),
-        );
+        let owner = &all[position];
+        let burst = incidents.burst(incidents.incident_of(position));
         if !owner.may_own() || !self.searched.insert((burst.start, owner.namespace())) {
             return;
         }
@@ -314,8 +319,9 @@ impl<'a> Planner<'_, 'a> {
 
     /// Notes that a range deletion may have removed keys of `target` that no source names.
     fn note_unnamed(&mut self, target: &Target, start: &Start) {
-        let gaps = self.history.oldest_uncertainty().into_iter();
-        let mut ranges = gaps.flat_map(|gaps| gaps.incomplete_ranges(start.revision()));
+        let uncertainty = self.history.oldest_uncertainty().into_iter();
+        let mut ranges =
+            uncertainty.flat_map(|uncertainty| uncertainty.incomplete_ranges(start.revision()));
         let overlaps = |(first, end): (&[u8], &[u8])| {
             let has_key = |key: &[u8]| first <= key && (key < end || end == b"\0");
             has_key(&target.key)
@@ -332,12 +338,8 @@ impl<'a> Planner<'_, 'a> {
     pub fn count_the_rest(&mut self) {
         let incidents = self.incidents;
         let all = &incidents.deletions.all;
-        let nearby = self
-            .nearby
-            .iter()
-            .copied()
-            .filter(|&one| self.stays_deleted(one));
-        let nearby: Vec<_> = nearby.collect();
+        let mut nearby = self.nearby.clone();
+        nearby.retain(|&one| self.stays_deleted(one));
         let starts = nearby.iter().map(|&one| self.start_of(one).revision());
         if let Some(revision) = starts.min() {
             for position in nearby {

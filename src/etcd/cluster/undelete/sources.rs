@@ -66,7 +66,9 @@ impl<'a> Past<'a> {
     /// Returns true if no revision is missing between `older` and this source.
     pub fn continues(&self, older: &Past<'_>) -> bool {
         let oldest = self.oldest();
-        let uncertain = self.uncertainty.and_then(|gaps| gaps.around(oldest));
+        let uncertain = self
+            .uncertainty
+            .and_then(|uncertainty| uncertainty.around(oldest));
         // The first requests of a WAL may have created any revision of their uncertain run.
         let first = uncertain.map_or(oldest, |run| oldest.max(run.end().saturating_sub(1)));
         first <= older.latest().saturating_add(1)
@@ -132,7 +134,7 @@ pub(super) fn join<'a>(
             }
         }
         if let Some(&last) = changes.last().filter(|last| !last.is_tombstone) {
-            let in_range = uncertainty.and_then(|gaps| gaps.range_deletion(key, end));
+            let in_range = uncertainty.and_then(|uncertainty| uncertainty.range_deletion(key, end));
             let revision = Revision::first_of(in_range.unwrap_or(end.saturating_add(1)));
             let is_recreated = |first: &Change<'_>| {
                 revision < first.revision

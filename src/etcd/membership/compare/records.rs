@@ -33,11 +33,11 @@ impl Coverage<'_> {
     /// Returns true if this database must have `record`, which the database `holder` has.
     fn requires(&self, record: &Record<'_>, holder: &Coverage<'_>) -> bool {
         let main = record.key.revision.main;
-        let applied = (
-            self.cluster.consistent_index,
-            holder.cluster.consistent_index,
-        );
-        let is_reached = main <= self.revision || matches!(applied, (Some(a), Some(b)) if a >= b);
+        let applied = self
+            .cluster
+            .consistent_index
+            .zip(holder.cluster.consistent_index);
+        let is_reached = main <= self.revision || applied.is_some_and(|(own, other)| own >= other);
         let compacted = self.cluster.compaction.lowest_shown().unwrap_or(0);
         // A value that survives a compaction survives every earlier one. Releases differ in the
         // tombstones that they keep.

@@ -8,13 +8,13 @@ use std::fmt;
 
 use crate::etcd::meta::Cluster;
 
-/// The minor version of etcd 3 in a cluster version such as `3.5.0`.
+/// Returns the minor version of etcd 3 in a cluster version such as `3.5.0`.
 pub fn minor_version(version: &[u8]) -> Option<u32> {
     let rest = std::str::from_utf8(version).ok()?.strip_prefix("3.")?;
     rest.split('.').next()?.parse().ok()
 }
 
-/// The minor version that a database records.
+/// Returns the minor version that a database records.
 pub fn minor_version_of(cluster: &Cluster) -> Option<u32> {
     minor_version(cluster.cluster_version.as_ref()?.as_bytes())
 }
