@@ -19,6 +19,7 @@ mod candidate;
 mod options;
 mod sources;
 
+use self::candidate::Candidate;
 pub use self::options::RecoveryOptions;
 use self::sources::Sources;
 use super::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
@@ -54,15 +55,9 @@ pub fn recover(
     }
     let mut best = sources.best(diagnosis)?;
     let own_log = RaftLog::of(&wal, &best.report.unproved);
-    let mut source_log = &own_log;
-    for input in options.inputs {
-        if let Some(ahead) = sources.without_replay(input)
-            && ahead.replaces(&best, input)
-        {
-            best = ahead;
-            source_log = input.member.as_ref().map_or(&own_log, |member| &member.log);
-        }
-    }
+    let chosen_input = prefer_inputs(&mut best, &sources, options.inputs);
+    let chosen_member = chosen_input.and_then(|input| input.member.as_ref());
+    let source_log = chosen_member.map_or(&own_log, |member| &member.log);
     if let Some(wal_files) = &files.wal {
         wal_files.verify()?;
     }
@@ -110,6 +105,24 @@ pub fn recover(
         snapshot: best.snapshot,
         checksum: best.checksum,
     })
+}
+
+/// Replaces `best` by each better state of the `inputs`. Returns the last such input.
+fn prefer_inputs<'a>(
+    best: &mut Candidate,
+    sources: &Sources<'_>,
+    inputs: &'a [Input],
+) -> Option<&'a Input> {
+    let mut chosen = None;
+    for input in inputs {
+        if let Some(ahead) = sources.without_replay(input)
+            && ahead.replaces(best, input)
+        {
+            *best = ahead;
+            chosen = Some(input);
+        }
+    }
+    chosen
 }
 
 fn evidence<'a>(files: &'a DirectoryFiles, wal: &Wal<'a>, inputs: &'a [Input]) -> Evidence<'a> {

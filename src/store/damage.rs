@@ -224,7 +224,7 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
     if snapshot.meta() != base.meta() {
         return None; // another program has written to the file; the commit will report that
     }
-    let cancel = Arc::new(AtomicBool::new(false));
+    let cancel = Arc::new(AtomicBool::default());
     let cancelled = Arc::clone(&cancel);
     let store = Arc::clone(store);
     let work = move || {

@@ -147,7 +147,7 @@ impl Store {
             }),
             base_check: OnceLock::new(),
             known_damage: Mutex::default(),
-            is_load: AtomicBool::new(false),
+            is_load: AtomicBool::default(),
             trailer: OnceLock::new(),
             progress: Progress::default(),
         };
