@@ -146,10 +146,10 @@ pub fn applied(object: Node, served: Option<&[&str]>) -> Result<Node, NotApplica
         versions.push("v1");
     }
     versions.sort_by_key(|version| std::cmp::Reverse(rank(version)));
-    let mut converted = versions
+    let converted = versions
         .iter()
-        .filter_map(|version| convert(Schema::get(), &object, &join(group, version)));
-    let converted = converted.next();
+        .find_map(|version| convert(Schema::get(), &object, &join(group, version)));
+
     converted
         .map(strip)
         .ok_or_else(|| NotApplicable::NotServed(stored.clone()))

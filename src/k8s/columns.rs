@@ -79,6 +79,15 @@ struct Table<'a> {
     rows: Vec<(ObjectKey<'a>, Option<Vec<String>>)>,
 }
 
+/// The form of all tables of one output.
+#[derive(Clone, Copy)]
+struct Layout {
+    /// The NAMESPACE column is left out.
+    omits_namespace: bool,
+    /// Each name is prefixed with its resource.
+    qualifies_names: bool,
+}
+
 /// Formats pairs of key and value as one table per resource. `is_one_namespace` omits the NAMESPACE
 /// column. If there are several tables, each name is prefixed with its resource. Keys outside of a
 /// resource directory have no row.
@@ -102,22 +111,25 @@ pub fn rows<'a>(
         });
         table.rows.push((key, cells));
     }
-    let is_qualified = tables.len() > 1;
+    let layout = Layout {
+        omits_namespace: is_one_namespace,
+        qualifies_names: tables.len() > 1,
+    };
     let tables = tables.into_values();
-    let tables = tables.map(|table| table.format(is_one_namespace, is_qualified));
+    let tables = tables.map(|table| table.format(layout));
     tables.collect::<Vec<_>>().join("\n")
 }
 
 impl Table<'_> {
-    fn format(self, is_one_namespace: bool, is_qualified: bool) -> String {
+    fn format(self, layout: Layout) -> String {
         let has_namespace =
-            !is_one_namespace && self.rows.iter().any(|(key, _)| key.namespace.is_some());
+            !layout.omits_namespace && self.rows.iter().any(|(key, _)| key.namespace.is_some());
         let first = has_namespace.then_some("NAMESPACE").into_iter();
         let head = first.chain(["NAME"]).chain(headers(&self.kind));
         let mut rows: Vec<Vec<String>> = vec![head.map(str::to_owned).collect()];
         for (key, cells) in self.rows {
             let (plural, group) = key.plural_and_group();
-            let name = if is_qualified {
+            let name = if layout.qualifies_names {
                 format!("{}/{}", full_name(plural, group.unwrap_or("")), key.name)
             } else {
                 key.name.to_owned()
@@ -175,13 +187,26 @@ fn ready(object: &Node) -> String {
 }
 
 fn pod(object: &Node, now: Timestamp) -> Vec<String> {
-    let mut cells = pod_state(object, now).to_vec();
-    cells.push(cell(object, &["spec", "nodeName"]));
-    cells
+    let PodCells {
+        ready,
+        status,
+        restarts,
+    } = pod_cells(object, now);
+    vec![ready, status, restarts, cell(object, &["spec", "nodeName"])]
 }
 
-/// Returns the cells READY, STATUS and RESTARTS of a Pod.
-pub fn pod_state(object: &Node, now: Timestamp) -> [String; 3] {
+/// The cells that describe the state of a Pod.
+pub struct PodCells {
+    /// READY
+    pub ready: String,
+    /// STATUS
+    pub status: String,
+    /// RESTARTS
+    pub restarts: String,
+}
+
+/// Returns the cells for the state of a Pod.
+pub fn pod_cells(object: &Node, now: Timestamp) -> PodCells {
     let summary = pod::Summary::of(object);
     let restarts = match summary.restarts {
         pod::Restarts {
@@ -191,7 +216,11 @@ pub fn pod_state(object: &Node, now: Timestamp) -> [String; 3] {
         restarts => restarts.count.to_string(),
     };
     let ready = format!("{}/{}", summary.ready, summary.containers);
-    [ready, summary.status, restarts]
+    PodCells {
+        ready,
+        status: summary.status,
+        restarts,
+    }
 }
 
 /// Returns the first item of the list `status.LIST` that has this `type`.
@@ -237,10 +266,8 @@ fn ingress(object: &Node) -> Vec<String> {
 }
 
 fn volume(object: &Node) -> Vec<String> {
-    let (namespace, name) = (
-        &["spec", "claimRef", "namespace"],
-        &["spec", "claimRef", "name"],
-    );
+    let namespace = &["spec", "claimRef", "namespace"];
+    let name = &["spec", "claimRef", "name"];
     let claim = match object.at(name) {
         Some(_) => format!("{}/{}", cell(object, namespace), cell(object, name)),
         None => "-".to_owned(),
@@ -268,20 +295,28 @@ pub fn age(created: &str, now: Timestamp) -> String {
 fn since(then: Timestamp, now: Timestamp) -> String {
     let seconds = now.duration_since(then).as_secs().max(0);
     let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
-    let two = |large: i64, unit: &str, small: i64, other: &str| match small {
+    let two_units = |large: i64, unit: &str, small: i64, other: &str| match small {
         0 => format!("{large}{unit}"),
         small => format!("{large}{unit}{small}{other}"),
     };
-    match () {
-        () if minutes < 2 => format!("{seconds}s"),
-        () if minutes < 10 => two(minutes, "m", seconds % 60, "s"),
-        () if hours < 3 => format!("{minutes}m"),
-        () if hours < 8 => two(hours, "h", minutes % 60, "m"),
-        () if hours < 48 => format!("{hours}h"),
-        () if days < 8 => two(days, "d", hours % 24, "h"),
-        () if days < 2 * 365 => format!("{days}d"),
-        () if days < 8 * 365 => two(days / 365, "y", days % 365, "d"),
-        () => format!("{}y", days / 365),
+    if minutes < 2 {
+        format!("{seconds}s")
+    } else if minutes < 10 {
+        two_units(minutes, "m", seconds % 60, "s")
+    } else if hours < 3 {
+        format!("{minutes}m")
+    } else if hours < 8 {
+        two_units(hours, "h", minutes % 60, "m")
+    } else if hours < 48 {
+        format!("{hours}h")
+    } else if days < 8 {
+        two_units(days, "d", hours % 24, "h")
+    } else if days < 2 * 365 {
+        format!("{days}d")
+    } else if days < 8 * 365 {
+        two_units(days / 365, "y", days % 365, "d")
+    } else {
+        format!("{}y", days / 365)
     }
 }
 

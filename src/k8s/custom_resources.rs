@@ -18,8 +18,10 @@ pub fn read(stored: &[u8]) -> Option<Node> {
     } else {
         let text = std::str::from_utf8(stored).ok()?;
         // Avoids parsing JSON that cannot be an object.
-        let may_be_one = text.starts_with('{') && text.contains("\"kind\"");
-        may_be_one.then(|| json::read(text).ok())??
+        if !text.starts_with('{') || !text.contains("\"kind\"") {
+            return None;
+        }
+        json::read(text).ok()?
     };
     let is_named = |name| {
         node.get(name)
@@ -44,10 +46,11 @@ pub fn encode(
         let place = FieldPath::Field(&FieldPath::Object, "metadata");
         let checked = Encoder { schema }.message(id, metadata, &place, &[]);
         // The server prunes unknown metadata fields of a custom resource.
-        checked.map(drop).or_else(|error| match error.reason {
-            Reason::UnknownField => Ok(()),
-            _ => Err(error),
-        })?;
+        if let Err(error) = checked
+            && error.reason != Reason::UnknownField
+        {
+            return Err(error);
+        }
     }
     if was.is_some_and(|was| was.starts_with(cbor::MAGIC)) {
         return cbor::write(&node);
@@ -79,8 +82,9 @@ pub fn metadata_type(schema: &Schema) -> Option<MessageId> {
 /// Returns true if two objects are equal, ignoring the order of members.
 pub fn is_same(one: &Node, other: &Node) -> bool {
     let [one, other] = [one, other].map(|node| {
-        let (mut sorted, mut text) = (node.clone(), String::new());
+        let mut sorted = node.clone();
         json::sort(&mut sorted);
+        let mut text = String::new();
         json::write(&mut text, &sorted);
         text
     });

@@ -55,9 +55,9 @@ pub fn unmarked(marked: &[u8], earlier: Option<&[u8]>) -> Option<Vec<u8>> {
     let metadata = node.get_mut("metadata")?;
     metadata.remove(&["deletionTimestamp", "deletionGracePeriodSeconds"]);
     if finalizers.is_empty() {
-        metadata.remove(&["finalizers"])
+        metadata.remove(&["finalizers"]);
     } else {
-        metadata.set("finalizers", list(finalizers))
+        metadata.set("finalizers", list(finalizers));
     }
     match (node.text_at(&["apiVersion"]), node.text_at(&["kind"])) {
         ("v1", "Namespace") => {

@@ -62,10 +62,8 @@ pub fn write(node: &Node, form: Form) -> Vec<u8> {
 /// # Errors
 /// kube-apiserver could not decode the written object.
 pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationError> {
-    if [MAGIC, ENCRYPTED, cbor::MAGIC]
-        .iter()
-        .any(|start| content.starts_with(start))
-    {
+    let prefixes = [MAGIC, ENCRYPTED, cbor::MAGIC];
+    if prefixes.iter().any(|prefix| content.starts_with(prefix)) {
         return Ok(Saved::AsWritten); // bytes that were copied
     }
     let schema = Schema::get();
@@ -117,13 +115,13 @@ fn is_named(node: &Node) -> bool {
 /// The text is neither YAML nor JSON, or uses unsupported YAML features.
 pub fn read(text: &str) -> Result<Node, ValidationError> {
     // JSON is almost a subset of YAML, but its escapes differ, so it has its own reader.
-    match is_json(text).then(|| json::read(text)) {
+    if !is_json(text) {
+        return yaml_read::read(text);
+    }
+    match json::read(text) {
         // Text that starts with a brace can also be YAML in flow style.
-        Some(Err(e)) if matches!(e.reason, Reason::JsonSyntax(_)) => {
-            yaml_read::read(text).map_err(|_| e)
-        }
-        Some(read) => read,
-        None => yaml_read::read(text),
+        Err(e) if matches!(e.reason, Reason::JsonSyntax(_)) => yaml_read::read(text).map_err(|_| e),
+        read => read,
     }
 }
 

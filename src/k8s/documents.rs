@@ -12,20 +12,24 @@ use super::validation_error::{Reason, ValidationError};
 /// The content is not text, or not valid YAML or JSON.
 pub fn read(content: &[u8]) -> Result<Vec<Node>, ValidationError> {
     let text = text_encoding::of(content)?;
-    let is_json = text.trim_start().starts_with('{');
-    let documents = match is_json.then(|| json::read_all(&text)) {
-        // Text that starts with a brace can also be YAML in flow style.
-        Some(Err(e)) if matches!(e.reason, Reason::JsonSyntax(_)) => {
-            yaml_read::read_all(&text).map_err(|_| e)
-        }
-        Some(read) => read,
-        None => yaml_read::read_all(&text),
-    };
     let mut objects = Vec::new();
-    for document in documents? {
+    for document in parse(&text)? {
         flatten(document, &mut objects);
     }
     Ok(objects)
+}
+
+fn parse(text: &str) -> Result<Vec<Node>, ValidationError> {
+    if !text.trim_start().starts_with('{') {
+        return yaml_read::read_all(text);
+    }
+    match json::read_all(text) {
+        // Text that starts with a brace can also be YAML in flow style.
+        Err(e) if matches!(e.reason, Reason::JsonSyntax(_)) => {
+            yaml_read::read_all(text).map_err(|_| e)
+        }
+        read => read,
+    }
 }
 
 /// Adds `node`, or the items of a list, to `objects`. The parsers limit the depth of the recursion.
@@ -34,7 +38,8 @@ fn flatten(mut node: Node, objects: &mut Vec<Node>) {
     // A custom resource whose kind ends in `List` has a name; a list has none.
     let is_list = node.get("items").is_some() && node.text_at(&["metadata", "name"]).is_empty();
     let Some(kind) = kind.filter(|_| is_list).map(Node::text) else {
-        return objects.push(node);
+        objects.push(node);
+        return;
     };
     let api_version = Node::text(node.text_at(&["apiVersion"]));
     let items = match node.take("items") {

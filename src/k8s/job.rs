@@ -18,8 +18,8 @@ pub fn has_manual_selector(job: &Node) -> bool {
 fn is_selector_generated(job: &Node) -> bool {
     let labels = job.at(&["spec", "selector", "matchLabels"]);
     let mut labels = labels.and_then(Node::members).unwrap_or_default().iter();
-    labels.all(|label| UID_LABELS.contains(&&*label.name))
-        && (job.items_at(&["spec", "selector", "matchExpressions"])).is_empty()
+    let expressions = job.items_at(&["spec", "selector", "matchExpressions"]);
+    labels.all(|label| UID_LABELS.contains(&&*label.name)) && expressions.is_empty()
 }
 
 /// Returns true if the Job has a selector, and the pod labels for its own UID and name.

@@ -161,16 +161,15 @@ pub fn encode(
 ) -> Result<Vec<u8>, ValidationError> {
     let object = FieldPath::Object;
     if node.members().is_none() {
-        let found = scalar::describe(node);
-        let wanted = "an object";
-        return Err(object.refuse(node.line, Reason::Wanted { wanted, found }));
+        return Err(scalar::wanted("an object", node, &object));
     }
     let name = |name| {
         let found = node.get(name).filter(|node| !scalar::is_null(node));
         let found = found.ok_or_else(|| object.refuse(node.line, Reason::NoKind))?;
         scalar::text(found, &FieldPath::Field(&object, name)).map(|text| (text, found.line))
     };
-    let ((api_version, _), (kind, line)) = (name("apiVersion")?, name("kind")?);
+    let (api_version, _) = name("apiVersion")?;
+    let (kind, line) = name("kind")?;
     if kind == "List" && node.get("items").is_some() {
         return Err(object.refuse(line, Reason::List));
     }

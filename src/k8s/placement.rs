@@ -115,21 +115,22 @@ impl<'k> KeyParts<'k> {
             let (_plural, rest) = text.get(start + directory.len()..)?.split_once('/')?;
             let (namespace, name) = rest.split_once('/').unwrap_or(("", rest));
             let root = text.get(..=start)?;
-            (!name.contains('/')).then_some((root, namespace, name))
-        };
-        let plain = || {
-            let key = ObjectKey::of(key).filter(|key| !INTERNAL.contains(&key.directory))?;
-            Some((key.root, key.namespace.unwrap_or_default(), key.name))
-        };
-        let built_in = Location::built_in(identity).and_then(|location| location.split(text));
-        built_in.or_else(|| {
-            let (root, namespace, name) = custom().or_else(plain)?;
-            Some(KeyParts {
+            (!name.contains('/')).then_some(KeyParts {
                 root,
                 namespace,
                 name,
             })
-        })
+        };
+        let plain = || {
+            let key = ObjectKey::of(key).filter(|key| !INTERNAL.contains(&key.directory))?;
+            Some(KeyParts {
+                root: key.root,
+                namespace: key.namespace.unwrap_or_default(),
+                name: key.name,
+            })
+        };
+        let built_in = Location::built_in(identity).and_then(|location| location.split(text));
+        built_in.or_else(custom).or_else(plain)
     }
 }
 
@@ -236,7 +237,7 @@ pub fn check(
 /// supplies a missing name or namespace.
 fn intended_key(below: &str, root: &str, identity: &Identity<'_>, location: &Location) -> String {
     let inside = below.strip_prefix(&format!("{}/", location.directory));
-    let inside = inside.or_else(|| Some(below.split_once('/')?.1));
+    let inside = inside.or_else(|| below.split_once('/').map(|(_, rest)| rest));
     let mut segments = inside.unwrap_or(below).rsplit('/');
     let mut or_segment = |field: &str, placeholder: &str| match (field, segments.next()) {
         ("", segment) => segment.unwrap_or(placeholder).to_owned(),

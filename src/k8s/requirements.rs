@@ -47,10 +47,9 @@ impl fmt::Display for Unmet {
                     "only a running kube-apiserver can assign {field}: {APPLY}"
                 )?;
                 if *field == "spec.clusterIP" {
-                    f.write_str(", or give a free address of the service IP range")
-                } else {
-                    Ok(())
+                    f.write_str(", or give a free address of the service IP range")?;
                 }
+                Ok(())
             }
             Unmet::Admission => write!(
                 f,
@@ -202,8 +201,12 @@ fn faults(object: &Node) -> Vec<Unmet> {
         "PriorityLevelConfiguration" if object.text_at(&["spec", "type"]) == "Limited" => {
             require(object, "spec.limited.limitResponse.type", &mut found);
         }
-        "Route" if is_missing("spec.host") && is_missing("spec.subdomain") => {
-            found.extend(is_missing("status.ingress").then(|| unassigned("spec.host")));
+        "Route"
+            if is_missing("spec.host")
+                && is_missing("spec.subdomain")
+                && is_missing("status.ingress") =>
+        {
+            found.push(unassigned("spec.host"));
         }
         "Service" => check_service(object, &mut found),
         _ => {}
@@ -231,8 +234,10 @@ fn items<'n>(object: &'n Node, path: &str) -> &'n [Node] {
 
 fn require(object: &Node, path: &str, found: &mut Vec<Unmet>) {
     let Some((list, field)) = path.split_once("[].") else {
-        let is_missing = value(object, path).is_none();
-        return found.extend(is_missing.then(|| Unmet::Required(path.to_owned())));
+        if value(object, path).is_none() {
+            found.push(Unmet::Required(path.to_owned()));
+        }
+        return;
     };
     for (index, item) in items(object, list).iter().enumerate() {
         if value(item, field).is_none() {

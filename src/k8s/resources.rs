@@ -137,7 +137,8 @@ pub fn directory_of(api_version: &str, kind: &str) -> String {
     if let Some(known) = Resource::of_kind(api_version, kind) {
         return known.directory.clone();
     }
-    let (group, name) = (group_of(api_version), kind.to_lowercase());
+    let group = group_of(api_version);
+    let name = kind.to_lowercase();
     let plural = match name.strip_suffix('y') {
         Some(start) if !start.ends_with(['a', 'e', 'o', 'u']) => format!("{start}ies"),
         _ if name.ends_with(['s', 'x', 'z']) || name.ends_with("ch") => format!("{name}es"),

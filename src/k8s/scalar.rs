@@ -3,6 +3,7 @@
 use super::format::json;
 use super::format::yaml_read::{Plain, whole_number};
 use super::node::{Member, Node, Value};
+use super::schema::IntType;
 use super::validation_error::{FieldPath, Reason, ValidationError};
 
 type Result<T> = std::result::Result<T, ValidationError>;
@@ -28,7 +29,8 @@ pub fn describe(node: &Node) -> String {
     }
 }
 
-fn wanted(wanted: &'static str, node: &Node, path: &FieldPath<'_>) -> ValidationError {
+/// Returns the error for a value of the wrong type.
+pub(super) fn wanted(wanted: &'static str, node: &Node, path: &FieldPath<'_>) -> ValidationError {
     let found = describe(node);
     path.refuse(node.line, Reason::Wanted { wanted, found })
 }
@@ -86,7 +88,7 @@ pub fn boolean(node: &Node, path: &FieldPath<'_>) -> Result<bool> {
 ///
 /// # Errors
 /// The node is not an integer, or is out of range for its type.
-pub fn int(node: &Node, path: &FieldPath<'_>, bits: u8, signed: bool) -> Result<u64> {
+pub fn int(node: &Node, path: &FieldPath<'_>, int_type: IntType) -> Result<u64> {
     let number = match &node.value {
         Value::Number(text) => text.parse::<i128>().ok(),
         Value::Plain(text) => whole_number(text),
@@ -95,11 +97,11 @@ pub fn int(node: &Node, path: &FieldPath<'_>, bits: u8, signed: bool) -> Result<
     let Some(number) = number else {
         return Err(wanted("an integer without quotes", node, path));
     };
-    let (low, high) = match (bits, signed) {
-        (32, true) => (i128::from(i32::MIN), i128::from(i32::MAX)),
-        (32, false) => (0, i128::from(u32::MAX)),
-        (_, true) => (i128::from(i64::MIN), i128::from(i64::MAX)),
-        (_, false) => (0, i128::from(u64::MAX)),
+    let (low, high) = match int_type {
+        IntType::I32 => (i128::from(i32::MIN), i128::from(i32::MAX)),
+        IntType::U32 => (0, i128::from(u32::MAX)),
+        IntType::I64 => (i128::from(i64::MIN), i128::from(i64::MAX)),
+        IntType::U64 => (0, i128::from(u64::MAX)),
     };
     if !(low..=high).contains(&number) {
         let found = describe(node);

@@ -89,18 +89,26 @@ pub enum FieldType {
     /// True or false.
     Bool,
     /// An integer.
-    Int {
-        /// The width: 32 or 64.
-        bits: u8,
-        /// True for a signed type.
-        signed: bool,
-    },
+    Int(IntType),
     /// A floating-point number.
     Double,
     /// A type with custom JSON marshalling.
     Special(WellKnownType),
     /// Another message.
     Message(MessageId),
+}
+
+/// The Go type of an integer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum IntType {
+    /// `int32`
+    I32,
+    /// `int64`
+    I64,
+    /// `uint32`
+    U32,
+    /// `uint64`
+    U64,
 }
 
 /// Types whose JSON does not follow from their fields.
@@ -196,16 +204,15 @@ impl Field {
         flags: &str,
         names: &HashMap<&str, MessageId>,
     ) -> Option<Field> {
-        let int = |bits, signed| FieldType::Int { bits, signed };
         let kind = match kind {
             "string" => FieldType::Text,
             "bytes" => FieldType::Bytes,
             "bool" => FieldType::Bool,
-            "int32" => int(32, true),
+            "int32" => FieldType::Int(IntType::I32),
             // An integer without a stated width gets the larger range.
-            "int64" | "int" => int(64, true),
-            "uint32" => int(32, false),
-            "uint64" | "uint" => int(64, false),
+            "int64" | "int" => FieldType::Int(IntType::I64),
+            "uint32" => FieldType::Int(IntType::U32),
+            "uint64" | "uint" => FieldType::Int(IntType::U64),
             "double" => FieldType::Double,
             "Time" => FieldType::Special(WellKnownType::Time),
             "MicroTime" => FieldType::Special(WellKnownType::MicroTime),
@@ -219,10 +226,12 @@ impl Field {
             number: number.parse().ok()?,
             name: name.to_owned(),
             kind,
-            shape: match (flags.contains('r'), flags.contains('m')) {
-                (true, _) => Shape::List,
-                (_, true) => Shape::Map,
-                _ => Shape::One,
+            shape: if flags.contains('r') {
+                Shape::List
+            } else if flags.contains('m') {
+                Shape::Map
+            } else {
+                Shape::One
             },
             is_pointer: flags.contains('p'),
             omit_empty: flags.contains('o'),

@@ -21,7 +21,7 @@ use super::object::{self, MAGIC, built_in_kind};
 use super::placement::{Identity, KeyParts};
 use super::resources::Resource;
 use super::schema::Schema;
-use super::well_known_types::write_time;
+use super::well_known_types::{Precision, write_time};
 use super::{custom_resources, job, requirements, scalar, service};
 use crate::codec::protobuf::Fields;
 pub use crate::keyspace::tree::Finished;
@@ -46,13 +46,16 @@ pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, sibling: Option<&
         return Finished::AsWritten;
     };
     let was = before.and_then(object::read);
-    if (was.as_ref()).is_some_and(|was| lost_last_finalizer(was, &written)) {
+    if let Some(was) = &was
+        && lost_last_finalizer(was, &written)
+    {
         return Finished::Removed;
     }
     let node = completed(&written, was.as_ref(), &parts, || new_uid(key, value));
     // Use the encoding of the other objects, JSON or CBOR: every server version reads those.
-    let is_other = |like: &&[u8]| is_cbor(like).is_some_and(|like| is_cbor(value) == Some(!like));
-    let like = before.or(sibling).filter(is_other);
+    let like = before
+        .or(sibling)
+        .filter(|like| is_json_and_cbor(value, like) || is_json_and_cbor(like, value));
     if node == written && like.is_none() {
         return Finished::AsWritten;
     }
@@ -78,7 +81,12 @@ pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, sibling: Option<&
 /// server has stored before.
 pub fn is_from_manifest(object: &Node) -> bool {
     let created = object.text_at(&["metadata", "creationTimestamp"]);
-    created.is_empty() || write_time(*NOW, 0, false).as_deref() == Some(created)
+    created.is_empty() || creation_timestamp().as_deref() == Some(created)
+}
+
+/// Returns the creationTimestamp of new objects.
+fn creation_timestamp() -> Option<String> {
+    write_time(*NOW, 0, Precision::Seconds)
 }
 
 fn uid(object: &Node) -> &str {
@@ -157,15 +165,21 @@ fn merge_string_data(secret: &mut Node) {
     }
 }
 
-/// Returns true for CBOR, false for JSON, and `None` for any other value.
-fn is_cbor(value: &[u8]) -> Option<bool> {
-    let is_cbor = value.starts_with(cbor::MAGIC);
-    (is_cbor || value.starts_with(b"{")).then_some(is_cbor)
+fn is_json_and_cbor(first: &[u8], second: &[u8]) -> bool {
+    first.starts_with(b"{") && second.starts_with(cbor::MAGIC)
 }
 
 /// Returns true if the metadata is unchanged and has every field that the server sets. This holds
 /// after most edits, and saves decoding the object.
 fn is_complete(value: &[u8], before: &[u8]) -> bool {
+    // The field numbers of `ObjectMeta`.
+    const NAME: u32 = 1;
+    const NAMESPACE: u32 = 3;
+    const SELF_LINK: u32 = 4;
+    const UID: u32 = 5;
+    const RESOURCE_VERSION: u32 = 6;
+    const CREATION_TIMESTAMP: u32 = 8;
+
     let (Some((kind, metadata)), Some(had)) = (object::metadata(value), object::metadata(before))
     else {
         return false;
@@ -179,16 +193,16 @@ fn is_complete(value: &[u8], before: &[u8]) -> bool {
         let resource = built_in.find(|resource| resource.kind == kind);
         resource.is_none_or(Resource::is_namespaced)
     };
-    let (name, namespace, link, uid, version, created) = (1, 3, 4, 5, 6, 8);
+
     // These kinds also have fields outside of their metadata that the server changes.
     (kind, metadata) == had
         && !matches!(kind, "Job" | "Namespace" | "Secret" | "Service")
-        && is_set(name)
-        && is_set(uid)
-        && is_set(created)
-        && (is_set(namespace) || !is_namespaced())
-        && !is_set(link)
-        && !is_set(version)
+        && is_set(NAME)
+        && is_set(UID)
+        && is_set(CREATION_TIMESTAMP)
+        && (is_set(NAMESPACE) || !is_namespaced())
+        && !is_set(SELF_LINK)
+        && !is_set(RESOURCE_VERSION)
 }
 
 /// Sets the metadata that the server controls, regardless of what the client wrote.
@@ -212,7 +226,7 @@ fn set_metadata(node: &mut Node, key: &KeyParts<'_>, was: Option<&Node>, uid: im
         ("uid", uid()),
         (
             "creationTimestamp",
-            write_time(*NOW, 0, false).unwrap_or_default(),
+            creation_timestamp().unwrap_or_default(),
         ),
     ] {
         match had(name) {
@@ -227,7 +241,7 @@ fn set_metadata(node: &mut Node, key: &KeyParts<'_>, was: Option<&Node>, uid: im
 /// Returns true if a terminating object has lost its last finalizer. An object with a grace period,
 /// such as a pod, still waits for its containers. Only an edit of the object itself, with its
 /// UID, removes finalizers.
-fn lost_last_finalizer(was: &Node, is: &Node) -> bool {
+fn lost_last_finalizer(was: &Node, now: &Node) -> bool {
     let metadata = |name| {
         was.get("metadata")?
             .get(name)
@@ -236,10 +250,10 @@ fn lost_last_finalizer(was: &Node, is: &Node) -> bool {
     let grace = metadata("deletionGracePeriodSeconds");
     let has_grace = grace.is_some_and(|grace| grace.value != Value::Number("0".to_owned()));
     metadata("deletionTimestamp").is_some()
-        && uid(is) == uid(was)
+        && uid(now) == uid(was)
         && !has_grace
         && finalizer_count(was) > 0
-        && finalizer_count(is) == 0
+        && finalizer_count(now) == 0
 }
 
 /// Counts the finalizers, including those in the spec of a namespace.
@@ -263,14 +277,14 @@ fn new_uid(key: &[u8], value: &[u8]) -> String {
         .collect();
     let part = |range| hex.get(range).unwrap_or_default();
     // Formatted as a version 4 (random) UUID.
-    let (a, b, c, d, e) = (
+    format!(
+        "{}-{}-4{}-8{}-{}",
         part(0..8),
         part(8..12),
         part(13..16),
         part(17..20),
-        part(20..32),
-    );
-    format!("{a}-{b}-4{c}-8{d}-{e}")
+        part(20..32)
+    )
 }
 
 /// Sets a member that is missing, null or empty.

@@ -165,10 +165,12 @@ impl fmt::Display for FieldPath<'_> {
                 let is_plain = name
                     .bytes()
                     .all(|byte| byte.is_ascii_alphanumeric() || b"-_$".contains(&byte));
-                match (above, is_plain && !name.is_empty()) {
-                    (FieldPath::Object, true) => f.write_str(name),
-                    (_, true) => write!(f, ".{name}"),
-                    (_, false) => write!(f, "[{name:?}]"),
+                if !is_plain || name.is_empty() {
+                    write!(f, "[{name:?}]")
+                } else if matches!(above, FieldPath::Object) {
+                    f.write_str(name)
+                } else {
+                    write!(f, ".{name}")
                 }
             }
         }

@@ -55,11 +55,13 @@ pub fn verify(schema: &Schema, stored: &[u8]) -> Result<()> {
         return Ok(()); // only the server can tell
     }
     if stored.starts_with(cbor::MAGIC) {
-        let is_broken = cbor::read(stored) == Err(cbor::CborError::Broken);
-        return (!is_broken).then_some(()).ok_or(Unreadable::Cbor);
+        return match cbor::read(stored) {
+            Err(cbor::CborError::Broken) => Err(Unreadable::Cbor),
+            _ => Ok(()),
+        };
     }
     if !stored.starts_with(MAGIC) {
-        let is_named = || find(stored, b"\"kind\"") && find(stored, b"\"apiVersion\"");
+        let is_named = || contains(stored, b"\"kind\"") && contains(stored, b"\"apiVersion\"");
         return match stored.first() {
             Some(b'{') if !view::json::is_json(stored) => Err(Unreadable::Json),
             Some(b'{') if is_named() => Ok(()),
@@ -71,27 +73,27 @@ pub fn verify(schema: &Schema, stored: &[u8]) -> Result<()> {
         _ => Unreadable::Envelope,
     })?;
     match schema.kind(envelope.api_version, envelope.kind) {
-        Some(id) => walk(schema, id, envelope.message, 0),
-        None => unknown(schema, envelope.message),
+        Some(id) => verify_message(schema, id, envelope.message, 0),
+        None => verify_unknown_kind(schema, envelope.message),
     }
 }
 
-fn find(bytes: &[u8], word: &[u8]) -> bool {
+fn contains(bytes: &[u8], word: &[u8]) -> bool {
     bytes.windows(word.len()).any(|part| part == word)
 }
 
 /// Verifies a message of a kind that is not in the schema. Field 1 of every kind is its metadata.
-fn unknown(schema: &Schema, message: &[u8]) -> Result<()> {
+fn verify_unknown_kind(schema: &Schema, message: &[u8]) -> Result<()> {
     for field in Fields::new(message) {
         let field = field?;
         if let (1, Some(id)) = (field.number, custom_resources::metadata_type(schema)) {
-            walk(schema, id, field.bytes()?, 0)?;
+            verify_message(schema, id, field.bytes()?, 0)?;
         }
     }
     Ok(())
 }
 
-fn walk(schema: &Schema, id: MessageId, bytes: &[u8], depth: usize) -> Result<()> {
+fn verify_message(schema: &Schema, id: MessageId, bytes: &[u8], depth: usize) -> Result<()> {
     let Some(message) = schema.message(id).filter(|_| depth < MAX_DEPTH) else {
         return Ok(());
     };
@@ -101,14 +103,14 @@ fn walk(schema: &Schema, id: MessageId, bytes: &[u8], depth: usize) -> Result<()
             continue;
         };
         if field.shape != Shape::Map {
-            value(schema, field.kind, stored.number, stored.payload, depth)?;
+            verify_value(schema, field.kind, stored.number, stored.payload, depth)?;
             continue;
         }
         for part in Fields::new(stored.bytes()?) {
             let part = part?;
             match part.number {
-                1 => value(schema, FieldType::Text, 1, part.payload, depth)?,
-                2 => value(schema, field.kind, 2, part.payload, depth)?,
+                1 => verify_value(schema, FieldType::Text, 1, part.payload, depth)?,
+                2 => verify_value(schema, field.kind, 2, part.payload, depth)?,
                 _ => {}
             }
         }
@@ -116,7 +118,7 @@ fn walk(schema: &Schema, id: MessageId, bytes: &[u8], depth: usize) -> Result<()
     Ok(())
 }
 
-fn value(
+fn verify_value(
     schema: &Schema,
     kind: FieldType,
     number: u32,
@@ -125,15 +127,17 @@ fn value(
 ) -> Result<()> {
     match (kind, payload) {
         (FieldType::Text | FieldType::Bytes, Payload::Bytes(_))
-        | (FieldType::Bool | FieldType::Int { .. }, Payload::Varint(_))
+        | (FieldType::Bool | FieldType::Int(_), Payload::Varint(_))
         | (FieldType::Double, Payload::Fixed64(_)) => Ok(()),
-        (FieldType::Message(id), Payload::Bytes(bytes)) => walk(schema, id, bytes, depth + 1),
+        (FieldType::Message(id), Payload::Bytes(bytes)) => {
+            verify_message(schema, id, bytes, depth + 1)
+        }
         (FieldType::Special(special), Payload::Bytes(bytes)) => {
             for field in Fields::new(bytes) {
                 let field = field?;
-                let is_amount = special == WellKnownType::Quantity && field.number == 1;
+                let is_quantity_text = special == WellKnownType::Quantity && field.number == 1;
                 let text = || std::str::from_utf8(field.bytes().ok()?).ok();
-                if is_amount && !text().is_some_and(is_quantity) {
+                if is_quantity_text && !text().is_some_and(is_quantity) {
                     return Err(Unreadable::Quantity);
                 }
             }

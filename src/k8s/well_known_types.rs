@@ -3,6 +3,8 @@
 use jiff::SignedDuration;
 use jiff::civil::{Date, DateTime, Time};
 
+use super::schema::WellKnownType;
+
 /// The Unix times that RFC 3339 can represent: the years 0000 to 9999.
 const SECONDS: std::ops::RangeInclusive<i64> = -62_167_219_200..=253_402_300_799;
 /// Go's zero time, the start of the year 1, which means "not set".
@@ -12,43 +14,46 @@ const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 /// A second in nanoseconds.
 const SECOND: i64 = 1_000_000_000;
 
+/// The precision of a time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Precision {
+    /// `metav1.Time`
+    Seconds,
+    /// `metav1.MicroTime`
+    Microseconds,
+}
+
+impl Precision {
+    /// Returns the precision of a field that holds a time.
+    pub fn of(time_type: WellKnownType) -> Precision {
+        match time_type {
+            WellKnownType::MicroTime => Precision::Microseconds,
+            _ => Precision::Seconds,
+        }
+    }
+}
+
 /// Formats a time as Kubernetes does: to the second, or truncated to the microsecond (older servers
 /// store nanoseconds in leases). Returns `None` if the time cannot be represented.
-pub fn write_time(seconds: i64, nanos: i64, micros: bool) -> Option<String> {
+pub fn write_time(seconds: i64, nanos: i64, precision: Precision) -> Option<String> {
     let is_known = SECONDS.contains(&seconds) && seconds != GO_ZERO;
-    if !is_known || !(0..SECOND).contains(&nanos) || !micros && nanos != 0 {
+    if !is_known || !(0..SECOND).contains(&nanos) {
         return None;
     }
-    let time = EPOCH.checked_add(SignedDuration::from_secs(seconds)).ok()?;
-    let fraction = if micros {
-        format!(".{:06}", nanos / 1000)
-    } else {
-        String::new()
+    let fraction = match precision {
+        Precision::Microseconds => format!(".{:06}", nanos / 1000),
+        Precision::Seconds if nanos == 0 => String::new(),
+        Precision::Seconds => return None,
     };
+    let time = EPOCH.checked_add(SignedDuration::from_secs(seconds)).ok()?;
     Some(format!("{time}{fraction}Z"))
 }
 
 /// Parses an RFC 3339 time into seconds and nanoseconds. Returns `None` if the time is invalid, or
 /// more precise than its type.
-pub fn read_time(text: &str, micros: bool) -> Option<(i64, i64)> {
+pub fn read_time(text: &str, precision: Precision) -> Option<(i64, i64)> {
     let (date, clock) = text.split_once('T')?;
-    let (clock, offset) = match clock.strip_suffix('Z') {
-        Some(clock) => (clock, 0),
-        None => {
-            let (clock, zone) = clock.split_at_checked(clock.len().checked_sub(6)?)?;
-            let sign = match zone.get(..1)? {
-                "+" => 1,
-                "-" => -1,
-                _ => return None,
-            };
-            let [hours, minutes] = numbers(zone.get(1..)?, ':', [2, 2])?;
-            let is_zone = hours < 24 && minutes < 60;
-            (
-                clock,
-                is_zone.then_some(sign * (hours * 3600 + minutes * 60))?,
-            )
-        }
-    };
+    let (clock, offset) = split_zone(clock)?;
     let (clock, fraction) = clock.split_once('.').unwrap_or((clock, "0"));
     let [year, month, day] = numbers(date, '-', [4, 2, 2])?;
     let [hour, minute, second] = numbers(clock, ':', [2, 2, 2])?;
@@ -61,18 +66,40 @@ pub fn read_time(text: &str, micros: bool) -> Option<(i64, i64)> {
     let clock = Time::new(small(hour)?, small(minute)?, small(second)?, 0).ok()?;
     let seconds = date.to_datetime(clock).duration_since(EPOCH).as_secs() - offset;
     // Reject a time that could not be shown again.
-    let is_exact = !micros || nanos % 1000 == 0;
-    write_time(seconds, nanos, micros).filter(|_| is_exact)?;
+    let is_exact = precision == Precision::Seconds || nanos % 1000 == 0;
+    write_time(seconds, nanos, precision).filter(|_| is_exact)?;
     Some((seconds, nanos))
+}
+
+/// Splits `Z` or `+01:00` off the end of a time of day. Returns the offset from UTC in seconds.
+fn split_zone(clock: &str) -> Option<(&str, i64)> {
+    if let Some(clock) = clock.strip_suffix('Z') {
+        return Some((clock, 0));
+    }
+    let (clock, zone) = clock.split_at_checked(clock.len().checked_sub(6)?)?;
+    let sign = match zone.get(..1)? {
+        "+" => 1,
+        "-" => -1,
+        _ => return None,
+    };
+    let [hours, minutes] = numbers(zone.get(1..)?, ':', [2, 2])?;
+    if hours >= 24 || minutes >= 60 {
+        return None;
+    }
+    Some((clock, sign * (hours * 3600 + minutes * 60)))
 }
 
 /// Parses fixed-width decimal numbers that are separated by `between`.
 fn numbers<const N: usize>(text: &str, between: char, digits: [usize; N]) -> Option<[i64; N]> {
-    let (mut found, mut parts) = ([0; N], text.split(between));
+    let mut found = [0; N];
+    let mut parts = text.split(between);
     for (number, digits) in found.iter_mut().zip(digits) {
         let part = parts.next()?;
         let is_number = part.len() == digits && part.bytes().all(|byte| byte.is_ascii_digit());
-        *number = is_number.then(|| part.parse().ok())??;
+        if !is_number {
+            return None;
+        }
+        *number = part.parse().ok()?;
     }
     parts.next().is_none().then_some(found)
 }
@@ -186,32 +213,35 @@ mod tests {
 
     #[test]
     fn times_round_trip() {
-        for (text, micros) in [
-            ("2026-11-28T11:42:00Z", false),
-            ("1969-12-31T23:59:59Z", false),
-            ("2026-11-28T11:00:00.123456Z", true),
-            ("1969-12-31T23:59:59.500000Z", true),
-            ("2024-02-29T00:00:00Z", false),
-            ("1900-03-01T00:00:00Z", false),
-            ("0000-01-01T00:00:00Z", false),
-            ("0001-01-01T00:00:01Z", false),
-            ("9999-12-31T23:59:59Z", false),
+        for (text, precision) in [
+            ("2026-11-28T11:42:00Z", Precision::Seconds),
+            ("1969-12-31T23:59:59Z", Precision::Seconds),
+            ("2026-11-28T11:00:00.123456Z", Precision::Microseconds),
+            ("1969-12-31T23:59:59.500000Z", Precision::Microseconds),
+            ("2024-02-29T00:00:00Z", Precision::Seconds),
+            ("1900-03-01T00:00:00Z", Precision::Seconds),
+            ("0000-01-01T00:00:00Z", Precision::Seconds),
+            ("0001-01-01T00:00:01Z", Precision::Seconds),
+            ("9999-12-31T23:59:59Z", Precision::Seconds),
         ] {
-            let (seconds, nanos) = read_time(text, micros).expect(text);
-            assert_eq!(write_time(seconds, nanos, micros).as_deref(), Some(text));
+            let (seconds, nanos) = read_time(text, precision).expect(text);
+            assert_eq!(write_time(seconds, nanos, precision).as_deref(), Some(text));
         }
         assert_eq!(
-            read_time("2026-11-28T12:42:00+01:00", false),
-            read_time("2026-11-28T11:42:00Z", false)
+            read_time("2026-11-28T12:42:00+01:00", Precision::Seconds),
+            read_time("2026-11-28T11:42:00Z", Precision::Seconds)
         );
     }
 
     #[test]
     fn nanoseconds_in_old_leases_are_not_shown() {
-        let shown = write_time(1_766_495_533, 490_084_070, true);
+        let shown = write_time(1_766_495_533, 490_084_070, Precision::Microseconds);
         assert_eq!(shown.as_deref(), Some("2025-12-23T13:12:13.490084Z"));
-        assert_eq!(write_time(0, 1, false), None);
-        assert_eq!(read_time("2025-12-23T13:12:13.490084070Z", true), None);
+        assert_eq!(write_time(0, 1, Precision::Seconds), None);
+        assert_eq!(
+            read_time("2025-12-23T13:12:13.490084070Z", Precision::Microseconds),
+            None
+        );
     }
 
     #[test]
@@ -242,7 +272,7 @@ mod tests {
             "9999-12-31T23:59:59-01:00",
             "2026-11-28t11:42:00z",
         ] {
-            assert_eq!(read_time(text, false), None, "{text}");
+            assert_eq!(read_time(text, Precision::Seconds), None, "{text}");
         }
     }
 

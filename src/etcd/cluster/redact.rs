@@ -16,7 +16,7 @@ use crate::k8s::node::{Member, Node, Value};
 use crate::k8s::object::{self, ENCRYPTED, MAGIC};
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::schema::Schema;
-use crate::k8s::well_known_types::{is_quantity, read_duration, read_time};
+use crate::k8s::well_known_types::{Precision, is_quantity, read_duration, read_time};
 
 /// The byte that replaces each redacted byte.
 pub const FILL: u8 = b'x';
@@ -249,7 +249,8 @@ fn replaced(node: &Node) -> Node {
     Node::new(match &node.value {
         Value::Number(number) => Value::Number(ones(number)),
         Value::Text(text) | Value::Plain(text) => {
-            let is_time = read_time(text, true).is_some() || read_duration(text).is_some();
+            let is_time =
+                read_time(text, Precision::Microseconds).is_some() || read_duration(text).is_some();
             let bytes = if text.ends_with('=') {
                 STANDARD.decode(text).ok()
             } else {

@@ -9,7 +9,7 @@ pub type Column = (&'static str, fn(&Row<'_>) -> String);
 /// The suffix of a header that only `-o wide` shows.
 pub const WIDE: char = '+';
 
-pub const NAME: Column = ("Name", |row| row.text("metadata.name"));
+pub const NAME: Column = ("Name", cells::name);
 pub const AGE: Column = ("Age", |row| row.age("metadata.creationTimestamp"));
 const CONTAINERS: Column = ("Containers+", |row| cells::containers(row, "name"));
 const IMAGES: Column = ("Images+", |row| cells::containers(row, "image"));
@@ -33,9 +33,9 @@ const VOLUME_MODE: Column = ("VolumeMode+", |row| row.or("spec.volumeMode", "<un
 #[rustfmt::skip]
 const KINDS: &[(&[&str], &[Column])] = &[
     (&["Pod"], &[
-        ("Ready", cells::pod::<0>),
-        ("Status", cells::pod::<1>),
-        ("Restarts", cells::pod::<2>),
+        ("Ready", |row| cells::pod(row).ready),
+        ("Status", |row| cells::pod(row).status),
+        ("Restarts", |row| cells::pod(row).restarts),
         AGE,
         ("IP+", |row| row.or("status.podIP", "<none>")),
         ("Node+", |row| row.or("spec.nodeName", "<none>")),
@@ -154,7 +154,7 @@ const KINDS: &[(&[&str], &[Column])] = &[
         ("Message", |row| row.text("message").trim().to_owned()),
         ("First Seen+", |row| row.first_age(&["firstTimestamp", "eventTime"])),
         ("Count+", |row| row.or("series.count", &row.or("count", "1"))),
-        ("Name+", NAME.1),
+        ("Name+", cells::name),
     ]),
     (&["Lease"], &[("Holder", |row| row.text("spec.holderIdentity")), AGE]),
     (&["RoleBinding", "ClusterRoleBinding"], &[
@@ -185,10 +185,8 @@ const KINDS: &[(&[&str], &[Column])] = &[
 pub fn of(kind: &str) -> Vec<Column> {
     let known = KINDS.iter().find(|(kinds, _)| kinds.contains(&kind));
     let mut columns = known.map_or(vec![AGE], |(_, columns)| columns.to_vec());
-    if !columns
-        .iter()
-        .any(|(header, _)| header.trim_end_matches(WIDE) == NAME.0)
-    {
+    let is_name = |(header, _): &Column| header.trim_end_matches(WIDE) == "Name";
+    if !columns.iter().any(is_name) {
         columns.insert(0, NAME);
     }
     columns

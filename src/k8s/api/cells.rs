@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use crate::k8s::columns;
+use crate::k8s::columns::{self, PodCells};
 use crate::k8s::node::{Node, Value};
 
 /// The number of hosts or addresses that a cell lists.
@@ -99,7 +99,8 @@ impl<'a> Row<'a> {
     pub fn selector(&self, path: &str) -> String {
         let mut terms = self.equalities(&format!("{path}.matchLabels"));
         for expression in self.items(&format!("{path}.matchExpressions")) {
-            let (key, mut values) = (expression.text("key"), expression.texts("values"));
+            let key = expression.text("key");
+            let mut values = expression.texts("values");
             values.sort();
             let term = match &*expression.text("operator").to_lowercase() {
                 "exists" => key.clone(),
@@ -124,7 +125,7 @@ impl<'a> Row<'a> {
 
 /// Joins terms with commas, in the order of their keys.
 fn join_sorted(mut terms: Vec<(String, String)>) -> String {
-    terms.sort_by(|one, other| one.0.cmp(&other.0));
+    terms.sort_by(|(one, _), (other, _)| one.cmp(other));
     join(terms.into_iter().map(|(_, term)| term), ",")
 }
 
@@ -157,9 +158,12 @@ pub fn containers(row: &Row<'_>, field: &str) -> String {
     join(all.map(|container| container.text(field)), ",")
 }
 
-/// Returns the cell Ready (0), Status (1) or Restarts (2) of a Pod.
-pub fn pod<const CELL: usize>(row: &Row<'_>) -> String {
-    std::mem::take(&mut columns::pod_state(row.object, row.now)[CELL])
+pub fn name(row: &Row<'_>) -> String {
+    row.text("metadata.name")
+}
+
+pub fn pod(row: &Row<'_>) -> PodCells {
+    columns::pod_cells(row.object, row.now)
 }
 
 pub fn readiness_gates(row: &Row<'_>) -> String {
@@ -238,7 +242,8 @@ pub fn endpoints(row: &Row<'_>) -> String {
     if row.count("subsets") == 0 {
         return "<none>".to_owned();
     }
-    let (mut listed, mut count) = (Vec::new(), 0_usize);
+    let mut listed = Vec::new();
+    let mut count = 0_usize;
     for subset in row.items("subsets") {
         let mut ports: Vec<_> = subset
             .items("ports")

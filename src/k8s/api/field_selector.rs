@@ -101,8 +101,10 @@ impl Term {
         if let Some(message) = schema.kind(api_version, kind) {
             let alias = ALIASES
                 .iter()
-                .find(|alias| (alias.0, alias.1) == (kind, path));
-            path = alias.map_or(path, |alias| alias.2);
+                .find(|&&(of_kind, label, _)| of_kind == kind && label == path);
+            if let Some(&(.., target)) = alias {
+                path = target;
+            }
             let unknown = || FieldSelectorError::Field(label.to_owned());
             zero = zero_value(schema, message, path).ok_or_else(unknown)?;
         }
@@ -144,7 +146,7 @@ fn zero_value(schema: &Schema, mut message: MessageId, path: &str) -> Option<&'s
             }
             FieldType::Special(WellKnownType::Json) => return None,
             FieldType::Bool => "false",
-            FieldType::Int { .. } => "0",
+            FieldType::Int(_) => "0",
             _ => "",
         };
         return names.next().is_none().then_some(zero);

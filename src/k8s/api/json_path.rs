@@ -16,8 +16,25 @@ enum Step {
     Item(i64),
     /// The items from the first index up to the second.
     Slice(i64, Option<i64>),
-    /// The items that have the path, and whose value there is (true) or is not (false) the text.
-    Filter(JsonPath, Option<(bool, String)>),
+    /// The items that have the path, and whose value there meets the condition.
+    Filter(JsonPath, Condition),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Condition {
+    Exists,
+    Equals(String),
+    Differs(String),
+}
+
+impl Condition {
+    fn is_met_by(&self, node: &Node) -> bool {
+        match self {
+            Condition::Exists => true,
+            Condition::Equals(text) => equals(node, text),
+            Condition::Differs(text) => !equals(node, text),
+        }
+    }
 }
 
 impl JsonPath {
@@ -90,14 +107,15 @@ impl Step {
 
     fn filter(text: &str) -> Option<Step> {
         let text = text.trim().strip_prefix('@')?;
-        let comparison = [("==", true), ("!=", false)].into_iter();
-        let mut comparison = comparison.filter_map(|(operator, is_equal)| {
-            let (path, value) = text.split_once(operator)?;
-            let value = unquote(value.trim()).unwrap_or(value.trim());
-            Some((path, Some((is_equal, value.to_owned()))))
-        });
-        let (path, comparison) = comparison.next().unwrap_or((text, None));
-        Some(Step::Filter(JsonPath::parse(path)?, comparison))
+        let operand = |text: &str| unquote(text.trim()).unwrap_or(text.trim()).to_owned();
+        let (path, condition) = if let Some((path, value)) = text.split_once("==") {
+            (path, Condition::Equals(operand(value)))
+        } else if let Some((path, value)) = text.split_once("!=") {
+            (path, Condition::Differs(operand(value)))
+        } else {
+            (text, Condition::Exists)
+        };
+        Some(Step::Filter(JsonPath::parse(path)?, condition))
     }
 
     fn apply<'n>(&self, node: &'n Node) -> Vec<&'n Node> {
@@ -128,10 +146,10 @@ impl Step {
                 let slice = range.and_then(|(from, to)| items.get(from..to));
                 slice.unwrap_or_default().iter().collect()
             }
-            Step::Filter(path, comparison) => {
-                let is_selected = |item: &&Node| match (path.first(item), comparison) {
-                    (Some(found), Some((is_equal, text))) => equals(found, text) == *is_equal,
-                    (found, _) => found.is_some(),
+            Step::Filter(path, condition) => {
+                let is_selected = |item: &&Node| {
+                    path.first(item)
+                        .is_some_and(|found| condition.is_met_by(found))
                 };
                 items.iter().filter(is_selected).collect()
             }

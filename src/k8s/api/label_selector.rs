@@ -34,9 +34,9 @@ impl LabelSelector {
     /// # Errors
     /// The text is not a label selector.
     pub fn parse(text: &str) -> Result<LabelSelector, LabelSelectorError> {
-        let mut parser = Parser(text.trim());
+        let mut parser = Parser { rest: text.trim() };
         let mut requirements = Vec::new();
-        while !parser.0.is_empty() {
+        while !parser.rest.is_empty() {
             if !requirements.is_empty() && !parser.consume(",") {
                 return Err(parser.expected("a comma"));
             }
@@ -64,8 +64,11 @@ impl LabelSelector {
     }
 }
 
-/// The unparsed rest of a selector, without leading white space.
-struct Parser<'a>(&'a str);
+/// A parser of one selector.
+struct Parser<'a> {
+    /// The unparsed text, without leading white space.
+    rest: &'a str,
+}
 
 impl Parser<'_> {
     fn requirement(&mut self) -> Result<(String, Requirement), LabelSelectorError> {
@@ -76,7 +79,7 @@ impl Parser<'_> {
         }
         let requirement = if is_negated {
             Requirement::Absent
-        } else if self.0.is_empty() || self.0.starts_with(',') {
+        } else if self.rest.is_empty() || self.rest.starts_with(',') {
             Requirement::Exists
         } else if self.consume("==") || self.consume("=") {
             Requirement::In(vec![self.word()?])
@@ -113,7 +116,7 @@ impl Parser<'_> {
     }
 
     fn number(&mut self) -> Result<i64, LabelSelectorError> {
-        let before = Parser(self.0);
+        let before = Parser { rest: self.rest };
         let number = self.word()?.parse();
         number.map_err(|_| before.expected("an integer"))
     }
@@ -121,28 +124,28 @@ impl Parser<'_> {
     /// Parses a key or a value, which may be empty.
     fn word(&mut self) -> Result<String, LabelSelectorError> {
         let end = self
-            .0
+            .rest
             .find(|c: char| c.is_whitespace() || SYMBOLS.contains(&c));
-        let (word, rest) = self.0.split_at(end.unwrap_or(self.0.len()));
+        let (word, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
         if !word
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c))
         {
             return Err(self.expected("letters, digits, '-', '_', '.' or '/'"));
         }
-        self.0 = rest.trim_start();
+        self.rest = rest.trim_start();
         Ok(word.to_owned())
     }
 
     /// Consumes `token` if it comes next, and returns true if it did.
     fn consume(&mut self, token: &str) -> bool {
-        let rest = self.0.strip_prefix(token);
-        self.0 = rest.map_or(self.0, str::trim_start);
+        let rest = self.rest.strip_prefix(token);
+        self.rest = rest.map_or(self.rest, str::trim_start);
         rest.is_some()
     }
 
     fn expected(&self, expected: &'static str) -> LabelSelectorError {
-        let rest = self.0.to_owned();
+        let rest = self.rest.to_owned();
         LabelSelectorError { expected, rest }
     }
 }

@@ -88,11 +88,15 @@ impl Summary {
 fn main_status(pod: &Node, statuses: &[Node]) -> Option<String> {
     let first = statuses.iter().find_map(problem)?;
     let is_partly_done = first == "Completed" && statuses.iter().any(is_ready);
-    Some(match (is_partly_done, has_condition(pod, "Ready")) {
-        (true, true) => "Running".to_owned(),
-        (true, false) => "NotReady".to_owned(),
-        (false, _) => first,
-    })
+    if !is_partly_done {
+        return Some(first);
+    }
+    let status = if has_condition(pod, "Ready") {
+        "Running"
+    } else {
+        "NotReady"
+    };
+    Some(status.to_owned())
 }
 
 /// Returns the status of a Pod that is being deleted, unless the Pod had finished before.

@@ -183,8 +183,11 @@ where
 {
     let nonce = nonce.get(..GCM_NONCE)?;
     let cipher = AesGcm::<C, U12>::new_from_slice(secret).ok()?;
-    let (msg, aad) = (plaintext, etcd_key);
-    let ciphertext = cipher.encrypt(Nonce::from_slice(nonce), Payload { msg, aad });
+    let payload = Payload {
+        msg: plaintext,
+        aad: etcd_key,
+    };
+    let ciphertext = cipher.encrypt(Nonce::from_slice(nonce), payload);
     Some([nonce, &ciphertext.ok()?].concat())
 }
 

@@ -45,7 +45,7 @@ pub enum KeyFileError {
     Manifest(String),
     /// An entry is invalid.
     #[error("line {line}: {what}")]
-    Wrong {
+    Invalid {
         /// The line.
         line: usize,
         /// The reason.
@@ -56,8 +56,10 @@ pub enum KeyFileError {
 type Result<T> = std::result::Result<T, KeyFileError>;
 
 fn invalid<T>(node: &Node, what: impl Into<String>) -> Result<T> {
-    let (line, what) = (node.line, what.into());
-    Err(KeyFileError::Wrong { line, what })
+    Err(KeyFileError::Invalid {
+        line: node.line,
+        what: what.into(),
+    })
 }
 
 impl EncryptionKeys {
@@ -72,14 +74,15 @@ impl EncryptionKeys {
             let path = path.trim_end_matches(['"', '\'', ',', ' ']);
             return Err(KeyFileError::Manifest(path.to_owned()));
         }
-        let (mut keys, mut broken) = (EncryptionKeys::default(), None);
+        let mut keys = EncryptionKeys::default();
+        let mut syntax_error = None;
         let mut is_found = false;
         for (line, document) in documents(&text) {
             let node = match read_object(document) {
                 Ok(node) => node,
                 Err(mut error) => {
                     error.line += line;
-                    broken = broken.or(Some(KeyFileError::Syntax(error)));
+                    syntax_error = syntax_error.or(Some(KeyFileError::Syntax(error)));
                     continue;
                 }
             };
@@ -87,20 +90,19 @@ impl EncryptionKeys {
             is_found |= found.is_some();
             keys.add(EncryptionKeys::new(found.unwrap_or_default()));
         }
-        match (is_found, broken) {
-            (true, _) => Ok(keys),
-            (false, Some(e)) => Err(e),
-            (false, None) => Err(KeyFileError::Other),
+        if !is_found {
+            return Err(syntax_error.unwrap_or(KeyFileError::Other));
         }
+        Ok(keys)
     }
 }
 
 /// Converts the line of an error from a document to its file, in which `before` lines precede it.
 fn with_file_line(e: KeyFileError, before: usize) -> KeyFileError {
     match e {
-        KeyFileError::Wrong { line, what } => {
+        KeyFileError::Invalid { line, what } => {
             let line = line + before;
-            KeyFileError::Wrong { line, what }
+            KeyFileError::Invalid { line, what }
         }
         e => e,
     }
@@ -125,7 +127,9 @@ fn text(file: &[u8]) -> Option<String> {
 /// a separator, whatever its context.
 fn documents(text: &str) -> Vec<(usize, &str)> {
     let mut documents = Vec::new();
-    let (mut start, mut at, mut before) = (0, 0, 0);
+    // The offset of the current document, and the number of lines before it.
+    let (mut start, mut before) = (0, 0);
+    let mut at = 0;
     for (number, line) in text.split_inclusive('\n').enumerate() {
         let is_separator = line
             .strip_prefix("---")

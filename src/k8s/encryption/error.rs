@@ -83,11 +83,10 @@ impl fmt::Display for DecryptError {
             } => {
                 let provider = provider.name();
                 write!(f, "encrypted with the {provider} key {name:?}")?;
-                if given.is_empty() {
-                    Ok(())
-                } else {
-                    write!(f, ", and the key file has only {}", given.join(", "))
+                if !given.is_empty() {
+                    write!(f, ", and the key file has only {}", given.join(", "))?;
                 }
+                Ok(())
             }
             DecryptError::WrongSecret { provider, name } => write!(
                 f,

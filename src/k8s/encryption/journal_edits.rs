@@ -24,7 +24,7 @@ impl EncryptionKeys {
 
 impl Keyring for EncryptionKeys {
     fn is_empty(&self) -> bool {
-        self.is_empty()
+        EncryptionKeys::is_empty(self)
     }
 
     fn can_encrypt(&self) -> bool {

@@ -112,25 +112,27 @@ impl EncryptionKeys {
             if let Some(plaintext) = plaintext.filter(|plaintext| is_object(plaintext)) {
                 return Ok((plaintext, key));
             }
-            let is_right = decrypts_start(key, data);
+            let has_right_secret = decrypts_start(key, data);
             // Two keys can have the same name.
-            if named.is_none() || is_right {
-                named = Some((key, data, is_right));
+            if named.is_none() || has_right_secret {
+                named = Some((key, data, has_right_secret));
             }
         }
-        Err(match named {
-            None => encrypted.no_key(&self.keys),
-            Some((_, data, _)) if data.len() < encrypted.provider.min_data_len() => {
-                DecryptError::Cut
-            }
-            Some((key, _, false)) => DecryptError::WrongSecret {
+        let Some((key, data, has_right_secret)) = named else {
+            return Err(encrypted.no_key(&self.keys));
+        };
+        if data.len() < encrypted.provider.min_data_len() {
+            return Err(DecryptError::Cut);
+        }
+        if !has_right_secret {
+            return Err(DecryptError::WrongSecret {
                 provider: key.provider,
                 name: key.name.clone(),
-            },
-            Some((key, data, true)) => match resource::original_key(etcd_key, key, data) {
-                Some(other) => DecryptError::Elsewhere(other),
-                None => DecryptError::Damaged,
-            },
+            });
+        }
+        Err(match resource::original_key(etcd_key, key, data) {
+            Some(other) => DecryptError::Elsewhere(other),
+            None => DecryptError::Damaged,
         })
     }
 
@@ -230,13 +232,8 @@ impl<'a> EncryptedValue<'a> {
     /// Creates the error for a key name that is not in `keys`. The end of the name is a guess,
     /// because the ciphertext follows it.
     fn no_key(&self, keys: &[EncryptionKey]) -> DecryptError {
-        let is_name = |&byte: &u8| byte.is_ascii_graphic();
-        let printable = self
-            .rest
-            .iter()
-            .take(MAX_NAME_LEN)
-            .take_while(|b| is_name(b));
-        let printable: Vec<u8> = printable.copied().collect();
+        let start = self.rest.iter().copied().take(MAX_NAME_LEN);
+        let printable: Vec<u8> = start.take_while(u8::is_ascii_graphic).collect();
         let Some(end) = printable.iter().rposition(|&byte| byte == b':') else {
             return DecryptError::Cut;
         };
@@ -264,6 +261,6 @@ fn decrypts_start(key: &EncryptionKey, data: &[u8]) -> bool {
     start.is_some_and(|start| {
         start.starts_with(MAGIC)
             || start.starts_with(cbor::MAGIC)
-            || start.starts_with(b"{") && start.iter().all(|byte| (b' '..=b'~').contains(byte))
+            || (start.starts_with(b"{") && start.iter().all(|byte| (b' '..=b'~').contains(byte)))
     })
 }

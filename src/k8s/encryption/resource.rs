@@ -51,11 +51,8 @@ fn member(node: &Node, name: &str) -> Option<String> {
 /// Returns the etcd key for which `data`, now stored at `etcd_key`, was encrypted. The metadata in
 /// the plaintext suggests that key, and the authentication tag proves it.
 pub(super) fn original_key(etcd_key: &[u8], key: &EncryptionKey, data: &[u8]) -> Option<String> {
-    let object = apply_form::read(&cipher::decrypt_unverified(
-        key.provider,
-        &key.secret,
-        data,
-    )?)?;
+    let plaintext = cipher::decrypt_unverified(key.provider, &key.secret, data)?;
+    let object = apply_form::read(&plaintext)?;
     let metadata = object.get("metadata")?;
     let name = member(metadata, "name")?;
     let name = match member(metadata, "namespace") {
@@ -65,14 +62,13 @@ pub(super) fn original_key(etcd_key: &[u8], key: &EncryptionKey, data: &[u8]) ->
     let object_key = ObjectKey::split(etcd_key)?;
     let api_version = member(&object, "apiVersion").unwrap_or_default();
     let kind = member(&object, "kind").unwrap_or_default();
-    let mut keys = [
+    let directories = [
         object_key.directory.to_owned(),
         directory_of(&api_version, &kind),
-    ]
-    .into_iter();
+    ];
     let key_in = |directory: String| format!("{}{directory}/{name}", object_key.root);
     let fits = |other: &String| {
         cipher::decrypt(key.provider, &key.secret, other.as_bytes(), data).is_some()
     };
-    keys.find_map(|directory| Some(key_in(directory)).filter(fits))
+    directories.into_iter().map(key_in).find(fits)
 }

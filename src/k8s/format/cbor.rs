@@ -10,7 +10,7 @@ use super::json;
 use super::json::MAX_DEPTH;
 use crate::k8s::node::{Member, Node, Value};
 use crate::k8s::scalar;
-use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
+use crate::k8s::validation_error::{FieldPath, ValidationError};
 
 /// The prefix of every CBOR object: the self-described CBOR tag.
 pub const MAGIC: &[u8] = b"\xd9\xd9\xf7";
@@ -171,10 +171,7 @@ fn put(out: &mut Vec<u8>, node: &Node, path: &FieldPath<'_>) -> Result<(), Valid
         Value::Bool(false) => put_head(out, Header::Simple(simple::FALSE)),
         Value::Number(number) => match read_number(number) {
             Some(head) => put_head(out, head),
-            None => {
-                let (wanted, found) = ("a 64-bit number", scalar::describe(node));
-                return Err(path.refuse(node.line, Reason::Wanted { wanted, found }));
-            }
+            None => return Err(scalar::wanted("a 64-bit number", node, path)),
         },
         Value::Text(text) | Value::Plain(text) => put_text(out, text),
         Value::List(items) => {
@@ -204,7 +201,10 @@ fn read_number(text: &str) -> Option<Header> {
             Err(_) => Header::Negative((!number).cast_unsigned()),
         });
     }
-    let number = json::is_number(text).then(|| text.parse::<f64>().ok())??;
+    if !json::is_number(text) {
+        return None;
+    }
+    let number: f64 = text.parse().ok()?;
     number.is_finite().then_some(Header::Float(number))
 }
 

@@ -27,7 +27,8 @@ pub fn read(text: &str) -> Result<Node, ValidationError> {
 /// # Errors
 /// As [`read`].
 pub fn read_all(text: &str) -> Result<Vec<Node>, ValidationError> {
-    let (mut reader, mut values) = (Reader::new(text), Vec::new());
+    let mut reader = Reader::new(text);
+    let mut values = Vec::new();
     loop {
         values.push(reader.value(&FieldPath::Object)?);
         reader.skip_space();

@@ -9,8 +9,10 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use super::json::{self, MAX_DEPTH};
 use crate::codec::protobuf::{self, Fields, Payload, WireError};
 use crate::k8s::node::{Member, Node, Value};
-use crate::k8s::schema::{Field, FieldType, Message, MessageId, Schema, Shape, WellKnownType};
-use crate::k8s::well_known_types::{write_duration, write_time};
+use crate::k8s::schema::{
+    Field, FieldType, IntType, Message, MessageId, Schema, Shape, WellKnownType,
+};
+use crate::k8s::well_known_types::{Precision, write_duration, write_time};
 
 /// The member that preserves unknown fields: their wire bytes, in base64.
 pub const UNKNOWN: &str = "$unknown";
@@ -158,7 +160,8 @@ impl Decoder<'_> {
     fn map(&self, field: &Field, values: &[Payload<'_>], depth: usize) -> Result<Node> {
         let mut members: Vec<Member> = Vec::with_capacity(values.len());
         for &value in values {
-            let (mut name, mut node) = (String::new(), None);
+            let mut name = String::new();
+            let mut node = None;
             for part in Fields::new(bytes_of(value)?) {
                 let part = part?;
                 match part.number {
@@ -177,10 +180,8 @@ impl Decoder<'_> {
             members.push(Member::new(name, node));
         }
         members.sort_by(|a, b| a.name.cmp(&b.name));
-        if members
-            .windows(2)
-            .any(|pair| matches!(pair, [a, b] if a.name == b.name))
-        {
+        let is_duplicate = |pair: &[Member]| matches!(pair, [a, b] if a.name == b.name);
+        if members.windows(2).any(is_duplicate) {
             return Err(DecodeError::Uncertain("a map has a duplicate key"));
         }
         Ok(Node::new(Value::Map(members)))
@@ -191,7 +192,7 @@ impl Decoder<'_> {
         Ok(Node::new(match kind {
             FieldType::Text => Value::Text(String::new()),
             FieldType::Bool => Value::Bool(false),
-            FieldType::Int { .. }
+            FieldType::Int(_)
             | FieldType::Double
             | FieldType::Special(WellKnownType::IntOrString) => Value::Number("0".to_owned()),
             FieldType::Special(WellKnownType::Quantity) => Value::Text("0".to_owned()),
@@ -201,6 +202,7 @@ impl Decoder<'_> {
         }))
     }
 
+    /// Decodes a single value.
     fn one(&self, kind: FieldType, payload: Payload<'_>, depth: usize) -> Result<Node> {
         Ok(Node::new(match kind {
             FieldType::Text => Value::Text(text(payload)?),
@@ -214,7 +216,7 @@ impl Decoder<'_> {
                     ));
                 }
             },
-            FieldType::Int { bits, signed } => Value::Number(int(number(payload)?, bits, signed)?),
+            FieldType::Int(int_type) => Value::Number(int(number(payload)?, int_type)?),
             FieldType::Double => Value::Number(double(payload)?),
             FieldType::Special(special) => well_known_value(special, bytes_of(payload)?)?,
             FieldType::Message(id) => return self.message(id, bytes_of(payload)?, depth + 1),
@@ -244,12 +246,13 @@ fn is_omitted(field: &Field, node: &Node) -> bool {
         return is_zero && (field.omit_empty || field.omit_zero);
     }
     // Only omitzero omits a struct.
-    match (field.omit_zero, &node.value) {
-        (true, Value::Null) => true,
-        (true, Value::Map(members)) => members.is_empty(),
-        (true, Value::Text(text)) => text == "0s",
+    let is_zero_struct = match &node.value {
+        Value::Null => true,
+        Value::Map(members) => members.is_empty(),
+        Value::Text(text) => text == "0s",
         _ => false,
-    }
+    };
+    field.omit_zero && is_zero_struct
 }
 
 fn bytes_of(payload: Payload<'_>) -> Result<&[u8]> {
@@ -272,15 +275,15 @@ fn text(payload: Payload<'_>) -> Result<String> {
     Ok(text.to_owned())
 }
 
-fn int(number: u64, bits: u8, signed: bool) -> Result<String> {
+fn int(number: u64, int_type: IntType) -> Result<String> {
     let too_large = DecodeError::Uncertain("a number is too large for its field");
-    Ok(match (bits, signed) {
-        (32, true) => i32::try_from(number.cast_signed())
+    Ok(match int_type {
+        IntType::I32 => i32::try_from(number.cast_signed())
             .map_err(|_| too_large)?
             .to_string(),
-        (32, false) => u32::try_from(number).map_err(|_| too_large)?.to_string(),
-        (_, true) => number.cast_signed().to_string(),
-        (_, false) => number.to_string(),
+        IntType::U32 => u32::try_from(number).map_err(|_| too_large)?.to_string(),
+        IntType::I64 => number.cast_signed().to_string(),
+        IntType::U64 => number.to_string(),
     })
 }
 
@@ -301,9 +304,12 @@ fn double(payload: Payload<'_>) -> Result<String> {
     })
 }
 
+/// Decodes a type whose JSON does not follow from its fields.
 fn well_known_value(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
     let uncertain = |what| Err(DecodeError::Uncertain(what));
-    let (mut numbers, mut texts) = ([0_u64; 4], [None; 4]);
+    // No well-known type has a field number above 3.
+    let mut numbers = [0_u64; 4];
+    let mut texts = [None; 4];
     for field in Fields::new(bytes) {
         let field = field?;
         let number = field.number as usize;
@@ -326,15 +332,15 @@ fn well_known_value(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
     let value = match special {
         WellKnownType::Time | WellKnownType::MicroTime if bytes.is_empty() => Value::Null,
         WellKnownType::Time | WellKnownType::MicroTime => {
-            let micros = special == WellKnownType::MicroTime;
-            match write_time(first.cast_signed(), second.cast_signed(), micros) {
+            let precision = Precision::of(special);
+            match write_time(first.cast_signed(), second.cast_signed(), precision) {
                 Some(time) => Value::Text(time),
                 None => return uncertain("RFC 3339 cannot represent a time"),
             }
         }
         WellKnownType::Duration => Value::Text(write_duration(first.cast_signed())),
         WellKnownType::Quantity => Value::Text(text(Payload::Bytes(content.unwrap_or(b"0")))?),
-        WellKnownType::IntOrString if first == 0 => Value::Number(int(second, 32, true)?),
+        WellKnownType::IntOrString if first == 0 => Value::Number(int(second, IntType::I32)?),
         WellKnownType::IntOrString => Value::Text(text(Payload::Bytes(last.unwrap_or_default()))?),
         WellKnownType::Json => match content {
             None => Value::Null,

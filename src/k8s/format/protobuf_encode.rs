@@ -10,10 +10,12 @@ use super::json;
 use super::protobuf_decode::UNKNOWN;
 use crate::codec::protobuf::{Fields, put_bytes, put_double, put_number};
 use crate::k8s::node::{Member, Node, Value};
-use crate::k8s::scalar;
-use crate::k8s::schema::{Field, FieldType, Message, MessageId, Schema, Shape, WellKnownType};
+use crate::k8s::scalar::{self, wanted};
+use crate::k8s::schema::{
+    Field, FieldType, IntType, Message, MessageId, Schema, Shape, WellKnownType,
+};
 use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
-use crate::k8s::well_known_types::{is_quantity, read_duration, read_time};
+use crate::k8s::well_known_types::{Precision, is_quantity, read_duration, read_time};
 
 type Result<T> = std::result::Result<T, ValidationError>;
 
@@ -46,9 +48,8 @@ impl Encoder<'_> {
             }
             return Ok(out);
         }
-        let members = match &node.value {
-            Value::Map(members) => members,
-            _ => return Err(wanted("an object", node, path)),
+        let Value::Map(members) = &node.value else {
+            return Err(wanted("an object", node, path));
         };
         for member in members {
             let is_known = ignored.contains(&&*member.name)
@@ -63,8 +64,8 @@ impl Encoder<'_> {
         if let Some(unknown) = node.get(UNKNOWN) {
             let below = FieldPath::Field(path, UNKNOWN);
             let bytes = base64(unknown, &below)?;
-            let is_message = |field: std::result::Result<_, _>| field.is_ok();
-            if !Fields::new(&bytes).all(is_message) {
+
+            if !Fields::new(&bytes).all(|field| field.is_ok()) {
                 return Err(wanted("the unchanged original value", unknown, &below));
             }
             out.extend_from_slice(&bytes);
@@ -131,10 +132,10 @@ impl Encoder<'_> {
         let Some(message) = self.schema.message(id) else {
             return Ok(());
         };
-        let is_there = members
+        let is_present = members
             .iter()
             .any(|member| self.knows(message, &member.name));
-        if is_there || !field.is_pointer {
+        if is_present || !field.is_pointer {
             let mut bytes = Vec::new();
             self.fields(&mut bytes, message, members, path)?;
             put_bytes(out, field.number, &bytes);
@@ -148,7 +149,7 @@ impl Encoder<'_> {
         match field.kind {
             FieldType::Bytes => {}
             FieldType::Text => put_bytes(out, field.number, b""),
-            FieldType::Bool | FieldType::Int { .. } => put_number(out, field.number, 0),
+            FieldType::Bool | FieldType::Int(_) => put_number(out, field.number, 0),
             FieldType::Double => put_double(out, field.number, 0.0),
             FieldType::Special(WellKnownType::Quantity) => {
                 self.one(out, field.number, field.kind, &Node::text("0"), path)?;
@@ -224,8 +225,8 @@ impl Encoder<'_> {
             FieldType::Text => put_bytes(out, number, scalar::text(node, path)?.as_bytes()),
             FieldType::Bytes => put_bytes(out, number, &base64(node, path)?),
             FieldType::Bool => put_number(out, number, u64::from(scalar::boolean(node, path)?)),
-            FieldType::Int { bits, signed } => {
-                let value = scalar::int(node, path, bits, signed)?;
+            FieldType::Int(int_type) => {
+                let value = scalar::int(node, path, int_type)?;
                 put_number(out, number, value);
             }
             FieldType::Double => put_double(out, number, scalar::double(node, path)?),
@@ -240,12 +241,6 @@ impl Encoder<'_> {
         }
         Ok(())
     }
-}
-
-/// Creates the error for a value of the wrong type.
-fn wanted(wanted: &'static str, node: &Node, path: &FieldPath<'_>) -> ValidationError {
-    let found = scalar::describe(node);
-    path.refuse(node.line, Reason::Wanted { wanted, found })
 }
 
 fn base64(node: &Node, path: &FieldPath<'_>) -> Result<Vec<u8>> {
@@ -263,13 +258,12 @@ fn well_known_bytes(special: WellKnownType, node: &Node, path: &FieldPath<'_>) -
     let mut out = Vec::new();
     match special {
         WellKnownType::Time | WellKnownType::MicroTime => {
-            let micros = special == WellKnownType::MicroTime;
-            let time = node.as_text().and_then(|text| read_time(text, micros));
+            let precision = Precision::of(special);
+            let time = node.as_text().and_then(|text| read_time(text, precision));
             let Some((seconds, nanos)) = time else {
-                let what = if micros {
-                    "a time such as 2006-01-02T15:04:05.000000Z"
-                } else {
-                    "a time such as 2006-01-02T15:04:05Z"
+                let what = match precision {
+                    Precision::Microseconds => "a time such as 2006-01-02T15:04:05.000000Z",
+                    Precision::Seconds => "a time such as 2006-01-02T15:04:05Z",
                 };
                 return Err(wanted(what, node, path));
             };
@@ -290,7 +284,7 @@ fn well_known_bytes(special: WellKnownType, node: &Node, path: &FieldPath<'_>) -
         },
         WellKnownType::IntOrString => {
             let (kind, number, text) = if scalar::is_number(node) {
-                (0, scalar::int(node, path, 32, true)?, "")
+                (0, scalar::int(node, path, IntType::I32)?, "")
             } else {
                 (1, 0, scalar::text(node, path)?)
             };

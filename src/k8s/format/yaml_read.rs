@@ -44,7 +44,8 @@ pub fn read(text: &str) -> Result<Node, ValidationError> {
 /// # Errors
 /// The text is not valid YAML, or uses an unsupported feature.
 pub fn read_all(text: &str) -> Result<Vec<Node>, ValidationError> {
-    let (mut reader, mut documents) = (Reader::new(text), Vec::new());
+    let mut reader = Reader::new(text);
+    let mut documents = Vec::new();
     loop {
         match reader.next(&FieldPath::Object)? {
             Event::StreamStart { .. } | Event::DocumentStart { .. } | Event::DocumentEnd { .. } => {
@@ -117,7 +118,7 @@ impl<'a> Reader<'a> {
         if path.depth() > MAX_DEPTH {
             return Err(path.refuse(line, Reason::TooDeep));
         }
-        let form = |what| Err(path.refuse(line, Reason::Form(what)));
+        let unsupported = |what| Err(path.refuse(line, Reason::Form(what)));
         const ANCHOR: &str = "anchors and aliases cannot be stored; write the value out";
         let value = match event {
             Event::Scalar { anchor_id, .. }
@@ -125,10 +126,10 @@ impl<'a> Reader<'a> {
             | Event::MappingStart { anchor_id, .. }
                 if anchor_id != 0 =>
             {
-                return form(ANCHOR);
+                return unsupported(ANCHOR);
             }
             Event::Alias { .. } | Event::UnresolvedAlias { .. } | Event::Anchor { .. } => {
-                return form(ANCHOR);
+                return unsupported(ANCHOR);
             }
             Event::Scalar {
                 value, style, tag, ..
@@ -140,14 +141,14 @@ impl<'a> Reader<'a> {
                 (None, ScalarStyle::Plain { .. }) => Value::Plain(value.into_owned()),
                 (None, _) => Value::Text(value.into_owned()),
                 (Some(tag), _) if is_text_tag(&tag) => Value::Text(value.into_owned()),
-                (Some(_), _) => return form("the tag cannot be stored; leave it out"),
+                (Some(_), _) => return unsupported("the tag cannot be stored; leave it out"),
             },
             Event::SequenceStart { tag: None, .. } => self.list(path)?,
             Event::MappingStart { tag: None, .. } => self.map(path)?,
             Event::SequenceStart { .. } | Event::MappingStart { .. } => {
-                return form("the tag cannot be stored; leave it out");
+                return unsupported("the tag cannot be stored; leave it out");
             }
-            _ => return form("expected a value"),
+            _ => return unsupported("expected a value"),
         };
         Ok(Node { line, value })
     }
@@ -166,7 +167,8 @@ impl<'a> Reader<'a> {
     }
 
     fn map(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
-        let (mut members, mut names) = (Vec::new(), HashMap::new());
+        let mut members = Vec::new();
+        let mut names = HashMap::new();
         let mut merged: Vec<Member> = Vec::new();
         loop {
             let event = self.next(path)?;

@@ -116,13 +116,13 @@ fn block(out: &mut String, text: &str, depth: usize) -> bool {
         return false;
     }
     let is_plain = |c: char| c == '\n' || is_printable(c);
-    let has_content = text.trim_start_matches('\n').len() < text.len() || !text.starts_with('\n');
-    if !text.contains('\n') || !text.chars().all(is_plain) || !has_content {
+
+    if !text.contains('\n') || !text.chars().all(is_plain) {
         return false;
     }
     let lines = text.strip_suffix('\n').unwrap_or(text);
     // A reader must be able to tell where the block ends and what its indentation is.
-    if lines.is_empty() || lines.ends_with('\n') && lines.trim_end_matches('\n').is_empty() {
+    if lines.trim_end_matches('\n').is_empty() {
         return false;
     }
     out.push('|');
@@ -147,12 +147,14 @@ fn block(out: &mut String, text: &str, depth: usize) -> bool {
 /// Writes a string on one line, quoted if necessary.
 fn name(out: &mut String, text: &str) {
     if is_safe(text) {
-        return out.push_str(text);
+        out.push_str(text);
+        return;
     }
     let is_one_line = text.chars().all(is_printable);
     // Like kubectl: double quotes if the string resembles another type, otherwise single quotes.
     if !is_one_line || Plain::of(text) != Plain::Text || is_date(text) || text.contains('\'') {
-        return quoted(out, text);
+        quoted(out, text);
+        return;
     }
     out.push('\'');
     out.push_str(text);
@@ -224,8 +226,5 @@ fn is_date(text: &str) -> bool {
     year.len() == 4
         && digits(year)
         && digits(month)
-        && rest
-            .bytes()
-            .next()
-            .is_some_and(|byte| byte.is_ascii_digit())
+        && rest.starts_with(|c: char| c.is_ascii_digit())
 }
