@@ -28,7 +28,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use super::error::{Error, Result};
 use super::free::FreePages;
-use super::meta::{MetaError, NO_FREELIST};
+use super::meta::{MetaError, NO_FREELIST, other_slot};
 use super::pageset::PageSet;
 use super::snapshot::Snapshot;
 pub use changed::{check_changed, check_changed_since};
@@ -231,7 +231,7 @@ fn processors() -> usize {
 
 /// Walks the state of the meta that `snapshot` does not use.
 pub fn other_meta(snapshot: &Snapshot, progress: &mut dyn FnMut(Progress)) -> OtherMeta {
-    let slot = 1 - snapshot.slot().min(1);
+    let slot = other_slot(snapshot.slot());
     let mut walk = || -> Result<OtherState> {
         let other = match snapshot.metas().slots[usize::from(slot)] {
             Err(why) => return Ok(OtherState::Invalid(why)),

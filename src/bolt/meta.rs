@@ -211,16 +211,21 @@ impl Metas {
     }
 }
 
+/// Returns the slot of the other meta page.
+pub(super) fn other_slot(slot: u8) -> u8 {
+    1 - slot.min(1)
+}
+
 fn valid_page_size(n: u32) -> bool {
     n.is_power_of_two() && (MIN_PAGE_SIZE..=MAX_PAGE_SIZE).contains(&n)
 }
 
 /// Probes each possible offset for meta page 1, and returns its page size.
 fn second_meta(file: &[u8]) -> Option<u32> {
-    let sizes = (0..)
+    let mut sizes = (0..)
         .map(|i| MIN_PAGE_SIZE << i)
         .take_while(|&n| n <= MAX_PAGE_SIZE);
-    sizes.into_iter().find(|&size| {
+    sizes.find(|&size| {
         let Some(page) = file.get(size as usize..) else {
             return false;
         };

@@ -8,7 +8,7 @@ use super::bucket::{BucketRef, inline_page};
 use super::error::{Damage, Error, OpenError, Result};
 use super::freelist;
 use super::map::Map;
-use super::meta::{Meta, MetaError, Metas, NO_FREELIST};
+use super::meta::{Meta, MetaError, Metas, NO_FREELIST, other_slot};
 use super::page::{self, Element, HEADER, Header, Page};
 
 /// Maximum B+tree height that is followed. A real tree has fewer than ten levels.
@@ -105,7 +105,7 @@ impl Snapshot {
             .into());
         }
         if need > have && !options.allow_truncated {
-            let other = metas.get(1 - slot.min(1));
+            let other = metas.get(other_slot(slot));
             let other_fits = other
                 .and_then(|m| m.bytes_in_use())
                 .is_some_and(|len| len <= have);

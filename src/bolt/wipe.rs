@@ -15,7 +15,7 @@ use super::check::{Kind, Report};
 use super::edit::Changes;
 use super::error::{Error, Result};
 use super::file::Disk;
-use super::meta::Meta;
+use super::meta::{Meta, other_slot};
 use super::page::{HEADER, Page};
 use super::pageset::PageSet;
 use super::snapshot::Snapshot;
@@ -154,7 +154,7 @@ pub fn overwrite(
         txid: done.meta.txid.saturating_sub(1),
         ..done.meta
     };
-    let slot = 1 - done.slot.min(1);
+    let slot = other_slot(done.slot);
     let offset = u64::from(slot) * base.page_size() as u64;
     disk.write_all_at(&older.to_page(slot), offset)
         .map_err(writing)?;

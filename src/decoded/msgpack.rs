@@ -139,8 +139,10 @@ pub(super) fn start(value: &[u8]) -> Option<usize> {
         if let Some(Item::Array(1..)) = item {
             item = next(&mut rest);
         }
-        matches!(item, Some(Item::Map(1..)))
-            && matches!(next(&mut rest), Some(Item::Bytes(key)) if !key.is_empty() && key.is_ascii())
+        if !matches!(item, Some(Item::Map(1..))) {
+            return false;
+        }
+        matches!(next(&mut rest), Some(Item::Bytes(key)) if !key.is_empty() && key.is_ascii())
     };
     [0, 1].into_iter().find(|&at| {
         let mut rest = value.get(at..).unwrap_or_default();

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use super::atomic_set::AtomicPageSet;
 use super::report::{DescribeTrailing, Findings, Kind, Place, show_pages};
-use crate::bolt::meta::{Meta, NO_FREELIST};
+use crate::bolt::meta::{Meta, NO_FREELIST, other_slot};
 use crate::bolt::page::{Header, META};
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
@@ -265,7 +265,7 @@ pub(super) fn extent(
     }
     let looked_at = &rest[..rest.len().min(TRAILING)];
     if looked_at.iter().any(|&b| b != 0) {
-        let cause = match snapshot.metas().get(1 - snapshot.slot().min(1)) {
+        let cause = match snapshot.metas().get(other_slot(snapshot.slot())) {
             Some(_) => "as an interrupted commit leaves it",
             None => "which may belong to the commit of the damaged meta page",
         };

@@ -13,7 +13,7 @@ use super::content;
 use crate::bolt::error::{Error, Limit, Result};
 use crate::bolt::file::Disk;
 use crate::bolt::limits::MIN_FILE;
-use crate::bolt::meta::{Meta, Metas};
+use crate::bolt::meta::{Meta, Metas, other_slot};
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
 use crate::bolt::writer::{CommitError, Shape, TruncationProbe, write_from};
 
@@ -73,7 +73,7 @@ fn move_to(
 ) -> Result<Snapshot, CommitError> {
     let size = || disk.size().map_err(|e| Error::io("read the length", e));
     let before = size()?;
-    let slot = 1 - source.slot().min(1);
+    let slot = other_slot(source.slot());
     let mut write = || -> Result<Meta, CommitError> {
         let shape = Shape {
             page_size: source.metas().page_size,

@@ -12,7 +12,7 @@
 use super::compare::Difference;
 use super::examine::{Examination, examine};
 use crate::bolt::check::{self, Severity};
-use crate::bolt::meta::{Meta, NO_FREELIST};
+use crate::bolt::meta::{Meta, NO_FREELIST, other_slot};
 use crate::bolt::salvage::search::{Root, all_roots};
 use crate::bolt::snapshot::Snapshot;
 
@@ -161,7 +161,7 @@ fn rollback_to(current: &Snapshot, now: &Examination, root: &Root) -> Option<Rol
     let slot = if root.page == current.meta().root || has_damaged_meta {
         current.slot()
     } else {
-        1 - current.slot().min(1)
+        other_slot(current.slot())
     };
     let state = current.with_state(meta, slot).ok()?;
     let report = check::check(&state, check::Options::default(), &mut |_| ());

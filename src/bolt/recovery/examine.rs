@@ -8,7 +8,7 @@ use super::hints::{self, Hint, HintKind};
 use super::leak::{self, Leak};
 use super::pages::{self, PageSign};
 use crate::bolt::check::{Finding, Kind, Place, Report, Severity, places_of};
-use crate::bolt::meta::NO_FREELIST;
+use crate::bolt::meta::{NO_FREELIST, other_slot};
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
 
 /// The result of all tests on one state.
@@ -176,56 +176,57 @@ impl Examination {
 
 /// Examines `state`, whose check gave `report`.
 pub fn examine(state: &Snapshot, report: Report) -> Examination {
-    let mut found = Examination {
+    let mut examination = Examination {
         report,
         hints: Vec::new(),
         has_unexplained_leak: false,
     };
     let other = other_state(state);
     let previous = other.clone().filter(|_| state.newer().is_none());
-    let older = state.metas().get(1 - state.slot().min(1));
-    found
-        .hints
-        .extend(older.and_then(|older| hints::gap(state.meta(), &older)));
+    if let Some(older) = state.metas().get(other_slot(state.slot())) {
+        examination.hints.extend(hints::gap(state.meta(), &older));
+    }
     // A leak needs no explanation where damage has cut pages off, or the freelist is not this
     // state's.
-    let has_leak = found.report.counts.leaked > 0 && !found.is_tree_damaged();
-    found.add_page_signs(state);
+    let has_leak = examination.report.counts.leaked > 0 && !examination.is_tree_damaged();
+    examination.add_page_signs(state);
+    // Plain keys in the root bucket suggest a stale root page, unless everything else is in order
+    // and the other state has a version of the same root page.
     let is_root_damage = |f: &Finding| f.kind.hides_pages() && f.place == Place::Bucket(Vec::new());
-    let has_own_root_keys = found.has(Kind::RootKey)
+    let has_own_root_keys = examination.has(Kind::RootKey)
         && !has_leak
-        && !found.report.findings.iter().any(is_root_damage)
+        && !examination.report.findings.iter().any(is_root_damage)
         && other.as_ref().is_some_and(|other| keeps_root(state, other));
-    found.escalate(|finding| match finding.kind {
+    examination.escalate(|finding| match finding.kind {
         Kind::BranchKey => true,
         Kind::RootKey => !has_own_root_keys,
         _ => false,
     });
-    if has_leak && !found.is_freelist_lost() {
-        found.add_leak(leak::explain(state, &found.report, previous.as_ref()));
+    if has_leak && !examination.is_freelist_lost() {
+        examination.add_leak(leak::explain(state, &examination.report, previous.as_ref()));
     }
-    if let Some(previous) = previous.filter(|_| !found.is_tree_damaged()) {
-        for hint in hints::replaced_buckets(state, &found.report, &previous) {
-            found.add_hint(hint);
+    if let Some(previous) = previous.filter(|_| !examination.is_tree_damaged()) {
+        for hint in hints::replaced_buckets(state, &examination.report, &previous) {
+            examination.add_hint(hint);
         }
     }
     // An application may well repeat a name, and a stale root page inside the tree upsets the
     // freelist or the other state.
-    if found.is_accounted()
-        && found.has_hint(HintKind::RepeatsRoot)
+    if examination.is_accounted()
+        && examination.has_hint(HintKind::RepeatsRoot)
         && other.is_none_or(|other| hints::keys_if_intact(&other).is_some())
     {
-        found
+        examination
             .hints
             .retain(|hint| hint.kind != HintKind::RepeatsRoot);
     }
-    found
+    examination
 }
 
 /// Returns the state of the other meta page.
 fn other_state(state: &Snapshot) -> Option<Snapshot> {
     let options = OpenOptions {
-        meta: Some(1 - state.slot().min(1)),
+        meta: Some(other_slot(state.slot())),
         allow_truncated: true,
     };
     Snapshot::open(state.map().clone(), options).ok()

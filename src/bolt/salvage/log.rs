@@ -29,10 +29,10 @@ struct Ranges<'a>(Vec<Range<'a>>);
 
 impl<'a> Ranges<'a> {
     fn missing(survey: &Survey<'a>, path: &[Vec<u8>]) -> Ranges<'a> {
-        let is_there = |bucket| survey.path(bucket) == path;
-        let holes = survey.holes.iter().filter(|hole| is_there(hole.bucket));
+        let is_log = |bucket| survey.path(bucket) == path;
+        let holes = survey.holes.iter().filter(|hole| is_log(hole.bucket));
         let holes = holes.map(|hole| (hole.link.low, hole.link.high));
-        let gaps = survey.gaps.iter().filter(|gap| is_there(gap.bucket));
+        let gaps = survey.gaps.iter().filter(|gap| is_log(gap.bucket));
         let gaps = gaps.map(|gap| (gap.after, gap.before));
         let ranges = holes.chain(gaps).map(|(low, high)| Range { low, high });
         let mut ranges: Vec<_> = ranges.collect();

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use super::plan::{Guess, Salvage};
-use super::survey::Survey;
+use super::survey::{Hole, Survey};
 use super::versions::Versions;
 use super::walk::Link;
 use crate::bolt::page::{Element, Page};
@@ -34,7 +34,7 @@ impl<'a> Salvage<'a> {
         let empty: Vec<_> = (0..survey.holes.len()).filter(is_empty).collect();
         let known = survey.holes.len();
         for &index in &empty {
-            let (link, bucket) = (survey.holes[index].link, survey.holes[index].bucket);
+            let Hole { link, bucket, .. } = survey.holes[index];
             let is_unused = |pgid| !survey.reached.contains(pgid) && !survey.donors.contains(pgid);
             // If most of the database is unused and only one bucket is empty, it belongs there.
             let sole = if empty.len() == 1 {
@@ -83,7 +83,8 @@ impl<'a> Salvage<'a> {
     ) {
         let mut index = first;
         while let Some(hole) = survey.holes.get(index) {
-            let (link, bucket, before) = (hole.link, hole.bucket, survey.elements);
+            let Hole { link, bucket, .. } = *hole;
+            let before = survey.elements;
             if !is_filled(index) {
                 let page = self.fill_hole(survey, versions, &link, bucket);
                 let elements = (survey.elements - before) as usize;
@@ -93,8 +94,7 @@ impl<'a> Salvage<'a> {
         }
     }
 
-    /// Fills the hole at `link` in the bucket `bucket`. Returns the bucket's new root page, if it
-    /// gets one.
+    /// Fills the hole at `link` in `bucket`. Returns the bucket's new root page, if it gets one.
     fn fill_hole(
         &mut self,
         survey: &mut Survey<'a>,

@@ -131,8 +131,11 @@ impl<'a> Salvage<'a> {
     /// Finds orphaned pages that were part of the state.
     fn find_lost(&mut self, survey: &mut Survey<'a>, start: &'a Start, log: Option<&Log>) {
         // Without holes nothing can be orphaned: an unreachable page was merely leaked.
-        let free = start.free.as_ref().filter(|_| !survey.holes.is_empty());
-        let free = free.filter(|free| !free.intersects(&survey.reached));
+        // A freelist that lists a reachable page is wrong, and proves nothing.
+        let free = start
+            .free
+            .as_ref()
+            .filter(|free| !survey.holes.is_empty() && !free.intersects(&survey.reached));
         let is_in_use = |pgid| free.is_some_and(|free| pgid < start.hwm && !free.contains(pgid));
 
         let mut found = HashMap::new();
@@ -142,7 +145,7 @@ impl<'a> Salvage<'a> {
         }
         let intact = intact_pages(&self.pages, &survey.reached, &is_in_use, survey.tick);
         let mut orphans: Vec<_> = trees(self.pages, &intact).collect();
-        let before = |bucket| start.before(&survey.path(bucket)).map(|bucket| bucket.root);
+        let before = |bucket| start.before(&survey.path(bucket)).map(|old| old.root);
         for filling in fillings(survey, &orphans, &before) {
             // These two rules trust the previous state, which may have the same stale page.
             let bucket = survey.holes[filling.hole].bucket;

@@ -53,6 +53,7 @@ pub(in crate::bolt) struct Root {
     /// Number of keys and buckets.
     pub elements: u64,
     /// True if every link in the tree leads to a page that fits it.
+    #[cfg_attr(not(feature = "cli"), allow(dead_code))]
     pub is_faultless: bool,
 }
 
@@ -107,6 +108,7 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
 }
 
 /// Returns true if the pages `a` and `b` hold mostly the same names.
+#[cfg(feature = "cli")]
 pub(super) fn have_like_names(catalog: &Catalog<'_>, a: u64, b: u64) -> bool {
     are_alike(&names(catalog, a), &names(catalog, b))
 }

@@ -16,7 +16,7 @@ use super::survey::Survey;
 use crate::bolt::bucket::BucketRef;
 use crate::bolt::error::{OpenError, Result};
 use crate::bolt::map::Map;
-use crate::bolt::meta::{MAX_PAGE_SIZE, MIN_PAGE_SIZE, Metas};
+use crate::bolt::meta::{MAX_PAGE_SIZE, MIN_PAGE_SIZE, Metas, other_slot};
 use crate::bolt::page::{BRANCH, Element, FREELIST, Header, LEAF};
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
@@ -155,7 +155,7 @@ impl Start {
         let current = Metas::find(map).ok().and_then(|metas| metas.current());
         let slots = match (options.meta, current) {
             (Some(slot), _) => vec![slot],
-            (None, Some(slot)) => vec![slot, 1 - slot.min(1)],
+            (None, Some(slot)) => vec![slot, other_slot(slot)],
             (None, None) => Vec::new(),
         };
         let states: Vec<_> = slots.iter().filter_map(|&slot| open(slot).ok()).collect();
@@ -163,7 +163,7 @@ impl Start {
         // Even without its root page, a meta page gives the page size and the extent of the data.
         let state = readable.or(states.first());
         let mut start = match (state, options.meta) {
-            (Some(state), _) => Start::at(state, open(1 - state.slot().min(1)).ok()),
+            (Some(state), _) => Start::at(state, open(other_slot(state.slot())).ok()),
             (None, Some(slot)) => return Err(OpenError::NoSuchMeta(slot).into()),
             (None, None) => Start::without_meta(map)?,
         };
@@ -291,7 +291,7 @@ fn has_readable_root(state: &Snapshot) -> bool {
 /// Returns the reason why the state in `slot` may not be the latest, if there is one.
 fn doubt(map: &Map, slot: u8) -> Option<Doubt> {
     let metas = Metas::find(map).ok()?;
-    let other = 1 - slot.min(1);
+    let other = other_slot(slot);
     match metas.get(other) {
         Some(newer) if metas.current() == Some(other) => Some(Doubt::Older(newer.txid)),
         Some(_) => None,

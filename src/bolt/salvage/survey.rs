@@ -146,7 +146,7 @@ impl<'a> Survey<'a> {
         self.walk_pages(0, vec![root]);
     }
 
-    /// Walks the pages that replace a lost page of the bucket `bucket`.
+    /// Walks the pages that replace a lost page of `bucket`.
     pub fn fill(&mut self, bucket: usize, pages: &[u64]) {
         let found = pages.iter().filter_map(|&pgid| self.pages.page(pgid).ok());
         let found: Vec<_> = found.collect();
@@ -154,7 +154,7 @@ impl<'a> Survey<'a> {
         self.walk_pages(bucket, found);
     }
 
-    /// Walks single `elements` of other pages as a part of the bucket `bucket`.
+    /// Walks single `elements` of other pages as a part of `bucket`.
     pub fn adopt(&mut self, bucket: usize, elements: &[Element<'a>]) {
         self.bucket = bucket;
         for element in elements.iter().filter(|element| element.is_bucket()) {
@@ -212,9 +212,11 @@ impl<'a> Survey<'a> {
         }
         self.buckets[bucket].has_buckets = true;
         let parents = &self.buckets[bucket].versions;
-        let versions = self
-            .versions
-            .map(|all| all.of_bucket(parents, &[&[element.key], &self.names(bucket)[..]].concat()));
+        let versions = self.versions.map(|all| {
+            let mut names = vec![element.key];
+            names.extend(self.names(bucket));
+            all.of_bucket(parents, &names)
+        });
         self.add_bucket(
             bucket,
             element.key,
@@ -314,7 +316,7 @@ impl<'a> Survey<'a> {
         header.is_some_and(|header| header.id == pgid && header.flags == FREELIST)
     }
 
-    /// Returns the name of the bucket `bucket`, and then those of its nearest ancestors.
+    /// Returns the name of `bucket`, and then those of its nearest ancestors.
     pub fn names(&self, bucket: usize) -> Vec<&'a [u8]> {
         const NEAREST: usize = 4;
         let buckets = std::iter::successors(Some(bucket), |&at| Some(self.buckets[at].parent));
@@ -322,8 +324,8 @@ impl<'a> Survey<'a> {
         buckets.map(|at| self.buckets[at].name).collect()
     }
 
-    /// Returns true if the survey watches for stale pages, and `pgid` is no page for the top of the
-    /// bucket `bucket`.
+    /// Returns true if the survey watches for stale pages, and `pgid` is no page for the top of
+    /// `bucket`.
     pub fn rejects_top(&self, bucket: usize, pgid: u64) -> bool {
         let (Some(versions), Ok(page)) = (self.versions, self.pages.page(pgid)) else {
             return false;
@@ -331,7 +333,7 @@ impl<'a> Survey<'a> {
         bucket != 0 && versions.is_stale(page, &self.names(bucket), &self.buckets[bucket].versions)
     }
 
-    /// Returns the path from the root bucket to the bucket `bucket`.
+    /// Returns the path from the root bucket to `bucket`.
     pub fn path(&self, bucket: usize) -> Vec<Vec<u8>> {
         let mut path = Vec::new();
         let mut at = bucket;

@@ -71,6 +71,7 @@ impl<'a> Items<'a> {
         items
     }
 
+    #[cfg(feature = "cli")]
     pub fn peek(&self) -> Option<Item<'a>> {
         self.stack.last().copied()
     }

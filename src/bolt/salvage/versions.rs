@@ -36,6 +36,7 @@ pub(super) struct Older<'a> {
 }
 
 impl<'a> Versions<'a> {
+    #[cfg(feature = "cli")]
     pub fn from_roots(catalog: &'a Catalog<'a>, roots: &[u64], is_accounted: bool) -> Versions<'a> {
         let pages = catalog.pages;
         let mut starting_with: HashMap<_, Vec<u64>> = HashMap::new();

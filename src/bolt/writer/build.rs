@@ -58,7 +58,7 @@ impl<'a> Builder<'a> {
         Builder::of(Level::new(page_size, page_size))
     }
 
-    /// Creates a builder that fills `fill_bytes` bytes (at least half) of each page and minimises pages.
+    /// Creates a builder that minimises pages, and fills each up to `fill_bytes` (at least half).
     pub fn packed(page_size: usize, fill_bytes: usize) -> Builder<'a> {
         Builder::of(Level::dense(page_size, fill_bytes))
     }
@@ -147,8 +147,8 @@ impl<'a> Builder<'a> {
         entry: Entry<'a>,
         fed: Option<Child<'a>>,
     ) -> Result<()> {
-        // Empty the levels up to the entry's own. Absorbing a neighbour refills lower levels, so the
-        // loop then starts over.
+        // Empty the levels up to the entry's own. Absorbing a neighbour refills lower levels, so
+        // the loop then starts over.
         let mut current = 0;
         while current <= level {
             if self.is_underfull(current) && !self.is_empty(current) {

@@ -70,15 +70,15 @@ pub fn commit<'a>(
         return Err(changed);
     }
     // 2. to 4. Build and write the pages, make them durable.
-    let prepared = commit.prepare(changes, txid, old_len, allocator);
-    let prepared = prepared
+    let prepared = commit
+        .prepare(changes, txid, old_len, allocator)
         .map_err(CommitError::from)
         .and_then(|mut prepared| {
             prepared.probes.extend(probe);
             commit.verify_not_cut(&prepared.probes, prepared.len)?;
-            options
-                .before_meta
-                .map_or(Ok(()), |call| call(&prepared.meta))?;
+            if let Some(before_meta) = options.before_meta {
+                before_meta(&prepared.meta)?;
+            }
             Ok(prepared)
         });
     let prepared = prepared.map_err(|e| {
@@ -355,15 +355,7 @@ impl<'a> Commit<'a, '_> {
             ..*self.base.meta()
         };
         // 4. Sync the pages and the file length.
-        let in_use = meta.bytes_in_use().ok_or(Error::Limit(Limit::FileSize))?;
-        let size = self.size()?;
-        let need = in_use.max(MIN_FILE).max(old_len);
-        if size < need {
-            self.disk
-                .set_len(need)
-                .map_err(|e| Error::io(format!("grow the file to {need} bytes"), e))?;
-        }
-        sync(self.disk, "the new pages")?;
+        let len = self.grow_and_sync(&meta, old_len)?;
         Ok(Prepared {
             meta,
             stats,
@@ -371,8 +363,22 @@ impl<'a> Commit<'a, '_> {
             probes,
             pages_unlisted,
             free: listed,
-            len: need,
+            len,
         })
+    }
+
+    /// Extends the file to hold the state `meta`, and syncs it. Returns the length that the file
+    /// must have from now on, which is at least `old_len`.
+    fn grow_and_sync(&self, meta: &Meta, old_len: u64) -> Result<u64> {
+        let in_use = meta.bytes_in_use().ok_or(Error::Limit(Limit::FileSize))?;
+        let need = in_use.max(MIN_FILE).max(old_len);
+        if self.size()? < need {
+            self.disk
+                .set_len(need)
+                .map_err(|e| Error::io(format!("grow the file to {need} bytes"), e))?;
+        }
+        sync(self.disk, "the new pages")?;
+        Ok(need)
     }
 
     /// Writes the meta page of `prepared` to `slot` and syncs it. If this fails, the outcome of the

@@ -37,7 +37,7 @@ pub(super) struct Level<T> {
 }
 
 impl<T: Piece> Level<T> {
-    /// Creates a level that fills `fill_bytes` bytes (at least half) of each page.
+    /// Creates a level that fills each page up to `fill_bytes` (at least half).
     pub fn new(page_size: usize, fill_bytes: usize) -> Level<T> {
         Level {
             page_size,

@@ -51,8 +51,8 @@ enum Signature {
 }
 
 impl Signature {
-    /// Returns the signatures of `node` at `address`, the strongest first. The key tells equal values
-    /// apart when a bucket is copied.
+    /// Returns the signatures of `node` at `address`, the strongest first. The key tells equal
+    /// values apart when a bucket is copied.
     fn all(address: Address<'_>, node: &Node) -> [Signature; 5] {
         let Address { bucket, key } = address;
         let (content, shape) = (digest(node), shape(node));
