@@ -176,11 +176,10 @@ pub fn find_each(
         has_match = true;
         each(entry)
     })?;
-    if has_match {
-        Ok(())
-    } else {
-        Err(missing(store, given))
+    if !has_match {
+        return Err(missing(store, given));
     }
+    Ok(())
 }
 
 fn each_match(store: &Store, given: &OsStr, each: &mut dyn FnMut(PathEntry) -> bool) -> Result<()> {

@@ -18,7 +18,7 @@ pub fn document(entries: &[Arc<Entry>], path: &[&str]) -> Option<Value> {
         ["api"] => Some(json!({"kind": "APIVersions", "versions": ["v1"]})),
         ["apis"] => {
             // The order resolves ambiguous names: built-in groups come first.
-            let mut names: Vec<&str> = entries.iter().map(|it| &*it.resource.group).collect();
+            let mut names: Vec<&str> = entries.iter().map(|entry| &*entry.resource.group).collect();
             let mut seen = HashSet::from([""]);
             names.retain(|name| seen.insert(name));
             let groups: Value = names
@@ -42,14 +42,15 @@ fn group(entries: &[Arc<Entry>], name: &str) -> Option<Value> {
     let describe = |version| json!({"groupVersion": join(name, version), "version": version});
     let versions: Vec<Value> = versions
         .into_iter()
-        .map(|it| describe(it.as_str()))
+        .map(|version| describe(version.as_str()))
         .collect();
     Some(json!({"kind": "APIGroup", "apiVersion": "v1", "name": name,
                 "preferredVersion": versions.first()?, "versions": versions}))
 }
 
 fn resources(entries: &[Arc<Entry>], group: &str, version: &str) -> Option<Value> {
-    let is_in = |it: &&Arc<Entry>| it.resource.group == group && it.versions.contains_key(version);
+    let is_in =
+        |entry: &&Arc<Entry>| entry.resource.group == group && entry.versions.contains_key(version);
     let resources = entries.iter().filter(is_in).map(|entry| {
         json!({"name": entry.resource.name, "singularName": entry.singular,
                "namespaced": entry.is_namespaced, "kind": entry.resource.kind,

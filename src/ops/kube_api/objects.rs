@@ -130,10 +130,9 @@ impl Objects {
     /// Fails if the file has lost bytes since it was opened: the memory map shows zeros there.
     pub(super) fn verify_intact(&self) -> Result<(), Status> {
         if self.snapshot.map().has_lost_since(0) {
-            Err(lost())
-        } else {
-            Ok(())
+            return Err(lost());
         }
+        Ok(())
     }
 
     /// Returns the reasons why the keys that start with `prefix` may be incomplete or stale.

@@ -71,10 +71,11 @@ impl Query {
     /// The parameter is not a number of this type.
     pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Status> {
         let text = self.text(name);
+        if text.is_empty() {
+            return Ok(None);
+        }
         let invalid = |_| Status::bad_request(format!("invalid {name}: {text:?}"));
-        (!text.is_empty())
-            .then(|| text.parse().map_err(invalid))
-            .transpose()
+        text.parse().map(Some).map_err(invalid)
     }
 }
 

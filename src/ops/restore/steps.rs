@@ -200,20 +200,20 @@ impl Restore {
     /// Opens and checks the source, and replays its own WAL and the WAL that `--wal` names.
     fn read_source(&self, path: &Path, target: &DataDir, progress: &Progress) -> Result<Source> {
         let is_own = target.database() == path;
-        let old_wal = self
-            .old_wal
-            .as_deref()
-            .map(|old_wal| locate_wal(old_wal, target));
-        let old_wal = old_wal.transpose()?;
+        let old_wal = match &self.old_wal {
+            Some(given) => Some(locate_wal(given, target)?),
+            None => None,
+        };
         let own = DataDir::of_database(path);
         let dir = own
             .as_ref()
             .and_then(|own| self.wal_dir_of_source(own, target));
         let own = own.map(|own| own.with_wal_dir(dir.as_deref()));
-        let is_given =
-            |own: &DataDir, old_wal: &DataDir| !own.has_wal() || same(own.wal(), old_wal.wal());
+
         let mode = match (&own, &old_wal) {
-            (Some(own), Some(old_wal)) if is_given(own, old_wal) => WalMode::Given,
+            (Some(own), Some(old_wal)) if !own.has_wal() || same(own.wal(), old_wal.wal()) => {
+                WalMode::Given
+            }
             _ => WalMode::Replay,
         };
         let options = open::Options {
@@ -354,11 +354,10 @@ impl Restore {
     }
 
     pub(super) fn refuse_v2_keys(&self, directory: &DataDir, count: u64) -> Result<()> {
-        if count == 0 || self.force {
-            Ok(())
-        } else {
-            Err(notices::refuse_to_drop_v2_keys(directory.member(), count))
+        if count > 0 && !self.force {
+            return Err(notices::refuse_to_drop_v2_keys(directory.member(), count));
         }
+        Ok(())
     }
 
     fn bump(&self, replaced: &Replaced, revision: i64, served: i64) -> Option<i64> {

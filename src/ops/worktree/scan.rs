@@ -187,13 +187,13 @@ impl<'a> Scanner<'a> {
         while let Some((at, bucket)) = directories.pop() {
             for (name, on_disk) in self.list(&at, at == directory, None)?.all {
                 let name = OsStr::from_bytes(&name);
-                let old_path = self.places.get(&on_disk.identity).copied();
-                if let Some(old_path) = old_path.filter(|_| on_disk.identity.is_unique())
-                    && (old_path.file_name() != Some(name)
-                        || old_path.parent().and_then(|old_path| by_path.get(old_path))
-                            != Some(&bucket))
+                if on_disk.identity.is_unique()
+                    && let Some(&old_path) = self.places.get(&on_disk.identity)
                 {
-                    moved.push((on_disk.identity, old_path));
+                    let old_parent = old_path.parent().and_then(|parent| by_path.get(parent));
+                    if old_path.file_name() != Some(name) || old_parent != Some(&bucket) {
+                        moved.push((on_disk.identity, old_path));
+                    }
                 }
                 if on_disk.is_directory {
                     directories.push((at.join(name), on_disk.identity));
@@ -251,9 +251,8 @@ impl<'a> Scanner<'a> {
             };
             on_disk.is_known = true;
             if entry.is_bucket() {
-                let old_path = pair.old_path.as_ref();
-                let old_path =
-                    old_path.map(|old_path| old_path.join(OsStr::from_bytes(&entry.name)));
+                let name = OsStr::from_bytes(&entry.name);
+                let old_path = pair.old_path.as_ref().map(|parent| parent.join(name));
                 self.push_pair(entry, path, old_path, on_disk.identity, pairs)?;
             } else if !self.is_same(&entry, &path)? {
                 self.store_file(entry.path.into(), &path)?;
@@ -321,14 +320,13 @@ impl<'a> Scanner<'a> {
         let current = sequence(self.vfs, bucket).map_err(damaged)?;
         // On a new bucket even 0 is staged: it shows that the copy has not lost the sequence.
         let is_new = bucket.attr.ino.is_staged();
-        match number_of(directory)? {
-            Some(number) if current.is_some_and(|current| current != number || is_new) => self
-                .perform(Step::SetSequence {
-                    path: bucket.path.clone().into(),
-                    number,
-                }),
-            _ => Ok(()),
+        if let Some(number) = number_of(directory)?
+            && current.is_some_and(|current| current != number || is_new)
+        {
+            let path = bucket.path.clone().into();
+            self.perform(Step::SetSequence { path, number })?;
         }
+        Ok(())
     }
 
     /// Lists a directory without the ignored entries. `bucket` is the bucket that it is compared
