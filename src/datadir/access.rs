@@ -124,6 +124,15 @@ impl Inaccessible {
         Err(Failure::new(what, next).with_kind(FailureKind::PermissionDenied))
     }
 
+    /// Returns the note on the repair of these paths, which starts with `action`.
+    fn note(&self, action: &str) -> String {
+        format!(
+            "{action} the owner and mode of {} that etcd's user (UID {}) could not open",
+            plural::count(self.paths.len() as u64, "file"),
+            self.user.uid
+        )
+    }
+
     /// Gives one path to etcd's user.
     ///
     /// etcd's user can create links in the directory, and root runs the repair. So no file is
@@ -144,26 +153,21 @@ impl Inaccessible {
 }
 
 impl DataDir {
-    /// Gives etcd's user the files that it cannot open; with `dry_run`, only looks for them.
-    /// Returns a note, if there are any.
+    /// Gives etcd's user the files that it cannot open. Returns a note, if there are any.
     ///
     /// # Errors
     /// Some files are unchanged. The message has the command for them.
-    pub fn repair_access(&self, dry_run: bool) -> Result<Option<String>> {
+    pub fn repair_access(&self) -> Result<Option<String>> {
         let Some(found) = Inaccessible::find(self) else {
             return Ok(None);
         };
-        let done = if dry_run {
-            "dry run: would correct"
-        } else {
-            found.give_to_user()?;
-            "corrected"
-        };
-        Ok(Some(format!(
-            "{done} the owner and mode of {} that etcd's user (UID {}) could not open",
-            plural::count(found.paths.len() as u64, "file"),
-            found.user.uid
-        )))
+        found.give_to_user()?;
+        Ok(Some(found.note("corrected")))
+    }
+
+    /// Returns the note on what [`repair_access`](Self::repair_access) would do, for a dry run.
+    pub fn preview_access_repair(&self) -> Option<String> {
+        Some(Inaccessible::find(self)?.note("dry run: would correct"))
     }
 }
 

@@ -19,13 +19,13 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
 use crate::keyspace::wal::WalOptions;
 use crate::store::advice::unusable;
+use crate::store::copy::StandIn;
 use crate::store::database::{self, OpenDatabase, OpenMode};
 use crate::view::plural;
 
 use super::data_dir::{WalRead, data_dir, included, pending_snap_db, wal_files, warn_of_unapplied};
 use super::options::{Access, Options, WalMode};
 use super::untested::warn_if_untested;
-use crate::store::copy::StandIn;
 
 /// An open, locked database.
 pub struct Opened {

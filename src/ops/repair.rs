@@ -167,13 +167,17 @@ impl Repair {
         if diagnosis.faults.is_empty() && !is_split {
             self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
             self.warn_of_obstacle(&files, &diagnosis)?;
-            let mut corrected_access = false;
-            if self.output.is_none()
-                && let Some(note) = files.directory.repair_access(self.dry_run)?
-            {
-                say(&note);
-                corrected_access = true;
+            let note = if self.output.is_some() {
+                None
+            } else if self.dry_run {
+                files.directory.preview_access_repair()
+            } else {
+                files.directory.repair_access()?
+            };
+            if let Some(note) = &note {
+                say(note);
             }
+            let corrected_access = note.is_some();
             return Ok(DirectoryOutcome::Sound { corrected_access });
         }
         self.refuse_existing_output()?;

@@ -188,7 +188,7 @@ impl Restore {
             notes.extend(notices::after_replacement(layout, &kept, members.len()));
         }
         notes.extend(self.note_on_later_writes(later, &kept));
-        let access = target.repair_access(false);
+        let access = target.repair_access();
         notes.extend(access.clone().unwrap_or_else(|e| Some(e.to_string())));
         notes.extend(is_restore.then(|| next_step(layout, &kept)));
         installed.warn(access.err().map(|e| e.to_string()));
