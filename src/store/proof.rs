@@ -10,9 +10,9 @@
 //! The protected states are those that a power cut may leave, and the one that a mount shows.
 //!
 //! 1. A write to a page of a protected state is refused, and so is a truncation that cuts one.
-//! 2. A meta page that leads to a new tree is written only after that tree was read back from the
-//!    file and checked. The new state is protected from then on. Any other write or resize between
-//!    the check and the meta page voids the check.
+//! 2. The meta page of a later transaction with a new tree is written only after that tree was read
+//!    back from the file and checked. The new state is protected from then on. Any other write or
+//!    resize between the check and the meta page voids the check.
 //! 3. Until the next successful sync, a power cut may leave the old or the new meta page. So only a
 //!    sync ends the protection of an older state, and never that of the mounted one.
 //!
