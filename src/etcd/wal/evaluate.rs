@@ -161,8 +161,10 @@ impl<'a> Given<'a> {
     }
 }
 
+/// Answers whether `compare` holds for each key of its range, or for a missing key if it has none.
 fn holds<'a>(compare: &Compare<'a>, lookup: &impl Lookup<'a>) -> Answer {
-    let (mut each, mut has_keys) = (Answer::Yes, Answer::No);
+    let mut each = Answer::Yes;
+    let mut has_keys = Answer::No;
     for state in lookup.states(compare.keys) {
         has_keys = has_keys.or(state.exists());
         each = each.and(match state {
@@ -178,6 +180,7 @@ fn holds<'a>(compare: &Compare<'a>, lookup: &impl Lookup<'a>) -> Answer {
     holds.unless_unknown(|| Answer::likely(lookup.is_likely(compare)))
 }
 
+/// Answers whether a key of the range `keys` exists.
 fn has_keys<'a>(keys: KeyRange<'a>, lookup: &impl Lookup<'a>) -> Answer {
     let mut exists = Answer::No;
     for state in lookup.states(keys) {
@@ -194,6 +197,7 @@ fn has_keys<'a>(keys: KeyRange<'a>, lookup: &impl Lookup<'a>) -> Answer {
     exists.unless_unknown(|| Answer::likely(lookup.is_likely(&compare)))
 }
 
+/// Answers whether etcd accepts `action`, which follows the `earlier` ones of its Txn.
 fn is_allowed<'a>(action: Action<'a>, earlier: &[Chosen<'a>], lookup: &impl Lookup<'a>) -> Answer {
     let put = match action {
         Action::Read(0) | Action::Delete(_) => return Answer::Yes,

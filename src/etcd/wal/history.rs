@@ -9,9 +9,9 @@
 //! - `simulate` executes the requests on partly known keys, to determine which of them wrote.
 //! - `timeline` counts: a request creates one revision or none.
 //!
-//! **Invariant.** The true revision at each position lies within the bounds, and during a
-//! simulation the true state of each key is among the possible ones. The first bounds are true
-//! because they come from the database's revision. Each of the three modules only removes what the
+//! **Invariant.** Given the premises below, the true revision at each position lies within the
+//! bounds, and during a simulation the true state of each key is among the possible ones. The first
+//! bounds follow from the database's revision. Each of the three modules only removes what the
 //! evidence rules out, so the rounds can stop at any time.
 //!
 //! A rebuilt record counts as *proved* if all of this holds:

@@ -75,10 +75,7 @@ impl<'a> Verifier<'a> {
         // Before a change of alarms or permissions, etcd may have refused any request.
         let mut may_refuse_all = applied.has_alarm;
         // etcd 3.4 stores such changes, and leases, without advancing its consistent_index.
-        let unapplied = wal
-            .all_entries()
-            .filter(|entry| entry.index > applied.index);
-        for WalRequest { request, .. } in unapplied.filter_map(request_of) {
+        for WalRequest { request, .. } in requests_after(wal, applied.index) {
             may_refuse_all |= changes_admission(&request);
             later.add_lease(&request);
         }
@@ -160,6 +157,12 @@ fn request_of(entry: RaftEntry<'_>) -> Option<WalRequest<'_>> {
         data,
         request,
     })
+}
+
+/// Iterates over the requests of all runs after the entry `applied`.
+fn requests_after<'a>(wal: &Wal<'a>, applied: u64) -> impl Iterator<Item = WalRequest<'a>> {
+    let entries = wal.all_entries().filter(move |entry| entry.index > applied);
+    entries.filter_map(request_of)
 }
 
 fn changes_admission(request: &Request<'_>) -> bool {

@@ -48,7 +48,8 @@ impl<'a> Changes<'a> {
         keys: &'a EncryptionKeys,
         now: Timestamp,
     ) -> Result<Changes<'a>, Error> {
-        let (mut links, mut damaged) = (Vec::new(), 0);
+        let mut links = Vec::new();
+        let mut damaged = 0;
         let mut latest: HashMap<&[u8], usize> = HashMap::new();
         let mut previous_put = None;
         let elements = bucket(snapshot, KEY_BUCKET)?.into_iter();
