@@ -12,6 +12,7 @@ use super::state::BUMP;
 use super::target::{DataDirTarget, Replacement};
 use crate::bolt::writer;
 use crate::bolt::{Changes, CommitError, Committed, DbFile, Error};
+use crate::etcd::membership::force_new_cluster::Merged;
 use crate::host::failure::Failure;
 use crate::store::copy;
 use crate::store::open_store::{CommitState, CommitTarget, Store};
@@ -56,7 +57,11 @@ impl CommitTarget for DataDirTarget {
         let prior = written.prior.as_ref();
         let done = store.write_verified(&database, prior, |disk, options| {
             committing.commit(disk, |disk, base, changes| {
-                let (edits, cluster, uncounted) = self.new_cluster.merge(base, changes.edits)?;
+                let Merged {
+                    edits,
+                    cluster,
+                    uncounted,
+                } = self.new_cluster.merge(base, changes.edits)?;
                 let moved = changes.moved;
                 let changes = Changes { edits, moved };
                 let done = writer::commit(disk, base, prior, changes, &options);

@@ -22,6 +22,16 @@ pub struct ForceNewCluster {
 
 type Content = BTreeMap<Vec<u8>, Vec<u8>>;
 
+/// The result of [`ForceNewCluster::merge`].
+pub struct Merged<'a> {
+    /// The edits of the root bucket: those of the user, and those of the new cluster.
+    pub edits: Edits<'a>,
+    /// The new cluster.
+    pub cluster: NewCluster,
+    /// The correction that leaves only the user's edits in the statistics of the commit.
+    pub uncounted: StatsCorrection,
+}
+
 /// A root bucket that the new cluster rewrites.
 struct Rewritten {
     name: &'static [u8],
@@ -63,11 +73,7 @@ impl ForceNewCluster {
     ///
     /// # Errors
     /// One of the buckets `members`, `members_removed` and `meta` is damaged.
-    pub fn merge<'a>(
-        &self,
-        base: &'a Snapshot,
-        edits: Edits<'a>,
-    ) -> Result<(Edits<'a>, NewCluster, StatsCorrection), Error> {
+    pub fn merge<'a>(&self, base: &'a Snapshot, edits: Edits<'a>) -> Result<Merged<'a>, Error> {
         // The root has few entries. The edits inside the other buckets stay lazy.
         let mut all: BTreeMap<Cow<'a, [u8]>, Edit<'a>> = edits.collect::<Result<_, _>>()?;
         let mut read = |name: &'static [u8]| -> Result<_, Error> {
@@ -100,7 +106,11 @@ impl ForceNewCluster {
             };
             all.insert(Cow::Borrowed(name), difference(source, before, now));
         }
-        Ok((Box::new(all.into_iter().map(Ok)), cluster, uncounted))
+        Ok(Merged {
+            edits: Box::new(all.into_iter().map(Ok)),
+            cluster,
+            uncounted,
+        })
     }
 
     /// Returns the content of a bucket after those edits that the new cluster does not override.
