@@ -235,7 +235,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         let has_all_changes = if last.is_in_tree {
             last.revision() > last_missing
         } else {
-            // A record on a free page that a complete B+tree lacks shows only that the key is gone.
+            // If the B+tree lacks the record, it can only confirm that the key is gone.
             state.is_none() && last_missing == 0
         };
         let is_shown_by_tree = self.is_tree_current(now) && has_all_changes;
