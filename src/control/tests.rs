@@ -156,6 +156,7 @@ fn a_command_before_the_server_waits_for_it() {
     server.end();
 }
 
+// Proves T69.
 #[test]
 fn the_first_unmount_decides_and_all_clients_get_the_report() {
     for first_discards in [true, false] {

@@ -86,7 +86,7 @@ fn floats() {
     assert_eq!(first(&(-0.1f64).to_le_bytes()), wanted);
 }
 
-// Proves C9.
+// Proves C20.
 #[test]
 fn keys() {
     for id in 0..100_000u64 {
@@ -181,6 +181,7 @@ fn json_after_a_numeric_prefix() {
     );
 }
 
+// Proves C9.
 #[test]
 fn compressed_values_are_decompressed() {
     let text = "a line of text\n".repeat(20);
@@ -208,6 +209,7 @@ fn compressed_values_are_decompressed() {
     }
 }
 
+// Proves C19.
 #[test]
 fn vault_ciphertext_is_recognized() {
     let secret: Vec<u8> = (0..40u8).map(|n| n.wrapping_mul(151) | 0x80).collect();
@@ -231,7 +233,6 @@ fn an_unknown_format_is_shown_in_hex() {
     );
 }
 
-// Proves C9.
 #[test]
 fn the_output_for_hostile_values_is_bounded() {
     let deep = [vec![0x91; 100_000], vec![0x81, 0xa1, b'a', 1]].concat();

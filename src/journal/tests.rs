@@ -254,7 +254,7 @@ fn all_records_after_a_damaged_one_are_found() {
     }
 }
 
-// Proves T24.
+// Proves T109.
 #[test]
 fn a_torn_write_is_not_damage() {
     let bytes = written();

@@ -159,7 +159,7 @@ fn stored_of_json<'a>(
 mod tests {
     use super::*;
 
-    // Proves V2.
+    // Proves V13.
     #[test]
     fn raw_json_is_not_indented() {
         let compact: &[u8] = br#"{"id":10501334649042878790,"isLearner":true}"#;

@@ -53,7 +53,7 @@ fn every_readable_fixture_keeps_its_content_and_loses_its_free_pages() {
     assert!(compacted > 45, "{compacted}");
 }
 
-// Proves R1.
+// Proves R22.
 #[test]
 fn corrupted_content_is_refused_without_an_output_file() {
     let mut refused = 0;
@@ -94,7 +94,7 @@ fn compaction_in_place_keeps_the_inode() {
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
 }
 
-// Proves R1.
+// Proves R23.
 #[test]
 fn an_etcd_snapshot_keeps_a_valid_hash() {
     let (directory, path) = Fixture::named("etcd-snapshot.db").copy();
@@ -117,7 +117,7 @@ fn an_etcd_snapshot_keeps_a_valid_hash() {
 }
 
 /// An etcd snapshot is replaced by a new file, which gets all attributes of the old one.
-// Proves T16.
+// Proves T79, T81.
 #[test]
 fn a_snapshot_that_is_replaced_keeps_its_attributes() {
     let (directory, path) = Fixture::named("etcd-snapshot.db").copy();
@@ -209,7 +209,7 @@ fn long_values_share_pages() {
     }
 }
 
-// Proves R2.
+// Proves R25.
 #[test]
 fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
@@ -258,7 +258,7 @@ fn invalid_input_is_refused_with_a_reason() {
 
 /// After a kill or an error at any system call that writes, the output is complete or absent. With
 /// `--in-place` the database has all content at every step.
-// Proves R2, R11.
+// Proves R24, R25.
 #[test]
 fn an_interrupted_compaction_leaves_no_partial_file() {
     for (fixture, target) in [

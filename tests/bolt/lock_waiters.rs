@@ -77,7 +77,7 @@ fn a_waiter_can_write_after_a_compaction_in_place() {
     Oracle::shared().assert_sound(&case.db());
 }
 
-// Proves T16.
+// Proves T80.
 #[test]
 fn a_waiter_for_a_replaced_snapshot_gets_an_error() {
     let edit = "rm db cluster/clusterVersion";

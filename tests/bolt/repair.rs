@@ -85,7 +85,7 @@ fn assert_bbolt_accepts(path: &Path, content: &Tree, what: &str) {
     content.assert_same(&found, what);
 }
 
-// Proves D15.
+// Proves D15, D42.
 #[test]
 fn freelists_metas_and_tree_shapes_are_repaired() {
     for name in REPAIRABLE {
@@ -108,7 +108,7 @@ fn freelists_metas_and_tree_shapes_are_repaired() {
     }
 }
 
-// Proves D15.
+// Proves D45.
 #[test]
 fn corrupted_content_is_refused_and_the_file_is_unchanged() {
     let mut refused = 0;
@@ -143,7 +143,7 @@ fn corrupted_content_is_refused_and_the_file_is_unchanged() {
 }
 
 /// A power failure between two writes, or during one, loses no content.
-// Proves D15, R11.
+// Proves D44.
 #[test]
 fn a_power_cut_leaves_all_content() {
     for name in REPAIRABLE {
@@ -170,7 +170,7 @@ fn a_power_cut_leaves_all_content() {
     }
 }
 
-// Proves D15.
+// Proves D41.
 #[test]
 fn a_sound_file_is_not_modified() {
     let mut left = 0;
@@ -189,7 +189,7 @@ fn a_sound_file_is_not_modified() {
     assert!(left > 30, "{left}");
 }
 
-// Proves D15.
+// Proves D43.
 #[test]
 fn the_older_state_becomes_the_current_one() {
     for name in OLDER_IS_SOUND {
@@ -304,7 +304,7 @@ fn an_etcd_snapshot_is_replaced_and_gets_no_wrong_hash() {
     assert_eq!(fs::metadata(&path).unwrap().len() % 512, 32);
 }
 
-// Proves D15.
+// Proves U28.
 #[test]
 fn a_journal_or_a_lock_prevents_the_repair() {
     let (directory, path) = Fixture::named("freelist-past-hwm.db").copy();

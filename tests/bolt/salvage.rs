@@ -128,7 +128,7 @@ const LOST: &[(&str, usize, usize)] = &[
     ("bucket-flag-on-plain.db", 1, 1),
 ];
 
-// Proves R3.
+// Proves R3, R14.
 #[test]
 fn corrupted_fixtures_lose_only_the_expected_entries() {
     let (_directory, sound) = Fixture::named("freelist-live-page.db").copy();
@@ -178,7 +178,7 @@ fn corrupted_fixtures_lose_only_the_expected_entries() {
     assert_eq!(found, LOST);
 }
 
-// Proves R3.
+// Proves R13.
 #[test]
 fn missing_key_ranges_are_reported() {
     let (directory, path) = Fixture::named("page-zeroed.db").copy();
@@ -252,7 +252,7 @@ fn without_meta_pages_the_root_is_found_or_chosen() {
 
 /// The root pages of both states are lost. bbolt rewrites the root page in each commit, so an
 /// earlier copy is likely to exist.
-// Proves R5.
+// Proves R16, R18.
 #[test]
 fn an_earlier_root_page_takes_the_place_of_a_lost_one() {
     let (directory, sample) = (TempDir::new("lost-root"), "tests/fixtures/etcd-sample.db");
@@ -280,7 +280,7 @@ fn an_earlier_root_page_takes_the_place_of_a_lost_one() {
 }
 
 /// After a truncation, for example, only the previous state may be complete.
-// Proves R5.
+// Proves R18.
 #[test]
 fn a_fallback_to_an_older_state_is_reported() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
@@ -300,7 +300,7 @@ fn a_fallback_to_an_older_state_is_reported() {
     assert_output(&salvage(&[&path, &directory.join("b")]), 1, &expected);
 }
 
-// Proves R5.
+// Proves R17.
 #[test]
 fn the_older_state_can_be_salvaged() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
@@ -404,7 +404,7 @@ fn stale_branch_pages_hide_no_leaf() {
     assert_eq!(names, ["/a-other", "/a-ruled-out", "/x-in-circle"]);
 }
 
-// Proves R3.
+// Proves R25.
 #[test]
 fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("page-zeroed.db").copy();
@@ -467,7 +467,7 @@ fn invalid_input_is_refused_with_a_reason() {
     );
 }
 
-// Proves R3.
+// Proves R25.
 #[test]
 fn an_interrupted_salvage_leaves_no_partial_file() {
     let (directory, path) = Fixture::named("freelist-missing.db").copy();

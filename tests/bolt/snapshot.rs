@@ -96,7 +96,7 @@ fn each_copy_holds_one_committed_state() {
 }
 
 /// Copying 30 MB takes longer than one commit, unless the writer stalls on its disk.
-// Proves R6.
+// Proves R26.
 #[test]
 fn there_is_no_copy_if_commits_come_too_fast() {
     let directory = TempDir::new("too-fast");
@@ -154,7 +154,7 @@ impl Drop for Disk {
 }
 
 /// Btrfs and XFS clone a file atomically, whatever the rate of commits.
-// Proves R6.
+// Proves R28.
 #[test]
 fn a_file_system_with_reflinks_clones_atomically_as_root() {
     for kind in ["btrfs", "xfs"] {
@@ -178,7 +178,7 @@ fn await_commit(path: &Path) {
 }
 
 /// With `--freeze` the writer is stopped during the copy, and resumed afterwards.
-// Proves R6.
+// Proves R27.
 #[test]
 fn freeze_stops_the_writer_during_the_copy() {
     let directory = TempDir::new("frozen");
@@ -194,7 +194,7 @@ fn freeze_stops_the_writer_during_the_copy() {
 }
 
 /// The writer resumes even if `boltfs` is killed while the writer is stopped.
-// Proves R6.
+// Proves R27.
 #[test]
 fn the_writer_resumes_after_a_killed_freeze() {
     let directory = TempDir::new("frozen-killed");
@@ -236,7 +236,7 @@ fn an_unlocked_database_is_copied() {
     }
 }
 
-// Proves R6.
+// Proves R29.
 #[test]
 fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
@@ -264,7 +264,7 @@ fn invalid_input_is_refused_with_a_reason() {
 }
 
 /// The program holds the lock only briefly, so there may be no process to stop.
-// Proves R6.
+// Proves R27.
 #[test]
 fn freeze_works_with_short_lived_lock_holders() {
     let (directory, path) = Fixture::named("three-levels.db").copy();

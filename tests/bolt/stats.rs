@@ -82,7 +82,7 @@ fn the_counts_of_each_bucket_match_bbolt() {
 }
 
 /// The predicted size after a compaction is exact.
-// Proves R8.
+// Proves R31.
 #[test]
 fn the_predicted_compacted_size_is_exact() {
     let directory = TempDir::new("stats");
@@ -152,7 +152,7 @@ fn one_bucket_can_be_selected() {
     assert_output(&stats(&[&path, &"good/last"]), 2, "which is not a bucket");
 }
 
-// Proves R8.
+// Proves R32.
 #[test]
 fn counts_of_a_corrupted_file_are_reported_as_incomplete() {
     let (mut incomplete, mut refused) = (0, 0);
@@ -174,7 +174,7 @@ fn counts_of_a_corrupted_file_are_reported_as_incomplete() {
     assert!(incomplete > 10 && refused > 3, "{incomplete} {refused}");
 }
 
-// Proves R8.
+// Proves R32.
 #[test]
 fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("three-levels.db").copy();

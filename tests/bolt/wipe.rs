@@ -75,7 +75,7 @@ fn assert_bbolt_accepts(path: &Path, content: &Tree, what: &str) {
 }
 
 /// The MVCC records of deleted etcd keys are live bbolt content, so a wipe keeps them.
-// Proves R9.
+// Proves R37.
 #[test]
 fn mvcc_records_of_deleted_keys_are_reported() {
     let directory = TempDir::new("wipe-etcd");
@@ -135,7 +135,7 @@ fn every_sound_fixture_keeps_its_content() {
 
 /// A power failure loses no content: between writes, during a write, or with only one of the
 /// unsynced writes on the disk.
-// Proves R9.
+// Proves R34.
 #[test]
 fn a_power_cut_leaves_all_content() {
     for name in [
@@ -173,7 +173,7 @@ fn a_power_cut_leaves_all_content() {
     }
 }
 
-// Proves R9, R11.
+// Proves R34.
 #[test]
 fn a_kill_or_an_error_leaves_all_content() {
     let directory = TempDir::new("wipe-steps");
@@ -194,7 +194,6 @@ fn a_kill_or_an_error_leaves_all_content() {
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
 }
 
-// Proves R9.
 #[test]
 fn an_etcd_snapshot_keeps_a_valid_hash() {
     let (directory, path) = Fixture::named("etcd-snapshot.db").copy();
@@ -212,7 +211,7 @@ fn an_etcd_snapshot_keeps_a_valid_hash() {
 }
 
 /// bbolt leaves no data after the content of a page, but other tools and corruption can.
-// Proves R9.
+// Proves R35.
 #[test]
 fn stale_data_in_live_pages_is_reported() {
     let directory = TempDir::new("wipe-slack");
@@ -262,7 +261,7 @@ fn backup_and_dry_run() {
     assert_stderr(&again, 1, "exists already, and is never replaced");
 }
 
-// Proves R9.
+// Proves R36.
 #[test]
 fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("three-levels.db").copy();

@@ -18,7 +18,7 @@ fn with_users() -> Case {
     case
 }
 
-// Proves U1.
+// Proves U26.
 #[test]
 fn cat_reports_a_bucket_and_prints_the_later_keys() {
     let case = Case::new();
@@ -28,7 +28,7 @@ fn cat_reports_a_bucket_and_prints_the_later_keys() {
     assert_eq!(output.expect_success().text(), "x1/a,x1/z,x2/y,1\n1\n");
 }
 
-// Proves V16.
+// Proves V44.
 #[test]
 fn the_advice_for_a_decimal_id_never_overwrites_a_record() {
     let case = with_users();

@@ -8,7 +8,7 @@ use crate::common::case::{Case, assert_failed};
 use crate::common::steps::at_each_step;
 
 /// The fixtures cover every kind of name and value.
-// Proves U1.
+// Proves U1, U23.
 #[cfg(feature = "mount")]
 #[test]
 fn ls_and_cat_show_what_a_mount_shows() {
@@ -30,7 +30,7 @@ fn ls_and_cat_show_what_a_mount_shows() {
 }
 
 /// Each JSON line holds the exact bytes of a value, whether text or binary.
-// Proves U1.
+// Proves U23.
 #[test]
 fn ls_json_prints_exact_values() {
     let case = Case::rich();
@@ -42,7 +42,7 @@ fn ls_json_prints_exact_values() {
     output.expect_success();
 }
 
-// Proves U2.
+// Proves U1, U2.
 #[test]
 fn each_edit_command_commits_one_transaction() {
     let case = Case::rich();
@@ -84,7 +84,7 @@ fn each_edit_command_commits_one_transaction() {
     assert!(case.content().value(&path("b"), b"json").is_some());
 }
 
-// Proves U2.
+// Proves U2, U29.
 #[test]
 fn a_command_that_fails_changes_nothing() {
     let case = Case::rich();
@@ -157,7 +157,7 @@ fn an_interrupted_command_is_atomic() {
 }
 
 /// The journaled edits would not apply to a changed database.
-// Proves U2.
+// Proves U28.
 #[cfg(feature = "mount")]
 #[test]
 fn edits_are_refused_while_a_journal_exists() {
@@ -214,7 +214,7 @@ fn commands_wait_for_each_other() {
     }
 }
 
-// Proves U1.
+// Proves U24.
 #[test]
 fn a_bucket_is_moved_to_the_root() {
     for root in ["/", ".", "deep", "/deep"] {
@@ -234,7 +234,7 @@ fn a_path_cannot_forge_a_report() {
     assert_eq!(stderr.lines().count(), 1, "{stderr}");
 }
 
-// Proves U1.
+// Proves U25.
 #[test]
 fn etcd_keys_can_be_given_without_the_etcd_directory() {
     let case = Case::cluster();
@@ -258,7 +258,7 @@ fn etcd_keys_can_be_given_without_the_etcd_directory() {
 }
 
 /// `ulimit -d` limits anonymous memory, not mapped files.
-// Proves U2.
+// Proves U30.
 #[test]
 fn a_large_value_is_held_in_memory_only_once() {
     let case = Case::rich();

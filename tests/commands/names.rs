@@ -34,6 +34,7 @@ fn name_and_key_convert_in_both_directions() {
     }
 }
 
+// Proves U8.
 #[test]
 fn paths_from_ls_become_keys() {
     let output = Case::new().sh(
@@ -49,7 +50,7 @@ const COMPOSITE_KEYS: &str = "for name in al%2Fice%00 0x616c2f696365000f1a 0x626
     do printf v | boltfs put -p db index/$name; done
     printf v | boltfs put db index/0x616c2f696365$(printf '00%.0s' $(seq 100))";
 
-// Proves U1.
+// Proves U21.
 #[test]
 fn patterns_match_the_bytes_of_keys() {
     let case = Case::new();
@@ -74,7 +75,7 @@ fn patterns_match_the_bytes_of_keys() {
     assert_eq!(output.expect_success().text(), expected);
 }
 
-// Proves U1.
+// Proves U21.
 #[test]
 fn patterns_match_keys_as_the_user_reads_them() {
     let alice = "0x616c696365000000000000000001";
@@ -120,7 +121,7 @@ fn patterns_match_keys_as_the_user_reads_them() {
     );
 }
 
-// Proves U1.
+// Proves U22.
 #[test]
 fn commands_take_the_names_option_of_a_mount() {
     let case = Case::new();

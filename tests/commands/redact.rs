@@ -58,7 +58,7 @@ fn etcd_serves_the_same_keys_without_their_secrets() {
     assert!(changed_values > 0);
 }
 
-// Proves U9.
+// Proves U18.
 #[test]
 fn redacted_values_leave_no_trace_in_the_file() {
     let case = Case::rich();
@@ -78,7 +78,7 @@ fn redacted_values_leave_no_trace_in_the_file() {
 }
 
 /// The fixtures are objects that a real kube-apiserver encrypted, and its key file.
-// Proves U9.
+// Proves U20.
 #[test]
 fn encrypted_objects_are_redacted_with_and_without_the_key() {
     let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/sealed");
@@ -129,7 +129,7 @@ fn etcd_snapshot_after(lines: &str) -> Case {
     case
 }
 
-// Proves U9.
+// Proves U16.
 #[test]
 fn a_secret_is_redacted_under_any_key() {
     // "aGlkZGVu" is "hidden".
@@ -152,7 +152,7 @@ fn a_secret_is_redacted_under_any_key() {
     output.expect_success();
 }
 
-// Proves U9.
+// Proves U9, U16.
 #[test]
 #[cfg(feature = "mount")]
 fn salvaged_records_and_users_are_redacted() {
@@ -166,7 +166,7 @@ fn salvaged_records_and_users_are_redacted() {
     output.expect_success();
 }
 
-// Proves U9.
+// Proves U17, U18.
 #[test]
 fn the_report_names_the_paths_that_redact_the_rest() {
     let case = etcd_snapshot_after(

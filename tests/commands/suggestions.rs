@@ -133,7 +133,7 @@ fn a_corrected_command_line_runs_as_suggested() {
     case.sh(&format!("{mount}; cat mnt/b/k")).expect_success();
 }
 
-// Proves U15.
+// Proves U51.
 #[test]
 fn ls_h_prints_help_and_the_example_of_edit_works() {
     let lines = r#"boltfs ls -h | grep 'Usage: boltfs ls'; boltfs ls -h -l db b | grep b/k
@@ -146,7 +146,7 @@ fn ls_h_prints_help_and_the_example_of_edit_works() {
     Case::new().sh(&lines).expect_success();
 }
 
-// Proves U1.
+// Proves U27.
 #[test]
 fn cat_separates_several_values_only_on_a_terminal() {
     let case = Case::rich();

@@ -62,7 +62,7 @@ fn a_command_works_on_plain_files() {
         .expect_success();
 }
 
-// Proves U6.
+// Proves U44.
 #[test]
 fn edits_of_a_read_only_copy_are_not_dropped_silently() {
     let case = Case::rich();
@@ -94,7 +94,6 @@ fn edits_of_a_read_only_copy_are_not_dropped_silently() {
     assert!(fs::read(case.db()).unwrap() == before);
 }
 
-// Proves U6.
 #[test]
 fn a_failed_mount_suggests_export_and_apply() {
     let case = Case::rich();
@@ -103,7 +102,7 @@ fn a_failed_mount_suggests_export_and_apply() {
 }
 
 /// Otherwise the content of the database would stay in the temporary directory forever.
-// Proves U6.
+// Proves U45.
 #[test]
 fn files_of_a_killed_command_are_removed_or_reported() {
     let case = Case::rich();

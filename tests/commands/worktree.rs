@@ -68,7 +68,7 @@ fn apply_commits_the_same_as_a_mount() {
         .assert_same(&other, "the directory and the mount");
 }
 
-// Proves U3.
+// Proves U4, U29.
 #[test]
 fn invalid_exports_and_applies_are_refused() {
     let case = Case::rich();
@@ -93,7 +93,7 @@ fn invalid_exports_and_applies_are_refused() {
         .expect_success();
 }
 
-// Proves U4.
+// Proves U38.
 #[test]
 fn apply_refuses_another_users_directory_as_root() {
     needs_root!();
@@ -111,7 +111,7 @@ fn apply_refuses_another_users_directory_as_root() {
 }
 
 /// Following the link would modify another database.
-// Proves U4.
+// Proves U38.
 #[test]
 fn a_symlink_in_place_of_the_base_copy_is_refused() {
     let case = Case::rich();
@@ -124,7 +124,7 @@ fn a_symlink_in_place_of_the_base_copy_is_refused() {
 }
 
 /// The error message suggests `--database`.
-// Proves U4.
+// Proves U42.
 #[test]
 fn the_database_can_be_renamed() {
     let case = Case::rich();
@@ -136,7 +136,6 @@ fn the_database_can_be_renamed() {
     output.expect_success();
 }
 
-// Proves U4.
 #[test]
 fn an_unreadable_directory_is_reported_as_root() {
     needs_root!();
@@ -170,7 +169,7 @@ fn a_planted_link_is_not_followed() {
     assert_eq!(case.value("b", "text"), None);
 }
 
-// Proves U3.
+// Proves U3, U31.
 #[test]
 fn an_interrupted_export_or_apply_is_atomic() {
     let case = Case::rich();
@@ -204,7 +203,7 @@ fn an_interrupted_export_or_apply_is_atomic() {
 }
 
 /// Changes of different keys are merged. A conflict is refused, and loses nothing.
-// Proves U4.
+// Proves U4, U37.
 #[test]
 fn merge_combines_changes_that_do_not_conflict() {
     let case = Case::rich();
@@ -268,7 +267,7 @@ fn a_partial_export_leaves_other_buckets_untouched() {
 }
 
 /// A moved bucket keeps its sequence, and the keys whose file names are truncated.
-// Proves U3.
+// Proves U35.
 #[test]
 fn moving_a_directory_moves_the_bucket() {
     let case = Case::rich();
@@ -315,7 +314,7 @@ fn edits_are_detected_despite_equal_timestamps() {
     assert_eq!(output.expect_success().text().trim(), "10 2");
 }
 
-// Proves U3.
+// Proves U33.
 #[cfg(feature = "mount")]
 #[test]
 fn diff_of_a_directory_equals_diff_of_a_mount() {
@@ -331,7 +330,7 @@ fn diff_of_a_directory_equals_diff_of_a_mount() {
     .expect_success();
 }
 
-// Proves U3.
+// Proves U33.
 #[test]
 fn status_and_diff_show_what_was_changed() {
     let case = Case::rich();

@@ -143,7 +143,7 @@ fn sound_revision(snapshot: &Snapshot) -> i64 {
     Index::latest(snapshot).unwrap().revision()
 }
 
-// Proves R10.
+// Proves R10, R19.
 #[test]
 fn nothing_compacted_comes_back() {
     let dir = TempDir::new("etcd-salvaged");
@@ -169,14 +169,14 @@ fn in_one_transaction(etcd: &Etcd, changes: &str) {
 
 /// The fixture is a snapshot that the next test saved from etcd 3.4.23. The count needs a fixed
 /// file: the stale pages that etcd leaves differ from run to run, even under the same load.
-// Proves R10.
+// Proves R19.
 #[test]
 fn likely_restores_no_record_that_other_pages_show_as_compacted() {
     let dir = TempDir::new("etcd-likely-fixed");
     assert_eq!(lose_each_branch(&unpack("compacted.snap.db", &dir)), 0);
 }
 
-// Proves R10.
+// Proves R19.
 #[test]
 fn what_a_compaction_has_kept_can_be_put_back() {
     let (dir, mut rng) = (TempDir::new("etcd-likely"), Rng::new(7));
@@ -225,7 +225,7 @@ fn what_a_compaction_has_kept_can_be_put_back() {
     assert!(certain < likely && likely >= records(&sound).len());
 }
 
-// Proves R10.
+// Proves R10, R20.
 #[test]
 fn a_real_etcd_serves_what_was_salvaged() {
     let (dir, mut rng) = (TempDir::new("etcd-salvaged-real"), Rng::new(5));
@@ -289,7 +289,7 @@ fn salvaged_keys(file: &Path, options: &[&str]) -> (Option<i32>, BTreeSet<String
     (output.code(), keys.lines().map(str::to_owned).collect())
 }
 
-// Proves R10.
+// Proves R19.
 #[test]
 fn likely_restores_the_keys_of_a_truncated_file_without_a_root() {
     let dir = TempDir::new("salvaged-cut");
@@ -307,7 +307,7 @@ fn likely_restores_the_keys_of_a_truncated_file_without_a_root() {
     assert!(found >= 210 && extra <= 5, "{found} found, {extra} extra");
 }
 
-// Proves R10.
+// Proves R10, R21.
 #[test]
 fn a_stale_top_page_costs_no_key_of_a_file_alone_or_in_its_directory() {
     let dir = TempDir::new("salvaged-stale");

@@ -90,7 +90,7 @@ fn read_through(point: &Path, tree: &Tree) -> (usize, usize) {
     (correct, failed)
 }
 
-// Proves D12.
+// Proves C12, D12, D30.
 #[test]
 fn a_mount_outlives_the_truncation_of_its_database() {
     let dir = TempDir::new("truncated");

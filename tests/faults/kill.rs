@@ -162,7 +162,7 @@ impl Killed {
     }
 }
 
-// Proves T6, T8.
+// Proves T6, T50.
 #[test]
 fn acknowledged_edits_survive_a_kill() {
     let (mut kills, mut operations) = (0, 0);
@@ -179,7 +179,7 @@ fn acknowledged_edits_survive_a_kill() {
     println!("{kills} kills, {operations} operations that had returned, none lost");
 }
 
-// Proves T6.
+// Proves T88.
 #[test]
 fn edits_before_fsync_survive_a_power_cut() {
     let (mut cuts, mut lost) = (0, 0);

@@ -73,7 +73,7 @@ fn every_writer_refuses_until_it_is_forced() {
     }
 }
 
-// Proves D20.
+// Proves D34.
 #[test]
 fn a_damaged_older_meta_stops_no_writer() {
     for writer in WRITERS {
@@ -96,7 +96,7 @@ fn a_backup_or_an_output_keeps_the_commit() {
     }
 }
 
-// Proves D20.
+// Proves D32.
 #[test]
 fn a_mount_warns_at_once_and_keeps_its_edits() {
     let case = with_damaged_meta(MetaPage::Newer);
@@ -125,7 +125,7 @@ fn a_check_advises_salvage_before_repair() {
     assert!(salvage.is_some() && salvage < repair, "{text}");
 }
 
-// Proves D20.
+// Proves D33, D34.
 #[test]
 fn a_copy_warns_that_it_may_lack_the_last_commit() {
     let copiers = [

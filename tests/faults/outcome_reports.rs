@@ -53,7 +53,6 @@ fn a_failed_sync_of_a_copy_is_no_commit() {
     }
 }
 
-// Proves D7.
 #[test]
 fn messages_name_lost_content_before_a_wrong_freelist() {
     let case = Case::new();
@@ -80,7 +79,7 @@ fn messages_name_lost_content_before_a_wrong_freelist() {
     }
 }
 
-// Proves R9.
+// Proves R34.
 #[test]
 fn the_next_wipe_finishes_one_that_was_interrupted() {
     let case = Case::new();
@@ -96,4 +95,29 @@ fn the_next_wipe_finishes_one_that_was_interrupted() {
         fs::write(&db, &before).unwrap();
     });
     assert!(steps > 8, "{steps}");
+}
+
+// Proves R11, T65.
+#[test]
+fn a_state_with_a_lost_write_never_becomes_current() {
+    // strace reports 16 bytes as written and writes none, so the first new page lacks its header.
+    const LOSE_A_WRITE: &str = "strace -f -o trace -e inject=pwrite64:retval=16:when=1";
+    const EDIT: &str = "printf x | boltfs put small b/x";
+    for (prepare, command) in [
+        ("true", "put small b/new /dev/null"),
+        (EDIT, "wipe small"),
+        (EDIT, "repair small --meta 1"),
+        (EDIT, "compact --in-place small"),
+        (EDIT, "compact small out"),
+        (EDIT, "salvage small out"),
+    ] {
+        let output = Case::new().sh(&format!(
+            r#"echo '{{"path":"b/k","text":"v"}}' | boltfs load small; {prepare}
+               boltfs dump small >before
+               not {LOSE_A_WRITE} boltfs {command}
+               boltfs dump small | cmp - before; [ ! -e out ]"#
+        ));
+        let stderr = output.expect_success().stderr;
+        assert!(stderr.contains("new pages"), "{command}: {stderr}");
+    }
 }

@@ -16,7 +16,7 @@ fn dump(file: &Path) -> Tree {
 const FILL: &str = "fill() { for size in 64K 4K 512 1; \
                     do dd if=/dev/zero bs=$size of=full/filler-$size 2> /dev/null || true; done; }";
 
-// Proves T7.
+// Proves T93.
 #[test]
 fn a_file_size_limit_gives_an_error_and_no_signal() {
     let case = Case::with(database);
@@ -61,7 +61,7 @@ fn a_file_size_limit_gives_an_error_and_no_signal() {
 }
 
 /// If the journal cannot even be created, the first edit is refused like any later one.
-// Proves T7.
+// Proves T7, T95.
 #[test]
 fn the_first_edit_on_a_full_disk_is_refused_as_root() {
     let case = Case::with(database);
@@ -83,7 +83,7 @@ fn the_first_edit_on_a_full_disk_is_refused_as_root() {
 
 /// Removals can free space, so a full disk accepts them and their commit, which uses free pages.
 /// They go to the journal if it exists, and otherwise stay in memory.
-// Proves T7.
+// Proves T94, T95.
 #[test]
 fn a_full_disk_accepts_removals_as_root() {
     let case = Case::with(database);
@@ -123,7 +123,7 @@ fn a_full_disk_accepts_removals_as_root() {
 }
 
 /// Removals cannot use up the journal's reserve for the commit record.
-// Proves T7.
+// Proves T94.
 #[test]
 fn removals_accepted_on_a_full_disk_are_committed_as_root() {
     let case = Case::with(database);
@@ -145,7 +145,6 @@ fn removals_accepted_on_a_full_disk_are_committed_as_root() {
 }
 
 /// A full tmpfs cannot map a hole, such as bbolt leaves at the end of a file that it has grown.
-// Proves T7.
 #[test]
 fn holes_are_read_on_a_full_tmpfs_as_root() {
     let case = Case::with(database);
@@ -246,7 +245,7 @@ fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
 
 /// Each intermediate commit unlinks a journal from which written content is still read. That must
 /// not keep a file descriptor open: the last journal and the unmount command both need one.
-// Proves T23.
+// Proves T96.
 #[test]
 fn many_commits_with_few_open_files_lose_nothing_as_root() {
     let case = Case::with(database);
@@ -273,7 +272,7 @@ fn many_commits_with_few_open_files_lose_nothing_as_root() {
 }
 
 /// The daemon raises the soft limit to the hard one, and restores it for a command that it runs.
-// Proves T23.
+// Proves T97.
 #[test]
 fn the_limit_of_open_files_is_raised() {
     let case = Case::with(database);

@@ -78,7 +78,7 @@ impl States {
     }
 }
 
-// Proves T20.
+// Proves T2, T20.
 #[test]
 fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
     needs_root!();
@@ -139,7 +139,7 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
 
 /// Two histories from one backup can have identical meta pages. The meta alone must therefore not
 /// mark the journal of a daemon that died after its commit as committed.
-// Proves T38.
+// Proves T108.
 #[test]
 fn a_restored_database_with_the_same_meta_keeps_the_journal_as_root() {
     needs_root!();
@@ -295,7 +295,7 @@ fn verify_failed_commit(
     text
 }
 
-// Proves T2.
+// Proves T64.
 #[test]
 fn a_slow_commit_prints_a_notice_as_root() {
     needs_root!();
@@ -319,7 +319,6 @@ fn a_slow_commit_prints_a_notice_as_root() {
 }
 
 /// A discard involves no commit, so it prints no progress message about one.
-// Proves T4.
 #[test]
 fn a_slow_discard_prints_no_commit_notice_as_root() {
     needs_root!();
@@ -338,7 +337,7 @@ fn a_slow_discard_prints_no_commit_notice_as_root() {
 }
 
 /// Each sync takes six seconds. All reads must finish before the first sync or commit does.
-// Proves T6.
+// Proves C14, T92.
 #[test]
 fn readers_do_not_wait_for_a_slow_disk() {
     let case = Case::with(database);

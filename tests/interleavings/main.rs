@@ -78,7 +78,7 @@ fn forget_during_discard() {
     }
 }
 
-// Proves C7.
+// Proves C16.
 #[test]
 fn a_discard_racing_with_forget_keeps_committed_content() {
     assert_detects(Fault::DropInTwoSteps, forget_during_discard);
@@ -117,7 +117,7 @@ fn append_during_discard() {
     assert!(content.starts_with("value"), "{content:?}");
 }
 
-// Proves C7.
+// Proves C16.
 #[test]
 fn an_append_racing_with_a_discard_leaves_no_hole() {
     assert_detects(Fault::OldNumber, append_during_discard);
@@ -184,7 +184,7 @@ fn all_at_once() {
     assert_eq!(pending_lines(&fs.recover()), pending_lines(&fs));
 }
 
-// Proves C7.
+// Proves T6.
 #[test]
 fn concurrent_operations_terminate_and_are_journaled() {
     let _serial = SERIAL.lock().unwrap_or_else(|e| e.into_inner());

@@ -64,7 +64,6 @@ fn commit() {
     replay("commit", targets::commit::run);
 }
 
-// Proves T24.
 #[test]
 fn journal() {
     replay("journal", targets::journal::run);

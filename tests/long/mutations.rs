@@ -237,7 +237,7 @@ fn nothing_readable_is_lost_by_edits_of_any_fixture() {
 }
 
 /// Committed content is immutable, so a truncation copies the part that remains, and no more.
-// Proves F3.
+// Proves F11.
 #[test]
 fn truncation_needs_memory_only_for_the_rest() {
     let mut fs = Fs::new(&tree([("b", bucket([]))]));
@@ -282,7 +282,7 @@ fn truncation_needs_memory_only_for_the_rest() {
 }
 
 /// An edit that needs too much memory is refused, and changes neither the file nor the journal.
-// Proves F3.
+// Proves F11.
 #[test]
 fn an_edit_without_memory_is_refused() {
     let small = value(b"{\"a\":1}");

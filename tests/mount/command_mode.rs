@@ -9,6 +9,7 @@ use std::path::Path;
 
 use crate::common::case::{Case, assert_failed};
 
+// Proves T53.
 #[test]
 fn edits_are_committed_only_if_the_command_succeeds() {
     let case = Case::new();
@@ -38,7 +39,7 @@ fn edits_are_committed_only_if_the_command_succeeds() {
     assert_eq!(case.value("b", "k").as_deref(), Some("one"));
 }
 
-// Proves T29.
+// Proves T55.
 #[test]
 fn a_command_that_ignores_the_mount_gets_a_hint() {
     let case = Case::new();
@@ -77,7 +78,7 @@ fn signals_reach_the_command_and_not_the_mount() {
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
 }
 
-// Proves T10.
+// Proves T53, T71.
 #[test]
 fn after_an_unmount_the_command_still_decides() {
     let case = Case::new();
@@ -94,7 +95,7 @@ fn after_an_unmount_the_command_still_decides() {
     assert_eq!(case.value("b", "k").as_deref(), Some("x"));
 }
 
-// Proves T10.
+// Proves T71.
 #[test]
 fn umount_is_refused_while_the_command_runs() {
     let case = Case::new();

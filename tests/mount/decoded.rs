@@ -35,6 +35,7 @@ fn values_of_consul_can_be_read_and_searched() {
     );
 }
 
+// Proves C19.
 /// The fixture is from Vault 2.0.1, after `vault kv put kv/db host=10.0.0.7` and two `vault token
 /// create`.
 #[test]
@@ -85,7 +86,7 @@ fn values_of_bolthold_can_be_read_and_searched() {
 }
 
 /// Consul fails to start if the length prefix of a string is wrong.
-// Proves V14.
+// Proves V39.
 #[test]
 fn an_edit_that_breaks_an_encoding_is_reported() {
     for (program, edit, message) in [
@@ -123,7 +124,7 @@ fn an_edit_that_breaks_an_encoding_is_reported() {
     }
 }
 
-// Proves C9.
+// Proves C18.
 #[test]
 fn the_decoded_tree_is_read_only() {
     let case = Case::rich();
@@ -138,7 +139,7 @@ fn the_decoded_tree_is_read_only() {
     assert_eq!(output.expect_success().text(), "74657874some text");
 }
 
-// Proves C9.
+// Proves C18.
 #[test]
 fn the_decoded_tree_reflects_edits() {
     let case = Case::rich();

@@ -61,7 +61,7 @@ fn sequence(case: &Case, file: &str, path: &str) -> u64 {
     tree.bucket(&path).expect("the bucket exists").seq
 }
 
-// Proves V17.
+// Proves V17, V46, V47.
 #[test]
 fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
     let case = application();
@@ -93,7 +93,7 @@ fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
     }
 }
 
-// Proves V17.
+// Proves V17, X5.
 #[test]
 fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
     let case = application();
@@ -118,7 +118,7 @@ fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
     case.sh("boltfs umount from").expect_success();
 }
 
-// Proves V14.
+// Proves V14, V17, V39, V40, V42, V47.
 #[test]
 fn strict_refuses_damage_and_accepts_harmless_edits() {
     let case = application();
@@ -178,7 +178,7 @@ fn formats() -> Case {
     case
 }
 
-// Proves V14.
+// Proves V42, V43.
 #[test]
 fn damage_is_found_in_renamed_and_copied_keys() {
     let case = formats();
@@ -224,7 +224,7 @@ fn damage_is_found_in_renamed_and_copied_keys() {
     }
 }
 
-// Proves V21.
+// Proves V35.
 #[test]
 fn the_bucket_decides_how_new_json_is_stored() {
     let case = formats();
@@ -241,7 +241,7 @@ fn the_bucket_decides_how_new_json_is_stored() {
     .expect_success();
 }
 
-// Proves U4.
+// Proves U40.
 #[test]
 fn empty_buckets_that_git_drops_are_damage() {
     let case = application();
@@ -282,7 +282,7 @@ fn empty_buckets_that_git_drops_are_damage() {
     assert!(stderr.contains("to undo this"), "{stderr}");
 }
 
-// Proves V17.
+// Proves V47.
 #[test]
 fn advice_does_not_refer_to_a_mount_that_has_ended() {
     let case = application();
@@ -302,7 +302,7 @@ fn advice_does_not_refer_to_a_mount_that_has_ended() {
     assert_eq!(sequence(&case, "db", "new"), 25);
 }
 
-// Proves V14.
+// Proves V38.
 #[test]
 fn all_notes_take_one_line() {
     let case = application();

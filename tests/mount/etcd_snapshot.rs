@@ -75,7 +75,7 @@ fn content(file: &Path) -> Tree {
     Oracle::shared().dump(file).unwrap()
 }
 
-// Proves T16.
+// Proves T16, T79.
 #[test]
 fn an_edited_snapshot_passes_the_hash_check_of_restore() {
     let case = Case::with(save_snapshot);
@@ -153,7 +153,7 @@ fn output_and_backup_of_a_snapshot_are_snapshots() {
     restore(&case, &case.join("out")).kill();
 }
 
-// Proves T16.
+// Proves T83.
 #[test]
 fn a_commit_removes_a_wrong_hash() {
     let case = Case::with(save_snapshot);
@@ -183,7 +183,7 @@ fn a_commit_removes_a_wrong_hash() {
 
 /// Kills the daemon at each writing system call of a commit. The file is the old or the new
 /// snapshot, with a valid hash, and the next mount knows which.
-// Proves T16.
+// Proves T82.
 #[test]
 fn a_killed_commit_leaves_the_old_or_the_new_snapshot() {
     let case = Case::with(save_snapshot);

@@ -238,7 +238,7 @@ fn invalid_mount_options_are_refused_as_root() {
     );
 }
 
-// Proves T10.
+// Proves T67.
 #[test]
 fn umount_of_a_busy_mount_as_root() {
     needs_root!();
@@ -286,7 +286,7 @@ fn forced_umount_as_root() {
     assert_eq!(case.value("b", "hung").as_deref(), Some("hung\n"));
 }
 
-// Proves T10.
+// Proves T68.
 #[test]
 fn umount_without_the_helper_commits_too_as_root() {
     needs_root!();

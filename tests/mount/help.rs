@@ -17,7 +17,6 @@ pub fn listed_commands() -> BTreeSet<String> {
 }
 
 /// Runs each example on a copy of `examples/cluster.db`, mounted if the example needs a mount.
-// Proves U1.
 #[test]
 fn the_example_of_each_command_succeeds() {
     let commands = listed_commands();

@@ -203,7 +203,7 @@ fn a_stopped_daemon_is_named_and_giving_up_changes_nothing() {
 
 /// A `boltfs umount` that is stopped at any point blocks no other one, and a killed one leaves no
 /// pending request to discard.
-// Proves T10.
+// Proves T70.
 #[test]
 fn a_stopped_umount_blocks_nobody_and_a_cancelled_discard_is_forgotten() {
     let case = Case::new();
@@ -241,7 +241,7 @@ fn a_stopped_umount_blocks_nobody_and_a_cancelled_discard_is_forgotten() {
 }
 
 /// Another file system is mounted over the mount point, or over its parent.
-// Proves T31.
+// Proves S9.
 #[test]
 fn a_covered_mount_is_left_alone_as_root() {
     needs_root!();
@@ -282,7 +282,7 @@ fn a_covered_mount_is_left_alone_as_root() {
 }
 
 /// No local user can impersonate a mount daemon, or read its secret.
-// Proves T31.
+// Proves S8.
 #[test]
 fn only_the_owner_can_read_the_secret_of_a_mount_as_root() {
     needs_root!();
@@ -303,7 +303,7 @@ fn only_the_owner_can_read_the_secret_of_a_mount_as_root() {
     assert_ne!(first, read());
 }
 
-// Proves T33.
+// Proves T33, T59.
 #[test]
 fn a_path_inside_a_mount_selects_the_mount() {
     let case = Case::new();
@@ -324,7 +324,7 @@ fn a_path_inside_a_mount_selects_the_mount() {
     assert_eq!(case.value("b", "k").as_deref(), Some("newest"));
 }
 
-// Proves T33.
+// Proves T60.
 #[test]
 fn discarding_a_dead_mount_removes_its_journal() {
     for (options, journal) in [
@@ -350,7 +350,7 @@ fn discarding_a_dead_mount_removes_its_journal() {
     }
 }
 
-// Proves T33.
+// Proves T61.
 #[test]
 fn the_mount_of_another_user_is_listed_without_an_error_as_root() {
     needs_root!();

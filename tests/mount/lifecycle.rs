@@ -8,6 +8,7 @@ use crate::common::case::{Case, assert_failed, signal};
 use crate::common::process::{is_root, needs_root, wait_until};
 use crate::common::{Oracle, Tree};
 
+// Proves T8, T10.
 #[test]
 fn mount_and_umount_return_when_they_are_done() {
     let case = Case::new();
@@ -44,6 +45,7 @@ fn mount_and_umount_return_when_they_are_done() {
     assert_eq!(before.modified().unwrap(), after.modified().unwrap());
 }
 
+// Proves T63.
 #[test]
 fn umount_commits() {
     let case = Case::new();
@@ -101,7 +103,7 @@ fn a_database_named_like_a_command_can_be_given_as_a_path() {
         .expect_success();
 }
 
-// Proves T8.
+// Proves T8, T49.
 #[test]
 fn readers_share_the_lock() {
     let case = Case::new();
@@ -119,7 +121,7 @@ fn readers_share_the_lock() {
     assert!(!case.is_locked());
 }
 
-// Proves T2.
+// Proves T63.
 #[test]
 fn every_kind_of_unmount_commits() {
     let case = Case::new();
@@ -139,7 +141,7 @@ fn every_kind_of_unmount_commits() {
     }
 }
 
-// Proves T2.
+// Proves T63.
 #[test]
 fn signals_commit() {
     let case = Case::new();
@@ -208,7 +210,7 @@ fn a_killed_discard_leaves_the_edits_in_the_journal_as_root() {
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
 }
 
-// Proves T5.
+// Proves T84, T85.
 #[test]
 fn edits_are_rescued_if_the_database_was_replaced() {
     let case = Case::new();

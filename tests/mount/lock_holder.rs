@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use crate::common::case::{Case, assert_failed, signal};
 use crate::common::process::{needs_root, run_within, wait_until};
 
-// Proves T8.
 #[test]
 fn the_holder_of_the_lock_is_named() {
     let case = Case::new();
@@ -35,7 +34,7 @@ fn the_holder_of_the_lock_is_named() {
 }
 
 /// After a plain `umount`, the daemon still has to commit.
-// Proves T8.
+// Proves T8, T50.
 #[test]
 fn the_next_command_waits_for_the_commit_after_umount() {
     let case = Case::new();
@@ -122,7 +121,6 @@ fn a_child_that_inherited_the_lock_is_named() {
     assert_failed(&output, 1, &format!("is in use by sleep (pid {pid})"));
 }
 
-// Proves T8.
 #[test]
 fn the_holder_is_named_while_another_file_system_hangs() {
     let hung = Case::new();

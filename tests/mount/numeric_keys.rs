@@ -54,7 +54,7 @@ fn refused_by_strict(case: &Case, lines: &str) -> String {
     output.to_string()
 }
 
-// Proves V16, U10.
+// Proves U10, V45.
 #[test]
 fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
     let case = application();
@@ -92,7 +92,7 @@ fn a_sequence_that_repeats_ids_needs_force() {
     assert_failed(&case.boltfs(&["sequence", "db", "users", "2"]), 1, "Give 3");
 }
 
-// Proves V16, U8.
+// Proves U8, V16, V44.
 #[test]
 fn text_in_place_of_a_binary_number_is_refused_by_strict() {
     let case = application();
@@ -116,7 +116,7 @@ fn text_in_place_of_a_binary_number_is_refused_by_strict() {
     assert_failed(&too_long, 1, "from -128 to 255");
 }
 
-// Proves N7.
+// Proves C10, N7.
 #[test]
 fn tools_make_temporary_files_and_backups_beside_a_binary_key() {
     for edit in [
@@ -138,7 +138,7 @@ fn tools_make_temporary_files_and_backups_beside_a_binary_key() {
     }
 }
 
-// Proves N7.
+// Proves N12.
 #[test]
 fn a_committed_backup_keeps_its_name() {
     application()
@@ -150,7 +150,7 @@ fn a_committed_backup_keeps_its_name() {
         .expect_success();
 }
 
-// Proves C9.
+// Proves C20.
 #[test]
 fn floats_and_binary_keys_are_decoded() {
     let case = application();

@@ -159,7 +159,7 @@ exec /bin/fusermount3 "$@"
     assert!(fs::read(case.db()).unwrap() == before);
 }
 
-// Proves A1.
+// Proves A10.
 #[test]
 fn a_reader_of_the_database_can_edit_a_copy_as_root() {
     needs_root!();
@@ -223,7 +223,7 @@ fn mount_8_mounts_through_its_helper_as_root() {
     assert!(case.mount_entry().is_none() && !case.is_locked());
 }
 
-// Proves A1.
+// Proves A1, A5.
 #[test]
 fn the_file_mode_restricts_other_users_as_root() {
     needs_root!();

@@ -37,7 +37,7 @@ fn with_keys(count: usize) -> (Case, Tree) {
     (case, content)
 }
 
-// Proves C7.
+// Proves C15.
 #[test]
 fn an_open_file_whose_content_is_discarded_is_stale() {
     let case = one_file();
@@ -53,7 +53,7 @@ fn an_open_file_whose_content_is_discarded_is_stale() {
     assert_eq!(case.value("b", "k").as_deref(), Some("value12345"));
 }
 
-// Proves C7.
+// Proves C17.
 #[test]
 fn an_open_file_that_was_not_edited_survives_a_discard() {
     let case = one_file();
@@ -67,7 +67,7 @@ fn an_open_file_that_was_not_edited_survives_a_discard() {
     assert_eq!(case.value("c", "k").as_deref(), Some("other"));
 }
 
-// Proves C7.
+// Proves C16.
 #[test]
 fn reads_and_appends_during_discards_see_no_zeros() {
     let case = one_file();
@@ -136,7 +136,7 @@ discarder.join()
 assert not faults, faults
 ";
 
-// Proves C7.
+// Proves C16.
 #[test]
 fn a_discard_during_unlinks_keeps_the_committed_values() {
     const KEYS: usize = 1000;
@@ -199,7 +199,7 @@ for round in range(rounds):
 
 /// Under memory pressure the kernel sends FORGET for an inode, and may look it up again before the
 /// daemon handles that request.
-// Proves C7.
+// Proves F5.
 #[test]
 fn an_open_unlinked_file_survives_memory_pressure_as_root() {
     needs_root!();

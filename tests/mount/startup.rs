@@ -51,7 +51,7 @@ fn under_a_memory_limit_a_mount_works_or_fails_cleanly() {
     );
 }
 
-// Proves T27.
+// Proves T27, T47.
 #[test]
 fn under_a_descriptor_limit_a_mount_works_or_fails_cleanly() {
     let case = Case::new();
@@ -122,7 +122,7 @@ fn under_a_thread_limit_a_mount_works_or_fails_cleanly_as_root() {
     );
 }
 
-// Proves T27.
+// Proves T48.
 #[test]
 fn a_link_in_place_of_the_mount_point_is_refused_as_root() {
     needs_root!();

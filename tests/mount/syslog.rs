@@ -71,7 +71,7 @@ fn without_pid(line: &str) -> String {
     format!("{before}[PID]{after}")
 }
 
-// Proves T11.
+// Proves T72.
 #[test]
 fn the_report_of_a_plain_unmount_is_in_syslog_as_root() {
     needs_root!();
@@ -93,7 +93,7 @@ fn the_report_of_a_plain_unmount_is_in_syslog_as_root() {
     assert!(log.iter().any(|line| line.starts_with(note)), "{log:?}");
 }
 
-// Proves T11.
+// Proves T72.
 #[test]
 fn a_line_feed_in_a_path_stays_in_one_line_as_root() {
     needs_root!();
@@ -116,6 +116,7 @@ fn a_line_feed_in_a_path_stays_in_one_line_as_root() {
     }
 }
 
+// Proves T72.
 #[test]
 fn a_failed_commit_and_warnings_are_in_syslog_as_root() {
     needs_root!();
@@ -180,7 +181,7 @@ fn foreground_mounts_do_not_use_syslog_as_root() {
     assert!(log.is_empty(), "{log:?}");
 }
 
-// Proves T11.
+// Proves T11, T68.
 #[test]
 fn the_report_goes_to_the_starting_terminal() {
     let case = Case::new();

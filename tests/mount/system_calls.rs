@@ -46,7 +46,7 @@ fn dump(file: &Path) -> Tree {
     oracle.dump(file).unwrap()
 }
 
-// Proves C7.
+// Proves C7, C12.
 #[test]
 fn commands_to_the_control_file() {
     let (_directory, file) = file(&sample());
@@ -107,7 +107,7 @@ fn the_control_directory_exists_but_is_not_listed() {
               test -z \"$(cat .boltfs/pending)\"");
 }
 
-// Proves A5.
+// Proves A11.
 #[test]
 fn the_mount_is_nosuid_and_nodev() {
     let (_directory, file) = file(&sample());
@@ -235,7 +235,7 @@ fn dump_readable(file: &Path, bucket: &str) -> Tree {
 
 /// If the journal's disk is full, new edits fail with ENOSPC and earlier ones are kept. The mount
 /// works again once there is space.
-// Proves T5, T7.
+// Proves T7.
 #[test]
 fn edits_survive_a_full_disk_as_root() {
     needs_root!();

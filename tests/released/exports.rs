@@ -20,7 +20,7 @@ fn export_of(version: &str) -> Case {
     case
 }
 
-// Proves U5.
+// Proves U43.
 #[test]
 fn a_released_export_is_applied() {
     for version in VERSIONS {
@@ -44,7 +44,7 @@ fn assert_applies(case: &Case) {
     assert_eq!(case.content().bucket(&jobs).map(|jobs| jobs.seq), Some(42));
 }
 
-// Proves U5.
+// Proves U5, U43.
 #[test]
 fn an_interrupted_apply_of_a_released_export_is_completed() {
     for version in VERSIONS {

@@ -222,7 +222,7 @@ fn a_database_that_etcd_uses_is_refused_and_one_in_its_directory_is_warned_of() 
 
 /// Users, roles, leases and the like are protobuf and numbers: who looks at them with an editor,
 /// and leaves it with `:wq`, must not have broken etcd.
-// Proves V4.
+// Proves V4, V24.
 #[test]
 fn etcd_lives_after_vim_has_saved_each_of_its_values() {
     let broken = Broken::new();

@@ -175,7 +175,6 @@ as_everybody! {
         mount.commit();
     }
 
-    // Proves T6.
     fn fsync_fdatasync_and_syncfs_succeed(user) {
         let mut mount = TestMount::new(user);
         mount.sh(

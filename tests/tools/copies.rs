@@ -153,7 +153,7 @@ as_everybody! {
     }
 
     /// With extended attributes, the sequence is restored too.
-    // Proves X3.
+    // Proves X5.
     fn tar_with_attributes(user) {
         let mount = TestMount::new(user);
         mount.sh(

@@ -132,7 +132,7 @@ as_everybody! {
     }
 
     /// An editor's final newline would corrupt a binary value.
-    // Proves V4.
+    // Proves V4, V24.
     fn vim_and_nano_preserve_binary_values(user) {
         let mut content = sample();
         let mut bucket = Tree::default();

@@ -175,7 +175,7 @@ as_everybody! {
 
     /// The commit's report and `pending` both name values that were stripped, converted, or gained
     /// a newline. A value of unchanged length, or a lone newline, is stored as written.
-    // Proves V14.
+    // Proves V38.
     fn conversions_of_values_are_reported(user) {
         let mut mount = TestMount::new(user);
         mount.sh(
@@ -218,7 +218,7 @@ as_everybody! {
     }
 
     /// jq unescapes the characters that Go escapes.
-    // Proves V14.
+    // Proves V38.
     fn jq_that_rewrites_escapes(user) {
         let mut mount = TestMount::new(user);
         mount

@@ -243,7 +243,7 @@ as_everybody! {
     }
 
     /// The sequence of a bucket is an extended attribute.
-    // Proves X3.
+    // Proves X3, X6.
     fn sequences(user) {
         let mut mount = TestMount::new(user);
         assert_eq!(

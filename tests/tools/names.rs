@@ -35,7 +35,7 @@ fn with_long_keys() -> Tree {
 }
 
 as_everybody! {
-    // Proves N5.
+    // Proves N10.
     fn long_names(user) {
         let mut mount = TestMount::of(user, with_long_keys());
         assert_eq!(
@@ -100,7 +100,7 @@ as_everybody! {
     }
 
     /// With `-r`, every edit fails with EROFS.
-    // Proves T8.
+    // Proves T49.
     fn read_only(user) {
         let mut mount = TestMount::new(user);
         mount.commit_and_mount(&["-r"]);

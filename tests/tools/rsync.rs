@@ -95,7 +95,7 @@ as_everybody! {
     }
 
     /// With `-X`, rsync sets the attributes while the file still has its temporary name.
-    // Proves X3.
+    // Proves X5.
     fn rsync_with_extended_attributes(user) {
         let mut mount = TestMount::new(user);
         mount.sh(

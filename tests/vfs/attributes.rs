@@ -284,7 +284,7 @@ fn set_id_bits_are_cleared_by_chown_and_writes() {
     );
 }
 
-// Proves N6, X3.
+// Proves N6, X6.
 #[test]
 fn the_key_of_a_name_can_be_read_as_an_attribute() {
     let mut content = small();

@@ -278,7 +278,7 @@ fn a_listing_has_each_entry_once() {
     refused!(end, Error::NotDirectory);
 }
 
-// Proves B10.
+// Proves B10, B12.
 #[test]
 fn a_listing_ends_while_entries_are_renamed() {
     let content = tree([(

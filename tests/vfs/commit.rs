@@ -86,7 +86,7 @@ fn edits_continue_after_a_commit() {
 }
 
 /// The saved text differs from the stored value, but has the same length.
-// Proves V12.
+// Proves V29.
 #[test]
 fn later_commits_leave_other_keys_alone() {
     let json = r#"{"a": 1, "b": 2}"#;
@@ -258,7 +258,7 @@ fn after_a_commit_the_journal_starts_from_it() {
     assert_eq!(fs.recover().text("b/text"), "two\nagain\n");
 }
 
-// Proves T7.
+// Proves T93, T95.
 #[test]
 fn without_open_files_for_a_journal_edits_are_refused() {
     // These errors are transient, so the next edit tries again.
@@ -287,7 +287,7 @@ fn recovered(fs: &Fs, storage: &MemJournal) -> Fs {
     again
 }
 
-// Proves T6.
+// Proves T89, T90.
 #[test]
 fn a_late_journal_has_all_edits() {
     let fs = Fs::new(&tree([("b", bucket([]))]));
@@ -312,7 +312,7 @@ fn a_late_journal_has_all_edits() {
 
 /// After a failed fsync the kernel may mark pages clean that never reached the disk, so a later
 /// fsync of the same file proves nothing.
-// Proves T6.
+// Proves T91.
 #[test]
 fn after_a_failed_sync_there_is_a_new_journal() {
     let fs = Fs::new(&tree([("b", bucket([]))]));

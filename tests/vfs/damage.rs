@@ -191,7 +191,7 @@ fn a_continued_listing_survives_a_shared_page() {
 
 /// The first leaf has three entries that no lookup reaches: a unique key, a duplicate of a
 /// correctly placed key, and a bucket.
-// Proves D4.
+// Proves D24, D25.
 #[test]
 fn misplaced_keys_cannot_be_edited() {
     let mut build = Build::new(512);
@@ -251,7 +251,7 @@ fn misplaced_keys_cannot_be_edited() {
 
 /// Without a listing, a misplaced key is known from a check. If the check comes late, the commit is
 /// refused.
-// Proves D4.
+// Proves D24, D25.
 #[test]
 fn a_misplaced_key_is_never_duplicated() {
     let (_directory, path) = Fixture::named("page-stale.db").copy();
@@ -330,7 +330,7 @@ fn every_damaged_fixture_can_be_walked_and_cleared() {
     assert!(opened >= 20, "only {opened} damaged fixtures were tried");
 }
 
-// Proves D7.
+// Proves D7, D27.
 #[test]
 fn each_place_is_noted_once_with_its_bucket() {
     let fs = with_zeroed_leaf();

@@ -258,7 +258,7 @@ fn a_full_disk_refuses_an_edit_and_changes_nothing() {
     assert_eq!(fs.recover().pending().len(), 2);
 }
 
-// Proves T8.
+// Proves T49.
 #[test]
 fn nothing_can_be_edited_in_a_read_only_mount() {
     let mut read_only = options();

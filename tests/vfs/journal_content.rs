@@ -89,7 +89,7 @@ const DAMAGES: [(&str, Damage); 3] = [
     ("emptied", |disk, _| disk.set_len(0).unwrap()),
 ];
 
-// Proves T23.
+// Proves T98, T99.
 #[test]
 fn lost_content_is_an_error_and_not_committed() {
     for (what, damage) in DAMAGES {
@@ -169,7 +169,7 @@ fn at<'t>(tree: &'t Tree, bucket: &str, key: &str) -> Option<&'t [u8]> {
 }
 
 /// A key whose content is lost keeps its previous value, and all other edits are rescued.
-// Proves T5.
+// Proves T86.
 #[test]
 fn lost_content_is_left_out_of_a_rescued_file() {
     let long = vec![b'x'; 300];
@@ -252,7 +252,7 @@ fn committed_and_lost(commits: usize) -> Fs {
     fs
 }
 
-// Proves T23.
+// Proves T100.
 #[test]
 fn lost_content_is_taken_from_the_last_commit() {
     for commits in [1, 2, 3] {
@@ -302,7 +302,7 @@ fn lost_content_is_taken_from_the_last_commit() {
     }
 }
 
-// Proves T23.
+// Proves T100.
 #[test]
 fn lost_committed_content_can_be_discarded() {
     for commits in [1, 2] {
@@ -316,7 +316,7 @@ fn lost_committed_content_can_be_discarded() {
 }
 
 /// The stored value does not depend on whether an old journal is readable.
-// Proves T23.
+// Proves T100.
 #[test]
 fn stored_values_do_not_depend_on_the_old_journal() {
     let old = value(compact("old"));
@@ -340,7 +340,7 @@ fn stored_values_do_not_depend_on_the_old_journal() {
 }
 
 /// A discard must not wait to read the content that it drops.
-// Proves T4.
+// Proves T66.
 #[test]
 fn the_quick_count_gives_up_on_large_content() {
     let mut fs = fs();
@@ -356,7 +356,7 @@ fn the_quick_count_gives_up_on_large_content() {
 }
 
 /// An unlinked journal stays readable while content refers to it.
-// Proves T23.
+// Proves T96.
 #[test]
 fn committed_content_is_read_from_the_old_journal() {
     let mut fs = fs();

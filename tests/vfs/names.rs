@@ -51,7 +51,7 @@ fn every_key_is_found_by_the_name_it_is_listed_with() {
     }
 }
 
-// Proves N4.
+// Proves N4, N5.
 #[test]
 fn names_without_a_key_are_refused() {
     let fs = Fs::new(&with(&[b"A", b"k"]));
@@ -83,7 +83,7 @@ fn names_without_a_key_are_refused() {
     assert_eq!(fs.ls("b").len(), 3);
 }
 
-// Proves N5.
+// Proves N10, N11.
 #[test]
 fn a_hashed_name_works_for_an_existing_key() {
     let key = "long ".repeat(100).into_bytes();
@@ -124,7 +124,7 @@ fn a_hashed_name_works_for_an_existing_key() {
 }
 
 /// A hashed name has exactly one valid prefix length.
-// Proves N5.
+// Proves N11.
 #[test]
 fn a_hashed_name_with_another_prefix_is_not_found() {
     let key = [b'x'; 300];
@@ -136,7 +136,7 @@ fn a_hashed_name_with_another_prefix_is_not_found() {
 }
 
 /// Only the bucket that held a key can resolve its hashed name. Unhashed names work anywhere.
-// Proves N5.
+// Proves N11.
 #[test]
 fn a_hashed_name_cannot_be_created_in_a_new_bucket() {
     let (long, binary, most) = ([b'x'; 300], [0xff; 127], [0xff; 126]);

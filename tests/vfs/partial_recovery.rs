@@ -69,7 +69,7 @@ fn edit(fs: &Fs, path: &str, content: Option<&str>, rng: &mut Rng) {
 
 /// Where only the user has changed a key, the edit is recovered. Where the application has, its
 /// value stays. No temporary file is left over.
-// Proves T40.
+// Proves T101.
 #[test]
 fn the_application_wins_each_conflict() {
     seeded_from(0x78e3_c9a8_3bf8, 200, |_, rng| {
@@ -111,7 +111,7 @@ fn the_application_wins_each_conflict() {
     });
 }
 
-// Proves T40.
+// Proves T101.
 #[test]
 fn edits_of_buckets_do_not_reach_what_the_application_has_added() {
     let one = || bucket([("k", value("v"))]);
@@ -143,7 +143,7 @@ fn edits_of_buckets_do_not_reach_what_the_application_has_added() {
     assert_eq!(skipped, 4);
 }
 
-// Proves T40.
+// Proves T102.
 #[test]
 fn a_bucket_that_was_replaced_by_an_edited_copy_is_merged_key_by_key() {
     let users = |keys: &[(&str, &str)]| {

@@ -22,7 +22,7 @@ fn many(count: usize) -> Fs {
     Fs::new(&tree([("b", Node::Bucket(keys))]))
 }
 
-// Proves C7.
+// Proves C16.
 #[test]
 fn a_discard_racing_with_forget_keeps_committed_content() {
     const KEYS: usize = 200;
@@ -74,7 +74,7 @@ fn a_discard_racing_with_forget_keeps_committed_content() {
     }
 }
 
-// Proves C7.
+// Proves C16.
 #[test]
 fn a_late_forget_keeps_discarded_nodes() {
     let mut fs = many(1);
@@ -93,7 +93,7 @@ fn a_late_forget_keeps_discarded_nodes() {
     assert_eq!(fs.vfs.leftover(ino), None);
 }
 
-// Proves C7.
+// Proves C15, C17.
 #[test]
 fn a_discarded_file_has_a_new_number_and_the_old_one_is_refused() {
     let mut fs = Fs::new(&tree([("b", bucket([("k", value("value"))]))]));
@@ -141,7 +141,7 @@ fn a_discarded_file_has_a_new_number_and_the_old_one_is_refused() {
     assert_eq!(k, Some(&b"edited"[..]));
 }
 
-// Proves F4.
+// Proves F12.
 #[test]
 fn fallocate_does_not_truncate_a_growing_file() {
     const PIECES: usize = 3000;
@@ -211,7 +211,7 @@ fn a_slow_reader_blocks_no_other_operation() {
     fs.commit();
 }
 
-// Proves C7.
+// Proves C14.
 #[test]
 fn readers_do_not_wait_for_a_commit() {
     let mut fs = Fs::with(

@@ -73,7 +73,7 @@ fn raw_operations_match_the_model() {
     run(0xd84a_b56b_5b3d, View::Raw);
 }
 
-// Proves V12.
+// Proves V12, V28.
 #[test]
 fn formatted_operations_match_the_model() {
     run(0x23c6_7263_e07b, View::Formatted);

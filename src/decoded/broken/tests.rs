@@ -147,7 +147,7 @@ fn gob_of(fields: &Fields) -> Vec<u8> {
     out
 }
 
-// Proves V14.
+// Proves V39.
 #[test]
 fn only_an_edit_that_leaves_the_lengths_breaks_a_value() {
     const OLD: &str = "10.0.0.12:2380";

@@ -22,7 +22,7 @@ fn check_table(table: &[(&[u8], &str)]) {
     }
 }
 
-// Proves N1, N2.
+// Proves N1.
 #[test]
 fn table_of_names() {
     check_table(&[
@@ -59,6 +59,7 @@ fn table_of_names() {
     ]);
 }
 
+// Proves N2, N8.
 #[test]
 fn table_of_names_of_keys_that_are_not_all_text() {
     check_table(&[
@@ -213,6 +214,7 @@ fn long_keys_are_cut_at_a_boundary() {
     );
 }
 
+// Proves N5.
 #[test]
 fn long_keys_with_escapes_and_in_hex_are_cut_too() {
     // The escaped head counts like any other escape.
@@ -286,7 +288,7 @@ fn binary_keys_list_in_key_order() {
     assert!(keys.is_sorted_by_key(hex));
 }
 
-// Proves C2.
+// Proves C11.
 #[test]
 fn an_overlong_path_is_shown_by_its_end() {
     let shown = |keys: &[&[u8]]| path(keys.iter().copied());

@@ -264,6 +264,7 @@ fn only_json_in_a_known_style_is_indented() {
     }
 }
 
+// Proves V2.
 #[test]
 fn json_that_is_nested_too_deeply_is_shown_as_stored() {
     let deep = [

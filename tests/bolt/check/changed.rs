@@ -11,6 +11,7 @@ use boltfs::bolt::{CommitOptions, commit, empty_database};
 /// The page size. Small pages give a tree many pages.
 const PAGE: usize = 512;
 
+// Proves T65.
 #[test]
 fn corruption_in_new_pages_is_found() {
     seeded_from(0xd4e1_1237_773f, 150, |_, rng| {

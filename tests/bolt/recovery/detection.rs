@@ -18,7 +18,7 @@ fn pages_that_a_stale_page_cuts_off_are_an_error() {
     assert!(!checked.text().contains("All content"), "{checked}");
 }
 
-// Proves D21.
+// Proves D39.
 #[test]
 fn commands_that_drop_unused_pages_refuse_a_stale_page() {
     for command in ["wipe db", "compact --in-place db", "compact db copy"] {
@@ -94,7 +94,7 @@ fn an_overflow_page_of_another_run_is_an_error() {
     assert_output(&db.boltfs("check db"), 1, "error: bucket b: page ");
 }
 
-// Proves D21.
+// Proves D37, R12.
 #[test]
 fn zeros_in_text_are_a_warning() {
     let (db, first) = with_large_value();
@@ -103,7 +103,7 @@ fn zeros_in_text_are_a_warning() {
     assert_output(&db.boltfs("salvage db out"), 1, "not verified");
 }
 
-// Proves D21.
+// Proves D37.
 #[test]
 fn a_gap_between_the_transaction_ids_is_a_warning() {
     let db = Database::new();
@@ -120,7 +120,7 @@ fn a_gap_between_the_transaction_ids_is_a_warning() {
     assert_output(&db.boltfs("check db"), 0, "the disk has lost a write");
 }
 
-// Proves D21.
+// Proves D38.
 #[test]
 fn a_rollback_leaves_a_sound_file() {
     let db = Database::new();
@@ -141,7 +141,7 @@ fn a_rollback_leaves_a_sound_file() {
     assert_output(&db.boltfs("check db"), 0, ": sound.");
 }
 
-// Proves D21.
+// Proves D37.
 #[test]
 fn an_old_leak_is_only_a_warning() {
     let db = Database::new();
@@ -158,7 +158,7 @@ fn an_old_leak_is_only_a_warning() {
     assert_output(&db.boltfs("check db"), 0, ": 1 warning.");
 }
 
-// Proves D21.
+// Proves D37.
 #[test]
 fn a_mass_deletion_is_at_most_a_warning() {
     let db = Database::without_freelist();

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Database, assert_output, bucket, names, put, users};
 use crate::common::Edit;
 
-// Proves R12.
+// Proves R12, R15.
 #[test]
 fn a_hole_is_filled_from_the_previous_state_and_reported() {
     let db = Database::new();
@@ -98,7 +98,7 @@ fn the_root_is_found_above_a_bucket_with_plain_keys() {
     whole.assert_same(&db.content("out"), "without meta pages");
 }
 
-// Proves R12.
+// Proves R15.
 #[test]
 fn a_hole_in_consecutive_ids_is_reported() {
     let db = Database::new();

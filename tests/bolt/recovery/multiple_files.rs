@@ -19,7 +19,7 @@ fn application() -> Database {
     db
 }
 
-// Proves D23.
+// Proves D23, D40.
 #[test]
 fn each_bbolt_file_gets_a_line_and_the_damaged_one_is_named() {
     let db = application();
@@ -37,7 +37,7 @@ fn each_bbolt_file_gets_a_line_and_the_damaged_one_is_named() {
     assert_eq!(json["files"][1]["keys"], 300);
 }
 
-// Proves D23.
+// Proves D40.
 #[test]
 fn a_file_without_meta_pages_is_found() {
     let db = application();
@@ -58,4 +58,14 @@ fn a_file_that_cannot_be_checked_exits_with_2() {
         assert_output(&checked, 2, &format!("{other}: not checked: "));
     }
     assert_output(&db.boltfs("check lib/volumes/empty"), 2, "is a directory");
+}
+
+// Proves D40.
+#[test]
+fn links_and_kept_originals_are_left_out() {
+    let db = application();
+    let lib = db.directory.join("lib");
+    fs::write(lib.join("metadata.old-20260101T120000"), db.bytes()).unwrap();
+    std::os::unix::fs::symlink("../db", lib.join("link")).unwrap();
+    assert_output(&db.boltfs("check lib"), 0, "1 path: 1 sound.\n");
 }

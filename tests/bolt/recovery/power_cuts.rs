@@ -131,7 +131,7 @@ fn no_advice_vouches_for_a_state_that_never_existed() {
 }
 
 /// A disk that honours flushes may have any page of an interrupted commit, except the meta page.
-// Proves D21.
+// Proves D38.
 #[test]
 fn healthy_files_and_interrupted_commits_are_sound() {
     seeded_from(0x27db_8590_6950, 1, |_, rng| {

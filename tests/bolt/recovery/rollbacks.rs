@@ -17,7 +17,7 @@ fn with_stale_page() -> (Database, Tree) {
     (db, before)
 }
 
-// Proves D22.
+// Proves D22, D46.
 #[test]
 fn the_advised_repair_restores_the_previous_state_and_keeps_the_original() {
     let (db, before) = with_stale_page();
@@ -62,7 +62,7 @@ fn a_state_that_no_meta_page_names_is_found() {
     before.assert_same(&db.content("db"), "after the rollback");
 }
 
-// Proves D15.
+// Proves D42.
 #[test]
 fn an_old_tree_under_a_new_meta_page_is_not_called_complete() {
     let db = Database::new();
@@ -122,7 +122,7 @@ fn a_stale_nested_page_under_the_last_meta_page_is_not_taken_for_the_root() {
     before.assert_same(&db.content("db"), "after the rollback");
 }
 
-// Proves D15.
+// Proves D43.
 #[test]
 fn a_chosen_state_with_a_lost_freelist_gets_a_warning() {
     let db = Database::new();
@@ -147,7 +147,7 @@ fn a_truncated_file_is_rolled_back_to_the_state_that_it_still_has() {
     before.assert_same(&db.content("db"), "after the rollback");
 }
 
-// Proves D22.
+// Proves D47.
 #[test]
 fn a_rollback_that_loses_more_than_the_damage_needs_force() {
     let db = Database::new();
@@ -168,7 +168,7 @@ fn a_rollback_that_loses_more_than_the_damage_needs_force() {
     assert!(db.kept_originals() == [damaged]);
 }
 
-// Proves D15.
+// Proves D42.
 #[test]
 fn content_is_kept_and_called_unverified_after_a_lost_freelist() {
     let db = Database::new();
@@ -185,7 +185,7 @@ fn content_is_kept_and_called_unverified_after_a_lost_freelist() {
     last.assert_same(&db.content("db"), "after the repair");
 }
 
-// Proves D22.
+// Proves D46.
 #[test]
 fn without_disk_space_for_the_original_a_repair_needs_force_as_root() {
     let (db, before) = with_stale_page();

@@ -298,7 +298,7 @@ fn assert_salvaged(
     }
 }
 
-// Proves R3, R4.
+// Proves R4, R14.
 #[test]
 fn one_lost_page_loses_only_its_own_keys() {
     let directory = TempDir::new("one-page");

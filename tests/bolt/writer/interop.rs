@@ -23,7 +23,7 @@ fn options(rng: &mut Rng) -> Options {
     }
 }
 
-// Proves D17.
+// Proves D31.
 #[test]
 fn our_writer_and_bbolt_commit_in_turn() {
     let oracle = Oracle::shared();

@@ -6,7 +6,7 @@ use super::{content, load};
 use crate::common::case::{Case, assert_failed, while_in_use};
 use crate::common::{Fixture, Oracle, read};
 
-// Proves U11, U12.
+// Proves U11, U12, U46.
 #[test]
 fn dump_and_load_give_equal_content_for_every_readable_fixture() {
     let readable = Fixture::all().filter(|fixture| fixture.class() != "corrupt");
@@ -58,7 +58,7 @@ fn the_databases_of_real_programs_survive_dump_and_load() {
     }
 }
 
-// Proves U11.
+// Proves U46.
 #[test]
 fn a_corrupted_fixture_is_never_dumped_with_exit_status_0() {
     let case = Case::new();
@@ -75,7 +75,7 @@ fn a_corrupted_fixture_is_never_dumped_with_exit_status_0() {
     assert!(!case.join("new").exists());
 }
 
-// Proves U11.
+// Proves U46.
 #[test]
 fn a_dump_that_may_lack_the_last_commit_or_cannot_be_written_fails() {
     let case = Case::new();
@@ -85,7 +85,7 @@ fn a_dump_that_may_lack_the_last_commit_or_cannot_be_written_fails() {
     assert_failed(&case.sh("boltfs dump db >/dev/full"), 1, "incomplete");
 }
 
-// Proves U11.
+// Proves U11, U23.
 #[test]
 fn both_json_listings_have_the_sequence_and_can_be_loaded() {
     let case = Case::rich();
@@ -124,7 +124,6 @@ fn read_commands_suggest_snapshot_for_a_locked_database() {
     assert_eq!(case.value("b", "text").unwrap(), "new");
 }
 
-// Proves U11.
 #[cfg(feature = "mount")]
 #[test]
 fn the_recovery_that_a_dump_advises_works_after_the_database_has_changed() {

@@ -60,7 +60,7 @@ fn the_order_of_the_lines_does_not_matter() {
     });
 }
 
-// Proves U12.
+// Proves U48.
 #[test]
 fn load_is_one_commit_that_keeps_other_keys_and_higher_sequences() {
     let case = Case::rich();
@@ -99,7 +99,7 @@ fn load_is_one_commit_that_keeps_other_keys_and_higher_sequences() {
     before.assert_same(&content(&case, "old"), "the backup");
 }
 
-// Proves U12.
+// Proves U49.
 #[test]
 fn strict_refuses_a_rounded_number_and_ids_without_a_sequence() {
     let case = Case::rich();
@@ -120,7 +120,7 @@ fn strict_refuses_a_rounded_number_and_ids_without_a_sequence() {
     assert_eq!(new.bucket(&[b"jobs".to_vec()]).unwrap().seq, 3);
 }
 
-// Proves U12.
+// Proves U49.
 #[test]
 fn ids_above_the_sequence_are_reported_and_the_advice_fixes_them() {
     for keys in [
@@ -154,7 +154,7 @@ fn ids_above_the_sequence_are_reported_and_the_advice_fixes_them() {
     }
 }
 
-// Proves U12.
+// Proves U50.
 #[test]
 fn dump_and_load_need_less_memory_than_the_data() {
     let case = Case::new();
@@ -169,4 +169,11 @@ fn dump_and_load_need_less_memory_than_the_data() {
     let limited = "ulimit -d 40000; boltfs load new in; boltfs dump new | boltfs load db
         boltfs dump db | grep -c xxx";
     assert_eq!(case.sh(limited).expect_success().text(), "24000\n");
+}
+
+// Proves U47.
+#[test]
+fn only_the_owner_can_read_a_new_database() {
+    let output = Case::new().sh("umask 0; boltfs dump db | boltfs load new; stat -c %a new");
+    assert_eq!(output.expect_success().text(), "600\n");
 }

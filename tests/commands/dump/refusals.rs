@@ -49,7 +49,7 @@ fn assert_refused(case: &Case, database: &str, lines: &[u8], words: &[&str]) {
     assert!(fs::read(case.join(database)).ok() == before, "{output}");
 }
 
-// Proves U13.
+// Proves U13, U47.
 #[test]
 fn a_bad_line_is_refused_with_its_number() {
     let case = Case::new();

@@ -9,7 +9,7 @@ const BUCKETS: &str = "boltfs rm -r db '*' 2> /dev/null
     for bucket in old new x/a x/b; do printf $bucket | boltfs put -p db $bucket/k 2> /dev/null; done
     boltfs export db out 2> /dev/null; cd out; ";
 
-// Proves U3.
+// Proves U35.
 #[test]
 fn a_bucket_that_replaces_another_one_is_moved() {
     for (edits, status, keys) in [
@@ -64,7 +64,7 @@ fn a_replaced_directory_is_detected_without_birth_times() {
 }
 
 /// In the etcd tree, directories are key prefixes instead of buckets.
-// Proves U3.
+// Proves U32.
 #[test]
 fn a_replaced_etcd_directory_is_detected() {
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-sample.db");

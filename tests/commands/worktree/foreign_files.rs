@@ -2,7 +2,7 @@
 
 use crate::common::case::Case;
 
-// Proves U4.
+// Proves U39.
 #[test]
 fn version_control_files_are_not_applied() {
     let case = Case::rich();
@@ -21,7 +21,7 @@ fn version_control_files_are_not_applied() {
     assert_eq!(stderr.matches(".other is ignored").count(), 1, "{stderr}");
 }
 
-// Proves U4.
+// Proves U39.
 #[test]
 fn buckets_and_keys_named_like_git_files_are_applied() {
     let case = Case::rich();

@@ -3,7 +3,7 @@
 
 use crate::common::case::Case;
 
-// Proves U4.
+// Proves U37.
 #[test]
 fn a_new_key_in_a_deleted_bucket_is_a_conflict() {
     let case = Case::rich();
@@ -17,7 +17,7 @@ fn a_new_key_in_a_deleted_bucket_is_a_conflict() {
     assert_eq!(output.expect_success().text(), "c/deep/\nc/deep/new\n");
 }
 
-// Proves U4.
+// Proves U37.
 #[test]
 fn a_bucket_moved_on_both_sides_is_a_conflict() {
     for (theirs, left) in [
@@ -38,7 +38,7 @@ fn a_bucket_moved_on_both_sides_is_a_conflict() {
 }
 
 /// The directory has moved another bucket to the path of the deleted one.
-// Proves U4.
+// Proves U37.
 #[test]
 fn a_bucket_deleted_on_both_sides_can_be_replaced() {
     let case = Case::rich();

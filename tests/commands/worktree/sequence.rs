@@ -46,7 +46,7 @@ fn sequences(case: &Case) -> String {
     shown.collect::<Vec<_>>().join(" ")
 }
 
-// Proves U3.
+// Proves U35, U36.
 #[test]
 fn a_bucket_keeps_its_sequence_when_its_directory_moves() {
     for (edits, expected) in [
@@ -93,7 +93,7 @@ fn a_bucket_keeps_its_sequence_when_its_directory_moves() {
 }
 
 /// A sequence that the application has advanced meanwhile is not reset.
-// Proves U4.
+// Proves U37.
 #[test]
 fn a_sequence_changed_on_both_sides_is_a_conflict() {
     let case = with_sequences();

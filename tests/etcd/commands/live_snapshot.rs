@@ -59,7 +59,7 @@ fn revision(copy: &Path) -> u64 {
     last
 }
 
-// Proves R6.
+// Proves R6, R27.
 #[test]
 fn each_copy_of_a_busy_etcd_is_one_state() {
     let directory = TempDir::new("live-etcd");

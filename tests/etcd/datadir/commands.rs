@@ -294,7 +294,7 @@ fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
     assert_eq!(keys(&dirs.start("d")), ["/old/2"]);
 }
 
-// Proves T40.
+// Proves T40, T104.
 #[test]
 fn the_journal_of_a_partial_recovery_is_still_there_after_the_commit() {
     let dirs = killed_etcd(&[]);

@@ -26,7 +26,7 @@ fn parts(node: &Node, names: &mut Vec<String>, texts: &mut Vec<String>) {
     }
 }
 
-// Proves U9.
+// Proves U19.
 #[test]
 fn every_object_stays_readable_and_keeps_its_names_alone() {
     let (known, mut objects) = (RedactionContext::default(), 0);

@@ -68,7 +68,7 @@ fn two_live_objects_cannot_share_a_uid() {
     .expect_success();
 }
 
-// Proves K37.
+// Proves K37, V41.
 #[test]
 fn a_copied_service_cannot_take_an_address_and_a_restored_one_gets_a_warning() {
     let case = cluster();

@@ -77,7 +77,7 @@ fn objects_are_edited_with_the_tools_that_people_use() {
 }
 
 /// `boltfs put` and `rm` do to the database what the tools do in a mount.
-// Proves U1, U3.
+// Proves U1, U32.
 #[test]
 fn objects_are_edited_without_a_mount_too() {
     let dir = TempDir::new("etcd-direct");
@@ -396,7 +396,7 @@ fn records_and_the_tree_are_not_edited_in_one_mount() {
 
 /// The kernel hands it over when the records cannot be edited any more, and the program does not
 /// look whether its file could be closed.
-// Proves F6.
+// Proves F13.
 #[test]
 fn a_refused_change_of_a_mapped_file_is_reported() {
     let dir = TempDir::new("etcd-mount-mapped");

@@ -61,7 +61,7 @@ fn replaced_pages_are_added_to_the_freelist() {
 }
 
 /// Programs that use boltdb/bolt cannot open a file without a freelist.
-// Proves D17.
+// Proves D31.
 #[test]
 fn a_commit_rebuilds_a_wrong_freelist() {
     for name in [
@@ -85,7 +85,7 @@ fn a_commit_rebuilds_a_wrong_freelist() {
     }
 }
 
-// Proves D17.
+// Proves D31.
 #[test]
 fn a_commit_from_the_older_state_stores_a_freelist() {
     let case = Case::new();

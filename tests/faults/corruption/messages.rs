@@ -17,7 +17,7 @@ fn zeroed() -> Case {
     Case::with(|db| fs::rename(&path, db).unwrap())
 }
 
-// Proves D7.
+// Proves D7, D26, D27.
 #[test]
 fn a_small_database_is_checked_before_the_mount() {
     let case = zeroed();
@@ -73,7 +73,7 @@ fn large(keys: u32) -> (Case, u64) {
     (case, zeroed)
 }
 
-// Proves D7.
+// Proves D7, D26.
 #[test]
 fn a_large_database_is_checked_in_the_background() {
     let (case, page) = large(20_000);
@@ -113,7 +113,7 @@ fn a_large_database_is_checked_in_the_background() {
 }
 
 /// A read can reach corruption that no check has reported.
-// Proves D7.
+// Proves D7, D26, D27.
 #[test]
 fn each_damaged_place_is_reported_once() {
     // Only the size decides whether the check is skipped, so a sparse file is sufficient.
@@ -250,7 +250,7 @@ fn assert_copy_fails_and_keeps_edits(case: &Case, bad: u64) {
 }
 
 /// A journal with an unreadable page is not mistaken for an empty or a shorter one.
-// Proves T24.
+// Proves T113.
 #[test]
 fn an_unreadable_journal_is_neither_recovered_nor_discarded() {
     let case = zeroed();

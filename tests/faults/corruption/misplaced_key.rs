@@ -11,7 +11,7 @@ fn stale() -> Case {
     Case::with(|db| fs::rename(&path, db).unwrap())
 }
 
-// Proves D4.
+// Proves D24.
 #[test]
 fn a_misplaced_key_can_only_be_read() {
     for first in ["true", "ls mnt/bad > /dev/null"] {

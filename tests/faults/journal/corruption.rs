@@ -48,7 +48,7 @@ fn assert_file(case: &Case, file: &str, content: &[u8]) {
 }
 
 /// No record can be replayed, but the journal must not be mistaken for an empty one.
-// Proves T24.
+// Proves T24, T110, T111.
 #[test]
 fn a_journal_whose_first_record_is_damaged_is_kept() {
     let (case, mut journal) = killed();
@@ -99,7 +99,7 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
     }
 }
 
-// Proves T24.
+// Proves T110, T111.
 #[test]
 fn edits_before_the_damage_are_recovered() {
     let (_, journal) = killed();
@@ -138,7 +138,7 @@ fn edits_before_the_damage_are_recovered() {
 }
 
 /// A torn last record was never acknowledged, so it is dropped and the journal is not kept.
-// Proves T24.
+// Proves T109.
 #[test]
 fn an_incomplete_end_is_not_damage() {
     let (_, journal) = killed();
@@ -171,7 +171,7 @@ fn an_incomplete_end_is_not_damage() {
 }
 
 /// The commit record follows the corruption, and still shows that the edits are committed.
-// Proves T24.
+// Proves T112.
 #[test]
 fn a_commit_after_the_damage_is_found() {
     let case = Case::with(database);
@@ -196,7 +196,6 @@ fn a_commit_after_the_damage_is_found() {
     assert!(fs::read(case.db()).unwrap() == committed);
 }
 
-// Proves T24.
 #[test]
 fn a_damaged_journal_can_be_discarded() {
     let (case, mut journal) = killed();
@@ -210,7 +209,7 @@ fn a_damaged_journal_can_be_discarded() {
     assert!(output.stderr.contains(expected), "{output}");
 }
 
-// Proves T24.
+// Proves T111, T113.
 #[test]
 fn a_journal_with_a_damaged_header_is_left_alone() {
     let (case, mut journal) = killed();
@@ -230,7 +229,7 @@ fn a_journal_with_a_damaged_header_is_left_alone() {
 }
 
 /// If no copy of the corrupted journal can be kept, the journal is not modified.
-// Proves T24.
+// Proves T110.
 #[test]
 fn without_disk_space_for_a_copy_nothing_changes_as_root() {
     let (case, mut journal) = killed();

@@ -20,7 +20,7 @@ const DAMAGES: [(&str, &str); 2] = [
 /// Drops the page cache, so that reads of written files reach the journal.
 const DROP_CACHES: &str = "$as_root sh -c 'echo 1 > /proc/sys/vm/drop_caches'";
 
-// Proves T23.
+// Proves T98, T99.
 #[test]
 fn lost_content_stops_the_commit_as_root() {
     for (damage, cause) in DAMAGES {
@@ -69,7 +69,7 @@ fn lost_content_stops_the_commit_as_root() {
     }
 }
 
-// Proves T5, T23.
+// Proves T86, T99.
 #[test]
 fn a_journal_damaged_at_the_end_is_kept() {
     for (damage, _) in DAMAGES {
@@ -127,7 +127,7 @@ fn a_journal_damaged_at_the_end_is_kept() {
 }
 
 /// A rewritten key is not lost, but a new mount can no longer replay the whole journal.
-// Proves T5.
+// Proves T84.
 #[test]
 fn edits_after_lost_content_are_not_safe() {
     let (damage, _) = DAMAGES[1];
@@ -149,7 +149,7 @@ fn edits_after_lost_content_are_not_safe() {
 }
 
 /// Neither repeated reads nor reads of `pending` repeat the warning.
-// Proves T23.
+// Proves T99.
 #[test]
 fn each_lost_key_is_named_once_as_root() {
     for (damage, cause) in DAMAGES {
@@ -182,7 +182,7 @@ fn each_lost_key_is_named_once_as_root() {
     }
 }
 
-// Proves T23.
+// Proves T99.
 #[test]
 fn lost_content_can_be_discarded() {
     for (damage, _) in DAMAGES {

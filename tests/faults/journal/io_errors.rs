@@ -33,7 +33,7 @@ fn unmount_on_failing_disk(case: &Case, calls: &str) -> Output {
     case.boltfs(&["umount", "mnt"])
 }
 
-// Proves T5.
+// Proves T87.
 #[test]
 fn edits_in_a_journal_that_cannot_be_read_are_not_called_lost_as_root() {
     needs_root!();
@@ -50,7 +50,7 @@ fn edits_in_a_journal_that_cannot_be_read_are_not_called_lost_as_root() {
     assert_eq!(case.value("b", "k").as_deref(), Some("synced"));
 }
 
-// Proves T5.
+// Proves T84.
 #[test]
 fn edits_are_rescued_to_another_disk_if_their_own_fails_as_root() {
     needs_root!();
@@ -64,7 +64,7 @@ fn edits_are_rescued_to_another_disk_if_their_own_fails_as_root() {
     assert_eq!(case.value("b", "k").as_deref(), Some("synced"));
 }
 
-// Proves T6.
+// Proves T90.
 #[test]
 fn a_journal_that_could_not_be_locked_is_recreated_as_root() {
     needs_root!();
@@ -82,7 +82,7 @@ fn a_journal_that_could_not_be_locked_is_recreated_as_root() {
 }
 
 /// The sync of the journal fails, and so does the directory sync for its replacement.
-// Proves T6.
+// Proves T91.
 #[test]
 fn edits_after_two_failed_syncs_are_in_the_journal_as_root() {
     needs_root!();
@@ -101,7 +101,7 @@ fn edits_after_two_failed_syncs_are_in_the_journal_as_root() {
     assert_eq!(case.value("b", "two").as_deref(), Some("two\n"));
 }
 
-// Proves T6.
+// Proves F10.
 #[test]
 fn a_failed_truncation_is_not_journaled() {
     const PAGE: u64 = 4096;

@@ -15,7 +15,7 @@ with open(sys.argv[1], 'w') as f:
 " "$1"; }
 "#;
 
-// Proves T6.
+// Proves T89, T90.
 #[test]
 fn fsync_fails_as_long_as_no_journal_can_be_written_as_root() {
     let case = Case::with(database);
@@ -54,7 +54,7 @@ fn fsync_fails_as_long_as_no_journal_can_be_written_as_root() {
     assert_eq!(case.value("b", "l").as_deref(), Some("synced"));
 }
 
-// Proves T6.
+// Proves T106.
 #[test]
 fn the_journal_of_another_name_is_found() {
     let ways = ["ln db other", "mv db other"];
@@ -98,7 +98,7 @@ fn the_journal_of_another_name_is_found() {
     }
 }
 
-// Proves T6.
+// Proves T107.
 #[test]
 fn the_edits_of_a_killed_mount_can_be_put_into_a_copy() {
     let case = Case::with(database);

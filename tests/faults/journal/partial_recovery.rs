@@ -17,7 +17,7 @@ fn killed_after(edits: &str) -> Case {
 const APPLICATION: &str = "mv db.boltfs-journal away
     for n in 1 2 3; do printf theirs$n | boltfs put db b/k; done; mv away db.boltfs-journal";
 
-// Proves T40.
+// Proves T40, T104.
 #[test]
 fn the_edits_that_fit_are_recovered_and_the_journal_is_kept() {
     let case = killed_after("sed -i s/value/mine/ mnt/b/k; printf new > mnt/b/n; rm mnt/b/key001");
@@ -43,7 +43,7 @@ fn the_edits_that_fit_are_recovered_and_the_journal_is_kept() {
     assert_eq!(case.value("b", "key001"), None);
 }
 
-// Proves T40.
+// Proves T40, T107.
 #[test]
 fn a_partial_recovery_into_a_copy_changes_neither_database_nor_journal() {
     let case = killed_after("printf mine > mnt/b/k; printf new > mnt/b/n");
@@ -94,7 +94,7 @@ fn a_recovery_after_a_change_explains_its_choices() {
     assert!(output.stderr.contains("the edits still fit"), "{output}");
 }
 
-// Proves T40.
+// Proves T104.
 #[test]
 fn a_long_list_of_skipped_edits_is_complete_in_a_file() {
     let case = killed_after("mv mnt/b mnt/c; for n in $(seq 60); do echo $n > mnt/c/new$n; done");
@@ -110,7 +110,7 @@ fn a_long_list_of_skipped_edits_is_complete_in_a_file() {
     assert!(!output.stderr.contains(".boltfs/pending"), "{output}");
 }
 
-// Proves T40.
+// Proves T105.
 #[test]
 fn a_journal_of_format_1_adds_keys_to_a_changed_database_and_changes_none() {
     let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/killed-1.db");
@@ -170,7 +170,7 @@ fn saved_files_have_their_last_path_and_content() {
 }
 
 /// A write under any name of the database would make the edits unrecoverable.
-// Proves U2.
+// Proves U28.
 #[test]
 fn commands_find_the_journal_of_another_name() {
     let commands = [

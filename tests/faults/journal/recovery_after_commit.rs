@@ -97,7 +97,7 @@ const EDITS: [(&str, &str, &str); 8] = [
 
 /// A save is compared with the last committed value, so the result is the same in a live mount and
 /// in a recovered one.
-// Proves V12.
+// Proves V29, V30.
 #[test]
 fn a_save_is_compared_with_the_last_commit() {
     for (first, then, value) in EDITS {
@@ -142,7 +142,7 @@ fn a_save_is_compared_with_the_last_commit() {
 }
 
 /// A second commit keeps the stored bytes of unedited keys, even if a new save would change them.
-// Proves V12.
+// Proves V29.
 #[test]
 fn a_second_commit_leaves_other_keys_alone() {
     let case = Case::with(crate::database);

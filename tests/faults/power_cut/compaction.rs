@@ -9,7 +9,7 @@ use crate::common::disk::{Fail, MemDisk};
 use crate::common::rng::seeded_from;
 use crate::common::{Oracle, TempDir};
 
-// Proves R2.
+// Proves R24.
 #[test]
 fn a_compaction_in_place_has_all_content_at_any_moment() {
     let directory = TempDir::new("power-cut-compacted");

@@ -83,7 +83,7 @@ fn a_planted_journal_is_left_alone_as_root() {
 }
 
 /// Otherwise another user could have root commit arbitrary edits.
-// Proves S4.
+// Proves S7.
 #[test]
 fn a_journal_of_another_user_is_refused_as_root() {
     needs_root!();

@@ -15,7 +15,7 @@ fn config(case: &Case, key: &str) -> Option<Vec<u8>> {
     value.map(<[u8]>::to_vec)
 }
 
-// Proves V19.
+// Proves U43, V19, V37.
 #[test]
 fn every_way_to_edit_stores_protobuf() {
     let ways = [
@@ -38,7 +38,7 @@ fn every_way_to_edit_stores_protobuf() {
     }
 }
 
-// Proves V18, V21.
+// Proves V18, V21, V31.
 #[test]
 fn rewriting_and_copying_all_values_changes_no_byte() {
     for (program, bucket, word) in [
@@ -66,7 +66,7 @@ fn rewriting_and_copying_all_values_changes_no_byte() {
     }
 }
 
-// Proves V21.
+// Proves V21, V35.
 #[test]
 fn a_copied_or_moved_file_stays_binary() {
     let ways = [
@@ -105,7 +105,7 @@ fn a_copied_or_moved_file_stays_binary() {
     assert_eq!(config(&case, "new").unwrap(), b"{\"b\":2}");
 }
 
-// Proves V20, V21.
+// Proves V20, V36.
 #[test]
 fn json_that_cannot_be_encoded_is_not_committed() {
     let field = "2.2: expected a string";
@@ -143,7 +143,7 @@ fn json_that_cannot_be_encoded_is_not_committed() {
     assert_eq!(config(&case, "latest_config").unwrap(), b"{\"1\":[[]]}");
 }
 
-// Proves V19.
+// Proves V7.
 #[test]
 fn a_number_that_is_rounded_inside_a_binary_value_is_damage() {
     Case::new()
@@ -172,7 +172,7 @@ fn recovery_needs_the_same_values_option() {
 }
 
 /// Earlier versions read an export only if its origin has `raw`.
-// Proves V22.
+// Proves V37.
 #[test]
 fn only_an_export_with_the_option_has_the_new_format() {
     Case::of_program("vault")

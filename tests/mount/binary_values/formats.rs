@@ -25,7 +25,7 @@ fn assert_edit(stored: &[u8], from: &str, to: &str, expected: &[u8]) {
     assert_eq!(outcome, Outcome::Encoded(expected.to_vec()), "{text}");
 }
 
-// Proves V18.
+// Proves V18, V32.
 #[test]
 fn each_format_has_its_json() {
     let rows: [(&[u8], &str); 8] = [
@@ -56,7 +56,7 @@ fn each_format_has_its_json() {
     }
 }
 
-// Proves V18.
+// Proves V31.
 #[test]
 fn values_that_json_cannot_restore_are_not_shown() {
     let many = [&b"\x81\xa1k\xdd\0\x04\0\0"[..], &[0; 1 << 18]].concat();
@@ -135,7 +135,7 @@ fn unchanged_fields_keep_their_bytes_and_changed_ones_their_type() {
     assert_eq!(compact(in_zone), r#""2026-01-31T14:00:00.000000005+02:00""#);
 }
 
-// Proves V19.
+// Proves V33.
 #[test]
 fn protobuf_fields_can_be_added_and_repeated() {
     let voter = b"\x08\x01\x12\x0e\x08\x01\x12\x03one\x1a\x05a:820";
@@ -150,7 +150,7 @@ fn protobuf_fields_can_be_added_and_repeated() {
     );
 }
 
-// Proves V19.
+// Proves V34.
 #[test]
 fn line_endings_and_text_encodings_do_not_change_the_bytes() {
     let text = String::from_utf8(shown(MEMBER).unwrap())

@@ -218,7 +218,7 @@ fn name(number: u64, format: Format) -> String {
     }
 }
 
-// Proves V18, V19.
+// Proves V19, V32, V33.
 #[test]
 fn an_edit_gives_the_bytes_that_an_encoder_writes_for_the_edited_value() {
     seeded(1000, |_, rng| {
@@ -237,7 +237,7 @@ fn an_edit_gives_the_bytes_that_an_encoder_writes_for_the_edited_value() {
     });
 }
 
-// Proves V18.
+// Proves V31.
 #[test]
 fn random_bytes_are_almost_never_taken_for_a_structure() {
     let mut count = 0;

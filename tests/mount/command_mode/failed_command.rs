@@ -48,7 +48,7 @@ fn a_terminal_gets_a_prompt_to_commit_discard_or_keep() {
     assert_eq!(case.value("b", "k"), None);
 }
 
-// Proves T29.
+// Proves T54.
 #[test]
 fn a_closed_terminal_keeps_the_edits() {
     let case = Case::new();

@@ -86,7 +86,7 @@ fn assert_warns(output: Output, parts: &[&str]) {
     }
 }
 
-// Proves T35.
+// Proves T62.
 #[test]
 fn commands_report_an_existing_journal() {
     let case = killed();

@@ -72,7 +72,7 @@ fn each_commit_reports_only_its_own_changes() {
 }
 
 /// Simulates `rm -rf` of a forgotten mount point.
-// Proves T26.
+// Proves T73.
 #[test]
 fn emptying_a_database_can_be_undone() {
     let case = Case::rich();

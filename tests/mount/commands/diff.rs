@@ -16,6 +16,7 @@ fn pending_diff(case: &Case) -> String {
     output.text()
 }
 
+// Proves T57.
 #[test]
 fn diff_is_empty_without_pending_changes() {
     let case = Case::rich();
@@ -30,7 +31,7 @@ fn diff_is_empty_without_pending_changes() {
     }
 }
 
-// Proves T12.
+// Proves T12, T57, V14, V38.
 #[test]
 fn each_kind_of_change_is_shown() {
     let case = Case::rich();
@@ -97,7 +98,7 @@ Note on b/n/two words: ends in a newline
 }
 
 /// `patch` turns the base into the edited tree, so the diff is complete and accurate.
-// Proves T12.
+// Proves T56.
 #[test]
 fn patch_applies_the_diff() {
     let case = Case::rich();
@@ -118,6 +119,7 @@ fn patch_applies_the_diff() {
         .expect_success();
 }
 
+// Proves T12.
 #[test]
 fn large_binary_values_are_shown_by_hash() {
     let case = Case::rich();
@@ -138,7 +140,7 @@ fn large_binary_values_are_shown_by_hash() {
 }
 
 /// The values of a hostile database can contain escape sequences.
-// Proves T12.
+// Proves T58.
 #[test]
 fn control_characters_are_escaped() {
     let case = Case::rich();
@@ -191,4 +193,11 @@ fn a_closed_or_stalled_pipe_blocks_nothing() {
         "{full}"
     );
     assert_eq!(full.text(), "2\n");
+}
+
+// Proves T57.
+#[test]
+fn a_failed_diff_exits_with_2() {
+    let output = Case::new().boltfs(&["diff", "mnt"]);
+    assert_eq!(output.code(), Some(2), "{output}");
 }

@@ -44,6 +44,7 @@ fn a_discard_keeps_earlier_commits() {
     assert_eq!(case.value("b", "text").as_deref(), Some("some text"));
 }
 
+// Proves C7.
 #[test]
 fn a_discard_through_the_control_file_keeps_the_mount() {
     let case = Case::rich();
@@ -72,7 +73,7 @@ fn a_discard_through_the_control_file_keeps_the_mount() {
 }
 
 /// With or without `--discard`, the refusal names the process and how it uses the mount.
-// Proves T4.
+// Proves T67.
 #[test]
 fn unmounting_a_busy_mount_is_refused_without_effect() {
     let case = Case::rich();
@@ -162,7 +163,7 @@ fn parse_unmounts(text: &str) -> [Unmount<'_>; 2] {
 
 /// The first process to unmount decides. The other one gets the same report or, if the daemon has
 /// exited, an error that nothing is mounted.
-// Proves T10.
+// Proves T66, T69.
 #[test]
 fn the_first_of_two_unmounts_decides() {
     let case = Case::rich();
@@ -213,7 +214,7 @@ fn the_first_of_two_unmounts_decides() {
 }
 
 /// Concurrent unmounts of a busy mount all fail with the same error.
-// Proves T10.
+// Proves T67.
 #[test]
 fn failed_unmounts_do_not_block_others() {
     let case = Case::rich();

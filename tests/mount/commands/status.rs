@@ -96,7 +96,7 @@ fn status_reports_a_dead_mount() {
     assert!(output.text().contains(&printed), "{output}");
 }
 
-// Proves T12.
+// Proves T58.
 #[test]
 fn invisible_characters_are_escaped() {
     let case = Case::new();

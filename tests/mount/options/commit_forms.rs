@@ -131,7 +131,7 @@ impl Sample {
 const EXACT: &str = r#"{"id":1234567890123456789}"#;
 const ROUNDED: &str = r#"{"id":1234567890123456800}"#;
 
-// Proves T34.
+// Proves C13, T34, T44.
 #[test]
 fn strict_refuses_damage_and_commits_notes() {
     let sample = Sample::new();
@@ -152,7 +152,7 @@ fn strict_refuses_damage_and_commits_notes() {
     }
 }
 
-// Proves T34.
+// Proves T34, V41.
 #[test]
 fn strict_refuses_an_object_that_loses_its_uid() {
     let sample = Sample::new();
@@ -165,7 +165,7 @@ fn strict_refuses_an_object_that_loses_its_uid() {
     sample.assert_undone_by(form, &sample.run(form, "", key, ""));
 }
 
-// Proves T42.
+// Proves C13, T42.
 #[test]
 fn force_commits_what_is_refused() {
     let sample = Sample::new();
@@ -182,7 +182,7 @@ fn force_commits_what_is_refused() {
     }
 }
 
-// Proves T43.
+// Proves T46.
 #[test]
 fn a_script_commits_damage_and_gets_the_undo_command() {
     let sample = Sample::new();
@@ -194,7 +194,7 @@ fn a_script_commits_damage_and_gets_the_undo_command() {
 }
 
 /// The sample is an etcd snapshot, which a commit replaces. These are the other destinations.
-// Proves T43.
+// Proves T46.
 #[test]
 fn the_undo_command_works_for_every_destination() {
     let sample = Sample::new();

@@ -124,7 +124,7 @@ fn the_older_state_is_shown_and_nothing_is_touched() {
     assert!(case.mount_entry().is_none() && !case.join("none").exists());
 }
 
-// Proves T19.
+// Proves T51.
 #[test]
 fn a_commit_keeps_the_older_state_and_the_edits() {
     let case = two_states();
@@ -179,7 +179,7 @@ fn a_commit_keeps_the_older_state_and_the_edits() {
         .expect_success();
 }
 
-// Proves T19.
+// Proves T51.
 #[test]
 fn later_commits_build_on_the_first_one() {
     let case = two_states();
@@ -223,7 +223,7 @@ fn later_commits_build_on_the_first_one() {
     older_with("two", "2\n").assert_same(&case.content(), "after the second");
 }
 
-// Proves T19.
+// Proves T52.
 #[test]
 fn a_killed_mount_is_recovered_with_the_same_meta_page() {
     let case = two_states();

@@ -19,7 +19,7 @@ fn names(case: &Case, option: &str) -> String {
     output.expect_success().text()
 }
 
-// Proves N2.
+// Proves N8, N9.
 #[test]
 fn keys_that_are_mostly_text_can_be_typed() {
     let case = Case::with(|db| {

@@ -71,7 +71,7 @@ fn a_backup_has_the_state_before_the_first_commit() {
     assert!(case.join("cmd").exists() && !case.join("failed").exists());
 }
 
-// Proves T13.
+// Proves T74.
 #[test]
 fn an_existing_file_is_never_replaced() {
     let case = Case::rich();
@@ -120,7 +120,7 @@ fn an_existing_file_is_never_replaced() {
     assert!(!case.join("nowhere").exists());
 }
 
-// Proves T14.
+// Proves T14, T75.
 #[test]
 fn output_leaves_the_database_unchanged() {
     let case = Case::rich();
@@ -169,7 +169,7 @@ fn output_leaves_the_database_unchanged() {
 }
 
 /// A script can rely on the output, even if nothing was changed.
-// Proves T14.
+// Proves T75.
 #[test]
 fn an_output_is_made_without_changes() {
     let case = Case::rich();
@@ -260,7 +260,7 @@ fn a_dry_run_writes_nothing() {
 
 /// If the disk of the backup or output is full, the edits stay pending and the database is
 /// unchanged.
-// Proves T10, T13.
+// Proves T10.
 #[test]
 fn a_full_disk_leaves_the_edits_safe_as_root() {
     for (option, message) in [
@@ -304,7 +304,7 @@ fn a_full_disk_leaves_the_edits_safe_as_root() {
 }
 
 /// The disk of the database is full, both for a commit in the live mount and at the unmount.
-// Proves T17.
+// Proves T5, T17.
 #[test]
 fn a_commit_on_a_full_disk_can_be_retried_as_root() {
     let case = Case::rich();
@@ -357,4 +357,14 @@ fn a_commit_on_a_full_disk_can_be_retried_as_root() {
         large.value(&[b"b".to_vec()], b"large").map(<[u8]>::len),
         Some(600 << 10)
     );
+}
+
+// Proves T78.
+#[test]
+fn unchanged_copies_have_the_modification_time_of_the_database() {
+    let output = Case::new().sh("touch -d @1000000000 db
+         boltfs --output out db -- true
+         boltfs put --backup backup db b/new /dev/null
+         stat -c %Y out backup");
+    assert_eq!(output.expect_success().text(), "1000000000\n1000000000\n");
 }

@@ -209,7 +209,7 @@ impl Merge {
     }
 }
 
-// Proves T40.
+// Proves T40, T103, T104.
 #[test]
 fn nothing_disappears_and_all_that_is_skipped_is_listed() {
     seeded(150, |_, rng| {

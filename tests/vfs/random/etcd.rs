@@ -202,7 +202,7 @@ fn kill_and_compare(fs: &Fs) {
 }
 
 /// `mv` copies and deletes a directory of etcd's keys, so the journal has no rename.
-// Proves T40.
+// Proves T103.
 #[test]
 fn a_key_stays_if_its_copy_is_not_recovered() {
     let etcd = |keys: &[&str]| {
@@ -230,7 +230,7 @@ fn a_key_stays_if_its_copy_is_not_recovered() {
     assert_eq!(now.text(".etcd/b/plain"), "/b/plain");
 }
 
-// Proves T6, K9.
+// Proves K9, T6, V30.
 #[test]
 fn a_recovered_mount_matches_the_live_one() {
     let mut released = 0;

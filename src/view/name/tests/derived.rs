@@ -3,7 +3,7 @@
 use crate::view::name::{Decoded, Parent, Style};
 use crate::view::testing::Rng;
 
-// Proves N3, N7.
+// Proves N3, N7, N12.
 #[test]
 fn every_name_takes_a_suffix_and_no_key_gets_two_names() {
     let mut rng = Rng::new(5);
@@ -28,7 +28,7 @@ fn every_name_takes_a_suffix_and_no_key_gets_two_names() {
     );
 }
 
-// Proves N7.
+// Proves N12.
 #[test]
 fn similar_keys_keep_their_names() {
     let name = |key: &[u8]| Style::default().encode(key, Parent::Other);

@@ -43,7 +43,7 @@ fn every_short_key_has_a_name_of_its_own() {
     }
 }
 
-// Proves N2.
+// Proves N9.
 #[test]
 fn names_round_trip_in_each_style() {
     let mut rng = Rng::new(4);
