@@ -1,12 +1,11 @@
 //! A real etcd (Debian's etcd-server and etcd-client), on ports of its own on 127.0.0.1.
 
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use super::process::{Output, free_port, run, wait_until};
+use super::process::{Output, PATIENCE, free_port, run, wait_until};
 
 const NEEDS: &str =
     "the tests run a real etcd: apt-get install etcd-server etcd-client (scripts/test does it)";
@@ -155,30 +154,30 @@ impl Etcd {
         answer["kvs"].take()
     }
 
-    /// What a client is told that watches all keys from `revision` on, up to the event of key
-    /// `last`: `PUT KEY` or `DELETE KEY`.
+    /// Watches all keys from `revision` on, up to the first event of the key `last`. Returns the
+    /// lines of etcdctl up to that key: for each event its type, the key and the value.
     #[track_caller]
-    pub fn watched_from(&self, revision: i64, last: &str) -> Vec<String> {
-        let revision = format!("--rev={revision}");
+    pub fn watch_lines(&self, revision: i64, last: &str) -> Vec<String> {
+        let path = self.data.with_extension("watch");
         let mut watch = etcdctl()
             .args(["--endpoints", &self.client, "watch", "", "--prefix"])
-            .arg(revision)
-            .stdout(Stdio::piped())
+            .arg(format!("--rev={revision}"))
+            .stdout(File::create(&path).expect("the file can be created"))
             .spawn()
             .expect("etcdctl runs");
-        let lines = BufReader::new(watch.stdout.take().expect("a pipe")).lines();
-        let mut lines = lines.map(|line| line.expect("etcdctl prints text"));
-        let mut events = Vec::new();
-        // Three lines an event: what happened, the key, the value.
-        while let (Some(event), Some(key), Some(_)) = (lines.next(), lines.next(), lines.next()) {
-            events.push(format!("{event} {key}"));
-            if key == last {
-                break;
-            }
-        }
+        let mut lines = Vec::new();
+        wait_until(&format!("the watch reaches {last}"), PATIENCE, || {
+            let text = fs::read_to_string(&path).unwrap_or_default();
+            lines = text.lines().map(str::to_owned).collect();
+            let Some(key_line) = lines.iter().position(|line| line == last) else {
+                return false;
+            };
+            lines.truncate(key_line + 1);
+            true
+        });
         let _ = watch.kill();
         let _ = watch.wait();
-        events
+        lines
     }
 
     /// Kills it, as a machine that loses its power.

@@ -196,8 +196,9 @@ fn a_database_that_etcd_uses_is_refused_and_one_in_its_directory_is_warned_of() 
         );
     }
     etcd.ask(&["put", "key", "still writable"]);
-    // etcd gathers writes for a tenth of a second before it puts them into its database.
-    std::thread::sleep(std::time::Duration::from_secs(1));
+    // etcd batches its writes, and commits them to the database before it takes a snapshot.
+    let snapshot = dir.join("unused.snapshot");
+    etcd.ask(&["snapshot", "save", snapshot.to_str().unwrap()]);
     let (data, peer) = (etcd.data.clone(), etcd.peer().to_string());
     etcd.kill();
 

@@ -4,14 +4,16 @@ use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::sync::mpsc;
+use std::thread;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
 
 use crate::common::mount::BOLTFS;
-use crate::common::process::PATIENCE;
+use crate::common::process::{PATIENCE, wait_until};
 
 /// The `Accept` header of `kubectl get`.
 pub const TABLE: &str = "Accept: application/json;as=Table;v=v1;g=meta.k8s.io,application/json";
@@ -50,9 +52,7 @@ impl Shell {
             .stderr(Stdio::piped())
             .spawn()
             .expect("boltfs runs");
-        let mut line = String::new();
-        let stdout = child.stdout.as_mut().expect("a pipe");
-        BufReader::new(stdout).read_line(&mut line).unwrap();
+        let line = first_line(child.stdout.take().expect("a pipe"));
         assert!(!line.is_empty(), "{:?}", child.wait_with_output());
         let kubeconfig = PathBuf::from(line.trim_end());
         let text = fs::read_to_string(&kubeconfig).unwrap();
@@ -130,9 +130,18 @@ impl Shell {
         names(&self.get(path))
     }
 
+    /// Waits until boltfs has exited.
+    #[track_caller]
+    pub fn wait_for_exit(&mut self) {
+        wait_until("the shell exits", PATIENCE, || {
+            self.child.try_wait().unwrap().is_some()
+        });
+    }
+
     /// Ends the command. Returns the exit status and the standard error of boltfs.
     pub fn end(mut self) -> (Option<i32>, String) {
         drop(self.child.stdin.take());
+        self.wait_for_exit();
         let mut stderr = String::new();
         let pipe = self.child.stderr.as_mut().expect("a pipe");
         pipe.read_to_string(&mut stderr).unwrap();
@@ -142,9 +151,25 @@ impl Shell {
 
 impl Drop for Shell {
     fn drop(&mut self) {
-        // `wait` closes standard input first.
-        let _ = self.child.wait();
+        drop(self.child.stdin.take());
+        if !thread::panicking() {
+            self.wait_for_exit();
+        }
     }
+}
+
+/// Reads one line, or an empty string if the process closes its output first.
+#[track_caller]
+fn first_line(stdout: ChildStdout) -> String {
+    let (sender, receiver) = mpsc::channel();
+    thread::spawn(move || {
+        let mut line = String::new();
+        BufReader::new(stdout).read_line(&mut line).unwrap();
+        sender.send(line)
+    });
+    receiver
+        .recv_timeout(PATIENCE)
+        .expect("the shell starts its command")
 }
 
 /// Returns the `Authorization` header for `USER:PASSWORD`.

@@ -171,7 +171,7 @@ fn the_private_kubeconfig_and_open_watches_end_with_the_command() {
         if let Some(name) = name {
             let stdin = shell.child.stdin.take();
             signal(name, &shell.child.id().to_string());
-            shell.child.wait().unwrap();
+            shell.wait_for_exit();
             drop(stdin);
         }
         assert_eq!(shell.end(), (Some(expected), String::new()));

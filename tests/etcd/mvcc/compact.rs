@@ -84,7 +84,8 @@ fn a_deletion_at_the_revision_itself_is_still_seen_by_a_watch() {
 
     let etcd = start_restored(&dir, "compacted", &file);
     etcd.ask(&["put", "/end", "1"]);
-    let events = etcd.watched_from(revision, "/end");
+    let lines = etcd.watch_lines(revision, "/end");
+    let events: Vec<_> = lines.chunks(3).map(|event| event[..2].join(" ")).collect();
     assert_eq!(events, ["DELETE /b", "DELETE /c", "PUT /end"]);
 }
 

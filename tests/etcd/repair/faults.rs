@@ -281,9 +281,10 @@ fn fill_segment(gateway: &Gateway, d: &MemberFiles) {
         "success": [{"request_put": {"key": text("k"), "value": text(vec![1; 1_400_000])}}],
     });
     let before = d.wal();
-    while d.wal() == before {
+    wait_until("etcd starts a new segment", PATIENCE, || {
         call(gateway, "kv/txn", failed.clone());
-    }
+        d.wal() != before
+    });
 }
 
 // Proves K43.

@@ -5,9 +5,10 @@ use std::net::TcpStream;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::common::Etcd;
+use crate::common::process::{PATIENCE, wait_until};
 
 /// Where an etcd answers.
 #[derive(Debug, Clone)]
@@ -28,7 +29,7 @@ impl Gateway {
 
     /// Returns a gateway that sends its requests as this user; `None` if etcd refuses the password.
     pub fn log_in(&self, name: &str, password: &str) -> Option<Gateway> {
-        let request = serde_json::json!({"name": name, "password": password});
+        let request = json!({"name": name, "password": password});
         let answer = self.call("auth/authenticate", &request);
         let answer = answer.expect("etcd answers")?;
         Some(Gateway {
@@ -43,6 +44,7 @@ impl Gateway {
     /// etcd does not answer any more.
     pub fn call(&self, path: &str, request: &Value) -> io::Result<Option<Value>> {
         let mut stream = TcpStream::connect(&self.address)?;
+        stream.set_read_timeout(Some(PATIENCE))?;
         let body = request.to_string();
         // Of this version the answer is in one piece, and the connection ends with it.
         let head = format!(
@@ -59,6 +61,16 @@ impl Gateway {
         let is_done = head.split(' ').nth(1) == Some("200");
         let body = serde_json::from_str(body).map_err(|_| io::ErrorKind::UnexpectedEof)?;
         Ok(is_done.then_some(body))
+    }
+
+    /// Waits until the writes of other clients have brought etcd to `revision`.
+    #[track_caller]
+    pub fn wait_for_revision(&self, revision: i64) {
+        let request = json!({"key": text("x")});
+        wait_until(&format!("etcd is at revision {revision}"), PATIENCE, || {
+            let answer = self.call("kv/range", &request).expect("etcd answers");
+            answer.is_some_and(|answer| number(&answer["header"]["revision"]) >= revision)
+        });
     }
 }
 

@@ -2,6 +2,7 @@
 //! writes.
 
 use std::io;
+use std::thread::{self, JoinHandle};
 
 use serde_json::{Value, json};
 
@@ -176,9 +177,31 @@ pub struct Confirmed {
     pub is_deletion: bool,
 }
 
+/// Threads that write as kube-apiserver does, each in its own namespace, until etcd exits.
+pub struct Writers(Vec<JoinHandle<Vec<Confirmed>>>);
+
+impl Writers {
+    pub fn start(gateway: &Gateway, count: usize, seed: u64) -> Writers {
+        let threads = (0..count).map(|namespace| {
+            let gateway = gateway.clone();
+            let mut rng = Rng::new(seed ^ namespace as u64);
+            thread::spawn(move || kubernetes(&gateway, namespace, &mut rng))
+        });
+        Writers(threads.collect())
+    }
+
+    /// Returns the writes that etcd has confirmed. etcd must have exited.
+    pub fn join(self) -> Vec<Confirmed> {
+        self.0
+            .into_iter()
+            .flat_map(|thread| thread.join().expect("a writer has panicked"))
+            .collect()
+    }
+}
+
 /// Creates, updates and deletes objects as kube-apiserver does, until etcd answers no more. Returns
 /// what etcd has confirmed.
-pub fn kubernetes(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> Vec<Confirmed> {
+fn kubernetes(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> Vec<Confirmed> {
     let mut confirmed = Vec::new();
     let mut known = vec![0; 50];
     let mut earlier = vec![0; 50];

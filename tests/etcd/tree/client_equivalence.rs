@@ -2,14 +2,11 @@
 //! nobody can tell the two apart.
 
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 
 use boltfs::keyspace::names::{self, KeyKind};
 use serde_json::Value;
 
-use crate::common::etcd::etcdctl;
 use crate::common::{Etcd, Mount, Rng, TempDir};
 use crate::mvcc::append::{Edits, expected, random_edits};
 use crate::support::keys::{Keys, change, save, served, served_keys_at, start_restored};
@@ -60,23 +57,6 @@ fn hash(etcd: &Etcd) -> (Value, Value) {
     (hash["hash"].take(), hash["compact_revision"].take())
 }
 
-/// What a client sees that watches all keys from `revision` on, up to the key `/end`.
-#[track_caller]
-fn watched(etcd: &Etcd, revision: i64) -> Vec<String> {
-    let mut watching = etcdctl()
-        .args(["--endpoints", etcd.client(), "watch", "", "--prefix"])
-        .arg(format!("--rev={revision}"))
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("etcdctl runs");
-    let said = BufReader::new(watching.stdout.take().expect("it has an output"));
-    let lines = said.lines().map(|line| line.expect("it is text"));
-    let seen = lines.take_while(|line| line != "/end").collect();
-    watching.kill().expect("it still watches");
-    watching.wait().expect("it ends");
-    seen
-}
-
 // Proves K9.
 #[test]
 fn nobody_can_tell_an_edit_in_a_mount_from_one_by_a_client() {
@@ -109,7 +89,7 @@ fn nobody_can_tell_an_edit_in_a_mount_from_one_by_a_client() {
             assert_eq!(served_keys_at(etcd, revision), before);
             etcd.ask(&["put", "/end", "1"]);
         }
-        let [one, other] = both.map(|etcd| watched(etcd, revision - 5));
+        let [one, other] = both.map(|etcd| etcd.watch_lines(revision - 5, "/end"));
         assert!(one.len() > 3 * made.len(), "{one:?}");
         assert_eq!(one, other);
         let [one, other] = both.map(hash);

@@ -135,6 +135,7 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
             let mut command = boltfs().command();
             command.arg("rm").arg(&work).arg(".etcd/registry/a/wrong");
             let mut child = command.spawn().expect("it starts");
+            // The delay only picks the moment of the kill: the checks hold for every moment.
             std::thread::sleep(Duration::from_millis(rng.below(400) as u64));
             let _ = child.kill();
             let _ = child.wait();

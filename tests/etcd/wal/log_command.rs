@@ -1,19 +1,17 @@
 //! `boltfs etcd log` and `--revision` on compacted revisions, judged by a real etcd.
 
 use std::path::Path;
-use std::thread;
-use std::time::Duration;
 
 use serde_json::Value;
 
 use super::history::{History, Watch, begin_later};
 use crate::common::mount::boltfs;
 use crate::common::rng::seeded;
-use crate::common::{Etcd, Rng, TempDir};
+use crate::common::{Etcd, TempDir};
 use crate::support::data_dirs::copy_directory;
 use crate::support::gateway::Gateway;
 use crate::support::keys::{served, served_revision};
-use crate::support::traffic::{Confirmed, kubernetes};
+use crate::support::traffic::{Confirmed, Writers};
 
 /// Deletes a key, and compacts at that revision: etcd 3.4 drops the deletion then.
 fn compact_at_a_deletion(etcd: &Etcd) -> Confirmed {
@@ -21,7 +19,7 @@ fn compact_at_a_deletion(etcd: &Etcd) -> Confirmed {
     let deleted = etcd.ask(&["del", "/gone", "-w", "json"]);
     let deleted: Value = serde_json::from_str(&deleted).expect("etcdctl prints JSON");
     let revision = deleted["header"]["revision"].as_i64().expect("a revision");
-    etcd.ask(&["compact", &revision.to_string()]);
+    etcd.ask(&["compact", "--physical", &revision.to_string()]);
     Confirmed {
         revision,
         key: "/gone".to_owned(),
@@ -36,23 +34,16 @@ fn every_write_is_told_past_compactions() {
         let dir = TempDir::new("etcd-log-told");
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         let gateway = Gateway::new(&etcd);
-        let clients = (0..3).map(|number| {
-            let gateway = gateway.clone();
-            thread::spawn(move || kubernetes(&gateway, number, &mut Rng::new(seed ^ number as u64)))
-        });
-        let clients: Vec<_> = clients.collect();
-        thread::sleep(Duration::from_secs(2));
+        let writers = Writers::start(&gateway, 3, seed);
+        gateway.wait_for_revision(800);
         let (old, middle) = served(&etcd);
-        thread::sleep(Duration::from_secs(2));
+        gateway.wait_for_revision(middle + 800);
         let last = compact_at_a_deletion(&etcd);
         let compacted = last.revision;
-        thread::sleep(Duration::from_secs(1));
+        gateway.wait_for_revision(compacted + 400);
         let data = etcd.data.clone();
         etcd.kill();
-        let confirmed = clients
-            .into_iter()
-            .flat_map(|client| client.join().expect("it ends"));
-        let mut confirmed: Vec<Confirmed> = confirmed.collect();
+        let mut confirmed = writers.join();
         confirmed.push(last);
         confirmed.sort();
 
@@ -124,25 +115,14 @@ fn revisions_are_told_wherever_the_log_begins() {
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         let watch = Watch::start(&etcd, &dir);
         let gateway = Gateway::new(&etcd);
-        let clients = (0..3).map(|number| {
-            let gateway = gateway.clone();
-            thread::spawn(move || kubernetes(&gateway, number, &mut Rng::new(seed ^ number as u64)))
-        });
-        let clients: Vec<_> = clients.collect();
-        let until = |revision| {
-            while served_revision(&etcd) < revision {
-                thread::sleep(Duration::from_millis(100));
-            }
-        };
-        until(1200);
+        let writers = Writers::start(&gateway, 3, seed);
+        gateway.wait_for_revision(1200);
         let compacted = served_revision(&etcd);
         etcd.ask(&["compact", &compacted.to_string()]);
-        until(compacted + 200);
+        gateway.wait_for_revision(compacted + 200);
         let data = etcd.data.clone();
         etcd.kill();
-        clients
-            .into_iter()
-            .for_each(|client| drop(client.join().expect("it ends")));
+        writers.join();
         let history = watch.end();
 
         for first in [60, 400, 900] {

@@ -1,15 +1,12 @@
 //! What this program makes of a database and its log is what etcd makes of them.
 
-use std::thread;
-use std::time::Duration;
-
 use crate::common::mount::boltfs;
 use crate::common::rng::seeded;
-use crate::common::{Etcd, Rng, TempDir};
+use crate::common::{Etcd, TempDir};
 use crate::support::cluster_state::ClusterState;
 use crate::support::data_dirs::{RARE_COMMITS, copy_directory};
 use crate::support::gateway::Gateway;
-use crate::support::traffic::{Random, kubernetes};
+use crate::support::traffic::{Random, Writers};
 
 // Proves K18.
 #[test]
@@ -31,17 +28,10 @@ fn no_confirmed_write_is_missing_after_a_kill() {
         let dir = TempDir::new("etcd-log-load");
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         let gateway = Gateway::new(&etcd);
-        let clients = (0..4).map(|number| {
-            let gateway = gateway.clone();
-            thread::spawn(move || kubernetes(&gateway, number, &mut Rng::new(seed ^ number as u64)))
-        });
-        let clients: Vec<_> = clients.collect();
-        thread::sleep(Duration::from_secs(3));
+        let writers = Writers::start(&gateway, 4, seed);
+        gateway.wait_for_revision(2000);
         let facts = killed(&dir, etcd);
-        let confirmed = clients
-            .into_iter()
-            .flat_map(|client| client.join().expect("it ends"));
-        let last = confirmed.map(|write| write.revision).max();
+        let last = writers.join().into_iter().map(|write| write.revision).max();
         let last = last.expect("writes were confirmed");
         assert!(
             last > 100 && facts.revision >= last,

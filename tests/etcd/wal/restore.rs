@@ -273,6 +273,7 @@ fn a_kill_leaves_the_old_directory_or_the_restored_one() {
             .stderr(Stdio::null())
             .spawn()
             .expect("boltfs runs");
+        // The delay only picks the moment of the kill: the checks hold for every moment.
         thread::sleep(Duration::from_millis(rng.below(250) as u64));
         let _ = killed.kill();
         killed.wait().expect("it ends");
