@@ -10,6 +10,13 @@ use super::process::{Output, PATIENCE, free_port, run, wait_until};
 const NEEDS: &str =
     "the tests run a real etcd: apt-get install etcd-server etcd-client (scripts/test does it)";
 
+/// Flags with which a single member elects itself at once, instead of after up to a second.
+pub const QUICK_ELECTION: [&str; 2] = ["--heartbeat-interval=10", "--election-timeout=100"];
+
+/// etcd's defaults, which override [`QUICK_ELECTION`]. On a busy machine, a cluster of several
+/// members needs them to keep its leader.
+pub const DEFAULT_ELECTION: [&str; 2] = ["--heartbeat-interval=100", "--election-timeout=1000"];
+
 /// A running etcd of one member; killed on drop.
 pub struct Etcd {
     child: Child,
@@ -52,7 +59,8 @@ impl Etcd {
 
     #[track_caller]
     fn start_with(data: &Path, name: &str, peer: &str, options: &[&str]) -> Etcd {
-        let etcd = Etcd::launch(data, name, peer, options);
+        let options = [&QUICK_ELECTION, options].concat();
+        let etcd = Etcd::launch(data, name, peer, &options);
         etcd.wait_until_healthy();
         etcd
     }
@@ -214,6 +222,10 @@ impl Etcd {
     #[track_caller]
     pub fn wait_until_healthy(&self) {
         let healthy = || {
+            // An etcdctl that starts before etcd listens would back off for a second.
+            if !self.is_ready() {
+                return false;
+            }
             let url = &self.client;
             run(etcdctl().args([
                 "--endpoints",
@@ -229,6 +241,11 @@ impl Etcd {
             Duration::from_secs(60),
             healthy,
         );
+    }
+
+    /// Returns true once etcd has joined its cluster and accepts client requests.
+    pub fn is_ready(&self) -> bool {
+        self.log().contains("ready to serve client requests")
     }
 
     fn end_of_log(&self) -> String {

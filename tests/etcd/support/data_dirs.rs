@@ -10,19 +10,13 @@ use serde_json::json;
 use super::gateway::{Gateway, text};
 use crate::common::Etcd;
 use crate::common::case::Case;
+use crate::common::etcd::{QUICK_ELECTION, restore};
 use crate::common::process::{free_port, run, wait_until};
 
 /// Flags with which etcd rarely commits to its database, so that most writes are only in the WAL.
 pub const RARE_COMMITS: &[&str] = &[
     "--backend-batch-interval=1h",
     "--backend-batch-limit=100000",
-];
-
-/// Flags with which a single member elects itself at once, and hashes passwords quickly.
-const QUICK: [&str; 3] = [
-    "--heartbeat-interval=10",
-    "--election-timeout=100",
-    "--bcrypt-cost=4",
 ];
 
 /// The time after which an etcd that neither serves nor exits counts as hung.
@@ -68,8 +62,8 @@ impl DataDirs {
 
     fn launch_with(&self, directory: &str, extra_flags: &[&str]) -> Etcd {
         let cluster = format!("--initial-cluster=one={}", self.peer);
-        let mut flags = QUICK.to_vec();
-        flags.push(&cluster);
+        let mut flags = vec![&cluster[..], "--bcrypt-cost=4"];
+        flags.extend(QUICK_ELECTION);
         flags.extend(self.flags.iter().map(String::as_str));
         flags.extend(extra_flags);
         Etcd::launch(&self.case.join(directory), "one", &self.peer, &flags)
@@ -103,7 +97,7 @@ impl DataDirs {
     #[track_caller]
     pub fn restore(&self, snapshot: &str, directory: &str) {
         let path = |name| self.case.join(name);
-        crate::common::etcd::restore(&path(snapshot), &path(directory), "one", &self.peer);
+        restore(&path(snapshot), &path(directory), "one", &self.peer);
     }
 
     /// Runs lines of bash that must succeed. Returns their standard output and error.
@@ -139,8 +133,8 @@ pub fn wait_until_serving(etcd: &mut Etcd) -> bool {
     let mut is_serving = false;
     wait_until("etcd answers or exits", START_TIMEOUT * 2, || {
         // etcd accepts connections before it serves them, so an early request would block.
-        is_serving = etcd.log().contains("ready to serve client requests")
-            && gateway.call("kv/range", &json!({"key": text("x")})).is_ok();
+        is_serving =
+            etcd.is_ready() && gateway.call("kv/range", &json!({"key": text("x")})).is_ok();
         is_serving || etcd.has_exited() || started.elapsed() > START_TIMEOUT
     });
     is_serving

@@ -8,8 +8,9 @@ use std::process::Command;
 use boltfs::bolt::{Changes, CommitOptions, DbFile, Disk, Edits, OpenOptions, Snapshot, commit};
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::KeyValue;
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::gateway::{Gateway, text};
 use crate::common::etcd::restore;
 use crate::common::process::free_port;
 use crate::common::{Etcd, Rng, TempDir};
@@ -94,10 +95,10 @@ pub fn shown(snapshot: &Snapshot, index: &Index) -> Keys {
 pub fn live_values(file: &Path) -> BTreeMap<String, Vec<u8>> {
     let snapshot = open(file);
     let index = Index::latest(&snapshot).unwrap();
-    let text = |key: &[u8]| String::from_utf8(key.to_vec()).expect("a UTF-8 key");
+    let name = |key: &[u8]| String::from_utf8(key.to_vec()).expect("a UTF-8 key");
     index
         .iter(&snapshot)
-        .map(|kv| (text(kv.key), kv.value.to_vec()))
+        .map(|kv| (name(kv.key), kv.value.to_vec()))
         .collect()
 }
 
@@ -165,23 +166,38 @@ pub fn some_key(rng: &mut Rng) -> String {
     }
 }
 
-/// Makes random changes: puts, some in one transaction, deletions, leases.
+/// Sends `count` random requests: puts with and without a lease, and deletions of keys and prefixes.
 pub fn change(etcd: &Etcd, rng: &mut Rng, count: usize) {
-    let granted = etcd.ask(&["lease", "grant", "3600"]);
-    let lease = granted
-        .split_whitespace()
-        .nth(1)
-        .expect("a lease")
-        .to_owned();
+    let gateway = Gateway::new(etcd);
+    let send = |path: &str, request: Value| {
+        let answer = gateway.call(path, &request).expect("etcd answers");
+        answer.unwrap_or_else(|| panic!("etcd refuses {request}"))
+    };
+    let lease = send("lease/grant", json!({"TTL": 3600}))["ID"].take();
     for number in 0..count {
-        let (key, value) = (some_key(rng), format!("value {number}"));
+        let name = some_key(rng);
+        let (key, value) = (text(&name), text(format!("value {number}")));
         match rng.below(8) {
-            0 => drop(etcd.ask(&["del", &key])),
-            1 => drop(etcd.ask(&["put", &key, &value, "--lease", &lease])),
-            2 => drop(etcd.ask(&["del", &key, "--prefix"])),
-            _ => drop(etcd.ask(&["put", &key, &value])),
-        }
+            0 => send("kv/deleterange", json!({"key": key})),
+            1 => send(
+                "kv/put",
+                json!({"key": key, "value": value, "lease": lease}),
+            ),
+            2 => send(
+                "kv/deleterange",
+                json!({"key": key, "range_end": prefix_end(&name)}),
+            ),
+            _ => send("kv/put", json!({"key": key, "value": value})),
+        };
     }
+}
+
+/// Returns the end of the range of keys that start with `prefix`. UTF-8 has no byte 0xff, so the
+/// last byte cannot overflow.
+fn prefix_end(prefix: &str) -> Value {
+    let mut end = prefix.as_bytes().to_vec();
+    *end.last_mut().expect("a key is not empty") += 1;
+    text(end)
 }
 
 /// Saves a snapshot of a running etcd.

@@ -121,14 +121,14 @@ fn every_backup_is_continued_by_its_own_wal() {
 fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
     let dir = TempDir::new("etcd-wal-grown");
     // The leader must outlast the loss of its follower, to append an entry without a quorum.
-    let patient = "--election-timeout=5000";
-    let first = Etcd::start_new_with(&dir.join("one"), "one", &[patient]);
+    let patient = ["--heartbeat-interval=100", "--election-timeout=5000"];
+    let first = Etcd::start_new_with(&dir.join("one"), "one", &patient);
     puts(&first, numbered("a", 1));
     let backup = snapshot(&dir, &first, "backup.db", &[]);
     let peer = format!("http://127.0.0.1:{}", free_port());
     first.ask(&["member", "add", "two", "--peer-urls", &peer]);
     let cluster = format!("--initial-cluster=one={},two={peer}", first.peer());
-    let options = ["--initial-cluster-state=existing", &cluster, patient];
+    let options = [["--initial-cluster-state=existing", &cluster], patient].concat();
     let second = Etcd::start_existing_with(&dir.join("two"), "two", &peer, &options);
     puts(&second, numbered("b", 1));
     let last = snapshot(&dir, &second, "last.db", &[]);

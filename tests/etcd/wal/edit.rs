@@ -5,10 +5,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use crate::common::etcd::DEFAULT_ELECTION;
 use crate::common::mount::boltfs;
-use crate::common::process::{free_port, run};
+use crate::common::process::run;
 use crate::common::rng::seeded;
 use crate::common::{Etcd, Mount, Rng, TempDir};
+use crate::support::add_second_member;
 use crate::support::data_dirs::{RARE_COMMITS, copy_directory};
 use crate::support::gateway::Gateway;
 use crate::support::keys::{Keys, served, served_keys, served_revision};
@@ -62,20 +64,11 @@ fn what_is_edited_in_the_directory_is_what_etcd_serves() {
         assert_eq!(found[&b"/registry/a/right"[..]].value, b"4");
         etcd.ask(&["put", "/registry/a/new", "5"]);
         drop(etcd);
-        let etcd = Etcd::start_existing(&data, "one", &peer);
+        let etcd = Etcd::start_existing_with(&data, "one", &peer, &DEFAULT_ELECTION);
         assert_eq!(served_revision(&etcd), revision + 1);
 
         // A member that joins gets all keys.
-        let second = format!("http://127.0.0.1:{}", free_port());
-        etcd.ask(&["member", "add", "two", "--peer-urls", &second]);
-        let cluster = format!("one={peer},two={second}");
-        let options = [
-            "--initial-cluster-state",
-            "existing",
-            "--initial-cluster",
-            &cluster,
-        ];
-        let joined = Etcd::start_existing_with(&dir.join("two"), "two", &second, &options);
+        let joined = add_second_member(&etcd, &dir);
         let all = ["get", "", "--from-key", "--consistency=s"];
         assert_eq!(joined.ask(&all), etcd.ask(&all));
     });

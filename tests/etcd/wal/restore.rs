@@ -7,9 +7,11 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
+use crate::common::etcd::DEFAULT_ELECTION;
 use crate::common::mount::boltfs;
 use crate::common::process::{Output, free_port};
 use crate::common::{Etcd, Rng, TempDir};
+use crate::support::add_second_member;
 use crate::support::cluster_state::ClusterState;
 use crate::support::data_dirs::copy_directory;
 use crate::support::keys::{change, save, served, served_keys, served_revision};
@@ -51,7 +53,7 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
     );
     assert_eq!(mode("member/snap/db"), 0o600);
 
-    let etcd = Etcd::start_existing(&data, "one", &peer);
+    let etcd = Etcd::start_existing_with(&data, "one", &peer, &DEFAULT_ELECTION);
     let (found, raised) = served(&etcd);
     assert_eq!(found, keys);
     assert!(raised > revision + 1_000_000, "{raised}");
@@ -61,16 +63,7 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
     assert!(old.contains("compacted"), "{old}");
 
     // A member that joins gets the keys, and not the log alone.
-    let second = format!("http://127.0.0.1:{}", free_port());
-    etcd.ask(&["member", "add", "two", "--peer-urls", &second]);
-    let cluster = format!("one={peer},two={second}");
-    let options = [
-        "--initial-cluster-state",
-        "existing",
-        "--initial-cluster",
-        &cluster,
-    ];
-    let joined = Etcd::start_existing_with(&dir.join("two"), "two", &second, &options);
+    let joined = add_second_member(&etcd, &dir);
     let serializable = joined.ask(&["get", "", "--from-key", "--consistency=s", "--keys-only"]);
     assert_eq!(
         serializable,
@@ -113,11 +106,9 @@ fn several_members_start_from_one_snapshot() {
         restore(&options, &file, &dir.join(name)).expect_success();
     }
     // One alone has no leader, so both are started before either is asked.
-    let [a, b] = members;
-    let first = dir.join("a");
-    let starting = thread::spawn(move || Etcd::start_existing(&first, "a", &a.1));
-    let second = Etcd::start_existing(&dir.join("b"), "b", &b.1);
-    let first = starting.join().expect("it starts");
+    let [first, second] = members.map(|(name, url)| Etcd::launch(&dir.join(name), name, &url, &[]));
+    first.wait_until_healthy();
+    second.wait_until_healthy();
     assert_eq!(served_keys(&second), keys);
     assert_eq!(ClusterState::of(&first), ClusterState::of(&second));
 
