@@ -1,7 +1,7 @@
 //! Each kind of damage, and random power failures, on directories with Kubernetes' write pattern.
 //!
 //! For a longer run with other loads and other damage:
-//! `LIVE=1 BOLTFS_SEED=random BOLTFS_CASES=10 cargo test --test etcd no_start::trials`.
+//! `LIVE=1 BOLTFS_SEED=random BOLTFS_CASES=10 cargo test --test etcd repair::trials`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -22,8 +22,9 @@ struct Trial<'a> {
 
 /// The result of a repair, judged by etcd.
 struct Repaired {
-    /// `repair` exited with 0.
-    is_proved: bool,
+    /// `repair` exited with 0, and etcd serves every key with its value, revisions and lease.
+    is_exact: bool,
+    /// The keys that are missing, should not exist, or have a wrong value.
     wrong_keys: Vec<String>,
     report: String,
 }
@@ -73,7 +74,7 @@ impl<'a> Trial<'a> {
             assert!(revision > self.source.revision, "{output}");
         }
         Repaired {
-            is_proved: output.is_success(),
+            is_exact: output.is_success(),
             wrong_keys: wrong_values(&self.source.keys, &keys),
             report: output.to_string(),
         }
@@ -84,7 +85,7 @@ impl<'a> Trial<'a> {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Cure {
     /// All keys, and exit status 0.
-    Proved,
+    Exact,
     /// All keys, but exit status 1: the files cannot show that nothing is missing.
     Unprovable,
     /// All keys.
@@ -95,7 +96,7 @@ enum Cure {
     Refused,
 }
 
-use Cure::{Complete, Partial, Proved, Refused, Unprovable};
+use Cure::{Complete, Exact, Partial, Refused, Unprovable};
 
 /// A name, the damage, whether etcd has one message for it that `check` must quote, and the cures
 /// with a whole and with a recent WAL.
@@ -112,19 +113,19 @@ const WAL_KINDS: &[Kind] = &[
         "an old WAL record is garbled",
         |t| flip(&t.d.wal(), t.lag() + 200),
         true,
-        [Proved; 2],
+        [Exact; 2],
     ),
     (
         "a page of the WAL is zeroed",
         |t| poke(&t.d.wal(), t.lag() / PAGE * PAGE, &[0; PAGE]),
         false,
-        [Proved; 2],
+        [Exact; 2],
     ),
     (
         "the WAL has zeros from the start of a record",
         |t| poke(&t.d.wal(), t.lag(), &[0; 512]),
         false,
-        [Proved; 2],
+        [Exact; 2],
     ),
     (
         "the WAL ends before the database",
@@ -157,43 +158,43 @@ const DATABASE_KINDS: &[Kind] = &[
         "the database is older than the last raft snapshot",
         |t| t.d.roll_back(&t.earlier(900)),
         true,
-        [Proved; 2],
+        [Exact; 2],
     ),
     (
         "the database is gone",
         |t| remove(&t.d.db()),
         true,
-        [Proved, Refused],
+        [Exact, Refused],
     ),
     (
         "the database is empty",
         |t| truncate(&t.d.db(), 0),
         true,
-        [Proved, Refused],
+        [Exact, Refused],
     ),
     (
         "both meta pages are zeroed",
         |t| t.d.zero_meta_pages(),
         true,
-        [Proved, Complete],
+        [Exact, Complete],
     ),
     (
         "the database is truncated",
         |t| truncate(&t.d.db(), 100 * PAGE),
         false,
-        [Proved, Partial],
+        [Exact, Partial],
     ),
     (
         "many pages are stale",
         |t| t.d.lose_pages(&t.earlier(160), &mut Rng::new(1), 70, false),
         false,
-        [Proved, Partial],
+        [Exact, Partial],
     ),
     (
         "many pages are zeroed",
         |t| t.d.lose_pages(&t.earlier(160), &mut Rng::new(2), 70, true),
         false,
-        [Proved, Partial],
+        [Exact, Partial],
     ),
 ];
 
@@ -214,8 +215,8 @@ fn try_kinds(dirs: &DataDirs, source: &Source, column: usize) {
         let result = trial.repair();
         let is_complete = result.wrong_keys.is_empty();
         let is_cured = match cure {
-            Proved => result.is_proved,
-            Unprovable => is_complete && !result.is_proved,
+            Exact => result.is_exact,
+            Unprovable => is_complete && !result.is_exact,
             Complete => is_complete,
             Partial | Refused => true,
         };
@@ -251,15 +252,27 @@ fn cut_power(trial: &Trial<'_>, rng: &mut Rng) {
     }
 }
 
+/// The results of the power failures after which etcd did not serve the right keys.
+#[derive(Debug, Default)]
+struct Counts {
+    damaged: usize,
+    /// Every value that the repair got wrong, if any, was still somewhere in the files.
+    curable: usize,
+    /// etcd serves the right keys and values after the repair, whatever its exit status.
+    same_values: usize,
+    /// The repair is exact as docs/etcd.md defines it: proved by the files, with exit status 0.
+    exact: usize,
+}
+
 // Proves K43.
 #[test]
-fn after_power_failures_no_key_is_wrong_in_silence_and_most_repairs_are_exact() {
+fn after_power_failures_no_loss_is_silent_and_most_repairs_keep_all_values() {
     const CUTS: usize = 40;
     seeded(1, |seed, rng| {
         let dirs = DataDirs::new();
         let source = Source::saved_with_recent_wal(&dirs, rng.next());
         assert_healthy(&dirs.case, source.name);
-        let (mut damaged, mut curable, mut exact) = (0, 0, 0);
+        let mut counts = Counts::default();
         for number in 0..CUTS {
             println!("== power failure {number}");
             let trial = Trial::new(&dirs, &source);
@@ -274,19 +287,29 @@ fn after_power_failures_no_key_is_wrong_in_silence_and_most_repairs_are_exact() 
             // Damage that etcd does not notice yet is repaired, too, but is not counted.
             let is_damaged = dirs.keys_if_started("d").as_ref() != Some(&source.keys);
             let files = trial.d.bytes();
-            let wrong = trial.repair().wrong_keys;
-            let mut lost = wrong
+            let repaired = trial.repair();
+            if !is_damaged {
+                continue;
+            }
+            let is_curable = repaired
+                .wrong_keys
                 .iter()
-                .filter_map(|key| source.keys.get(key.as_bytes()));
-            let is_curable = lost.all(|seen| contains(&files, &seen.value));
-            damaged += usize::from(is_damaged);
-            curable += usize::from(is_damaged && is_curable);
-            exact += usize::from(is_damaged && wrong.is_empty());
+                .filter_map(|key| source.keys.get(key.as_bytes()))
+                .all(|lost| contains(&files, &lost.value));
+            counts.damaged += 1;
+            counts.curable += usize::from(is_curable);
+            counts.same_values += usize::from(repaired.wrong_keys.is_empty());
+            counts.exact += usize::from(repaired.is_exact);
         }
-        println!("seed {seed}: {exact} of {damaged} repairs are exact");
-        assert!(damaged >= CUTS / 2, "only {damaged} were damaged");
-        assert!(exact * 100 >= damaged * 70, "{exact} of {damaged} exact");
-        // In a curable case, every value is still somewhere in the files.
-        assert!(exact * 100 >= curable * 80, "{exact} of {curable} exact");
+        println!("seed {seed}: {counts:?}");
+        assert!(counts.damaged >= CUTS / 2, "{counts:?}");
+        assert!(
+            counts.same_values * 100 >= counts.damaged * 70,
+            "{counts:?}"
+        );
+        assert!(
+            counts.same_values * 100 >= counts.curable * 80,
+            "{counts:?}"
+        );
     });
 }
