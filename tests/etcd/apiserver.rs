@@ -58,7 +58,7 @@ const CHANGING: [&str; 9] = [
 ];
 
 /// Every object that the server serves, by its path, without the revision of its last change.
-fn everything(server: &ApiServer) -> BTreeMap<String, Value> {
+fn all_objects(server: &ApiServer) -> BTreeMap<String, Value> {
     let kinds = server.ask(&["api-resources", "--verbs=list", "-o", "name"]);
     let is_kept = |kind: &&str| !CHANGING.contains(&kind.split('.').next().unwrap_or(kind));
     let kinds: Vec<&str> = kinds.lines().filter(is_kept).collect();
@@ -88,8 +88,17 @@ fn everything(server: &ApiServer) -> BTreeMap<String, Value> {
     objects.collect()
 }
 
-/// The kinds that a server serves and stores: apiVersion, kind, and name in the API.
-fn resources(server: &ApiServer) -> Vec<(String, String, String)> {
+/// A row of `kubectl api-resources`.
+#[derive(Debug)]
+struct Resource {
+    api_version: String,
+    kind: String,
+    /// The plural name in the API.
+    name: String,
+}
+
+/// Returns the resources that a server serves and stores.
+fn resources(server: &ApiServer) -> Vec<Resource> {
     let table = server.ask(&["api-resources", "--verbs=list,create", "--no-headers"]);
     let rows = table.lines().map(|row| {
         // Short names may be missing.
@@ -97,13 +106,17 @@ fn resources(server: &ApiServer) -> Vec<(String, String, String)> {
         let [name, .., version, _, kind] = words[..] else {
             panic!("{row}");
         };
-        (version.to_owned(), kind.to_owned(), name.to_owned())
+        Resource {
+            api_version: version.to_owned(),
+            kind: kind.to_owned(),
+            name: name.to_owned(),
+        }
     });
     rows.collect()
 }
 
 /// The objects of a stream whose kinds the server has, in the versions that it serves.
-fn known_to(resources: &[(String, String, String)], stream: &str) -> String {
+fn known_to(resources: &[Resource], stream: &str) -> String {
     let objects = stream.split("\n---\n").filter_map(|object| {
         let field = |name: &str| {
             let mut lines = object.lines();
@@ -120,10 +133,10 @@ fn known_to(resources: &[(String, String, String)], stream: &str) -> String {
         if version == "example.com/v1" {
             return Some(object.to_owned());
         }
-        let is_it = |known: &&(String, String, String)| {
-            known.1 == kind && group(&known.0) == group(version)
-        };
-        let served = &resources.iter().find(is_it)?.0;
+        let resource = resources
+            .iter()
+            .find(|known| known.kind == kind && group(&known.api_version) == group(version))?;
+        let served = &resource.api_version;
         let was = format!("apiVersion: {version}\n");
         let object = object.replacen(&was, &format!("apiVersion: {served}\n"), 1);
         Some(match (kind, &**served) {
@@ -154,11 +167,11 @@ fn every_kind_is_edited_as_yaml_and_served() {
     server
         .with_stream(&["create", &validate], &kinds)
         .expect_success();
-    let mut expected = everything(&server);
-    let is_missing = |(_, kind, name): &&(String, String, String)| {
-        let start = format!("{kind}/");
+    let mut expected = all_objects(&server);
+    let is_missing = |resource: &&Resource| {
+        let start = format!("{}/", resource.kind);
         let is_there = expected.keys().any(|path| path.starts_with(&start));
-        !is_there && !CHANGING.contains(&&**name)
+        !is_there && !CHANGING.contains(&resource.name.as_str())
     };
     let missing: Vec<_> = resources.iter().filter(is_missing).collect();
     println!("{} objects; none of {missing:?}", expected.len());
@@ -176,7 +189,7 @@ fn every_kind_is_edited_as_yaml_and_served() {
     let mut widgets = widgets.filter(|(key, _)| key.contains("/widgets/shop/"));
     assert!(widgets.all(|(_, value)| value.starts_with(cbor::MAGIC) == (minor >= 32)));
     let server = start_again(&dir, &file);
-    let mut served = everything(&server);
+    let mut served = all_objects(&server);
     let new = served.remove("Widget/shop/new").expect("it is served");
     assert_eq!(new["spec"], json!({"size": 1.5}));
     let patch = "{\"spec\":{\"size\":2}}";
@@ -242,7 +255,7 @@ fn edited_objects_are_served_patched_and_deleted() {
     let patch_app = ["-n", "shop", "patch", "configmap", "app", "-p", patch];
     let refused = server.kubectl(&patch_app).expect_failure();
     assert!(refused.to_string().contains("webhook"), "{refused}");
-    let mut expected = everything(&server);
+    let mut expected = all_objects(&server);
     let file = dir.join("snapshot.db");
     server.save_and_end(&file);
 
@@ -254,7 +267,7 @@ fn edited_objects_are_served_patched_and_deleted() {
     check(&open(&file), &mut |finding| panic!("{finding:?}"));
     let server = start_again(&dir, &file);
 
-    let mut served = everything(&server);
+    let mut served = all_objects(&server);
     for gone in [
         "ValidatingWebhookConfiguration//broken",
         "Secret/shop/leaked",

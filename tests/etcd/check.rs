@@ -26,8 +26,15 @@ pub fn put<'a>(bucket: &'static [u8], key: &[u8], value: &[u8]) -> Edits<'a> {
     ))))
 }
 
-/// A bucket, a key and a value there that are wrong, how bad that is, and what is said of it.
-type Fault<'a> = (&'static [u8], &'a [u8], Vec<u8>, Severity, &'static str);
+/// An invalid element, and the finding that it must cause.
+struct Fault<'a> {
+    bucket: &'static [u8],
+    key: &'a [u8],
+    value: Vec<u8>,
+    severity: Severity,
+    /// A part of the finding's message.
+    words: &'static str,
+}
 
 /// `good` is right as the record `key`.
 fn faults<'a>(key: &'a [u8], good: KeyValue<'_>) -> Vec<Fault<'a>> {
@@ -35,10 +42,20 @@ fn faults<'a>(key: &'a [u8], good: KeyValue<'_>) -> Vec<Fault<'a>> {
     let served_wrongly = |change: fn(&mut KeyValue<'_>), words| {
         let mut kv = good;
         change(&mut kv);
-        (&b"key"[..], key, kv.to_bytes(), ServedWrongly, words)
+        Fault {
+            bucket: b"key",
+            key,
+            value: kv.to_bytes(),
+            severity: ServedWrongly,
+            words,
+        }
     };
-    let ends_etcd = |bucket: &'static [u8], key, value: &[u8], words| {
-        (bucket, key, value.to_vec(), EndsEtcd, words)
+    let ends_etcd = |bucket: &'static [u8], key, value: &[u8], words| Fault {
+        bucket,
+        key,
+        value: value.to_vec(),
+        severity: EndsEtcd,
+        words,
     };
     vec![
         ends_etcd(b"key", &key[..16], &good.to_bytes(), "16 bytes"),
@@ -73,31 +90,34 @@ fn each_thing_that_is_wrong_is_found() {
         revision: Revision::first_of(main),
         is_tombstone: false,
     };
-    let (key, good) = (
-        record.to_bytes(),
-        KeyValue {
-            key: b"/known",
-            create_revision: revision,
-            mod_revision: main,
-            version: 2,
-            value: b"2",
-            lease: 0,
-        },
-    );
-    for (number, (bucket, key, value, severity, words)) in
-        faults(&key, good).into_iter().enumerate()
-    {
+    let key = record.to_bytes();
+    let good = KeyValue {
+        key: b"/known",
+        create_revision: revision,
+        mod_revision: main,
+        version: 2,
+        value: b"2",
+        lease: 0,
+    };
+    for (number, fault) in faults(&key, good).into_iter().enumerate() {
+        let Fault {
+            bucket,
+            key,
+            value,
+            severity,
+            words,
+        } = fault;
         let wrong = dir.join(&format!("{number}.db"));
         std::fs::copy(&file, &wrong).unwrap();
         commit_to(&writable(&wrong), &open(&wrong), put(bucket, key, &value));
         let mut found: Vec<Finding> = Vec::new();
         check(&open(&wrong), &mut |finding| found.push(finding));
-        let is_it = |f: &Finding| {
+        let is_expected = |f: &Finding| {
             f.element == key
                 && f.problem.severity() == severity
                 && f.problem.to_string().contains(words)
         };
-        assert!(found.iter().any(is_it), "{number} {words}: {found:?}");
+        assert!(found.iter().any(is_expected), "{number} {words}: {found:?}");
     }
     // The same record without a fault has no finding.
     commit_to(

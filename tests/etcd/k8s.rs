@@ -328,7 +328,9 @@ fn mutate(rng: &mut Rng, bytes: &[u8]) -> Vec<u8> {
         let at = rng.below(bytes.len());
         match rng.below(4) {
             0 => bytes[at] ^= 1 << rng.below(8),
-            1 => drop(bytes.remove(at)),
+            1 => {
+                bytes.remove(at);
+            }
             2 => bytes.insert(at, rng.next() as u8),
             _ => bytes[at] = *rng.pick(b" :-#\"'{}[]0\n"),
         }

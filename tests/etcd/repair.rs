@@ -140,7 +140,7 @@ fn exits(case: &Case, status: i32, arguments: &str) -> String {
 
 /// Runs boltfs, which must exit with `status` and change no name, mode or byte in `directory`.
 #[track_caller]
-fn leaves_alone(case: &Case, directory: &str, status: i32, arguments: &str) -> String {
+fn exits_unchanged(case: &Case, directory: &str, status: i32, arguments: &str) -> String {
     let before = fingerprint(case, directory);
     let report = exits(case, status, arguments);
     assert_eq!(fingerprint(case, directory), before, "{report}");

@@ -44,9 +44,17 @@ fn pages(snapshot: &Snapshot) -> Vec<(u64, u64)> {
     found
 }
 
-/// What is salvaged of `bytes`, as a database; with what is only `likely` to belong there, if that
-/// is wanted.
-fn salvaged(bytes: Vec<u8>, likely: bool) -> Snapshot {
+/// The records that a salvage restores.
+#[derive(PartialEq)]
+enum Confidence {
+    Certain,
+    /// Also probable records, as with `--likely`.
+    Likely,
+}
+
+/// Returns the database that is salvaged from `bytes`.
+fn salvaged(bytes: Vec<u8>, confidence: Confidence) -> Snapshot {
+    let likely = confidence == Confidence::Likely;
     let map = Map::from(bytes);
     let salvaged = etcd::rebuild::salvage::salvage(&map, likely, &|| ()).expect("it is damaged");
     let shape = Shape {
@@ -68,7 +76,7 @@ fn lose_each_page(file: &Path) {
         let mut damaged = bytes.clone();
         let page_size = sound.page_size();
         damaged[pgid as usize * page_size..][..run as usize * page_size].fill(0);
-        let new = salvaged(damaged, false);
+        let new = salvaged(damaged, Confidence::Certain);
         let saved = records(&new);
         for (key, value) in &saved {
             assert_eq!(
@@ -125,7 +133,7 @@ fn lose_each_branch(file: &Path) -> usize {
         }
         let mut damaged = bytes.clone();
         damaged[pgid as usize * page_size..][..page_size].fill(0);
-        let saved = records(&salvaged(damaged, true));
+        let saved = records(&salvaged(damaged, Confidence::Likely));
         for (key, value) in &whole {
             assert_eq!(saved.get(key), Some(value), "page {pgid}: {key:?}");
         }
@@ -323,7 +331,8 @@ fn a_stale_top_page_costs_no_key_of_a_file_alone_or_in_its_directory() {
     // The top page is the first leaf again, as it was before the first split.
     let sound = open(&file);
     let (size, pages) = (sound.page_size(), pages(&sound));
-    let (top, (leaf, _)) = (pages[0].0, pages[pages.len() - 1]);
+    let (top, _) = pages[0];
+    let (leaf, _) = pages[pages.len() - 1];
     let mut bytes = fs::read(&file).unwrap();
     drop(sound);
     bytes.copy_within(

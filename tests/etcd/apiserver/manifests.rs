@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::server::{ApiServer, start_new};
-use super::{KINDS, known_to, resources};
+use super::{KINDS, Resource, known_to, resources};
 use crate::common::TempDir;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, PATIENCE, run, wait_until};
@@ -186,7 +186,7 @@ fn put_or_refuse(file: &Path, streams: &[String]) -> String {
 }
 
 /// Returns the manifests of `new`, a custom resource, and for a recent server all other kinds.
-fn new_manifests(new: &str, minor: u32, resources: &[(String, String, String)]) -> Vec<String> {
+fn new_manifests(new: &str, minor: u32, resources: &[Resource]) -> Vec<String> {
     // The kind of this custom resource is also that of a built-in one.
     let custom = "{apiVersion: new.example/v1, kind: Job, metadata: {name: a, namespace: new}}";
     let mut all: Vec<_> = new

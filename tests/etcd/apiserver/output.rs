@@ -55,9 +55,9 @@ fn tables_match_the_server_and_the_printed_advice_works() {
 
 /// Runs `line` in bash, which must succeed, and returns its output.
 #[track_caller]
-fn typed(server: &ApiServer, dir: &Path, line: &str) -> String {
+fn bash(server: &ApiServer, dir: &Path, line: &str) -> String {
     let line = format!("set -eo pipefail; {line}");
-    server.typed(dir, &line).expect_success().text()
+    server.bash(dir, &line).expect_success().text()
 }
 
 /// Starts the controllers that bind volumes. kube-controller-manager is next to kube-apiserver.
@@ -93,14 +93,14 @@ fn a_released_volume_is_bound_again(server: &ApiServer, dir: &Path) {
         });
     };
     await_phase("pvc/data", "Bound");
-    typed(
+    bash(
         server,
         dir,
         "etcdctl snapshot save db; kubectl delete pvc/data -n shop",
     );
     await_phase("pv/disk", "Released");
     let apply = "boltfs etcd get db -n shop 2>advice | kubectl apply --server-side -f -";
-    typed(server, dir, apply);
+    bash(server, dir, apply);
     // The controller has seen the new claim, and refuses to bind it.
     wait_until("the binding fails", PATIENCE, || {
         server
@@ -109,10 +109,10 @@ fn a_released_volume_is_bound_again(server: &ApiServer, dir: &Path) {
     });
     let advice = fs::read_to_string(dir.join("advice")).expect("stderr was saved");
     let patch = advice.lines().find(|line| line.starts_with("  kubectl "));
-    typed(server, dir, patch.unwrap_or_else(|| panic!("{advice}")));
+    bash(server, dir, patch.unwrap_or_else(|| panic!("{advice}")));
     await_phase("pvc/data", "Bound");
     // A stream that includes the volume needs no patch.
-    let whole = typed(server, dir, "boltfs etcd get db --apply 2>&1 >/dev/null");
+    let whole = bash(server, dir, "boltfs etcd get db --apply 2>&1 >/dev/null");
     assert!(!whole.contains("kubectl patch"), "{whole}");
 }
 
@@ -129,15 +129,15 @@ fn a_large_object_is_applied_server_side(server: &ApiServer, dir: &Path) {
             "kubectl create {object} --from-file text; etcdctl snapshot save db
              kubectl delete {object}"
         );
-        typed(server, dir, &lose);
-        let applied = server.typed(dir, &format!("{get} {object} | kubectl apply -f -"));
+        bash(server, dir, &lose);
+        let applied = server.bash(dir, &format!("{get} {object} | kubectl apply -f -"));
         let is_advised = applied.stderr.contains("use kubectl apply --server-side");
         assert_eq!(
             (!applied.is_success(), is_advised),
             (is_too_large, is_too_large),
             "{applied}"
         );
-        typed(
+        bash(
             server,
             dir,
             &format!("{get} {object} | kubectl apply --server-side -f -"),
@@ -153,7 +153,7 @@ fn the_printed_shell_command_runs(server: &ApiServer, dir: &Path) {
             kubectl label -n shop cm tier-$tier tier=$tier
         done
         etcdctl snapshot save 'my db'; kubectl delete -n shop cm -l tier";
-    typed(server, dir, prepare);
+    bash(server, dir, prepare);
     for (request, expected) in [
         (
             "cm -l 'tier in (a, c)' -o keys",
@@ -164,11 +164,11 @@ fn the_printed_shell_command_runs(server: &ApiServer, dir: &Path) {
             "b c",
         ),
     ] {
-        let referral = server.typed(dir, &format!("boltfs etcd get 'my db' {request}"));
+        let referral = server.bash(dir, &format!("boltfs etcd get 'my db' {request}"));
         assert_eq!(referral.code(), Some(2), "{referral}");
         let command = referral.stderr.lines().last().expect("a command");
         assert!(command.starts_with("  boltfs etcd shell "), "{referral}");
-        assert_eq!(typed(server, dir, command), expected, "{command}");
+        assert_eq!(bash(server, dir, command), expected, "{command}");
     }
 }
 
@@ -181,9 +181,9 @@ fn tables_match(server: &ApiServer, dir: &Path) {
         .collect();
     for pods in pods.chunks(100) {
         fs::write(dir.join("txn"), format!("\n{}\n\n", pods.concat())).expect("a file");
-        typed(server, dir, "etcdctl txn <txn");
+        bash(server, dir, "etcdctl txn <txn");
     }
-    typed(server, dir, "etcdctl snapshot save db");
+    bash(server, dir, "etcdctl snapshot save db");
     for (kind, columns) in [
         ("pods", &["READY", "STATUS", "RESTARTS"][..]),
         ("nodes", &["STATUS"]),
@@ -191,7 +191,7 @@ fn tables_match(server: &ApiServer, dir: &Path) {
         ("deployments", &["READY", "AVAILABLE"]),
     ] {
         let [expected, found] = ["kubectl get", "boltfs etcd get db -o table"]
-            .map(|get| typed(server, dir, &format!("{get} {kind} -n default")))
+            .map(|get| bash(server, dir, &format!("{get} {kind} -n default")))
             .map(|table| cells(&table, columns));
         assert!(expected.len() >= if kind == "pods" { PODS } else { 1 });
         assert_eq!(found.len(), expected.len(), "{kind}");

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::server::{await_widgets, start_new};
-use super::{KINDS, OBJECTS, everything, known_to, resources};
+use super::{KINDS, OBJECTS, all_objects, known_to, resources};
 use crate::common::TempDir;
 use crate::common::case::Case;
 
@@ -22,7 +22,7 @@ fn recipe(start: &str) -> String {
 }
 
 /// Saves the database of a cluster with many objects as `db`.
-fn lose(dir: &TempDir) -> BTreeMap<String, Value> {
+fn save_cluster(dir: &TempDir) -> BTreeMap<String, Value> {
     let server = start_new(dir, "lost");
     let resources = resources(&server);
     let objects = known_to(&resources, OBJECTS);
@@ -33,7 +33,7 @@ fn lose(dir: &TempDir) -> BTreeMap<String, Value> {
     server
         .with_stream(&["create", &validate], &kinds)
         .expect_success();
-    let lost = everything(&server);
+    let lost = all_objects(&server);
     server.save_and_end(&dir.join("db"));
     lost
 }
@@ -43,22 +43,22 @@ fn lose(dir: &TempDir) -> BTreeMap<String, Value> {
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn recipes_bring_a_lost_cluster_into_a_living_one() {
     let dir = TempDir::new("apiserver-recipes");
-    let lost = lose(&dir);
+    let lost = save_cluster(&dir);
     let living = start_new(&dir, "living");
-    let typed = |line: &str| living.typed(dir.path(), line).expect_success().text();
+    let bash = |line: &str| living.bash(dir.path(), line).expect_success().text();
 
     // kubectl takes custom resources once the server has their definitions, and says so.
     let cluster = recipe("boltfs etcd get db --apply");
-    let first = living.typed(dir.path(), &cluster).expect_failure();
+    let first = living.bash(dir.path(), &cluster).expect_failure();
     assert!(first.stderr.contains("apply this twice"), "{first}");
     await_widgets(&living);
-    typed(&cluster);
+    bash(&cluster);
     let namespace = recipe("boltfs etcd get db --namespace shop");
-    typed(&namespace);
+    bash(&namespace);
     // In Kubernetes 1.17, each server-side apply raises the generation of a custom resource.
     let diff = "KUBECTL_EXTERNAL_DIFF='diff -u -N -Igeneration' kubectl diff";
-    typed(&namespace.replace("kubectl apply", diff));
-    let applied = everything(&living);
+    bash(&namespace.replace("kubectl apply", diff));
+    let applied = all_objects(&living);
     for (path, object) in lost.iter().filter(|(path, _)| path.contains("/shop/")) {
         // Only what its controller makes again is missing.
         let found = applied
@@ -71,17 +71,17 @@ fn recipes_bring_a_lost_cluster_into_a_living_one() {
     let mount = recipe("boltfs -r -o k8s=apply db mnt");
     let apply = recipe("kubectl apply --server-side -R -f");
     let files = "mnt/.etcd/registry/configmaps/shop";
-    typed(&format!(
+    bash(&format!(
         "mkdir mnt; {mount} && {apply} {files} && kubectl diff -R -f {files}"
     ));
-    typed("boltfs umount mnt");
+    bash("boltfs umount mnt");
 
     let decode = recipe("etcdctl get KEY | boltfs etcd decode").replace("KEY", APP);
     let encode = recipe("boltfs etcd encode f | etcdctl put KEY").replace("KEY", APP);
-    typed(&format!(
+    bash(&format!(
         "{decode} && sed -i s/10.0.0.99/10.0.0.11/ f && {encode}"
     ));
-    let app = typed("kubectl get configmap app -n shop -o yaml");
+    let app = bash("kubectl get configmap app -n shop -o yaml");
     assert!(
         app.contains("10.0.0.11") && !app.contains("10.0.0.99"),
         "{app}"

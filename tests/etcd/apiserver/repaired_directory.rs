@@ -1,7 +1,7 @@
 //! A real kube-apiserver on a data directory that `boltfs repair` has rebuilt.
 
 use super::server::{ApiServer, await_widgets, start_new};
-use super::{OBJECTS, everything, known_to, resources};
+use super::{OBJECTS, all_objects, known_to, resources};
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, TempDir};
 use crate::repair::damage::MemberFiles;
@@ -21,13 +21,13 @@ fn every_object_of_a_repaired_directory_is_served() {
     };
     patch(&server, "before");
     server.ask(&["-n", "shop", "delete", "secret", "leaked"]);
-    let expected = everything(&server);
+    let expected = all_objects(&server);
     let (data, peer) = (server.etcd.data.clone(), server.etcd.peer().to_owned());
     server.save_and_end(&dir.join("unused.snapshot"));
 
-    let victim = MemberFiles(data.clone());
-    victim.garble_record("/registry/namespaces/shop");
-    victim.zero_meta_pages();
+    let files = MemberFiles(data.clone());
+    files.corrupt_record("/registry/namespaces/shop");
+    files.zero_meta_pages();
     let log = Etcd::launch(&data, "one", &peer, &[]).wait_for_exit();
     assert!(log.contains("invalid database"), "{log}");
     let path = data.to_str().expect("a plain path");
@@ -40,7 +40,7 @@ fn every_object_of_a_repaired_directory_is_served() {
     let etcd = Etcd::start_existing(&data, "one", &peer);
     let server = ApiServer::start(etcd, &dir.join("after"));
     await_widgets(&server);
-    let served = everything(&server);
+    let served = all_objects(&server);
     for (path, object) in &expected {
         assert_eq!(served.get(path), Some(object), "{path}\n{repair}");
     }

@@ -68,7 +68,7 @@ impl ApiServer {
     /// Types a line in bash in this directory, as somebody who has boltfs, this cluster's kubectl,
     /// and its etcdctl.
     #[track_caller]
-    pub fn typed(&self, place: &Path, line: &str) -> Output {
+    pub fn bash(&self, place: &Path, line: &str) -> Output {
         let own = Path::new(BOLTFS).parent().expect("a directory");
         let others = std::env::var_os("PATH").unwrap_or_default();
         let path = std::env::split_paths(&others);

@@ -7,7 +7,7 @@ use std::fs;
 use serde_json::Value;
 
 use super::server::{ApiServer, await_widgets, start_new};
-use super::{CHANGING, KINDS, OBJECTS, known_to, resources};
+use super::{CHANGING, KINDS, OBJECTS, Resource, known_to, resources};
 use crate::common::TempDir;
 use crate::common::process::{PATIENCE, wait_until};
 
@@ -173,15 +173,19 @@ fn kubectl_prints_the_same_through_the_shell() {
     fill(&server);
     // With their versions: the database does not record which kinds a version of a group had.
     let kinds = resources(&server).into_iter();
-    let kinds = kinds.filter(|(_, _, name)| !CHANGING.contains(&&**name));
+    let kinds = kinds.filter(|resource| !CHANGING.contains(&resource.name.as_str()));
     // Before 1.22 this group repeats the Ingresses of networking.k8s.io.
-    let kinds = kinds.filter(|(version, ..)| !version.starts_with("extensions/"));
-    let kinds = kinds.map(|(version, _, name)| match version.split_once('/') {
-        // Older releases store v1, which boltfs does not convert.
-        Some(("autoscaling", _)) if server.minor < 34 => format!("{name}.v1.autoscaling"),
-        Some((group, version)) => format!("{name}.{version}.{group}"),
-        None => name,
-    });
+    let kinds = kinds.filter(|resource| !resource.api_version.starts_with("extensions/"));
+    let kinds = kinds.map(
+        |Resource {
+             api_version, name, ..
+         }| match api_version.split_once('/') {
+            // Older releases store v1, which boltfs does not convert.
+            Some(("autoscaling", _)) if server.minor < 34 => format!("{name}.v1.autoscaling"),
+            Some((group, version)) => format!("{name}.{version}.{group}"),
+            None => name,
+        },
+    );
     let kinds = kinds.collect::<Vec<_>>().join(",");
     let everything = format!("get -A -o json --show-managed-fields {kinds}");
     let mut commands = vec![everything];
@@ -196,9 +200,9 @@ fn kubectl_prints_the_same_through_the_shell() {
     let lines = commands.iter().enumerate();
     let lines = lines.map(|(n, command)| format!("{{ kubectl {command}; }} >$1.{n}\n"));
     fs::write(dir.join("ask"), lines.collect::<String>()).unwrap();
-    let typed = |line: &str| server.typed(dir.path(), line);
-    typed("bash -e ask real && etcdctl snapshot save db").expect_success();
-    typed("boltfs etcd shell db -- bash -e ask shell").expect_success();
+    let bash = |line: &str| server.bash(dir.path(), line);
+    bash("bash -e ask real && etcdctl snapshot save db").expect_success();
+    bash("boltfs etcd shell db -- bash -e ask shell").expect_success();
 
     let output = |who: &str, n: usize| fs::read_to_string(dir.join(&format!("{who}.{n}"))).unwrap();
     let (real, shell) = (by_path(&output("real", 0)), by_path(&output("shell", 0)));
@@ -226,7 +230,7 @@ fn kubectl_prints_the_same_through_the_shell() {
 
     fs::write(dir.join("dial.yaml"), DIAL.replace("size: 3", "size: 4")).unwrap();
     for (command, words) in REFUSED {
-        let refused = typed(&format!("boltfs etcd shell db -- kubectl {command}")).expect_failure();
+        let refused = bash(&format!("boltfs etcd shell db -- kubectl {command}")).expect_failure();
         assert!(refused.stderr.contains(words), "{refused}");
     }
 }

@@ -212,14 +212,14 @@ const PHASES: &str = "Bound Bound Bound Available";
 /// Deletes a StatefulSet, all claims of a namespace and a Helm release, after a deliberate
 /// deletion. Returns the objects as they were in between.
 fn make_three_mistakes(server: &ApiServer, dir: &TempDir) -> BTreeMap<String, Value> {
-    let typed = |line| server.typed(dir.path(), line).expect_success();
+    let bash = |line| server.bash(dir.path(), line).expect_success();
     let _controllers = ControllerManager::start(server, &dir.join("before"));
     fs::create_dir_all(dir.join("chart/templates")).unwrap();
     let chart = "{apiVersion: v2, name: web, version: 1.0.0}";
     fs::write(dir.join("chart/Chart.yaml"), chart).unwrap();
     fs::write(dir.join("chart/templates/all.yaml"), TEMPLATE).unwrap();
     server.with_stream(&["create"], INCIDENTS).expect_success();
-    typed("helm -n shop install web ./chart && helm -n shop upgrade web ./chart");
+    bash("helm -n shop install web ./chart && helm -n shop upgrade web ./chart");
     await_field(server, "pv", "status.phase", PHASES);
     await_field(server, "pvc -A", "status.phase", "Bound Bound Bound");
     await_field(
@@ -231,13 +231,13 @@ fn make_three_mistakes(server: &ApiServer, dir: &TempDir) -> BTreeMap<String, Va
     await_field(server, "sts -n db", "status.replicas", "1");
     await_field(server, "deploy", "status.replicas", "1");
     await_field(server, "sa", "metadata.name", "default");
-    typed("kubectl delete configmap obsolete");
+    bash("kubectl delete configmap obsolete");
     let expected = objects(server);
 
-    typed("kubectl -n db delete statefulset db");
+    bash("kubectl -n db delete statefulset db");
     await_field(server, "pvc,pods -n db", "metadata.name", "");
-    typed("kubectl -n files delete pvc --all --wait=false");
-    typed("helm -n shop uninstall web");
+    bash("kubectl -n files delete pvc --all --wait=false");
+    bash("helm -n shop uninstall web");
     await_field(server, "pvc -n files", "metadata.name", "used");
     await_field(server, "rs,pods", "metadata.name", "");
     await_field(
@@ -287,6 +287,6 @@ fn incidents_are_undone_with_the_listed_commands_and_stay_undone() {
     await_garbage_collector(&server);
     assert_objects(&server, &expected);
     let upgrade = "helm -n shop upgrade web ./chart";
-    server.typed(dir.path(), upgrade).expect_success();
+    server.bash(dir.path(), upgrade).expect_success();
     await_field(&server, "cm", "data.revision", "3");
 }

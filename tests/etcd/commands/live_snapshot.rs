@@ -73,12 +73,13 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
         let mut command = Command::new(BOLTFS);
         command.arg("snapshot").arg(etcd.database()).arg(&copy);
         let is_frozen = round % 3 == 2;
-        let (option, how) = match is_frozen {
-            true => (&["--freeze"][..], "and has resumed"),
-            false => (
+        let (option, how) = if is_frozen {
+            (&["--freeze"][..], "and has resumed")
+        } else {
+            (
                 &["--wait", "300"][..],
                 "no commit ended while it was copied",
-            ),
+            )
         };
         let output = run(command.args(option)).expect_success();
         assert!(output.stderr.contains(how), "{output}");

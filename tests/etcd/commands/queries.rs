@@ -110,7 +110,7 @@ fn deleted_objects_are_asked_for_likewise() {
     let told = missing(&["pod/pod-1", "-n", "default"]);
     let (what, rest) = told.split_once(" was deleted").expect("it says so");
     assert_eq!(what, "boltfs: pod/pod-1 in namespace default");
-    let revision = rest.split_once("--revision ").expect("one from before").1;
+    let (_, revision) = rest.split_once("--revision ").expect("a hint");
     let revision = revision.split(' ').next().expect("a number");
     let asked = ["pod/pod-1", "--revision", revision];
     let found = run(&["etcd", "get"], &file, &asked).expect_success();

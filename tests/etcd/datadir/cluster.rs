@@ -2,7 +2,7 @@
 
 mod compare;
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
@@ -76,10 +76,11 @@ impl Cluster {
 /// Writes new keys through `etcd` on several connections. When `count` are acknowledged, runs
 /// `then` while the writes go on. Returns the acknowledged keys.
 pub fn under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> Vec<String> {
-    let (done, stop) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let done = AtomicUsize::new(0);
+    let stop = AtomicBool::new(false);
     let write = |client: usize| {
         let keys = (0..).map(|number| format!("/load/{client}/{number}"));
-        let keys = keys.take_while(|_| stop.load(Ordering::Relaxed) == 0);
+        let keys = keys.take_while(|_| !stop.load(Ordering::Relaxed));
         let acknowledged = keys.filter(|key| {
             let answer = gateway.call("kv/put", &json!({"key": text(key)}));
             matches!(answer, Ok(Some(_)))
@@ -90,10 +91,10 @@ pub fn under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> Vec<S
         counted.collect::<Vec<_>>()
     };
     /// Stops the clients, also if the test fails.
-    struct Stop<'a>(&'a AtomicUsize);
+    struct Stop<'a>(&'a AtomicBool);
     impl Drop for Stop<'_> {
         fn drop(&mut self) {
-            self.0.store(1, Ordering::Relaxed);
+            self.0.store(true, Ordering::Relaxed);
         }
     }
     thread::scope(|scope| {

@@ -1,5 +1,6 @@
 //! The cure for `mvcc: database space exceeded`.
 
+use super::generations::ids;
 use super::recipe;
 use crate::common::Etcd;
 use crate::common::process::needs_root;
@@ -27,7 +28,7 @@ fn the_documented_command_alone_cures_a_full_etcd() {
     for is_killed in [false, true] {
         let etcd = dirs.start("d");
         fill(&etcd);
-        let (before, ids) = (served(&etcd), super::generations::ids(&etcd));
+        let (before, ids_before) = (served(&etcd), ids(&etcd));
         if is_killed {
             etcd.kill()
         } else {
@@ -37,10 +38,7 @@ fn the_documented_command_alone_cures_a_full_etcd() {
         for _ in 0..2 {
             let etcd = dirs.start("d");
             assert_eq!(etcd.ask(&["alarm", "list"]).trim(), "");
-            assert_eq!(
-                (served(&etcd), super::generations::ids(&etcd)),
-                (before.clone(), ids)
-            );
+            assert_eq!((served(&etcd), ids(&etcd)), (before.clone(), ids_before));
         }
         let etcd = dirs.start("d");
         for _ in 0..5 {

@@ -25,7 +25,8 @@ fn change(file: &Path, key: &str, change: KeyChange<'_>) -> i64 {
     let changes = BTreeMap::from([(key.as_bytes().to_vec(), change)]);
     let appended = append(&snapshot, &index, &changes, AppendOptions::default(), &none).unwrap();
     commit_to(&writable(file), &snapshot, appended.edits());
-    appended.revisions().unwrap().1
+    let (_, last) = appended.revisions().unwrap();
+    last
 }
 
 // Proves K6, K45.

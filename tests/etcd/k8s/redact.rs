@@ -9,20 +9,34 @@ use boltfs::k8s::well_known_types::is_quantity;
 
 use super::values;
 
-/// The names in an object, and its texts outside of what its key and its type tell.
-fn parts(node: &Node, names: &mut Vec<String>, texts: &mut Vec<String>) {
-    match &node.value {
-        Value::Map(members) => {
-            for member in members {
-                names.push(member.name.clone());
-                if !["apiVersion", "kind", "metadata"].contains(&&*member.name) {
-                    parts(&member.node, names, texts);
+/// The field names of an object, and its strings outside of `apiVersion`, `kind` and `metadata`.
+#[derive(Default)]
+struct Content {
+    names: Vec<String>,
+    texts: Vec<String>,
+}
+
+impl Content {
+    fn of(object: &Node) -> Content {
+        let mut content = Content::default();
+        content.collect(object);
+        content
+    }
+
+    fn collect(&mut self, node: &Node) {
+        match &node.value {
+            Value::Map(members) => {
+                for member in members {
+                    self.names.push(member.name.clone());
+                    if !["apiVersion", "kind", "metadata"].contains(&&*member.name) {
+                        self.collect(&member.node);
+                    }
                 }
             }
+            Value::List(items) => items.iter().for_each(|item| self.collect(item)),
+            Value::Text(text) => self.texts.push(text.clone()),
+            _ => {}
         }
-        Value::List(items) => items.iter().for_each(|item| parts(item, names, texts)),
-        Value::Text(text) => texts.push(text.clone()),
-        _ => {}
     }
 }
 
@@ -41,15 +55,13 @@ fn every_object_stays_readable_and_keeps_its_names_alone() {
             assert_eq!(verify(Schema::get(), &after), Ok(()), "{key}");
             assert_eq!(object::kind_of(&after), object::kind_of(&value), "{key}");
             let after = object::read(&after).unwrap();
-            let [mut was, mut is] = [(Vec::new(), Vec::new()), (Vec::new(), Vec::new())];
-            parts(&before, &mut was.0, &mut was.1);
-            parts(&after, &mut is.0, &mut is.1);
-            assert_eq!(is.0, was.0, "{key}");
+            let (original, redacted) = (Content::of(&before), Content::of(&after));
+            assert_eq!(redacted.names, original.names, "{key}");
             if !key.contains("/secrets/") {
                 let is_left = |text: &&String| text.bytes().any(|byte| byte != b'x');
-                let left = is.1.iter().filter(is_left);
+                let left = redacted.texts.iter().filter(is_left);
                 // Amounts keep their units.
-                let left = left.filter(|text| was.1.contains(text) && !is_quantity(text));
+                let left = left.filter(|text| original.texts.contains(text) && !is_quantity(text));
                 let left: Vec<_> = left.collect();
                 assert_eq!(left, [""; 0], "{key}");
             }

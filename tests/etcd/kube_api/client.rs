@@ -28,6 +28,12 @@ pub struct Shell {
     pub credentials: String,
 }
 
+/// The exit status and the standard error of boltfs.
+pub struct Exit {
+    pub code: Option<i32>,
+    pub stderr: String,
+}
+
 /// A response whose body is still to be read.
 pub struct Response {
     pub code: u16,
@@ -138,14 +144,15 @@ impl Shell {
         });
     }
 
-    /// Ends the command. Returns the exit status and the standard error of boltfs.
-    pub fn end(mut self) -> (Option<i32>, String) {
+    /// Ends the command, and waits for boltfs.
+    pub fn end(mut self) -> Exit {
         drop(self.child.stdin.take());
         self.wait_for_exit();
         let mut stderr = String::new();
         let pipe = self.child.stderr.as_mut().expect("a pipe");
         pipe.read_to_string(&mut stderr).unwrap();
-        (self.child.wait().unwrap().code(), stderr)
+        let code = self.child.wait().unwrap().code();
+        Exit { code, stderr }
     }
 }
 

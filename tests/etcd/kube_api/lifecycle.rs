@@ -72,9 +72,9 @@ fn a_request_without_the_secret_of_this_run_gets_nothing() {
             .contains(&listener)
     );
     let secret = secret.to_owned();
-    let (status, stderr) = shell.end();
-    assert_eq!(status, Some(0));
-    assert!(!stderr.contains(&secret));
+    let exit = shell.end();
+    assert_eq!(exit.code, Some(0));
+    assert!(!exit.stderr.contains(&secret));
 }
 
 // Proves K47.
@@ -174,7 +174,9 @@ fn the_private_kubeconfig_and_open_watches_end_with_the_command() {
             shell.wait_for_exit();
             drop(stdin);
         }
-        assert_eq!(shell.end(), (Some(expected), String::new()));
+        let exit = shell.end();
+        assert_eq!(exit.code, Some(expected));
+        assert_eq!(exit.stderr, "");
         assert!(!directory.exists());
         assert!(watch.is_closed());
     }

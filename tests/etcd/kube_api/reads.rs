@@ -37,9 +37,10 @@ fn every_object_is_reached_through_discovery_in_a_list_and_by_name() {
                 .filter(|item| item["apiVersion"] == list["apiVersion"])
             {
                 let text = |name: &str| item["metadata"][name].as_str().unwrap_or_default();
-                let scope = match resource["namespaced"] == true {
-                    true => format!("namespaces/{}/", text("namespace")),
-                    false => String::new(),
+                let scope = if resource["namespaced"] == true {
+                    format!("namespaces/{}/", text("namespace"))
+                } else {
+                    String::new()
                 };
                 assert_eq!(
                     &shell.get(&format!("{base}/{scope}{plural}/{}", text("name"))),
@@ -215,7 +216,7 @@ fn a_long_list_is_streamed_and_never_ends_as_if_it_were_complete() {
     assert!(
         shell
             .end()
-            .1
+            .stderr
             .contains("a list was cut off: /registry/configmaps/shop/z")
     );
 }
@@ -281,5 +282,5 @@ fn a_compacted_revision_is_served_from_the_wal_with_etcds_resource_versions() {
         (before - 1).to_string()
     );
     assert_eq!(list["items"][1]["data"]["a"], "1");
-    assert!(shell.end().1.contains("rebuilt from the WAL"));
+    assert!(shell.end().stderr.contains("rebuilt from the WAL"));
 }

@@ -62,8 +62,13 @@ pub fn random_edits(rng: &mut Rng, keys: &Keys) -> Edits {
     let mut edits = Edits::new();
     for key in keys.keys() {
         match rng.below(4) {
-            0 => drop(edits.insert(key.clone(), None)),
-            1 => drop(edits.insert(key.clone(), Some(format!("edited {}", rng.below(9)).into()))),
+            0 => {
+                edits.insert(key.clone(), None);
+            }
+            1 => {
+                let value = format!("edited {}", rng.below(9));
+                edits.insert(key.clone(), Some(value.into()));
+            }
             _ => {}
         }
     }

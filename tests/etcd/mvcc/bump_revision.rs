@@ -22,7 +22,7 @@ fn a_mount_raises_the_revision_once() {
     etcd.ask(&["put", "/a", "2"]);
     let (before, revision) = served(&etcd);
     let saved = dir.join("snapshot.db");
-    drop(save(&etcd, &saved));
+    save(&etcd, &saved);
     drop(etcd);
     // Nothing is edited, or one key before each of two commits.
     for (name, edits) in [("alone", 0), ("edited", 2)] {

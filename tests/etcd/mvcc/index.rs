@@ -1,7 +1,6 @@
 //! The index and the tree against `etcdctl get`, at the latest and at old revisions.
 
-use std::collections::BTreeSet;
-use std::collections::hash_map::{Entry, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
 use boltfs::bolt::Snapshot;
 use boltfs::etcd::is_etcd;
@@ -24,16 +23,17 @@ fn walk(snapshot: &Snapshot, index: &Index) -> HashMap<Vec<u8>, usize> {
             assert!(names.insert(entry.name.clone()), "{shown} is listed twice");
             let by_name = directories::find(index, snapshot, directory, &entry.name, Style::Mostly);
             assert_eq!(by_name, Some(entry.kind), "{shown}");
-            let path = match path.is_empty() {
-                true => entry.name,
-                false => [&path[..], b"/", &entry.name].concat(),
+            let path = if path.is_empty() {
+                entry.name
+            } else {
+                [&path[..], b"/", &entry.name].concat()
             };
             match entry.kind {
                 NodeKind::Directory(below) => todo.push((path, below)),
-                NodeKind::File(position) => match found.entry(path) {
-                    Entry::Vacant(place) => drop(place.insert(position)),
-                    Entry::Occupied(place) => panic!("two files at {:?}", place.key()),
-                },
+                NodeKind::File(position) => {
+                    let earlier = found.insert(path.clone(), position);
+                    assert!(earlier.is_none(), "two files at {path:?}");
+                }
             }
         }
         let missing = directories::find(index, snapshot, directory, b"no such name", Style::Mostly);

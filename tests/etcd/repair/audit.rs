@@ -3,17 +3,17 @@
 use serde_json::{Value, json};
 
 use super::damage::{MemberFiles, remove};
-use super::faults::small;
-use super::load::Source;
+use super::load::{Source, small_etcd};
 use super::options::enable_authentication;
 use super::{
-    assert_exact, assert_healthy, boltfs, exits, fill, leaves_alone, put, read, read_keys, save,
+    assert_exact, assert_healthy, boltfs, exits, exits_unchanged, fill, put, read, read_keys, save,
     wrong_values,
 };
 use crate::common::case::Case;
 use crate::datadir::cluster::Cluster;
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
+use crate::support::data_dirs::WalSpan::{Recent, Whole};
 use crate::support::gateway::Gateway;
 
 #[track_caller]
@@ -68,7 +68,7 @@ fn keys_from_before_a_new_wal_are_missed_if_their_page_is_lost() {
 // Proves K62.
 #[test]
 fn the_wal_is_not_applied_twice_to_a_restored_database() {
-    let (dirs, source, _) = small(true);
+    let (dirs, source, _) = small_etcd(Whole);
     dirs.restore("d.snapshot", "restored");
     dirs.sh("cp restored/member/snap/db d/member/snap/db; cp -a d without; rm without/*/*/*.snap");
     for directory in ["d", "without"] {
@@ -93,7 +93,7 @@ fn the_database_of_another_cluster_never_turns_authentication_off() {
     etcd.stop();
     dirs.sh("cp other/member/snap/db d/member/snap/db");
     assert_contains(&dirs.exits(1, "check d"), "another cluster");
-    let refusal = leaves_alone(&dirs.case, "d", 1, "repair d");
+    let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d");
     assert_contains(&refusal, "drop 30");
     assert_contains(&dirs.exits(1, "repair d --force"), "lost: /app/k100");
     let etcd = dirs.start("d");
@@ -109,7 +109,7 @@ fn a_snapshot_that_is_newer_than_the_directory_is_used() {
     dirs.sh("mv live.snapshot old.snapshot");
     dirs.copy("live", "d");
     let source = written(&dirs, "live", 20..50);
-    let refusal = leaves_alone(&dirs.case, "d", 1, "repair d --from live.snapshot");
+    let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --from live.snapshot");
     assert_contains(&refusal, "boltfs etcd restore live.snapshot");
     dirs.exits(0, "repair d --from old.snapshot");
 
@@ -128,13 +128,13 @@ fn a_snapshot_that_is_newer_than_the_directory_is_used() {
 // Proves K62.
 #[test]
 fn a_snapshot_shows_a_value_that_has_changed_before_the_wal() {
-    let (dirs, source, d) = small(false);
+    let (dirs, source, d) = small_etcd(Recent);
     let mut bytes = std::fs::read(d.db()).expect("the database is readable");
     while let Some(at) = bytes.windows(9).position(|part| part == b"value110-") {
         bytes[at] = b'V';
     }
     std::fs::write(d.db(), bytes).expect("the database is writable");
-    d.garble_record("value005-");
+    d.corrupt_record("value005-");
     dirs.exits(0, "repair d --from early.snapshot");
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
@@ -142,7 +142,7 @@ fn a_snapshot_shows_a_value_that_has_changed_before_the_wal() {
 // Proves K65.
 #[test]
 fn a_second_repair_passes_the_revisions_that_clients_saw_after_the_first() {
-    let (dirs, _, d) = small(false);
+    let (dirs, _, d) = small_etcd(Recent);
     d.zero_pages_with("value110-");
     dirs.exits(1, "repair d");
     let seen = written(&dirs, "d", 200..205).revision;
@@ -163,7 +163,7 @@ fn a_second_repair_passes_the_revisions_that_clients_saw_after_the_first() {
 // Proves K66.
 #[test]
 fn check_repair_and_salvage_report_one_plan() {
-    let (dirs, _, d) = small(false);
+    let (dirs, _, d) = small_etcd(Recent);
     let outcome = |status, arguments: &str| {
         let result = json_of(&dirs.case, status, &format!("repair {arguments}"));
         result["outcome"].as_str().expect("a word").to_owned()
@@ -199,7 +199,7 @@ fn check_repair_and_salvage_report_one_plan() {
 // Proves K60.
 #[test]
 fn restore_salvage_and_repair_agree_that_a_deleted_wal_may_lose_writes() {
-    let (dirs, _, d) = small(true);
+    let (dirs, _, d) = small_etcd(Whole);
     remove(&d.wal());
     for command in ["salvage d out", "etcd restore d new", "repair d"] {
         dirs.exits(1, command);

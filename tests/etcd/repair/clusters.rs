@@ -4,7 +4,7 @@ use std::thread;
 
 use super::damage::{MemberFiles, remove};
 use super::{
-    PATIENCE, assert_exact, assert_healthy, exits, fill, leaves_alone, put, read, read_keys,
+    PATIENCE, assert_exact, assert_healthy, exits, exits_unchanged, fill, put, read, read_keys,
 };
 use crate::common::Etcd;
 use crate::common::process::{free_port, wait_until};
@@ -47,7 +47,7 @@ fn members_that_were_killed_or_got_a_snapshot_from_the_leader_give_no_alarm() {
 
     // This WAL starts at the cluster's first entry, but lacks the entries of the snapshot.
     remove(&MemberFiles(cluster.case.join("m2")).db());
-    leaves_alone(&cluster.case, "m2", 1, "repair m2 --force-new-cluster");
+    exits_unchanged(&cluster.case, "m2", 1, "repair m2 --force-new-cluster");
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn a_learner_does_not_count_for_quorum() {
 
     // The only voting member is the other one, and may be ahead.
     MemberFiles(cluster.case.join("m1")).zero_meta_pages();
-    let report = leaves_alone(&cluster.case, "m1", 1, "repair m1");
+    let report = exits_unchanged(&cluster.case, "m1", 1, "repair m1");
     assert_contains(&report, "--force-new-cluster");
     exits(&cluster.case, 1, "repair m1 --force-new-cluster");
     put(&Gateway::new(&cluster.start(1)), "/written", "x");
@@ -90,13 +90,13 @@ fn a_member_of_several_is_repaired_only_as_a_new_cluster() {
     m0.zero_meta_pages();
     assert_contains(&exits(case, 1, "check m0"), "member remove");
     for arguments in ["repair m0", "repair m0 --force"] {
-        let report = leaves_alone(case, "m0", 1, arguments);
+        let report = exits_unchanged(case, "m0", 1, arguments);
         assert_contains(&report, "member remove");
         assert_contains(&report, "--force-new-cluster");
     }
     // Without a WAL, the database still has the members.
     remove(&MemberFiles(case.join("m1")).wal());
-    let report = leaves_alone(case, "m1", 1, "repair m1");
+    let report = exits_unchanged(case, "m1", 1, "repair m1");
     assert_contains(&report, "--force-new-cluster");
 
     // The other members may be ahead, so the result is never proved.

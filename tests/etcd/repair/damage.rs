@@ -8,7 +8,32 @@ use crate::common::Rng;
 
 pub const PAGE: usize = 4096;
 
-/// A data directory to damage.
+/// A record of a WAL segment.
+pub struct WalRecord {
+    /// The position in the segment.
+    pub offset: usize,
+    /// The length field, the record and its padding.
+    pub bytes: Vec<u8>,
+}
+
+impl WalRecord {
+    pub fn end(&self) -> usize {
+        self.offset + self.bytes.len()
+    }
+
+    pub fn middle(&self) -> usize {
+        self.offset + self.bytes.len() / 2
+    }
+}
+
+/// The content of a page whose last write the disk has lost.
+#[derive(Clone, Copy)]
+pub enum LostPage {
+    Stale,
+    Zeroed,
+}
+
+/// The files of the data directory at this path.
 pub struct MemberFiles(pub PathBuf);
 
 impl MemberFiles {
@@ -31,6 +56,12 @@ impl MemberFiles {
         self.files("member/snap", "snap")
     }
 
+    pub fn remove_snaps(&self) {
+        for snap in self.snaps() {
+            remove(&snap);
+        }
+    }
+
     fn files(&self, directory: &str, extension: &str) -> Vec<PathBuf> {
         let entries = fs::read_dir(self.0.join(directory)).expect("the directory exists");
         let paths = entries.map(|entry| entry.expect("an entry").path());
@@ -40,17 +71,21 @@ impl MemberFiles {
         paths
     }
 
-    /// Returns the offset and the bytes of each record of the last WAL segment.
-    pub fn records(&self) -> Vec<(usize, Vec<u8>)> {
+    /// Returns the records of the last WAL segment.
+    pub fn records(&self) -> Vec<WalRecord> {
         let file = File::open(self.wal()).expect("the segment opens");
         let (mut records, mut at, mut head) = (Vec::new(), 0, [0; 8]);
         while file.read_exact_at(&mut head, at as u64).is_ok() && head != [0; 8] {
+            // The top byte of the length field describes the padding.
             let length = (u64::from_le_bytes(head) << 8 >> 8) as usize;
             let mut record = vec![0; 8 + length.next_multiple_of(8)];
             let read = file.read_exact_at(&mut record, at as u64);
             read.expect("a whole record");
             let next = at + record.len();
-            records.push((at, record));
+            records.push(WalRecord {
+                offset: at,
+                bytes: record,
+            });
             at = next;
         }
         records
@@ -59,46 +94,53 @@ impl MemberFiles {
     /// Returns the bytes of the database and of the records in the last WAL segment.
     pub fn bytes(&self) -> Vec<u8> {
         let mut bytes = fs::read(self.db()).expect("the database is readable");
-        self.records().into_iter().for_each(|r| bytes.extend(r.1));
+        for record in self.records() {
+            bytes.extend(record.bytes);
+        }
         bytes
     }
 
     /// Returns the offsets of the WAL records of more than 300 bytes, which are writes.
     pub fn writes(&self) -> Vec<usize> {
-        let long = self.records().into_iter().filter(|r| r.1.len() > 300);
-        long.map(|(at, _)| at).collect()
+        let long = self
+            .records()
+            .into_iter()
+            .filter(|record| record.bytes.len() > 300);
+        long.map(|record| record.offset).collect()
     }
 
     /// Returns the offsets of the WAL records of raft snapshots.
     pub fn snapshot_records(&self) -> Vec<usize> {
-        let found = self.records().into_iter().filter(|r| r.1[9] == 5);
-        found.map(|(at, _)| at).collect()
+        // The type follows the length field and one tag byte.
+        const SNAPSHOT: u8 = 5;
+        let found = self
+            .records()
+            .into_iter()
+            .filter(|record| record.bytes[9] == SNAPSHOT);
+        found.map(|record| record.offset).collect()
     }
 
-    /// Returns the offset and the length of the first WAL record that contains `text`.
-    pub fn record_with(&self, text: &str) -> (usize, usize) {
+    /// Returns the first WAL record that contains `text`.
+    pub fn record_with(&self, text: &str) -> WalRecord {
         let mut records = self.records().into_iter();
-        let found = records.find(|(_, bytes)| contains(bytes, text));
-        let (at, bytes) = found.expect("the WAL has the text");
-        (at, bytes.len())
+        let found = records.find(|record| contains(&record.bytes, text));
+        found.expect("the WAL has the text")
     }
 
     /// Changes one byte of the first WAL record that contains `text`.
-    pub fn garble_record(&self, text: &str) {
-        let (at, length) = self.record_with(text);
-        flip(&self.wal(), at + length / 2);
+    pub fn corrupt_record(&self, text: &str) {
+        flip(&self.wal(), self.record_with(text).middle());
     }
 
     /// Appends the start of a record whose other sectors never reached the disk.
     pub fn append_torn_record(&self) {
-        let mut records = self.records();
-        let (at, last) = records.pop().expect("a record");
+        let last = self.records().pop().expect("a record");
         // A record of 4,096 bytes: an entry with a checksum and 4,085 bytes of data.
         let head = [
             0x08, 0x02, 0x10, 0x81, 0x81, 0x81, 0x81, 0x01, 0x1a, 0xf5, 0x1f,
         ];
         let torn = [&4096_u64.to_le_bytes()[..], &head, &[b'x'; 100]].concat();
-        poke(&self.wal(), at + last.len(), &torn);
+        overwrite(&self.wal(), last.end(), &torn);
     }
 
     /// Zeroes each page of the database, used or free, that contains `text`.
@@ -110,7 +152,7 @@ impl MemberFiles {
     }
 
     pub fn zero_meta_pages(&self) {
-        poke(&self.db(), 0, &[0; 2 * PAGE]);
+        overwrite(&self.db(), 0, &[0; 2 * PAGE]);
     }
 
     /// Replaces the database by an earlier copy.
@@ -120,7 +162,7 @@ impl MemberFiles {
 
     /// Imitates a disk that lost writes: `percent` of the pages that changed since an earlier copy
     /// get the content of that copy, or zeros.
-    pub fn lose_pages(&self, earlier: &Path, rng: &mut Rng, percent: usize, zeroed: bool) {
+    pub fn lose_pages(&self, earlier: &Path, rng: &mut Rng, percent: usize, lost: LostPage) {
         let mut new = fs::read(self.db()).expect("the database is readable");
         let mut old = fs::read(earlier).expect("the copy is readable");
         old.resize(new.len(), 0);
@@ -129,9 +171,9 @@ impl MemberFiles {
         let mut changed: Vec<_> = changed.collect();
         for _ in 0..(changed.len() * percent).div_ceil(100) {
             let page = changed.swap_remove(rng.below(changed.len()));
-            match zeroed {
-                true => new[page].fill(0),
-                false => new[page.clone()].copy_from_slice(&old[page]),
+            match lost {
+                LostPage::Zeroed => new[page].fill(0),
+                LostPage::Stale => new[page.clone()].copy_from_slice(&old[page]),
             }
         }
         fs::write(self.db(), new).expect("the database is writable");
@@ -149,7 +191,7 @@ fn open(path: &Path) -> File {
 }
 
 /// Overwrites a part of a file.
-pub fn poke(path: &Path, at: usize, bytes: &[u8]) {
+pub fn overwrite(path: &Path, at: usize, bytes: &[u8]) {
     let written = open(path).write_all_at(bytes, at as u64);
     written.expect("the file is writable");
 }
@@ -159,7 +201,7 @@ pub fn flip(path: &Path, at: usize) {
     let mut byte = [0];
     let read = open(path).read_exact_at(&mut byte, at as u64);
     read.expect("the file has the byte");
-    poke(path, at, &[!byte[0]]);
+    overwrite(path, at, &[!byte[0]]);
 }
 
 pub fn truncate(path: &Path, length: usize) {

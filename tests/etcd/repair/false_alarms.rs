@@ -5,8 +5,9 @@ use std::thread;
 
 use serde_json::json;
 
-use super::damage::{MemberFiles, flip, remove, truncate};
-use super::load::{Load, Source};
+use super::damage::{MemberFiles, flip, truncate};
+use super::load::{COPIES, Load, Source};
+use super::options::enable_authentication;
 use super::{
     PATIENCE, assert_exact, assert_healthy, call, fill, put, read_keys, read_revision, save,
 };
@@ -32,8 +33,9 @@ fn stays_healthy(dirs: &DataDirs, flags: &[&str], mut work: impl FnMut(&Etcd, &G
     }
 }
 
-fn compact(gateway: &Gateway, revision: i64, physical: bool) {
-    let request = json!({"revision": revision, "physical": physical});
+/// Compacts up to `revision`, and waits until the records are removed.
+fn compact(gateway: &Gateway, revision: i64) {
+    let request = json!({"revision": revision, "physical": true});
     call(gateway, "kv/compaction", request);
 }
 
@@ -82,8 +84,8 @@ fn a_database_that_lags_behind_the_wal() {
         let source = Load::new(rng).with_whole_wal(&dirs);
         // Without raft snapshots, etcd replays the WAL from its start.
         let d = MemberFiles(dirs.case.join(source.name));
-        d.snaps().iter().for_each(|snap| remove(snap));
-        for steps in super::load::COPIES {
+        d.remove_snaps();
+        for steps in COPIES {
             d.roll_back(&dirs.case.join(&format!("whole.db-{steps}")));
             assert_exact(&source.keys, &dirs.keys_served("whole"));
             assert_healthy(&dirs.case, "whole");
@@ -151,12 +153,12 @@ fn compacted_and_defragmented() {
         fill(gateway, 0..40);
         let all = json!({"key": text([0]), "range_end": text([0])});
         call(gateway, "kv/deleterange", all);
-        compact(gateway, read_revision(gateway), true);
+        compact(gateway, read_revision(gateway));
     });
     stays_healthy(&dirs, &flags, |etcd, gateway| {
         fill(gateway, 0..40);
         fill(gateway, 10..30);
-        compact(gateway, read_revision(gateway) - 5, true);
+        compact(gateway, read_revision(gateway) - 5);
         etcd.ask(&["defrag"]);
     });
     // etcd ends in the middle of this compaction.
@@ -164,7 +166,8 @@ fn compacted_and_defragmented() {
     stays_healthy(&dirs, &slowly, |etcd, gateway| {
         fill(gateway, 0..100);
         fill(gateway, 0..100);
-        compact(gateway, read_revision(gateway), false);
+        let in_background = json!({"revision": read_revision(gateway), "physical": false});
+        call(gateway, "kv/compaction", in_background);
         save(etcd, "unused.snapshot");
     });
 }
@@ -182,7 +185,7 @@ fn leases_that_are_revoked_or_expire() {
         wait_until("the lease expires", PATIENCE, || {
             read_keys(gateway).is_empty()
         });
-        compact(gateway, read_revision(gateway), true);
+        compact(gateway, read_revision(gateway));
     });
 }
 
@@ -225,7 +228,7 @@ fn a_counter_that_is_older_than_the_wal_and_is_then_changed() {
 fn authentication_with_denied_requests() {
     let dirs = DataDirs::new();
     let etcd = dirs.start("d");
-    super::options::enable_authentication(&Gateway::new(&etcd));
+    enable_authentication(&Gateway::new(&etcd));
     etcd.stop();
     assert_healthy(&dirs.case, "d");
     let mut lease = 0;

@@ -2,30 +2,21 @@
 
 use serde_json::{Value, json};
 
-use super::damage::{MemberFiles, PAGE, poke, remove};
-use super::load::Source;
+use super::damage::{MemberFiles, PAGE, flip, overwrite, remove};
+use super::load::{Source, small_etcd};
 use super::{
-    PATIENCE, assert_exact, assert_healthy, boltfs, call, leaves_alone, put, wrong_values,
+    PATIENCE, assert_exact, assert_healthy, boltfs, call, exits_unchanged, fill, fingerprint, put,
+    wrong_values,
 };
 use crate::common::process::wait_until;
 use crate::support::assert_contains;
+use crate::support::data_dirs::WalSpan::{Recent, Whole};
 use crate::support::data_dirs::{DataDirs, wait_until_serving};
 use crate::support::gateway::{Gateway, text};
 
-/// Returns the directories of a [`Source::small`], and its directory `d`.
-pub fn small(has_whole_wal: bool) -> (DataDirs, Source, MemberFiles) {
-    let dirs = DataDirs::new();
-    let source = match has_whole_wal {
-        true => Source::small(&dirs),
-        false => Source::small_with_recent_wal(&dirs),
-    };
-    let d = MemberFiles(dirs.case.join("d"));
-    (dirs, source, d)
-}
-
 /// Checks that `d` is rejected, and that the command that `check` gives repairs it exactly.
 #[track_caller]
-fn assert_cured_exactly(dirs: &DataDirs, source: &Source) {
+fn assert_repaired_exactly(dirs: &DataDirs, source: &Source) {
     let report = dirs.rejected("d");
     let (_, command) = report.rsplit_once("boltfs repair").expect("a command");
     let command = command.lines().next().unwrap_or_default();
@@ -39,17 +30,17 @@ fn assert_cured_exactly(dirs: &DataDirs, source: &Source) {
 // Proves K40.
 #[test]
 fn check_covers_the_directory_unless_it_is_asked_for_the_file() {
-    let (dirs, _, d) = small(true);
+    let (dirs, _, d) = small_etcd(Whole);
     let json = |status| -> Value {
         let output = boltfs(&dirs.case, "check d --json");
         assert_eq!(output.code(), Some(status), "{output}");
         serde_json::from_slice(&output.stdout).expect("JSON")
     };
     assert!(json(0)["data_directory"].is_object());
-    d.garble_record("value048-");
+    d.corrupt_record("value048-");
     assert_contains(&json(1)["data_directory"].to_string(), "crc mismatch");
     for path in ["d", "d/member"] {
-        let report = leaves_alone(&dirs.case, "d", 1, &format!("check {path}"));
+        let report = exits_unchanged(&dirs.case, "d", 1, &format!("check {path}"));
         assert_contains(&report, "walpb: crc mismatch");
     }
     for file_alone in ["d/member/snap/db", "d --ignore-wal", "d --meta 0"] {
@@ -59,8 +50,12 @@ fn check_covers_the_directory_unless_it_is_asked_for_the_file() {
 
 #[test]
 fn writes_that_the_database_counts_as_applied_but_lacks_come_from_the_wal() {
-    for (has_whole_wal, lost) in [(true, "value04"), (false, "value04"), (false, "value099")] {
-        let (dirs, source, _) = small(has_whole_wal);
+    for (wal, lost) in [
+        (Whole, "value04"),
+        (Recent, "value04"),
+        (Recent, "value099"),
+    ] {
+        let (dirs, source, _) = small_etcd(wal);
         dirs.sh(&format!(
             "cp d/member/snap/db one
              boltfs one -- sh -c 'cd \"$BOLTFS_MOUNT\"/key && rm $(grep -l {lost} *)'
@@ -70,16 +65,16 @@ fn writes_that_the_database_counts_as_applied_but_lacks_come_from_the_wal() {
         assert!(served.len() < source.keys.len());
         dirs.rejected("d");
         let repair = boltfs(&dirs.case, "repair d");
-        assert!(repair.is_success() || !has_whole_wal, "{repair}");
+        assert!(repair.is_success() || wal == Recent, "{repair}");
         assert_exact(&source.keys, &dirs.keys_served("d"));
     }
 }
 
 #[test]
 fn a_wal_that_etcd_has_started_anew_is_replaced() {
-    let (dirs, source, d) = small(true);
+    let (dirs, source, d) = small_etcd(Whole);
     remove(&d.wal());
-    d.snaps().iter().for_each(|snap| remove(snap));
+    d.remove_snaps();
     dirs.start("d").kill();
     dirs.rejected("d");
     dirs.exits(1, "repair d");
@@ -89,59 +84,59 @@ fn a_wal_that_etcd_has_started_anew_is_replaced() {
 /// Operators run `check` after etcd has failed, often many times.
 #[test]
 fn the_empty_database_that_a_failed_start_leaves_is_no_source() {
-    for has_whole_wal in [true, false] {
-        let (dirs, source, d) = small(has_whole_wal);
+    for wal in [Whole, Recent] {
+        let (dirs, source, d) = small_etcd(wal);
         remove(&d.db());
         assert!(!wait_until_serving(&mut dirs.launch("d")));
         assert!(d.db().exists());
-        if has_whole_wal {
-            assert_cured_exactly(&dirs, &source);
+        if wal == Whole {
+            assert_repaired_exactly(&dirs, &source);
         } else {
             dirs.rejected("d");
-            leaves_alone(&dirs.case, "d", 1, "repair d");
+            exits_unchanged(&dirs.case, "d", 1, "repair d");
         }
     }
 }
 
 #[test]
 fn a_lost_database_that_etcd_would_not_notice_is_reported() {
-    let (dirs, source, _) = small(false);
+    let (dirs, source, _) = small_etcd(Recent);
     dirs.sh("rm d/member/snap/*");
     let served = dirs.keys_if_started("d").expect("etcd starts");
     assert_eq!(served.len(), source.keys.len() - 20);
     dirs.rejected("d");
-    leaves_alone(&dirs.case, "d", 1, "repair d");
+    exits_unchanged(&dirs.case, "d", 1, "repair d");
 }
 
 #[test]
 fn a_database_without_the_bucket_key_or_meta_is_damaged() {
-    let (dirs, source, _) = small(true);
+    let (dirs, source, _) = small_etcd(Whole);
     dirs.copy("d", "intact");
     for bucket in ["key", "meta"] {
         dirs.copy("intact", "d");
         dirs.sh(&format!(
             "cp d/member/snap/db one; boltfs rm -r --force one {bucket}; cp one d/member/snap/db"
         ));
-        assert_cured_exactly(&dirs, &source);
+        assert_repaired_exactly(&dirs, &source);
     }
 }
 
 // Proves K45.
 #[test]
 fn a_record_in_the_bucket_lease_is_repaired_and_never_restored() {
-    let (dirs, source, _) = small(true);
+    let (dirs, source, _) = small_etcd(Whole);
     dirs.sh("cp d/member/snap/db one
          printf x | boltfs put --force one lease/0x00000000000000055f0000000000000000
          cp one d/member/snap/db");
     dirs.exits(1, "etcd restore one new");
     assert!(!dirs.case.join("new/member").exists());
-    assert_cured_exactly(&dirs, &source);
+    assert_repaired_exactly(&dirs, &source);
 }
 
 // Proves K42.
 #[test]
 fn a_database_from_the_leader_is_used_with_the_wal() {
-    let (dirs, source, d) = small(false);
+    let (dirs, source, d) = small_etcd(Recent);
     let snap = d.snaps().pop().expect("a raft snapshot");
     let name = snap.file_stem().and_then(|name| name.to_str());
     let (_, index) = name.and_then(|name| name.split_once('-')).unwrap();
@@ -151,16 +146,16 @@ fn a_database_from_the_leader_is_used_with_the_wal() {
     assert_exact(&source.keys, &dirs.keys_served("d"));
     dirs.exits(0, "check d");
     d.zero_meta_pages();
-    assert_cured_exactly(&dirs, &source);
+    assert_repaired_exactly(&dirs, &source);
 }
 
 // Proves K45.
 #[test]
 fn etcd_restore_rebuilds_a_lost_database_from_a_whole_wal() {
-    let (dirs, source, d) = small(true);
+    let (dirs, source, d) = small_etcd(Whole);
     dirs.copy("d", "gone");
     dirs.sh("rm gone/member/snap/db");
-    poke(
+    overwrite(
         &d.db(),
         0,
         &vec![0; d.db().metadata().unwrap().len() as usize],
@@ -179,22 +174,22 @@ fn etcd_restore_rebuilds_a_lost_database_from_a_whole_wal() {
 
 #[test]
 fn damage_to_entries_that_the_database_has_costs_nothing() {
-    let (dirs, source, d) = small(false);
-    d.garble_record("value048-");
+    let (dirs, source, d) = small_etcd(Recent);
+    d.corrupt_record("value048-");
     dirs.copy("d", "restored");
     dirs.exits(0, "etcd restore restored restored --log restored");
     assert_exact(&source.keys, &dirs.keys_served("restored"));
-    assert_cured_exactly(&dirs, &source);
+    assert_repaired_exactly(&dirs, &source);
 }
 
 #[test]
 fn a_gap_in_entries_that_the_database_lacks_is_never_silent() {
-    let (dirs, source, _) = small(true);
+    let (dirs, source, _) = small_etcd(Whole);
     let faults: [fn(&MemberFiles); 2] = [
-        |d| d.garble_record("value035-"),
+        |d| d.corrupt_record("value035-"),
         |d| {
-            let (at, length) = d.record_with("value035-");
-            poke(&d.wal(), at, &vec![0; length]);
+            let record = d.record_with("value035-");
+            overwrite(&d.wal(), record.offset, &vec![0; record.bytes.len()]);
         },
     ];
     for fault in faults {
@@ -219,8 +214,8 @@ fn a_gap_in_entries_that_the_database_lacks_is_never_silent() {
 // Proves K45.
 #[test]
 fn salvage_a_salvage_mount_and_get_show_the_state_that_repair_writes() {
-    for has_whole_wal in [true, false] {
-        let (dirs, source, d) = small(has_whole_wal);
+    for wal in [Whole, Recent] {
+        let (dirs, source, d) = small_etcd(wal);
         d.zero_pages_with("value050-");
         dirs.rejected("d");
         let get = |path: &str| boltfs(&dirs.case, &format!("etcd get {path}")).text();
@@ -242,11 +237,11 @@ fn salvage_a_salvage_mount_and_get_show_the_state_that_repair_writes() {
 
 #[test]
 fn a_rebuild_from_pages_reports_lost_revisions_and_makes_clients_list_again() {
-    let (dirs, source, d) = small(false);
+    let (dirs, source, d) = small_etcd(Recent);
     // Only the database had this key.
     d.zero_pages_with("value110-");
     dirs.rejected("d");
-    leaves_alone(&dirs.case, "d", 1, "etcd restore d d");
+    exits_unchanged(&dirs.case, "d", 1, "etcd restore d d");
     assert_contains(&dirs.exits(1, "repair d"), "revision");
     let (keys, revision) = dirs.serve("d");
     let wrong = wrong_values(&source.keys, &keys);
@@ -261,15 +256,15 @@ fn a_rebuild_from_pages_reports_lost_revisions_and_makes_clients_list_again() {
 // Proves K42.
 #[test]
 fn one_damaged_meta_page_is_repaired_in_the_file() {
-    let (dirs, source, d) = small(true);
+    let (dirs, source, d) = small_etcd(Whole);
     let bytes = std::fs::read(d.db()).expect("the database is readable");
     let txid = |page: usize| u64::from_le_bytes(bytes[page * PAGE + 64..][..8].try_into().unwrap());
     let older = usize::from(txid(1) < txid(0));
-    super::damage::flip(&d.db(), older * PAGE + 72);
-    let wal = super::fingerprint(&dirs.case, "d/member/wal");
+    flip(&d.db(), older * PAGE + 72);
+    let wal = fingerprint(&dirs.case, "d/member/wal");
     dirs.exits(0, "repair d");
     assert_eq!(dirs.sh("ls d"), "member\n");
-    assert_eq!(super::fingerprint(&dirs.case, "d/member/wal"), wal);
+    assert_eq!(fingerprint(&dirs.case, "d/member/wal"), wal);
     assert_healthy(&dirs.case, "d");
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
@@ -290,11 +285,11 @@ fn fill_segment(gateway: &Gateway, d: &MemberFiles) {
 // Proves K43.
 #[test]
 fn several_wal_segments_of_which_etcd_purges_the_first() {
-    let (dirs, _, d) = small(true);
+    let (dirs, _, d) = small_etcd(Whole);
     let flags = ["--snapshot-count=20"];
     let etcd = dirs.start_with("d", &flags);
     let gateway = Gateway::new(&etcd);
-    super::fill(&gateway, 100..120);
+    fill(&gateway, 100..120);
     call(
         &gateway,
         "kv/deleterange",
@@ -304,7 +299,7 @@ fn several_wal_segments_of_which_etcd_purges_the_first() {
     let revision = put(&gateway, "/app/k000", "in the second segment");
     let request = json!({"revision": revision, "physical": true});
     call(&gateway, "kv/compaction", request);
-    super::fill(&gateway, 200..250);
+    fill(&gateway, 200..250);
     let source = Source::killed("d", etcd);
     assert_eq!(d.segments().len(), 2);
     assert_healthy(&dirs.case, "d");
@@ -316,9 +311,9 @@ fn several_wal_segments_of_which_etcd_purges_the_first() {
     assert_healthy(&dirs.case, "d");
     dirs.copy("d", "purged");
 
-    d.snaps().iter().for_each(|snap| remove(snap));
+    d.remove_snaps();
     assert_contains(&dirs.rejected("d"), "wal: file not found");
-    assert_cured_exactly(&dirs, &source);
+    assert_repaired_exactly(&dirs, &source);
 
     // The WAL does not reach back to the snapshot, which has a key that was deleted since.
     dirs.copy("purged", "d");
@@ -335,5 +330,5 @@ fn several_wal_segments_of_which_etcd_purges_the_first() {
 
     dirs.copy("both", "d");
     remove(&d.db());
-    assert_cured_exactly(&dirs, &source);
+    assert_repaired_exactly(&dirs, &source);
 }

@@ -4,12 +4,12 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::damage::{MemberFiles, PAGE, flip, poke};
-use super::{assert_exact, boltfs, fill, read, read_keys, save};
+use super::damage::{MemberFiles, PAGE, flip, overwrite};
+use super::{assert_exact, boltfs, call, fill, put, read, read_keys, save, wrong_values};
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
-use crate::support::gateway::Gateway;
-use crate::support::keys::Keys;
+use crate::support::gateway::{Gateway, text};
+use crate::support::keys::{Keys, open};
 
 /// Runs `boltfs repair --json` with `arguments`. Returns the plan, which must not be exact.
 #[track_caller]
@@ -23,13 +23,12 @@ fn repair(dirs: &DataDirs, arguments: &str) -> Value {
 
 /// Zeroes the WAL from the first record with `text` on.
 fn lose_wal_from(d: &MemberFiles, text: &str) {
-    let (at, _) = d.record_with(text);
-    poke(&d.wal(), at, &vec![0; 1 << 20]);
+    overwrite(&d.wal(), d.record_with(text).offset, &vec![0; 1 << 20]);
 }
 
 /// Returns the offsets of the top page of bucket `key` and of its first and last child.
 fn top_pages(d: &MemberFiles) -> [usize; 3] {
-    let state = crate::support::keys::open(&d.db());
+    let state = open(&d.db());
     let records = state.root().bucket(b"key").unwrap().unwrap();
     let top = records.root_page().unwrap();
     let child = |index| top.child(index).unwrap().pgid as usize * PAGE;
@@ -39,11 +38,11 @@ fn top_pages(d: &MemberFiles) -> [usize; 3] {
 /// Gives the page at `to` the content of the page at `from`, as an earlier commit can leave it.
 fn make_stale(d: &MemberFiles, from: usize, to: usize) {
     let database = fs::read(d.db()).unwrap();
-    poke(&d.db(), to + 8, &database[from + 8..from + PAGE]);
+    overwrite(&d.db(), to + 8, &database[from + 8..from + PAGE]);
 }
 
 /// Creates `d`, whose WAL lacks the writes of its first `count` keys.
-fn restored(dirs: &DataDirs, count: usize) {
+fn create_restored(dirs: &DataDirs, count: usize) {
     let etcd = dirs.start("first");
     fill(&Gateway::new(&etcd), 0..count);
     save(&etcd, "first.db");
@@ -107,7 +106,7 @@ fn a_repair_stops_before_a_gap_in_the_wal_that_no_page_fills() {
     etcd.stop();
     let d = MemberFiles(dirs.case.join("d"));
     d.roll_back(&dirs.case.join("earlier"));
-    d.garble_record("value090-");
+    d.corrupt_record("value090-");
 
     let plan = repair(&dirs, "d");
     assert_eq!(plan["revision"], 91);
@@ -119,7 +118,7 @@ fn a_repair_stops_before_a_gap_in_the_wal_that_no_page_fills() {
 #[test]
 fn a_backup_supplies_old_keys_although_the_end_of_the_wal_is_lost() {
     let dirs = DataDirs::new();
-    restored(&dirs, 100);
+    create_restored(&dirs, 100);
     let etcd = dirs.start("d");
     fill(&Gateway::new(&etcd), 100..110);
     save(&etcd, "backup.db");
@@ -148,7 +147,7 @@ fn a_backup_that_the_wal_does_not_reach_gets_the_newer_values_on_top() {
     fill(&gateway, 40..50);
     // The WAL continues in a new segment after 64 MB.
     for _ in 0..65 {
-        super::put(&gateway, "/pad", "p".repeat(1_000_000));
+        put(&gateway, "/pad", "p".repeat(1_000_000));
     }
     etcd.ask(&["del", "/pad"]);
     fill(&gateway, 50..80);
@@ -165,7 +164,7 @@ fn a_backup_that_the_wal_does_not_reach_gets_the_newer_values_on_top() {
     assert_contains(&plan["doubts"].to_string(), "does not reach back");
     // Only the purged segment had these writes.
     expected.retain(|key, _| !key.starts_with(b"/app/k04"));
-    let wrong = super::wrong_values(&expected, &dirs.keys_served("d"));
+    let wrong = wrong_values(&expected, &dirs.keys_served("d"));
     assert_eq!(wrong, [""; 0]);
 }
 
@@ -190,18 +189,18 @@ fn a_last_leaf_in_place_of_the_top_page_loses_no_key() {
 #[test]
 fn a_compacted_leaf_in_place_of_the_top_page_is_found_if_all_writes_are_conditional() {
     let dirs = DataDirs::new();
-    restored(&dirs, 100);
+    create_restored(&dirs, 100);
     let etcd = dirs.start("d");
     etcd.ask(&["compact", "--physical", "101"]);
     let gateway = Gateway::new(&etcd);
     for number in 50..70 {
-        let key = crate::support::gateway::text(format!("/app/k{number:03}"));
-        let value = crate::support::gateway::text(format!("updated-{number}"));
+        let key = text(format!("/app/k{number:03}"));
+        let value = text(format!("updated-{number}"));
         let update = serde_json::json!({
             "compare": [{"key": key, "target": "MOD", "mod_revision": number + 2}],
             "success": [{"request_put": {"key": key, "value": value}}],
         });
-        assert_eq!(super::call(&gateway, "kv/txn", update)["succeeded"], true);
+        assert_eq!(call(&gateway, "kv/txn", update)["succeeded"], true);
     }
     let truth = read_keys(&gateway);
     etcd.stop();
@@ -218,7 +217,7 @@ fn a_compacted_leaf_in_place_of_the_top_page_is_found_if_all_writes_are_conditio
 #[test]
 fn the_keys_below_a_lost_top_page_are_not_called_doubtful() {
     let dirs = DataDirs::new();
-    restored(&dirs, 300);
+    create_restored(&dirs, 300);
     let etcd = dirs.start("d");
     etcd.ask(&["compact", "--physical", "300"]);
     fill(&Gateway::new(&etcd), 300..315);
@@ -248,7 +247,7 @@ fn a_changed_value_is_found_if_the_wal_has_it_before_a_gap() {
     let truth = read_keys(&Gateway::new(&etcd));
     etcd.stop();
     let d = MemberFiles(dirs.case.join("d"));
-    d.garble_record("value080-");
+    d.corrupt_record("value080-");
     let database = fs::read(d.db()).unwrap();
     let copies = (0..database.len()).filter(|&at| database[at..].starts_with(b"value040-"));
     copies.for_each(|at| flip(&d.db(), at + 20));
@@ -263,7 +262,7 @@ fn the_backup_of_another_cluster_shows_no_loss() {
     let (dirs, other) = (DataDirs::new(), DataDirs::new());
     let etcd = other.start("d");
     for number in 0..30 {
-        super::put(&Gateway::new(&etcd), &format!("/other/{number}"), "v");
+        put(&Gateway::new(&etcd), &format!("/other/{number}"), "v");
     }
     save(&etcd, "other.db");
     etcd.stop();

@@ -1,22 +1,23 @@
 //! A repair takes the name and the peer URL of the member from any file that has them.
 
-use super::damage::{MemberFiles, remove};
-use super::faults::small;
-use super::{exits, fill, leaves_alone, wrong_values};
+use super::damage::{MemberFiles, contains, flip};
+use super::load::small_etcd;
+use super::{exits, exits_unchanged, fill, wrong_values};
 use crate::datadir::cluster::Cluster;
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
+use crate::support::data_dirs::WalSpan::Whole;
 use crate::support::gateway::Gateway;
 
 /// Makes the WAL records unreadable that have the name or the peer URL, and one of the last writes,
 /// so that the WAL continues no `.snap` file.
-fn garble_members_in_wal(d: &MemberFiles, last_write: &str) {
-    for (at, record) in d.records() {
-        if super::damage::contains(&record, "http://") {
-            super::damage::flip(&d.wal(), at + record.len() / 2);
+fn corrupt_members_in_wal(d: &MemberFiles, last_write: &str) {
+    for record in d.records() {
+        if contains(&record.bytes, "http://") {
+            flip(&d.wal(), record.middle());
         }
     }
-    d.garble_record(last_write);
+    d.corrupt_record(last_write);
 }
 
 #[track_caller]
@@ -28,18 +29,18 @@ fn assert_named(dirs: &DataDirs, directory: &str) {
 // Proves K77.
 #[test]
 fn each_file_that_has_the_member_is_enough() {
-    let (dirs, source, d) = small(true);
+    let (dirs, source, d) = small_etcd(Whole);
     dirs.copy("d", "intact");
     for kept in ["snap", "page", "wal", "backup", "nothing"] {
         println!("== {kept}");
         dirs.copy("intact", "d");
         if kept != "snap" {
-            d.snaps().iter().for_each(|snap| remove(snap));
+            d.remove_snaps();
         }
         if kept == "wal" {
-            d.garble_record("value099-");
+            d.corrupt_record("value099-");
         } else {
-            garble_members_in_wal(&d, "value099-");
+            corrupt_members_in_wal(&d, "value099-");
         }
         if kept == "page" {
             // The root bucket is unreadable, and the inline bucket `members` is still on its page.
@@ -48,7 +49,7 @@ fn each_file_that_has_the_member_is_enough() {
             d.zero_pages_with("peerURLs");
         }
         if kept == "nothing" {
-            let refusal = leaves_alone(&dirs.case, "d", 1, "repair d --force");
+            let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --force");
             assert_contains(&refusal, "--name NAME --peer-url URL");
             continue;
         }
@@ -73,9 +74,9 @@ fn the_other_members_in_a_snap_file_still_prevent_a_split() {
     fill(&Gateway::new(&members[1]), 0..50);
     members.into_iter().rev().for_each(|member| member.kill());
     let (case, m1) = (&cluster.case, MemberFiles(cluster.case.join("m1")));
-    garble_members_in_wal(&m1, "value048-");
+    corrupt_members_in_wal(&m1, "value048-");
     m1.zero_pages_with("peerURLs");
-    let refusal = leaves_alone(case, "m1", 1, "repair m1 --force");
+    let refusal = exits_unchanged(case, "m1", 1, "repair m1 --force");
     assert_contains(&refusal, "one of 3 members");
 
     let report = exits(case, 1, "repair m1 --force --force-new-cluster");

@@ -5,14 +5,26 @@ use std::{env, fs};
 
 use serde_json::json;
 
+use super::damage::MemberFiles;
 use super::{call, fill, read, save};
 use crate::common::{Etcd, Rng};
-use crate::support::data_dirs::DataDirs;
+use crate::support::data_dirs::{DataDirs, WalSpan};
 use crate::support::gateway::{Gateway, number, text};
 use crate::support::keys::Keys;
 
 /// Numbers of steps before the end of a [`Load`] at which its database is copied.
 pub const COPIES: [usize; 4] = [900, 400, 160, 40];
+
+/// Creates `d` with 100 keys in its WAL; see [`Source::small`].
+pub fn small_etcd(wal: WalSpan) -> (DataDirs, Source, MemberFiles) {
+    let dirs = DataDirs::new();
+    let source = match wal {
+        WalSpan::Whole => Source::small(&dirs),
+        WalSpan::Recent => Source::small_with_recent_wal(&dirs),
+    };
+    let d = MemberFiles(dirs.case.join("d"));
+    (dirs, source, d)
+}
 
 /// The data directory of a killed etcd, whose database has all writes.
 pub struct Source {
@@ -40,7 +52,7 @@ impl Source {
 
     /// As [`small`](Self::small), in a restored cluster whose WAL lacks `/app/k100` to `/app/k119`.
     /// `first.snapshot` has only these keys.
-    pub fn small_with_recent_wal(dirs: &DataDirs) -> Source {
+    fn small_with_recent_wal(dirs: &DataDirs) -> Source {
         let etcd = dirs.start("first");
         fill(&Gateway::new(&etcd), 100..120);
         save(&etcd, "first.snapshot");

@@ -3,14 +3,14 @@
 use serde_json::json;
 
 use super::damage::{MemberFiles, remove};
-use super::faults::small;
-use super::load::Source;
+use super::load::{Source, small_etcd};
 use super::{
-    assert_exact, assert_healthy, call, fill, fingerprint, leaves_alone, put, read_keys, save,
-    wrong_values,
+    assert_exact, assert_healthy, boltfs, call, exits_unchanged, fill, fingerprint, put, read_keys,
+    save, wrong_values,
 };
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
+use crate::support::data_dirs::WalSpan::{Recent, Whole};
 use crate::support::gateway::{Gateway, text};
 
 /// Adds the users `root` and `guest`, with the password `pw`, and enables authentication.
@@ -28,34 +28,34 @@ pub fn enable_authentication(gateway: &Gateway) {
 // Proves K42.
 #[test]
 fn a_dry_run_and_an_output_leave_the_directory_alone() {
-    let (dirs, source, d) = small(true);
+    let (dirs, source, d) = small_etcd(Whole);
     d.roll_back(&dirs.case.join("early.db"));
-    leaves_alone(&dirs.case, "d", 0, "repair d --dry-run");
-    leaves_alone(&dirs.case, "d", 0, "repair d --dry-run --output new");
+    exits_unchanged(&dirs.case, "d", 0, "repair d --dry-run");
+    exits_unchanged(&dirs.case, "d", 0, "repair d --dry-run --output new");
     assert!(!dirs.case.join("new").exists());
     for own in ["d", "d/member"] {
-        let report = leaves_alone(&dirs.case, "d", 1, &format!("repair d --output {own}"));
+        let report = exits_unchanged(&dirs.case, "d", 1, &format!("repair d --output {own}"));
         assert_contains(&report, "exists");
     }
-    leaves_alone(&dirs.case, "d", 0, "repair d --output new");
+    exits_unchanged(&dirs.case, "d", 0, "repair d --output new");
     assert_healthy(&dirs.case, "new");
     assert_exact(&source.keys, &dirs.keys_served("new"));
 
     // The exit status of a dry run is that of the repair.
     remove(&d.wal());
-    leaves_alone(&dirs.case, "d", 1, "repair d --dry-run");
-    leaves_alone(&dirs.case, "d", 1, "repair d --output inexact");
+    exits_unchanged(&dirs.case, "d", 1, "repair d --dry-run");
+    exits_unchanged(&dirs.case, "d", 1, "repair d --output inexact");
     assert_eq!(dirs.keys_served("inexact").len(), 30);
 }
 
 #[test]
 fn the_old_member_is_kept_and_a_second_repair_changes_nothing() {
-    let (dirs, _, d) = small(true);
+    let (dirs, _, d) = small_etcd(Whole);
     d.zero_meta_pages();
-    d.garble_record("value099-");
+    d.corrupt_record("value099-");
     let before = fingerprint(&dirs.case, "d/member");
-    super::boltfs(&dirs.case, "repair d");
-    let report = leaves_alone(&dirs.case, "d", 0, "repair d");
+    boltfs(&dirs.case, "repair d");
+    let report = exits_unchanged(&dirs.case, "d", 0, "repair d");
     assert_contains(&report, "nothing to repair");
     dirs.sh("rm -r d/member; mv d/member.old-* d/member");
     assert_eq!(fingerprint(&dirs.case, "d/member"), before);
@@ -64,9 +64,9 @@ fn the_old_member_is_kept_and_a_second_repair_changes_nothing() {
 // Proves K44.
 #[test]
 fn the_directory_of_a_running_etcd_is_refused() {
-    let (dirs, source, d) = small(true);
+    let (dirs, source, d) = small_etcd(Whole);
     let etcd = dirs.start("d");
-    d.garble_record("value048-");
+    d.corrupt_record("value048-");
     assert_contains(&dirs.exits(1, "repair d"), "in use");
     assert_contains(&dirs.exits(2, "check d"), "in use");
     // etcd keeps running on a database that was deleted.
@@ -79,9 +79,9 @@ fn the_directory_of_a_running_etcd_is_refused() {
 // Proves K43, K44.
 #[test]
 fn a_lost_database_with_a_recent_wal_needs_a_snapshot_or_force() {
-    let (dirs, source, d) = small(false);
+    let (dirs, source, d) = small_etcd(Recent);
     remove(&d.db());
-    let report = leaves_alone(&dirs.case, "d", 1, "repair d");
+    let report = exits_unchanged(&dirs.case, "d", 1, "repair d");
     assert_contains(&report, "--from");
     assert_contains(&report, "--force");
 
@@ -97,7 +97,7 @@ fn a_lost_database_with_a_recent_wal_needs_a_snapshot_or_force() {
 
 #[test]
 fn a_snapshot_that_the_wal_continues_fills_the_gaps_exactly() {
-    let (dirs, source, d) = small(false);
+    let (dirs, source, d) = small_etcd(Recent);
     d.zero_pages_with("value110-");
     let snapshot = fingerprint(&dirs.case, "early.snapshot");
     dirs.exits(1, "repair d --dry-run");
@@ -108,7 +108,7 @@ fn a_snapshot_that_the_wal_continues_fills_the_gaps_exactly() {
 
 #[test]
 fn a_snapshot_of_another_cluster_is_never_merged() {
-    let (dirs, _, d) = small(false);
+    let (dirs, _, d) = small_etcd(Recent);
     let other = DataDirs::new();
     let etcd = other.start("d");
     for number in 0..40 {
@@ -118,7 +118,7 @@ fn a_snapshot_of_another_cluster_is_never_merged() {
     let foreign = other.case.join("other.snapshot");
     d.zero_pages_with("value110-");
     for snapshot in ["absent", "d.log"] {
-        let report = leaves_alone(&dirs.case, "d", 1, &format!("repair d --from {snapshot}"));
+        let report = exits_unchanged(&dirs.case, "d", 1, &format!("repair d --from {snapshot}"));
         assert_contains(&report, snapshot);
     }
     dirs.exits(1, &format!("repair d --from {}", foreign.display()));
@@ -137,7 +137,7 @@ fn a_separate_wal_directory_is_read_and_replaced() {
     assert_contains(&dirs.exits(1, "check d"), "--wal-dir");
     remove(&MemberFiles(dirs.case.join("d")).db());
     assert_contains(&dirs.exits(1, "check d --wal-dir wal"), "--wal-dir");
-    leaves_alone(&dirs.case, "wal", 0, "repair d --wal-dir wal --output new");
+    exits_unchanged(&dirs.case, "wal", 0, "repair d --wal-dir wal --output new");
     assert_exact(&source.keys, &dirs.keys_served("new"));
     dirs.exits(0, "repair d --wal-dir wal");
     assert_healthy(&dirs.case, "d --wal-dir wal");
@@ -189,7 +189,7 @@ fn authentication_stays_enabled_or_the_repair_is_refused() {
     let d = MemberFiles(dirs.case.join("d"));
     dirs.copy("recent", "d");
     d.zero_pages_with("value045-");
-    super::boltfs(&dirs.case, "repair d");
+    boltfs(&dirs.case, "repair d");
     assert_protected(&dirs, "d", 60);
 
     // A snapshot from before authentication was enabled does not supply the users.
@@ -198,7 +198,7 @@ fn authentication_stays_enabled_or_the_repair_is_refused() {
     etcd.kill();
     dirs.copy("recent", "d");
     remove(&d.db());
-    let report = leaves_alone(&dirs.case, "d", 1, "repair d --force --from open.snapshot");
+    let report = exits_unchanged(&dirs.case, "d", 1, "repair d --force --from open.snapshot");
     assert_contains(&report, "authentication");
 
     for lost in ["authEnabled", "user-17"] {
@@ -206,7 +206,7 @@ fn authentication_stays_enabled_or_the_repair_is_refused() {
         d.zero_pages_with(lost);
         dirs.rejected("d");
         for force in ["", "--force"] {
-            let report = leaves_alone(&dirs.case, "d", 1, &format!("repair d {force}"));
+            let report = exits_unchanged(&dirs.case, "d", 1, &format!("repair d {force}"));
             assert_contains(&report.to_lowercase(), "authentication");
         }
     }
@@ -214,10 +214,10 @@ fn authentication_stays_enabled_or_the_repair_is_refused() {
 
 #[test]
 fn a_snapshot_after_an_inexact_repair_leads_to_the_old_member() {
-    let (dirs, source, d) = small(false);
+    let (dirs, source, d) = small_etcd(Recent);
     d.zero_pages_with("value110-");
     dirs.exits(1, "repair d");
-    let refusal = leaves_alone(&dirs.case, "d", 1, "repair d --from early.snapshot");
+    let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --from early.snapshot");
     let (_, command) = refusal.rsplit_once("with it: ").expect("a command");
     dirs.sh(command);
     assert_exact(&source.keys, &dirs.keys_served("NEWDIR"));
@@ -226,7 +226,7 @@ fn a_snapshot_after_an_inexact_repair_leads_to_the_old_member() {
 // Proves K44.
 #[test]
 fn a_database_that_has_lost_only_its_roots_needs_no_force() {
-    let (dirs, source, d) = small(false);
+    let (dirs, source, d) = small_etcd(Recent);
     d.zero_pages_with("members_removed");
     dirs.exits(1, "repair d");
     assert_eq!(wrong_values(&source.keys, &dirs.keys_served("d")), [""; 0]);

@@ -11,6 +11,7 @@ use boltfs::etcd::wal::read::{Segment, Wal};
 use super::damage::MemberFiles;
 use crate::common::rng::seeded;
 use crate::support::data_dirs::DataDirs;
+use crate::support::keys::open;
 
 const PAGE: usize = 4096;
 
@@ -128,7 +129,7 @@ fn an_old_leaf_in_place_of_the_root_of_bucket_key_is_found() {
     etcd.stop();
     let d = MemberFiles(dirs.case.join("d"));
     let mut database = fs::read(d.db()).unwrap();
-    let state = crate::support::keys::open(&d.db());
+    let state = open(&d.db());
     let root = state
         .root()
         .bucket(b"key")

@@ -2,17 +2,18 @@
 
 use serde_json::json;
 
-use super::damage::{MemberFiles, PAGE, flip, poke, remove, truncate};
-use super::faults::small;
-use super::load::Source;
+use super::damage::{MemberFiles, PAGE, flip, overwrite, remove, truncate};
+use super::load::{Source, small_etcd};
 use super::options::enable_authentication;
 use super::{
-    PATIENCE, assert_exact, call, fill, leaves_alone, put, read, read_keys, read_revision, save,
+    PATIENCE, assert_exact, call, exits_unchanged, fill, put, read, read_keys, read_revision, save,
 };
 use crate::common::process::wait_until;
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
+use crate::support::data_dirs::WalSpan::{Recent, Whole};
 use crate::support::gateway::{Gateway, text};
+use crate::support::keys::open;
 
 /// Runs lines of bash that edit `one`, a copy of the database of `d`, and puts the copy in its
 /// place. The `consistent_index` stays, as it does with a stale page.
@@ -30,7 +31,7 @@ fn record(revision: i64) -> String {
 
 /// Replaces the WAL by zeros from the record with `text` on.
 fn zero_wal_from(d: &MemberFiles, text: &str) {
-    poke(&d.wal(), d.record_with(text).0, &vec![0; 100_000]);
+    overwrite(&d.wal(), d.record_with(text).offset, &vec![0; 100_000]);
 }
 
 // Proves K40.
@@ -156,8 +157,8 @@ fn a_key_that_returns_from_before_the_compaction_is_found() {
 // Proves K43.
 #[test]
 fn writes_that_only_the_pages_have_are_kept_if_the_wal_has_lost_its_end() {
-    let (dirs, source, d) = small(true);
-    d.snaps().iter().for_each(|snap| remove(snap));
+    let (dirs, source, d) = small_etcd(Whole);
+    d.remove_snaps();
     zero_wal_from(&d, "value090-");
     d.zero_meta_pages();
     dirs.copy("d", "intact");
@@ -172,7 +173,7 @@ fn writes_that_only_the_pages_have_are_kept_if_the_wal_has_lost_its_end() {
 // Proves K40, K43.
 #[test]
 fn a_raft_snapshot_or_a_cut_record_shows_that_the_wal_has_lost_its_end() {
-    let (dirs, _, d) = small(true);
+    let (dirs, _, d) = small_etcd(Whole);
     d.roll_back(&dirs.case.join("early.db"));
     dirs.copy("d", "intact");
     zero_wal_from(&d, "value032-");
@@ -188,8 +189,8 @@ fn a_raft_snapshot_or_a_cut_record_shows_that_the_wal_has_lost_its_end() {
     assert_contains(&report, "the end of the WAL is lost");
 
     dirs.copy("intact", "d");
-    d.snaps().iter().for_each(|snap| remove(snap));
-    truncate(&d.wal(), d.record_with("value060-").0 + 100);
+    d.remove_snaps();
+    truncate(&d.wal(), d.record_with("value060-").offset + 100);
     d.zero_meta_pages();
     assert_contains(&dirs.exits(1, "repair d"), "the end of the WAL is lost");
 }
@@ -197,11 +198,11 @@ fn a_raft_snapshot_or_a_cut_record_shows_that_the_wal_has_lost_its_end() {
 // Proves K44.
 #[test]
 fn a_restored_cluster_whose_first_records_are_damaged_does_not_pass_for_a_new_one() {
-    let (dirs, _, d) = small(false);
+    let (dirs, _, d) = small_etcd(Recent);
     // A byte of the CRC, in the record of the restore.
     flip(&d.wal(), d.snapshot_records()[1] + 12);
     remove(&d.db());
-    let report = leaves_alone(&dirs.case, "d", 1, "repair d");
+    let report = exits_unchanged(&dirs.case, "d", 1, "repair d");
     assert_contains(&report, "the WAL does not begin with the cluster");
 }
 
@@ -209,7 +210,7 @@ fn a_restored_cluster_whose_first_records_are_damaged_does_not_pass_for_a_new_on
 // Proves K42.
 #[test]
 fn the_roots_from_before_a_restore_are_passed_over() {
-    let (dirs, _, d) = small(true);
+    let (dirs, _, d) = small_etcd(Whole);
     dirs.exits(0, "etcd restore d d --keep-revisions");
     let etcd = dirs.start("d");
     let gateway = Gateway::new(&etcd);
@@ -218,7 +219,7 @@ fn the_roots_from_before_a_restore_are_passed_over() {
     let source = Source::killed("d", etcd);
     // Whether etcd has reused the free pages is up to bbolt, so the earlier root is appended.
     let mut bytes = std::fs::read(d.db()).expect("the database is readable");
-    let early = crate::support::keys::open(&dirs.case.join("early.db"));
+    let early = open(&dirs.case.join("early.db"));
     let (root, pgid) = (early.meta().root as usize * PAGE, bytes.len() / PAGE);
     bytes.extend((pgid as u64).to_le_bytes());
     bytes.extend(&early.map()[root + 8..root + PAGE]);
@@ -232,10 +233,10 @@ fn the_roots_from_before_a_restore_are_passed_over() {
 // Proves K43.
 #[test]
 fn a_wal_that_is_cut_before_the_end_of_the_database_is_never_exact() {
-    let (dirs, _, d) = small(true);
+    let (dirs, _, d) = small_etcd(Whole);
     d.roll_back(&dirs.case.join("late.db"));
-    d.snaps().iter().for_each(|snap| remove(snap));
-    truncate(&d.wal(), d.record_with("value060-").0 + 100);
+    d.remove_snaps();
+    truncate(&d.wal(), d.record_with("value060-").offset + 100);
     let shown = dirs.exits(0, "etcd get d -o keys");
     assert!(!shown.contains("no write is lost"), "{shown}");
     assert_contains(&dirs.exits(1, "repair d"), "the end of the WAL is lost");
@@ -244,12 +245,12 @@ fn a_wal_that_is_cut_before_the_end_of_the_database_is_never_exact() {
 // Proves K40.
 #[test]
 fn a_database_that_etcd_has_recreated_is_repaired_from_a_repeated_restore() {
-    let (dirs, source, _) = small(false);
+    let (dirs, source, _) = small_etcd(Recent);
     dirs.sh("rm d/member/snap/*");
     dirs.start("d").stop();
     assert_contains(&dirs.exits(1, "check d"), "only the writes of the WAL");
-    leaves_alone(&dirs.case, "d", 1, "repair d");
-    let refusal = leaves_alone(&dirs.case, "d", 1, "repair d --from first.snapshot");
+    exits_unchanged(&dirs.case, "d", 1, "repair d");
+    let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --from first.snapshot");
     assert_contains(&refusal, "--from NEW/member/snap/db");
     dirs.restore("first.snapshot", "new");
     dirs.exits(1, "repair d --from new/member/snap/db");
@@ -258,17 +259,17 @@ fn a_database_that_etcd_has_recreated_is_repaired_from_a_repeated_restore() {
 
 #[test]
 fn the_entries_that_etcd_has_discarded_can_be_put_back() {
-    let (dirs, source, d) = small(true);
+    let (dirs, source, d) = small_etcd(Whole);
     d.roll_back(&dirs.case.join("early.db"));
-    d.snaps().iter().for_each(|snap| remove(snap));
-    let sector = d.record_with("value010-").0.next_multiple_of(512);
+    d.remove_snaps();
+    let sector = d.record_with("value010-").offset.next_multiple_of(512);
     // The zeros must start inside a record: etcd takes a zeroed length for the end.
     let is_inside = |at: &usize| {
         let mut records = d.records().into_iter();
-        records.any(|(start, bytes)| (start + 16..start + bytes.len()).contains(at))
+        records.any(|wal_record| (wal_record.offset + 16..wal_record.end()).contains(at))
     };
     let sector = (sector..).step_by(512).find(is_inside).expect("a sector");
-    poke(&d.wal(), sector, &[0; 512]);
+    overwrite(&d.wal(), sector, &[0; 512]);
     let etcd = dirs.launch("d");
     wait_until("etcd truncates the WAL", PATIENCE, || {
         etcd.log().contains("restarting")

@@ -6,12 +6,12 @@
 use std::fs;
 use std::path::PathBuf;
 
-use super::damage::{MemberFiles, PAGE, contains, flip, poke, remove, truncate};
+use super::damage::{LostPage, MemberFiles, PAGE, contains, flip, overwrite, remove, truncate};
 use super::load::{Load, Source};
-use super::{assert_exact, assert_healthy, boltfs, leaves_alone, quoted, wrong_values};
+use super::{assert_exact, assert_healthy, boltfs, exits_unchanged, quoted, wrong_values};
 use crate::common::Rng;
 use crate::common::rng::seeded;
-use crate::support::data_dirs::DataDirs;
+use crate::support::data_dirs::{DataDirs, WalSpan};
 
 /// A copy of a [`Source`], in the directory `d`.
 struct Trial<'a> {
@@ -83,7 +83,7 @@ impl<'a> Trial<'a> {
 
 /// The least that `repair` must achieve.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Cure {
+enum Outcome {
     /// All keys, and exit status 0.
     Exact,
     /// All keys, but exit status 1: the files cannot show that nothing is missing.
@@ -96,132 +96,165 @@ enum Cure {
     Refused,
 }
 
-use Cure::{Complete, Exact, Partial, Refused, Unprovable};
+use Outcome::{Complete, Exact, Partial, Refused, Unprovable};
 
-/// A name, the damage, whether etcd has one message for it that `check` must quote, and the cures
-/// with a whole and with a recent WAL.
-type Kind = (&'static str, fn(&Trial<'_>), bool, [Cure; 2]);
+/// A kind of damage, and the results that it must have.
+struct Kind {
+    name: &'static str,
+    damage: fn(&Trial<'_>),
+    /// etcd always fails with the same message, which `check` must quote.
+    has_message: bool,
+    with_whole_wal: Outcome,
+    with_recent_wal: Outcome,
+}
 
 const WAL_KINDS: &[Kind] = &[
-    (
-        "the last WAL record is garbled",
-        |t| flip(&t.d.wal(), t.last_write() + 200),
-        true,
-        [Complete; 2],
-    ),
-    (
-        "an old WAL record is garbled",
-        |t| flip(&t.d.wal(), t.lag() + 200),
-        true,
-        [Exact; 2],
-    ),
-    (
-        "a page of the WAL is zeroed",
-        |t| poke(&t.d.wal(), t.lag() / PAGE * PAGE, &[0; PAGE]),
-        false,
-        [Exact; 2],
-    ),
-    (
-        "the WAL has zeros from the start of a record",
-        |t| poke(&t.d.wal(), t.lag(), &[0; 512]),
-        false,
-        [Exact; 2],
-    ),
-    (
-        "the WAL ends before the database",
-        |t| truncate(&t.d.wal(), t.d.writes().into_iter().nth_back(9).unwrap()),
-        false,
-        [Unprovable; 2],
-    ),
-    (
-        "the WAL segment is empty",
-        |t| truncate(&t.d.wal(), 0),
-        true,
-        [Unprovable; 2],
-    ),
-    (
-        "the WAL segment is gone",
-        |t| remove(&t.d.wal()),
-        false,
-        [Unprovable; 2],
-    ),
-    (
-        "the WAL directory is gone",
-        |t| fs::remove_dir_all(t.d.0.join("member/wal")).unwrap(),
-        false,
-        [Unprovable; 2],
-    ),
+    Kind {
+        name: "the last WAL record is corrupted",
+        damage: |t| flip(&t.d.wal(), t.last_write() + 200),
+        has_message: true,
+        with_whole_wal: Complete,
+        with_recent_wal: Complete,
+    },
+    Kind {
+        name: "an old WAL record is corrupted",
+        damage: |t| flip(&t.d.wal(), t.lag() + 200),
+        has_message: true,
+        with_whole_wal: Exact,
+        with_recent_wal: Exact,
+    },
+    Kind {
+        name: "a page of the WAL is zeroed",
+        damage: |t| overwrite(&t.d.wal(), t.lag() / PAGE * PAGE, &[0; PAGE]),
+        has_message: false,
+        with_whole_wal: Exact,
+        with_recent_wal: Exact,
+    },
+    Kind {
+        name: "the WAL has zeros from the start of a record",
+        damage: |t| overwrite(&t.d.wal(), t.lag(), &[0; 512]),
+        has_message: false,
+        with_whole_wal: Exact,
+        with_recent_wal: Exact,
+    },
+    Kind {
+        name: "the WAL ends before the database",
+        damage: |t| truncate(&t.d.wal(), t.d.writes().into_iter().nth_back(9).unwrap()),
+        has_message: false,
+        with_whole_wal: Unprovable,
+        with_recent_wal: Unprovable,
+    },
+    Kind {
+        name: "the WAL segment is empty",
+        damage: |t| truncate(&t.d.wal(), 0),
+        has_message: true,
+        with_whole_wal: Unprovable,
+        with_recent_wal: Unprovable,
+    },
+    Kind {
+        name: "the WAL segment is gone",
+        damage: |t| remove(&t.d.wal()),
+        has_message: false,
+        with_whole_wal: Unprovable,
+        with_recent_wal: Unprovable,
+    },
+    Kind {
+        name: "the WAL directory is gone",
+        damage: |t| fs::remove_dir_all(t.d.0.join("member/wal")).unwrap(),
+        has_message: false,
+        with_whole_wal: Unprovable,
+        with_recent_wal: Unprovable,
+    },
 ];
 
 const DATABASE_KINDS: &[Kind] = &[
-    (
-        "the database is older than the last raft snapshot",
-        |t| t.d.roll_back(&t.earlier(900)),
-        true,
-        [Exact; 2],
-    ),
-    (
-        "the database is gone",
-        |t| remove(&t.d.db()),
-        true,
-        [Exact, Refused],
-    ),
-    (
-        "the database is empty",
-        |t| truncate(&t.d.db(), 0),
-        true,
-        [Exact, Refused],
-    ),
-    (
-        "both meta pages are zeroed",
-        |t| t.d.zero_meta_pages(),
-        true,
-        [Exact, Complete],
-    ),
-    (
-        "the database is truncated",
-        |t| truncate(&t.d.db(), 100 * PAGE),
-        false,
-        [Exact, Partial],
-    ),
-    (
-        "many pages are stale",
-        |t| t.d.lose_pages(&t.earlier(160), &mut Rng::new(1), 70, false),
-        false,
-        [Exact, Partial],
-    ),
-    (
-        "many pages are zeroed",
-        |t| t.d.lose_pages(&t.earlier(160), &mut Rng::new(2), 70, true),
-        false,
-        [Exact, Partial],
-    ),
+    Kind {
+        name: "the database is older than the last raft snapshot",
+        damage: |t| t.d.roll_back(&t.earlier(900)),
+        has_message: true,
+        with_whole_wal: Exact,
+        with_recent_wal: Exact,
+    },
+    Kind {
+        name: "the database is gone",
+        damage: |t| remove(&t.d.db()),
+        has_message: true,
+        with_whole_wal: Exact,
+        with_recent_wal: Refused,
+    },
+    Kind {
+        name: "the database is empty",
+        damage: |t| truncate(&t.d.db(), 0),
+        has_message: true,
+        with_whole_wal: Exact,
+        with_recent_wal: Refused,
+    },
+    Kind {
+        name: "both meta pages are zeroed",
+        damage: |t| t.d.zero_meta_pages(),
+        has_message: true,
+        with_whole_wal: Exact,
+        with_recent_wal: Complete,
+    },
+    Kind {
+        name: "the database is truncated",
+        damage: |t| truncate(&t.d.db(), 100 * PAGE),
+        has_message: false,
+        with_whole_wal: Exact,
+        with_recent_wal: Partial,
+    },
+    Kind {
+        name: "many pages are stale",
+        damage: |t| {
+            t.d.lose_pages(&t.earlier(160), &mut Rng::new(1), 70, LostPage::Stale)
+        },
+        has_message: false,
+        with_whole_wal: Exact,
+        with_recent_wal: Partial,
+    },
+    Kind {
+        name: "many pages are zeroed",
+        damage: |t| {
+            t.d.lose_pages(&t.earlier(160), &mut Rng::new(2), 70, LostPage::Zeroed)
+        },
+        has_message: false,
+        with_whole_wal: Exact,
+        with_recent_wal: Partial,
+    },
 ];
 
-/// Tries every kind on a source. `column` selects the cure.
-fn try_kinds(dirs: &DataDirs, source: &Source, column: usize) {
+/// Applies each kind of damage to a copy of `source`, whose WAL covers `wal`, and repairs it.
+fn try_kinds(dirs: &DataDirs, source: &Source, wal: WalSpan) {
     assert_healthy(&dirs.case, source.name);
-    for (name, damage, has_message, cures) in WAL_KINDS.iter().chain(DATABASE_KINDS) {
+    for kind in WAL_KINDS.iter().chain(DATABASE_KINDS) {
+        let name = kind.name;
         println!("== {name}");
-        let (trial, cure) = (Trial::new(dirs, source), cures[column]);
-        damage(&trial);
+        let expected = match wal {
+            WalSpan::Whole => kind.with_whole_wal,
+            WalSpan::Recent => kind.with_recent_wal,
+        };
+        let trial = Trial::new(dirs, source);
+        (kind.damage)(&trial);
         let report = dirs.rejected("d");
-        assert!(!has_message || !quoted(&report).is_empty(), "{report}");
-        if cure == Refused {
-            leaves_alone(&dirs.case, "d", 1, "repair d");
+        assert!(!kind.has_message || !quoted(&report).is_empty(), "{report}");
+        if expected == Refused {
+            exits_unchanged(&dirs.case, "d", 1, "repair d");
             continue;
         }
         assert!(report.contains("boltfs repair"), "{name}: {report}");
         let result = trial.repair();
         let is_complete = result.wrong_keys.is_empty();
-        let is_cured = match cure {
+        let is_achieved = match expected {
             Exact => result.is_exact,
             Unprovable => is_complete && !result.is_exact,
             Complete => is_complete,
             Partial | Refused => true,
         };
         let (wrong, report) = (result.wrong_keys, result.report);
-        assert!(is_cured, "{name}: not {cure:?}; wrong: {wrong:?}\n{report}");
+        assert!(
+            is_achieved,
+            "{name}: not {expected:?}; wrong: {wrong:?}\n{report}"
+        );
     }
 }
 
@@ -229,7 +262,7 @@ fn try_kinds(dirs: &DataDirs, source: &Source, column: usize) {
 fn each_kind_of_damage_is_found_and_repaired_with_a_whole_wal() {
     seeded(1, |_, rng| {
         let dirs = DataDirs::new();
-        try_kinds(&dirs, &Load::new(rng).with_whole_wal(&dirs), 0);
+        try_kinds(&dirs, &Load::new(rng).with_whole_wal(&dirs), WalSpan::Whole);
     });
 }
 
@@ -238,7 +271,11 @@ fn each_kind_of_damage_is_found_and_repaired_with_a_whole_wal() {
 fn each_kind_of_damage_is_found_and_repaired_with_a_recent_wal() {
     seeded(1, |_, rng| {
         let dirs = DataDirs::new();
-        try_kinds(&dirs, &Load::new(rng).with_recent_wal(&dirs), 1);
+        try_kinds(
+            &dirs,
+            &Load::new(rng).with_recent_wal(&dirs),
+            WalSpan::Recent,
+        );
     });
 }
 
@@ -247,8 +284,9 @@ fn cut_power(trial: &Trial<'_>, rng: &mut Rng) {
     let earlier = trial.earlier(*rng.pick(&[40, 40, 160, 400]));
     let percent = *rng.pick(&[3, 10, 30, 70]);
     match rng.below(5) {
-        0 => poke(&trial.d.db(), 0, &fs::read(earlier).unwrap()[..2 * PAGE]),
-        mode => trial.d.lose_pages(&earlier, rng, percent, mode == 1),
+        0 => overwrite(&trial.d.db(), 0, &fs::read(earlier).unwrap()[..2 * PAGE]),
+        1 => trial.d.lose_pages(&earlier, rng, percent, LostPage::Zeroed),
+        _ => trial.d.lose_pages(&earlier, rng, percent, LostPage::Stale),
     }
 }
 

@@ -1,15 +1,24 @@
 //! A WAL that etcd has truncated at zeros, with the later entries left in a `.wal.broken` file.
 
-use super::damage::{MemberFiles, poke};
+use super::damage::{MemberFiles, overwrite};
 use super::load::Source;
-use super::{assert_exact, assert_healthy, fill, leaves_alone, put, wrong_values};
+use super::{assert_exact, assert_healthy, exits_unchanged, fill, put, wrong_values};
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::Gateway;
 
-/// Creates `d` with 40 keys, of which a database that `lags` has 20. Zeroes a sector in the WAL
-/// record of `/app/k030`, and starts etcd, which truncates the WAL there. Then calls `then`.
-fn truncated(lags: bool, then: fn(&Gateway)) -> (DataDirs, Source) {
+/// The keys that the database has when the WAL is damaged.
+#[derive(PartialEq)]
+enum Database {
+    /// All 40 keys.
+    Current,
+    /// The first 20 keys.
+    Lagging,
+}
+
+/// Creates `d` with 40 keys. Zeroes a sector in the WAL record of `/app/k030`, and starts etcd,
+/// which truncates the WAL there. Then calls `then`.
+fn with_truncated_wal(database: Database, then: fn(&Gateway)) -> (DataDirs, Source) {
     let dirs = DataDirs::new();
     let etcd = dirs.start("d");
     fill(&Gateway::new(&etcd), 0..20);
@@ -21,13 +30,13 @@ fn truncated(lags: bool, then: fn(&Gateway)) -> (DataDirs, Source) {
     put(&gateway, "/app/k030", "y".repeat(2000));
     fill(&gateway, 31..40);
     let (source, d) = (Source::killed("d", etcd), MemberFiles(dirs.case.join("d")));
-    if lags {
+    if database == Database::Lagging {
         d.roll_back(&dirs.case.join("lagging.db"));
     }
     // After the truncation etcd appends two entries, whose indexes then cover this gap.
-    d.garble_record("value031-");
-    let sector = (d.record_with("yyyy").0 + 200).next_multiple_of(512);
-    poke(&d.wal(), sector, &[0; 512]);
+    d.corrupt_record("value031-");
+    let sector = (d.record_with("yyyy").offset + 200).next_multiple_of(512);
+    overwrite(&d.wal(), sector, &[0; 512]);
     let etcd = dirs.start("d");
     then(&Gateway::new(&etcd));
     etcd.stop();
@@ -38,8 +47,8 @@ fn truncated(lags: bool, then: fn(&Gateway)) -> (DataDirs, Source) {
 /// Checks that `check` rejects `d` and that `repair` refuses it. Returns the command that both
 /// print after `before`.
 #[track_caller]
-fn advised(dirs: &DataDirs, before: &str) -> String {
-    let refusal = leaves_alone(&dirs.case, "d", 1, "repair d");
+fn advised_command(dirs: &DataDirs, before: &str) -> String {
+    let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d");
     let (_, command) = refusal.split_once(before).expect("a command");
     let command = command.lines().next().expect("a line");
     assert_contains(&dirs.exits(1, "check d"), command);
@@ -49,8 +58,8 @@ fn advised(dirs: &DataDirs, before: &str) -> String {
 // Proves K51.
 #[test]
 fn discarded_entries_that_the_database_has_are_put_back_without_loss() {
-    let (dirs, source) = truncated(false, |_| {});
-    dirs.sh(&advised(&dirs, "check again: "));
+    let (dirs, source) = with_truncated_wal(Database::Current, |_| {});
+    dirs.sh(&advised_command(&dirs, "check again: "));
     dirs.exits(0, "repair d");
     assert_healthy(&dirs.case, "d");
     assert_exact(&source.keys, &dirs.keys_served("d"));
@@ -59,7 +68,7 @@ fn discarded_entries_that_the_database_has_are_put_back_without_loss() {
 // Proves K51.
 #[test]
 fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
-    let (dirs, source) = truncated(true, |_| {});
+    let (dirs, source) = with_truncated_wal(Database::Lagging, |_| {});
     let commands = [
         (0, "etcd get d"),
         (1, "snapshot d copy.db"),
@@ -72,7 +81,7 @@ fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
     assert_contains(&dirs.exits(1, "repair forced --force"), "discarded");
     assert_eq!(dirs.keys_served("forced").len(), 30);
 
-    dirs.sh(&advised(&dirs, "check again: "));
+    dirs.sh(&advised_command(&dirs, "check again: "));
     let report = dirs.exits(1, "repair d --output earlier");
     if dirs.sh("etcd --version").contains("etcd Version: 3.4.") {
         assert_eq!(dirs.keys_served("earlier").len(), 30);
@@ -88,8 +97,11 @@ fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
 // Proves K51.
 #[test]
 fn after_new_writes_the_discarded_keys_can_be_read_and_are_not_put_back() {
-    let (dirs, _) = truncated(true, |gateway| fill(gateway, 50..70));
-    let keys = dirs.sh(&format!("{} || [ $? = 1 ]", advised(&dirs, "their keys: ")));
+    let (dirs, _) = with_truncated_wal(Database::Lagging, |gateway| fill(gateway, 50..70));
+    let keys = dirs.sh(&format!(
+        "{} || [ $? = 1 ]",
+        advised_command(&dirs, "their keys: ")
+    ));
     assert_contains(&keys, "value039-");
     dirs.sh("mv d/member/wal/*.broken .");
     assert_healthy(&dirs.case, "d");

@@ -22,6 +22,15 @@ pub const RARE_COMMITS: &[&str] = &[
 /// The time after which an etcd that neither serves nor exits counts as hung.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// The part of a cluster's history that its WAL covers.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum WalSpan {
+    /// The WAL begins with the cluster's first entry, so it has every write.
+    Whole,
+    /// The WAL begins later, as after a restore or a purge. Only the database has the older writes.
+    Recent,
+}
+
 /// A temporary directory that holds the data directories of the etcd member `one`, and their
 /// copies and snapshots. By convention, the data directory under test is `d`.
 pub struct DataDirs {

@@ -36,14 +36,14 @@ pub fn served(etcd: &Etcd) -> (Keys, i64) {
 /// Returns all keys of a running etcd.
 #[track_caller]
 pub fn served_keys(etcd: &Etcd) -> Keys {
-    let keys = served(etcd).0;
+    let (keys, _) = served(etcd);
     keys
 }
 
 /// Returns the current revision of a running etcd.
 #[track_caller]
 pub fn served_revision(etcd: &Etcd) -> i64 {
-    let revision = served(etcd).1;
+    let (_, revision) = served(etcd);
     revision
 }
 
@@ -132,7 +132,8 @@ pub fn open(file: &Path) -> Snapshot {
 /// A database to commit to.
 #[track_caller]
 pub fn writable(file: &Path) -> DbFile {
-    DbFile::open(file, true).expect("the file can be written")
+    let writable = true;
+    DbFile::open(file, writable).expect("the file can be written")
 }
 
 /// Commits edits of the root bucket.

@@ -43,9 +43,10 @@ impl<'r> Random<'r> {
     fn range_end(&mut self, start: &Value) -> Value {
         let end = self.key();
         let bytes = |key: &Value| from_base64(key.as_str().expect("a key"));
-        match self.reverses || bytes(start) <= bytes(&end) {
-            true => end,
-            false => start.clone(),
+        if self.reverses || bytes(start) <= bytes(&end) {
+            end
+        } else {
+            start.clone()
         }
     }
 
@@ -223,13 +224,15 @@ fn kubernetes(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> Vec<Confirm
             put["lease"] = lease.clone();
         }
         // Now and then another client was faster.
-        let expected = match rng.one_in(30) {
-            true => earlier[which],
-            false => known[which],
+        let expected = if rng.one_in(30) {
+            earlier[which]
+        } else {
+            known[which]
         };
-        let done = match is_deletion {
-            true => json!({"request_delete_range": {"key": key}}),
-            false => json!({"request_put": put}),
+        let done = if is_deletion {
+            json!({"request_delete_range": {"key": key}})
+        } else {
+            json!({"request_put": put})
         };
         let request = json!({
             "compare": [{

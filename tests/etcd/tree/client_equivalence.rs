@@ -39,10 +39,14 @@ fn edit_as_client(etcd: &Etcd, before: &Keys, edits: &Edits) {
         match value {
             Some(value) if seen.is_some_and(|seen| seen.value == *value) => {}
             Some(value) if seen.is_some() => {
-                drop(etcd.ask(&["put", "--ignore-lease", &key, &text(value)]));
+                etcd.ask(&["put", "--ignore-lease", &key, &text(value)]);
             }
-            Some(value) => drop(etcd.ask(&["put", &key, &text(value)])),
-            None => drop(etcd.ask(&["del", &key])),
+            Some(value) => {
+                etcd.ask(&["put", &key, &text(value)]);
+            }
+            None => {
+                etcd.ask(&["del", &key]);
+            }
         }
     }
 }
@@ -66,7 +70,7 @@ fn nobody_can_tell_an_edit_in_a_mount_from_one_by_a_client() {
         change(&etcd, &mut rng, 50);
         let (before, revision) = served(&etcd);
         let file = dir.join("snapshot.db");
-        drop(save(&etcd, &file));
+        save(&etcd, &file);
 
         let mount = Mount::new(&file, &["--etcd"]);
         let wanted = random_edits(&mut rng, &before);
@@ -102,6 +106,7 @@ fn nobody_can_tell_an_edit_in_a_mount_from_one_by_a_client() {
             (hash(etcd), served(etcd))
         });
         assert_eq!(one, other);
-        assert_eq!(one.0.1, revision + 2);
+        let ((_, compact_revision), _) = one;
+        assert_eq!(compact_revision, revision + 2);
     }
 }

@@ -442,7 +442,7 @@ fn a_file_takes_the_place_of_a_directory() {
         etcd.ask(&["put", key, "old"]);
     }
     let file = dir.join("snapshot.db");
-    drop(save(&etcd, &file));
+    save(&etcd, &file);
     drop(etcd);
     let mount = Mount::new(&file, &["--etcd"]);
     // Both names stand for the key `/a`.

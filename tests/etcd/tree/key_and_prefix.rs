@@ -20,7 +20,7 @@ fn database(dir: &TempDir) -> PathBuf {
     etcd.ask(&["del", "/p/c"]);
     etcd.ask(&["put", "/p", "{\"a\":2}"]);
     let file = dir.join("snapshot.db");
-    drop(save(&etcd, &file));
+    save(&etcd, &file);
     file
 }
 

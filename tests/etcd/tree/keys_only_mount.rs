@@ -20,7 +20,7 @@ fn the_mount_point_is_what_etcd_serves() {
     etcd.ask(&["put", "/.boltfs", "a key of this name"]);
     let (keys, latest) = served(&etcd);
     let file = dir.join("snapshot.db");
-    drop(save(&etcd, &file));
+    save(&etcd, &file);
 
     let mount = Mount::new(&file, &["--etcd"]);
     assert_eq!(mounted(mount.path()), keys);

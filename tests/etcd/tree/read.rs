@@ -61,7 +61,7 @@ fn the_tree_in_a_mount_is_what_etcd_serves_at_every_revision() {
     etcd.ask(&["compact", &(middle - 10).to_string()]);
     change(&etcd, &mut rng, 20);
     let file = dir.join("snapshot.db");
-    drop(save(&etcd, &file));
+    save(&etcd, &file);
     let mount = Mount::new(&file, &["-r"]);
 
     let listed = fs::read_dir(mount.path()).unwrap();

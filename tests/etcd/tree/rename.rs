@@ -28,7 +28,7 @@ fn keys_beside_directories_come_back_in_any_order() {
     let revision = Index::latest(&save(&etcd, &file)).unwrap().revision();
     let wanted = live_values(&file);
     etcd.ask(&["del", "--prefix", "/s/"]);
-    drop(save(&etcd, &file));
+    save(&etcd, &file);
     drop(etcd);
     let old = format!(".etcd@{revision}/s");
     let lines = [
@@ -82,7 +82,7 @@ fn moved_and_restored_keys_keep_their_bytes() {
     let file = dir.join("snapshot.db");
     let revision = Index::latest(&save(&etcd, &file)).unwrap().revision();
     etcd.ask(&["del", "--prefix", "/gone/"]);
-    drop(save(&etcd, &file));
+    save(&etcd, &file);
     drop(etcd);
     let mount = Mount::new(&file, &[]);
     mount.sh("mv .etcd/app/cfg .etcd/app/cfg2");
@@ -132,7 +132,7 @@ fn a_moved_key_keeps_its_lease_if_that_still_exists() {
     let revision = Index::latest(&save(&etcd, &file)).unwrap().revision();
     etcd.ask(&["del", "/gone"]);
     etcd.ask(&["lease", "revoke", &ended]);
-    drop(save(&etcd, &file));
+    save(&etcd, &file);
     drop(etcd);
     let mount = Mount::new(&file, &["--etcd"]);
     mount.sh("mv a a2 && sed -i s/value/new/ a2 && mv b live && mv d d2 && cp c plain");
@@ -153,7 +153,7 @@ fn a_moved_key_keeps_its_lease_if_that_still_exists() {
     }
     let etcd = start_restored(&dir, "restored", &file);
     let told = etcd.ask(&["lease", "timetolive", &lease, "--keys"]);
-    let keys = told.split_once("attached keys(").expect("its keys").1;
+    let (_, keys) = told.split_once("attached keys(").expect("a list of keys");
     let mut keys: Vec<_> = keys
         .trim_end()
         .trim_matches([')', '[', ']'])

@@ -26,9 +26,9 @@ fn deleted(cluster: &mut Cluster) -> Vec<String> {
 /// Returns the rest of the line that follows `words`.
 #[track_caller]
 fn after<'r>(report: &'r str, words: &str) -> &'r str {
-    let rest = report.lines().find_map(|line| line.split_once(words));
-    rest.unwrap_or_else(|| panic!("{words:?} is not in:\n{report}"))
-        .1
+    let found = report.lines().find_map(|line| line.split_once(words));
+    let (_, rest) = found.unwrap_or_else(|| panic!("{words:?} is not in:\n{report}"));
+    rest
 }
 
 // Proves K50.

@@ -30,7 +30,7 @@ fn killed(dir: &TempDir, rng: &mut Rng) -> (PathBuf, String, Keys) {
     found
 }
 
-fn others(data: &Path) -> Vec<PathBuf> {
+fn backups(data: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(data)
         .unwrap()
         .map(|entry| entry.unwrap().path());
@@ -54,7 +54,7 @@ fn what_is_edited_in_the_directory_is_what_etcd_serves() {
         mount.sh("printf 4 > .etcd/registry/a/right");
         let report = mount.umount();
         assert!(report.contains("member.old-"), "{report}");
-        let kept = others(&data);
+        let kept = backups(&data);
         assert_eq!(kept.len(), 1, "{kept:?}");
 
         let etcd = Etcd::start_existing(&data, "one", &peer);
@@ -101,7 +101,7 @@ fn single_commands_take_the_directory() {
     assert_eq!(served_keys(&etcd).len(), keys.len() - 1);
 
     // It is in use now.
-    let kept = others(&data);
+    let kept = backups(&data);
     let refused = boltfs()
         .arg("rm")
         .arg(&data)
@@ -112,7 +112,7 @@ fn single_commands_take_the_directory() {
         refused.contains(&format!("etcd (pid {})", etcd.pid())),
         "{refused}"
     );
-    assert_eq!(others(&data), kept);
+    assert_eq!(backups(&data), kept);
 }
 
 // Proves K19.
@@ -121,7 +121,7 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
     seeded(1, |_, rng| {
         let dir = TempDir::new("etcd-log-kill");
         let (data, peer, keys) = killed(&dir, rng);
-        let mut seen = [0; 2];
+        let (mut old_count, mut new_count) = (0, 0);
         for _ in 0..12 {
             let work = dir.join("work");
             copy_directory(&data, &work);
@@ -138,15 +138,20 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
                 .run();
             let found = found.expect_success().text().lines().count();
             assert!([keys.len(), keys.len() - 1].contains(&found), "{found}");
-            let is_new = found < keys.len();
-            seen[usize::from(is_new)] += 1;
-            if seen[usize::from(is_new)] == 1 {
+            let count = if found < keys.len() {
+                &mut new_count
+            } else {
+                &mut old_count
+            };
+            *count += 1;
+            // etcd verifies the first directory of each kind.
+            if *count == 1 {
                 let etcd = Etcd::start_existing(&work, "one", &peer);
                 assert_eq!(served_keys(&etcd).len(), found);
             }
             fs::remove_dir_all(&work).unwrap();
         }
-        println!("old {}, new {}", seen[0], seen[1]);
+        println!("old {old_count}, new {new_count}");
     });
 }
 

@@ -34,7 +34,9 @@ fn a_transaction_that_reads_an_unavailable_revision_writes_nothing() {
     let dir = TempDir::new("etcd-wal-refused-read");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     let gateway = Gateway::new(&etcd);
-    (0..3).for_each(|_| drop(etcd.ask(&["put", "k", "v"])));
+    for _ in 0..3 {
+        etcd.ask(&["put", "k", "v"]);
+    }
     etcd.ask(&["compact", "--physical", "4"]);
     let backup = snapshot(&dir, &etcd, "backup.db", &[]);
     let outcomes = [2, 99, 4].map(|revision| accepts(&gateway, "kv/txn", reading(revision)));
@@ -148,7 +150,9 @@ fn the_members_from_before_a_restore_are_not_counted() {
     );
     crate::common::etcd::restore(&backup, &data, "one", &peer);
     let etcd = Etcd::start_existing_with(&data, "one", &peer, &["--snapshot-count=3"]);
-    (0..8).for_each(|_| drop(etcd.ask(&["put", "k", "w"])));
+    for _ in 0..8 {
+        etcd.ask(&["put", "k", "w"]);
+    }
     let last = snapshot(&dir, &etcd, "last.db", &[]);
     crash_back_to(etcd, &last);
     let names = || {

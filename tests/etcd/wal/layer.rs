@@ -11,16 +11,17 @@ use crate::common::{Etcd, Mount, TempDir};
 use crate::support::data_dirs::RARE_COMMITS;
 use crate::support::gateway::{Gateway, text};
 
-/// Length of a large value, in bytes, and how many there are.
-const LARGE: (usize, usize) = (100_000, 240);
+/// The length of a large value, in bytes.
+const LARGE_LEN: usize = 100_000;
+const LARGE_COUNT: usize = 240;
 
 /// Kills an etcd with large values in its database, and a few small ones that only its log has.
 /// Returns its directory and its address for other members.
 fn killed(dir: &TempDir) -> (PathBuf, String) {
     let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARE_COMMITS);
     let gateway = Gateway::new(&etcd);
-    for number in 0..LARGE.1 {
-        let value = vec![number as u8; LARGE.0];
+    for number in 0..LARGE_COUNT {
+        let value = vec![number as u8; LARGE_LEN];
         let put = json!({"key": text(format!("/large/{number}")), "value": text(value)});
         let done = gateway.call("kv/put", &put).expect("etcd answers");
         assert!(done.is_some(), "it takes the value");
@@ -35,7 +36,7 @@ fn killed(dir: &TempDir) -> (PathBuf, String) {
 }
 
 /// Bytes on disks and in memory of the files without a name that the processes of a mount have.
-fn nameless(mount: &Mount) -> u64 {
+fn unlinked_bytes(mount: &Mount) -> u64 {
     let directories = mount
         .processes()
         .into_iter()
@@ -46,7 +47,7 @@ fn nameless(mount: &Mount) -> u64 {
     files.map(|file| file.blocks() * 512).sum()
 }
 
-fn cut(path: &Path, len: u64) {
+fn truncate(path: &Path, len: u64) {
     let file = File::options().write(true).open(path).unwrap();
     file.set_len(len).unwrap();
 }
@@ -58,13 +59,13 @@ fn a_database_is_not_copied_to_be_shown_with_its_log() {
     let (data, peer) = killed(&dir);
     let database = data.join("member/snap/db");
     let before = fs::read(&database).unwrap();
-    assert!(before.len() > LARGE.0 * LARGE.1);
+    assert!(before.len() > LARGE_LEN * LARGE_COUNT);
 
     let mount = Mount::new(&data, &[]);
     assert_eq!(mount.sh("cat .etcd/small/*"), "ab");
     let large = fs::read(mount.join(".etcd/large/7")).unwrap();
-    assert!(large == vec![7; LARGE.0]);
-    let added = nameless(&mount);
+    assert!(large == vec![7; LARGE_LEN]);
+    let added = unlinked_bytes(&mount);
     assert!(added < before.len() as u64 / 8, "{added} bytes");
     mount.sh("printf c > .etcd/small/c; rm .etcd/large/1");
     assert!(fs::read(&database).unwrap() == before);
@@ -72,7 +73,7 @@ fn a_database_is_not_copied_to_be_shown_with_its_log() {
     let etcd = Etcd::start_existing(&data, "one", &peer);
     let keys = etcd.ask(&["get", "", "--from-key", "--keys-only"]);
     let keys = keys.lines().filter(|line| !line.is_empty());
-    assert_eq!(keys.count(), LARGE.1 - 1 + 3);
+    assert_eq!(keys.count(), LARGE_COUNT - 1 + 3);
 }
 
 // Proves K18.
@@ -93,7 +94,7 @@ fn what_is_copied_has_what_the_log_adds() {
         assert_eq!(mount.sh("cat .etcd/small/*"), wanted);
         assert_eq!(
             mount.sh("cat .etcd/large/* | wc -c").trim(),
-            (LARGE.0 * LARGE.1).to_string()
+            (LARGE_LEN * LARGE_COUNT).to_string()
         );
     }
 }
@@ -105,10 +106,10 @@ fn a_database_that_is_cut_below_its_log_gives_errors() {
     let (data, _) = killed(&dir);
     let mount = Mount::new(&data, &["-r"]);
     assert_eq!(mount.sh("cat .etcd/small/*"), "ab");
-    cut(&data.join("member/snap/db"), 1 << 20);
+    truncate(&data.join("member/snap/db"), 1 << 20);
     for _ in 0..2 {
         let e = fs::read(mount.join(".etcd/large/20")).unwrap_err();
-        assert_eq!(e.raw_os_error(), Some(nix::errno::Errno::EIO as i32));
+        assert_eq!(e.raw_os_error(), Some(rustix::io::Errno::IO.raw_os_error()));
     }
     assert_eq!(mount.processes().len(), 1);
 }

@@ -31,7 +31,7 @@ fn compact_at_a_deletion(etcd: &Etcd) -> Confirmed {
 #[test]
 fn every_write_is_told_past_compactions() {
     seeded(1, |seed, _| {
-        let dir = TempDir::new("etcd-log-told");
+        let dir = TempDir::new("etcd-log-listed");
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         let gateway = Gateway::new(&etcd);
         let writers = Writers::start(&gateway, 3, seed);
@@ -49,7 +49,7 @@ fn every_write_is_told_past_compactions() {
 
         let log = boltfs().args(&["etcd", "log", "--json"]).arg(&data).run();
         let log = log.expect_success().text();
-        let told = log.lines().map(|line| {
+        let listed = log.lines().map(|line| {
             let change: Value = serde_json::from_str(line).expect("a line is an object");
             Confirmed {
                 revision: change["revision"].as_i64().expect("a revision"),
@@ -57,14 +57,17 @@ fn every_write_is_told_past_compactions() {
                 is_deletion: change["type"] == "delete",
             }
         });
-        let mut told: Vec<_> = told.collect();
-        assert!(told.is_sorted_by(|one, other| one >= other), "newest first");
-        told.reverse();
+        let mut listed: Vec<_> = listed.collect();
+        assert!(
+            listed.is_sorted_by(|one, other| one >= other),
+            "newest first"
+        );
+        listed.reverse();
         assert!(confirmed.first().unwrap().revision < middle && middle < compacted);
         assert!(confirmed.len() > 100, "{}", confirmed.len());
         let missing: Vec<_> = confirmed
             .iter()
-            .filter(|write| told.binary_search(write).is_err())
+            .filter(|write| listed.binary_search(write).is_err())
             .collect();
         assert!(
             missing.is_empty(),
@@ -93,7 +96,7 @@ fn every_write_is_told_past_compactions() {
 
 /// A revision that is not certain is refused with the same words wherever it is asked for.
 #[track_caller]
-fn refused_alike(data: &Path, revision: i64) {
+fn assert_get_and_ls_refuse(data: &Path, revision: i64) {
     let at = format!("--revision={revision}");
     let get = boltfs().args(&["etcd", "get", "-o", "keys", &at]).arg(data);
     let listed = boltfs()
@@ -130,25 +133,24 @@ fn revisions_are_told_wherever_the_log_begins() {
             copy_directory(&data, &copy);
             begin_later(&copy, first);
             let log = boltfs().args(&["etcd", "log", "--json"]).arg(&copy).run();
-            let mut told = History::new();
-            let (mut unclear, mut last_unclear) = (0, None);
+            let mut listed = History::new();
+            let (mut uncertain, mut last_uncertain) = (0, None);
             for line in log.expect_success().text().lines() {
                 let change: Value = serde_json::from_str(line).expect("a line is an object");
                 let revision = change["revision"].as_i64().expect("a revision");
                 let key = change["key"].as_str().expect("a key").to_owned();
                 let change_of_key = (key, change["type"] == "delete");
-                match change["revisionIsCertain"] == true {
-                    true => drop(told.entry(revision).or_default().insert(change_of_key)),
-                    false => {
-                        unclear += 1;
-                        last_unclear = last_unclear.or(Some(revision));
-                    }
+                if change["revisionIsCertain"] == true {
+                    listed.entry(revision).or_default().insert(change_of_key);
+                } else {
+                    uncertain += 1;
+                    last_uncertain = last_uncertain.or(Some(revision));
                 }
             }
-            if let Some(revision) = last_unclear {
-                refused_alike(&copy, revision);
+            if let Some(revision) = last_uncertain {
+                assert_get_and_ls_refuse(&copy, revision);
             }
-            for (revision, changes) in told.range(..compacted) {
+            for (revision, changes) in listed.range(..compacted) {
                 assert_eq!(
                     Some(changes),
                     history.get(revision),
@@ -157,10 +159,10 @@ fn revisions_are_told_wherever_the_log_begins() {
             }
             // The database itself has some of them, and those from the entry on are in the log.
             let all = history.range(first as i64..compacted).count();
-            let missing = all - told.range(first as i64..compacted).count();
-            assert!(missing <= unclear, "from {first}: {missing}, {unclear}");
+            let missing = all - listed.range(first as i64..compacted).count();
+            assert!(missing <= uncertain, "from {first}: {missing}, {uncertain}");
             // How soon all is certain depends on what the clients wrote.
-            assert!(unclear * 4 < all, "from {first}: {unclear} of {all}");
+            assert!(uncertain * 4 < all, "from {first}: {uncertain} of {all}");
         }
     });
 }

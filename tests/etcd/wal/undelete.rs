@@ -14,10 +14,11 @@ const VALUES: [(&str, &str); 3] = [("a", "{\"a\":1,\"b\":[2]}"), ("b", "text"), 
 
 const SHOP: &str = "/registry/configmaps/shop/";
 /// The only one of its kind.
-const SERVICE: (&str, &str) = ("/registry/services/specs/shop/web", "{\"c\":3}");
+const SERVICE_KEY: &str = "/registry/services/specs/shop/web";
+const SERVICE_VALUE: &str = "{\"c\":3}";
 
 /// The revision at which this was done.
-fn done(etcd: &Etcd, arguments: &[&str]) -> i64 {
+fn revision_after(etcd: &Etcd, arguments: &[&str]) -> i64 {
     let answer = etcd.ask(&[arguments, &["-w", "json"]].concat());
     let answer: Value = serde_json::from_str(&answer).expect("etcdctl prints JSON");
     answer["header"]["revision"].as_i64().expect("a revision")
@@ -30,11 +31,11 @@ fn killed(dir: &TempDir) -> (PathBuf, String, i64) {
     for (name, value) in VALUES {
         etcd.ask(&["put", &format!("{SHOP}{name}"), value]);
     }
-    etcd.ask(&["put", SERVICE.0, SERVICE.1]);
-    let before = done(&etcd, &["put", "/registry/configmaps/other/a", "1"]);
-    done(&etcd, &["del", SHOP, "--prefix"]);
-    done(&etcd, &["del", SERVICE.0]);
-    let compacted = done(&etcd, &["put", "/registry/configmaps/other/a", "2"]);
+    etcd.ask(&["put", SERVICE_KEY, SERVICE_VALUE]);
+    let before = revision_after(&etcd, &["put", "/registry/configmaps/other/a", "1"]);
+    revision_after(&etcd, &["del", SHOP, "--prefix"]);
+    revision_after(&etcd, &["del", SERVICE_KEY]);
+    let compacted = revision_after(&etcd, &["put", "/registry/configmaps/other/a", "2"]);
     etcd.ask(&["compact", &compacted.to_string()]);
     etcd.ask(&["put", "/registry/configmaps/other/b", "1"]);
     let found = (etcd.data.clone(), etcd.peer().to_owned(), before);
@@ -54,7 +55,10 @@ fn a_deleted_namespace_is_copied_from_behind_a_compaction() {
     assert!(status.contains("the oldest is .etcd@2/"), "{status}");
     assert_eq!(mount.sh("ls .etcd@2/registry/configmaps/shop"), "a\n");
     let e = fs::read_dir(mount.join(".etcd@1")).unwrap_err();
-    assert_eq!(e.raw_os_error(), Some(nix::errno::Errno::ERANGE as i32));
+    assert_eq!(
+        e.raw_os_error(),
+        Some(rustix::io::Errno::RANGE.raw_os_error())
+    );
 
     // A commit makes a new log, which tells of nothing.
     mount.sh("printf 3 > .etcd/registry/configmaps/other/a");
@@ -82,7 +86,10 @@ fn a_deleted_namespace_is_copied_from_behind_a_compaction() {
         let key = format!("{SHOP}{name}").into_bytes();
         assert_eq!(found[&key].value, value.as_bytes(), "{name}");
     }
-    assert_eq!(found[SERVICE.0.as_bytes()].value, SERVICE.1.as_bytes());
+    assert_eq!(
+        found[SERVICE_KEY.as_bytes()].value,
+        SERVICE_VALUE.as_bytes()
+    );
     assert_eq!(found.len(), VALUES.len() + 3);
 }
 
@@ -99,6 +106,6 @@ fn an_old_revision_of_a_database_that_is_cut_gives_errors() {
         .open(data.join("member/snap/db"));
     database.unwrap().set_len(8192).unwrap();
     let e = fs::read(shop.join("a")).unwrap_err();
-    assert_eq!(e.raw_os_error(), Some(nix::errno::Errno::EIO as i32));
+    assert_eq!(e.raw_os_error(), Some(rustix::io::Errno::IO.raw_os_error()));
     assert_eq!(mount.processes().len(), 1);
 }

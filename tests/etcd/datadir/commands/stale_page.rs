@@ -8,7 +8,7 @@ use super::all_commands;
 use crate::common::Etcd;
 use crate::datadir::{keys, killed_etcd};
 use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
+use crate::support::data_dirs::{DataDirs, WalSpan};
 
 const PAGE: usize = 4096;
 const KEYS: usize = 24;
@@ -147,10 +147,10 @@ fn fill(etcd: &Etcd, numbers: std::ops::Range<usize>) {
 }
 
 /// Creates `intact`, and `damaged`, in which the top page of bucket `key` has the content of its
-/// first leaf. Without `has_whole_wal`, only free pages have most of the other keys.
-fn with_stale_page(has_whole_wal: bool) -> DataDirs {
+/// first leaf. With a recent WAL, only free pages have most of the other keys.
+fn with_stale_page(wal: WalSpan) -> DataDirs {
     let dirs = DataDirs::stopped_after(&[], |etcd| fill(etcd, 0..20));
-    if !has_whole_wal {
+    if wal == WalSpan::Recent {
         dirs.sh("boltfs etcd restore d d --keep-revisions; rm -r d/member.old-*");
     }
     let etcd = dirs.start("d");
@@ -180,12 +180,12 @@ fn count_keys(dirs: &DataDirs, path: &str) -> usize {
     dirs.sh(&listed).lines().count()
 }
 
-fn run_table(has_whole_wal: bool) {
-    let dirs = with_stale_page(has_whole_wal);
+fn run_table(wal: WalSpan) {
+    let dirs = with_stale_page(wal);
     let listed: BTreeSet<_> = TABLE.iter().map(|(name, ..)| name.to_string()).collect();
     assert_eq!(listed, all_commands(&dirs), "each command needs a row");
     let (is_exact, said) = run(&dirs, "boltfs repair d");
-    assert_eq!(is_exact, has_whole_wal, "{said}");
+    assert_eq!(is_exact, wal == WalSpan::Whole, "{said}");
     assert_eq!(keys(&dirs.start("d")).len(), KEYS);
 
     for (_, template, expected) in TABLE.iter().filter(|(_, line, _)| !line.is_empty()) {
@@ -219,13 +219,13 @@ fn run_table(has_whole_wal: bool) {
 // Proves K59, K60.
 #[test]
 fn every_command_takes_the_exact_recovered_state_or_refuses() {
-    run_table(true);
+    run_table(WalSpan::Whole);
 }
 
 // Proves K59, K60.
 #[test]
 fn no_command_passes_an_inexact_state_for_a_whole_one_or_destroys_its_pages() {
-    run_table(false);
+    run_table(WalSpan::Recent);
 }
 
 // Proves K59.
@@ -249,7 +249,7 @@ fn a_directory_without_its_database_is_shown_and_copied() {
 // Proves K61.
 #[test]
 fn a_read_only_mount_of_a_large_directory_verifies_its_end() {
-    let dirs = with_stale_page(true);
+    let dirs = with_stale_page(WalSpan::Whole);
     // Only the size of the files makes a directory large.
     let grow = "head -c 17M /dev/zero | dd of=$(ls $d/member/wal/*.wal) bs=1M seek=1 conv=notrunc";
     dirs.sh(&format!("for d in intact damaged; do {grow}; done"));

@@ -40,14 +40,13 @@ fn each_obstacle_is_named_and_the_printed_command_cures_it() {
         let found = found.map(|one| value!([one["kind"], one["release"], one["command"]]));
         assert_eq!(Vec::from_iter(found), [value!([kind, release, command])]);
 
-        let before = (
-            read(&dirs, name),
-            json(&dirs, &format!("etcd status {name}")),
-        );
+        let keys_before = read(&dirs, name);
+        let status_before = json(&dirs, &format!("etcd status {name}"));
         dirs.sh(command);
         assert!(blockers(&dirs, name).is_empty());
         let (keys, revision) = served(&dirs.start(name));
-        assert_eq!((keys, &value!(revision)), (before.0, &before.1["revision"]));
+        assert_eq!(keys, keys_before);
+        assert_eq!(status_before["revision"], revision);
     }
 }
 

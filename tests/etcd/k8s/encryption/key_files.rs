@@ -140,7 +140,9 @@ fn no_key_file_makes_it_panic() {
             let at = rng.below(file.len());
             match rng.below(4) {
                 0 => file.truncate(at + 1),
-                1 => drop(file.remove(at)),
+                1 => {
+                    file.remove(at);
+                }
                 2 => file[at] = b":-{}[]\"' \n#&*!|>%@"[rng.below(18)],
                 _ => file[at] = rng.next() as u8,
             }

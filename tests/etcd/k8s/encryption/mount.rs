@@ -181,10 +181,10 @@ fn commands_without_a_mount_take_the_keys_too() {
     let text = cat(boltfs().args(&["cat", &option]));
     let text = String::from_utf8(text).expect("text");
     assert!(text.contains(PASSWORD), "{text}");
-    let variable = ("BOLTFS_ENCRYPTION_CONFIG", &cluster.keys);
+
     let mut command = boltfs().arg("cat").arg(database).arg(&path).command();
     let output = command
-        .env(variable.0, variable.1)
+        .env("BOLTFS_ENCRYPTION_CONFIG", &cluster.keys)
         .output()
         .expect("it runs");
     assert_eq!(String::from_utf8_lossy(&output.stdout), text);

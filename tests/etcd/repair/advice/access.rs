@@ -2,7 +2,7 @@
 
 use super::printed;
 use crate::common::process::{as_ordinary_user, needs_root};
-use crate::repair::{fill, leaves_alone, quoted, save};
+use crate::repair::{exits_unchanged, fill, quoted, save};
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::Gateway;
@@ -97,8 +97,8 @@ fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
         dirs.sh(&format!(
             "rm -r lib; cp -a sound lib; cd lib/default; {mistake}"
         ));
-        let report = leaves_alone(&dirs.case, "lib", 1, "check lib/default");
-        leaves_alone(&dirs.case, "lib", 0, "repair lib/default --dry-run");
+        let report = exits_unchanged(&dirs.case, "lib", 1, "check lib/default");
+        exits_unchanged(&dirs.case, "lib", 0, "repair lib/default --dry-run");
         assert_eq!(served_to_user(&dirs), None);
         let log = dirs.sh("cat user.log");
         assert!(

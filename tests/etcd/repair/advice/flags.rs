@@ -49,12 +49,14 @@ fn every_printed_command_names_the_separate_wal() {
     put(&Gateway::new(&etcd), "/app/k000", "second");
     etcd.stop();
     dirs.sh("rm *.log; mkdir saved; cp -a --sparse=always the* saved");
-    let victim = MemberFiles(dirs.case.join("the data"));
+    let files = MemberFiles(dirs.case.join("the data"));
     let damages: [&dyn Fn(); 4] = [
         &|| {},
-        &|| victim.zero_meta_pages(),
-        &|| victim.zero_pages_with("value020-"),
-        &|| drop(dirs.sh(&format!("rm {DATA}/member/snap/db"))),
+        &|| files.zero_meta_pages(),
+        &|| files.zero_pages_with("value020-"),
+        &|| {
+            dirs.sh(&format!("rm {DATA}/member/snap/db"));
+        },
     ];
     let (mut seen, mut wrong) = (0, Vec::new());
     for damage in damages {

@@ -6,12 +6,12 @@ use serde_json::Value;
 use super::printed;
 use crate::common::process::needs_root;
 use crate::repair::damage::{MemberFiles, remove};
-use crate::repair::faults::small;
-use crate::repair::load::Source;
+use crate::repair::load::{Source, small_etcd};
 use crate::repair::options::enable_authentication;
-use crate::repair::{assert_exact, boltfs, fill, fingerprint, leaves_alone, put, save};
+use crate::repair::{assert_exact, boltfs, exits_unchanged, fill, fingerprint, put, save};
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
+use crate::support::data_dirs::WalSpan::{Recent, Whole};
 use crate::support::gateway::Gateway;
 
 #[track_caller]
@@ -22,14 +22,14 @@ fn assert_first_line(report: &str, words: &str) {
 // Proves K76.
 #[test]
 fn the_first_line_tells_no_loss_from_the_loss_of_most_keys() {
-    let (dirs, source, d) = small(false);
+    let (dirs, source, d) = small_etcd(Recent);
     assert_eq!(
         dirs.exits(0, "check d").lines().next(),
         Some("d: sound."),
         "no statistics, and no note on the file format"
     );
     dirs.copy("d", "intact");
-    d.garble_record("value048-");
+    d.corrupt_record("value048-");
     let outcome = format!(
         "120 keys as of revision {}; nothing is lost",
         source.revision
@@ -48,7 +48,7 @@ fn the_first_line_tells_no_loss_from_the_loss_of_most_keys() {
 // Proves K76.
 #[test]
 fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
-    let (dirs, source, d) = small(false);
+    let (dirs, source, d) = small_etcd(Recent);
     dirs.copy("d", "intact");
     remove(&d.wal());
     for command in ["check d", "repair d --dry-run", "repair d"] {
@@ -118,9 +118,9 @@ fn the_file_has_every_key_quoted_and_the_way_back() {
 
 #[test]
 fn a_state_that_stops_at_a_lost_write_counts_and_lists_the_later_ones() {
-    let (dirs, _, d) = small(true);
+    let (dirs, _, d) = small_etcd(Whole);
     d.roll_back(&dirs.case.join("early.db"));
-    d.garble_record("value090-");
+    d.corrupt_record("value090-");
     let outcome = "90 keys as of revision 91; at least 10 later writes are lost";
     for command in ["check d", "repair d"] {
         let report = dirs.exits(1, command);
@@ -150,14 +150,14 @@ fn many_broken_objects_in_an_undamaged_directory_are_counted() {
 
 #[test]
 fn a_backup_from_before_the_last_repair_leads_to_a_restore() {
-    let (dirs, _, d) = small(true);
+    let (dirs, _, d) = small_etcd(Whole);
     d.zero_meta_pages();
     dirs.exits(0, "repair d");
     let etcd = dirs.start("d");
     put(&Gateway::new(&etcd), "/later", "v");
     etcd.stop();
     remove(&d.db());
-    let refusal = leaves_alone(&dirs.case, "d", 1, "repair d --from late.snapshot");
+    let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --from late.snapshot");
     assert!(!refusal.contains("--from"), "{refusal}");
     assert_contains(&refusal, "revision 96");
     dirs.sh(printed(&refusal, "boltfs etcd restore"));
@@ -166,9 +166,9 @@ fn a_backup_from_before_the_last_repair_leads_to_a_restore() {
 
 #[test]
 fn a_changed_value_is_not_called_a_missing_write() {
-    let (dirs, source, _) = small(false);
+    let (dirs, source, _) = small_etcd(Recent);
     dirs.sh("LC_ALL=C sed -i s/value110-/VALUE110-/g d/member/snap/db");
-    let refusal = leaves_alone(&dirs.case, "d", 1, "repair d --from early.snapshot");
+    let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --from early.snapshot");
     assert!(!refusal.contains("lacks writes"), "{refusal}");
     dirs.sh(printed(&refusal, "boltfs etcd restore"));
     assert_exact(&source.keys, &dirs.keys_served("d"));
@@ -177,7 +177,7 @@ fn a_changed_value_is_not_called_a_missing_write() {
 #[test]
 fn a_full_disk_gets_the_amount_and_two_ways_out_as_root() {
     needs_root!();
-    let (dirs, source, d) = small(true);
+    let (dirs, source, d) = small_etcd(Whole);
     d.zero_meta_pages();
     // With no room at all the rebuild fails, and with little room the new WAL.
     for spare in ["0", "2M"] {

@@ -119,7 +119,7 @@ impl<'a> Traffic<'a> {
         if has_auth {
             // Only this request shows that authentication was enabled.
             denied.insert(clients.model.wal.len());
-            clients.model.set_auth(false);
+            clients.model.disable_auth();
         }
         Traffic {
             model: clients.model,
@@ -138,7 +138,10 @@ impl Member {
         } = Traffic::random(words, rng);
         // The replay knows no users, so it gets an empty entry for a request that was denied.
         let mut permitted = model.wal.clone();
-        denied.iter().for_each(|&at| permitted[at].1.clear());
+        for &at in &denied {
+            let (_, request) = &mut permitted[at];
+            request.clear();
+        }
         let segment = encode_wal(&permitted, 1);
         let wal = read_wal(&segment);
         let advance = |file: &MemDisk, last: usize| {
@@ -200,7 +203,8 @@ impl Member {
     }
 
     pub fn revision_before(&self, entry: usize) -> i64 {
-        self.requests[entry - 1].0
+        let (revision, _) = self.requests[entry - 1];
+        revision
     }
 
     pub fn wal_from(&self, first: usize) -> Vec<u8> {

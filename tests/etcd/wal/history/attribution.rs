@@ -42,8 +42,12 @@ fn log(database: &Path, arguments: &[&str]) -> Vec<String> {
     let log = boltfs().args(&["etcd", "log"]).arg(database);
     let text = log.args(arguments).run().expect_success().text();
     let lines = text.lines().rev();
-    let tails = lines.map(|line| line.split_once(PREFIX).expect("a key").1);
-    tails.map(|tail| tail.replace("  ", " ")).collect()
+    lines
+        .map(|line| {
+            let (_, tail) = line.split_once(PREFIX).expect("a key");
+            tail.replace("  ", " ")
+        })
+        .collect()
 }
 
 // Proves K29.

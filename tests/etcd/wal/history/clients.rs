@@ -94,9 +94,10 @@ impl<'a> Clients<'a, '_> {
         let is_object = !key.ends_with(b"leader");
         let current = self.model.mod_revision(key);
         let lease = newest.filter(|_| is_object && self.rng.one_in(10));
-        let operation = match is_object && current != 0 && self.rng.one_in(6) {
-            true => Operation::Delete(one(key)),
-            false => self.object(key, lease.unwrap_or(0)),
+        let operation = if is_object && current != 0 && self.rng.one_in(6) {
+            Operation::Delete(one(key))
+        } else {
+            self.object(key, lease.unwrap_or(0))
         };
         if self.rng.one_in(12) {
             // The watch cache is behind, or another client has created the object.
@@ -183,9 +184,10 @@ impl<'a> Clients<'a, '_> {
             CompareTarget::Modified,
             CompareTarget::Lease,
         ];
-        let with = match self.rng.one_in(6) {
-            true => CompareTarget::Value(self.value()),
-            false => self.rng.pick(&sides)(operand),
+        let with = if self.rng.one_in(6) {
+            CompareTarget::Value(self.value())
+        } else {
+            self.rng.pick(&sides)(operand)
         };
         use CompareOperator::{Equal, Greater, Less, NotEqual};
         let operator = *self

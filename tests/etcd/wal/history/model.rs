@@ -8,6 +8,10 @@ use boltfs::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
 use boltfs::etcd::wal::history::Database;
 use boltfs::etcd::wal::request::{Compare, CompareTarget, KeyRange, Operation, Put, Request, Txn};
 
+/// Field numbers of etcd's `InternalRaftRequest`.
+const AUTH_ENABLE: u32 = 1000;
+const AUTH_DISABLE: u32 = 1011;
+
 /// The state of the model, and all that it has ever written.
 #[derive(Default)]
 pub struct Model<'a> {
@@ -33,9 +37,19 @@ impl<'a> Model<'a> {
         self.keys.get(key).map_or(0, |kv| kv.mod_revision)
     }
 
-    pub fn set_auth(&mut self, is_enabled: bool) {
-        self.auth = is_enabled;
-        let request = bytes(if is_enabled { 1000 } else { 1011 }, &[]);
+    /// Enables authentication if it is disabled, and the reverse.
+    pub fn toggle_auth(&mut self) {
+        if self.auth {
+            self.disable_auth();
+        } else {
+            self.auth = true;
+            self.wal.push((self.revision, bytes(AUTH_ENABLE, &[])));
+        }
+    }
+
+    pub fn disable_auth(&mut self) {
+        self.auth = false;
+        let request = bytes(AUTH_DISABLE, &[]);
         self.wal.push((self.revision, request));
     }
 
@@ -58,7 +72,9 @@ impl<'a> Model<'a> {
                     self.choose(txn, &mut operations);
                 }
             }
-            Request::Grant { id, .. } => drop(self.leases.insert(id)),
+            Request::Grant { id, .. } => {
+                self.leases.insert(id);
+            }
             Request::Revoke(id) => {
                 self.leases.remove(&id);
                 let keys = self.keys.values().filter(|kv| kv.lease == id);
@@ -191,10 +207,11 @@ pub fn state_at<'a>(
 ) -> BTreeMap<&'a [u8], KeyValue<'a>> {
     let mut keys = BTreeMap::new();
     for record in records.take_while(|record| record.key.revision.main <= revision) {
-        match record.key.is_tombstone {
-            true => keys.remove(record.kv.key),
-            false => keys.insert(record.kv.key, record.kv),
-        };
+        if record.key.is_tombstone {
+            keys.remove(record.kv.key);
+        } else {
+            keys.insert(record.kv.key, record.kv);
+        }
     }
     keys
 }

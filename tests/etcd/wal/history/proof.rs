@@ -11,6 +11,7 @@ use super::clients::{Clients, Words};
 use super::model::{Model, one, state_at};
 use crate::common::Rng;
 use crate::common::rng::seeded;
+use crate::support::data_dirs::WalSpan::{self, Recent, Whole};
 
 /// Counts compacted revisions in the WAL, and those of them that were rebuilt as certain.
 #[derive(Debug, Default)]
@@ -30,11 +31,12 @@ impl Share {
 /// Rebuilds the history from request `first` on, and compares it with the model.
 fn check<'a>(
     model: &'a Model<'a>,
-    (first, compacted): (usize, i64),
+    first: usize,
+    compacted: i64,
     rng: &mut Rng,
     share: &mut Share,
 ) -> RebuiltRevisions<'a> {
-    let start = model.wal[first].0;
+    let (start, _) = model.wal[first];
     // etcd 3.4 drops the tombstones of the compact revision. A crash interrupts a compaction.
     let interrupted = rng.below(compacted as usize) as i64;
     let done = *rng.pick(&[compacted, compacted, compacted - 1, interrupted]);
@@ -54,7 +56,7 @@ fn check<'a>(
     let shown: Vec<_> = shown.collect();
     for record in shown.iter().filter(|record| !is_guess(record.key.revision)) {
         let (main, sub) = (record.key.revision.main, record.key.revision.sub);
-        let is_it = |real: &Record<'_>| {
+        let is_original = |real: &Record<'_>| {
             real.key.revision.main == main
                 && (real.key.revision.sub == sub || sub >= UNORDERED_SUB)
                 && real.key.is_tombstone == record.key.is_tombstone
@@ -64,7 +66,7 @@ fn check<'a>(
             .records
             .partition_point(|real| real.key.revision.main < main);
         assert!(
-            model.records[from..].iter().any(is_it),
+            model.records[from..].iter().any(is_original),
             "never was: {record:?}"
         );
     }
@@ -74,7 +76,7 @@ fn check<'a>(
             share.certain += 1;
             // Gaps are most frequent near the start of the WAL.
             if revision < start + 30 || rng.one_in(10) {
-                check_state(model, &shown, &rebuilt, (start, revision));
+                check_state(model, &shown, &rebuilt, start, revision);
             }
         }
     }
@@ -86,7 +88,8 @@ fn check_state(
     model: &Model<'_>,
     shown: &[Record<'_>],
     rebuilt: &RebuiltRevisions<'_>,
-    (start, revision): (i64, i64),
+    start: i64,
+    revision: i64,
 ) {
     let gaps = &rebuilt.uncertainty;
     let mut real = state_at(model.records.iter().copied(), revision);
@@ -120,9 +123,8 @@ fn agrees(rebuilt: &KeyValue<'_>, real: &KeyValue<'_>) -> bool {
     completed == *real
 }
 
-/// Runs `act` `length` times for each seed, and checks a few starts and compactions. With
-/// `is_whole`, the WAL begins with the cluster.
-fn run(cases: usize, length: usize, is_whole: bool, act: fn(&mut Clients<'_, '_>)) -> Share {
+/// Runs `act` `length` times for each seed, and checks a few WAL starts and compactions.
+fn run(cases: usize, length: usize, wal: WalSpan, act: fn(&mut Clients<'_, '_>)) -> Share {
     let (words, mut share) = (Words::new(), Share::default());
     seeded(cases, |_, rng| {
         let (model, words) = (Model::new(), &words);
@@ -130,13 +132,13 @@ fn run(cases: usize, length: usize, is_whole: bool, act: fn(&mut Clients<'_, '_>
         (0..length).for_each(|_| act(&mut clients));
         let Clients { model, rng, .. } = clients;
         for _ in 0..3 {
-            let first = match is_whole {
-                true => 0,
-                false => rng.range(1, model.wal.len() - 1),
+            let first = match wal {
+                Whole => 0,
+                Recent => rng.range(1, model.wal.len() - 1),
             };
             let compacted = rng.range(1, model.revision as usize) as i64;
             let compacted = *rng.pick(&[compacted, model.revision]);
-            check(&model, (first, compacted), rng, &mut share);
+            check(&model, first, compacted, rng, &mut share);
         }
     });
     share
@@ -144,7 +146,7 @@ fn run(cases: usize, length: usize, is_whole: bool, act: fn(&mut Clients<'_, '_>
 
 fn anything(clients: &mut Clients<'_, '_>) {
     match clients.rng.below(200) {
-        0 => clients.model.set_auth(!clients.model.auth),
+        0 => clients.model.toggle_auth(),
         1 => clients.toggle_alarm(),
         2..20 if clients.model.has_no_space => clients.toggle_alarm(),
         2..70 => clients.random(),
@@ -155,25 +157,25 @@ fn anything(clients: &mut Clients<'_, '_>) {
 // Proves K29.
 #[test]
 fn kubernetes_history_is_mostly_certain() {
-    run(30, 600, false, |clients| clients.kubernetes()).expect_percent(85);
+    run(30, 600, Recent, |clients| clients.kubernetes()).expect_percent(85);
 }
 
 #[test]
 fn a_wal_that_begins_with_the_cluster_is_rebuilt_best() {
-    run(10, 400, true, |clients| clients.kubernetes()).expect_percent(100);
-    run(100, 100, true, |clients| clients.random()).expect_percent(80);
+    run(10, 400, Whole, |clients| clients.kubernetes()).expect_percent(100);
+    run(100, 100, Whole, |clients| clients.random()).expect_percent(80);
 }
 
 // Proves K29.
 #[test]
 fn random_requests_are_never_certain_and_wrong() {
-    run(800, 40, false, |clients| clients.random()).expect_percent(55);
+    run(800, 40, Recent, |clients| clients.random()).expect_percent(55);
 }
 
 #[test]
 fn alarms_and_denied_requests_are_never_certain_and_wrong() {
-    run(60, 300, false, anything).expect_percent(50);
-    run(40, 300, true, anything).expect_percent(55);
+    run(60, 300, Recent, anything).expect_percent(50);
+    run(40, 300, Whole, anything).expect_percent(55);
 }
 
 // Proves K29.
@@ -199,7 +201,7 @@ fn a_deleted_namespace_is_rebuilt_from_a_wal_that_begins_later() {
         }
         (0..50).for_each(|_| clients.kubernetes());
         let Clients { model, rng, .. } = clients;
-        let rebuilt = check(&model, (first, model.revision), rng, &mut Share::default());
+        let rebuilt = check(&model, first, model.revision, rng, &mut Share::default());
         objects += live.len();
         if rebuilt.uncertainty.around(before).is_none() {
             restored += live.len() - rebuilt.uncertainty.unknown_keys(before).count();
