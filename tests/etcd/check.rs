@@ -74,7 +74,7 @@ fn faults<'a>(key: &'a [u8], good: KeyValue<'_>) -> Vec<Fault<'a>> {
 
 // Proves K6.
 #[test]
-fn each_thing_that_is_wrong_is_found() {
+fn each_kind_of_invalid_record_is_found() {
     let (dir, mut rng) = (TempDir::new("etcd-check"), Rng::new(5));
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     change(&etcd, &mut rng, 40);

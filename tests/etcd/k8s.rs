@@ -48,7 +48,7 @@ fn yaml_of(stored: &[u8]) -> String {
 
 // Proves K3.
 #[test]
-fn every_object_is_what_kubernetes_own_decoder_shows() {
+fn every_object_decodes_as_in_kubernetes() {
     let dir = TempDir::new("kubernetes-expected");
     let expected = std::fs::read_to_string(unpack("k136.expected.tsv", &dir)).unwrap();
     let objects = objects();
@@ -64,7 +64,7 @@ fn every_object_is_what_kubernetes_own_decoder_shows() {
 
 // Proves K3.
 #[test]
-fn every_object_comes_back_from_yaml_and_json() {
+fn every_object_round_trips_through_yaml_and_json() {
     let (mut same, objects) = (0, objects());
     for (key, stored) in &objects {
         let before = decode(stored);
@@ -103,7 +103,7 @@ fn an_edit_changes_the_field_and_nothing_else() {
 }
 
 #[test]
-fn what_means_the_same_is_no_change() {
+fn comments_and_quoting_are_no_change() {
     let stored = &objects()["/registry/configmaps/default/cm-1"];
     let yaml = yaml_of(stored);
     let without_comment = |text: &str| save(text.as_bytes(), Some(stored));
@@ -140,7 +140,7 @@ fn encrypted_values_and_unknown_kinds_are_shown_as_stored() {
 /// the table has not.
 // Proves K3.
 #[test]
-fn fields_that_the_table_does_not_know_are_carried_along() {
+fn fields_that_the_schema_lacks_are_preserved() {
     let stored = &objects()["/registry/configmaps/default/immutable"];
     // ConfigMap: field 100, a text; after the message of the kind, before contentEncoding.
     let extra = b"\xa2\x06\x03new";
@@ -248,7 +248,7 @@ const SIGNS: &[&str] = &[
 
 // Proves K3.
 #[test]
-fn any_text_comes_back_from_yaml_and_every_reader_agrees() {
+fn any_string_round_trips_through_yaml_and_pyyaml_agrees() {
     let mut rng = Rng::new(17);
     let mut texts: Vec<String> = SIGNS.iter().map(ToString::to_string).collect();
     for _ in 0..4000 {
@@ -295,7 +295,7 @@ fn any_text_comes_back_from_yaml_and_every_reader_agrees() {
 /// Bytes of a real object with a few of them changed.
 // Proves K3.
 #[test]
-fn damaged_objects_and_texts_never_panic_and_keep_the_law() {
+fn damaged_objects_and_texts_never_panic_and_still_round_trip() {
     let mut rng = Rng::new(23);
     let objects: Vec<Vec<u8>> = objects().into_values().collect();
     let (mut shown, mut taken) = (0, 0);

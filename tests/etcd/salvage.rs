@@ -153,7 +153,7 @@ fn sound_revision(snapshot: &Snapshot) -> i64 {
 
 // Proves R10, R19.
 #[test]
-fn nothing_compacted_comes_back() {
+fn salvage_restores_no_compacted_record() {
     let dir = TempDir::new("etcd-salvaged");
     let file = unpack("k136.snap.db", &dir);
     lose_each_page(&file);
@@ -186,7 +186,7 @@ fn likely_restores_no_record_that_other_pages_show_as_compacted() {
 
 // Proves R19.
 #[test]
-fn what_a_compaction_has_kept_can_be_put_back() {
+fn likely_restores_the_records_that_a_compaction_kept() {
     let (dir, mut rng) = (TempDir::new("etcd-likely"), Rng::new(7));
     let flags = ["--max-txn-ops=1000", "--backend-batch-interval=1h"];
     let etcd = Etcd::start_new_with(&dir.join("data"), "one", &flags);
@@ -235,7 +235,7 @@ fn what_a_compaction_has_kept_can_be_put_back() {
 
 // Proves R10, R20.
 #[test]
-fn a_real_etcd_serves_what_was_salvaged() {
+fn etcd_serves_a_salvaged_database() {
     let (dir, mut rng) = (TempDir::new("etcd-salvaged-real"), Rng::new(5));
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     let large = "x".repeat(900);
@@ -317,7 +317,7 @@ fn likely_restores_the_keys_of_a_truncated_file_without_a_root() {
 
 // Proves R10, R21.
 #[test]
-fn a_stale_top_page_costs_no_key_of_a_file_alone_or_in_its_directory() {
+fn a_stale_top_page_loses_no_key_of_a_file_or_a_data_directory() {
     let dir = TempDir::new("salvaged-stale");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     for number in 0..30 {

@@ -22,7 +22,7 @@ mod restore;
 mod undelete;
 
 #[test]
-fn any_log_is_read_without_harm() {
+fn reading_arbitrary_bytes_as_a_wal_never_panics() {
     common::rng::seeded(300, |_, rng| {
         let length = rng.range(1, 2000);
         fuzzed::run(&rng.bytes(length));

@@ -88,7 +88,7 @@ impl Broken {
     }
 
     /// Restores `database`, starts etcd from it, and finds one member and every key.
-    fn prove_cured(&self, database: &Path) {
+    fn assert_recovers(&self, database: &Path) {
         let peer = format!("http://127.0.0.1:{}", free_port());
         let data = self.dir.join("restored");
         restore(database, &data, NAME, &peer);
@@ -131,7 +131,7 @@ fn members_of(database: &Path) -> Vec<(String, String)> {
 }
 
 #[test]
-fn a_dead_member_is_removed_and_the_cluster_lives() {
+fn removing_a_dead_member_restores_quorum() {
     let broken = Broken::new();
     let before = Oracle::shared().dump(&broken.copy).unwrap();
 
@@ -173,11 +173,11 @@ fn a_dead_member_is_removed_and_the_cluster_lives() {
         &Oracle::shared().dump(&broken.copy).unwrap(),
         "the edited copy",
     );
-    broken.prove_cured(&broken.copy);
+    broken.assert_recovers(&broken.copy);
 }
 
 #[test]
-fn a_database_that_etcd_uses_is_refused_and_one_in_its_directory_is_warned_of() {
+fn a_database_is_refused_while_etcd_runs_and_left_unchanged_afterwards() {
     let dir = TempDir::new("in-use");
     let etcd = Etcd::start_new(&dir.join("data"), NAME);
     etcd.ask(&["put", "key", "value"]);
@@ -225,7 +225,7 @@ fn a_database_that_etcd_uses_is_refused_and_one_in_its_directory_is_warned_of() 
 /// and leaves it with `:wq`, must not have broken etcd.
 // Proves V4, V24.
 #[test]
-fn etcd_lives_after_vim_has_saved_each_of_its_values() {
+fn etcd_starts_after_vim_has_saved_each_of_its_values() {
     let broken = Broken::new();
     let mount = Mount::new(&broken.copy, &[]);
     mount.sh("for file in auth*/* cluster/* lease/* members/* meta/*; do
@@ -244,7 +244,7 @@ fn etcd_lives_after_vim_has_saved_each_of_its_values() {
     let report = mount.umount();
     assert!(report.contains(": 1 key deleted"), "{report}");
     Oracle::shared().assert_sound(&broken.copy);
-    broken.prove_cured(&broken.copy);
+    broken.assert_recovers(&broken.copy);
 }
 
 /// What the story is worth: without the edit, the dead member survives the restore; with it,
@@ -269,5 +269,5 @@ fn without_the_edit_the_dead_member_comes_back() {
     Oracle::shared()
         .edit(&broken.copy, &[vec![edit]], Options::default())
         .unwrap();
-    broken.prove_cured(&broken.copy);
+    broken.assert_recovers(&broken.copy);
 }

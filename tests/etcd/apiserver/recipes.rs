@@ -41,7 +41,7 @@ fn save_cluster(dir: &TempDir) -> BTreeMap<String, Value> {
 // Proves K4, K13, K26.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
-fn recipes_bring_a_lost_cluster_into_a_living_one() {
+fn the_recipes_apply_a_lost_cluster_to_a_running_one() {
     let dir = TempDir::new("apiserver-recipes");
     let lost = save_cluster(&dir);
     let living = start_new(&dir, "living");

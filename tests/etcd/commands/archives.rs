@@ -294,7 +294,7 @@ fn the_member_that_is_read_is_named_if_another_may_hold_a_database() {
 
 // Proves K74.
 #[test]
-fn a_dry_run_foretells_the_refusal_and_an_output_is_never_an_archive() {
+fn a_dry_run_predicts_the_refusal_and_an_output_is_never_an_archive() {
     let case = case();
     let run = |backup: &str, line: &str| case.sh(&format!("b={backup}; {line}")).stderr;
     let edits = TABLE.iter().filter_map(|(_, used)| match used {

@@ -166,7 +166,7 @@ fn a_custom_kind_with_a_built_in_name_is_not_treated_as_built_in() {
 
 // Proves K4, K13.
 #[test]
-fn finished_jobs_and_pods_do_not_run_again_unannounced() {
+fn finished_jobs_and_pods_are_omitted_or_printed_with_a_warning() {
     let job = |name: &str, condition: &str, status: &str| {
         let status = json!({"status": {"conditions": [{"type": condition, "status": status}]}});
         object(&format!("jobs/shop/{name}"), "batch/v1", "Job", status)

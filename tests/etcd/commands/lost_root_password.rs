@@ -9,7 +9,7 @@ use crate::common::{Etcd, TempDir};
 use crate::support::keys::start_restored;
 
 #[test]
-fn a_cluster_whose_root_password_is_lost_is_opened() {
+fn removing_auth_enabled_unlocks_a_cluster_without_its_root_password() {
     let dir = TempDir::new("etcd-locked-out");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "/app", "1"]);

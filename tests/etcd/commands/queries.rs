@@ -41,7 +41,7 @@ fn piped(words: &[&str], input: &[u8]) -> std::process::Output {
 
 // Proves K24.
 #[test]
-fn objects_are_asked_for_as_with_kubectl() {
+fn objects_are_selected_as_with_kubectl() {
     let dir = TempDir::new("asked");
     let file = database(&dir);
     let keys = |asked: &[&str]| {
@@ -100,7 +100,7 @@ fn objects_are_asked_for_as_with_kubectl() {
 /// They are what one looks for first.
 // Proves K24.
 #[test]
-fn deleted_objects_are_asked_for_likewise() {
+fn a_deleted_object_is_selected_by_kind_and_name() {
     let dir = TempDir::new("asked-deleted");
     let file = database(&dir);
     let key = "/registry/pods/default/pod-1";
@@ -149,7 +149,7 @@ fn a_table_has_a_row_for_each_object() {
 
 // Proves K25.
 #[test]
-fn what_fills_etcd_is_told_by_resource_and_by_key() {
+fn du_reports_usage_by_resource_and_by_key() {
     let dir = TempDir::new("asked-du");
     let file = database(&dir);
     let told = run(&["etcd", "du"], &file, &[]).expect_success().text();
@@ -187,7 +187,7 @@ fn what_fills_etcd_is_told_by_resource_and_by_key() {
 
 // Proves K26.
 #[test]
-fn what_etcdctl_prints_is_decoded_and_encoded_again() {
+fn etcdctl_output_is_decoded_and_encoded_again() {
     let dir = TempDir::new("asked-decode");
     let all = live_values(&database(&dir));
     let key = "/registry/configmaps/default/cm-1";

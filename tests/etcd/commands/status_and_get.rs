@@ -38,7 +38,7 @@ fn documents(stream: &str) -> Vec<Value> {
 
 // Proves K1.
 #[test]
-fn status_tells_what_etcd_tells() {
+fn status_matches_the_running_etcd() {
     let (dir, mut rng) = (TempDir::new("etcd-status"), Rng::new(29));
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     change(&etcd, &mut rng, 20);
@@ -111,7 +111,7 @@ fn get_prints_one_value_as_it_is_shown_and_several_with_their_keys() {
 
 // Proves K2.
 #[test]
-fn get_says_what_became_of_a_key_that_is_not_there() {
+fn get_explains_why_a_key_is_missing() {
     let dir = TempDir::new("etcd-get-missing");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "/shop/app", "1"]); // revision 2
@@ -168,7 +168,7 @@ fn get_says_what_became_of_a_key_that_is_not_there() {
 
 // Proves K3.
 #[test]
-fn get_tells_what_a_value_is_that_is_no_text() {
+fn get_describes_binary_values_instead_of_printing_them() {
     let dir = TempDir::new("etcd-get-binary");
     let file = unpack("k136-encrypted.db", &dir);
     let many = boltfs(&["get", "/registry/secrets"], &file)
@@ -183,7 +183,7 @@ fn get_tells_what_a_value_is_that_is_no_text() {
 
 // Proves K6.
 #[test]
-fn check_tells_what_is_wrong_with_etcds_records() {
+fn check_reports_invalid_mvcc_records() {
     let dir = TempDir::new("etcd-check-command");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "/known", "1"]);
@@ -220,7 +220,7 @@ fn check_tells_what_is_wrong_with_etcds_records() {
 
 // Proves K2.
 #[test]
-fn get_shows_old_revisions_and_refuses_what_is_compacted() {
+fn get_shows_old_revisions_and_refuses_compacted_ones() {
     let dir = TempDir::new("etcd-get-old");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     for value in ["1", "2", "3"] {
@@ -243,7 +243,7 @@ fn get_shows_old_revisions_and_refuses_what_is_compacted() {
 
 // Proves K4.
 #[test]
-fn get_namespace_prints_what_kubectl_apply_takes() {
+fn get_namespace_prints_manifests_for_kubectl_apply() {
     let dir = TempDir::new("etcd-get-namespace");
     let file = unpack("k136.snap.db", &dir);
     let stream = boltfs(&["get", "--namespace", "default"], &file).expect_success();
@@ -294,7 +294,7 @@ fn get_namespace_prints_what_kubectl_apply_takes() {
 
 // Proves K1.
 #[test]
-fn other_databases_are_refused_with_words() {
+fn other_databases_are_refused_with_a_message() {
     let (_dir, file) = Fixture::named("all-bytes.db").copy();
     for command in ["status", "get"] {
         let refused = boltfs(&[command], &file).expect_failure();
@@ -308,7 +308,7 @@ fn other_databases_are_refused_with_words() {
 /// Whatever makes the edit.
 // Proves K17.
 #[test]
-fn what_etcd_would_not_start_from_is_not_committed() {
+fn edits_that_keep_etcd_from_starting_are_refused() {
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/etcd-sample.db");
     let case = Case::with(|db| {
         std::fs::copy(&sample, db).unwrap();

@@ -188,7 +188,7 @@ fn all_commands(dirs: &DataDirs) -> BTreeSet<String> {
 
 // Proves K18.
 #[test]
-fn every_command_includes_the_wal_or_counts_what_it_leaves_out() {
+fn every_command_includes_the_wal_or_counts_the_omitted_writes() {
     let dirs = killed_etcd(&[]);
     let listed: BTreeSet<_> = TABLE.iter().map(|(name, ..)| name.to_string()).collect();
     assert_eq!(listed, all_commands(&dirs), "each command needs a row");

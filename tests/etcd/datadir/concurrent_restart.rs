@@ -71,7 +71,7 @@ fn an_etcd_that_waits_for_a_restore_exits_and_then_gets_the_snapshot() {
 
 // Proves K32.
 #[test]
-fn a_commit_that_cannot_turn_etcd_away_is_refused_and_names_it() {
+fn a_commit_that_cannot_invalidate_a_waiting_etcd_is_refused_with_its_pid() {
     let dirs = killed_etcd(&[]);
     dirs.sh("ln d/member/snap/db linked; boltfs d mnt; rm mnt/.etcd/old/1");
     let etcd = waiting(&dirs);

@@ -45,7 +45,7 @@ fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
 
 // Proves K34.
 #[test]
-fn a_restore_to_another_path_takes_the_wal_dir_along() {
+fn a_restore_to_another_path_also_replaces_the_wal_dir() {
     let dirs = killed_etcd(WAL_DIR);
     dirs.sh("boltfs etcd restore d new --wal-dir wal");
     assert_eq!(keys(&dirs.start("new")), ALL);
@@ -163,7 +163,7 @@ fn the_printed_command_goes_back_to_the_previous_state() {
 
 // Proves K34.
 #[test]
-fn a_member_that_was_put_back_without_its_wal_is_told_where_that_is() {
+fn status_locates_the_wal_of_a_member_that_was_put_back_without_it() {
     let dirs = killed_etcd(WAL_DIR);
     dirs.sh("boltfs rm d .etcd/old/1 --wal-dir wal; rm -r d/member; mv d/member.old-* d/member");
     let said = dirs.sh("boltfs etcd status d --wal-dir wal");

@@ -22,7 +22,7 @@ pub fn fill(etcd: &Etcd) {
 
 // Proves K5.
 #[test]
-fn the_documented_command_alone_cures_a_full_etcd() {
+fn the_documented_command_clears_the_nospace_alarm() {
     let recipe = recipe("etcd is full");
     let dirs = DataDirs::stopped_after(&[QUOTA], |_| {});
     for is_killed in [false, true] {
@@ -50,7 +50,7 @@ fn the_documented_command_alone_cures_a_full_etcd() {
 
 // Proves K5.
 #[test]
-fn it_needs_room_for_the_result_alone_and_says_how_much_as_root() {
+fn compaction_needs_space_only_for_the_result_and_reports_how_much_as_root() {
     needs_root!();
     let dirs = DataDirs::stopped_after(&[QUOTA], fill);
     // Unlike a disk, tmpfs allocates a hole that is read through a mapping. etcd 3.5 leaves the end
@@ -73,7 +73,7 @@ fn it_needs_room_for_the_result_alone_and_says_how_much_as_root() {
 
 // Proves K19, K20.
 #[test]
-fn a_new_cluster_that_inherits_the_alarm_says_so() {
+fn an_alarm_that_a_new_cluster_inherits_is_reported() {
     let dirs = DataDirs::stopped_after(&[QUOTA], fill);
     for line in ["boltfs etcd restore d new", "boltfs rm d .etcd/large"] {
         assert_contains(&dirs.sh(line), "the alarm NOSPACE is still active");

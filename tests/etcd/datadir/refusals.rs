@@ -30,7 +30,7 @@ fn count_keys(node: &Value) -> u64 {
 
 // Proves K35.
 #[test]
-fn v2_keys_are_counted_as_etcd_counts_them_and_not_dropped_unasked() {
+fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
     seeded(1, |_, rng| {
         let mut count = 0;
         // Some keys are in a raft snapshot, and some only in the WAL.

@@ -60,7 +60,7 @@ fn said(mut node: Node) -> String {
 
 // Proves K3.
 #[test]
-fn what_kube_apiserver_stores_as_cbor_is_what_it_serves() {
+fn stored_cbor_decodes_to_the_object_that_kube_apiserver_serves() {
     let gadgets = gadgets();
     assert_eq!(gadgets.len(), 3);
     for (name, stored) in &gadgets {
@@ -89,7 +89,7 @@ fn what_kube_apiserver_stores_as_cbor_is_what_it_serves() {
 
 // Proves K3.
 #[test]
-fn they_are_edited_as_yaml_and_new_ones_are_stored_as_their_neighbours() {
+fn cbor_objects_are_edited_as_yaml_and_new_ones_are_stored_as_cbor() {
     let dir = TempDir::new("cbor");
     let file = unpack("k134-cbor.db", &dir);
     let before = live_values(&file);
@@ -138,7 +138,7 @@ fn they_are_edited_as_yaml_and_new_ones_are_stored_as_their_neighbours() {
 
 // Proves K9.
 #[test]
-fn one_that_was_deleted_comes_back_byte_for_byte() {
+fn a_deleted_cbor_object_is_restored_byte_for_byte() {
     let dir = TempDir::new("cbor-deleted");
     let file = unpack("k134-cbor.db", &dir);
     // It was deleted at revision 207.
@@ -157,7 +157,7 @@ fn one_that_was_deleted_comes_back_byte_for_byte() {
 /// An older kube-apiserver reads no CBOR.
 // Proves K3.
 #[test]
-fn one_that_is_copied_to_where_others_are_json_becomes_json() {
+fn a_cbor_object_that_is_copied_among_json_objects_becomes_json() {
     let dir = TempDir::new("cbor-copied");
     let file = unpack("k136.snap.db", &dir);
     let two = dir.join("two");
@@ -176,7 +176,7 @@ fn one_that_is_copied_to_where_others_are_json_becomes_json() {
 
 // Proves K10.
 #[test]
-fn what_no_server_could_decode_is_found() {
+fn invalid_cbor_is_found() {
     let verify = |body: &[u8]| verify(Schema::get(), &[cbor::MAGIC, body].concat());
     let broken = [
         &b"\x1b\x80\0\0\0\0\0\0\0"[..], // more than an int64
@@ -243,7 +243,7 @@ fn random_node(rng: &mut Rng, depth: usize) -> Node {
 
 // Proves K3.
 #[test]
-fn any_value_comes_back_from_cbor_and_damage_never_panics() {
+fn any_value_round_trips_through_cbor_and_damage_never_panics() {
     let gadgets: Vec<Vec<u8>> = gadgets().into_values().collect();
     seeded(500, |_, rng| {
         let node = random_node(rng, 0);

@@ -50,7 +50,7 @@ fn an_edit_as_yaml_changes_one_value_of_the_json() {
 
 // Proves K3.
 #[test]
-fn json_in_the_place_of_the_yaml_is_taken() {
+fn json_is_accepted_in_place_of_yaml() {
     let stored = &values("k136.snap.db")[WIDGET];
     let text = String::from_utf8(stored.clone()).unwrap();
     let spec = "\"spec\":{";
@@ -67,7 +67,7 @@ fn json_in_the_place_of_the_yaml_is_taken() {
 
 // Proves K3.
 #[test]
-fn values_without_quotes_mean_what_they_mean_to_kubectl() {
+fn unquoted_scalars_are_read_as_kubectl_reads_them() {
     let object = "apiVersion: example.com/v1\nkind: Foo\nspec:\n";
     for (written, stored) in [
         ("yes", "true"),

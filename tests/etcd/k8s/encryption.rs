@@ -89,7 +89,7 @@ const READABLE: [(&str, &str); 4] = [
 
 // Proves K21.
 #[test]
-fn every_value_is_what_the_server_had_encrypted() {
+fn every_value_decrypts_to_the_servers_plaintext() {
     let mut opened = 0;
     for (name, file) in READABLE {
         let keys = keys(file);
@@ -120,7 +120,7 @@ fn every_value_is_what_the_server_had_encrypted() {
 
 // Proves K23.
 #[test]
-fn what_cannot_be_read_is_told_apart() {
+fn each_cause_of_a_failed_decryption_has_its_own_error() {
     let keys = keys("providers.keys.yaml");
     for value in values("damaged") {
         let opened = keys.decrypt(value.key.as_bytes(), &value.stored);
@@ -152,7 +152,7 @@ fn what_cannot_be_read_is_told_apart() {
 
 // Proves K23.
 #[test]
-fn a_missing_or_wrong_key_is_named_with_the_place_where_it_is() {
+fn a_missing_or_wrong_key_is_named_with_its_usual_location() {
     let (none, wrong) = (EncryptionKeys::default(), keys("providers.wrong.keys.yaml"));
     for (name, file) in READABLE {
         for value in values(name) {
@@ -195,7 +195,7 @@ fn a_missing_or_wrong_key_is_named_with_the_place_where_it_is() {
 
 // Proves K21.
 #[test]
-fn a_new_object_gets_the_key_that_the_server_would_take() {
+fn a_new_object_is_encrypted_with_the_key_that_the_server_would_use() {
     let custom = br#"{"apiVersion":"crypt.example.com/v1","kind":"Widget","metadata":{}}"#;
     let starts = |keys: &EncryptionKeys, key: &str, start: &str| {
         let sealed = keys
@@ -267,7 +267,7 @@ fn a_new_object_gets_the_key_that_the_server_would_take() {
 }
 
 #[test]
-fn no_bytes_make_it_panic_and_no_change_goes_unseen() {
+fn decryption_never_panics_and_detects_changes_to_authenticated_ciphertext() {
     let keys = keys("providers.keys.yaml");
     let stored: Vec<Value> = values("damaged");
     seeded(5000, |_, rng| {

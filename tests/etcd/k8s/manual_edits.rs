@@ -136,7 +136,7 @@ const REFUSED: &[(&str, &str, &str, &str)] = &[
 ];
 
 #[test]
-fn what_a_server_would_not_read_is_refused_with_line_and_field() {
+fn invalid_edits_are_refused_with_line_and_field() {
     let objects = objects();
     for &(key, from, to, words) in REFUSED {
         let stored = &objects[&format!("/registry/{key}")];
@@ -163,7 +163,7 @@ fn what_a_server_would_not_read_is_refused_with_line_and_field() {
 }
 
 #[test]
-fn what_kubernetes_reads_is_taken() {
+fn edits_that_kubernetes_can_read_are_accepted() {
     let objects = objects();
     let table = [
         ("pods/default/pod-1", "cpu: 1500m", "cpu: 2", "cpu: \"2\""),

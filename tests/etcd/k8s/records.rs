@@ -31,7 +31,7 @@ fn change(file: &Path, key: &str, change: KeyChange<'_>) -> i64 {
 
 // Proves K6, K45.
 #[test]
-fn an_object_that_is_cut_off_is_found() {
+fn a_truncated_object_is_found() {
     let dir = TempDir::new("kubernetes-cut");
     let file = unpack("k136.snap.db", &dir);
     check(&open(&file), &mut |finding| panic!("{finding:?}"));
@@ -66,7 +66,7 @@ fn an_object_that_is_cut_off_is_found() {
 
 // Proves K2.
 #[test]
-fn what_was_deleted_is_shown_as_it_was_before_anybody_began() {
+fn a_deleted_object_is_shown_as_it_was_before_its_deletion_timestamp() {
     let dir = TempDir::new("kubernetes-terminating");
     let file = unpack("k136.snap.db", &dir);
     let last = Index::latest(&open(&file)).unwrap().revision();

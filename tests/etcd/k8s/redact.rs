@@ -42,7 +42,7 @@ impl Content {
 
 // Proves U19.
 #[test]
-fn every_object_stays_readable_and_keeps_its_names_alone() {
+fn a_redacted_object_stays_decodable_and_keeps_only_its_names() {
     let (known, mut objects) = (RedactionContext::default(), 0);
     for file in ["k136.snap.db", "k134-cbor.db"] {
         for (key, value) in values(file) {

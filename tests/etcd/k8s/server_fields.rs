@@ -27,7 +27,7 @@ fn finished(key: &str, text: &str, before: Option<&[u8]>) -> Node {
 
 // Proves K27.
 #[test]
-fn a_manifest_gets_what_the_key_says_and_what_new_objects_have() {
+fn a_manifest_gets_its_name_from_the_key_and_the_server_set_fields() {
     let text = "apiVersion: v1\nkind: ConfigMap\nmetadata: {resourceVersion: \"7\"}\n";
     let new = finished("/registry/configmaps/shop/app", text, None);
     let is = |name| new.text_at(&["metadata", name]);
@@ -70,7 +70,7 @@ fn an_object_that_replaces_another_keeps_its_uid() {
 
 // Proves K9.
 #[test]
-fn the_last_finalizer_of_what_is_being_deleted_held_it() {
+fn removing_the_last_finalizer_deletes_a_terminating_object() {
     let key = "/registry/persistentvolumes/pv-1";
     let volume = |lines: &str| {
         let text = "apiVersion: v1\nkind: PersistentVolume\nmetadata:\n  name: pv-1\n  uid: a\n";
@@ -146,7 +146,7 @@ fn a_text_edit_that_breaks_the_lengths_is_found_in_every_kind() {
 }
 
 #[test]
-fn what_a_real_server_has_stored_can_be_decoded() {
+fn every_object_of_a_real_server_passes_verification() {
     for file in ["k136.snap.db", "k136-encrypted.db"] {
         for (key, value) in values(file) {
             let is_object = key.starts_with("/registry/");

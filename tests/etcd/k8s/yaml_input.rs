@@ -35,7 +35,7 @@ fn encodings(text: &str) -> Vec<(&'static str, Vec<u8>)> {
 
 // Proves K28.
 #[test]
-fn every_object_is_the_same_however_it_was_saved() {
+fn text_encoding_and_line_endings_do_not_change_an_object() {
     let values = values("k136.snap.db");
     let mut objects = 0;
     for (key, stored) in &values {
@@ -58,7 +58,7 @@ fn every_object_is_the_same_however_it_was_saved() {
 /// Manifests of one object, written differently.
 // Proves K28.
 #[test]
-fn order_and_indentation_mean_nothing() {
+fn field_order_and_indentation_do_not_change_an_object() {
     let clean = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: app\n\
                  data:\n  a: b\n  c: |\n    d\n    e\n";
     let Ok(Saved::Changed(wanted)) = save(clean.as_bytes(), None) else {
@@ -81,7 +81,7 @@ fn order_and_indentation_mean_nothing() {
 
 // Proves K28.
 #[test]
-fn what_cannot_be_meant_is_refused_with_line_and_cause() {
+fn likely_mistakes_are_refused_with_line_and_cause() {
     let key = "/registry/configmaps/default/cm-1";
     let stored = &values("k136.snap.db")[key];
     let head = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: cm-1\ndata:\n";

@@ -19,7 +19,7 @@ fn case() -> Case {
 
 // Proves K47.
 #[test]
-fn a_request_without_the_secret_of_this_run_gets_nothing() {
+fn a_request_without_the_secret_of_this_run_is_unauthorized() {
     let dir = TempDir::new("shell-secret");
     let file = sample(&dir);
     let (shell, other) = (Shell::start(&file, &[]), Shell::start(&file, &[]));

@@ -223,7 +223,7 @@ fn a_long_list_is_streamed_and_never_ends_as_if_it_were_complete() {
 
 // Proves K48.
 #[test]
-fn a_file_that_is_truncated_meanwhile_gives_errors_and_no_empty_lists() {
+fn a_file_that_is_truncated_while_served_gives_errors_and_no_empty_lists() {
     let dir = TempDir::new("shell-truncated");
     let file = sample(&dir);
     let shell = Shell::start(&file, &[]);

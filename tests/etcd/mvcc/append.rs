@@ -191,7 +191,7 @@ fn a_second_commit_keeps_the_revisions_of_the_first() {
 }
 
 #[test]
-fn a_bumped_revision_is_compacted_up_to() {
+fn a_revision_bump_marks_older_revisions_as_compacted() {
     let dir = TempDir::new("etcd-bump");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "a", "1"]);
@@ -238,7 +238,7 @@ fn a_bumped_revision_is_compacted_up_to() {
 }
 
 #[test]
-fn an_empty_key_and_the_end_of_all_revisions_are_refused() {
+fn an_empty_key_and_a_revision_overflow_are_refused() {
     let dir = TempDir::new("etcd-refused");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     let snapshot = save(&etcd, &dir.join("snapshot.db"));

@@ -60,7 +60,7 @@ fn a_mount_raises_the_revision_once() {
 
 // Proves K14.
 #[test]
-fn only_the_revision_of_an_etcd_is_raised() {
+fn a_bump_needs_both_options_an_etcd_database_and_unedited_records() {
     let dir = TempDir::new("etcd-mount-bump-refused");
     let file = unpack("k136.snap.db", &dir);
     let before = fs::read(&file).unwrap();
@@ -93,7 +93,7 @@ fn only_the_revision_of_an_etcd_is_raised() {
 
 // Proves K14.
 #[test]
-fn a_mount_that_was_killed_is_not_forgotten_to_raise_it() {
+fn the_bump_of_a_killed_mount_is_recovered_once() {
     let dir = TempDir::new("etcd-mount-bump-killed");
     let file = unpack("k136.snap.db", &dir);
     let mount = Mount::new(&file, &BUMP);

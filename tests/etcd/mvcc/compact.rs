@@ -18,7 +18,7 @@ use crate::support::keys::{
 
 // Proves K5.
 #[test]
-fn compaction_keeps_what_readers_see_and_drops_the_rest() {
+fn compaction_keeps_the_visible_records_and_drops_the_rest() {
     let (dir, mut rng) = (TempDir::new("etcd-compact"), Rng::new(3));
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     change(&etcd, &mut rng, 60);
@@ -90,7 +90,7 @@ fn a_deletion_at_the_revision_itself_is_still_seen_by_a_watch() {
 }
 
 #[test]
-fn a_compaction_that_was_made_is_not_made_again() {
+fn a_compacted_or_future_revision_is_refused() {
     let dir = TempDir::new("etcd-compact-twice");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     for value in ["1", "2", "3"] {
@@ -110,7 +110,7 @@ fn a_compaction_that_was_made_is_not_made_again() {
 
 // Proves K5.
 #[test]
-fn an_etcd_without_space_is_cured_by_a_compaction_of_its_snapshot() {
+fn compacting_a_snapshot_clears_the_nospace_alarm() {
     const QUOTA: &str = "--quota-backend-bytes=4194304";
     let dir = TempDir::new("etcd-no-space");
     let etcd = Etcd::start_new_with(&dir.join("data"), "one", &[QUOTA]);
@@ -143,7 +143,7 @@ fn an_etcd_without_space_is_cured_by_a_compaction_of_its_snapshot() {
 
 // Proves K5.
 #[test]
-fn the_command_compacts_in_place_into_a_copy_or_nowhere() {
+fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
     let (dir, mut rng) = (TempDir::new("etcd-compact-command"), Rng::new(41));
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     change(&etcd, &mut rng, 30);

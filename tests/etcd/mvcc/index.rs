@@ -55,7 +55,7 @@ fn assert_tree(snapshot: &Snapshot, index: &Index) {
 
 // Proves K2, K8.
 #[test]
-fn the_index_shows_what_etcd_serves_at_every_revision() {
+fn the_index_matches_etcd_at_every_revision() {
     let (dir, mut rng) = (TempDir::new("etcd-index"), Rng::new(7));
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     change(&etcd, &mut rng, 60);
@@ -85,7 +85,7 @@ fn the_index_shows_what_etcd_serves_at_every_revision() {
 
 // Proves K1.
 #[test]
-fn the_other_buckets_tell_of_the_cluster() {
+fn cluster_metadata_is_read_from_the_other_buckets() {
     let dir = TempDir::new("etcd-meta");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "a", "1"]);
@@ -108,7 +108,7 @@ fn the_other_buckets_tell_of_the_cluster() {
 }
 
 #[test]
-fn other_databases_are_not_taken_for_etcds() {
+fn other_databases_are_not_detected_as_etcd() {
     for name in ["all-bytes.db", "cycle-branch-self.db"] {
         let (_dir, file) = Fixture::named(name).copy();
         assert!(!is_etcd(&open(&file)), "{name}");

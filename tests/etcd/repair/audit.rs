@@ -141,7 +141,7 @@ fn a_snapshot_shows_a_value_that_has_changed_before_the_wal() {
 
 // Proves K65.
 #[test]
-fn a_second_repair_passes_the_revisions_that_clients_saw_after_the_first() {
+fn a_second_repair_exceeds_the_revisions_served_after_the_first() {
     let (dirs, _, d) = small_etcd(Recent);
     d.zero_pages_with("value110-");
     dirs.exits(1, "repair d");

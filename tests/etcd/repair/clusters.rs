@@ -22,7 +22,7 @@ fn assert_all_healthy(cluster: &Cluster) {
 }
 
 #[test]
-fn members_that_were_killed_or_got_a_snapshot_from_the_leader_give_no_alarm() {
+fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
     let cluster = Cluster::new(&["--snapshot-count=500"]);
     let members = cluster.grow(cluster.start(0));
     under_load(&Gateway::new(&members[0]), 200, || drop(members));

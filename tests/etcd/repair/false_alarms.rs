@@ -63,7 +63,7 @@ fn end_under_load(etcd: Etcd, rng: &mut Rng, end: fn(Etcd)) {
 /// The requests include failed and nested transactions, range deletes, leases and compactions.
 // Proves K41.
 #[test]
-fn killed_or_stopped_under_load_and_restarted() {
+fn an_etcd_that_is_killed_or_stopped_under_load_is_healthy() {
     seeded(3, |_, rng| {
         let dirs = DataDirs::new();
         for _ in 0..6 {
@@ -78,7 +78,7 @@ fn killed_or_stopped_under_load_and_restarted() {
 }
 
 #[test]
-fn a_database_that_lags_behind_the_wal() {
+fn a_database_that_lags_behind_the_wal_is_healthy() {
     seeded(1, |_, rng| {
         let dirs = DataDirs::new();
         let source = Load::new(rng).with_whole_wal(&dirs);
@@ -94,13 +94,13 @@ fn a_database_that_lags_behind_the_wal() {
 }
 
 #[test]
-fn a_new_cluster_without_writes() {
+fn a_new_cluster_without_writes_is_healthy() {
     stays_healthy(&DataDirs::new(), &[], |_, _| {});
 }
 
 /// Entries that write nothing do not advance the `consistent_index` of etcd 3.4.
 #[test]
-fn raft_snapshots_after_entries_that_write_nothing() {
+fn raft_snapshots_after_entries_that_write_nothing_are_healthy() {
     stays_healthy(&DataDirs::new(), &["--snapshot-count=5"], |_, gateway| {
         put(gateway, "k", "v");
         let failed = json!({
@@ -115,7 +115,7 @@ fn raft_snapshots_after_entries_that_write_nothing() {
 }
 
 #[test]
-fn duplicate_and_refused_writes_at_the_end_of_the_wal() {
+fn a_wal_that_ends_with_duplicate_or_refused_writes_is_healthy() {
     let dirs = DataDirs::new();
     let create = |value| {
         json!({
@@ -145,7 +145,7 @@ fn duplicate_and_refused_writes_at_the_end_of_the_wal() {
 }
 
 #[test]
-fn compacted_and_defragmented() {
+fn a_compacted_or_defragmented_database_is_healthy() {
     let dirs = DataDirs::new();
     let flags = ["--snapshot-count=20"];
     // The compaction removes the last put and its tombstone, so that no record is left.
@@ -173,7 +173,7 @@ fn compacted_and_defragmented() {
 }
 
 #[test]
-fn leases_that_are_revoked_or_expire() {
+fn a_directory_with_revoked_and_expired_leases_is_healthy() {
     stays_healthy(&DataDirs::new(), &[], |_, gateway| {
         for (id, seconds) in [(1, 3600), (2, 2)] {
             call(gateway, "lease/grant", json!({"ID": id, "TTL": seconds}));
@@ -190,7 +190,7 @@ fn leases_that_are_revoked_or_expire() {
 }
 
 #[test]
-fn values_that_are_zeros_large_or_parts_of_a_data_directory() {
+fn values_that_resemble_corruption_or_etcd_files_are_healthy() {
     stays_healthy(&DataDirs::new(), &[], |etcd, gateway| {
         fill(gateway, 0..20);
         let d = MemberFiles(etcd.data.clone());
@@ -208,7 +208,7 @@ fn values_that_are_zeros_large_or_parts_of_a_data_directory() {
 
 /// The last record of a leaf with overflow pages ends in zeros, as a stale page would leave it.
 #[test]
-fn a_counter_that_is_older_than_the_wal_and_is_then_changed() {
+fn an_updated_counter_that_is_older_than_the_wal_is_healthy() {
     let dirs = DataDirs::new();
     let etcd = dirs.start("first");
     let gateway = Gateway::new(&etcd);
@@ -225,7 +225,7 @@ fn a_counter_that_is_older_than_the_wal_and_is_then_changed() {
 }
 
 #[test]
-fn authentication_with_denied_requests() {
+fn a_wal_with_denied_requests_is_healthy() {
     let dirs = DataDirs::new();
     let etcd = dirs.start("d");
     enable_authentication(&Gateway::new(&etcd));
@@ -246,7 +246,7 @@ fn authentication_with_denied_requests() {
 }
 
 #[test]
-fn writes_that_were_refused_for_lack_of_space() {
+fn a_wal_with_writes_refused_for_lack_of_space_is_healthy() {
     let quota = ["--quota-backend-bytes=1000000"];
     stays_healthy(&DataDirs::new(), &quota, |etcd, gateway| {
         let large = json!({"key": text("large"), "value": text([b'x'; 200_000])});
@@ -262,7 +262,7 @@ fn writes_that_were_refused_for_lack_of_space() {
 }
 
 #[test]
-fn restored_or_edited_before_and_after_the_first_start() {
+fn a_restored_or_edited_directory_is_healthy_before_and_after_its_first_start() {
     let dirs = DataDirs::new();
     Source::small(&dirs);
     dirs.sh("mv d source");
@@ -287,7 +287,7 @@ fn restored_or_edited_before_and_after_the_first_start() {
 }
 
 #[test]
-fn a_new_cluster_that_etcd_has_forced() {
+fn a_directory_is_healthy_after_force_new_cluster() {
     let dirs = DataDirs::new();
     let etcd = dirs.start_with("d", &["--snapshot-count=20"]);
     fill(&Gateway::new(&etcd), 0..50);
@@ -300,7 +300,7 @@ fn a_new_cluster_that_etcd_has_forced() {
 }
 
 #[test]
-fn a_separate_wal_directory() {
+fn a_directory_with_a_separate_wal_is_healthy() {
     let dirs = DataDirs::new();
     let flag = format!("--wal-dir={}", dirs.case.join("wal").display());
     for end in [Etcd::kill, Etcd::stop] {
@@ -314,7 +314,7 @@ fn a_separate_wal_directory() {
 /// etcd repairs these faults itself, and loses no acknowledged write.
 // Proves K41.
 #[test]
-fn a_torn_last_record_or_an_unreadable_raft_snapshot() {
+fn check_accepts_a_torn_last_record_and_an_unreadable_raft_snapshot() {
     let dirs = DataDirs::new();
     let source = Source::small(&dirs);
     let faults: [fn(&MemberFiles); 3] = [

@@ -71,7 +71,7 @@ fn writes_that_the_database_counts_as_applied_but_lacks_come_from_the_wal() {
 }
 
 #[test]
-fn a_wal_that_etcd_has_started_anew_is_replaced() {
+fn a_wal_that_etcd_has_recreated_is_replaced() {
     let (dirs, source, d) = small_etcd(Whole);
     remove(&d.wal());
     d.remove_snaps();
@@ -173,7 +173,7 @@ fn etcd_restore_rebuilds_a_lost_database_from_a_whole_wal() {
 }
 
 #[test]
-fn damage_to_entries_that_the_database_has_costs_nothing() {
+fn damage_to_applied_wal_entries_loses_nothing() {
     let (dirs, source, d) = small_etcd(Recent);
     d.corrupt_record("value048-");
     dirs.copy("d", "restored");
@@ -284,7 +284,7 @@ fn fill_segment(gateway: &Gateway, d: &MemberFiles) {
 
 // Proves K43.
 #[test]
-fn several_wal_segments_of_which_etcd_purges_the_first() {
+fn repair_works_with_several_wal_segments_and_after_a_purge() {
     let (dirs, _, d) = small_etcd(Whole);
     let flags = ["--snapshot-count=20"];
     let etcd = dirs.start_with("d", &flags);

@@ -258,7 +258,7 @@ fn a_changed_value_is_found_if_the_wal_has_it_before_a_gap() {
 }
 
 #[test]
-fn the_backup_of_another_cluster_shows_no_loss() {
+fn a_backup_of_another_cluster_causes_no_reported_loss() {
     let (dirs, other) = (DataDirs::new(), DataDirs::new());
     let etcd = other.start("d");
     for number in 0..30 {

@@ -28,7 +28,7 @@ fn assert_named(dirs: &DataDirs, directory: &str) {
 
 // Proves K77.
 #[test]
-fn each_file_that_has_the_member_is_enough() {
+fn the_member_identity_is_recovered_from_any_one_file() {
     let (dirs, source, d) = small_etcd(Whole);
     dirs.copy("d", "intact");
     for kept in ["snap", "page", "wal", "backup", "nothing"] {

@@ -27,7 +27,7 @@ pub fn enable_authentication(gateway: &Gateway) {
 
 // Proves K42.
 #[test]
-fn a_dry_run_and_an_output_leave_the_directory_alone() {
+fn dry_run_and_output_leave_the_directory_unchanged() {
     let (dirs, source, d) = small_etcd(Whole);
     d.roll_back(&dirs.case.join("early.db"));
     exits_unchanged(&dirs.case, "d", 0, "repair d --dry-run");

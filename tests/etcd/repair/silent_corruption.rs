@@ -172,7 +172,7 @@ fn writes_that_only_the_pages_have_are_kept_if_the_wal_has_lost_its_end() {
 
 // Proves K40, K43.
 #[test]
-fn a_raft_snapshot_or_a_cut_record_shows_that_the_wal_has_lost_its_end() {
+fn a_raft_snapshot_or_a_truncated_record_reveals_a_lost_wal_end() {
     let (dirs, _, d) = small_etcd(Whole);
     d.roll_back(&dirs.case.join("early.db"));
     dirs.copy("d", "intact");
@@ -197,7 +197,7 @@ fn a_raft_snapshot_or_a_cut_record_shows_that_the_wal_has_lost_its_end() {
 
 // Proves K44.
 #[test]
-fn a_restored_cluster_whose_first_records_are_damaged_does_not_pass_for_a_new_one() {
+fn a_restored_cluster_with_damaged_first_records_is_not_mistaken_for_a_new_one() {
     let (dirs, _, d) = small_etcd(Recent);
     // A byte of the CRC, in the record of the restore.
     flip(&d.wal(), d.snapshot_records()[1] + 12);
@@ -209,7 +209,7 @@ fn a_restored_cluster_whose_first_records_are_damaged_does_not_pass_for_a_new_on
 /// The free pages of a restored database have roots with the earlier cluster's higher raft index.
 // Proves K42.
 #[test]
-fn the_roots_from_before_a_restore_are_passed_over() {
+fn root_pages_from_before_a_restore_are_ignored() {
     let (dirs, _, d) = small_etcd(Whole);
     dirs.exits(0, "etcd restore d d --keep-revisions");
     let etcd = dirs.start("d");
@@ -232,7 +232,7 @@ fn the_roots_from_before_a_restore_are_passed_over() {
 
 // Proves K43.
 #[test]
-fn a_wal_that_is_cut_before_the_end_of_the_database_is_never_exact() {
+fn repair_is_not_exact_if_the_wal_ends_before_the_database() {
     let (dirs, _, d) = small_etcd(Whole);
     d.roll_back(&dirs.case.join("late.db"));
     d.remove_snaps();

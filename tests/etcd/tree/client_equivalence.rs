@@ -63,7 +63,7 @@ fn hash(etcd: &Etcd) -> (Value, Value) {
 
 // Proves K9.
 #[test]
-fn nobody_can_tell_an_edit_in_a_mount_from_one_by_a_client() {
+fn edits_in_a_mount_are_indistinguishable_from_client_writes() {
     for seed in [17, 18, 19] {
         let (dir, mut rng) = (TempDir::new("etcd-as-client"), Rng::new(seed));
         let etcd = Etcd::start_new(&dir.join("data"), "one");

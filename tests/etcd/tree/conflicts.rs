@@ -75,7 +75,7 @@ fn an_object_under_another_name_or_without_a_uid_has_a_warning() {
 
 // Proves K10.
 #[test]
-fn a_changed_object_that_is_none_or_has_lost_its_name_has_a_warning() {
+fn an_edit_that_breaks_an_object_or_removes_its_identity_has_a_warning() {
     let dir = TempDir::new("reviewed-changed");
     let snapshot = open(&unpack("k136.snap.db", &dir));
     let key = "/registry/configmaps/default/cm-1";
@@ -107,7 +107,7 @@ fn a_changed_object_that_is_none_or_has_lost_its_name_has_a_warning() {
 }
 
 #[test]
-fn nothing_is_said_of_objects_that_stay_where_they_are() {
+fn harmless_edits_have_no_warning() {
     let dir = TempDir::new("reviewed-same");
     let snapshot = open(&unpack("k136.snap.db", &dir));
     let index = Index::latest(&snapshot).unwrap();

@@ -31,7 +31,7 @@ pub const CONFIG: &str = "/registry/configmaps/default/cm-1";
 
 // Proves K9.
 #[test]
-fn objects_are_edited_with_the_tools_that_people_use() {
+fn objects_are_edited_with_ordinary_tools() {
     let dir = TempDir::new("etcd-mount-tools");
     let (file, mount) = cluster(&dir);
     let mut wanted = live_values(&file);
@@ -162,7 +162,7 @@ fn without_finalizers(key: &str) -> String {
 
 /// As docs/kubernetes.md tells people to.
 #[test]
-fn a_finalizer_is_taken_off_and_a_deleted_object_brought_back() {
+fn the_documented_recipes_remove_a_finalizer_and_undelete_an_object() {
     let dir = TempDir::new("etcd-mount-recipes");
     let (file, mount) = cluster(&dir);
     let (was, revision) = (
@@ -210,7 +210,7 @@ fn a_finalizer_is_taken_off_and_a_deleted_object_brought_back() {
 
 // Proves K10.
 #[test]
-fn what_a_server_could_not_read_is_refused_before_the_unmount() {
+fn an_undecodable_object_is_refused_before_the_unmount() {
     let dir = TempDir::new("etcd-mount-refused");
     let (file, mount) = cluster(&dir);
     let before = fs::read(&file).unwrap();
@@ -257,7 +257,7 @@ fn what_a_server_could_not_read_is_refused_before_the_unmount() {
 }
 
 #[test]
-fn a_force_that_did_not_unmount_counts_for_nothing_afterwards() {
+fn a_failed_forced_unmount_does_not_force_a_later_commit() {
     let dir = TempDir::new("etcd-mount-force");
     let (file, mount) = cluster(&dir);
     let before = fs::read(&file).unwrap();
@@ -335,7 +335,7 @@ fn a_later_commit_keeps_the_revisions_of_an_earlier_one() {
 
 // Proves K9.
 #[test]
-fn edits_of_a_killed_mount_are_taken_up() {
+fn edits_of_a_killed_mount_are_recovered() {
     let dir = TempDir::new("etcd-mount-killed");
     let (file, mount) = cluster(&dir);
     let before = live_values(&file);

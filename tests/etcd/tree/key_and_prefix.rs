@@ -48,7 +48,7 @@ fn keys(wanted: &[(&str, &str)]) -> BTreeMap<String, String> {
 
 // Proves K8.
 #[test]
-fn a_prefix_comes_back_over_a_key_that_lives() {
+fn a_prefix_is_restored_over_a_live_key() {
     let dir = TempDir::new("etcd-twins-back");
     let file = database(&dir);
     let both = keys(&[("/p", "{\"a\":1}"), ("/p/c", "child"), ("/q", "other")]);
@@ -82,7 +82,7 @@ fn a_prefix_comes_back_over_a_key_that_lives() {
 
 // Proves K8.
 #[test]
-fn the_latest_of_two_names_has_the_key() {
+fn the_last_write_to_either_name_wins() {
     let dir = TempDir::new("etcd-twins-latest");
     let file = database(&dir);
     let cases = [
@@ -106,7 +106,7 @@ fn the_latest_of_two_names_has_the_key() {
 
 // Proves K8.
 #[test]
-fn a_discard_brings_the_first_name_back() {
+fn discard_restores_the_original_name() {
     let dir = TempDir::new("etcd-twins-discard");
     let mount = Mount::new(&database(&dir), &["--etcd"]);
     mount.sh("cat p && printf 1 > p% && test ! -e p && mkdir p && printf 1 > p/c");

@@ -11,7 +11,7 @@ use crate::support::keys::{change, save, served, served_keys, start_restored, un
 
 // Proves K15.
 #[test]
-fn the_mount_point_is_what_etcd_serves() {
+fn the_mount_point_has_the_keys_that_etcd_serves() {
     let (dir, mut rng) = (TempDir::new("etcd-alone"), Rng::new(19));
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     change(&etcd, &mut rng, 30);
@@ -54,7 +54,7 @@ fn the_mount_point_is_what_etcd_serves() {
 
 // Proves K15.
 #[test]
-fn people_work_there_as_in_any_mount() {
+fn tools_status_and_recovery_work_as_in_any_mount() {
     let dir = TempDir::new("etcd-alone-tools");
     let file = unpack("k136.snap.db", &dir);
     let mount = Mount::new(&file, &["--etcd"]);
@@ -100,7 +100,7 @@ fn people_work_there_as_in_any_mount() {
 
 // Proves K15.
 #[test]
-fn only_a_database_of_etcd_has_it() {
+fn the_option_is_refused_for_other_databases() {
     let dir = TempDir::new("etcd-alone-refused");
     let other = Fixture::named("json.db").copy_to(dir.path());
     let before = fs::read(&other).unwrap();

@@ -53,7 +53,7 @@ pub fn mounted(root: &Path) -> Keys {
 
 // Proves K7.
 #[test]
-fn the_tree_in_a_mount_is_what_etcd_serves_at_every_revision() {
+fn the_mounted_tree_matches_etcd_at_every_revision() {
     let (dir, mut rng) = (TempDir::new("etcd-mounted"), Rng::new(13));
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     change(&etcd, &mut rng, 60);
@@ -83,7 +83,7 @@ fn the_tree_in_a_mount_is_what_etcd_serves_at_every_revision() {
 
 // Proves K13.
 #[test]
-fn objects_to_apply_are_files_that_kubectl_takes() {
+fn the_apply_form_shows_read_only_manifests() {
     let dir = TempDir::new("etcd-mounted-apply");
     let file = unpack("k136.snap.db", &dir);
     let mount = Mount::new(&file, &["-o", "k8s=apply"]);
@@ -104,7 +104,7 @@ fn objects_to_apply_are_files_that_kubectl_takes() {
 
 // Proves K7.
 #[test]
-fn the_root_of_the_tree_stays_where_it_is() {
+fn the_root_of_the_tree_cannot_be_moved_or_removed() {
     let dir = TempDir::new("etcd-mounted-root");
     let file = unpack("k136.snap.db", &dir);
     let mount = Mount::new(&file, &[]);
@@ -122,7 +122,7 @@ fn the_root_of_the_tree_stays_where_it_is() {
 
 // Proves K7.
 #[test]
-fn a_revision_that_is_not_there_is_out_of_range() {
+fn a_compacted_or_future_revision_gives_erange() {
     let dir = TempDir::new("etcd-mounted-revision");
     let file = unpack("k136.snap.db", &dir);
     let compact = boltfs().args(&["etcd", "compact"]).arg(&file).run();
@@ -149,7 +149,7 @@ fn a_revision_that_is_not_there_is_out_of_range() {
 /// A page of the records is lost.
 // Proves K11.
 #[test]
-fn a_damaged_database_is_not_taken_for_all_of_the_keys() {
+fn listing_a_damaged_database_fails_instead_of_omitting_keys() {
     let dir = TempDir::new("etcd-mount-damaged");
     let file = unpack("k136.snap.db", &dir);
     let mut bytes = fs::read(&file).unwrap();
@@ -170,7 +170,7 @@ fn a_damaged_database_is_not_taken_for_all_of_the_keys() {
 
 // Proves K9.
 #[test]
-fn whoever_edits_one_member_of_several_is_told() {
+fn editing_one_member_of_several_gives_a_warning() {
     let dir = TempDir::new("etcd-mount-members");
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/etcd-sample.db");
     // A member without a name has never started, and serves nothing.

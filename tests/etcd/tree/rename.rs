@@ -13,7 +13,7 @@ use crate::support::keys::{live_values, save, start_restored, unpack};
 /// As after an accidental `etcdctl del --prefix`, with the tools that copy.
 // Proves K8.
 #[test]
-fn keys_beside_directories_come_back_in_any_order() {
+fn keys_that_are_also_prefixes_are_restored_in_any_order() {
     let dir = TempDir::new("etcd-mount-beside");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     let long = "n".repeat(255);

@@ -69,7 +69,7 @@ fn without_hashes(mut users: Content) -> Content {
 
 // Proves K30.
 #[test]
-fn random_users_write_what_their_changing_roles_permit() {
+fn replay_enforces_the_permissions_of_changing_roles() {
     seeded(2, |_, rng| {
         let dir = TempDir::new("etcd-wal-auth");
         let etcd = Etcd::start_new_with(&dir.join("data"), "one", FAST);

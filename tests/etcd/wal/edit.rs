@@ -39,7 +39,7 @@ fn backups(data: &Path) -> Vec<PathBuf> {
 
 // Proves K19.
 #[test]
-fn what_is_edited_in_the_directory_is_what_etcd_serves() {
+fn etcd_serves_the_edits_of_a_mounted_data_directory() {
     seeded(1, |_, rng| {
         let dir = TempDir::new("etcd-log-edited");
         let (data, peer, mut keys) = killed(&dir, rng);
@@ -76,7 +76,7 @@ fn what_is_edited_in_the_directory_is_what_etcd_serves() {
 
 // Proves K18.
 #[test]
-fn single_commands_take_the_directory() {
+fn commands_without_a_mount_accept_a_data_directory() {
     let (dir, mut rng) = (TempDir::new("etcd-log-commands"), Rng::new(3));
     let (data, peer, keys) = killed(&dir, &mut rng);
     let before = dir.join("before");
@@ -157,7 +157,7 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
 
 // Proves K18.
 #[test]
-fn a_log_that_is_cut_or_elsewhere_is_not_passed_over() {
+fn a_missing_or_damaged_wal_is_not_ignored() {
     let dir = TempDir::new("etcd-log-cut");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "/a", "1"]);

@@ -53,7 +53,7 @@ fn a_transaction_that_reads_an_unavailable_revision_writes_nothing() {
 /// After a restart, etcd up to 3.6 applies the transaction that it has refused before.
 // Proves K30.
 #[test]
-fn the_database_next_to_the_wal_tells_what_a_restart_has_applied() {
+fn the_database_next_to_the_wal_decides_whether_a_restart_applied_a_request() {
     let dir = TempDir::new("etcd-wal-refused-restart");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "k", "v"]);

@@ -54,7 +54,7 @@ fn truncate(path: &Path, len: u64) {
 
 // Proves K18.
 #[test]
-fn a_database_is_not_copied_to_be_shown_with_its_log() {
+fn a_mount_replays_the_wal_without_copying_the_database() {
     let dir = TempDir::new("etcd-log-layered");
     let (data, peer) = killed(&dir);
     let database = data.join("member/snap/db");
@@ -78,7 +78,7 @@ fn a_database_is_not_copied_to_be_shown_with_its_log() {
 
 // Proves K18.
 #[test]
-fn what_is_copied_has_what_the_log_adds() {
+fn backups_and_outputs_include_the_replayed_writes() {
     let dir = TempDir::new("etcd-log-copied");
     let (data, _) = killed(&dir);
     let (backup, output) = (dir.join("backup"), dir.join("output"));
@@ -101,7 +101,7 @@ fn what_is_copied_has_what_the_log_adds() {
 
 // Proves K18.
 #[test]
-fn a_database_that_is_cut_below_its_log_gives_errors() {
+fn truncating_the_database_under_a_replayed_wal_gives_eio() {
     let dir = TempDir::new("etcd-log-shortened");
     let (data, _) = killed(&dir);
     let mount = Mount::new(&data, &["-r"]);

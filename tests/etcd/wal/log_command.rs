@@ -29,7 +29,7 @@ fn compact_at_a_deletion(etcd: &Etcd) -> Confirmed {
 
 // Proves K29.
 #[test]
-fn every_write_is_told_past_compactions() {
+fn log_lists_every_write_across_compactions() {
     seeded(1, |seed, _| {
         let dir = TempDir::new("etcd-log-listed");
         let etcd = Etcd::start_new(&dir.join("data"), "one");
@@ -112,7 +112,7 @@ fn assert_get_and_ls_refuse(data: &Path, revision: i64) {
 
 // Proves K29.
 #[test]
-fn revisions_are_told_wherever_the_log_begins() {
+fn log_lists_correct_revisions_wherever_the_wal_begins() {
     seeded(1, |seed, _| {
         let dir = TempDir::new("etcd-log-later");
         let etcd = Etcd::start_new(&dir.join("data"), "one");
@@ -169,7 +169,7 @@ fn revisions_are_told_wherever_the_log_begins() {
 
 // Proves K29.
 #[test]
-fn what_was_deleted_before_a_compaction_is_named_and_shown() {
+fn get_finds_keys_that_were_deleted_before_a_compaction() {
     let dir = TempDir::new("etcd-log-deleted");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     for name in ["a", "b", "c"] {

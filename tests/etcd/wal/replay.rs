@@ -10,7 +10,7 @@ use crate::support::traffic::{Random, Writers};
 
 // Proves K18.
 #[test]
-fn requests_of_every_kind_do_what_they_do_in_etcd() {
+fn replay_of_random_requests_matches_etcd() {
     seeded(2, |_, rng| {
         let dir = TempDir::new("etcd-log-requests");
         let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARE_COMMITS);

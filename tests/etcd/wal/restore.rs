@@ -112,11 +112,11 @@ fn several_members_start_from_one_snapshot() {
     assert_eq!(served_keys(&second), keys);
     assert_eq!(ClusterState::of(&first), ClusterState::of(&second));
 
-    one_of_several_shows_what_most_had(first, second);
+    assert_a_killed_member_shows_the_committed_writes(first, second);
 }
 
 /// After a crash: what its log says that most had.
-fn one_of_several_shows_what_most_had(first: Etcd, second: Etcd) {
+fn assert_a_killed_member_shows_the_committed_writes(first: Etcd, second: Etcd) {
     first.ask(&["put", "last", "1"]);
     let keys = served_keys(&first);
     first.ask(&["put", "last", "2"]);
@@ -152,7 +152,7 @@ fn one_of_several_shows_what_most_had(first: Etcd, second: Etcd) {
 
 // Proves K20.
 #[test]
-fn what_is_there_stays_and_what_is_in_use_is_not_touched() {
+fn restore_keeps_the_old_member_and_refuses_a_running_etcd() {
     let dir = TempDir::new("etcd-restore-over");
     let file = dir.join("snapshot.db");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
@@ -205,7 +205,7 @@ fn what_is_there_stays_and_what_is_in_use_is_not_touched() {
 
 // Proves K20.
 #[test]
-fn a_snapshot_and_the_log_become_the_cluster_of_a_minute_before_a_mistake() {
+fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
     let (dir, mut rng) = (TempDir::new("etcd-restore-until"), Rng::new(8));
     let file = dir.join("yesterday.db");
     let etcd = Etcd::start_new(&dir.join("data"), "one");

@@ -45,7 +45,7 @@ fn killed(dir: &TempDir) -> (PathBuf, String, i64) {
 
 // Proves K29.
 #[test]
-fn a_deleted_namespace_is_copied_from_behind_a_compaction() {
+fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
     let dir = TempDir::new("etcd-log-back");
     let (data, peer, before) = killed(&dir);
     let mount = Mount::new(&data, &[]);
@@ -95,7 +95,7 @@ fn a_deleted_namespace_is_copied_from_behind_a_compaction() {
 
 // Proves K29.
 #[test]
-fn an_old_revision_of_a_database_that_is_cut_gives_errors() {
+fn an_old_revision_of_a_truncated_database_gives_eio() {
     let dir = TempDir::new("etcd-log-back-cut");
     let (data, _, before) = killed(&dir);
     let mount = Mount::new(&data, &["-r", "-o", "noprefetch"]);

@@ -146,7 +146,7 @@ fn with_a_lagging_member() -> Cluster {
 }
 
 #[test]
-fn lag_is_no_alarm_but_divergence_and_damage_are() {
+fn check_accepts_lag_and_reports_divergence_and_damage() {
     let cluster = with_a_lagging_member();
     let (said, report) = cluster.compare("m2 m1/member m0", 0);
     assert_eq!(report["differences"], json!([]), "{said}");

@@ -224,7 +224,7 @@ fn every_command_takes_the_exact_recovered_state_or_refuses() {
 
 // Proves K59, K60.
 #[test]
-fn no_command_passes_an_inexact_state_for_a_whole_one_or_destroys_its_pages() {
+fn no_command_presents_an_inexact_state_as_complete_or_destroys_its_pages() {
     run_table(WalSpan::Recent);
 }
 

@@ -19,7 +19,7 @@ fn blockers(dirs: &DataDirs, directory: &str) -> Vec<Value> {
 
 // Proves K71.
 #[test]
-fn each_obstacle_is_named_and_the_printed_command_cures_it() {
+fn each_upgrade_blocker_is_reported_and_the_printed_command_removes_it() {
     let dirs = unpack("upgrades");
     for (name, kind, release, words) in [
         ("v2-keys", "v2_store", "3.6", "the v2 store has 1 key"),
@@ -52,7 +52,7 @@ fn each_obstacle_is_named_and_the_printed_command_cures_it() {
 
 // Proves K71.
 #[test]
-fn a_cluster_of_several_members_is_cured_by_etcd_itself() {
+fn etcd_itself_removes_the_blockers_of_a_multi_member_cluster() {
     let v2 = |etcd: &Etcd, arguments: &str| {
         let mut etcdctl = crate::common::etcd::etcdctl();
         etcdctl.env("ETCDCTL_API", "2");

@@ -17,7 +17,7 @@ fn read(text: &str) -> Result<Vec<String>, String> {
 }
 
 #[test]
-fn a_file_means_the_same_however_it_was_saved() {
+fn text_encoding_and_formatting_do_not_change_the_keys() {
     let file = String::from_utf8(fixture("providers.keys.yaml")).expect("text");
     let expected = keys("providers.keys.yaml");
     let utf16 = |of: fn(u16) -> [u8; 2]| {
@@ -45,7 +45,7 @@ fn a_file_means_the_same_however_it_was_saved() {
 }
 
 #[test]
-fn talos_has_the_keys_in_its_own_files() {
+fn keys_are_read_from_talos_configurations() {
     let expected = Ok(vec!["secretbox \"key2\"".to_owned()]);
     let machine = format!(
         "version: v1alpha1\nmachine:\n  type: controlplane\ncluster:\n  secretboxEncryptionSecret: \
@@ -83,7 +83,7 @@ fn several_files_are_one_set_of_keys() {
 }
 
 #[test]
-fn a_file_without_keys_says_what_it_is() {
+fn a_file_without_keys_is_refused_with_the_cause() {
     let manifest = "kind: Pod\nspec:\n  containers:\n  - command:\n    - kube-apiserver\n    - \
                     --encryption-provider-config=/etc/kubernetes/enc.yaml\n    - --v=1\n";
     let path = "/etc/kubernetes/enc.yaml".to_owned();
@@ -131,7 +131,7 @@ fn a_file_without_keys_says_what_it_is() {
 }
 
 #[test]
-fn no_key_file_makes_it_panic() {
+fn a_damaged_key_file_never_causes_a_panic() {
     let files = ["providers.keys.yaml", "k3s.keys.json", "kms.keys.yaml"].map(fixture);
     let mut read = 0;
     seeded(1000, |_, rng| {

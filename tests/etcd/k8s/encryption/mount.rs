@@ -49,7 +49,7 @@ impl Cluster {
 
 // Proves K21.
 #[test]
-fn they_are_edited_as_others_are_and_stored_under_their_keys() {
+fn encrypted_objects_are_edited_as_yaml_and_encrypted_again() {
     let cluster = Cluster::providers();
     let before = live_values(&cluster.database);
     let mount = cluster.mount();
@@ -100,7 +100,7 @@ fn they_are_edited_as_others_are_and_stored_under_their_keys() {
 
 // Proves K22.
 #[test]
-fn the_journal_has_nothing_in_the_clear_and_is_taken_up_with_the_keys() {
+fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
     let cluster = Cluster::providers();
     let mount = cluster.mount();
     mount.sh(&format!("sed -i s/c2hvcA==/c2hvcDI=/ .etcd{SECRET}"));
@@ -166,7 +166,7 @@ fn the_journal_has_nothing_in_the_clear_and_is_taken_up_with_the_keys() {
 
 // Proves K22.
 #[test]
-fn commands_without_a_mount_take_the_keys_too() {
+fn commands_without_a_mount_accept_the_key_file() {
     let cluster = Cluster::providers();
     let (database, option) = (&cluster.database, cluster.option());
     let path = format!(".etcd{SECRET}");
@@ -209,7 +209,7 @@ fn commands_without_a_mount_take_the_keys_too() {
 
 // Proves K23.
 #[test]
-fn what_the_server_could_not_read_is_refused_and_names_the_key_file() {
+fn an_edit_without_the_key_file_is_refused_and_names_the_option() {
     let cluster = Cluster::providers();
     let mount = Mount::new(&cluster.database, &[]);
     mount.sh(&format!("echo 'kind: Secret' >.etcd{SECRET}"));
@@ -242,7 +242,7 @@ fn an_object_that_only_a_plugin_could_encrypt_is_refused() {
 
 // Proves K6.
 #[test]
-fn check_finds_what_the_server_cannot_decrypt() {
+fn check_finds_values_that_the_server_cannot_decrypt() {
     let cluster = cluster("damaged", "providers.keys.yaml");
     let check = |options: &[&str]| {
         boltfs()

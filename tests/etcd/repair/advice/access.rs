@@ -53,7 +53,7 @@ const COMMANDS: [&str; 8] = [
 
 // Proves K53.
 #[test]
-fn the_parent_of_a_data_directory_names_it() {
+fn commands_on_the_parent_of_a_data_directory_suggest_the_right_path() {
     let dirs = debian();
     for command in COMMANDS.into_iter().chain(["etcd restore old.db {}"]) {
         let said = dirs.sh(&format!("not boltfs {}", command.replace("{}", "lib")));
@@ -65,7 +65,7 @@ fn the_parent_of_a_data_directory_names_it() {
 
 // Proves K53.
 #[test]
-fn a_directory_without_permission_says_so() {
+fn an_unreadable_directory_is_reported_as_permission_denied() {
     let dirs = debian();
     for closed in ["lib", "lib/default", "lib/default/member"] {
         for command in COMMANDS {
@@ -134,7 +134,7 @@ fn a_new_member_belongs_to_etcds_user_as_root() {
 
 // Proves K54.
 #[test]
-fn a_repair_gives_away_no_file_behind_a_link_as_root() {
+fn repair_does_not_change_the_owner_of_a_link_target_as_root() {
     needs_root!();
     let dirs = debian();
     dirs.sh("chown -R 65534:65534 lib; touch private; chmod 600 private");

@@ -48,7 +48,7 @@ fn follow(cluster: &Cluster, report: &str) -> (i32, Keys) {
 
 // Proves K67.
 #[test]
-fn the_member_with_the_latest_recoverable_state_wins() {
+fn check_chooses_the_member_with_the_latest_recoverable_state() {
     let (cluster, truth) = with_a_stale_member();
     for (damage, directories, status) in [
         ("", "m2 m1 m0", 0),

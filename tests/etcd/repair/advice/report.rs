@@ -21,7 +21,7 @@ fn assert_first_line(report: &str, words: &str) {
 
 // Proves K76.
 #[test]
-fn the_first_line_tells_no_loss_from_the_loss_of_most_keys() {
+fn the_first_line_distinguishes_no_loss_from_the_loss_of_most_keys() {
     let (dirs, source, d) = small_etcd(Recent);
     assert_eq!(
         dirs.exits(0, "check d").lines().next(),
@@ -71,7 +71,7 @@ fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
 
 // Proves K76.
 #[test]
-fn the_file_has_every_key_quoted_and_the_way_back() {
+fn the_report_file_quotes_every_lost_key_and_has_the_rollback_command() {
     let dirs = DataDirs::new();
     let etcd = dirs.start("other");
     fill(&Gateway::new(&etcd), 100..130);
@@ -175,7 +175,7 @@ fn a_changed_value_is_not_called_a_missing_write() {
 }
 
 #[test]
-fn a_full_disk_gets_the_amount_and_two_ways_out_as_root() {
+fn repair_on_a_full_disk_reports_the_needed_space_and_two_remedies_as_root() {
     needs_root!();
     let (dirs, source, d) = small_etcd(Whole);
     d.zero_meta_pages();
@@ -201,7 +201,7 @@ fn a_full_disk_gets_the_amount_and_two_ways_out_as_root() {
 
 // Proves K68.
 #[test]
-fn the_copy_of_a_running_etcd_that_is_advised_has_the_separate_wal() {
+fn the_advised_snapshot_of_a_running_etcd_includes_the_separate_wal() {
     let dirs = DataDirs::new();
     let flag = format!("--wal-dir={}", dirs.case.join("wal").display());
     let etcd = dirs.start_with("d", &[&flag, "--backend-batch-interval=1h"]);

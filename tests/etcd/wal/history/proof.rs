@@ -161,7 +161,7 @@ fn kubernetes_history_is_mostly_certain() {
 }
 
 #[test]
-fn a_wal_that_begins_with_the_cluster_is_rebuilt_best() {
+fn a_whole_wal_makes_most_revisions_certain() {
     run(10, 400, Whole, |clients| clients.kubernetes()).expect_percent(100);
     run(100, 100, Whole, |clients| clients.random()).expect_percent(80);
 }
