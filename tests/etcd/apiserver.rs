@@ -1,7 +1,7 @@
-//! What a real kube-apiserver makes of objects that were edited offline.
+//! Objects that were edited offline, verified by a real kube-apiserver.
 //!
-//! These tests need the server itself: `scripts/test-kubernetes` fetches several versions of it,
-//! and runs them on each.
+//! These tests need the server's binary: `scripts/test-kubernetes` fetches several versions, and
+//! runs the tests with each.
 
 mod manifests;
 mod output;
@@ -23,10 +23,10 @@ use crate::common::{Mount, TempDir};
 use crate::support::keys::{live_values, open};
 
 const OBJECTS: &str = include_str!("apiserver/objects.yaml");
-/// One of each other kind.
+/// One object of each other kind.
 const KINDS: &str = include_str!("apiserver/kinds.yaml");
 
-/// A webhook whose service is gone: nobody can write a ConfigMap any more.
+/// A webhook whose service is gone, which blocks every write of a ConfigMap.
 const WEBHOOK: &str = r#"
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
@@ -40,11 +40,11 @@ webhooks:
   rules: [{apiGroups: [""], apiVersions: ["*"], resources: [configmaps], operations: ["*"]}]
 "#;
 
-/// Of all objects, only an Ingress had other fields before.
+/// Among these objects, only the Ingress has different fields in older releases.
 const INGRESS_PATH: &str = "pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}";
 const OLD_INGRESS_PATH: &str = "backend: {serviceName: web, servicePort: 80}";
 
-/// What changes by itself: heartbeats, and what the server computes.
+/// Resources that change by themselves: heartbeats, and state that the server computes.
 const CHANGING: [&str; 9] = [
     "componentstatuses",
     "events",
@@ -57,21 +57,20 @@ const CHANGING: [&str; 9] = [
     "storageversions",
 ];
 
-/// Every object that the server serves, by its path, without the revision of its last change.
+/// Returns every object that the server serves, by path, without its resourceVersion.
 fn all_objects(server: &ApiServer) -> BTreeMap<String, Value> {
     let kinds = server.ask(&["api-resources", "--verbs=list", "-o", "name"]);
     let is_kept = |kind: &&str| !CHANGING.contains(&kind.split('.').next().unwrap_or(kind));
     let kinds: Vec<&str> = kinds.lines().filter(is_kept).collect();
     let list = server.ask(&["get", "-A", "-o", "json", &kinds.join(",")]);
-    let list: Value = serde_json::from_str(&list).expect("it is JSON");
-    // Those of custom resources are made anew if the server sees them before it sees what they are
-    // of.
-    let is_made_anew = |object: &&Value| {
+    let list: Value = serde_json::from_str(&list).expect("valid JSON");
+    // The server recreates the APIService of a custom resource if it sees it before the CRD.
+    let is_recreated = |object: &&Value| {
         let labels = &object["metadata"]["labels"];
         labels["kube-aggregator.kubernetes.io/automanaged"] == "true"
     };
     let objects = list["items"].as_array().expect("a list").iter();
-    let objects = objects.filter(|object| !is_made_anew(object));
+    let objects = objects.filter(|object| !is_recreated(object));
     let objects = objects.map(|object| {
         let mut object = object.clone();
         let metadata = object["metadata"].as_object_mut();
@@ -115,7 +114,7 @@ fn resources(server: &ApiServer) -> Vec<Resource> {
     rows.collect()
 }
 
-/// The objects of a stream whose kinds the server has, in the versions that it serves.
+/// Returns the objects of a stream whose kinds the server has, in the versions that it serves.
 fn known_to(resources: &[Resource], stream: &str) -> String {
     let objects = stream.split("\n---\n").filter_map(|object| {
         let field = |name: &str| {
@@ -129,7 +128,7 @@ fn known_to(resources: &[Resource], stream: &str) -> String {
                 .map_or("", |(group, _)| group)
                 .to_owned()
         };
-        // What a definition in the stream makes is not known yet.
+        // The server does not know the kinds of a CRD in the same stream yet.
         if version == "example.com/v1" {
             return Some(object.to_owned());
         }
@@ -149,8 +148,8 @@ fn known_to(resources: &[Resource], stream: &str) -> String {
     objects.collect::<Vec<_>>().join("\n---\n")
 }
 
-/// Every object gets a field in a mount, and the server serves each with it, and nothing else
-/// changed.
+/// Adds a field to every object in a mount. The server must serve each with that field, and no
+/// other change.
 // Proves K12.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
@@ -184,13 +183,15 @@ fn every_kind_is_edited_as_yaml_and_served() {
     server.save_and_end(&file);
 
     let edited = edit_every_object(&file);
-    // Stored as those beside it, and as this version stores them.
+    // The new widget has the same encoding as the existing ones.
     let widgets = live_values(&file).into_iter();
     let mut widgets = widgets.filter(|(key, _)| key.contains("/widgets/shop/"));
     assert!(widgets.all(|(_, value)| value.starts_with(cbor::MAGIC) == (minor >= 32)));
     let server = start_again(&dir, &file);
     let mut served = all_objects(&server);
-    let new = served.remove("Widget/shop/new").expect("it is served");
+    let new = served
+        .remove("Widget/shop/new")
+        .expect("the new widget is served");
     assert_eq!(new["spec"], json!({"size": 1.5}));
     let patch = "{\"spec\":{\"size\":2}}";
     let patch = ["--type=merge", "-p", patch];
@@ -210,7 +211,7 @@ fn every_kind_is_edited_as_yaml_and_served() {
     assert_eq!(served.len(), expected.len());
 }
 
-/// Gives every object a field, in a mount, and makes a new one. Returns how many were there.
+/// Adds a field to every object in a mount, and creates one. Returns the number of edited objects.
 fn edit_every_object(file: &Path) -> usize {
     let mount = Mount::new(file, &["--etcd"]);
     // grep -L exits with 1 when no file at all has the line.
@@ -228,7 +229,7 @@ fn edit_every_object(file: &Path) -> usize {
     edited
 }
 
-/// The edits of a bad night, as a person makes them.
+/// Typical edits of an operator during an outage.
 const REPAIR: &str = r"
 cd registry
 rm validatingwebhookconfigurations/broken secrets/shop/leaked
@@ -262,8 +263,8 @@ fn edited_objects_are_served_patched_and_deleted() {
     let mount = Mount::new(&file, &["--etcd"]);
     mount.sh(REPAIR);
     assert_eq!(mount.sh("cat .boltfs/pending").lines().count(), 6);
-    let said = mount.umount();
-    assert!(said.contains("its last finalizer is gone"), "{said}");
+    let report = mount.umount();
+    assert!(report.contains("its last finalizer is gone"), "{report}");
     check(&open(&file), &mut |finding| panic!("{finding:?}"));
     let server = start_again(&dir, &file);
 

@@ -1,4 +1,5 @@
-//! The check: nothing to say of etcd's own databases, and a finding for each thing that is wrong.
+//! The check of etcd's buckets: no finding in etcd's own databases, and one for each kind of
+//! invalid record.
 
 use std::borrow::Cow;
 
@@ -9,7 +10,7 @@ use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 use crate::common::{Etcd, Rng, TempDir};
 use crate::support::keys::{change, commit_to, open, save, served_revision, unpack, writable};
 
-/// The edit that puts one key into a bucket.
+/// Returns the edit that puts one key into a bucket.
 pub fn put<'a>(bucket: &'static [u8], key: &[u8], value: &[u8]) -> Edits<'a> {
     let (key, value) = (key.to_vec(), value.to_vec());
     let edit = BucketEdit {
@@ -36,7 +37,7 @@ struct Fault<'a> {
     words: &'static str,
 }
 
-/// `good` is right as the record `key`.
+/// Returns the faults, given a valid record `good` for the element `key`.
 fn faults<'a>(key: &'a [u8], good: KeyValue<'_>) -> Vec<Fault<'a>> {
     use Severity::{EndsEtcd, ServedWrongly};
     let served_wrongly = |change: fn(&mut KeyValue<'_>), words| {
@@ -128,14 +129,14 @@ fn each_kind_of_invalid_record_is_found() {
     check(&open(&file), &mut |finding| panic!("{finding:?}"));
 }
 
-/// A lease ends with its keys, and their old records go on naming it.
+/// Revoking a lease deletes its keys, but their old records still name it.
 // Proves K6.
 #[test]
 fn only_the_last_record_of_a_live_key_needs_its_lease() {
     let dir = TempDir::new("etcd-check-leases");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
-    let said = etcd.ask(&["lease", "grant", "100000"]);
-    let lease = said.split(' ').nth(1).expect("an id");
+    let report = etcd.ask(&["lease", "grant", "100000"]);
+    let lease = report.split(' ').nth(1).expect("an id");
     for key in ["/kept", "/deleted", "/expired", "/again"] {
         etcd.ask(&["put", key, "1", "--lease", lease]);
     }

@@ -14,7 +14,7 @@ use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
 use crate::support::keys::served_keys;
 
 /// The keys of [`killed_etcd`], in order.
-const ALL: [&str; 5] = ["/new/1", "/new/2", "/new/3", "/old/1", "/old/2"];
+const ALL_KEYS: [&str; 5] = ["/new/1", "/new/2", "/new/3", "/old/1", "/old/2"];
 
 /// Creates `d` from an etcd that was killed with `/old/1` and `/old/2` in its database, and
 /// `/new/1` to `/new/3` only in its WAL. `before.db` is a snapshot without the new keys, and
@@ -61,9 +61,9 @@ fn recipe(heading: &str) -> String {
 
 /// Returns the command that a report prints after `words`, up to the end of the line.
 #[track_caller]
-fn advised<'a>(said: &'a str, words: &str) -> &'a str {
-    let (_, rest) = said
+fn advised_command<'a>(report: &'a str, words: &str) -> &'a str {
+    let (_, rest) = report
         .split_once(words)
-        .unwrap_or_else(|| panic!("no {words:?} in:\n{said}"));
+        .unwrap_or_else(|| panic!("no {words:?} in:\n{report}"));
     rest.lines().next().unwrap_or_default()
 }

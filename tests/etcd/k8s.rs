@@ -1,4 +1,4 @@
-//! Objects of a real kube-apiserver: as Kubernetes' own decoder shows them, to YAML and back.
+//! Objects of a real kube-apiserver: decoding, and round trips through YAML and JSON.
 
 mod cbor;
 mod custom_resources;
@@ -25,13 +25,13 @@ use boltfs::k8s::{apply_form, object};
 use crate::common::{Rng, TempDir};
 use crate::support::keys::{live_values, unpack};
 
-/// Every value of a database, by its key.
+/// Returns the live values of a fixture.
 fn values(name: &str) -> BTreeMap<String, Vec<u8>> {
     let dir = TempDir::new("kubernetes");
     live_values(&unpack(name, &dir))
 }
 
-/// The stored objects that are protobuf.
+/// Returns the fixture's objects that are stored as protobuf.
 fn objects() -> BTreeMap<String, Vec<u8>> {
     let mut values = values("k136.snap.db");
     values.retain(|_, value| value.starts_with(object::MAGIC));
@@ -88,15 +88,15 @@ fn an_edit_changes_the_field_and_nothing_else() {
     let stored = &objects()["/registry/configmaps/default/cm-1"];
     let edited = yaml_of(stored).replace("10.0.0.99", "10.0.0.11");
     let Saved::Changed(bytes) = save(edited.as_bytes(), Some(stored)).unwrap() else {
-        panic!("it is changed");
+        panic!("the edit is not saved as a change");
     };
     assert_eq!(yaml_of(&bytes), edited);
     assert_ne!(bytes, *stored);
-    // A new key gets an object, too; and what is copied stays as it is.
+    // YAML for a new key is encoded too. Stored bytes and plain text are left as they are.
     assert_eq!(save(edited.as_bytes(), None), Ok(Saved::Changed(bytes)));
     assert_eq!(save(stored, None), Ok(Saved::AsWritten));
     assert_eq!(save(b"plain text\n", None), Ok(Saved::AsWritten));
-    // What the table has not is stored as JSON.
+    // A kind that the schema lacks is stored as JSON.
     let custom = b"kind: Foo\napiVersion: example.com/v1\n";
     let json = b"{\"apiVersion\":\"example.com/v1\",\"kind\":\"Foo\"}\n".to_vec();
     assert_eq!(save(custom, None), Ok(Saved::Changed(json)));
@@ -106,16 +106,16 @@ fn an_edit_changes_the_field_and_nothing_else() {
 fn comments_and_quoting_are_no_change() {
     let stored = &objects()["/registry/configmaps/default/cm-1"];
     let yaml = yaml_of(stored);
-    let without_comment = |text: &str| save(text.as_bytes(), Some(stored));
+    let save_text = |text: &str| save(text.as_bytes(), Some(stored));
     let commented = format!("# a comment\n---\n{yaml}\n\n");
     let requoted = yaml.replace("octal: \"0123\"", "octal: '0123'");
     let blank = yaml.replace("  empty: \"\"\n", "  empty:\n");
     for text in [commented, requoted] {
-        assert_eq!(without_comment(&text), Ok(Saved::Same), "{text}");
+        assert_eq!(save_text(&text), Ok(Saved::Same), "{text}");
     }
-    // In a map of texts, nothing is the empty text.
+    // A missing value is accepted, but counts as a change.
     assert_eq!(
-        without_comment(&blank).map(|saved| saved == Saved::Same),
+        save_text(&blank).map(|saved| saved == Saved::Same),
         Ok(false)
     );
 }
@@ -136,8 +136,8 @@ fn encrypted_values_and_unknown_kinds_are_shown_as_stored() {
     assert!(matches!(error, DecodeError::UnknownKind { .. }), "{error}");
 }
 
-/// Objects of Kubernetes 1.20 have field 15 of ObjectMeta, and later ones will have fields that
-/// the table has not.
+/// Objects of Kubernetes 1.20 have field 15 of ObjectMeta, and later releases will have fields that
+/// the schema lacks.
 // Proves K3.
 #[test]
 fn fields_that_the_schema_lacks_are_preserved() {
@@ -154,7 +154,7 @@ fn fields_that_the_schema_lacks_are_preserved() {
     assert_eq!(save(yaml.as_bytes(), Some(&newer)), Ok(Saved::Same));
     let edited = yaml.replace("immutable: true", "immutable: false");
     let Ok(Saved::Changed(bytes)) = save(edited.as_bytes(), Some(&newer)) else {
-        panic!("it is changed");
+        panic!("the edit is not saved as a change");
     };
     assert!(bytes.windows(extra.len()).any(|part| part == extra));
     // Applied without them, it would be another object.
@@ -162,8 +162,8 @@ fn fields_that_the_schema_lacks_are_preserved() {
         apply_form::applied(decode(&newer), None),
         Err(apply_form::NotApplicable::UnknownFields)
     );
-    let told = String::from_utf8(apply_form::shown(&newer).unwrap()).unwrap();
-    assert!(told.starts_with("leftOut: "), "{told}");
+    let report = String::from_utf8(apply_form::shown(&newer).unwrap()).unwrap();
+    assert!(report.starts_with("leftOut: "), "{report}");
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn an_endpoint_slice_is_applied_in_the_version_that_is_served() {
         endpoints:\n- addresses: [10.1.1.2]\n  topology: {kubernetes.io/hostname: n1, a: b,\n    \
         topology.kubernetes.io/zone: z}\nmetadata: {name: es}\n";
     let Ok(Saved::Changed(stored)) = save(text.as_bytes(), None) else {
-        panic!("it is an object");
+        panic!("not shown as an object");
     };
     let applied = apply_form::applied(decode(&stored), Some(&["v1"])).unwrap();
     let endpoint = &applied.items_at(&["endpoints"])[0];
@@ -230,7 +230,7 @@ fn an_object_to_apply_has_nothing_that_the_server_sets() {
             assert_eq!(found, None, "{key}: {name}");
         }
         assert_eq!(applied.get("status"), None, "{key}");
-        // It is an object of the kind still.
+        // The result is still a valid object of its kind.
         assert!(object::is_known(Schema::get(), &applied), "{key}");
         object::encode(Schema::get(), &read(&text).unwrap(), None).unwrap();
     }
@@ -238,9 +238,9 @@ fn an_object_to_apply_has_nothing_that_the_server_sets() {
     assert!(!yaml_write::write(&apply_form::strip(pod)).contains("nodeName"));
 }
 
-/// What texts are made of: signs that mean something to YAML, and others.
+/// Fragments of test strings, most of which are special in YAML.
 #[rustfmt::skip]
-const SIGNS: &[&str] = &[
+const FRAGMENTS: &[&str] = &[
     "a", " ", "\n", "\t", ":", "#", "-", "'", "\"", "\\", "0", "{", "[", "&", "*", "!", "|", ">",
     "%", "@", "`", "é", "\u{85}", "\u{2028}", "\u{7f}", "\r", "\0", "😀", "\u{feff}", "no", "1e3",
     "0x1", "~", "null", "12:30", "2026-11-28", "...", "---", ", ", "? ", "=", "<<",
@@ -250,9 +250,9 @@ const SIGNS: &[&str] = &[
 #[test]
 fn any_string_round_trips_through_yaml_and_pyyaml_agrees() {
     let mut rng = Rng::new(17);
-    let mut texts: Vec<String> = SIGNS.iter().map(ToString::to_string).collect();
+    let mut texts: Vec<String> = FRAGMENTS.iter().map(ToString::to_string).collect();
     for _ in 0..4000 {
-        texts.push((0..rng.range(0, 7)).map(|_| *rng.pick(SIGNS)).collect());
+        texts.push((0..rng.range(0, 7)).map(|_| *rng.pick(FRAGMENTS)).collect());
     }
     use boltfs::k8s::node::{Member, Value};
     texts.sort();
@@ -285,14 +285,15 @@ fn any_string_round_trips_through_yaml_and_pyyaml_agrees() {
         .arg(dir.path())
         .output()
         .expect("python3 runs");
-    let told = String::from_utf8_lossy(&output.stderr);
+    let report = String::from_utf8_lossy(&output.stderr);
     assert!(
         output.status.success(),
-        "apt-get install python3-yaml? {told}"
+        "apt-get install python3-yaml? {report}"
     );
 }
 
-/// Bytes of a real object with a few of them changed.
+/// Mutates real objects and their YAML. If the result is accepted, saving its text again is no
+/// change.
 // Proves K3.
 #[test]
 fn damaged_objects_and_texts_never_panic_and_still_round_trip() {

@@ -1,4 +1,4 @@
-//! etcd's key space: what this program reads and writes, judged by a real etcd.
+//! Tests of boltfs on etcd's databases and data directories, verified by a real etcd.
 
 #[path = "../common/mod.rs"]
 mod common;

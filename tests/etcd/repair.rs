@@ -196,7 +196,7 @@ fn fill(gateway: &Gateway, numbers: std::ops::Range<usize>) {
 #[track_caller]
 fn save(etcd: &Etcd, name: &str) {
     let path = etcd.data.with_file_name(name);
-    etcd.ask(&["snapshot", "save", path.to_str().expect("a plain path")]);
+    etcd.ask(&["snapshot", "save", path.to_str().expect("a UTF-8 path")]);
 }
 
 /// Returns all keys and the revision.
@@ -260,7 +260,7 @@ fn wrong_values(truth: &Keys, served: &Keys) -> Vec<String> {
     differences(truth, served, |a, b| a.value == b.value)
 }
 
-/// Checks keys, values, revisions, versions and leases.
+/// Checks that keys, values, revisions, versions and leases are all equal.
 #[track_caller]
 fn assert_exact(truth: &Keys, served: &Keys) {
     let wrong = differences(truth, served, KeyState::eq);

@@ -1,4 +1,5 @@
-//! What is salvaged of an etcd's database, judged by what the etcd served: each page is lost once.
+//! Salvage of an etcd database after the loss of each page in turn, compared with the keys that
+//! etcd served.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -21,7 +22,7 @@ use crate::support::keys::{
     change, open, save, served, served_keys_at, served_revision, shown, start_restored, unpack,
 };
 
-/// Every record of bucket `key`.
+/// Returns every record of the bucket `key`.
 fn records(snapshot: &Snapshot) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let bucket = snapshot.root().bucket(b"key").unwrap().unwrap();
     let records = bucket.iter().flatten();
@@ -30,7 +31,7 @@ fn records(snapshot: &Snapshot) -> BTreeMap<Vec<u8>, Vec<u8>> {
         .collect()
 }
 
-/// The pages that bucket `key` reaches, with the length of their runs.
+/// Returns the ID of each page of the bucket `key`, and its length in pages.
 fn pages(snapshot: &Snapshot) -> Vec<(u64, u64)> {
     let root = snapshot.root().bucket(b"key").unwrap().unwrap().at().root;
     let (mut found, mut left) = (Vec::new(), vec![root]);
@@ -56,7 +57,8 @@ enum Confidence {
 fn salvaged(bytes: Vec<u8>, confidence: Confidence) -> Snapshot {
     let likely = confidence == Confidence::Likely;
     let map = Map::from(bytes);
-    let salvaged = etcd::rebuild::salvage::salvage(&map, likely, &|| ()).expect("it is damaged");
+    let salvaged =
+        etcd::rebuild::salvage::salvage(&map, likely, &|| ()).expect("the database is damaged");
     let shape = Shape {
         page_size: 4096,
         txid: 2,
@@ -67,8 +69,8 @@ fn salvaged(bytes: Vec<u8>, confidence: Confidence) -> Snapshot {
     disk.snapshot()
 }
 
-/// Loses each page of bucket `key` of `file` in turn. No record comes back that was compacted, and
-/// no key shows an older value than it had, unless that is told.
+/// Zeroes each page of the bucket `key` of `file` in turn. Salvage must restore no compacted
+/// record, and no outdated value unless it reports missing revisions.
 fn lose_each_page(file: &Path) {
     let sound = open(file);
     let (whole, bytes) = (records(&sound), fs::read(file).unwrap());
@@ -85,7 +87,7 @@ fn lose_each_page(file: &Path) {
                 "page {pgid}: {key:?} came back"
             );
         }
-        // What shows an older value is told.
+        // An outdated value is only allowed together with a reported loss.
         let missing = etcd::salvage::missing_revisions(&new);
         let (now, then) = (Index::latest(&new).unwrap(), Index::latest(&sound).unwrap());
         let then = shown(&sound, &then);
@@ -160,7 +162,7 @@ fn salvage_restores_no_compacted_record() {
     lose_each_branch(&file);
 }
 
-/// Makes all `changes` in one transaction: lines as etcdctl reads them.
+/// Runs `changes`, in the syntax of `etcdctl txn`, as one transaction.
 fn in_one_transaction(etcd: &Etcd, changes: &str) {
     let mut command = etcdctl();
     command.args(["--endpoints", etcd.client(), "txn"]);
@@ -169,10 +171,13 @@ fn in_one_transaction(etcd: &Etcd, changes: &str) {
         .stdout(Stdio::null())
         .spawn()
         .expect("etcdctl runs");
-    let mut input = child.stdin.take().expect("it is a pipe");
+    let mut input = child.stdin.take().expect("a pipe");
     write!(input, "\n{changes}\n\n").expect("etcdctl reads");
     drop(input);
-    assert!(child.wait().expect("it ends").success(), "{changes}");
+    assert!(
+        child.wait().expect("the process exits").success(),
+        "{changes}"
+    );
 }
 
 /// The fixture is a snapshot that the next test saved from etcd 3.4.23. The count needs a fixed
@@ -226,10 +231,10 @@ fn likely_restores_the_records_that_a_compaction_kept() {
         assert_eq!(output.code(), Some(1), "{output}");
         (output.text(), records(&open(&made)).len())
     };
-    let (said, certain) = salvage(&[], "certain.db");
-    assert!(said.contains("; --likely restores the ones "), "{said}");
-    let (said, likely) = salvage(&["--likely"], "likely.db");
-    assert!(said.contains(" that probably belong there"), "{said}");
+    let (report, certain) = salvage(&[], "certain.db");
+    assert!(report.contains("; --likely restores the ones "), "{report}");
+    let (report, likely) = salvage(&["--likely"], "likely.db");
+    assert!(report.contains(" that probably belong there"), "{report}");
     assert!(certain < likely && likely >= records(&sound).len());
 }
 
@@ -270,7 +275,7 @@ fn etcd_serves_a_salvaged_database() {
     assert_eq!(output.code(), Some(1), "{output}");
     let restored = start_restored(&dir, "restored", &made);
     let (now, revision) = served(&restored);
-    // All that is there is as it was at that revision: what was deleted is gone.
+    // etcd serves the state of that revision, without any deleted key.
     assert!(latest - revision < 20, "{revision} of {latest}: {output}");
     let then = served_keys_at(&etcd, revision);
     assert_eq!(now, then, "{output}");

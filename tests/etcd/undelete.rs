@@ -108,7 +108,7 @@ impl Cluster {
 }
 
 #[track_caller]
-fn assert_has(text: &str, words: &[&str]) {
+fn assert_contains_all(text: &str, words: &[&str]) {
     for words in words {
         assert!(text.contains(words), "{words:?} is not in:\n{text}");
     }

@@ -1,4 +1,4 @@
-//! etcd's log: after a crash it holds what the database lacks.
+//! etcd's WAL, which after a crash has the writes that the database lacks.
 
 use crate::common;
 

@@ -1,5 +1,5 @@
-//! The story, for real: an etcd that has lost its quorum is cured by deleting one key from a copy
-//! of its database.
+//! End to end: an etcd that has lost quorum is recovered by deleting one key from a copy of its
+//! database.
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -58,7 +58,7 @@ impl Broken {
         let content = etcd.everything();
         assert_eq!(content.as_array().map(Vec::len), Some(100));
 
-        // The mistake: nobody listens there, and one of two members is no majority.
+        // The mistake: the new member never starts, and one of two members is no quorum.
         let dead_peer = format!("http://127.0.0.1:{}", free_port());
         etcd.ask(&[
             "member",
@@ -87,7 +87,7 @@ impl Broken {
         }
     }
 
-    /// Restores `database`, starts etcd from it, and finds one member and every key.
+    /// Restores `database`, starts etcd from it, and checks that it has one member and every key.
     fn assert_recovers(&self, database: &Path) {
         let peer = format!("http://127.0.0.1:{}", free_port());
         let data = self.dir.join("restored");
@@ -110,11 +110,11 @@ impl Broken {
         let dead = members_of(&database)
             .into_iter()
             .find(|(_, value)| value.contains(&self.dead_peer));
-        assert_eq!(dead, None, "the dead member came along");
+        assert_eq!(dead, None, "the dead member was restored");
     }
 }
 
-/// Bucket `members`: ids with what is stored for them.
+/// Returns the IDs and values of the bucket `members`.
 fn members_of(database: &Path) -> Vec<(String, String)> {
     let tree = Oracle::shared()
         .dump(database)
@@ -136,7 +136,7 @@ fn removing_a_dead_member_restores_quorum() {
     let before = Oracle::shared().dump(&broken.copy).unwrap();
 
     let mount = Mount::new(&broken.copy, &[]);
-    // It is a copy, so there is nothing to warn of.
+    // A copy of the database gets no warning.
     assert_eq!(mount.stderr, "");
     let found = mount.sh(&format!("grep -l {} members/*", broken.dead_peer));
     let dead = found.trim_end();
@@ -192,7 +192,7 @@ fn a_database_is_refused_while_etcd_runs_and_left_unchanged_afterwards() {
         assert!(refused.stderr.contains(&holder), "{refused}");
         assert!(
             refused.stderr.contains("boltfs snapshot"),
-            "what to do is not said: {refused}"
+            "no advice: {refused}"
         );
     }
     etcd.ask(&["put", "key", "still writable"]);
@@ -212,7 +212,7 @@ fn a_database_is_refused_while_etcd_runs_and_left_unchanged_afterwards() {
         "the file was written to"
     );
 
-    // Looking is harmless there.
+    // A read-only mount gets no warning.
     let mount = Mount::new(&database, &["-r"]);
     assert_eq!(mount.stderr, "");
     mount.umount();
@@ -221,8 +221,8 @@ fn a_database_is_refused_while_etcd_runs_and_left_unchanged_afterwards() {
     assert!(etcd.ask(&["get", "key"]).contains("still writable"));
 }
 
-/// Users, roles, leases and the like are protobuf and numbers: who looks at them with an editor,
-/// and leaves it with `:wq`, must not have broken etcd.
+/// Users, roles and leases are binary values. Opening one in an editor and leaving with `:wq` must
+/// not corrupt it.
 // Proves V4, V24.
 #[test]
 fn etcd_starts_after_vim_has_saved_each_of_its_values() {
@@ -247,8 +247,8 @@ fn etcd_starts_after_vim_has_saved_each_of_its_values() {
     broken.assert_recovers(&broken.copy);
 }
 
-/// What the story is worth: without the edit, the dead member survives the restore; with it,
-/// whoever made it, it does not.
+/// The control experiment: without the edit the dead member survives the restore, and with the same
+/// edit made by bbolt it does not.
 #[test]
 fn without_the_edit_the_dead_member_comes_back() {
     let broken = Broken::new();

@@ -62,7 +62,7 @@ fn bash(server: &ApiServer, dir: &Path, line: &str) -> String {
 
 /// Starts the controllers that bind volumes. kube-controller-manager is next to kube-apiserver.
 fn start_volume_controllers(minor: u32, dir: &Path) -> Running {
-    let server = PathBuf::from(std::env::var_os("KUBE_APISERVER").expect("it has been started"));
+    let server = PathBuf::from(std::env::var_os("KUBE_APISERVER").expect("KUBE_APISERVER is set"));
     let mut command = Command::new("bash");
     command.args(["-c", "exec \"$0\" \"$@\" 2>controllers.log"]);
     command.arg(server.with_file_name("kube-controller-manager"));

@@ -1,4 +1,4 @@
-//! What docs/kubernetes.md tells people to type with kubectl and etcdctl, typed as it is written.
+//! The kubectl and etcdctl recipes of docs/kubernetes.md, run as they are written.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::common::case::Case;
 const PAGE: &str = include_str!("../../../docs/kubernetes.md");
 const APP: &str = "/registry/configmaps/shop/app";
 
-/// The code on the page that starts so.
+/// Returns the inline code of the page that begins with `start`.
 #[track_caller]
 fn recipe(start: &str) -> String {
     let page = PAGE.replace("\\|", "|").replace('\n', " ");
@@ -44,30 +44,30 @@ fn save_cluster(dir: &TempDir) -> BTreeMap<String, Value> {
 fn the_recipes_apply_a_lost_cluster_to_a_running_one() {
     let dir = TempDir::new("apiserver-recipes");
     let lost = save_cluster(&dir);
-    let living = start_new(&dir, "living");
-    let bash = |line: &str| living.bash(dir.path(), line).expect_success().text();
+    let live = start_new(&dir, "living");
+    let bash = |line: &str| live.bash(dir.path(), line).expect_success().text();
 
     // kubectl takes custom resources once the server has their definitions, and says so.
     let cluster = recipe("boltfs etcd get db --apply");
-    let first = living.bash(dir.path(), &cluster).expect_failure();
+    let first = live.bash(dir.path(), &cluster).expect_failure();
     assert!(first.stderr.contains("apply this twice"), "{first}");
-    await_widgets(&living);
+    await_widgets(&live);
     bash(&cluster);
     let namespace = recipe("boltfs etcd get db --namespace shop");
     bash(&namespace);
     // In Kubernetes 1.17, each server-side apply raises the generation of a custom resource.
     let diff = "KUBECTL_EXTERNAL_DIFF='diff -u -N -Igeneration' kubectl diff";
     bash(&namespace.replace("kubectl apply", diff));
-    let applied = all_objects(&living);
+    let applied = all_objects(&live);
     for (path, object) in lost.iter().filter(|(path, _)| path.contains("/shop/")) {
-        // Only what its controller makes again is missing.
+        // Only objects that a controller recreates are missing.
         let found = applied
             .get(path)
             .unwrap_or_else(|| panic!("{path} was not applied"));
         assert_eq!(found["data"], object["data"], "{path}");
     }
 
-    // The files of a mount say the same.
+    // The files of a mount have the same manifests.
     let mount = recipe("boltfs -r -o k8s=apply db mnt");
     let apply = recipe("kubectl apply --server-side -R -f");
     let files = "mnt/.etcd/registry/configmaps/shop";

@@ -30,7 +30,7 @@ fn every_object_of_a_repaired_directory_is_served() {
     files.zero_meta_pages();
     let log = Etcd::launch(&data, "one", &peer, &[]).wait_for_exit();
     assert!(log.contains("invalid database"), "{log}");
-    let path = data.to_str().expect("a plain path");
+    let path = data.to_str().expect("a UTF-8 path");
     let run = |arguments: &[&str]| boltfs().args(arguments).run();
     let check = run(&["check", path]).expect_failure();
     assert!(check.text().contains("invalid database"), "{check}");

@@ -26,8 +26,8 @@ pub struct ApiServer {
 }
 
 impl ApiServer {
-    /// Starts one on `etcd`, with its files in `directory`, and waits until it is ready. It serves
-    /// every version of every kind that it knows, those of alpha features too.
+    /// Starts a server on `etcd`, with its files in `directory`, and waits until it is ready. It
+    /// serves every version of every kind, including alpha features.
     #[track_caller]
     pub fn start(etcd: Etcd, directory: &Path) -> ApiServer {
         let program = std::env::var_os("KUBE_APISERVER")
@@ -41,8 +41,8 @@ impl ApiServer {
         .expect_success();
         let tokens = format!("{TOKEN},admin,1,system:masters\n");
         fs::write(directory.join("tokens"), tokens).unwrap();
-        // It ends if another program has taken its port, or if the machine is so busy that its own
-        // patience is over.
+        // The server exits if another process has taken its port, or if its startup times out on a
+        // busy machine.
         for _ in 0..3 {
             let child = launch(&program, minor, &etcd, directory);
             if let Some(child) = ready(child, directory) {
@@ -65,8 +65,8 @@ impl ApiServer {
         kubectl(&self.directory, arguments)
     }
 
-    /// Types a line in bash in this directory, as somebody who has boltfs, this cluster's kubectl,
-    /// and its etcdctl.
+    /// Runs a line of bash in `place`, with boltfs in the path, and with kubectl and etcdctl set up
+    /// for this cluster.
     #[track_caller]
     pub fn bash(&self, place: &Path, line: &str) -> Output {
         let own = Path::new(BOLTFS).parent().expect("a directory");
@@ -94,26 +94,26 @@ impl ApiServer {
         let path = self.directory.join("stream.yaml");
         let mut file = File::create(&path).unwrap();
         file.write_all(stream.as_bytes()).unwrap();
-        let file = path.to_str().expect("a plain path");
+        let file = path.to_str().expect("a UTF-8 path");
         self.kubectl(&[arguments, &["-f", file]].concat())
     }
 
-    /// An object as the server serves it.
+    /// Returns the object at an API path.
     #[track_caller]
     pub fn object(&self, path: &str) -> Value {
         let text = self.ask(&["get", "--raw", path]);
-        serde_json::from_str(&text).expect("it is JSON")
+        serde_json::from_str(&text).expect("valid JSON")
     }
 
     /// Saves a snapshot of its etcd, and ends both.
     #[track_caller]
     pub fn save_and_end(self, file: &Path) {
-        let file = file.to_str().expect("a plain path");
+        let file = file.to_str().expect("a UTF-8 path");
         self.etcd.ask(&["snapshot", "save", file]);
     }
 }
 
-/// Starts the program on a port of its own, and writes how clients reach it.
+/// Starts the server on a free port, and writes its kubeconfig.
 fn launch(program: &OsStr, minor: u32, etcd: &Etcd, directory: &Path) -> Child {
     let port = free_port();
     let config = format!(
@@ -142,11 +142,11 @@ fn launch(program: &OsStr, minor: u32, etcd: &Etcd, directory: &Path) -> Child {
         ("service-account-key-file", file("key")),
         ("service-account-signing-key-file", file("key")),
         ("endpoint-reconciler-type", "none".to_owned()),
-        // No controller runs that makes the tokens that it waits for.
+        // This plugin waits for service accounts, and no controller runs that creates them.
         ("disable-admission-plugins", "ServiceAccount".to_owned()),
     ];
     let more = match minor {
-        // Others have no such port any more.
+        // Later releases have no insecure port.
         ..20 => vec!["--insecure-port=0"],
         20..32 => vec!["--feature-gates=AllAlpha=true"],
         // Custom resources are stored as CBOR, and not as JSON.
@@ -162,7 +162,7 @@ fn launch(program: &OsStr, minor: u32, etcd: &Etcd, directory: &Path) -> Child {
         .expect("kube-apiserver can be run")
 }
 
-/// The server, once it is ready; `None` if it ends before.
+/// Waits until the server is ready. Returns `None` if it exits first.
 #[track_caller]
 fn ready(mut child: Child, directory: &Path) -> Option<Child> {
     let (mut is_ready, mut has_ended) = (false, false);
@@ -188,12 +188,15 @@ fn kubectl(directory: &Path, arguments: &[&str]) -> Output {
         .args(arguments))
 }
 
-/// The minor version that the program says it is.
+/// Returns the minor version from `--version`.
 fn minor_version(program: &OsStr) -> u32 {
-    let told = run(Command::new(program).arg("--version")).expect_success();
-    let told = told.text();
-    let minor = told.split('.').nth(1).and_then(|minor| minor.parse().ok());
-    minor.unwrap_or_else(|| panic!("Kubernetes v1.N.N, not {told}"))
+    let output = run(Command::new(program).arg("--version")).expect_success();
+    let output = output.text();
+    let minor = output
+        .split('.')
+        .nth(1)
+        .and_then(|minor| minor.parse().ok());
+    minor.unwrap_or_else(|| panic!("Kubernetes v1.N.N, not {output}"))
 }
 
 impl Drop for ApiServer {
@@ -209,7 +212,7 @@ impl Drop for ApiServer {
     }
 }
 
-/// A kube-apiserver on what is in `file`, with its custom resources.
+/// Starts a kube-apiserver on the snapshot `file`, and waits for its custom resources.
 #[track_caller]
 pub fn start_again(dir: &TempDir, file: &Path) -> ApiServer {
     let server = ApiServer::start(start_restored(dir, "restored", file), &dir.join("after"));
@@ -217,7 +220,7 @@ pub fn start_again(dir: &TempDir, file: &Path) -> ApiServer {
     server
 }
 
-/// A server takes a while until it serves what a definition has made.
+/// Waits until the server has established the CRD of widgets.
 #[track_caller]
 pub fn await_widgets(server: &ApiServer) {
     wait_until("the server has widgets", PATIENCE, || {
@@ -225,7 +228,7 @@ pub fn await_widgets(server: &ApiServer) {
     });
 }
 
-/// An etcd and a kube-apiserver that have never run before.
+/// Starts a new etcd and a kube-apiserver.
 #[track_caller]
 pub fn start_new(dir: &TempDir, name: &str) -> ApiServer {
     let etcd = Etcd::start_new(&dir.join(&format!("{name}-etcd")), "one");

@@ -29,7 +29,7 @@ fn case() -> Case {
     case
 }
 
-/// What a command does with the backup `$b`.
+/// The expected handling of the backup `$b`.
 enum Use {
     /// The lines succeed, and print the same as for the plain database.
     Reads(&'static str),
@@ -285,9 +285,9 @@ fn the_member_that_is_read_is_named_if_another_may_hold_a_database() {
         tar -cf old.tar db; tar -czf mix.tgz old.tar db")
         .expect_success();
     for (archive, other) in [("mix.zip", "other"), ("mix.tgz", "old.tar")] {
-        let said = case.boltfs(&["ls", archive]).expect_success().stderr;
-        assert_eq!(said.matches("reading db in").count(), 1, "{said}");
-        assert!(said.contains(other), "{said}");
+        let report = case.boltfs(&["ls", archive]).expect_success().stderr;
+        assert_eq!(report.matches("reading db in").count(), 1, "{report}");
+        assert!(report.contains(other), "{report}");
     }
     assert_eq!(case.boltfs(&["ls", "rke1.zip"]).expect_success().stderr, "");
 }
@@ -303,18 +303,18 @@ fn a_dry_run_predicts_the_refusal_and_an_output_is_never_an_archive() {
     });
     for line in edits.clone().chain(["boltfs wipe $b", "boltfs repair $b"]) {
         for (backup, count) in [("db.gz", 1), ("db", 0)] {
-            let said = run(backup, &format!("{line} --dry-run"));
-            let warnings = said.matches("without --dry-run this is refused");
-            assert_eq!(warnings.count(), count, "{line}: {said}");
+            let report = run(backup, &format!("{line} --dry-run"));
+            let warnings = report.matches("without --dry-run this is refused");
+            assert_eq!(warnings.count(), count, "{line}: {report}");
         }
     }
     for line in edits.map(|line| format!("{line} --output")).chain([
         "boltfs snapshot $b".to_owned(),
         "boltfs compact $b".to_owned(),
     ]) {
-        let said = run("rke1.zip", &format!("rm -f o.zip; {line} o.zip"));
-        let warnings = said.matches("o.zip will be a plain database");
-        assert_eq!(warnings.count(), 1, "{line}: {said}");
+        let report = run("rke1.zip", &format!("rm -f o.zip; {line} o.zip"));
+        let warnings = report.matches("o.zip will be a plain database");
+        assert_eq!(warnings.count(), 1, "{line}: {report}");
     }
     assert!(!run("db.gz", "boltfs etcd undelete $b").contains("is refused"));
 }

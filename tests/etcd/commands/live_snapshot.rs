@@ -43,13 +43,13 @@ impl Drop for Clients {
     }
 }
 
-/// The last revision in a copy, which must have all revisions before it.
+/// Returns the last revision of a copy, which must have all revisions before it.
 #[track_caller]
 fn revision(copy: &Path) -> u64 {
     Oracle::shared().assert_sound(copy);
     let tree = read_all(copy);
     let Some(Node::Bucket(records)) = tree.nodes.get(&b"key"[..]) else {
-        panic!("etcd's records are not there");
+        panic!("the bucket `key` is missing");
     };
     let main = |key: &Vec<u8>| u64::from_be_bytes(key[..8].try_into().expect("8 bytes"));
     let revisions: Vec<u64> = records.nodes.keys().map(main).collect();
@@ -64,7 +64,7 @@ fn revision(copy: &Path) -> u64 {
 fn each_copy_of_a_busy_etcd_is_one_state() {
     let directory = TempDir::new("live-etcd");
     let copy = directory.join("copy");
-    // It commits all the time, and not ten times a second.
+    // etcd commits after every write, instead of ten times a second.
     let often = ["--backend-batch-limit=1", "--backend-batch-interval=1ms"];
     let etcd = Etcd::start_new_with(&directory.join("data"), "busy", &often);
     let _clients = Clients::of(&etcd);
@@ -88,8 +88,8 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
         fs::remove_file(&copy).unwrap();
         last = now;
     }
-    // It has not been left stopped.
-    wait_until("etcd goes on", PATIENCE, || {
+    // `--freeze` has not left etcd stopped.
+    wait_until("etcd takes writes again", PATIENCE, || {
         let output = run(Command::new(BOLTFS)
             .args(["snapshot", "--wait", "300"])
             .arg(etcd.database())

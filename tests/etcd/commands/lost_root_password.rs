@@ -20,10 +20,10 @@ fn removing_auth_enabled_unlocks_a_cluster_without_its_root_password() {
     let database = etcd.database();
     etcd.kill();
     std::fs::copy(database, &file).unwrap();
-    let told = boltfs(&["status"], &file).expect_success().text();
+    let report = boltfs(&["status"], &file).expect_success().text();
     assert!(
-        told.contains("auth              on: clients must authenticate"),
-        "{told}"
+        report.contains("auth              on: clients must authenticate"),
+        "{report}"
     );
 
     run(Command::new(BOLTFS).arg(&file).args([

@@ -1,4 +1,5 @@
-//! `etcd get` as one asks kubectl, `etcd du`, `decode` and `encode`, and the names in `stats`.
+//! `etcd get` with kubectl's selections, `etcd du`, `decode` and `encode`, and the key names in
+//! `stats`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,7 +22,7 @@ fn run(words: &[&str], file: &Path, more: &[&str]) -> Output {
     boltfs().args(words).arg(file).args(more).run()
 }
 
-/// Runs it with `input` on standard input.
+/// Runs boltfs with `input` on standard input.
 fn piped(words: &[&str], input: &[u8]) -> std::process::Output {
     use std::io::Write;
     let mut command = boltfs().args(words).command();
@@ -29,12 +30,12 @@ fn piped(words: &[&str], input: &[u8]) -> std::process::Output {
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
-    let mut child = pipes.spawn().expect("it runs");
+    let mut child = pipes.spawn().expect("boltfs runs");
     let mut stdin = child.stdin.take().expect("a pipe");
     let input = input.to_vec();
     let writing = std::thread::spawn(move || stdin.write_all(&input));
-    let output = child.wait_with_output().expect("it ends");
-    // It need not read what it refuses.
+    let output = child.wait_with_output().expect("the process exits");
+    // boltfs may exit before it has read the input.
     let _ = writing.join().expect("no panic");
     output
 }
@@ -44,19 +45,19 @@ fn piped(words: &[&str], input: &[u8]) -> std::process::Output {
 fn objects_are_selected_as_with_kubectl() {
     let dir = TempDir::new("asked");
     let file = database(&dir);
-    let keys = |asked: &[&str]| {
-        let output = run(&["etcd", "get", "-o", "keys"], &file, asked).expect_success();
+    let keys = |selection: &[&str]| {
+        let output = run(&["etcd", "get", "-o", "keys"], &file, selection).expect_success();
         output.text().lines().map(str::to_owned).collect::<Vec<_>>()
     };
     let pod = ["/registry/pods/default/pod-1"];
-    for asked in [
+    for selection in [
         &["pod/pod-1"][..],
         &["po", "pod-1"],
         &["Pod/pod-1", "-n", "default"],
         &["pods/pod-1"],
         &["/registry/pods/default/pod-1"],
     ] {
-        assert_eq!(keys(asked), pod, "{asked:?}");
+        assert_eq!(keys(selection), pod, "{selection:?}");
     }
     assert!(
         keys(&["nodes"])
@@ -85,7 +86,7 @@ fn objects_are_selected_as_with_kubectl() {
         both.iter().all(|key| key.contains("/kube-system/")),
         "{both:?}"
     );
-    // What is no kind is a key, as before.
+    // A word that names no kind is a key.
     let missing = run(&["etcd", "get"], &file, &["nothing"]).expect_failure();
     assert!(
         missing.stderr.contains("there is no key nothing"),
@@ -97,7 +98,7 @@ fn objects_are_selected_as_with_kubectl() {
     assert!(yaml.starts_with("apiVersion: v1\nkind: Pod\n"), "{yaml}");
 }
 
-/// They are what one looks for first.
+/// Deleted objects are the most common reason to search a database.
 // Proves K24.
 #[test]
 fn a_deleted_object_is_selected_by_kind_and_name() {
@@ -106,14 +107,20 @@ fn a_deleted_object_is_selected_by_kind_and_name() {
     let key = "/registry/pods/default/pod-1";
     let before = run(&["etcd", "get"], &file, &[key]).expect_success().text();
     run(&["rm"], &file, &[key]).expect_success();
-    let missing = |asked: &[&str]| run(&["etcd", "get"], &file, asked).expect_failure().stderr;
-    let told = missing(&["pod/pod-1", "-n", "default"]);
-    let (what, rest) = told.split_once(" was deleted").expect("it says so");
+    let missing = |selection: &[&str]| {
+        run(&["etcd", "get"], &file, selection)
+            .expect_failure()
+            .stderr
+    };
+    let report = missing(&["pod/pod-1", "-n", "default"]);
+    let (what, rest) = report
+        .split_once(" was deleted")
+        .expect("the deletion is reported");
     assert_eq!(what, "boltfs: pod/pod-1 in namespace default");
     let (_, revision) = rest.split_once("--revision ").expect("a hint");
     let revision = revision.split(' ').next().expect("a number");
-    let asked = ["pod/pod-1", "--revision", revision];
-    let found = run(&["etcd", "get"], &file, &asked).expect_success();
+    let selection = ["pod/pod-1", "--revision", revision];
+    let found = run(&["etcd", "get"], &file, &selection).expect_success();
     assert_eq!(found.text(), before);
     let never = missing(&["pod/pod-none"]);
     assert!(never.contains("there is no pod/pod-none at"), "{never}");
@@ -124,8 +131,8 @@ fn a_deleted_object_is_selected_by_kind_and_name() {
 fn a_table_has_a_row_for_each_object() {
     let dir = TempDir::new("asked-table");
     let file = database(&dir);
-    let table = |asked: &[&str]| {
-        let output = run(&["etcd", "get", "-o", "table"], &file, asked).expect_success();
+    let table = |selection: &[&str]| {
+        let output = run(&["etcd", "get", "-o", "table"], &file, selection).expect_success();
         output.text()
     };
     let pods = table(&["pods", "-n", "default"]);
@@ -152,14 +159,17 @@ fn a_table_has_a_row_for_each_object() {
 fn du_reports_usage_by_resource_and_by_key() {
     let dir = TempDir::new("asked-du");
     let file = database(&dir);
-    let told = run(&["etcd", "du"], &file, &[]).expect_success().text();
-    assert!(told.contains("/registry/configmaps\n"), "{told}");
-    assert!(told.contains("/registry/configmaps/default\n"), "{told}");
-    assert!(told.contains("Largest keys\n"), "{told}");
+    let report = run(&["etcd", "du"], &file, &[]).expect_success().text();
+    assert!(report.contains("/registry/configmaps\n"), "{report}");
+    assert!(
+        report.contains("/registry/configmaps/default\n"),
+        "{report}"
+    );
+    assert!(report.contains("Largest keys\n"), "{report}");
     let json = run(&["etcd", "du", "--json"], &file, &[])
         .expect_success()
         .text();
-    let json: Value = serde_json::from_str(&json).expect("it is JSON");
+    let json: Value = serde_json::from_str(&json).expect("valid JSON");
     let live = live_values(&file).len();
     assert_eq!(json["total"]["live"], live);
     let groups = json["groups"].as_array().expect("a list").iter();
@@ -172,7 +182,7 @@ fn du_reports_usage_by_resource_and_by_key() {
         &file,
         &["/registry/configmaps/default/"],
     );
-    let one: Value = serde_json::from_str(&one.expect_success().text()).expect("it is JSON");
+    let one: Value = serde_json::from_str(&one.expect_success().text()).expect("valid JSON");
     assert_eq!(one["groups"].as_array().map(Vec::len), Some(1));
     assert_eq!(one["groups"][0]["namespace"], "default");
     run(&["etcd", "du"], &file, &["/nothing"]).expect_failure();
@@ -193,7 +203,7 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
     let key = "/registry/configmaps/default/cm-1";
     let value = &all[key];
     let Shown::Object(expected) = Shown::of(value, Form::Yaml) else {
-        panic!("it is an object");
+        panic!("not shown as an object");
     };
     let with_line = [&value[..], b"\n"].concat();
     let with_key = [key.as_bytes(), b"\n", value, b"\n"].concat();
@@ -206,7 +216,7 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
     }
     assert!(!piped(&["etcd", "decode"], b"").status.success());
 
-    // The way back: the same object, under the key that it has.
+    // Encoding gives the same object, for the key that its metadata implies.
     let output = piped(&["etcd", "encode", "-"], &expected);
     assert_eq!(
         Shown::of(&output.stdout, Form::Yaml),
@@ -218,8 +228,11 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
         ("kind: ConfigMap", "kind:", "could not read"),
     ] {
         let refused = piped(&["etcd", "encode", "-"], yaml.replace(was, is).as_bytes());
-        let told = String::from_utf8_lossy(&refused.stderr).into_owned();
-        assert!(refused.stdout.is_empty() && told.contains(why), "{told}");
+        let report = String::from_utf8_lossy(&refused.stderr).into_owned();
+        assert!(
+            refused.stdout.is_empty() && report.contains(why),
+            "{report}"
+        );
     }
     let other = [
         "etcd",
@@ -236,7 +249,7 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
 #[test]
 fn encrypted_values_are_decoded_and_encoded_with_the_keys() {
     let dir = TempDir::new("asked-sealed");
-    fs::create_dir(dir.join("sealed")).expect("a directory can be made");
+    fs::create_dir(dir.join("sealed")).expect("the directory can be created");
     let all = live_values(&unpack("sealed/providers.db", &dir));
     let keys = "tests/fixtures/etcd/sealed/providers.keys.yaml";
     let keys = Path::new(env!("CARGO_MANIFEST_DIR")).join(keys);
@@ -247,7 +260,7 @@ fn encrypted_values_are_decoded_and_encoded_with_the_keys() {
         "/registry/crypt.example.com/widgets/shop/left",
     ] {
         let value = &all[key];
-        // Nobody says which key it is, and etcdctl ends it with a newline.
+        // The input does not name its key, and etcdctl ends it with a newline.
         let input = [&value[..], b"\n"].concat();
         let output = piped(&["etcd", "decode", &option], &input);
         let text = String::from_utf8(output.stdout).expect("text");
@@ -258,23 +271,23 @@ fn encrypted_values_are_decoded_and_encoded_with_the_keys() {
             piped(&["etcd", "decode", &option], &encoded).stdout,
             text.as_bytes()
         );
-        let closed = piped(&["etcd", "decode"], &input);
-        let told = String::from_utf8_lossy(&closed.stderr).into_owned();
-        assert!(told.contains("--encryption-config FILE"), "{told}");
-        assert_eq!(closed.status.code(), Some(1));
+        let keyless = piped(&["etcd", "decode"], &input);
+        let report = String::from_utf8_lossy(&keyless.stderr).into_owned();
+        assert!(report.contains("--encryption-config FILE"), "{report}");
+        assert_eq!(keyless.status.code(), Some(1));
     }
 }
 
 #[test]
 fn json_that_lacks_encrypted_values_has_the_exit_status_1() {
     let dir = TempDir::new("asked-sealed-json");
-    fs::create_dir(dir.join("sealed")).expect("a directory can be made");
+    fs::create_dir(dir.join("sealed")).expect("the directory can be created");
     let db = unpack("sealed/providers.db", &dir);
-    let db = db.to_str().expect("a plain path");
+    let db = db.to_str().expect("a UTF-8 path");
     let get = ["etcd", "get", db, "/registry/secrets/", "-o", "json"];
     let without = piped(&get, b"");
-    let told = String::from_utf8_lossy(&without.stderr);
-    assert!(told.contains("--encryption-config FILE"), "{told}");
+    let report = String::from_utf8_lossy(&without.stderr);
+    assert!(report.contains("--encryption-config FILE"), "{report}");
     assert_eq!(without.status.code(), Some(1));
     let keys = concat!(
         "--encryption-config=",

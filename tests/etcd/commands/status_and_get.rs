@@ -23,7 +23,7 @@ pub fn boltfs(arguments: &[&str], database: &Path) -> Output {
     run(command.args(&arguments[1..]))
 }
 
-/// What PyYAML reads in a stream of documents.
+/// Parses a stream of YAML documents with PyYAML.
 fn documents(stream: &str) -> Vec<Value> {
     let dir = TempDir::new("documents");
     std::fs::write(dir.join("stream.yaml"), stream).unwrap();
@@ -49,17 +49,17 @@ fn status_matches_the_running_etcd() {
     let members: Value =
         serde_json::from_str(&etcd.ask(&["member", "list", "-w", "json", "--hex"]))
             .expect("etcdctl prints JSON");
-    let told: Value =
+    let report: Value =
         serde_json::from_str(&boltfs(&["status", "--json"], &file).expect_success().text())
-            .expect("it prints JSON");
-    assert_eq!(told["revision"], revision);
-    assert_eq!(told["keys"], keys.len());
-    assert_eq!(told["scheduledCompactRevision"], revision - 5);
-    assert_eq!(told["members"][0]["name"], "one");
-    assert_eq!(told["members"][0]["peerURLs"], json!([etcd.peer()]));
+            .expect("valid JSON");
+    assert_eq!(report["revision"], revision);
+    assert_eq!(report["keys"], keys.len());
+    assert_eq!(report["scheduledCompactRevision"], revision - 5);
+    assert_eq!(report["members"][0]["name"], "one");
+    assert_eq!(report["members"][0]["peerURLs"], json!([etcd.peer()]));
     assert_eq!(members["members"].as_array().map(Vec::len), Some(1));
-    assert_eq!(told["alarms"], json!([]));
-    assert_eq!(told["auth"], false);
+    assert_eq!(report["alarms"], json!([]));
+    assert_eq!(report["auth"], false);
     let text = boltfs(&["status"], &file).expect_success().text();
     assert!(
         text.contains(&format!("revision          {revision}\n")),
@@ -81,7 +81,7 @@ fn get_prints_one_value_as_it_is_shown_and_several_with_their_keys() {
     let one = get(&[key]).expect_success().text();
     assert!(one.starts_with("apiVersion: v1\n"), "{one}");
     assert_eq!(documents(&one)[0]["data"]["no"], "yes");
-    // What is no key stands for all below it, with or without a slash at its end.
+    // A prefix selects all keys below it, with or without a trailing slash.
     let many = get(&["/registry/configmaps/default/"])
         .expect_success()
         .text();
@@ -126,8 +126,8 @@ fn get_explains_why_a_key_is_missing() {
         (deleted.code(), &*deleted.text()),
         (Some(1), "---\n# /shop/app\n2\n")
     );
-    let told = "/shop/gone was deleted at revision 4; --revision 3 prints what it held";
-    assert!(deleted.stderr.contains(told), "{deleted}");
+    let report = "/shop/gone was deleted at revision 4; --revision 3 prints what it held";
+    assert!(deleted.stderr.contains(report), "{deleted}");
     assert_eq!(
         get(&["/shop/gone", "--revision", "3"])
             .expect_success()
@@ -147,9 +147,10 @@ fn get_explains_why_a_key_is_missing() {
     std::fs::remove_file(&file).unwrap();
     save(&etcd, &file);
     for key in [&["/s"][..], &["/s/"], &["--prefix", "/s/"]] {
-        let told = "start with /s/ were deleted, the last at revision 9; --revision 7 prints what";
+        let report =
+            "start with /s/ were deleted, the last at revision 9; --revision 7 prints what";
         let deleted = get(key);
-        assert!(deleted.stderr.contains(told), "{deleted}");
+        assert!(deleted.stderr.contains(report), "{deleted}");
         let before = get(&[key, &["--revision", "7", "-o", "keys"]].concat());
         assert_eq!(before.expect_success().text(), "/s/a\n/s/b\n");
     }
@@ -206,8 +207,8 @@ fn check_reports_invalid_mvcc_records() {
     };
     store(&element, &wrong.to_bytes());
     let warned = check().expect_success().text();
-    let told = format!("(/known at revision {}): version is 7", revision + 1);
-    assert!(warned.contains(&told), "{warned}");
+    let report = format!("(/known at revision {}): version is 7", revision + 1);
+    assert!(warned.contains(&report), "{warned}");
     assert!(warned.contains("etcd starts from"), "{warned}");
     store(&element, b"\xff");
     let refused = check();
@@ -266,15 +267,15 @@ fn get_namespace_prints_manifests_for_kubectl_apply() {
         }
         assert_eq!(object["status"], Value::Null, "{object}");
         assert_ne!(object["kind"], "Event", "{object}");
-        // It leads to the servers of the cluster that is lost.
+        // This Service points to the API servers of the lost cluster.
         assert_ne!(metadata["name"], "kubernetes", "{object}");
     }
-    // Whoever owns it is not there any more: nobody makes it anew.
+    // The Pod's owner no longer exists, so no controller would recreate it.
     assert!(objects.iter().any(|object| object["kind"] == "Pod"));
-    let told = &stream.stderr;
+    let report = &stream.stderr;
     assert!(
-        told.contains("the cluster recreates them: Event (2), Service (1)"),
-        "{told}"
+        report.contains("the cluster recreates them: Event (2), Service (1)"),
+        "{report}"
     );
     let all = boltfs(&["get", "--all", "--namespace", "default"], &file).expect_success();
     assert!(documents(&all.text()).len() > objects.len());
@@ -288,8 +289,8 @@ fn get_namespace_prints_manifests_for_kubectl_apply() {
         Some(1)
     );
     let encrypted = unpack("k136-encrypted.db", &dir);
-    let told = boltfs(&["get", "--namespace", "default"], &encrypted);
-    assert!(told.to_string().contains("encrypted"), "{told}");
+    let report = boltfs(&["get", "--namespace", "default"], &encrypted);
+    assert!(report.to_string().contains("encrypted"), "{report}");
 }
 
 // Proves K1.
@@ -305,7 +306,7 @@ fn other_databases_are_refused_with_a_message() {
     }
 }
 
-/// Whatever makes the edit.
+/// The check applies to every command that edits.
 // Proves K17.
 #[test]
 fn edits_that_keep_etcd_from_starting_are_refused() {
@@ -330,7 +331,7 @@ fn edits_that_keep_etcd_from_starting_are_refused() {
             "boltfs export db out; sed -i.bak s/12/13/ out/members/*; boltfs apply out",
             member,
         ),
-        // The backup that `sed` makes is a member to etcd, whose number it cannot read.
+        // etcd takes the backup file of `sed` for a member, whose ID it cannot parse.
         (
             "boltfs db mnt; sed -i.bak s/12/13/ mnt/members/*; boltfs umount mnt",
             member,
@@ -338,13 +339,13 @@ fn edits_that_keep_etcd_from_starting_are_refused() {
     ];
     for (edit, place) in edits {
         let output = case.sh(edit).expect_failure();
-        let said = &output.stderr;
+        let report = &output.stderr;
         assert!(
-            said.contains(place) && said.contains("etcd does not start"),
+            report.contains(place) && report.contains("etcd does not start"),
             "{output}"
         );
         assert!(
-            said.contains("--force") && said.contains("NOT "),
+            report.contains("--force") && report.contains("NOT "),
             "{output}"
         );
         let unchanged = std::fs::read(case.db()).unwrap() == std::fs::read(&sample).unwrap();
@@ -354,16 +355,16 @@ fn edits_that_keep_etcd_from_starting_are_refused() {
     assert!(output.stderr.contains("etcd does not start"), "{output}");
     case.sh("rm mnt/members/*.bak; boltfs umount mnt")
         .expect_success();
-    // What takes the place of a bucket or a value may be right.
+    // A bucket can be replaced with an equal one.
     case.sh("boltfs db -- sh -ec 'cd $BOLTFS_MOUNT; mv meta m; cp -r m meta; rm -r m'")
         .expect_success();
     let output = case
         .sh("boltfs mv --force db members alarm")
         .expect_success();
-    let said =
+    let report =
         "etcd can no longer start from this database: alarm/members: its key must be an alarm";
-    assert!(output.stderr.contains(said), "{output}");
-    // It was wrong before.
+    assert!(output.stderr.contains(report), "{output}");
+    // An edit that repairs the database needs no --force.
     case.sh("boltfs mv db alarm/members members")
         .expect_success();
 }

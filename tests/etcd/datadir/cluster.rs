@@ -20,7 +20,7 @@ use crate::support::keys::{served, served_keys, served_revision};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// The places of the members `m0` to `m2`, whose data directories have their names.
+/// The members `m0` to `m2`. Each data directory has the name of its member.
 pub struct Cluster {
     pub case: Case,
     pub peers: [String; 3],
@@ -73,8 +73,8 @@ impl Cluster {
     }
 }
 
-/// Writes new keys through `etcd` on several connections. When `count` are acknowledged, runs
-/// `then` while the writes go on. Returns the acknowledged keys.
+/// Writes new keys on several connections. When `count` are acknowledged, runs `then` while the
+/// writes go on. Returns the acknowledged keys.
 pub fn under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> Vec<String> {
     let done = AtomicUsize::new(0);
     let stop = AtomicBool::new(false);
@@ -113,7 +113,7 @@ pub fn under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> Vec<S
     })
 }
 
-/// The operator's way, as docs/etcd.md describes it.
+/// Follows the procedure in docs/etcd.md.
 // Proves K19.
 #[test]
 fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
@@ -132,8 +132,8 @@ fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
     let recipe = page
         .split("\n\n")
         .find(|block| block.starts_with("    boltfs /var/lib/etcd"));
-    let said = cluster.sh(&recipe.expect("the recipe").replace("/var/lib/etcd", "m0"));
-    assert_contains(&said, "the only member of a new cluster");
+    let report = cluster.sh(&recipe.expect("the recipe").replace("/var/lib/etcd", "m0"));
+    assert_contains(&report, "the only member of a new cluster");
     let first = cluster.start(0);
     assert_ne!(ids(&first)[0], old_ids[0]);
     first.ask(&["put", "/after", "1"]);
@@ -142,7 +142,7 @@ fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
     let old = [1, 2].map(|n| cluster.launch(n));
     old.iter().for_each(Etcd::wait_until_healthy);
     old[0].ask(&["put", "/old-cluster", "1"]);
-    wait_until("m0 turns them away", PATIENCE, || {
+    wait_until("m0 rejects the old cluster", PATIENCE, || {
         old.iter()
             .any(|etcd| etcd.log().contains("cluster ID mismatch"))
     });
@@ -232,8 +232,8 @@ fn a_full_cluster_is_compacted_member_by_member_and_stays_one_cluster() {
         assert_contains(&member.ask(&["alarm", "list"]), "NOSPACE");
     }
     members.into_iter().for_each(Etcd::stop);
-    let said = cluster.sh("for member in m0 m1 m2; do boltfs etcd compact $member; done");
-    assert_contains(&said, "etcdctl alarm disarm");
+    let report = cluster.sh("for member in m0 m1 m2; do boltfs etcd compact $member; done");
+    assert_contains(&report, "etcdctl alarm disarm");
     let members = [0, 1, 2].map(|n| cluster.launch(n));
     wait_until("the cluster has quorum", PATIENCE, || {
         members[0].ctl(&["get", "x"]).is_success()

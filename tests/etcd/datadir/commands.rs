@@ -1,18 +1,18 @@
 //! Every command, on the directory of a killed etcd: each includes the writes that only the WAL
-//! has, or says how many it leaves out. A new command fails this test until it has a row.
+//! has, or reports how many it omits. A new command fails this test until it has a row.
 
 mod newer_version;
 mod stale_page;
 
 use std::collections::BTreeSet;
 
-use super::{ALL, advised, keys, killed_etcd};
+use super::{ALL_KEYS, advised_command, keys, killed_etcd};
 use crate::common::case::signal;
 use crate::support::assert_contains;
 use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
 use crate::support::keys::served_revision;
 
-/// What a command must do about the three writes in the WAL.
+/// The expected handling of the three writes in the WAL.
 enum Expected {
     /// The lines print these words, which are only true with the WAL.
     Prints(&'static str),
@@ -20,9 +20,9 @@ enum Expected {
     Copies(&'static str),
     /// Afterwards etcd serves all keys from this data directory.
     Serves(&'static str),
-    /// It says that it leaves three writes out, and etcd still serves them from `d`.
+    /// The command reports that it omits three writes, and etcd still serves them from `d`.
     Leaves,
-    /// It opens no database.
+    /// The command opens no database.
     Unconcerned,
 }
 
@@ -120,13 +120,13 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("repair", "boltfs repair d --output out --force", Leaves),
     (
         "repair",
-        "not boltfs repair d --output out 2>said; $(sed -n 's/.*file with all writes: //p' said)",
+        "not boltfs repair d --output out 2>errors; $(sed -n 's/.*file with all writes: //p' errors)",
         Copies("out"),
     ),
     (
         "repair",
-        "rm -rf wal; mv d/member/wal wal; not boltfs repair d --wal-dir wal --output out 2>said
-         $(sed -n 's/.*file with all writes: //p' said)",
+        "rm -rf wal; mv d/member/wal wal; not boltfs repair d --wal-dir wal --output out 2>errors
+         $(sed -n 's/.*file with all writes: //p' errors)",
         Copies("out"),
     ),
     ("salvage", "boltfs salvage d out", Copies("out")),
@@ -197,17 +197,17 @@ fn every_command_includes_the_wal_or_counts_the_omitted_writes() {
     for (command, lines, expected) in TABLE {
         println!("{lines}");
         let fresh = "rm -rf d new out files; cp -a --sparse=always killed d";
-        let said = dirs.sh(&format!("{fresh}; {lines}"));
+        let report = dirs.sh(&format!("{fresh}; {lines}"));
         match expected {
-            Prints(words) => assert_contains(&said, words),
+            Prints(words) => assert_contains(&report, words),
             Copies(file) => {
                 let found = dirs.sh(&format!("boltfs etcd get {file} -o keys"));
-                assert!(found.lines().eq(ALL), "{lines}: {found}");
+                assert!(found.lines().eq(ALL_KEYS), "{lines}: {found}");
             }
-            Serves(directory) => assert_eq!(keys(&dirs.start(directory)), ALL, "{lines}"),
+            Serves(directory) => assert_eq!(keys(&dirs.start(directory)), ALL_KEYS, "{lines}"),
             Leaves => {
-                assert_contains(&said, "without the 3 writes that only the WAL");
-                assert_eq!(keys(&dirs.start("d")), ALL, "{lines}");
+                assert_contains(&report, "without the 3 writes that only the WAL");
+                assert_eq!(keys(&dirs.start("d")), ALL_KEYS, "{lines}");
             }
             Unconcerned => {
                 let help = dirs.sh(&format!("boltfs {command} --help"));
@@ -245,8 +245,8 @@ fn a_damaged_or_ignored_wal_is_named_and_the_revision_is_raised() {
         "the WAL was cut off or damaged",
     );
     assert_contains(&dirs.sh("boltfs etcd get out -o keys"), "/new/2");
-    let said = dirs.sh("boltfs rm d .etcd/old/1 --ignore-wal");
-    assert_contains(&said, "without the 2 writes that only the WAL");
+    let report = dirs.sh("boltfs rm d .etcd/old/1 --ignore-wal");
+    assert_contains(&report, "without the 2 writes that only the WAL");
     let etcd = dirs.start("d");
     assert_eq!(keys(&etcd), ["/old/2"]);
     assert!(served_revision(&etcd) > 1_000_000_000);
@@ -263,13 +263,13 @@ fn wipe_and_compact_name_the_files_that_still_hold_a_deleted_value() {
     dirs.sh("boltfs rm d .etcd/a");
     let backup = dirs.backups().remove(0);
     for command in ["etcd compact", "wipe", "compact --in-place"] {
-        let said = dirs.sh(&format!("boltfs {command} d"));
-        assert_contains(&said, "d/member/wal");
-        assert_contains(&said, backup.to_str().unwrap());
+        let report = dirs.sh(&format!("boltfs {command} d"));
+        assert_contains(&report, "d/member/wal");
+        assert_contains(&report, backup.to_str().unwrap());
     }
-    // The advice, followed, removes it.
-    let said = dirs.sh("grep -rq hunter2 d; boltfs wipe d");
-    dirs.sh(advised(&said, "directories: "));
+    // The printed command removes the value.
+    let report = dirs.sh("grep -rq hunter2 d; boltfs wipe d");
+    dirs.sh(advised_command(&report, "directories: "));
     dirs.sh("rm -r d/*.old-*; not grep -r hunter2 d");
     assert!(keys(&dirs.start("d")).is_empty());
 }
@@ -281,9 +281,9 @@ fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
     dirs.sh("boltfs d mnt --ignore-wal; rm mnt/.etcd/old/1");
     signal("KILL", &dirs.case.daemon().to_string());
     dirs.sh("boltfs ls d --wait 60; boltfs umount mnt || true");
-    let said = dirs.refused("boltfs d mnt --recover");
+    let report = dirs.refused("boltfs d mnt --recover");
     assert_contains(
-        &said,
+        &report,
         "If that mount had --include-uncommitted or --ignore-wal",
     );
     assert_contains(
@@ -304,9 +304,9 @@ fn the_journal_of_a_partial_recovery_is_still_there_after_the_commit() {
         "boltfs ls d --wait 60; boltfs umount mnt || true; mv d/member/snap/db.boltfs-journal away
          printf theirs | boltfs put d /old/2; mv away d/member/snap/db.boltfs-journal",
     );
-    let said = dirs.sh("boltfs --recover-partial d -- true 2>&1");
-    assert_contains(&said, "not recovered: the write to .etcd/old/2");
-    dirs.sh(advised(&said, "as files: "));
+    let report = dirs.sh("boltfs --recover-partial d -- true 2>&1");
+    assert_contains(&report, "not recovered: the write to .etcd/old/2");
+    dirs.sh(advised_command(&report, "as files: "));
     assert_contains(&dirs.sh("cat DIR/.etcd/old/2"), "mine");
     let keys = keys(&dirs.start("d"));
     assert!(keys.contains(&"/old/2".to_owned()) && !keys.contains(&"/old/1".to_owned()));

@@ -4,14 +4,14 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
 
-use super::{ALL, keys, killed_etcd};
+use super::{ALL_KEYS, keys, killed_etcd};
 use crate::common::Etcd;
 use crate::common::process::wait_until;
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
 
 /// Starts etcd, and waits until it has opened the database, whose lock it cannot get.
-fn waiting(dirs: &DataDirs) -> Etcd {
+fn start_blocked_etcd(dirs: &DataDirs) -> Etcd {
     let (etcd, database) = (dirs.launch("d"), dirs.case.join("d/member/snap/db"));
     wait_until("etcd opens its database", Duration::from_secs(60), || {
         let open = fs::read_dir(format!("/proc/{}/fd", etcd.pid())).expect("etcd runs");
@@ -25,7 +25,7 @@ fn waiting(dirs: &DataDirs) -> Etcd {
 
 fn assert_backup_is_whole(dirs: &DataDirs) {
     dirs.sh("mkdir back; mv d/member.old-* back/member");
-    assert_eq!(keys(&dirs.start("back")), ALL);
+    assert_eq!(keys(&dirs.start("back")), ALL_KEYS);
 }
 
 // Proves K32.
@@ -33,13 +33,13 @@ fn assert_backup_is_whole(dirs: &DataDirs) {
 fn an_etcd_that_waits_for_a_mount_exits_and_then_gets_the_commit() {
     let dirs = killed_etcd(&[]);
     dirs.sh("boltfs d mnt; rm mnt/.etcd/old/1");
-    let first = waiting(&dirs);
+    let first = start_blocked_etcd(&dirs);
     dirs.sh("boltfs commit mnt; rm mnt/.etcd/old/2");
     // The lock on the old file lasts as long as the mount.
     dirs.sh("boltfs umount mnt");
     assert_contains(&first.wait_for_exit(), "invalid database");
     let etcd = dirs.start("d");
-    assert_eq!(keys(&etcd), ALL[..3]);
+    assert_eq!(keys(&etcd), ALL_KEYS[..3]);
     etcd.ask(&["put", "/after", "1"]);
     etcd.stop();
     assert_eq!(keys(&dirs.start("d")).len(), 4);
@@ -61,11 +61,11 @@ fn an_etcd_that_waits_for_a_restore_exits_and_then_gets_the_snapshot() {
     wait_until("the restore has the lock", Duration::from_secs(60), || {
         fs::read_to_string("/proc/locks").unwrap().contains(&inode)
     });
-    let first = waiting(&dirs);
+    let first = start_blocked_etcd(&dirs);
     source.unlock().unwrap();
     assert_contains(&first.wait_for_exit(), "invalid database");
     assert_eq!(restore.end().0, 0);
-    assert_eq!(keys(&dirs.start("d")), ALL[3..]);
+    assert_eq!(keys(&dirs.start("d")), ALL_KEYS[3..]);
     assert_backup_is_whole(&dirs);
 }
 
@@ -74,9 +74,9 @@ fn an_etcd_that_waits_for_a_restore_exits_and_then_gets_the_snapshot() {
 fn a_commit_that_cannot_invalidate_a_waiting_etcd_is_refused_with_its_pid() {
     let dirs = killed_etcd(&[]);
     dirs.sh("ln d/member/snap/db linked; boltfs d mnt; rm mnt/.etcd/old/1");
-    let etcd = waiting(&dirs);
-    let said = dirs.refused("boltfs commit mnt");
-    assert_contains(&said, &format!("etcd (pid {})", etcd.pid()));
+    let etcd = start_blocked_etcd(&dirs);
+    let report = dirs.refused("boltfs commit mnt");
+    assert_contains(&report, &format!("etcd (pid {})", etcd.pid()));
     assert!(dirs.backups().is_empty());
     etcd.kill();
     dirs.sh("boltfs umount mnt");

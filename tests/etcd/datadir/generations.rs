@@ -36,8 +36,8 @@ fn ids_are_new_and_revisions_rise_in_every_generation() {
         seen = served_revision(&etcd);
         etcd.stop();
     }
-    let said = dirs.sh("boltfs etcd restore before.db d --keep-revisions");
-    assert_contains(&said, "the revision goes back");
+    let report = dirs.sh("boltfs etcd restore before.db d --keep-revisions");
+    assert_contains(&report, "the revision goes back");
 }
 
 // Proves K20.
@@ -52,7 +52,7 @@ fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
     };
     let (mut known, mut seen) = (HashSet::new(), 0);
     for generation in 0..3 {
-        let said = restore("a", "");
+        let report = restore("a", "");
         // A repeated restore changes nothing.
         restore("a", "");
         if generation < 2 {
@@ -61,7 +61,7 @@ fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
             // An empty directory knows no revision: the first member's report has the option.
             dirs.sh("rm -r b");
             let option = "--bump-revision 3000000000";
-            assert_contains(&said, option);
+            assert_contains(&report, option);
             restore("b", option);
         }
         let members = [("a", &urls[0]), ("b", &urls[1])]

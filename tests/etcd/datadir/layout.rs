@@ -1,6 +1,6 @@
 //! A WAL or a `member` on another disk stays there, and owners and modes are kept.
 
-use super::{ALL, advised, keys, killed_etcd};
+use super::{ALL_KEYS, advised_command, keys, killed_etcd};
 use crate::common::process::needs_root;
 use crate::support::assert_contains;
 
@@ -27,9 +27,9 @@ fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
     );
     // The backup has its WAL.
     let old = dirs.sh("boltfs etcd get d/member.old-* -o keys");
-    assert!(old.lines().eq(ALL), "{old}");
+    assert!(old.lines().eq(ALL_KEYS), "{old}");
     let etcd = dirs.start("d");
-    assert_eq!(keys(&etcd), ALL[..3]);
+    assert_eq!(keys(&etcd), ALL_KEYS[..3]);
     for target in ["d", "elsewhere"] {
         let line = format!("boltfs etcd restore before.db {target} --wal-dir wal");
         assert_contains(&dirs.refused(&line), "in use by etcd");
@@ -37,10 +37,10 @@ fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
     etcd.stop();
 
     // The WAL of an earlier generation does not belong to this database.
-    let said = dirs.refused("boltfs rm d .etcd/new/1 --wal-dir wal.old-*");
-    assert_contains(&said, "is the WAL of member");
+    let report = dirs.refused("boltfs rm d .etcd/new/1 --wal-dir wal.old-*");
+    assert_contains(&report, "is the WAL of member");
     dirs.sh("boltfs etcd restore before.db d --wal-dir wal");
-    assert_eq!(keys(&dirs.start("d")), ALL[3..]);
+    assert_eq!(keys(&dirs.start("d")), ALL_KEYS[3..]);
 }
 
 // Proves K34.
@@ -48,7 +48,7 @@ fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
 fn a_restore_to_another_path_also_replaces_the_wal_dir() {
     let dirs = killed_etcd(WAL_DIR);
     dirs.sh("boltfs etcd restore d new --wal-dir wal");
-    assert_eq!(keys(&dirs.start("new")), ALL);
+    assert_eq!(keys(&dirs.start("new")), ALL_KEYS);
 }
 
 /// Two directories cannot be exchanged in one step. Wherever boltfs is killed, etcd serves the old
@@ -61,23 +61,23 @@ fn a_kill_between_member_and_wal_dir_never_mixes_them() {
     let mut guarded = Vec::new();
     for (call, count) in [("renameat2", 1..=5), ("?unlink,unlinkat", 1..=6)] {
         for number in count {
-            let said = dirs.sh(&format!(
+            let report = dirs.sh(&format!(
                 "rm -rf d wal wal.old-* .wal.*; cp -a --sparse=always killed d
                  cp -a --sparse=always killed-wal wal
                  strace -f -o /dev/null -e inject={call}:signal=KILL:when={number} \
                      boltfs rm d .etcd/old/1 --wal-dir wal >/dev/null 2>&1 || true
                  boltfs etcd status d --wal-dir wal"
             ));
-            let is_guarded = said.contains("was interrupted");
+            let is_guarded = report.contains("was interrupted");
             if is_guarded {
                 dirs.launch("d").wait_for_exit();
                 dirs.refused("boltfs rm d .etcd/old/2 --wal-dir wal");
-                let cure = said.lines().find(|line| line.starts_with("    "));
-                dirs.sh(cure.expect("a command"));
+                let remedy = report.lines().find(|line| line.starts_with("    "));
+                dirs.sh(remedy.expect("a command"));
             }
             let found = keys(&dirs.start("d"));
             let is_new = found == ["/new/1", "/new/2", "/new/3", "/old/2"];
-            assert!(is_new || found == ALL, "{call} {number}: {found:?}");
+            assert!(is_new || found == ALL_KEYS, "{call} {number}: {found:?}");
             guarded.extend(is_guarded.then_some(is_new));
         }
     }
@@ -119,7 +119,7 @@ fn a_linked_database_is_read_with_its_wal_and_not_edited() {
         assert!(
             dirs.sh(&format!("boltfs etcd get {path} -o keys"))
                 .lines()
-                .eq(ALL)
+                .eq(ALL_KEYS)
         );
         assert_contains(
             &dirs.refused(&format!("boltfs {path} mnt")),
@@ -138,8 +138,8 @@ fn a_mount_point_is_refused_before_any_edit_as_root() {
             "exec 2>&1; mount --bind d/{part} d/{part}
              not boltfs d mnt; not boltfs etcd restore before.db d"
         ));
-        let said = output.expect_success().text();
-        assert_eq!(said.matches("is a mount point").count(), 2, "{said}");
+        let report = output.expect_success().text();
+        assert_eq!(report.matches("is a mount point").count(), 2, "{report}");
     }
     assert!(dirs.backups().is_empty());
 }
@@ -154,10 +154,10 @@ fn the_printed_command_goes_back_to_the_previous_state() {
         (WAL_DIR, ":", "--wal-dir wal"),
     ] {
         let dirs = killed_etcd(flags);
-        let said = dirs.sh(&format!("{before}; boltfs rm d .etcd/old/1 {option}"));
+        let report = dirs.sh(&format!("{before}; boltfs rm d .etcd/old/1 {option}"));
         dirs.start("d").stop();
-        dirs.sh(advised(&said, "to go back, stop etcd and run: "));
-        assert_eq!(keys(&dirs.start("d")), ALL);
+        dirs.sh(advised_command(&report, "to go back, stop etcd and run: "));
+        assert_eq!(keys(&dirs.start("d")), ALL_KEYS);
     }
 }
 
@@ -166,9 +166,9 @@ fn the_printed_command_goes_back_to_the_previous_state() {
 fn status_locates_the_wal_of_a_member_that_was_put_back_without_it() {
     let dirs = killed_etcd(WAL_DIR);
     dirs.sh("boltfs rm d .etcd/old/1 --wal-dir wal; rm -r d/member; mv d/member.old-* d/member");
-    let said = dirs.sh("boltfs etcd status d --wal-dir wal");
-    dirs.sh(advised(&said, "before etcd starts: "));
-    assert_eq!(keys(&dirs.start("d")), ALL);
+    let report = dirs.sh("boltfs etcd status d --wal-dir wal");
+    dirs.sh(advised_command(&report, "before etcd starts: "));
+    assert_eq!(keys(&dirs.start("d")), ALL_KEYS);
 }
 
 // Proves K34.
@@ -181,5 +181,5 @@ fn an_edit_of_a_copy_leaves_the_linked_wal_of_the_original_alone() {
         "looks like a copy",
     );
     dirs.sh("boltfs rm whole .etcd/old/1");
-    assert_eq!(keys(&dirs.start("d")), ALL);
+    assert_eq!(keys(&dirs.start("d")), ALL_KEYS);
 }

@@ -1,4 +1,4 @@
-//! The cure for `mvcc: database space exceeded`.
+//! Recovery from `mvcc: database space exceeded`.
 
 use super::generations::ids;
 use super::recipe;
@@ -63,12 +63,12 @@ fn compaction_needs_space_only_for_the_result_and_reports_how_much_as_root() {
          not boltfs etcd compact small/d; cmp d/member/snap/db small/d/member/snap/db
          rm small/spare; boltfs etcd compact small/d",
     );
-    let said = output.expect_success().text();
-    let (_, needed) = said
+    let report = output.expect_success().text();
+    let (_, needed) = report
         .split_once("the compacted database needs ")
-        .expect(&said);
-    let (needed, _) = needed.split_once(" of free room").expect(&said);
-    assert_contains(&said, &format!(" before, {needed} after"));
+        .expect(&report);
+    let (needed, _) = needed.split_once(" of free room").expect(&report);
+    assert_contains(&report, &format!(" before, {needed} after"));
 }
 
 // Proves K19, K20.

@@ -1,4 +1,5 @@
-//! What a new `member` cannot hold is refused before anything is replaced, and reports are true.
+//! State that a new `member` cannot hold is refused before anything is replaced, and the reports
+//! are accurate.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -86,7 +87,7 @@ fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
     });
 }
 
-/// An etcd that has lost its quorum to a member that never started.
+/// Creates `d` from an etcd that has lost quorum to a member that never started.
 fn without_quorum() -> DataDirs {
     DataDirs::stopped_after(&[], |etcd| {
         put(etcd, "/a", 2);
@@ -115,14 +116,14 @@ fn an_edit_of_the_members_is_stored_or_refused() {
         assert_contains(&dirs.refused("boltfs umount mnt"), "it would not store");
         dirs.sh("boltfs discard mnt");
     }
-    let said = dirs.sh(&format!("rm {other}; boltfs umount mnt"));
-    assert_contains(&said, "It has the older revisions");
+    let report = dirs.sh(&format!("rm {other}; boltfs umount mnt"));
+    assert_contains(&report, "It has the older revisions");
     let etcd = dirs.start("d");
     etcd.ask(&["put", "/after", "1"]);
     let members = etcd.ask(&["member", "list"]);
     let id = members.split(',').next().expect("a member ID");
     assert_eq!(members.lines().count(), 1, "{members}");
-    assert_contains(&said, &format!("member ID {id},"));
+    assert_contains(&report, &format!("member ID {id},"));
 }
 
 // Proves K36.
@@ -136,11 +137,11 @@ fn every_way_to_split_a_cluster_gives_the_same_warning_first() {
         "boltfs etcd restore d d --dry-run",
         "boltfs etcd restore d new",
     ] {
-        let said = dirs.sh(line);
+        let report = dirs.sh(line);
         let warning = "is from a cluster of 2 members. A commit or a restore creates a new \
                        one-member cluster, without the other members. If they still have quorum, \
                        do not do that: replace this member with `etcdctl member remove`";
-        assert_contains(said.lines().next().unwrap_or_default(), warning);
+        assert_contains(report.lines().next().unwrap_or_default(), warning);
         assert!(dirs.backups().is_empty(), "{line}");
     }
     assert!(!dirs.sh("boltfs ls d").contains("warning"));
@@ -155,14 +156,14 @@ fn a_restore_says_unchanged_only_if_nothing_was_replaced() {
          grep -c 'fsync(' calls");
     let mut outcomes = Vec::new();
     for number in 1..=calls.trim().parse().unwrap() {
-        let said = dirs.refused(&format!(
+        let report = dirs.refused(&format!(
             "rm -r d; cp -a --sparse=always killed d
              strace -f -o /dev/null -e inject=fsync:error=EIO:when={number} \
                  boltfs etcd restore before.db d"
         ));
         let is_replaced = dirs.sh("boltfs etcd get d -o keys").lines().count() == 2;
-        assert_eq!(said.contains("is unchanged"), !is_replaced, "{said}");
-        assert_eq!(said.contains("member.old-"), is_replaced, "{said}");
+        assert_eq!(report.contains("is unchanged"), !is_replaced, "{report}");
+        assert_eq!(report.contains("member.old-"), is_replaced, "{report}");
         assert_eq!(dirs.backups().len(), usize::from(is_replaced));
         outcomes.push(is_replaced);
     }

@@ -12,7 +12,7 @@ use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::wal::read::{Segment, Wal};
 use serde_json::Value;
 
-use super::{advised, keys, put};
+use super::{advised_command, keys, put};
 use crate::common::process::free_port;
 use crate::support::assert_contains;
 use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
@@ -120,8 +120,8 @@ fn readers_show_what_each_release_served() {
             assert_eq!(check["warnings"], 0, "{check}");
             assert_eq!(check["data_directory"]["oldest_release"], release);
         }
-        let said = dirs.sh("boltfs check single");
-        assert_contains(&said, &format!("It needs release {release} or newer"));
+        let report = dirs.sh("boltfs check single");
+        assert_contains(&report, &format!("It needs release {release} or newer"));
     }
 }
 
@@ -175,9 +175,9 @@ fn only_releases_before_3_7_need_snap_files() {
         }
         // Nothing is left that names the release.
         dirs.sh("rm d/member/snap/db");
-        let said = dirs.refused("boltfs check d");
-        assert_contains(&said, BEHIND);
-        assert!(!said.contains(".snap file"), "{said}");
+        let report = dirs.refused("boltfs check d");
+        assert_contains(&report, BEHIND);
+        assert!(!report.contains(".snap file"), "{report}");
     }
 }
 
@@ -190,8 +190,8 @@ fn a_cluster_of_each_release_continues_with_every_acknowledged_write() {
             let check = json(&dirs, &format!("check three/{member}"));
             assert_eq!(check["warnings"], 0, "{check}");
         }
-        let said = dirs.sh("boltfs check three/m0 three/m1 three/m2");
-        let arguments = advised(&said, "boltfs repair ");
+        let report = dirs.sh("boltfs check three/m0 three/m1 three/m2");
+        let arguments = advised_command(&report, "boltfs repair ");
         dirs.sh(&format!("boltfs repair {arguments} --output d"));
         let (found, (_, served)) = (read(&dirs, "d"), expected(&dirs, "three"));
         for key in dirs.sh("cat three.acknowledged.txt").lines() {
@@ -220,7 +220,7 @@ fn an_updated_learner_does_not_count_for_quorum() {
     let etcd = dirs.start_with("d", RARE_COMMITS);
     let url = || format!("--peer-urls=http://127.0.0.1:{}", free_port());
     let added = etcd.ask(&["member", "add", "two", "--learner", &url()]);
-    let id = advised(&added, "Member ")
+    let id = advised_command(&added, "Member ")
         .split_whitespace()
         .next()
         .unwrap();

@@ -20,7 +20,7 @@ use crate::support::keys::{live_values, open, unpack};
 
 const GADGETS: &str = "/registry/example.com/gadgets/shop/";
 
-/// The stored gadgets, by their names.
+/// Returns the stored gadgets by name.
 fn gadgets() -> BTreeMap<String, Vec<u8>> {
     let values = values("k134-cbor.db").into_iter();
     let gadgets = values.filter_map(|(key, value)| {
@@ -33,12 +33,12 @@ fn gadgets() -> BTreeMap<String, Vec<u8>> {
 fn text(stored: &[u8], form: Form) -> String {
     match Shown::of(stored, form) {
         Shown::Object(text) => String::from_utf8(text).unwrap(),
-        Shown::AsStored => panic!("it is no object"),
+        Shown::AsStored => panic!("not shown as an object"),
     }
 }
 
-/// What an object says. Go writes a whole float as an integer.
-fn said(mut node: Node) -> String {
+/// Returns the object as JSON with sorted fields. Go writes a whole float as an integer.
+fn canonical_json(mut node: Node) -> String {
     fn plain(node: &mut Node) {
         match &mut node.value {
             Value::Number(number) if number.parse::<i64>().is_err() => {
@@ -73,7 +73,7 @@ fn stored_cbor_decodes_to_the_object_that_kube_apiserver_serves() {
                 Ok(Saved::Same),
                 "{name}"
             );
-            // Whatever is read from the text is stored in the same bytes.
+            // The parsed text encodes to the original bytes.
             let read = boltfs::k8s::display::read(&text).unwrap();
             let encoded = object::encode(Schema::get(), &read, Some(stored)).unwrap();
             assert_eq!(encoded, *stored, "{name}");
@@ -84,7 +84,7 @@ fn stored_cbor_decodes_to_the_object_that_kube_apiserver_serves() {
     let metadata = served.get_mut("metadata").unwrap();
     metadata.remove(&["resourceVersion"]);
     let shown = json::read(&text(&gadgets["all"], Form::Json)).unwrap();
-    assert_eq!(said(shown), said(served));
+    assert_eq!(canonical_json(shown), canonical_json(served));
 }
 
 // Proves K3.
@@ -141,7 +141,7 @@ fn cbor_objects_are_edited_as_yaml_and_new_ones_are_stored_as_cbor() {
 fn a_deleted_cbor_object_is_restored_byte_for_byte() {
     let dir = TempDir::new("cbor-deleted");
     let file = unpack("k134-cbor.db", &dir);
-    // It was deleted at revision 207.
+    // The object was deleted at revision 207.
     let mount = Mount::new(&file, &[]);
     let key = format!("{GADGETS}gone");
     mount.sh(&format!("cd .etcd@206; cp --parents .{key} ../.etcd/"));
@@ -194,7 +194,7 @@ fn invalid_cbor_is_found() {
     for body in broken {
         assert_eq!(verify(body), Err(Unreadable::Cbor), "{body:x?}");
     }
-    // A server reads them, and they are shown as they are stored.
+    // These values are valid CBOR without a JSON form, so they are shown as stored.
     let deep = [&[0x81; 500][..], &[0]].concat();
     for body in [&b"\xa1\x41a\x41\xff"[..], b"\xa1\x41a\xc0\x41b", &deep] {
         assert_eq!(verify(body), Ok(()));
@@ -250,7 +250,10 @@ fn any_value_round_trips_through_cbor_and_damage_never_panics() {
         let stored = cbor::write(&node).unwrap();
         let back = cbor::read(&stored).unwrap();
         assert_eq!(cbor::write(&back).unwrap(), stored);
-        assert!(said(back) == said(node), "another value comes back");
+        assert!(
+            canonical_json(back) == canonical_json(node),
+            "the round trip changes the value"
+        );
 
         let gadget = rng.pick(&gadgets[..]).clone();
         let damaged = mutate(rng, &gadget);

@@ -1,4 +1,4 @@
-//! Objects that are stored as JSON are YAML to people, and stay the JSON that they were.
+//! Objects that are stored as JSON are shown as YAML, and keep their JSON formatting.
 
 use boltfs::k8s::display::{Form, Saved, Shown, save};
 use boltfs::k8s::{custom_resources, object};
@@ -10,7 +10,7 @@ const WIDGET: &str = "/registry/example.com/widgets/default/w1";
 fn yaml(stored: &[u8]) -> String {
     match Shown::of(stored, Form::Yaml) {
         Shown::Object(text) => String::from_utf8(text).unwrap(),
-        Shown::AsStored => panic!("it is an object"),
+        Shown::AsStored => panic!("not shown as an object"),
     }
 }
 
@@ -36,9 +36,9 @@ fn an_edit_as_yaml_changes_one_value_of_the_json() {
         let Ok(Saved::Changed(changed)) =
             save(shown.replace(&uid, &other).as_bytes(), Some(stored))
         else {
-            panic!("{key} is changed");
+            panic!("the edit of {key} is not saved as a change");
         };
-        // Its members are where they were.
+        // The fields keep their order.
         let wanted = String::from_utf8(stored.clone())
             .unwrap()
             .replace(&uid, &other);

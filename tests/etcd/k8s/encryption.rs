@@ -1,5 +1,5 @@
-//! Objects that a real kube-apiserver has encrypted, with the key files that it used. What each
-//! value holds was told by that server: see the tables beside the databases.
+//! Objects that a real kube-apiserver has encrypted, with the key files that it used. The tables
+//! next to the databases record the plaintext that the server returned for each value.
 
 mod key_files;
 mod mount;
@@ -14,53 +14,53 @@ use crate::common::TempDir;
 use crate::common::rng::seeded;
 use crate::support::keys::{open, unpack};
 
-/// A file beside the databases.
+/// Reads a file of the encryption fixtures.
 fn fixture(name: &str) -> Vec<u8> {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/sealed/");
     std::fs::read(format!("{directory}{name}")).expect("a fixture can be read")
 }
 
-/// The keys in a file beside the databases.
+/// Reads a key file of the encryption fixtures.
 pub fn keys(name: &str) -> EncryptionKeys {
     EncryptionKeys::read(&fixture(name)).expect("a key file")
 }
 
 fn database(name: &str) -> Snapshot {
     let dir = TempDir::new("sealed");
-    std::fs::create_dir(dir.join("sealed")).expect("a directory can be made");
+    std::fs::create_dir(dir.join("sealed")).expect("the directory can be created");
     open(&unpack(&format!("sealed/{name}.db"), &dir))
 }
 
-/// A stored value, and what a server said of it.
+/// A stored value, and its row in the fixture's table.
 struct Value {
     key: String,
     stored: Vec<u8>,
     provider: String,
     name: String,
-    /// SHA-256 of its text.
+    /// The SHA-256 of the plaintext.
     text: String,
-    tell: String,
+    outcome: String,
 }
 
 fn values(name: &str) -> Vec<Value> {
     let snapshot = database(name);
-    let bucket = bucket(&snapshot, KEY_BUCKET).expect("it is sound");
-    let elements: Vec<_> = bucket.expect("there are keys").iter().collect();
+    let bucket = bucket(&snapshot, KEY_BUCKET).expect("an intact page");
+    let elements: Vec<_> = bucket.expect("the bucket `key` exists").iter().collect();
     let records = elements.iter().map(|element| {
-        let element = element.as_ref().expect("it is sound");
+        let element = element.as_ref().expect("an intact page");
         Record::read(element).expect("a record")
     });
     let records: Vec<Record<'_>> = records.collect();
     let table = String::from_utf8(fixture(&format!("{name}.values.tsv"))).expect("text");
     let value = |line: &str| {
         let columns: Vec<&str> = line.split('\t').collect();
-        let [key, revision, provider, name, text, tell] = columns[..] else {
+        let [key, revision, provider, name, text, outcome] = columns[..] else {
             panic!("six columns: {line}");
         };
         let revision: i64 = revision.parse().expect("a number");
         let mut records = records.iter();
         let found = records.find(|record| record.kv.mod_revision == revision);
-        let kv = found.expect("it is there").kv;
+        let kv = found.expect("the fixture has the value").kv;
         assert_eq!(kv.key, key.as_bytes());
         Value {
             key: key.to_owned(),
@@ -68,7 +68,7 @@ fn values(name: &str) -> Vec<Value> {
             provider: provider.to_owned(),
             name: name.to_owned(),
             text: text.to_owned(),
-            tell: tell.to_owned(),
+            outcome: outcome.to_owned(),
         }
     };
     table.lines().map(value).collect()
@@ -79,7 +79,7 @@ fn hash(bytes: &[u8]) -> String {
     hash.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The databases that the keys beside them open.
+/// The databases that can be decrypted, with their key files.
 const READABLE: [(&str, &str); 4] = [
     ("providers", "providers.keys.yaml"),
     ("rotation", "rotation.keys.yaml"),
@@ -90,7 +90,7 @@ const READABLE: [(&str, &str); 4] = [
 // Proves K21.
 #[test]
 fn every_value_decrypts_to_the_servers_plaintext() {
-    let mut opened = 0;
+    let mut count = 0;
     for (name, file) in READABLE {
         let keys = keys(file);
         for value in values(name) {
@@ -100,22 +100,22 @@ fn every_value_decrypts_to_the_servers_plaintext() {
             if value.provider == "identity" {
                 continue;
             }
-            // Not changed: the same bytes. Changed: the same key.
+            // An unchanged plaintext keeps its ciphertext, and a changed one its encryption key.
             assert_eq!(
                 keys.encrypt(key, &text, Some(&value.stored)).as_deref(),
                 Ok(&value.stored[..])
             );
             let changed = [&text[..], b" "].concat();
-            let sealed = keys
+            let encrypted = keys
                 .encrypt(key, &changed, Some(&value.stored))
                 .expect(&value.key);
-            assert_eq!(keys.decrypt(key, &sealed).as_deref(), Ok(&changed[..]));
+            assert_eq!(keys.decrypt(key, &encrypted).as_deref(), Ok(&changed[..]));
             let prefix = format!("k8s:enc:{}:v1:{}:", value.provider, value.name);
-            assert!(sealed.starts_with(prefix.as_bytes()), "{}", value.key);
-            opened += 1;
+            assert!(encrypted.starts_with(prefix.as_bytes()), "{}", value.key);
+            count += 1;
         }
     }
-    assert!(opened > 20, "{opened}");
+    assert!(count > 20, "{count}");
 }
 
 // Proves K23.
@@ -123,8 +123,8 @@ fn every_value_decrypts_to_the_servers_plaintext() {
 fn each_cause_of_a_failed_decryption_has_its_own_error() {
     let keys = keys("providers.keys.yaml");
     for value in values("damaged") {
-        let opened = keys.decrypt(value.key.as_bytes(), &value.stored);
-        let tell = match &opened {
+        let decrypted = keys.decrypt(value.key.as_bytes(), &value.stored);
+        let outcome = match &decrypted {
             Ok(text) => {
                 assert_eq!(hash(text), value.text, "{}", value.key);
                 "readable"
@@ -146,7 +146,7 @@ fn each_cause_of_a_failed_decryption_has_its_own_error() {
             }
             Err(other) => panic!("{}: {other}", value.key),
         };
-        assert_eq!(tell, value.tell, "{}: {opened:?}", value.key);
+        assert_eq!(outcome, value.outcome, "{}: {decrypted:?}", value.key);
     }
 }
 
@@ -154,42 +154,38 @@ fn each_cause_of_a_failed_decryption_has_its_own_error() {
 #[test]
 fn a_missing_or_wrong_key_is_named_with_its_usual_location() {
     let (none, wrong) = (EncryptionKeys::default(), keys("providers.wrong.keys.yaml"));
-    for (name, file) in READABLE {
+    for (name, _) in READABLE {
         for value in values(name) {
             if value.provider == "identity" {
                 continue;
             }
-            let closed = none
+            let error = none
                 .decrypt(value.key.as_bytes(), &value.stored)
                 .unwrap_err();
-            let told = closed.to_string();
-            assert!(told.contains(&value.provider), "{told}");
-            assert!(told.contains(&format!("{:?}", value.name)), "{told}");
-            let advice = closed.advice().expect("it is known what to do");
+            let report = error.to_string();
+            assert!(report.contains(&value.provider), "{report}");
+            assert!(report.contains(&format!("{:?}", value.name)), "{report}");
+            let advice = error.advice().expect("the error has advice");
             assert!(advice.contains("--encryption-config FILE"), "{advice}");
             if name == "k3s" {
                 assert!(advice.contains("rke2"), "{advice}");
                 assert!(!advice.contains("kube-apiserver.yaml"), "{advice}");
             }
             if name == "providers" {
-                let closed = wrong
+                let error = wrong
                     .decrypt(value.key.as_bytes(), &value.stored)
                     .unwrap_err();
-                assert!(
-                    matches!(closed, DecryptError::WrongSecret { .. }),
-                    "{closed}"
-                );
+                assert!(matches!(error, DecryptError::WrongSecret { .. }), "{error}");
             }
-            assert!(!file.is_empty());
         }
     }
     for value in values("kms").iter().filter(|value| value.provider == "kms") {
-        let closed = keys("kms.keys.yaml").decrypt(value.key.as_bytes(), &value.stored);
+        let error = keys("kms.keys.yaml").decrypt(value.key.as_bytes(), &value.stored);
         let plugin = ["vault-kms", "old-kms"].into_iter();
         let plugins: Vec<_> = plugin
             .map(|name| Err(DecryptError::Plugin(name.to_owned())))
             .collect();
-        assert!(plugins.contains(&closed), "{closed:?}");
+        assert!(plugins.contains(&error), "{error:?}");
     }
 }
 
@@ -197,45 +193,45 @@ fn a_missing_or_wrong_key_is_named_with_its_usual_location() {
 #[test]
 fn a_new_object_is_encrypted_with_the_key_that_the_server_would_use() {
     let custom = br#"{"apiVersion":"crypt.example.com/v1","kind":"Widget","metadata":{}}"#;
-    let starts = |keys: &EncryptionKeys, key: &str, start: &str| {
-        let sealed = keys
+    let assert_prefix = |keys: &EncryptionKeys, key: &str, start: &str| {
+        let encrypted = keys
             .encrypt(key.as_bytes(), custom, None)
-            .expect("it can be stored");
-        assert!(sealed.starts_with(start.as_bytes()), "{key}");
+            .expect("the value can be encrypted");
+        assert!(encrypted.starts_with(start.as_bytes()), "{key}");
         if start.starts_with("k8s") {
             assert_eq!(
-                keys.decrypt(key.as_bytes(), &sealed).as_deref(),
+                keys.decrypt(key.as_bytes(), &encrypted).as_deref(),
                 Ok(&custom[..])
             );
         }
     };
     let providers = keys("providers.keys.yaml");
-    starts(
+    assert_prefix(
         &providers,
         "/registry/secrets/shop/new",
         "k8s:enc:aescbc:v1:cbc32:",
     );
-    starts(
+    assert_prefix(
         &providers,
         "/registry/configmaps/shop/new",
         "k8s:enc:aesgcm:v1:gcm32:",
     );
-    starts(
+    assert_prefix(
         &providers,
         "/registry/crypt.example.com/widgets/shop/new",
         "k8s:enc:secretbox:v1:box:",
     );
-    // Its entry lists identity first; and there is none for it.
-    starts(&providers, "/registry/services/specs/shop/new", "{");
-    starts(&providers, "/registry/pods/shop/new", "{");
+    // Services have `identity` as their first provider, and Pods have no entry.
+    assert_prefix(&providers, "/registry/services/specs/shop/new", "{");
+    assert_prefix(&providers, "/registry/pods/shop/new", "{");
     // The first key of the first provider.
-    starts(
+    assert_prefix(
         &keys("k3s.keys.json"),
         "/registry/secrets/shop/new",
         "k8s:enc:aescbc:v1:aescbckey-2026-01-02T03:04:05Z:",
     );
-    // The server reads what is not encrypted, too.
-    starts(&keys("kms.keys.yaml"), "/registry/secrets/shop/new", "{");
+    // With `identity` among its providers, the server also reads plaintext.
+    assert_prefix(&keys("kms.keys.yaml"), "/registry/secrets/shop/new", "{");
     let all = EncryptionKeys::read(
         b"kind: EncryptionConfiguration\nresources:\n- resources: ['*.*']\n  providers:\n  - kms: \
           {name: vault}\n- resources: ['*.apps']\n  providers:\n  - secretbox: {keys: [{name: a, \
@@ -243,16 +239,16 @@ fn a_new_object_is_encrypted_with_the_key_that_the_server_would_use() {
           providers: [identity: {}]\n",
     )
     .expect("a key file");
-    starts(&all, "/registry/minions/one", "{");
-    starts(
+    assert_prefix(&all, "/registry/minions/one", "{");
+    assert_prefix(
         &all,
         "/registry/deployments/shop/web",
         "k8s:enc:secretbox:v1:a:",
     );
-    let sealed = all.encrypt(b"/registry/leases/shop/one", custom, None);
-    assert_eq!(sealed, Err(DecryptError::Plugin("vault".to_owned())));
-    // What was copied as it is stored, and what a server without keys has.
-    starts(
+    let encrypted = all.encrypt(b"/registry/leases/shop/one", custom, None);
+    assert_eq!(encrypted, Err(DecryptError::Plugin("vault".to_owned())));
+    // Without keys nothing is encrypted, and ciphertext is never encrypted twice.
+    assert_prefix(
         &EncryptionKeys::default(),
         "/registry/secrets/shop/new",
         "{",
@@ -281,15 +277,15 @@ fn decryption_never_panics_and_detects_changes_to_authenticated_ciphertext() {
                 (_, len) => bytes[rng.below(len)] ^= 1 << rng.below(8),
             }
         }
-        let opened = keys.decrypt(value.key.as_bytes(), &bytes);
-        if let Ok(text) = &opened {
-            let sealed = keys.encrypt(value.key.as_bytes(), text, Some(&bytes));
-            assert_eq!(sealed.as_deref(), Ok(&bytes[..]), "{}", value.key);
+        let decrypted = keys.decrypt(value.key.as_bytes(), &bytes);
+        if let Ok(text) = &decrypted {
+            let encrypted = keys.encrypt(value.key.as_bytes(), text, Some(&bytes));
+            assert_eq!(encrypted.as_deref(), Ok(&bytes[..]), "{}", value.key);
         }
-        // Nothing proves that what aescbc has encrypted is whole.
-        let is_proven = ["aesgcm", "secretbox"].contains(&&*value.provider);
-        if bytes != value.stored && is_proven && bytes.starts_with(ENCRYPTED) {
-            assert!(opened.is_err(), "{}", value.key);
+        // aescbc is not authenticated, so it cannot detect a change.
+        let is_authenticated = ["aesgcm", "secretbox"].contains(&&*value.provider);
+        if bytes != value.stored && is_authenticated && bytes.starts_with(ENCRYPTED) {
+            assert!(decrypted.is_err(), "{}", value.key);
         }
     });
 }

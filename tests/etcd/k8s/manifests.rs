@@ -456,11 +456,11 @@ fn a_second_commit_of_a_mount_leaves_completed_manifests_alone() {
     let case = cluster();
     let job = "spec: {template: {spec: {restartPolicy: Never, containers: [{name: c}]}}}";
     fs::write(case.join("f"), manifest("batch/v1 Job", "new", job)).unwrap();
-    let said = case.sh(
+    let output = case.sh(
         "boltfs db mnt; install -D f mnt/.etcd/registry/jobs/shop/new
         boltfs commit mnt 2>/dev/null; boltfs umount mnt",
     );
-    assert!(said.stderr.contains("nothing"), "{said}");
+    assert!(output.stderr.contains("nothing"), "{output}");
     let job = get(&case, "/registry/jobs/shop/new");
     assert_eq!(job["metadata"]["generation"], 1);
 }

@@ -1,11 +1,10 @@
-//! Objects that a person edits by hand: what Kubernetes would read is taken, and anything else is
-//! refused with its line.
+//! Manual edits of objects: valid ones are accepted, and others are refused with their line.
 
 use boltfs::k8s::display::{Saved, save};
 
 use super::{objects, yaml_of};
 
-/// Edits that Kubernetes would not read: of which object, what becomes what, and what is said.
+/// Invalid edits: the object, the old text, the new text, and a part of the message.
 const REFUSED: &[(&str, &str, &str, &str)] = &[
     (
         "pods/default/pod-1",
@@ -144,9 +143,9 @@ fn invalid_edits_are_refused_with_line_and_field() {
         let edited = yaml.replacen(from, to, 1);
         assert!(edited != yaml, "{from}");
         let refusal = save(edited.as_bytes(), Some(stored)).expect_err(words);
-        let told = refusal.to_string();
-        assert!(told.contains(words), "{told} instead of {words}");
-        // The line is that of the edit, or of the second of two.
+        let report = refusal.to_string();
+        assert!(report.contains(words), "{report} instead of {words}");
+        // The error is at the line of the edit, or at the second of two duplicates.
         let first = yaml[..yaml.find(from).unwrap()].lines().count();
         if refusal.line > 0 {
             let near = first..=first + 3;
@@ -155,7 +154,7 @@ fn invalid_edits_are_refused_with_line_and_field() {
                 .any(|w| words.contains(w));
             assert!(
                 near.contains(&refusal.line) || elsewhere,
-                "line {}: {told}",
+                "line {}: {report}",
                 refusal.line
             );
         }

@@ -1,5 +1,4 @@
-//! Objects in the records of a database: what is broken among them, and what they held before they
-//! were deleted.
+//! Objects in MVCC records: finding undecodable ones, and the values of deleted ones.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -76,7 +75,7 @@ fn a_deleted_object_is_shown_as_it_was_before_its_deletion_timestamp() {
         "  name: cm-1\n  deletionTimestamp: \"2026-12-23T00:00:00Z\"\n",
     );
     let Ok(Saved::Changed(marked)) = save(marked.as_bytes(), Some(stored)) else {
-        panic!("it is changed");
+        panic!("the edit is not saved as a change");
     };
     change(&file, CONFIG, KeyChange::Put(&marked));
     let end = change(&file, CONFIG, KeyChange::Delete);
@@ -84,7 +83,7 @@ fn a_deleted_object_is_shown_as_it_was_before_its_deletion_timestamp() {
     let found = deleted(&snapshot, |key| key == CONFIG.as_bytes(), end, |_, _| true).unwrap();
     assert_eq!((found.revision, found.before), (end, Some(last)));
 
-    // Whoever takes it from a later revision is told.
+    // Restoring the terminating version gives a warning.
     let changes = BTreeMap::from([(CONFIG.as_bytes().to_vec(), KeyChange::Put(&marked))]);
     let warnings = review(&snapshot, &Index::latest(&snapshot).unwrap(), &changes);
     assert!(

@@ -1,4 +1,4 @@
-//! Objects whose content was replaced: a server reads them, and they say nothing.
+//! Redacted objects stay decodable, and keep none of their content.
 
 use boltfs::etcd::cluster::redact::{Redacted, RedactionContext};
 use boltfs::k8s::node::{Node, Value};
@@ -50,7 +50,7 @@ fn a_redacted_object_stays_decodable_and_keeps_only_its_names() {
                 continue;
             };
             let Redacted::Object(after) = known.redact(key.as_bytes(), &value) else {
-                panic!("{key} is no object any more");
+                panic!("{key} is not redacted as an object");
             };
             assert_eq!(verify(Schema::get(), &after), Ok(()), "{key}");
             assert_eq!(object::kind_of(&after), object::kind_of(&value), "{key}");

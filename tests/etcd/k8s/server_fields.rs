@@ -1,4 +1,4 @@
-//! What a server would set in an object that somebody wrote, and what it could not decode.
+//! The fields that kube-apiserver would set in a manifest, and values that it could not decode.
 
 use boltfs::k8s::display::{Saved, save};
 use boltfs::k8s::node::Node;
@@ -59,7 +59,7 @@ fn an_object_that_replaces_another_keeps_its_uid() {
         assert_eq!(new.text_at(&path), was.text_at(&path));
     }
     assert_eq!(new.text_at(&["data", "a"]), "b");
-    // Only the line is gone that the key says: nothing has changed.
+    // The key implies the removed namespace, so nothing changes.
     let shorter = yaml_of(stored).replace("  namespace: default\n", "");
     let value = written(&shorter, Some(stored));
     assert_eq!(
@@ -117,7 +117,7 @@ fn a_text_edit_that_breaks_the_lengths_is_found_in_every_kind() {
         let at = stored
             .windows(from.len())
             .position(|part| part == from)
-            .expect("it is there");
+            .expect("the fixture has the value");
         [&stored[..at], to, &stored[at + from.len()..]].concat()
     };
     let verify = |value: &[u8]| verify(Schema::get(), value);

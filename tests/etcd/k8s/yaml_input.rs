@@ -1,10 +1,11 @@
-//! Files as people save them: the object of a clean one, or a refusal that names line and cause.
+//! YAML files as editors save them: each gives the same object as a clean file, or is refused with
+//! the line and the cause.
 
 use boltfs::k8s::display::{Form, Saved, Shown, save};
 
 use super::values;
 
-/// What editors and shells of other systems make of a text.
+/// Returns `text` as different editors and systems would save it.
 fn encodings(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     let wide = |text: &str, unit: fn(u16) -> [u8; 2]| -> Vec<u8> {
         let marked = format!("\u{feff}{text}");
@@ -12,21 +13,18 @@ fn encodings(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     };
     let windows = text.replace('\n', "\r\n");
     vec![
-        (
-            "a mark of byte order",
-            format!("\u{feff}{text}").into_bytes(),
-        ),
-        ("line ends of Windows", windows.clone().into_bytes()),
+        ("a byte order mark", format!("\u{feff}{text}").into_bytes()),
+        ("CRLF line endings", windows.clone().into_bytes()),
         ("both", format!("\u{feff}{windows}").into_bytes()),
         ("UTF-16", wide(&windows, u16::to_le_bytes)),
-        ("UTF-16 of a large machine", wide(text, u16::to_be_bytes)),
+        ("big-endian UTF-16", wide(text, u16::to_be_bytes)),
         ("no newline at the end", text.trim_end().as_bytes().to_vec()),
         (
             "comments",
             format!("# one\n---\n{text}# two\n").into_bytes(),
         ),
         (
-            "a mark after the end",
+            "a trailing document separator",
             format!("---\n{text}---\n").into_bytes(),
         ),
         ("the end of a document", format!("{text}...\n").into_bytes()),
@@ -62,7 +60,7 @@ fn field_order_and_indentation_do_not_change_an_object() {
     let clean = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: app\n\
                  data:\n  a: b\n  c: |\n    d\n    e\n";
     let Ok(Saved::Changed(wanted)) = save(clean.as_bytes(), None) else {
-        panic!("it is an object");
+        panic!("not shown as an object");
     };
     for other in [
         "data:\n    c: |\n        d\n        e\n    a: 'b'\nkind: ConfigMap\n\

@@ -97,14 +97,14 @@ fn clients_reach_the_database_whatever_the_startup_files_set() {
         "-- zsh -d -l -i <lines",
         "-- fish -i -c 'while read line; eval $line; end' <lines",
     ] {
-        let (used, said) = run(&case, line);
+        let (used, report) = run(&case, line);
         let expected = "a boltfs\nb boltfs\nc boltfs\nd boltfs\nharmless\n";
-        assert_eq!(used, expected, "{line}: {said}");
-        assert!(said.contains("root could reach the live"), "{said}");
-        assert!(said.contains("--kubeconfig is ignored"), "{said}");
+        assert_eq!(used, expected, "{line}: {report}");
+        assert!(report.contains("root could reach the live"), "{report}");
+        assert!(report.contains("--kubeconfig is ignored"), "{report}");
         if !line.contains("fish") {
-            assert!(said.contains("sudo, nested shells"), "{said}");
-            assert!(said.matches("(boltfs) ").count() > 1, "{said}");
+            assert!(report.contains("sudo, nested shells"), "{report}");
+            assert!(report.matches("(boltfs) ").count() > 1, "{report}");
         }
     }
     for shell in ["zsh", "fish"] {
@@ -163,11 +163,11 @@ fn definitions_that_name_a_cluster_or_hold_a_client_in_a_variable_are_removed() 
         "-- zsh -i <lines",
         "-- fish -i -c 'while read line; eval $line; end' <lines",
     ] {
-        let (used, said) = run(&case, line);
-        assert_eq!(used, "a boltfs\nb boltfs\n", "{line}: {said}");
-        assert!(said.contains("a1 could reach the live"), "{said}");
-        let has_banner = said.contains("through a variable");
-        assert!(has_banner || line.contains("fish"), "{said}");
+        let (used, report) = run(&case, line);
+        assert_eq!(used, "a boltfs\nb boltfs\n", "{line}: {report}");
+        assert!(report.contains("a1 could reach the live"), "{report}");
+        let has_banner = report.contains("through a variable");
+        assert!(has_banner || line.contains("fish"), "{report}");
     }
 }
 
@@ -193,7 +193,7 @@ fn a_command_that_cannot_be_guarded_gets_a_warning() {
         ("-- bash -c true", false),
         ("-- true", false),
     ] {
-        let (_, said) = run(&case, line);
-        assert_eq!(said.contains("may reach the live"), warns, "{said}");
+        let (_, report) = run(&case, line);
+        assert_eq!(report.contains("may reach the live"), warns, "{report}");
     }
 }

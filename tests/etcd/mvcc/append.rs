@@ -25,7 +25,7 @@ fn changes(edits: &Edits) -> BTreeMap<Vec<u8>, KeyChange<'_>> {
     changes.collect()
 }
 
-/// What clients must see after `edits`, and the revision.
+/// Returns the keys and the revision that clients must see after `edits`.
 pub fn expected(keys: &Keys, revision: i64, edits: &Edits) -> (Keys, i64) {
     let (mut keys, mut main) = (keys.clone(), revision);
     for (key, value) in edits {
@@ -112,7 +112,7 @@ fn edits_are_served_with_their_revisions_versions_and_leases() {
     let etcd = start_restored(&dir, "restored", &file);
     assert_eq!(served(&etcd), (keys.clone(), last));
     assert_eq!(served_keys_at(&etcd, revision), before);
-    // It lives on: a put, a compaction, a defragmentation, and again the same.
+    // etcd still works: after a put, a compaction and a defragmentation the keys are the same.
     etcd.ask(&["put", "/after", "1"]);
     etcd.ask(&["compact", &last.to_string()]);
     etcd.ask(&["defrag"]);
@@ -159,10 +159,10 @@ fn a_second_commit_keeps_the_revisions_of_the_first() {
         &Appended::default(),
     );
     assert_eq!(first.revisions(), Some((revision + 1, revision + 2)));
-    // The same again is nothing new.
+    // Repeating the edits appends nothing.
     let edited = edits(&[("a", Some("2")), ("b", None)]);
     assert_eq!(run(&edited, &first), first);
-    // One kept, one taken back, one new.
+    // One edit is kept, one is reverted, and one is new.
     let second = run(&edits(&[("a", Some("2")), ("c", Some("3"))]), &first);
     assert_eq!(second.records[..2], first.records[..]);
     assert_eq!(second.revisions(), Some((revision + 1, revision + 4)));
@@ -178,7 +178,7 @@ fn a_second_commit_keeps_the_revisions_of_the_first() {
         (seen("a").version, seen("a").mod_revision),
         (2, revision + 1)
     );
-    // b was deleted by the first commit, so it is made anew.
+    // The first commit deleted b, so it is created again.
     assert_eq!(
         (seen("b").version, seen("b").create_revision),
         (1, revision + 3)

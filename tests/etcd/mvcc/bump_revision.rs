@@ -35,13 +35,13 @@ fn a_mount_raises_the_revision_once() {
             let made = format!("revision {}", revision + BY + edit + 1);
             assert!(commit.expect_success().stderr.contains(&made));
         }
-        let said = mount.umount();
+        let report = mount.umount();
         let last = revision + BY + edits;
         if edits == 0 {
             let raised = format!("etcd keys: unchanged, revision {last};");
-            assert!(said.contains(&raised), "{said}");
+            assert!(report.contains(&raised), "{report}");
         } else {
-            assert!(said.contains("nothing more to commit"), "{said}");
+            assert!(report.contains("nothing more to commit"), "{report}");
         }
 
         let etcd = start_restored(&dir, name, &file);
@@ -65,7 +65,7 @@ fn a_bump_needs_both_options_an_etcd_database_and_unedited_records() {
     let file = unpack("k136.snap.db", &dir);
     let before = fs::read(&file).unwrap();
     let mount = Mount::new(&file, &BUMP);
-    // The records and what the commit appends to them would get into each other's way.
+    // Edited records would conflict with the record that the bump appends.
     let refused = sh(mount.path(), "rm key/$(ls key | head -1)");
     let refused = refused.expect_failure();
     assert!(
@@ -73,12 +73,15 @@ fn a_bump_needs_both_options_an_etcd_database_and_unedited_records() {
         "{refused}"
     );
     mount.umount_with(&["--discard"]).expect_success();
-    assert!(fs::read(&file).unwrap() == before, "it was changed");
+    assert!(
+        fs::read(&file).unwrap() == before,
+        "the database was modified"
+    );
 
     let other = Fixture::named("json.db").copy_to(dir.path());
     let refused = Mount::try_new(&other, &BUMP)
         .err()
-        .expect("it has no revision");
+        .expect("the mount is refused");
     assert!(
         refused.stderr.contains("is not an etcd database"),
         "{refused}"
@@ -86,7 +89,7 @@ fn a_bump_needs_both_options_an_etcd_database_and_unedited_records() {
     for alone in [&BUMP[..2], &BUMP[2..]] {
         let refused = Mount::try_new(&file, alone)
             .err()
-            .expect("they need each other");
+            .expect("one option alone is refused");
         assert_eq!(refused.code(), Some(2), "{refused}");
     }
 }
@@ -113,7 +116,7 @@ fn the_bump_of_a_killed_mount_is_recovered_once() {
     let commit = commit.expect_success();
     assert!(commit.stderr.contains("revision 10000"), "{commit}");
     assert_eq!(mount.sh("cat .boltfs/pending"), "");
-    // That is done, so a later journal does not ask for it again.
+    // The bump is committed, so a later journal does not repeat it.
     mount.sh("rm .etcd/registry/configmaps/default/immutable && sync .");
     let journal = run(Command::new(BOLTFS)
         .arg("journal")

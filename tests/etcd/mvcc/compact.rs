@@ -1,4 +1,4 @@
-//! Offline compaction, against what etcd serves before and after.
+//! Offline compaction, compared with the keys that etcd serves before and after.
 
 use std::os::unix::fs::FileExt;
 use std::process::Command;
@@ -56,14 +56,14 @@ fn compaction_keeps_the_visible_records_and_drops_the_rest() {
             // The last record is a tombstone.
             assert_eq!(plan.kept, keys.len() as u64 + 1);
         }
-        // It lives on.
+        // etcd still takes writes and compactions.
         etcd.ask(&["put", "/after", "1"]);
         etcd.ask(&["compact", &(latest + 1).to_string()]);
         assert_eq!(served_revision(&etcd), latest + 1);
     }
 }
 
-/// Clients are told of the deletion, as after etcd's own compaction.
+/// Watchers get the deletion, as after etcd's own compaction.
 // Proves K5.
 #[test]
 fn a_deletion_at_the_revision_itself_is_still_seen_by_a_watch() {
@@ -79,8 +79,8 @@ fn a_deletion_at_the_revision_itself_is_still_seen_by_a_watch() {
     let file = dir.join("snapshot.db");
     save(&etcd, &file);
     boltfs(&["compact"], &file).expect_success();
-    let told = boltfs(&["compact"], &file).expect_success();
-    assert!(told.stderr.contains("nothing to compact"), "{told}");
+    let output = boltfs(&["compact"], &file).expect_success();
+    assert!(output.stderr.contains("nothing to compact"), "{output}");
 
     let etcd = start_restored(&dir, "compacted", &file);
     etcd.ask(&["put", "/end", "1"]);
@@ -123,12 +123,12 @@ fn compacting_a_snapshot_clears_the_nospace_alarm() {
     let (keys, revision) = served(&etcd);
     drop(etcd);
 
-    let told = boltfs(&["status"], &file).expect_success().text();
-    assert!(told.contains("NOSPACE"), "{told}");
-    let told = boltfs(&["compact"], &file).expect_success();
+    let output = boltfs(&["status"], &file).expect_success().text();
+    assert!(output.contains("NOSPACE"), "{output}");
+    let output = boltfs(&["compact"], &file).expect_success();
     assert!(
-        told.stderr.contains("the NOSPACE alarm is cleared"),
-        "{told}"
+        output.stderr.contains("the NOSPACE alarm is cleared"),
+        "{output}"
     );
 
     let (data, peer) = (dir.join("new"), format!("http://127.0.0.1:{}", free_port()));
@@ -153,12 +153,12 @@ fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
     let before = std::fs::read(&file).unwrap();
     let path = |name: &str| dir.join(name).to_str().unwrap().to_owned();
 
-    let told = boltfs(&["compact", "--dry-run"], &file).expect_success();
-    assert!(told.stderr.contains("dry run: would compact"), "{told}");
-    let told = boltfs(&["compact", "--output", &path("copy.db")], &file).expect_success();
+    let output = boltfs(&["compact", "--dry-run"], &file).expect_success();
+    assert!(output.stderr.contains("dry run: would compact"), "{output}");
+    let output = boltfs(&["compact", "--output", &path("copy.db")], &file).expect_success();
     assert!(
-        told.stderr.contains("all live keys are as they were"),
-        "{told}"
+        output.stderr.contains("all live keys are as they were"),
+        "{output}"
     );
     assert!(
         std::fs::read(&file).unwrap() == before,
@@ -176,7 +176,7 @@ fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
     ];
     boltfs(&arguments, &file).expect_success();
     assert!(std::fs::read(path("backup.db")).unwrap() == before);
-    // Its hash is right again, so it can be restored without --skip-hash-check.
+    // The hash is valid again, so a restore needs no --skip-hash-check.
     let checked = run(Command::new(BOLTFS).arg("check").arg(&file)).expect_success();
     assert!(checked.text().contains("SHA-256 that matches"), "{checked}");
     for name in ["copy.db", "snapshot.db"] {

@@ -13,7 +13,8 @@ use boltfs::view::name::Style;
 use crate::common::{Etcd, Fixture, Rng, TempDir};
 use crate::support::keys::{change, open, save, served, served_keys_at, served_revision, shown};
 
-/// Every path of the tree with the position of its key; every entry is found by its name.
+/// Returns every path of the tree with the position of its key, and checks that a lookup finds each
+/// listed name.
 fn walk(snapshot: &Snapshot, index: &Index) -> HashMap<Vec<u8>, usize> {
     let (mut found, mut todo) = (HashMap::new(), vec![(Vec::new(), Directory::Root)]);
     while let Some((path, directory)) = todo.pop() {

@@ -24,7 +24,11 @@ fn json_of(case: &Case, status: i32, arguments: &str) -> Value {
 }
 
 /// Runs etcd on `directory` while it takes the keys with these numbers.
-fn written(dirs: &DataDirs, directory: &'static str, numbers: std::ops::Range<usize>) -> Source {
+fn write_and_kill(
+    dirs: &DataDirs,
+    directory: &'static str,
+    numbers: std::ops::Range<usize>,
+) -> Source {
     let etcd = dirs.start(directory);
     fill(&Gateway::new(&etcd), numbers);
     Source::killed(directory, etcd)
@@ -34,10 +38,10 @@ fn written(dirs: &DataDirs, directory: &'static str, numbers: std::ops::Range<us
 #[test]
 fn a_wal_that_etcd_has_started_beside_the_database_does_not_replace_it() {
     let dirs = DataDirs::new();
-    written(&dirs, "d", 0..20);
+    write_and_kill(&dirs, "d", 0..20);
     dirs.sh("rm -r d/member/wal");
     // etcd skips requests until the new WAL has reached the database's consistent_index.
-    written(&dirs, "other", 100..125);
+    write_and_kill(&dirs, "other", 100..125);
     dirs.sh("cp -a --sparse=always other/member/wal d/member/wal");
     let served = dirs.keys_served("d");
     assert!(!dirs.exits(1, "check d").contains("nothing is lost"));
@@ -50,10 +54,10 @@ fn a_wal_that_etcd_has_started_beside_the_database_does_not_replace_it() {
 #[test]
 fn keys_from_before_a_new_wal_are_missed_if_their_page_is_lost() {
     let dirs = DataDirs::new();
-    written(&dirs, "first", 100..120);
+    write_and_kill(&dirs, "first", 100..120);
     dirs.restore("first.snapshot", "d");
     dirs.sh("rm -r d/member/wal d/member/snap/*.snap");
-    let source = written(&dirs, "d", 0..30);
+    let source = write_and_kill(&dirs, "d", 0..30);
     assert_healthy(&dirs.case, "d");
     MemberFiles(dirs.case.join("d")).zero_pages_with("value110-");
     dirs.exits(1, "repair d");
@@ -85,7 +89,7 @@ fn the_wal_is_not_applied_twice_to_a_restored_database() {
 #[test]
 fn the_database_of_another_cluster_never_turns_authentication_off() {
     let dirs = DataDirs::new();
-    written(&dirs, "other", 100..130);
+    write_and_kill(&dirs, "other", 100..130);
     let etcd = dirs.start("d");
     let gateway = Gateway::new(&etcd);
     enable_authentication(&gateway);
@@ -105,10 +109,10 @@ fn the_database_of_another_cluster_never_turns_authentication_off() {
 #[test]
 fn a_snapshot_that_is_newer_than_the_directory_is_used() {
     let dirs = DataDirs::new();
-    written(&dirs, "live", 0..20);
+    write_and_kill(&dirs, "live", 0..20);
     dirs.sh("mv live.snapshot old.snapshot");
     dirs.copy("live", "d");
-    let source = written(&dirs, "live", 20..50);
+    let source = write_and_kill(&dirs, "live", 20..50);
     let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --from live.snapshot");
     assert_contains(&refusal, "boltfs etcd restore live.snapshot");
     dirs.exits(0, "repair d --from old.snapshot");
@@ -145,7 +149,7 @@ fn a_second_repair_exceeds_the_revisions_served_after_the_first() {
     let (dirs, _, d) = small_etcd(Recent);
     d.zero_pages_with("value110-");
     dirs.exits(1, "repair d");
-    let seen = written(&dirs, "d", 200..205).revision;
+    let seen = write_and_kill(&dirs, "d", 200..205).revision;
     let old = dirs.sh("ls -d d/member.old-*");
     let again = format!("repair {} --from early.snapshot --output new", old.trim());
     assert_contains(&dirs.exits(1, &again), "clients may have seen");

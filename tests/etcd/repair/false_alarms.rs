@@ -1,4 +1,4 @@
-//! A data directory that etcd starts from, with the right keys, gives no alarm.
+//! `check` reports nothing for a data directory from which etcd serves the right keys.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -21,7 +21,7 @@ use crate::support::traffic::Random;
 /// Runs `work` on the etcd of `d` and kills it, then again and stops it. The directory must be
 /// healthy each time, also with a database that lacks the writes.
 #[track_caller]
-fn stays_healthy(dirs: &DataDirs, flags: &[&str], mut work: impl FnMut(&Etcd, &Gateway)) {
+fn assert_stays_healthy(dirs: &DataDirs, flags: &[&str], mut work: impl FnMut(&Etcd, &Gateway)) {
     for (more, end) in [
         (RARE_COMMITS, Etcd::kill as fn(Etcd)),
         (&[][..], Etcd::stop),
@@ -95,13 +95,13 @@ fn a_database_that_lags_behind_the_wal_is_healthy() {
 
 #[test]
 fn a_new_cluster_without_writes_is_healthy() {
-    stays_healthy(&DataDirs::new(), &[], |_, _| {});
+    assert_stays_healthy(&DataDirs::new(), &[], |_, _| {});
 }
 
 /// Entries that write nothing do not advance the `consistent_index` of etcd 3.4.
 #[test]
 fn raft_snapshots_after_entries_that_write_nothing_are_healthy() {
-    stays_healthy(&DataDirs::new(), &["--snapshot-count=5"], |_, gateway| {
+    assert_stays_healthy(&DataDirs::new(), &["--snapshot-count=5"], |_, gateway| {
         put(gateway, "k", "v");
         let failed = json!({
             "compare": [{"key": text("k"), "target": "MOD", "mod_revision": 1}],
@@ -149,13 +149,13 @@ fn a_compacted_or_defragmented_database_is_healthy() {
     let dirs = DataDirs::new();
     let flags = ["--snapshot-count=20"];
     // The compaction removes the last put and its tombstone, so that no record is left.
-    stays_healthy(&dirs, &flags, |_, gateway| {
+    assert_stays_healthy(&dirs, &flags, |_, gateway| {
         fill(gateway, 0..40);
         let all = json!({"key": text([0]), "range_end": text([0])});
         call(gateway, "kv/deleterange", all);
         compact(gateway, read_revision(gateway));
     });
-    stays_healthy(&dirs, &flags, |etcd, gateway| {
+    assert_stays_healthy(&dirs, &flags, |etcd, gateway| {
         fill(gateway, 0..40);
         fill(gateway, 10..30);
         compact(gateway, read_revision(gateway) - 5);
@@ -163,7 +163,7 @@ fn a_compacted_or_defragmented_database_is_healthy() {
     });
     // etcd ends in the middle of this compaction.
     let slowly = ["--experimental-compaction-batch-limit=1"];
-    stays_healthy(&dirs, &slowly, |etcd, gateway| {
+    assert_stays_healthy(&dirs, &slowly, |etcd, gateway| {
         fill(gateway, 0..100);
         fill(gateway, 0..100);
         let in_background = json!({"revision": read_revision(gateway), "physical": false});
@@ -174,7 +174,7 @@ fn a_compacted_or_defragmented_database_is_healthy() {
 
 #[test]
 fn a_directory_with_revoked_and_expired_leases_is_healthy() {
-    stays_healthy(&DataDirs::new(), &[], |_, gateway| {
+    assert_stays_healthy(&DataDirs::new(), &[], |_, gateway| {
         for (id, seconds) in [(1, 3600), (2, 2)] {
             call(gateway, "lease/grant", json!({"ID": id, "TTL": seconds}));
             let request = json!({"key": text(format!("leased/{id}")), "lease": id});
@@ -191,7 +191,7 @@ fn a_directory_with_revoked_and_expired_leases_is_healthy() {
 
 #[test]
 fn values_that_resemble_corruption_or_etcd_files_are_healthy() {
-    stays_healthy(&DataDirs::new(), &[], |etcd, gateway| {
+    assert_stays_healthy(&DataDirs::new(), &[], |etcd, gateway| {
         fill(gateway, 0..20);
         let d = MemberFiles(etcd.data.clone());
         save(etcd, "unused.snapshot");
@@ -219,7 +219,7 @@ fn an_updated_counter_that_is_older_than_the_wal_is_healthy() {
     save(&etcd, "first.snapshot");
     etcd.kill();
     dirs.restore("first.snapshot", "d");
-    stays_healthy(&dirs, &[], |_, gateway| {
+    assert_stays_healthy(&dirs, &[], |_, gateway| {
         put(gateway, "counter/1", 9_u64.to_le_bytes());
     });
 }
@@ -232,7 +232,7 @@ fn a_wal_with_denied_requests_is_healthy() {
     etcd.stop();
     assert_healthy(&dirs.case, "d");
     let mut lease = 0;
-    stays_healthy(&dirs, &["--snapshot-count=10"], |_, gateway| {
+    assert_stays_healthy(&dirs, &["--snapshot-count=10"], |_, gateway| {
         let root = gateway.log_in("root", "pw").expect("root logs in");
         let guest = gateway.log_in("guest", "pw").expect("guest logs in");
         fill(&root, 0..15);
@@ -248,7 +248,7 @@ fn a_wal_with_denied_requests_is_healthy() {
 #[test]
 fn a_wal_with_writes_refused_for_lack_of_space_is_healthy() {
     let quota = ["--quota-backend-bytes=1000000"];
-    stays_healthy(&DataDirs::new(), &quota, |etcd, gateway| {
+    assert_stays_healthy(&DataDirs::new(), &quota, |etcd, gateway| {
         let large = json!({"key": text("large"), "value": text([b'x'; 200_000])});
         wait_until("etcd is full", PATIENCE, || {
             save(etcd, "unused.snapshot");
@@ -282,7 +282,7 @@ fn a_restored_or_edited_directory_is_healthy_before_and_after_its_first_start() 
         println!("== {change}");
         dirs.sh(&format!("true; {change}"));
         assert_healthy(&dirs.case, "d");
-        stays_healthy(&dirs, &[], |_, gateway| fill(gateway, 0..5));
+        assert_stays_healthy(&dirs, &[], |_, gateway| fill(gateway, 0..5));
     }
 }
 
@@ -294,7 +294,7 @@ fn a_directory_is_healthy_after_force_new_cluster() {
     let url = format!("--peer-urls=http://127.0.0.1:{}", free_port());
     etcd.ask(&["member", "add", "two", &url]);
     etcd.stop();
-    stays_healthy(&dirs, &["--force-new-cluster"], |_, gateway| {
+    assert_stays_healthy(&dirs, &["--force-new-cluster"], |_, gateway| {
         fill(gateway, 50..55);
     });
 }

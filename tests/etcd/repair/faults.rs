@@ -1,4 +1,4 @@
-//! Single faults of small data directories, and what each command makes of them.
+//! Single faults in small data directories, and how each command handles them.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! The options of `boltfs repair DIR`, and what it refuses.
+//! The options and the refusals of `boltfs repair DIR`.
 
 use serde_json::json;
 

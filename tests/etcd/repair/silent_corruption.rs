@@ -217,7 +217,7 @@ fn root_pages_from_before_a_restore_are_ignored() {
     call(&gateway, "lease/grant", json!({"ID": 1, "TTL": 900}));
     put(&gateway, "/app/k000", "after the restore");
     let source = Source::killed("d", etcd);
-    // Whether etcd has reused the free pages is up to bbolt, so the earlier root is appended.
+    // etcd may have reused the free pages, so the earlier root is appended.
     let mut bytes = std::fs::read(d.db()).expect("the database is readable");
     let early = open(&dirs.case.join("early.db"));
     let (root, pgid) = (early.meta().root as usize * PAGE, bytes.len() / PAGE);

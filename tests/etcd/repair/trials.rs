@@ -20,7 +20,7 @@ struct Trial<'a> {
     d: MemberFiles,
 }
 
-/// The result of a repair, judged by etcd.
+/// The result of a repair, verified by etcd.
 struct Repaired {
     /// `repair` exited with 0, and etcd serves every key with its value, revisions and lease.
     is_exact: bool,

@@ -8,13 +8,13 @@ use super::gateway::number;
 use super::keys::{Keys, served};
 use crate::common::Etcd;
 
-/// All that clients can ask for.
+/// The state of a cluster that clients can observe.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ClusterState {
     pub revision: i64,
-    /// The hash that etcd itself makes of all records.
+    /// etcd's own hash of all MVCC records.
     pub hash: i64,
-    /// For each lease how long it was granted for, and its keys.
+    /// The granted TTL and the attached keys of each lease.
     pub leases: BTreeMap<String, (i64, Vec<String>)>,
     pub keys: Keys,
 }

@@ -1,4 +1,4 @@
-//! etcd's requests as JSON over HTTP: a program that does nothing else makes many a second.
+//! A client for etcd's JSON gateway, which is much faster than one etcdctl for each request.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::common::Etcd;
 use crate::common::process::{PATIENCE, wait_until};
 
-/// Where an etcd answers.
+/// A client of one etcd, optionally logged in as a user.
 #[derive(Debug, Clone)]
 pub struct Gateway {
     address: String,
@@ -46,7 +46,7 @@ impl Gateway {
         let mut stream = TcpStream::connect(&self.address)?;
         stream.set_read_timeout(Some(PATIENCE))?;
         let body = request.to_string();
-        // Of this version the answer is in one piece, and the connection ends with it.
+        // With HTTP/1.0 the response is not chunked, and ends with the connection.
         let head = format!(
             "POST /v3/{path} HTTP/1.0\r\nHost: etcd\r\n{}Content-Length: {}\r\n\r\n",
             self.authorization,
@@ -74,12 +74,12 @@ impl Gateway {
     }
 }
 
-/// Bytes as JSON has them.
+/// Encodes bytes as a base64 string, as the gateway expects them.
 pub fn text(bytes: impl AsRef<[u8]>) -> Value {
     STANDARD.encode(bytes).into()
 }
 
-/// A number that may be text, as JSON has those of 64 bits.
+/// Reads a number. The gateway encodes 64-bit numbers as strings, and omits zeros.
 pub fn number(value: &Value) -> i64 {
     match value {
         Value::String(text) => text.parse().expect("a number"),

@@ -1,4 +1,4 @@
-//! What a real etcd holds, and the same read from its database.
+//! The keys of a running etcd and of a database file, in one form for comparison.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -74,7 +74,7 @@ fn get_all(etcd: &Etcd, revision: i64) -> (Keys, i64) {
     (keys.collect(), number(&answer["header"], "revision"))
 }
 
-/// All keys that an index shows.
+/// Returns all keys of an index.
 pub fn shown(snapshot: &Snapshot, index: &Index) -> Keys {
     let seen = |kv: KeyValue<'_>| KeyState {
         value: kv.value.to_vec(),
@@ -102,7 +102,7 @@ pub fn live_values(file: &Path) -> BTreeMap<String, Vec<u8>> {
         .collect()
 }
 
-/// Standard base64, as JSON has bytes.
+/// Decodes standard base64, in which etcd's JSON encodes bytes.
 pub fn from_base64(text: &str) -> Vec<u8> {
     let digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let (mut out, mut bits, mut count) = (Vec::new(), 0u32, 0);
@@ -121,15 +121,15 @@ pub fn from_base64(text: &str) -> Vec<u8> {
 /// Opens a database.
 #[track_caller]
 pub fn open(file: &Path) -> Snapshot {
-    let disk = DbFile::from_file(File::open(file).expect("the file is there"), file);
+    let disk = DbFile::from_file(File::open(file).expect("the file exists"), file);
     Snapshot::open(
-        disk.map().expect("it can be mapped"),
+        disk.map().expect("the file can be mapped"),
         OpenOptions::default(),
     )
-    .expect("it is a database")
+    .expect("a valid database")
 }
 
-/// A database to commit to.
+/// Opens a database for a commit.
 #[track_caller]
 pub fn writable(file: &Path) -> DbFile {
     let writable = true;
@@ -143,7 +143,7 @@ pub fn commit_to<'a>(disk: &'a DbFile, snapshot: &'a Snapshot, edits: Edits<'a>)
         edits,
         moved: Default::default(),
     };
-    commit(disk, snapshot, None, changes, &CommitOptions::default()).expect("it commits");
+    commit(disk, snapshot, None, changes, &CommitOptions::default()).expect("the commit succeeds");
 }
 
 /// Starts an etcd that is restored from `file`.
@@ -155,7 +155,7 @@ pub fn start_restored(dir: &TempDir, name: &str, file: &Path) -> Etcd {
     Etcd::start_existing(&data, "one", &peer)
 }
 
-/// Keys of many shapes, some of which are prefixes of others.
+/// Returns a random key. Some keys are prefixes of others, or are no valid file names.
 pub fn some_key(rng: &mut Rng) -> String {
     let parts = ["a", "b", "registry", "", "a-b", "ü", "%", "x.y", "0x1"];
     let depth = rng.range(1, 3);
@@ -167,7 +167,7 @@ pub fn some_key(rng: &mut Rng) -> String {
     }
 }
 
-/// Sends `count` random requests: puts with and without a lease, and deletions of keys and prefixes.
+/// Sends `count` random requests: puts with or without a lease, and deletions of keys or prefixes.
 pub fn change(etcd: &Etcd, rng: &mut Rng, count: usize) {
     let gateway = Gateway::new(etcd);
     let send = |path: &str, request: Value| {
@@ -204,7 +204,7 @@ fn prefix_end(prefix: &str) -> Value {
 /// Saves a snapshot of a running etcd.
 #[track_caller]
 pub fn save(etcd: &Etcd, file: &Path) -> Snapshot {
-    etcd.ask(&["snapshot", "save", file.to_str().expect("a plain path")]);
+    etcd.ask(&["snapshot", "save", file.to_str().expect("a UTF-8 path")]);
     open(file)
 }
 
@@ -215,7 +215,7 @@ pub fn unpack(name: &str, dir: &TempDir) -> PathBuf {
         .join("tests/fixtures/etcd")
         .join(format!("{name}.gz"));
     let target = dir.join(name);
-    let out = File::create(&target).expect("a file can be made");
+    let out = File::create(&target).expect("the file can be created");
     let status = Command::new("gzip")
         .arg("-dc")
         .arg(&packed)

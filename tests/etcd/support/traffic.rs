@@ -1,5 +1,5 @@
-//! What clients do to an etcd: requests of every kind that changes something, and what Kubernetes
-//! writes.
+//! Load generators: random requests of every mutating kind, and the write pattern of
+//! kube-apiserver.
 
 use std::io;
 use std::thread::{self, JoinHandle};
@@ -10,13 +10,14 @@ use super::gateway::{Gateway, number, text};
 use super::keys::from_base64;
 use crate::common::Rng;
 
-/// Random requests, over few keys, so that they meet.
+/// A client that sends random requests. It uses few keys, so that the requests collide.
 pub struct Random<'r> {
     gateway: Gateway,
     rng: &'r mut Rng,
     leases: Vec<Value>,
     revision: i64,
-    /// The transaction that is made deletes keys. etcd ends where it then keeps what one held.
+    /// The current transaction has a deletion. etcd crashes if such a transaction then keeps the
+    /// value or the lease of a deleted key.
     deletes: bool,
     /// A range can end before its start.
     reverses: bool,
@@ -50,7 +51,7 @@ impl<'r> Random<'r> {
         }
     }
 
-    /// Sends so many.
+    /// Sends `count` requests. Fails if etcd no longer answers.
     pub fn send(&mut self, count: usize) -> io::Result<()> {
         for _ in 0..count {
             self.deletes = false;
@@ -63,10 +64,10 @@ impl<'r> Random<'r> {
                     ("lease/grant", json!({"TTL": seconds}))
                 }
                 92..96 if !self.leases.is_empty() => {
-                    let which = self.rng.below(self.leases.len());
+                    let index = self.rng.below(self.leases.len());
                     (
                         "lease/revoke",
-                        json!({"ID": self.leases.swap_remove(which)}),
+                        json!({"ID": self.leases.swap_remove(index)}),
                     )
                 }
                 _ if !self.rng.one_in(4) => continue,
@@ -200,36 +201,36 @@ impl Writers {
     }
 }
 
-/// Creates, updates and deletes objects as kube-apiserver does, until etcd answers no more. Returns
-/// what etcd has confirmed.
+/// Creates, updates and deletes objects as kube-apiserver does, until etcd no longer answers.
+/// Returns the writes that etcd has confirmed.
 fn kubernetes(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> Vec<Confirmed> {
     let mut confirmed = Vec::new();
     let mut known = vec![0; 50];
     let mut earlier = vec![0; 50];
     let mut lease = Value::Null;
-    for number_of in 0.. {
-        if number_of % 40 == 0 {
+    for step in 0.. {
+        if step % 40 == 0 {
             match gateway.call("lease/grant", &json!({"TTL": 3600})) {
                 Ok(answer) => lease = answer.map_or(Value::Null, |answer| answer["ID"].clone()),
                 Err(_) => break,
             }
         }
-        let which = rng.below(known.len());
-        let name = format!("/registry/pods/ns{namespace}/pod-{which}");
+        let index = rng.below(known.len());
+        let name = format!("/registry/pods/ns{namespace}/pod-{index}");
         let key = text(&name);
-        let is_deletion = known[which] != 0 && rng.one_in(5);
+        let is_deletion = known[index] != 0 && rng.one_in(5);
         let length = rng.range(50, 800);
         let mut put = json!({"key": key, "value": text(rng.bytes(length))});
         if rng.one_in(10) {
             put["lease"] = lease.clone();
         }
-        // Now and then another client was faster.
+        // A stale revision imitates a conflict with another client.
         let expected = if rng.one_in(30) {
-            earlier[which]
+            earlier[index]
         } else {
-            known[which]
+            known[index]
         };
-        let done = if is_deletion {
+        let operation = if is_deletion {
             json!({"request_delete_range": {"key": key}})
         } else {
             json!({"request_put": put})
@@ -241,7 +242,7 @@ fn kubernetes(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> Vec<Confirm
                 "result": "EQUAL",
                 "mod_revision": expected.to_string(),
             }],
-            "success": [done],
+            "success": [operation],
             "failure": [{"request_range": {"key": key}}],
         });
         let Ok(Some(answer)) = gateway.call("kv/txn", &request) else {
@@ -254,12 +255,12 @@ fn kubernetes(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> Vec<Confirm
                 key: name,
                 is_deletion,
             });
-            earlier[which] = known[which];
-            known[which] = if is_deletion { 0 } else { revision };
+            earlier[index] = known[index];
+            known[index] = if is_deletion { 0 } else { revision };
         } else {
-            // It is told what is there.
+            // The failure branch has read the current revision.
             let found = &answer["responses"][0]["response_range"]["kvs"][0];
-            known[which] = number(&found["mod_revision"]);
+            known[index] = number(&found["mod_revision"]);
         }
     }
     confirmed

@@ -1,5 +1,4 @@
-//! Edits in a mount, beside the same edits that a client makes of the living etcd: afterwards
-//! nobody can tell the two apart.
+//! The same edits are made in a mount and by a client of the running etcd, with identical results.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +10,7 @@ use crate::common::{Etcd, Mount, Rng, TempDir};
 use crate::mvcc::append::{Edits, expected, random_edits};
 use crate::support::keys::{Keys, change, save, served, served_keys_at, start_restored};
 
-/// Where the file of a key is or would be, with these keys in the database.
+/// Returns the path of `key` in the mount, if the database has `keys`.
 fn path_of(mount: &Mount, keys: &Keys, key: &[u8]) -> PathBuf {
     let below = [key, b"/"].concat();
     let is_directory = keys.keys().any(|other| other.starts_with(&below));
@@ -19,20 +18,19 @@ fn path_of(mount: &Mount, keys: &Keys, key: &[u8]) -> PathBuf {
     mount.join_bytes(&path)
 }
 
-/// Makes an edit with the calls that programs use. A key that needs a directory where a file is
-/// cannot be made.
+/// Writes or removes a file. Returns false if the key needs a directory where a file is.
 fn edit(path: &Path, value: Option<&[u8]>) -> bool {
     let Some(value) = value else {
         fs::remove_file(path).expect("a key can be removed");
         return true;
     };
-    let above = path.parent().expect("it is in the mount");
+    let above = path.parent().expect("a path below the mount point");
     fs::create_dir_all(above).is_ok() && fs::write(path, value).is_ok()
 }
 
 /// Makes the same edits as a client, each in a transaction of its own.
 fn edit_as_client(etcd: &Etcd, before: &Keys, edits: &Edits) {
-    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("it is text");
+    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("UTF-8 text");
     for (key, value) in edits {
         let seen = before.get(key);
         let key = text(key);
@@ -51,11 +49,11 @@ fn edit_as_client(etcd: &Etcd, before: &Keys, edits: &Edits) {
     }
 }
 
-/// The hash of all records, and up to where they are compacted.
+/// Returns etcd's hash of all records, and the compact revision.
 #[track_caller]
 fn hash(etcd: &Etcd) -> (Value, Value) {
     let answer = etcd.ask(&["endpoint", "hashkv", "-w", "json"]);
-    let mut answer: Value = serde_json::from_str(&answer).expect("it is JSON");
+    let mut answer: Value = serde_json::from_str(&answer).expect("valid JSON");
     let mut hash = answer[0]["HashKV"].take();
     assert!(hash["hash"].is_u64(), "{hash}");
     (hash["hash"].take(), hash["compact_revision"].take())
@@ -80,10 +78,10 @@ fn edits_in_a_mount_are_indistinguishable_from_client_writes() {
             .filter(|(key, value)| edit(&path_of(&mount, &before, key), value.as_deref()))
             .collect();
         assert!(made.len() + 5 > count, "{} of {count}", made.len());
-        let said = mount.umount();
+        let report = mount.umount();
         let (keys, last) = expected(&before, revision, &made);
         let revisions = format!("revisions {} to {last}", revision + 1);
-        assert!(said.contains(&revisions), "{said}");
+        assert!(report.contains(&revisions), "{report}");
         edit_as_client(&etcd, &before, &made);
 
         let restored = start_restored(&dir, "restored", &file);
@@ -98,7 +96,7 @@ fn edits_in_a_mount_are_indistinguishable_from_client_writes() {
         assert_eq!(one, other);
         let [one, other] = both.map(hash);
         assert_eq!(one, other);
-        // They live on alike: a compaction between the edits, and a defragmentation.
+        // Both stay equal after a compaction between the edits, and a defragmentation.
         let [one, other] = both.map(|etcd| {
             etcd.ask(&["compact", "--physical", &(revision + 2).to_string()]);
             etcd.ask(&["defrag"]);

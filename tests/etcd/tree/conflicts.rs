@@ -1,4 +1,5 @@
-//! Changes that are right one by one, and wrong where they are made.
+//! Warnings about values that are valid by themselves, but conflict with their key or with the
+//! database.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ use boltfs::k8s::placement::Misplaced;
 use crate::common::TempDir;
 use crate::support::keys::{commit_to, open, unpack, writable};
 
-/// What is said of one change, fatal or not.
+/// Returns the concerns about one change, fatal or not.
 fn concerns(snapshot: &Snapshot, key: &str, value: &[u8]) -> Vec<Concern> {
     let index = Index::latest(snapshot).unwrap();
     let changes = BTreeMap::from([(key.as_bytes().to_vec(), KeyChange::Put(value))]);
@@ -33,7 +34,7 @@ fn value(snapshot: &Snapshot, key: &str) -> Vec<u8> {
 
 fn edited(stored: &[u8], edit: impl Fn(&str) -> String) -> Vec<u8> {
     let Shown::Object(text) = Shown::of(stored, Form::Yaml) else {
-        panic!("it is an object");
+        panic!("not shown as an object");
     };
     match save(
         edit(std::str::from_utf8(&text).unwrap()).as_bytes(),
@@ -66,7 +67,7 @@ fn an_object_under_another_name_or_without_a_uid_has_a_warning() {
     assert_eq!(found, misplaced("metadata.namespace", "default"));
     let new = b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: new, namespace: default}\n";
     let Ok(Saved::Changed(new)) = save(new, None) else {
-        panic!("it is an object");
+        panic!("not shown as an object");
     };
     let found = concerns(&snapshot, "/registry/configmaps/default/new", &new);
     assert_eq!(found, [Concern::NoUid]);
@@ -139,11 +140,11 @@ fn a_pod_that_is_being_deleted_and_loses_a_finalizer_has_a_warning() {
     let finalizers = "  finalizers:\n  - example.com/stuck\n";
     let without = |text: &str| text.replacen(finalizers, "", 1);
     let snapshot = open(&file);
-    let living = value(&snapshot, key);
-    assert_eq!(concerns(&snapshot, key, &edited(&living, without)), []);
+    let running = value(&snapshot, key);
+    assert_eq!(concerns(&snapshot, key, &edited(&running, without)), []);
 
     let deleted = format!("  deletionTimestamp: \"2026-11-28T12:00:00Z\"\n{finalizers}");
-    let terminating = edited(&living, |text| text.replacen(finalizers, &deleted, 1));
+    let terminating = edited(&running, |text| text.replacen(finalizers, &deleted, 1));
     let changes = [(key.as_bytes(), terminating.clone())];
     let (index, none) = (Index::latest(&snapshot).unwrap(), Appended::default());
     let options = AppendOptions::default();
@@ -167,7 +168,7 @@ fn values_that_kube_apiserver_could_not_read_are_fatal() {
     let found = concerns(&snapshot, &key(first.key), second.value);
     assert_eq!(found, [Concern::EncryptedElsewhere]);
     assert!(found[0].is_fatal());
-    // Its own value, brought back.
+    // The key's own ciphertext can be restored.
     assert_eq!(concerns(&snapshot, &key(first.key), first.value), []);
     let found = concerns(&snapshot, &key(first.key), b"plain");
     assert_eq!(found, [Concern::NotEncrypted]);

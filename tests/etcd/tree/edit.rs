@@ -1,4 +1,4 @@
-//! Edits of `.etcd/` in a mount: a real etcd serves them, and what nobody edited stays as it was.
+//! Edits of `.etcd/` in a mount: a real etcd serves them, and all other keys are unchanged.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,11 +16,11 @@ use crate::support::keys::{live_values, open, save, served_keys, start_restored,
 fn yaml(value: &[u8]) -> String {
     match Shown::of(value, Form::Yaml) {
         Shown::Object(text) => String::from_utf8(text).unwrap(),
-        Shown::AsStored => panic!("it is no object"),
+        Shown::AsStored => panic!("not shown as an object"),
     }
 }
 
-/// A snapshot of a real cluster, mounted.
+/// Unpacks and mounts a snapshot of a real cluster.
 fn cluster(dir: &TempDir) -> (PathBuf, Mount) {
     let file = unpack("k136.snap.db", dir);
     let mount = Mount::new(&file, &[]);
@@ -35,7 +35,7 @@ fn objects_are_edited_with_ordinary_tools() {
     let dir = TempDir::new("etcd-mount-tools");
     let (file, mount) = cluster(&dir);
     let mut wanted = live_values(&file);
-    // Saved and closed without a change, as it happens.
+    // Saving a file without a change is no edit.
     mount.sh("cd .etcd/registry/configmaps/default && ex -sc x immutable && touch immutable");
     mount.sh("sed -i s/10.0.0.99/10.0.0.11/ .etcd/registry/configmaps/default/cm-1");
     mount.sh("rm -r .etcd/registry/validatingwebhookconfigurations");
@@ -47,10 +47,10 @@ fn objects_are_edited_with_ordinary_tools() {
     let pending = mount.sh("cat .boltfs/pending");
     assert_eq!(pending.lines().count(), 5, "{pending}");
     // The moved object still names its old namespace.
-    let said = mount.umount_with(&["--force"]).expect_success().stderr;
+    let report = mount.umount_with(&["--force"]).expect_success().stderr;
     assert!(
-        said.contains("etcd keys: 2 added, 1 changed, 2 deleted"),
-        "{said}"
+        report.contains("etcd keys: 2 added, 1 changed, 2 deleted"),
+        "{report}"
     );
 
     let found = live_values(&file);
@@ -110,7 +110,7 @@ fn objects_are_edited_without_a_mount_too() {
         yaml(&live_values(&copy)[CONFIG]),
         config.replace("10.0.0.11", "10.0.0.12")
     );
-    // What kube-apiserver could not read is refused here too.
+    // An object that kube-apiserver could not decode is refused here too.
     let before = fs::read(&copy).unwrap();
     let refused = line(&format!(
         "boltfs cat copy {path} | sed 's/^data:/data: 5/' | boltfs put copy {path}"
@@ -148,19 +148,19 @@ fn the_last_of_several_edits_is_stored_whatever_was_listed_between_them() {
     assert_eq!(yaml(&live_values(&file)[CONFIG]), wanted);
 }
 
-/// What docs/kubernetes.md has people type to take the finalizers off an object, for this key.
+/// Returns the command of docs/kubernetes.md that removes an object's finalizers, for `key`.
 fn without_finalizers(key: &str) -> String {
     let page = include_str!("../../../docs/kubernetes.md");
     let mut rows = page
         .lines()
         .filter(|row| row.contains("take the finalizer"));
-    let row = rows.next().expect("it is in a table");
+    let row = rows.next().expect("the page has the recipe");
     let command = row.split('`').nth(1).expect("a command");
     let (command, _) = command.split_once("mnt/.etcd/").expect("a key");
     format!("{command}.etcd{key}")
 }
 
-/// As docs/kubernetes.md tells people to.
+/// Follows docs/kubernetes.md.
 #[test]
 fn the_documented_recipes_remove_a_finalizer_and_undelete_an_object() {
     let dir = TempDir::new("etcd-mount-recipes");
@@ -233,7 +233,7 @@ fn an_undecodable_object_is_refused_before_the_unmount() {
     assert!(refused.stderr.contains("dota"), "{refused}");
     assert_eq!(fs::read(&file).unwrap(), before);
     mount.sh("sed -i 's/^dota:/data:/' .etcd/registry/configmaps/default/cm-1");
-    // New ones, which there is nothing to compare with.
+    // New objects have no stored version to compare with.
     let head = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: new\n  namespace: default\n";
     let secret = head.replace("ConfigMap", "Secret");
     for (value, why) in [
@@ -281,7 +281,7 @@ fn encrypted_values_are_not_copied_and_not_mixed_with_others() {
     let file = unpack("k136-encrypted.db", &dir);
     let encrypted = live_values(&file).into_iter();
     let mut encrypted = encrypted.filter(|(_, value)| value.starts_with(b"k8s:enc:"));
-    let (key, _) = encrypted.next().expect("one is encrypted");
+    let (key, _) = encrypted.next().expect("an encrypted value");
     let mount = Mount::new(&file, &[]);
     let path = format!(".etcd{key}");
     mount.sh(&format!("cp {path} {path}-copy"));
@@ -311,17 +311,20 @@ fn a_later_commit_keeps_the_revisions_of_an_earlier_one() {
         Index::latest(&snapshot).unwrap().revision() + 1
     };
     mount.sh("sed -i s/8080/8081/ .etcd/registry/configmaps/default/cm-1");
-    let said = boltfs()
+    let output = boltfs()
         .arg("commit")
         .arg(mount.path())
         .run()
         .expect_success();
-    assert!(said.stderr.contains(&format!("revision {first}")), "{said}");
+    assert!(
+        output.stderr.contains(&format!("revision {first}")),
+        "{output}"
+    );
     mount.sh("rm .etcd/registry/configmaps/default/immutable");
     mount.sh("sed -i s/8081/8082/ .etcd/registry/configmaps/default/cm-1");
-    let said = mount.umount();
+    let output = mount.umount();
     let revisions = format!("revisions {} to {}", first + 1, first + 2);
-    assert!(said.contains(&revisions), "{said}");
+    assert!(output.contains(&revisions), "{output}");
     let snapshot = open(&file);
     let version = |revision| {
         let index = Index::at(&snapshot, revision).unwrap();
@@ -349,8 +352,8 @@ fn edits_of_a_killed_mount_are_recovered() {
     let refused = refused.expect("the edits were made in YAML");
     assert!(refused.stderr.contains("k8s=yaml"), "{refused}");
     let mount = Mount::new(&file, &["--recover"]);
-    let said = mount.umount();
-    assert!(said.contains("etcd keys: 1 changed"), "{said}");
+    let report = mount.umount();
+    assert!(report.contains("etcd keys: 1 changed"), "{report}");
     let after = live_values(&file);
     assert!(yaml(&after[CONFIG]).contains("port = 8081"));
     let events = |values: &BTreeMap<String, Vec<u8>>| {
@@ -394,8 +397,8 @@ fn records_and_the_tree_are_not_edited_in_one_mount() {
     );
 }
 
-/// The kernel hands it over when the records cannot be edited any more, and the program does not
-/// look whether its file could be closed.
+/// The kernel writes the page back when the records are already read-only, and the program ignores
+/// the result of `close`.
 // Proves F13.
 #[test]
 fn a_refused_change_of_a_mapped_file_is_reported() {
@@ -416,13 +419,16 @@ end");
             .run()
             .expect_success()
     };
-    let said = commit().stderr;
+    let report = commit().stderr;
     let note = "a write through a memory mapping was rejected (read-only)";
-    assert!(said.contains("1 deleted") && said.contains(note), "{said}");
+    assert!(
+        report.contains("1 deleted") && report.contains(note),
+        "{report}"
+    );
     assert!(!commit().stderr.contains(note));
 }
 
-/// A key can be beside a directory, or in its place once that is gone, and is one key all the same.
+/// A key has one file name next to a directory of the same name, and another once that is gone.
 // Proves K8.
 #[test]
 fn a_file_takes_the_place_of_a_directory() {

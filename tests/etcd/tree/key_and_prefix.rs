@@ -1,4 +1,4 @@
-//! A key of `.etcd/` that is a file here and beside a directory there: `p` and `p%`.
+//! A key that is also a prefix: its file is `p`, or `p%` while the directory `p` exists.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,8 +9,8 @@ use crate::common::process::run;
 use crate::common::{Etcd, Mount, TempDir};
 use crate::support::keys::{live_values, save};
 
-/// A database in which `/p` lost the key below it and got another value. At revision 5 both were
-/// there; at revision 2 there was `/p` alone.
+/// Creates a database in which `/p` lost the key below it and got another value. Revision 5 has
+/// both keys, and revision 2 only `/p`.
 fn database(dir: &TempDir) -> PathBuf {
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "/p", "first"]);
@@ -24,7 +24,7 @@ fn database(dir: &TempDir) -> PathBuf {
     file
 }
 
-/// The keys after the commit of what `lines` do in a mount of a copy of `file`.
+/// Runs `lines` in a mount of a copy of `file`, and returns the keys after the commit.
 fn keys_after(file: &Path, lines: &[&str]) -> BTreeMap<String, String> {
     let copy = file.with_extension("copy");
     std::fs::copy(file, &copy).unwrap();
@@ -62,7 +62,7 @@ fn a_prefix_is_restored_over_a_live_key() {
         "mv .etcd/p .etcd/p% && mkdir .etcd/p && cp -r .etcd@5/* .etcd/",
     ];
     for line in lines {
-        // The kernel knows the old name, or it does not.
+        // With and without the old name in the kernel's cache.
         for first in ["true", "cat .etcd/*"] {
             assert_eq!(keys_after(&file, &[first, line]), both, "{first}; {line}");
         }
@@ -92,7 +92,7 @@ fn the_last_write_to_either_name_wins() {
         ("printf 1 > .etcd/p%; printf 2 > .etcd/p", "2"),
         ("printf 1 > .etcd/p; printf 2 > .etcd/p%", "2"),
         ("printf 1 > .etcd/x; mv .etcd/x .etcd/p%", "1"),
-        // Whoever has the file open goes on with it under its new name.
+        // An open file descriptor follows the rename.
         (
             "exec 3>>.etcd/p; printf 1 > .etcd/p; mv .etcd/p .etcd/p%; printf 2 >&3",
             "12",
@@ -117,7 +117,7 @@ fn discard_restores_the_original_name() {
     mount.sh("printf 3 > p && test \"$(cat p)\" = 3");
 }
 
-/// A journal that begins after a commit is replayed over a tree that is made anew.
+/// A journal that begins after a commit is replayed over a newly built tree.
 // Proves K8.
 #[test]
 fn a_killed_mount_finds_the_key_under_either_name() {

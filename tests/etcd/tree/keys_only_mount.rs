@@ -30,7 +30,7 @@ fn the_mount_point_has_the_keys_that_etcd_serves() {
         assert!(!mount.join(&none).exists(), "{none}");
     }
 
-    // A key in the root, one in its place, and all others deleted.
+    // Delete all keys, and add one in the root and one in a directory.
     mount.sh("rm -r ./* && printf 1 > top && mkdir -p a/b && printf 2 > a/b/c");
     let edited = mounted(mount.path());
     assert_eq!(edited.len(), 2, "{edited:?}");
@@ -87,7 +87,7 @@ fn tools_status_and_recovery_work_as_in_any_mount() {
             .contains("\n  registry/configmaps/default/cm-1: "),
         "{refused}"
     );
-    // Its edits are those of any other mount.
+    // A mount without `--etcd` recovers the same journal.
     mount.sh("sed -i 's/^dota:/data:/' registry/configmaps/default/cm-1 && sync .");
     for pid in mount.processes() {
         run(std::process::Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
@@ -106,7 +106,7 @@ fn the_option_is_refused_for_other_databases() {
     let before = fs::read(&other).unwrap();
     for options in [&["--etcd"][..], &["-o", "etcd"]] {
         let refused = Mount::try_new(&other, options).err();
-        let refused = refused.expect("it has no such keys");
+        let refused = refused.expect("the mount is refused");
         assert!(
             refused.stderr.contains("is not an etcd database"),
             "{refused}"

@@ -1,4 +1,4 @@
-//! `.etcd/` in a mount, against what a real etcd serves.
+//! `.etcd/` in a mount, compared with the keys that a real etcd serves.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -12,7 +12,7 @@ use crate::support::keys::{
     KeyState, Keys, change, save, served, served_keys_at, served_revision, unpack,
 };
 
-/// An extended attribute of a file; `None` if it has none of this name.
+/// Returns an extended attribute of a file, or `None` if it is not set.
 fn attribute(file: &Path, name: &str) -> Option<Vec<u8>> {
     let mut value = vec![0; 64 << 10];
     let len = rustix::fs::getxattr(file, name, &mut value).ok()?;
@@ -20,7 +20,7 @@ fn attribute(file: &Path, name: &str) -> Option<Vec<u8>> {
     Some(value)
 }
 
-/// All files below a directory of a mount, as clients of etcd would see them.
+/// Returns the files below a directory of a mount as etcd keys.
 #[track_caller]
 pub fn mounted(root: &Path) -> Keys {
     let (mut keys, mut directories) = (Keys::new(), vec![root.to_path_buf()]);
@@ -43,7 +43,8 @@ pub fn mounted(root: &Path) -> Keys {
                 version: number("version", 10),
                 lease: number("lease", 16),
             };
-            let key = attribute(&path, "user.etcd.key").expect("a file tells its key");
+            let key = attribute(&path, "user.etcd.key")
+                .expect("each file has the attribute user.etcd.key");
             let twice = keys.insert(key, seen);
             assert_eq!(twice, None, "{} is there twice", path.display());
         }
@@ -146,7 +147,7 @@ fn a_compacted_or_future_revision_gives_erange() {
     }
 }
 
-/// A page of the records is lost.
+/// One page of the bucket `key` is zeroed.
 // Proves K11.
 #[test]
 fn listing_a_damaged_database_fails_instead_of_omitting_keys() {
@@ -175,16 +176,16 @@ fn editing_one_member_of_several_gives_a_warning() {
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/etcd-sample.db");
     // A member without a name has never started, and serves nothing.
     let second = "printf '{\"id\":1,\"name\":\"second\"}' > members/1 && ";
-    for (line, is_told) in [("", false), (second, true)] {
+    for (line, has_warning) in [("", false), (second, true)] {
         let file = dir.join("db");
         fs::copy(&sample, &file).unwrap();
         let mount = Mount::new(&file, &[]);
         mount.sh(&format!("{line}printf 1 > .etcd/new"));
-        let said = mount.umount();
+        let report = mount.umount();
         assert_eq!(
-            said.contains("the database names 2 members"),
-            is_told,
-            "{said}"
+            report.contains("the database names 2 members"),
+            has_warning,
+            "{report}"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Keys of `.etcd/` that are moved, copied or brought back: they are what they were.
+//! Keys of `.etcd/` keep their bytes and leases when they are moved, copied or restored.
 
 use std::process::Command;
 
@@ -10,7 +10,7 @@ use crate::common::process::run;
 use crate::common::{Etcd, Mount, TempDir};
 use crate::support::keys::{live_values, save, start_restored, unpack};
 
-/// As after an accidental `etcdctl del --prefix`, with the tools that copy.
+/// Undoes an accidental `etcdctl del --prefix` with `cp`, `tar` and `rsync`.
 // Proves K8.
 #[test]
 fn keys_that_are_also_prefixes_are_restored_in_any_order() {
@@ -57,7 +57,7 @@ fn keys_that_are_also_prefixes_are_restored_in_any_order() {
     assert_eq!(live_values(&file), wanted);
 }
 
-/// The text of a value does not tell its bytes.
+/// Values with different bytes can be shown as the same text.
 // Proves K9.
 #[test]
 fn moved_and_restored_keys_keep_their_bytes() {
@@ -97,7 +97,7 @@ fn moved_and_restored_keys_keep_their_bytes() {
             .expect_success()
     };
     commit();
-    // What is new in this mount is known as well.
+    // A key that was created in this mount keeps its bytes too.
     mount.sh("printf '{\"new\": [1, 2]}' > .etcd/app/cfg2/new");
     commit();
     mount.sh("mv .etcd/app/cfg2 .etcd/app/cfg3");
@@ -112,15 +112,15 @@ fn moved_and_restored_keys_keep_their_bytes() {
     }
 }
 
-/// A key without its lease would stay for ever, and one with a lease that has ended, too.
+/// A key would never expire without its lease, nor with a lease that has ended.
 // Proves K16.
 #[test]
 fn a_moved_key_keeps_its_lease_if_that_still_exists() {
     let dir = TempDir::new("etcd-mount-leases");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     let grant = || {
-        let said = etcd.ask(&["lease", "grant", "100000"]);
-        said.split(' ').nth(1).expect("an id").to_owned()
+        let report = etcd.ask(&["lease", "grant", "100000"]);
+        report.split(' ').nth(1).expect("an id").to_owned()
     };
     let (lease, ended) = (grant(), grant());
     for key in ["/a", "/b", "/c", "/d/x", "/e/x", "/gone"] {
@@ -144,23 +144,25 @@ fn a_moved_key_keeps_its_lease_if_that_still_exists() {
     let mount = Mount::new(&file, &["--etcd", "--recover"]);
     mount.sh(&format!("cp .etcd@{revision}/gone gone"));
     mount.sh(&format!("cp -a .etcd@{revision}/old old"));
-    let said = mount.umount();
+    let report = mount.umount();
     for warning in [
         "gone: is stored without its lease",
         "old: had a lease that no longer exists",
     ] {
-        assert!(said.contains(warning), "{warning} in {said}");
+        assert!(report.contains(warning), "{warning} in {report}");
     }
     let etcd = start_restored(&dir, "restored", &file);
-    let told = etcd.ask(&["lease", "timetolive", &lease, "--keys"]);
-    let (_, keys) = told.split_once("attached keys(").expect("a list of keys");
+    let message = etcd.ask(&["lease", "timetolive", &lease, "--keys"]);
+    let (_, keys) = message
+        .split_once("attached keys(")
+        .expect("a list of keys");
     let mut keys: Vec<_> = keys
         .trim_end()
         .trim_matches([')', '[', ']'])
         .split(' ')
         .collect();
     keys.sort_unstable();
-    assert_eq!(keys, ["/a2", "/c", "/d2/x", "/e/x", "/e/y"], "{told}");
+    assert_eq!(keys, ["/a2", "/c", "/d2/x", "/e/x", "/e/y"], "{message}");
     assert_eq!(etcd.ask(&["get", "/a2", "--print-value-only"]), "new\n");
 }
 

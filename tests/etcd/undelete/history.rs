@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{Cluster, assert_has};
+use super::{Cluster, assert_contains_all};
 use crate::support::keys::from_base64;
 use crate::wal::history::begin_later;
 
@@ -18,7 +18,7 @@ fn a_diff_shows_plaintext_with_the_key_file_and_never_ciphertext() {
         "BOLTFS_ENCRYPTION_CONFIG=enc.yaml boltfs etcd log d -p",
     ] {
         let diff = cluster.offline(0, line).text();
-        assert_has(&diff, &["\n-  p: YQ==\n+  p: Yg==\n", "\n-  p: Yg==\n"]);
+        assert_contains_all(&diff, &["\n-  p: YQ==\n+  p: Yg==\n", "\n-  p: Yg==\n"]);
     }
     let diff = cluster.offline(0, "boltfs etcd log d -p").text();
     let notes = diff
@@ -73,7 +73,7 @@ fn a_hint_names_a_revision_that_has_the_value_or_the_old_member() {
         0,
         &format!("boltfs etcd get d ns/shop --revision {revision}"),
     );
-    assert_has(&shown.text(), &["name: shop"]);
+    assert_contains_all(&shown.text(), &["name: shop"]);
 }
 
 /// Returns the keys and values of the writes that `boltfs etcd log` lists as not applied.
@@ -120,7 +120,7 @@ fn writes_behind_a_gap_in_the_wal_are_listed_as_uncertain() {
     let diff = cluster
         .offline(1, "boltfs etcd log d -p /after /old/a")
         .text();
-    assert_has(&diff, &["~", "not applied", "\n+3\n", "/old/ up to /old0"]);
+    assert_contains_all(&diff, &["~", "not applied", "\n+3\n", "/old/ up to /old0"]);
     assert!(!diff.contains("/t"), "{diff}");
 
     // The segment with the entries after the database's last one was purged.

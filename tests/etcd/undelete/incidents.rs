@@ -1,6 +1,6 @@
 //! The list of incidents, dependents, Helm releases, and the order of the sources.
 
-use super::{Cluster, assert_has};
+use super::{Cluster, assert_contains_all};
 
 /// Shell functions for namespace `shop`: `thing NAME` is a custom resource, `record VERSION STATUS`
 /// the record of a Helm release. `owner API KIND NAME UID` and `at SECOND`, a mark, print metadata.
@@ -77,15 +77,15 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
     let [late, sweep, revoked, owner] = &list[..] else {
         panic!("{list:#?}");
     };
-    assert_has(
+    assert_contains_all(
         late,
         &["at 2026-01-01T00:00:40Z", "configmap/late in shop\n"],
     );
-    assert_has(
+    assert_contains_all(
         sweep,
         &["configmap/a in shop, configmap/b in shop, configmap/c"],
     );
-    assert_has(owner, &["things/db in shop\n", "configmaps (2)\n"]);
+    assert_contains_all(owner, &["things/db in shop\n", "configmaps (2)\n"]);
     assert_eq!(cluster.incidents("-n ci"), [format!("{revoked}\n")]);
 
     // Each commit starts a new WAL, and only the first WAL has the compacted values.
@@ -93,8 +93,8 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
         cluster.follow(0, entry);
     }
     assert_eq!(cluster.incidents("").len(), 1);
-    assert_has(&cluster.undelete(2, "--incident 2"), &["no incident"]);
-    assert_has(&cluster.undelete(2, "--output x"), &["need a NAME"]);
+    assert_contains_all(&cluster.undelete(2, "--incident 2"), &["no incident"]);
+    assert_contains_all(&cluster.undelete(2, "--output x"), &["need a NAME"]);
     cluster.offline(0, "boltfs etcd get d cm/c >c; not grep deletion c");
     let mut after = cluster.values();
     for values in [&mut expected, &mut after] {
@@ -129,7 +129,7 @@ fn a_name_selects_from_its_incident_with_its_dependents() {
     assert_eq!(added(0, "d thing/db --revision 10").0, "child db");
     let (names, report) = added(1, "d thing/db");
     assert_eq!(names, "child db");
-    assert_has(
+    assert_contains_all(
         &report,
         &[
             "may be dependents",
@@ -172,12 +172,12 @@ fn a_helm_release_comes_back_as_deployed() {
         if end.starts_with("del") {
             let list = cluster.incidents("");
             let report = cluster.follow(1, &format!("{} --dry-run", list[0].trim_end()));
-            assert_has(&list[0], &["add --encryption-config"]);
-            assert_has(&report, &["may have the status uninstalling"]);
+            assert_contains_all(&list[0], &["add --encryption-config"]);
+            assert_contains_all(&report, &["may have the status uninstalling"]);
         }
         let list = cluster.incidents("--encryption-config enc.yaml");
         assert_eq!(list.len(), 1, "{list:#?}");
-        assert_has(&list[0], &["Helm release web in shop\n"]);
+        assert_contains_all(&list[0], &["Helm release web in shop\n"]);
         cluster.follow(0, &list[0]);
         assert_eq!(cluster.values(), before);
     }
@@ -202,9 +202,9 @@ fn a_backup_supplies_only_the_values_that_the_history_lacks() {
         cluster.client(
             "terminate shop; del configmaps/shop/{old,changed,later} namespaces/shop; compact",
         );
-        assert_has(&cluster.incidents("")[0], &["1 value is older"]);
+        assert_contains_all(&cluster.incidents("")[0], &["1 value is older"]);
         if first_attempt {
-            assert_has(&cluster.undelete(1, "ns/shop"), &["--from SNAPSHOT"]);
+            assert_contains_all(&cluster.undelete(1, "ns/shop"), &["--from SNAPSHOT"]);
         }
         let report = cluster.undelete(0, "ns/shop --from backup.db");
         let (_, listed) = report.split_once("only the backup").expect("a note");
@@ -247,7 +247,7 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
     cluster.client("etcdctl del --prefix /app/; compact");
     let entry = cluster.incidents("").remove(0);
     let report = cluster.follow(1, &format!("{} --dry-run", entry.trim_end()));
-    assert_has(&report, &["cannot name"]);
+    assert_contains_all(&report, &["cannot name"]);
     let entry = cluster.incidents("--from backup.db").remove(0);
     cluster.follow(0, &entry);
     assert_eq!(cluster.values(), before);
@@ -266,9 +266,9 @@ fn a_directory_that_does_not_come_back_whole_is_not_called_complete() {
          etcdctl del /app/c; etcdctl snapshot save late.db",
     );
     let report = cluster.offline(1, "boltfs etcd undelete locks.db /lock");
-    assert_has(&report.stderr, &["have ended", "/lock/a"]);
+    assert_contains_all(&report.stderr, &["have ended", "/lock/a"]);
     let report = cluster.offline(1, "boltfs etcd undelete late.db /app --dry-run");
-    assert_has(&report.stderr, &["began before the oldest revision"]);
+    assert_contains_all(&report.stderr, &["began before the oldest revision"]);
     let line = "boltfs etcd undelete late.db /app --from backup.db
         boltfs etcd get late.db /app/{a,b,c}";
     cluster.offline(0, line);

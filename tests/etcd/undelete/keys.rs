@@ -1,6 +1,6 @@
 //! Undeleting the keys of other applications than Kubernetes.
 
-use super::{Cluster, assert_has};
+use super::{Cluster, assert_contains_all};
 
 // Proves K50.
 #[test]
@@ -42,8 +42,8 @@ fn the_last_of_several_deletions_is_undone_and_the_previous_one_is_named() {
     let mut cluster = Cluster::new();
     cluster.client("put /a 1; etcdctl del /a; put /a 2; etcdctl del /a");
     let report = cluster.undelete(0, "/a");
-    assert_has(&report, &["values of revision 4", "--revision 2 is before"]);
+    assert_contains_all(&report, &["values of revision 4", "--revision 2 is before"]);
     let report = cluster.undelete(1, "/a --revision 2");
-    assert_has(&report, &["not overwritten"]);
+    assert_contains_all(&report, &["not overwritten"]);
     assert_eq!(cluster.values()["/a"], b"2");
 }

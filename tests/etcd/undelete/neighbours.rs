@@ -1,6 +1,6 @@
 //! Deletions that follow each other closely, and the commands that a report prints.
 
-use super::{Cluster, assert_has};
+use super::{Cluster, assert_contains_all};
 
 /// `tick SECOND` is a write that has a time; `service NAME` always takes the same address.
 const WRITES: &str = r#"
@@ -52,7 +52,7 @@ fn the_time_of_one_other_write_or_another_namespace_separates_deletions() {
     ];
     assert_eq!(deleted(&mut cluster), expected);
     let report = cluster.undelete(1, "/registry/configmaps/blog");
-    assert_has(&report, &["2 keys to bring back", "/blog/old\n"]);
+    assert_contains_all(&report, &["2 keys to bring back", "/blog/old\n"]);
     cluster.offline(
         0,
         "boltfs etcd get d cm/b; not boltfs etcd get d cm/old -n blog",
@@ -77,7 +77,7 @@ fn an_unreadable_dependent_in_the_next_incident_is_named() {
     ));
     assert_eq!(deleted(&mut cluster).len(), 2);
     let report = cluster.undelete(1, "controllerrevision/r --dry-run");
-    assert_has(&report, &["may be dependents", "/secrets/shop/s\n"]);
+    assert_contains_all(&report, &["may be dependents", "/secrets/shop/s\n"]);
 }
 
 // Proves K50.
@@ -96,14 +96,14 @@ fn a_request_that_deletes_a_range_is_an_incident_of_its_own() {
          etcdctl del --prefix /two/a/; etcdctl del --prefix /two/b/",
     );
     assert_eq!(deleted(&mut cluster).len(), 6);
-    assert_has(&cluster.undelete(1, "/two --dry-run"), &["/two/a/1\n"]);
-    assert_has(&cluster.undelete(0, "/loop --dry-run"), &["2 keys to"]);
+    assert_contains_all(&cluster.undelete(1, "/two --dry-run"), &["/two/a/1\n"]);
+    assert_contains_all(&cluster.undelete(0, "/loop --dry-run"), &["2 keys to"]);
     let report = cluster.undelete(0, "/app");
     assert!(cluster.values().keys().eq(["/app/a", "/app/b"]));
     cluster.offline(0, after(&report, "To undo those too: "));
     assert_eq!(cluster.values(), before);
     let report = cluster.undelete(0, "-n nope");
-    assert_has(&report, &["no deletion to undo in namespace nope"]);
+    assert_contains_all(&report, &["no deletion to undo in namespace nope"]);
 }
 
 // Proves K50.
@@ -129,7 +129,7 @@ fn the_command_for_a_refused_value_runs_whichever_source_has_the_value() {
         let line = format!("boltfs etcd undelete {arguments}");
         let report = cluster.offline(1, &line).stderr;
         let shown = cluster.offline(0, after(&report, "to see an old value: "));
-        assert_has(&shown.text(), &[value]);
+        assert_contains_all(&shown.text(), &[value]);
         assert!(!report.contains("undelete the owners"), "{report}");
         let has_orphan = report.contains("owners cannot be brought back");
         assert_eq!(has_orphan, arguments == "d svc/web", "{report}");

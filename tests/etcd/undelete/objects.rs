@@ -1,6 +1,6 @@
 //! Undeleting Kubernetes objects, which are written here as kube-apiserver writes them.
 
-use super::{Cluster, assert_has};
+use super::{Cluster, assert_contains_all};
 
 const SHOP: &str = "
     ns shop; ns ci; cm shop app a; cm shop gone x; cm ci shop old; secret shop s YQ==
@@ -45,7 +45,7 @@ fn a_namespace_comes_back_exactly_and_nothing_else_changes() {
         assert_eq!(listed.lines().count(), 3, "{listed}");
         cluster.offline(0, "test $(ls d) = member");
         let report = cluster.undelete(0, &format!("namespace/shop {options}"));
-        assert_has(
+        assert_contains_all(
             &report,
             &["3 keys to bring back", "1 key of it had been deleted"],
         );
@@ -66,9 +66,9 @@ fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
     );
     let before = cluster.values();
     let report = cluster.undelete(2, "cm/app");
-    assert_has(&report, &["Undelete namespace/shop"]);
+    assert_contains_all(&report, &["Undelete namespace/shop"]);
     let report = cluster.undelete(1, "ns shop");
-    assert_has(
+    assert_contains_all(
         &report,
         &["exist again", "\n    /registry/configmaps/shop/reborn"],
     );
@@ -79,7 +79,7 @@ fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
         !shown.contains("deletion") && !shown.contains("foreground"),
         "{shown}"
     );
-    assert_has(
+    assert_contains_all(
         &shown,
         &["phase: Active", "- kubernetes", "- a.io/one", "v: newer"],
     );
@@ -110,9 +110,9 @@ fn claims_bring_their_volumes_and_no_others() {
     expected.extend(cluster.values());
     let report = cluster.undelete(1, "namespace/shop");
     let line_after = |words| report.split(words).nth(1).unwrap().lines().nth(1).unwrap();
-    assert_has(line_after("reclaim policy"), &["/pv-erased"]);
-    assert_has(line_after("belong to other claims"), &["/pv-taken"]);
-    assert_has(line_after("not found"), &["/pv-lost"]);
+    assert_contains_all(line_after("reclaim policy"), &["/pv-erased"]);
+    assert_contains_all(line_after("belong to other claims"), &["/pv-taken"]);
+    assert_contains_all(line_after("not found"), &["/pv-lost"]);
     assert_eq!(cluster.values(), expected);
 }
 
@@ -128,7 +128,7 @@ fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
     );
     let report = cluster.undelete(1, "namespace/shop");
     let missing = "\n    /registry/configmaps/shop/old\n    /registry/secrets/shop/s\n";
-    assert_has(&report, &["not found", missing, "--from", "member.old-"]);
+    assert_contains_all(&report, &["not found", missing, "--from", "member.old-"]);
     // The namespace itself is only in the WAL with its mark.
     let shown = cluster
         .offline(0, "boltfs etcd get d ns/shop cm/new")
@@ -159,7 +159,7 @@ fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
     let report = cluster
         .offline(1, "boltfs etcd undelete late.db ns/shop")
         .stderr;
-    assert_has(
+    assert_contains_all(
         &report,
         &["2 keys to bring back", "began before the oldest revision"],
     );
@@ -169,7 +169,7 @@ fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
          boltfs etcd get late.db cm/first cm/second; boltfs check late.db",
     );
     let report = cluster.undelete(2, "ns/shop --from backup.db");
-    assert_has(&report, &["another Kubernetes cluster"]);
+    assert_contains_all(&report, &["another Kubernetes cluster"]);
 }
 
 // Proves K50.
@@ -200,11 +200,11 @@ fn objects_are_named_as_in_kubectl_and_checked_against_the_cluster() {
         ),
         ("cm/app cm/nothing -n shop", "there is no cm/nothing"),
     ] {
-        assert_has(&cluster.undelete(2, arguments), &[words]);
+        assert_contains_all(&cluster.undelete(2, arguments), &[words]);
     }
     cluster.offline(0, "test $(ls d) = member");
     let report = cluster.undelete(1, "cm/app cm/owned svc/web svc/db -n shop");
-    assert_has(
+    assert_contains_all(
         &report,
         &["garbage collector", "/shop/other now has the cluster IP"],
     );
@@ -238,7 +238,7 @@ fn a_definition_comes_back_with_its_custom_resources() {
     ));
     cluster.client(&format!("del example.com/widgets/shop/a {DEFINITION}"));
     let report = cluster.undelete(1, "/registry/example.com/widgets/shop/a --dry-run");
-    assert_has(&report, &["undelete crd/widgets.example.com"]);
+    assert_contains_all(&report, &["undelete crd/widgets.example.com"]);
     cluster.undelete(0, "crd/widgets.example.com");
     assert_eq!(cluster.values(), before);
 }
@@ -254,9 +254,9 @@ fn encrypted_objects_need_the_key_only_to_show_a_deletion_mark() {
     let before = cluster.values();
     cluster.client("terminate shop; del secrets/shop/s namespaces/shop; compact");
     let report = cluster.undelete(2, "ns/shop");
-    assert_has(&report, &["--encryption-config FILE, or --revision"]);
+    assert_contains_all(&report, &["--encryption-config FILE, or --revision"]);
     let report = cluster.undelete(2, "ns/shop --revision 3 --encryption-config other.yaml");
-    assert_has(&report, &["the key file has only"]);
+    assert_contains_all(&report, &["the key file has only"]);
     cluster.undelete(0, "ns/shop --revision 3 --output keyless.db");
     cluster.undelete(0, "ns/shop --encryption-config enc.yaml");
     cluster.offline(
@@ -283,7 +283,7 @@ fn a_ciphertext_is_copied_back_from_a_compacted_revision_to_its_own_key_only() {
         125,
         &format!("cp -a --sparse=always d e; {}", copy("e", "other")),
     );
-    assert_has(&refused.stderr, &["never at this key"]);
+    assert_contains_all(&refused.stderr, &["never at this key"]);
     cluster.offline(0, &copy("d", "s"));
     assert_eq!(cluster.values(), before);
 }

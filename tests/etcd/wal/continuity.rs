@@ -46,10 +46,10 @@ fn the_wal_of_another_generation_is_refused() {
     let (old, peer) = (first.data.clone(), first.peer().to_owned());
     first.kill();
     let assert_refused = |backup: &Path, data: &Path| {
-        // The WAL alone must tell.
+        // The WAL alone must reveal the mismatch.
         fs::remove_file(database(data)).unwrap();
-        let told = recover(backup, data, &dir.join("x"), &[]).expect_failure();
-        assert!(told.stderr.contains("does not continue"), "{told}");
+        let output = recover(backup, data, &dir.join("x"), &[]).expect_failure();
+        assert!(output.stderr.contains("does not continue"), "{output}");
         assert!(!dir.join("x").exists());
     };
 
@@ -150,13 +150,13 @@ fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
 
     let recovered = |data: &Path, name: &str, options: &[&str]| {
         let options = [&["--name", "one"], options].concat();
-        let told = recover(&backup, data, &dir.join(name), &options).expect_success();
-        (keys(&dir.join(name)), told.stderr)
+        let output = recover(&backup, data, &dir.join(name), &options).expect_success();
+        (keys(&dir.join(name)), output.stderr)
     };
     assert_eq!(recovered(&follower, "x", &[]).0, "a0\nb0\n");
-    let (found, told) = recovered(&leader, "y", &[]);
+    let (found, output) = recovered(&leader, "y", &[]);
     assert_eq!(found, "a0\nb0\n");
-    assert!(told.contains("--include-uncommitted"), "{told}");
+    assert!(output.contains("--include-uncommitted"), "{output}");
     let (found, _) = recovered(&leader, "z", &["--include-uncommitted"]);
     assert_eq!(found, "a0\nb0\nuncommitted\n");
 }

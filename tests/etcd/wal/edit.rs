@@ -1,4 +1,4 @@
-//! A dead etcd is edited in its data directory, starts again, and has lost nothing.
+//! The data directory of a killed etcd is edited, and etcd restarts without losing a write.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,9 +16,9 @@ use crate::support::gateway::Gateway;
 use crate::support::keys::{Keys, served, served_keys, served_revision};
 use crate::support::traffic::Random;
 
-/// Kills an etcd whose database lacks the last writes. Returns its directory, its address for
-/// other members, and its keys.
-fn killed(dir: &TempDir, rng: &mut Rng) -> (PathBuf, String, Keys) {
+/// Kills an etcd whose database lacks the last writes. Returns its data directory, its peer URL and
+/// its keys.
+fn killed_etcd(dir: &TempDir, rng: &mut Rng) -> (PathBuf, String, Keys) {
     let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARE_COMMITS);
     let mut requests = Random::new(Gateway::new(&etcd), rng);
     requests.send(200).expect("etcd answers");
@@ -41,8 +41,8 @@ fn backups(data: &Path) -> Vec<PathBuf> {
 #[test]
 fn etcd_serves_the_edits_of_a_mounted_data_directory() {
     seeded(1, |_, rng| {
-        let dir = TempDir::new("etcd-log-edited");
-        let (data, peer, mut keys) = killed(&dir, rng);
+        let dir = TempDir::new("etcd-wal-edited");
+        let (data, peer, mut keys) = killed_etcd(&dir, rng);
         let mount = Mount::new(&data, &[]);
         assert_eq!(mount.sh("cat .etcd/registry/a/wrong"), "1");
         mount.sh("rm .etcd/registry/a/wrong; printf 3 > .etcd/registry/a/right");
@@ -77,8 +77,8 @@ fn etcd_serves_the_edits_of_a_mounted_data_directory() {
 // Proves K18.
 #[test]
 fn commands_without_a_mount_accept_a_data_directory() {
-    let (dir, mut rng) = (TempDir::new("etcd-log-commands"), Rng::new(3));
-    let (data, peer, keys) = killed(&dir, &mut rng);
+    let (dir, mut rng) = (TempDir::new("etcd-wal-commands"), Rng::new(3));
+    let (data, peer, keys) = killed_etcd(&dir, &mut rng);
     let before = dir.join("before");
     copy_directory(&data, &before);
     let get = |key: &str| boltfs().args(&["etcd", "get"]).arg(&data).arg(key).run();
@@ -88,7 +88,7 @@ fn commands_without_a_mount_accept_a_data_directory() {
     );
     let listed = boltfs().arg("ls").arg(&data).run().expect_success().text();
     assert!(listed.contains("members"), "{listed}");
-    // Whoever only looks changes nothing.
+    // Read-only commands change nothing.
     run(Command::new("diff").arg("-r").args([&before, &data])).expect_success();
 
     let removed = boltfs()
@@ -100,7 +100,7 @@ fn commands_without_a_mount_accept_a_data_directory() {
     let etcd = Etcd::start_existing(&data, "one", &peer);
     assert_eq!(served_keys(&etcd).len(), keys.len() - 1);
 
-    // It is in use now.
+    // The running etcd now holds the lock.
     let kept = backups(&data);
     let refused = boltfs()
         .arg("rm")
@@ -119,15 +119,15 @@ fn commands_without_a_mount_accept_a_data_directory() {
 #[test]
 fn a_kill_leaves_the_old_directory_or_the_new_one() {
     seeded(1, |_, rng| {
-        let dir = TempDir::new("etcd-log-kill");
-        let (data, peer, keys) = killed(&dir, rng);
+        let dir = TempDir::new("etcd-wal-kill");
+        let (data, peer, keys) = killed_etcd(&dir, rng);
         let (mut old_count, mut new_count) = (0, 0);
         for _ in 0..12 {
             let work = dir.join("work");
             copy_directory(&data, &work);
             let mut command = boltfs().command();
             command.arg("rm").arg(&work).arg(".etcd/registry/a/wrong");
-            let mut child = command.spawn().expect("it starts");
+            let mut child = command.spawn().expect("boltfs starts");
             // The delay only picks the moment of the kill: the checks hold for every moment.
             std::thread::sleep(Duration::from_millis(rng.below(400) as u64));
             let _ = child.kill();
@@ -158,7 +158,7 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
 // Proves K18.
 #[test]
 fn a_missing_or_damaged_wal_is_not_ignored() {
-    let dir = TempDir::new("etcd-log-cut");
+    let dir = TempDir::new("etcd-wal-cut");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "/a", "1"]);
     let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
@@ -184,7 +184,7 @@ fn a_missing_or_damaged_wal_is_not_ignored() {
     assert!(refused.contains("--wal-dir"), "{refused}");
     fs::rename(dir.join("elsewhere"), &wal).unwrap();
 
-    // Clients can have seen what the damaged end told.
+    // Clients may have seen the revisions of the damaged end.
     let file = wal.join("0000000000000000-0000000000000000.wal");
     let mut bytes = fs::read(&file).unwrap();
     let last = bytes.windows(14).position(|text| text == b"the-last-write");

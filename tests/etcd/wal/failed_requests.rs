@@ -44,8 +44,8 @@ fn a_transaction_that_reads_an_unavailable_revision_writes_nothing() {
     let wanted = snapshot(&dir, &etcd, "wanted.db", &[]);
     let data = crash_back_to(etcd, &backup);
 
-    let told = recover(&backup, &data, &dir.join("new"), &[]).expect_success();
-    assert!(told.stderr.contains("because of a read"), "{told}");
+    let output = recover(&backup, &data, &dir.join("new"), &[]).expect_success();
+    assert!(output.stderr.contains("because of a read"), "{output}");
     let found = database(&dir.join("new"));
     assert_eq!(bucket(&found, "key"), bucket(&wanted, "key"));
 }
@@ -94,13 +94,13 @@ fn a_nested_put_without_space_is_not_guessed() {
 
     // Without that database only 3.4 is certain: all its releases apply the put.
     fs::copy(&backup, database(&data)).unwrap();
-    let told = recover(&backup, &data, &dir.join("newer"), &[]);
+    let output = recover(&backup, &data, &dir.join("newer"), &[]);
     if Cluster::read(&open(&backup)).cluster_version.unwrap() == "3.4.0" {
-        told.expect_success();
+        output.expect_success();
         assert_eq!(keys("newer"), bucket(&wanted, "key"));
     } else {
-        let told = told.expect_failure().stderr;
-        assert!(told.contains("--revision 2"), "{told}");
+        let output = output.expect_failure().stderr;
+        assert!(output.contains("--revision 2"), "{output}");
         recover(&backup, &data, &dir.join("newer"), &["--revision", "2"]).expect_success();
     }
 }

@@ -35,7 +35,7 @@ impl Watch {
         let client = crate::common::etcd::etcdctl()
             .args(["--endpoints", etcd.client(), "watch", "", "--prefix"])
             .args(["--rev=1", "-w", "json"])
-            .stdout(File::create(&file).expect("a file can be made"))
+            .stdout(File::create(&file).expect("the file can be created"))
             .stderr(Stdio::null())
             .spawn()
             .expect("etcdctl runs");
@@ -77,14 +77,14 @@ pub fn begin_later(data: &Path, first: u64) {
         .collect();
     files.sort();
     let bytes: Vec<_> = files.iter().map(|file| fs::read(file).unwrap()).collect();
-    let segments = bytes.iter().map(|bytes| Segment { name: "log", bytes });
-    let log = Wal::read(segments.collect());
+    let segments = bytes.iter().map(|bytes| Segment { name: "wal", bytes });
+    let old = Wal::read(segments.collect());
     let mut writer = WalWriter::after(0);
     let mut metadata = Vec::new();
-    put_number(&mut metadata, 1, log.metadata.member);
-    put_number(&mut metadata, 2, log.metadata.cluster);
+    put_number(&mut metadata, 1, old.metadata.member);
+    put_number(&mut metadata, 2, old.metadata.cluster);
     writer.record(RecordType::Metadata, &metadata);
-    for entry in log.after(first - 1) {
+    for entry in old.after(first - 1) {
         let (kind, data) = match entry.content {
             EntryData::Request(data) => (0, data),
             EntryData::ConfChange(data) => (1, data),
@@ -97,9 +97,9 @@ pub fn begin_later(data: &Path, first: u64) {
         writer.record(RecordType::Entry, &record);
     }
     let mut state = Vec::new();
-    put_number(&mut state, 1, log.hard_state.term);
-    put_number(&mut state, 2, log.hard_state.vote);
-    put_number(&mut state, 3, log.hard_state.commit);
+    put_number(&mut state, 1, old.hard_state.term);
+    put_number(&mut state, 2, old.hard_state.vote);
+    put_number(&mut state, 3, old.hard_state.commit);
     writer.record(RecordType::HardState, &state);
     files.iter().for_each(|file| fs::remove_file(file).unwrap());
     let name = format!("{:016x}-{first:016x}.wal", 1);

@@ -1,4 +1,4 @@
-//! What the log adds lies over the database, which is not copied for that.
+//! The replayed WAL is a copy-on-write layer over the database, which is not copied.
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
@@ -15,16 +15,16 @@ use crate::support::gateway::{Gateway, text};
 const LARGE_LEN: usize = 100_000;
 const LARGE_COUNT: usize = 240;
 
-/// Kills an etcd with large values in its database, and a few small ones that only its log has.
-/// Returns its directory and its address for other members.
-fn killed(dir: &TempDir) -> (PathBuf, String) {
+/// Kills an etcd with large values in its database, and a few small ones that only its WAL has.
+/// Returns its data directory and its peer URL.
+fn killed_etcd(dir: &TempDir) -> (PathBuf, String) {
     let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARE_COMMITS);
     let gateway = Gateway::new(&etcd);
     for number in 0..LARGE_COUNT {
         let value = vec![number as u8; LARGE_LEN];
         let put = json!({"key": text(format!("/large/{number}")), "value": text(value)});
         let done = gateway.call("kv/put", &put).expect("etcd answers");
-        assert!(done.is_some(), "it takes the value");
+        assert!(done.is_some(), "etcd refuses the value");
     }
     etcd.ask(&["defrag"]); // commits before it copies
     for name in ["a", "b"] {
@@ -35,13 +35,14 @@ fn killed(dir: &TempDir) -> (PathBuf, String) {
     found
 }
 
-/// Bytes on disks and in memory of the files without a name that the processes of a mount have.
+/// Returns the allocated size of the unlinked files that the mount's processes have open.
 fn unlinked_bytes(mount: &Mount) -> u64 {
     let directories = mount
         .processes()
         .into_iter()
         .map(|pid| format!("/proc/{pid}/fd"));
-    let files = directories.flat_map(|directory| fs::read_dir(directory).expect("it lives"));
+    let files =
+        directories.flat_map(|directory| fs::read_dir(directory).expect("the mount daemon runs"));
     let files = files.filter_map(|entry| fs::metadata(entry.ok()?.path()).ok());
     let files = files.filter(|file| file.is_file() && file.nlink() == 0);
     files.map(|file| file.blocks() * 512).sum()
@@ -55,8 +56,8 @@ fn truncate(path: &Path, len: u64) {
 // Proves K18.
 #[test]
 fn a_mount_replays_the_wal_without_copying_the_database() {
-    let dir = TempDir::new("etcd-log-layered");
-    let (data, peer) = killed(&dir);
+    let dir = TempDir::new("etcd-wal-layered");
+    let (data, peer) = killed_etcd(&dir);
     let database = data.join("member/snap/db");
     let before = fs::read(&database).unwrap();
     assert!(before.len() > LARGE_LEN * LARGE_COUNT);
@@ -79,8 +80,8 @@ fn a_mount_replays_the_wal_without_copying_the_database() {
 // Proves K18.
 #[test]
 fn backups_and_outputs_include_the_replayed_writes() {
-    let dir = TempDir::new("etcd-log-copied");
-    let (data, _) = killed(&dir);
+    let dir = TempDir::new("etcd-wal-copied");
+    let (data, _) = killed_etcd(&dir);
     let (backup, output) = (dir.join("backup"), dir.join("output"));
     let options = ["--backup", backup.to_str().unwrap()];
     let mount = Mount::new(&data, &options);
@@ -102,8 +103,8 @@ fn backups_and_outputs_include_the_replayed_writes() {
 // Proves K18.
 #[test]
 fn truncating_the_database_under_a_replayed_wal_gives_eio() {
-    let dir = TempDir::new("etcd-log-shortened");
-    let (data, _) = killed(&dir);
+    let dir = TempDir::new("etcd-wal-shortened");
+    let (data, _) = killed_etcd(&dir);
     let mount = Mount::new(&data, &["-r"]);
     assert_eq!(mount.sh("cat .etcd/small/*"), "ab");
     truncate(&data.join("member/snap/db"), 1 << 20);

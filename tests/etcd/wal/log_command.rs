@@ -13,7 +13,7 @@ use crate::support::gateway::Gateway;
 use crate::support::keys::{served, served_revision};
 use crate::support::traffic::{Confirmed, Writers};
 
-/// Deletes a key, and compacts at that revision: etcd 3.4 drops the deletion then.
+/// Deletes a key, and compacts at that revision, which makes etcd 3.4 drop the tombstone.
 fn compact_at_a_deletion(etcd: &Etcd) -> Confirmed {
     etcd.ask(&["put", "/gone", "1"]);
     let deleted = etcd.ask(&["del", "/gone", "-w", "json"]);
@@ -31,7 +31,7 @@ fn compact_at_a_deletion(etcd: &Etcd) -> Confirmed {
 #[test]
 fn log_lists_every_write_across_compactions() {
     seeded(1, |seed, _| {
-        let dir = TempDir::new("etcd-log-listed");
+        let dir = TempDir::new("etcd-wal-listed");
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         let gateway = Gateway::new(&etcd);
         let writers = Writers::start(&gateway, 3, seed);
@@ -94,7 +94,7 @@ fn log_lists_every_write_across_compactions() {
     });
 }
 
-/// A revision that is not certain is refused with the same words wherever it is asked for.
+/// Checks that `etcd get` and `ls` refuse an uncertain revision with the same message.
 #[track_caller]
 fn assert_get_and_ls_refuse(data: &Path, revision: i64) {
     let at = format!("--revision={revision}");
@@ -114,7 +114,7 @@ fn assert_get_and_ls_refuse(data: &Path, revision: i64) {
 #[test]
 fn log_lists_correct_revisions_wherever_the_wal_begins() {
     seeded(1, |seed, _| {
-        let dir = TempDir::new("etcd-log-later");
+        let dir = TempDir::new("etcd-wal-later");
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         let watch = Watch::start(&etcd, &dir);
         let gateway = Gateway::new(&etcd);
@@ -157,11 +157,11 @@ fn log_lists_correct_revisions_wherever_the_wal_begins() {
                     "from {first}: {revision}"
                 );
             }
-            // The database itself has some of them, and those from the entry on are in the log.
+            // Each revision since the first entry is in the database or in the WAL.
             let all = history.range(first as i64..compacted).count();
             let missing = all - listed.range(first as i64..compacted).count();
             assert!(missing <= uncertain, "from {first}: {missing}, {uncertain}");
-            // How soon all is certain depends on what the clients wrote.
+            // The number of uncertain revisions depends on the clients' writes.
             assert!(uncertain * 4 < all, "from {first}: {uncertain} of {all}");
         }
     });
@@ -170,7 +170,7 @@ fn log_lists_correct_revisions_wherever_the_wal_begins() {
 // Proves K29.
 #[test]
 fn get_finds_keys_that_were_deleted_before_a_compaction() {
-    let dir = TempDir::new("etcd-log-deleted");
+    let dir = TempDir::new("etcd-wal-deleted");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     for name in ["a", "b", "c"] {
         etcd.ask(&["put", &format!("/registry/configmaps/shop/{name}"), name]);
@@ -220,7 +220,7 @@ fn certain_changes(data: &Path) -> Vec<String> {
 // Proves K29.
 #[test]
 fn deleting_a_missing_key_is_no_certain_change() {
-    let dir = TempDir::new("etcd-log-missing");
+    let dir = TempDir::new("etcd-wal-missing");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "/old", "1"]);
     let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
@@ -245,7 +245,7 @@ fn deleting_a_missing_key_is_no_certain_change() {
 // Proves K29.
 #[test]
 fn only_a_lease_that_is_older_than_the_wal_can_hide_keys() {
-    let dir = TempDir::new("etcd-log-leases");
+    let dir = TempDir::new("etcd-wal-leases");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     let grant = || {
         let granted = etcd.ask(&["lease", "grant", "1000"]);

@@ -20,8 +20,10 @@ pub type Content = BTreeMap<Vec<u8>, Vec<u8>>;
 pub fn bucket(file: &Path, name: &str) -> Content {
     let snapshot = open(file);
     let bucket = boltfs::etcd::buckets::bucket(&snapshot, name.as_bytes());
-    let bucket = bucket.expect("the root is sound").expect("a bucket");
-    let elements = bucket.iter().map(|element| element.expect("it is sound"));
+    let bucket = bucket.expect("an intact root bucket").expect("a bucket");
+    let elements = bucket
+        .iter()
+        .map(|element| element.expect("an intact page"));
     elements
         .map(|element| (element.key.to_vec(), element.value.to_vec()))
         .collect()
@@ -67,8 +69,8 @@ pub fn crash_back_to(etcd: Etcd, earlier: &Path) -> PathBuf {
     data
 }
 
-/// The result of `boltfs etcd status --json`.
+/// Returns the output of `boltfs etcd status --json`.
 pub fn status(path: &Path) -> Value {
     let status = boltfs().args(&["etcd", "status", "--json"]).arg(path).run();
-    serde_json::from_str(&status.expect_success().text()).expect("it prints JSON")
+    serde_json::from_str(&status.expect_success().text()).expect("valid JSON")
 }

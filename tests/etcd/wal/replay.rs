@@ -1,4 +1,4 @@
-//! What this program makes of a database and its log is what etcd makes of them.
+//! boltfs replays a WAL to the same state as etcd does.
 
 use crate::common::mount::boltfs;
 use crate::common::rng::seeded;
@@ -12,12 +12,12 @@ use crate::support::traffic::{Random, Writers};
 #[test]
 fn replay_of_random_requests_matches_etcd() {
     seeded(2, |_, rng| {
-        let dir = TempDir::new("etcd-log-requests");
+        let dir = TempDir::new("etcd-wal-requests");
         let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARE_COMMITS);
         Random::new(Gateway::new(&etcd), rng)
             .send(700)
             .expect("etcd answers");
-        killed(&dir, etcd);
+        kill_and_compare(&dir, etcd);
     });
 }
 
@@ -25,26 +25,26 @@ fn replay_of_random_requests_matches_etcd() {
 #[test]
 fn no_confirmed_write_is_missing_after_a_kill() {
     seeded(1, |seed, _| {
-        let dir = TempDir::new("etcd-log-load");
+        let dir = TempDir::new("etcd-wal-load");
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         let gateway = Gateway::new(&etcd);
         let writers = Writers::start(&gateway, 4, seed);
         gateway.wait_for_revision(2000);
-        let facts = killed(&dir, etcd);
+        let state = kill_and_compare(&dir, etcd);
         let last = writers.join().into_iter().map(|write| write.revision).max();
         let last = last.expect("writes were confirmed");
         assert!(
-            last > 100 && facts.revision >= last,
+            last > 100 && state.revision >= last,
             "{last}, {}",
-            facts.revision
+            state.revision
         );
     });
 }
 
-/// Kills an etcd, and starts one on a copy of its directory, and one on what this program makes of
-/// it. Returns what both hold.
+/// Kills etcd. Checks that etcd's own replay of the directory and `boltfs etcd restore --log` give
+/// the same state, and returns that state.
 #[track_caller]
-fn killed(dir: &TempDir, etcd: Etcd) -> ClusterState {
+fn kill_and_compare(dir: &TempDir, etcd: Etcd) -> ClusterState {
     let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
     etcd.kill();
     let copy = dir.join("copy");

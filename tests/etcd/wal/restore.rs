@@ -1,4 +1,4 @@
-//! `boltfs etcd restore`: a real etcd starts from what it makes, and members join it.
+//! `boltfs etcd restore`: a real etcd starts from the result, and other members can join it.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -37,14 +37,14 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
         (keys, revision, etcd.peer().to_owned())
     };
     let data = dir.join("new");
-    let told = restore(&[], &file, &data).expect_success().stderr.clone();
+    let report = restore(&[], &file, &data).expect_success().stderr.clone();
     assert!(
-        told.contains(&format!("data directory of one ({peer}), the only member")),
-        "{told}"
+        report.contains(&format!("data directory of one ({peer}), the only member")),
+        "{report}"
     );
     assert!(
-        told.ends_with("restart kube-apiserver: its watch cache is stale\n"),
-        "{told}"
+        report.ends_with("restart kube-apiserver: its watch cache is stale\n"),
+        "{report}"
     );
     let mode = |name: &str| data.join(name).metadata().unwrap().permissions().mode() & 0o777;
     assert_eq!(
@@ -57,12 +57,12 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
     let (found, raised) = served(&etcd);
     assert_eq!(found, keys);
     assert!(raised > revision + 1_000_000, "{raised}");
-    // A client that saw an old revision is told that it is gone.
+    // A client that asks for an old revision gets a compaction error.
     let old = etcd.ctl(&["get", "", "--from-key", &format!("--rev={revision}")]);
     let old = old.expect_failure().stderr;
     assert!(old.contains("compacted"), "{old}");
 
-    // A member that joins gets the keys, and not the log alone.
+    // A member that joins gets all keys, although no WAL entry has them.
     let joined = add_second_member(&etcd, &dir);
     let serializable = joined.ask(&["get", "", "--from-key", "--consistency=s", "--keys-only"]);
     assert_eq!(
@@ -105,7 +105,7 @@ fn several_members_start_from_one_snapshot() {
         ];
         restore(&options, &file, &dir.join(name)).expect_success();
     }
-    // One alone has no leader, so both are started before either is asked.
+    // One member alone has no quorum, so both start before either is asked.
     let [first, second] = members.map(|(name, url)| Etcd::launch(&dir.join(name), name, &url, &[]));
     first.wait_until_healthy();
     second.wait_until_healthy();
@@ -115,7 +115,8 @@ fn several_members_start_from_one_snapshot() {
     assert_a_killed_member_shows_the_committed_writes(first, second);
 }
 
-/// After a crash: what its log says that most had.
+/// Kills both members, and checks that the directory of the first shows at least the entries that
+/// its WAL marks as committed.
 fn assert_a_killed_member_shows_the_committed_writes(first: Etcd, second: Etcd) {
     first.ask(&["put", "last", "1"]);
     let keys = served_keys(&first);
@@ -138,11 +139,11 @@ fn assert_a_killed_member_shows_the_committed_writes(first: Etcd, second: Etcd) 
         .arg(&data)
         .run();
     let status: serde_json::Value = serde_json::from_str(&status.expect_success().text()).unwrap();
-    let log = &status["log"];
-    let number = |name: &str| log[name].as_u64().expect("a number");
+    let wal = &status["log"];
+    let number = |name: &str| wal[name].as_u64().expect("a number");
     let shown = number("lastEntry") - number("entriesLeftOut");
-    assert!(shown >= number("committedEntry"), "{log}");
-    assert_eq!(status["consistentIndex"], shown, "{log}");
+    assert!(shown >= number("committedEntry"), "{wal}");
+    assert_eq!(status["consistentIndex"], shown, "{wal}");
     let status = boltfs().args(&["etcd", "status"]).arg(&data).run().text();
     assert!(
         status.contains("the others are wiped, and join"),
@@ -182,7 +183,7 @@ fn restore_keeps_the_old_member_and_refuses_a_running_etcd() {
     assert_eq!(served_keys(&etcd).len(), 1);
     drop(etcd);
 
-    // What was there before is whole.
+    // The old member is intact.
     let old = dir.join("old");
     fs::create_dir(&old).unwrap();
     fs::rename(data.join(&kept[1]), old.join("member")).unwrap();
@@ -219,9 +220,9 @@ fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
     let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
     etcd.kill();
 
-    let log = data.to_str().expect("a plain path");
+    let wal = data.to_str().expect("a UTF-8 path");
     let until =
-        |revision: i64| ["--log", log, "--revision", &revision.to_string()].map(str::to_owned);
+        |revision: i64| ["--log", wal, "--revision", &revision.to_string()].map(str::to_owned);
     let refused = until(last + 1);
     let refused = restore(
         &refused.each_ref().map(String::as_str),
@@ -267,14 +268,14 @@ fn a_kill_leaves_the_old_directory_or_the_restored_one() {
         // The delay only picks the moment of the kill: the checks hold for every moment.
         thread::sleep(Duration::from_millis(rng.below(250) as u64));
         let _ = killed.kill();
-        killed.wait().expect("it ends");
+        killed.wait().expect("the process exits");
         let keys = boltfs()
             .args(&["etcd", "get", "-o", "keys"])
             .arg(&work)
             .run();
         let keys = keys.expect_success().text();
         assert!(["a\n", "a\nb\n"].contains(&&keys[..]), "{keys}");
-        // What it left is taken away by the next one.
+        // The next restore removes the temporary files of the killed one.
         restore(&[], &file, &work).expect_success();
         let names = fs::read_dir(&work).unwrap();
         let mut names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());

@@ -1,4 +1,4 @@
-//! What was deleted before a compaction comes back out of `.etcd@REVISION/`.
+//! Keys that were deleted before a compaction are copied back from `.etcd@REVISION/`.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -9,24 +9,24 @@ use crate::common::mount::boltfs;
 use crate::common::{Etcd, Mount, TempDir};
 use crate::support::keys::served_keys;
 
-/// Whoever brings it back gets the stored bytes, and not the text that was shown of them.
+/// A copy must restore these stored bytes, not the indented text that the mount shows.
 const VALUES: [(&str, &str); 3] = [("a", "{\"a\":1,\"b\":[2]}"), ("b", "text"), ("c", "")];
 
 const SHOP: &str = "/registry/configmaps/shop/";
-/// The only one of its kind.
+/// The only Service, so its directories disappear with it.
 const SERVICE_KEY: &str = "/registry/services/specs/shop/web";
 const SERVICE_VALUE: &str = "{\"c\":3}";
 
-/// The revision at which this was done.
+/// Runs etcdctl, and returns the revision after its request.
 fn revision_after(etcd: &Etcd, arguments: &[&str]) -> i64 {
     let answer = etcd.ask(&[arguments, &["-w", "json"]].concat());
     let answer: Value = serde_json::from_str(&answer).expect("etcdctl prints JSON");
     answer["header"]["revision"].as_i64().expect("a revision")
 }
 
-/// Kills an etcd whose keys of [`SHOP`] were deleted before its last compaction. Returns its
-/// directory, its address for other members, and the last revision that had them.
-fn killed(dir: &TempDir) -> (PathBuf, String, i64) {
+/// Kills an etcd whose keys of [`SHOP`] were deleted before its last compaction. Returns its data
+/// directory, its peer URL, and the last revision that had the keys.
+fn killed_etcd(dir: &TempDir) -> (PathBuf, String, i64) {
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     for (name, value) in VALUES {
         etcd.ask(&["put", &format!("{SHOP}{name}"), value]);
@@ -46,8 +46,8 @@ fn killed(dir: &TempDir) -> (PathBuf, String, i64) {
 // Proves K29.
 #[test]
 fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
-    let dir = TempDir::new("etcd-log-back");
-    let (data, peer, before) = killed(&dir);
+    let dir = TempDir::new("etcd-wal-back");
+    let (data, peer, before) = killed_etcd(&dir);
     let mount = Mount::new(&data, &[]);
     // The first change of etcd makes revision 2.
     let status = boltfs().arg("status").arg(mount.path()).run();
@@ -60,7 +60,7 @@ fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
         Some(rustix::io::Errno::RANGE.raw_os_error())
     );
 
-    // A commit makes a new log, which tells of nothing.
+    // A commit starts a new WAL, which has no history.
     mount.sh("printf 3 > .etcd/registry/configmaps/other/a");
     let commit = boltfs().arg("commit").arg(mount.path()).run();
     commit.expect_success();
@@ -96,8 +96,8 @@ fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
 // Proves K29.
 #[test]
 fn an_old_revision_of_a_truncated_database_gives_eio() {
-    let dir = TempDir::new("etcd-log-back-cut");
-    let (data, _, before) = killed(&dir);
+    let dir = TempDir::new("etcd-wal-back-cut");
+    let (data, _, before) = killed_etcd(&dir);
     let mount = Mount::new(&data, &["-r", "-o", "noprefetch"]);
     let shop = mount.join(&format!(".etcd@{before}/registry/configmaps/shop"));
     assert_eq!(fs::read(shop.join("b")).unwrap(), b"text");

@@ -91,8 +91,8 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     drop((first, third));
     write_without_quorum(&cluster, leader);
 
-    let (said, report) = cluster.compare("m0 m1 m2", 0);
-    assert_contains(&said, "30 requests are not on a quorum");
+    let (message, report) = cluster.compare("m0 m1 m2", 0);
+    assert_contains(&message, "30 requests are not on a quorum");
     let command = &report["continue_with"]["command"];
     assert_eq!(
         command,
@@ -107,24 +107,27 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     put(&majority[0], "/b", 3);
     drop(majority);
 
-    let (said, report) = cluster.compare("m0 m1 m2", 0);
+    let (message, report) = cluster.compare("m0 m1 m2", 0);
     let indexes = column(&report["members"], "last_index");
-    assert!(indexes[1].as_u64() > indexes[0].as_u64(), "{said}");
+    assert!(indexes[1].as_u64() > indexes[0].as_u64(), "{message}");
     assert_eq!(
         column(&report["members"], "name"),
         json!(["m0", "m1", "m2"])
     );
     let kinds = column(&report["differences"], "kind");
-    assert_eq!(kinds, json!(["uncommitted", "uncommitted"]), "{said}");
-    assert_contains(&said, "m1 has uncommitted entries");
+    assert_eq!(kinds, json!(["uncommitted", "uncommitted"]), "{message}");
+    assert_contains(&message, "m1 has uncommitted entries");
     let command = "boltfs repair m0 --force-new-cluster --include-uncommitted";
-    assert_contains(&said, command);
+    assert_contains(&message, command);
     let proved = json!({"committed": 1, "undecided": 0, "uncommitted": 0});
-    assert_eq!(report["continue_with"]["last_requests"], proved, "{said}");
+    assert_eq!(
+        report["continue_with"]["last_requests"], proved,
+        "{message}"
+    );
 
     // Without m2, the last write cannot be proved, and must be kept all the same.
-    let (said, report) = cluster.compare("m1 m0", 0);
-    assert_contains(&said, command);
+    let (message, report) = cluster.compare("m1 m0", 0);
+    assert_contains(&message, command);
     assert_eq!(report["continue_with"]["last_requests"]["undecided"], 1);
 }
 
@@ -148,10 +151,10 @@ fn with_a_lagging_member() -> Cluster {
 #[test]
 fn check_accepts_lag_and_reports_divergence_and_damage() {
     let cluster = with_a_lagging_member();
-    let (said, report) = cluster.compare("m2 m1/member m0", 0);
-    assert_eq!(report["differences"], json!([]), "{said}");
-    assert_contains(&said, "Continue with m1/member");
-    assert_contains(&said, "The sound members are a quorum");
+    let (message, report) = cluster.compare("m2 m1/member m0", 0);
+    assert_eq!(report["differences"], json!([]), "{message}");
+    assert_contains(&message, "Continue with m1/member");
+    assert_contains(&message, "The sound members are a quorum");
     different_records_are_found(&cluster);
     damage_hides_no_other_member(&cluster);
     separate_histories_are_found(&cluster);
@@ -161,10 +164,10 @@ fn check_accepts_lag_and_reports_divergence_and_damage() {
 fn different_records_are_found(cluster: &Cluster) {
     cluster.sh("cp -a m0 rotten");
     cluster.sh("LC_ALL=C sed -i s/the-first-value/the-wrong-value/g rotten/member/snap/db");
-    let (said, report) = cluster.compare("rotten m1 m2", 1);
-    assert_eq!(report["members"][0]["verdict"], "damaged", "{said}");
+    let (message, report) = cluster.compare("rotten m1 m2", 1);
+    assert_eq!(report["members"][0]["verdict"], "damaged", "{message}");
     assert_contains(
-        &said,
+        &message,
         "m1 and rotten have diverged in 1 MVCC record, first at revision 2",
     );
     assert_eq!(
@@ -172,9 +175,9 @@ fn different_records_are_found(cluster: &Cluster) {
         json!(["mvcc", "mvcc"])
     );
     assert_eq!(report["continue_with"]["directory"], "m1");
-    assert_contains(&said, "rotten differs from the other members");
-    assert_contains(&said, "replace the others");
-    assert!(!said.contains("--from rotten"), "{said}");
+    assert_contains(&message, "rotten differs from the other members");
+    assert_contains(&message, "replace the others");
+    assert!(!message.contains("--from rotten"), "{message}");
 }
 
 fn damage_hides_no_other_member(cluster: &Cluster) {
@@ -182,16 +185,20 @@ fn damage_hides_no_other_member(cluster: &Cluster) {
         cluster.sh(&format!(
             "rm -rf broken; cp -a m0 broken; cd broken/member; {damage}"
         ));
-        let (said, report) = cluster.compare("broken m2 m1", 1);
+        let (message, report) = cluster.compare("broken m2 m1", 1);
         let verdicts = column(&report["members"], "verdict");
-        assert_eq!(verdicts, json!(["damaged", "sound", "sound"]), "{said}");
-        assert_eq!(report["continue_with"]["directory"], "m1", "{said}");
+        assert_eq!(verdicts, json!(["damaged", "sound", "sound"]), "{message}");
+        assert_eq!(report["continue_with"]["directory"], "m1", "{message}");
     }
     let database = fs::File::open(cluster.case.join("m0/member/snap/db")).unwrap();
     database.lock().unwrap();
-    let (said, report) = cluster.compare("m0 m1 m2", 2);
+    let (message, report) = cluster.compare("m0 m1 m2", 2);
     let verdicts = column(&report["members"], "verdict");
-    assert_eq!(verdicts, json!(["unchecked", "sound", "sound"]), "{said}");
+    assert_eq!(
+        verdicts,
+        json!(["unchecked", "sound", "sound"]),
+        "{message}"
+    );
     assert_eq!(report["members"][0]["failure"], "in_use");
 }
 
@@ -202,10 +209,10 @@ fn separate_histories_are_found(cluster: &Cluster) {
     let etcd = Etcd::start_existing_with(&forced, "m2", &cluster.peers[2], &flags);
     put(&etcd, "/other", 1);
     etcd.stop();
-    let (said, report) = cluster.compare("m1 forced", 1);
+    let (message, report) = cluster.compare("m1 forced", 1);
     let kinds = column(&report["differences"], "kind");
-    assert_eq!(kinds, json!(["wal", "mvcc"]), "{said}");
-    assert_contains(&said, "forced has /other/1, m1 has /a/1");
+    assert_eq!(kinds, json!(["wal", "mvcc"]), "{message}");
+    assert_contains(&message, "forced has /other/1, m1 has /a/1");
 }
 
 fn other_paths_are_refused(cluster: &Cluster) {

@@ -3,7 +3,7 @@
 
 use super::Expected::{Copies, Leaves, Prints, Serves, Unconcerned};
 use super::TABLE;
-use crate::datadir::{ALL, killed_etcd};
+use crate::datadir::{ALL_KEYS, killed_etcd};
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
 
@@ -45,7 +45,7 @@ fn every_command_warns_and_only_a_forced_one_writes() {
     for (command, lines, expected) in TABLE.iter().filter(|(_, lines, _)| !lines.is_empty()) {
         println!("{lines}");
         let fresh = "rm -rf d new out files calls; cp -a --sparse=always killed d";
-        let said = dirs.sh(&format!("{fresh}; {WRAPPER} {lines}"));
+        let report = dirs.sh(&format!("{fresh}; {WRAPPER} {lines}"));
         let calls = dirs.sh("cat calls");
         assert_contains(&calls, WARNING);
         assert!(!calls.contains("unguarded"), "{calls}");
@@ -53,10 +53,10 @@ fn every_command_warns_and_only_a_forced_one_writes() {
             assert_contains(&calls, REFUSAL);
         }
         match expected {
-            Prints(words) => assert_contains(&said, words),
+            Prints(words) => assert_contains(&report, words),
             Copies(path) | Serves(path) => {
                 let found = dirs.sh(&format!("boltfs etcd get {path} -o keys 2>/dev/null"));
-                assert!(found.lines().eq(ALL), "{lines}: {found}");
+                assert!(found.lines().eq(ALL_KEYS), "{lines}: {found}");
             }
             Leaves | Unconcerned => {}
         }
@@ -67,8 +67,8 @@ fn every_command_warns_and_only_a_forced_one_writes() {
 #[test]
 fn files_dry_runs_and_repairs_are_guarded_too() {
     let dirs = with_storage_version("4.0.0");
-    let said = dirs.sh("boltfs rm alone.db .etcd/old/1 --dry-run");
-    assert_contains(&said, "without --dry-run this is refused");
+    let report = dirs.sh("boltfs rm alone.db .etcd/old/1 --dry-run");
+    assert_contains(&report, "without --dry-run this is refused");
     assert_contains(&dirs.refused("boltfs rm alone.db .etcd/old/1"), REFUSAL);
     dirs.sh("boltfs alone.db -o force -- sh -c 'rm $BOLTFS_MOUNT/.etcd/old/1'");
     assert_eq!(

@@ -13,19 +13,19 @@ use crate::support::data_dirs::{DataDirs, WalSpan};
 const PAGE: usize = 4096;
 const KEYS: usize = 24;
 
-/// What a command must do on the damaged directory.
+/// The expected behaviour of a command on the damaged directory.
 enum Expected {
-    /// It says that the directory is damaged, and prints these words of the recovered state.
+    /// The command reports the damage, and prints these words of the recovered state.
     Shows(&'static str),
-    /// It writes the recovered state to the file `out`, and exits as `repair` would.
+    /// The command writes the recovered state to the file `out`, and exits as `repair` would.
     Copies,
-    /// It exits with 1, names `repair`, and changes nothing; `--force` overrides that.
+    /// The command exits with 1, names `repair`, and changes nothing; `--force` overrides that.
     Refuses,
     /// As `Copies` if the state is exact, and otherwise as `Refuses`.
     CopiesIfExact,
     /// The lines succeed, and say that the directory is damaged.
     Warns,
-    /// It is tested with its own subject, or opens no database.
+    /// The command has its own tests, or opens no database.
     Other,
 }
 
@@ -168,11 +168,12 @@ fn with_stale_page(wal: WalSpan) -> DataDirs {
     dirs
 }
 
-/// Runs `line` on a fresh copy `d` of the damaged directory. Returns its status and its output.
+/// Runs `line` on a fresh copy `d` of the damaged directory. Returns true if it succeeds, and its
+/// output.
 fn run(dirs: &DataDirs, line: &str) -> (bool, String) {
     dirs.sh("rm -rf d new out files; cp -a --sparse=always damaged d");
-    let said = dirs.sh(&format!("if ({line}); then echo status=0; fi"));
-    (said.ends_with("status=0\n"), said)
+    let report = dirs.sh(&format!("if ({line}); then echo status=0; fi"));
+    (report.ends_with("status=0\n"), report)
 }
 
 fn count_keys(dirs: &DataDirs, path: &str) -> usize {
@@ -184,34 +185,37 @@ fn run_table(wal: WalSpan) {
     let dirs = with_stale_page(wal);
     let listed: BTreeSet<_> = TABLE.iter().map(|(name, ..)| name.to_string()).collect();
     assert_eq!(listed, all_commands(&dirs), "each command needs a row");
-    let (is_exact, said) = run(&dirs, "boltfs repair d");
-    assert_eq!(is_exact, wal == WalSpan::Whole, "{said}");
+    let (is_exact, report) = run(&dirs, "boltfs repair d");
+    assert_eq!(is_exact, wal == WalSpan::Whole, "{report}");
     assert_eq!(keys(&dirs.start("d")).len(), KEYS);
 
     for (_, template, expected) in TABLE.iter().filter(|(_, line, _)| !line.is_empty()) {
         let line = template.replace("{}", "");
         println!("{line}");
-        let (is_done, said) = run(&dirs, &line);
+        let (is_done, report) = run(&dirs, &line);
         dirs.sh("cmp d/member/snap/db damaged/member/snap/db; test $(ls d) = member");
         match expected {
             Shows(words) => {
-                assert_contains(&said, "This is the state that `boltfs repair` would write");
-                assert_contains(&said, words);
+                assert_contains(
+                    &report,
+                    "This is the state that `boltfs repair` would write",
+                );
+                assert_contains(&report, words);
             }
             Copies | CopiesIfExact if is_exact || matches!(expected, Copies) => {
-                assert_eq!(is_done, is_exact, "{said}");
-                assert_eq!(count_keys(&dirs, "out"), KEYS, "{said}");
+                assert_eq!(is_done, is_exact, "{report}");
+                assert_eq!(count_keys(&dirs, "out"), KEYS, "{report}");
             }
             Refuses | Copies | CopiesIfExact => {
-                assert!(!is_done, "{said}");
-                assert_contains(&said, "A repair saves 24 keys: boltfs repair");
+                assert!(!is_done, "{report}");
+                assert_contains(&report, "A repair saves 24 keys: boltfs repair");
                 dirs.sh("test ! -e out; test ! -e new");
                 let (_, forced) = run(&dirs, &template.replace("{}", "--force"));
                 assert_contains(&forced, "is damaged");
                 assert!(!forced.contains("A repair saves"), "{forced}");
             }
-            Warns => assert_contains(&said, "is damaged"),
-            Other => assert!(is_done, "{said}"),
+            Warns => assert_contains(&report, "is damaged"),
+            Other => assert!(is_done, "{report}"),
         }
     }
 }
@@ -259,7 +263,7 @@ fn a_read_only_mount_of_a_large_directory_verifies_its_end() {
         ))
     };
     assert_contains(&list("intact"), "To verify all: boltfs check");
-    let said = list("damaged");
-    assert_contains(&said, "is damaged");
-    assert_contains(&said, "k15");
+    let report = list("damaged");
+    assert_contains(&report, "is damaged");
+    assert_contains(&report, "k15");
 }

@@ -1,4 +1,4 @@
-//! `boltfs check` warns of the obstacles to an upgrade, and each cure removes its warning.
+//! `boltfs check` warns of upgrade blockers, and each remedy removes its warning.
 
 use serde_json::{Value, json as value};
 
@@ -28,10 +28,10 @@ fn each_upgrade_blocker_is_reported_and_the_printed_command_removes_it() {
         ("zombies-35", "former_members", "3.7", "1 old1, 2 old2"),
         ("zombies-36", "former_members", "3.7", "1 old1, 2 old2"),
     ] {
-        let said = dirs.sh(&format!("boltfs check {name}"));
-        assert_contains(&said, "etcd will start");
-        assert!(!said.contains("only with quorum"), "{said}");
-        let warning = said.lines().find(|line| line.starts_with("warning"));
+        let report = dirs.sh(&format!("boltfs check {name}"));
+        assert_contains(&report, "etcd will start");
+        assert!(!report.contains("only with quorum"), "{report}");
+        let warning = report.lines().find(|line| line.starts_with("warning"));
         let warning = warning.expect("a warning");
         assert_contains(warning, &format!("etcd {release} "));
         assert_contains(warning, words);

@@ -1,4 +1,4 @@
-//! Key files as people have them.
+//! Parsing of encryption key files in the forms that users have.
 
 use boltfs::k8s::encryption::{EncryptionKeys, KeyFileError};
 
@@ -61,7 +61,7 @@ fn keys_are_read_from_talos_configurations() {
          key2, secret: {SECRET}}}]}}\n"
     );
     assert_eq!(read(&own), expected);
-    // What the server of such a cluster has, says the same.
+    // The server's EncryptionConfiguration in such a cluster has the same keys.
     let old = machine.replace("\"\"", "dGVzdCBrZXksIG5vdCBzZWNyZXQ6IHRhbG9zIDEgLi4=");
     let old = old.replace(SECRET, "dGVzdCBrZXksIG5vdCBzZWNyZXQ6IHRhbG9zIDIgLi4=");
     assert_eq!(
@@ -100,8 +100,8 @@ fn a_file_without_keys_is_refused_with_the_cause() {
             "line 1: it lists no resources",
         ),
     ] {
-        let told = read(text).unwrap_err();
-        assert!(told.contains(expected), "{text:?}: {told}");
+        let report = read(text).unwrap_err();
+        assert!(report.contains(expected), "{text:?}: {report}");
     }
     assert_eq!(
         EncryptionKeys::read(b"\x80\x81"),
@@ -125,8 +125,8 @@ fn a_file_without_keys_is_refused_with_the_cause() {
             "line 21: there is no provider \"future\"",
         ),
     ] {
-        let told = read(&file.replace(was, is)).unwrap_err();
-        assert!(told.contains(expected), "{told}");
+        let report = read(&file.replace(was, is)).unwrap_err();
+        assert!(report.contains(expected), "{report}");
     }
 }
 

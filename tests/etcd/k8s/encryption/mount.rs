@@ -10,7 +10,7 @@ use crate::common::{Mount, TempDir};
 use crate::support::keys::{live_values, unpack};
 
 const SECRET: &str = "/registry/secrets/shop/db-password";
-/// What it holds, as the object has it.
+/// The password of [`SECRET`], in base64.
 const PASSWORD: &str = "Y29ycmVjdCBob3JzZQpiYXR0ZXJ5";
 
 struct Cluster {
@@ -19,10 +19,10 @@ struct Cluster {
     keys: PathBuf,
 }
 
-/// A copy of a database, and its key file.
+/// Unpacks a database and copies its key file.
 fn cluster(name: &str, keys: &str) -> Cluster {
     let dir = TempDir::new("sealed-mount");
-    fs::create_dir(dir.join("sealed")).expect("a directory can be made");
+    fs::create_dir(dir.join("sealed")).expect("the directory can be created");
     let database = unpack(&format!("sealed/{name}.db"), &dir);
     let file = dir.join("keys");
     fs::write(&file, fixture(keys)).expect("a file can be written");
@@ -58,7 +58,7 @@ fn encrypted_objects_are_edited_as_yaml_and_encrypted_again() {
         text.contains(&format!("\n  password: {PASSWORD}\n")),
         "{text}"
     );
-    // Saved without a change, edited, copied, moved and made.
+    // Objects are saved unchanged, edited, copied and moved.
     mount.sh("cd .etcd/registry
          for file in $(find . -type f); do cp $file ../copy; cat ../copy >$file; done; rm ../copy
          sed -i s/c2hvcA==/c2hvcDI=/ secrets/shop/db-password
@@ -79,7 +79,7 @@ fn encrypted_objects_are_edited_as_yaml_and_encrypted_again() {
     let text = |key: &str| {
         let text = keys
             .decrypt(key.as_bytes(), &after[key])
-            .expect("it is opened");
+            .expect("the value can be decrypted");
         String::from_utf8_lossy(&text).into_owned()
     };
     assert!(after[SECRET].starts_with(b"k8s:enc:aescbc:v1:cbc32:"));
@@ -122,12 +122,12 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
             .windows(text.len())
             .any(|part| part == text.as_bytes())
     };
-    assert!(has("db-password"), "names are in it");
+    assert!(has("db-password"), "the journal lacks the key name");
     for text in [PASSWORD, "c2hvcDI=", "kind: Secret", "password:"] {
         assert!(!has(text), "{text}");
     }
     let refused = Mount::try_new(&cluster.database, &["--recover"]);
-    let refused = refused.err().expect("it needs the keys");
+    let refused = refused.err().expect("recovery needs the key file");
     assert!(
         refused.stderr.contains("Give the same key file"),
         "{refused}"
@@ -136,7 +136,7 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
     fs::write(&other, fixture("providers.wrong.keys.yaml")).expect("a file can be written");
     let option = format!("-oencryption-config={}", other.display());
     let refused = Mount::try_new(&cluster.database, &["--recover", &option]);
-    let refused = refused.err().expect("it needs the right keys");
+    let refused = refused.err().expect("recovery needs the same key file");
     assert!(
         refused.stderr.contains("was encrypted with keys that"),
         "{refused}"
@@ -152,7 +152,8 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
     let refused = save().run().expect_failure();
     assert!(refused.stderr.contains("--encryption-config"), "{refused}");
     save().arg(cluster.option()).run().expect_success();
-    let text = fs::read_to_string(saved.join(format!(".etcd{SECRET}"))).expect("it was saved");
+    let text =
+        fs::read_to_string(saved.join(format!(".etcd{SECRET}"))).expect("the edit was saved");
     assert!(text.contains("c2hvcDI="), "{text}");
     let mount = Mount::new(&cluster.database, &["--recover", &cluster.option()]);
     let text = mount.sh(&format!("cat .etcd{SECRET}"));
@@ -160,8 +161,8 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
         text.contains("c2hvcDI=") && text.contains(PASSWORD),
         "{text}"
     );
-    let said = mount.umount();
-    assert!(said.contains("1 changed"), "{said}");
+    let report = mount.umount();
+    assert!(report.contains("1 changed"), "{report}");
 }
 
 // Proves K22.
@@ -174,10 +175,10 @@ fn commands_without_a_mount_accept_the_key_file() {
         let output = boltfs.arg(database).arg(&path).run().expect_success();
         output.stdout
     };
-    let told = boltfs().arg("cat").arg(database).arg(&path).run();
-    assert!(told.stderr.contains("aescbc key \"cbc32\""), "{told}");
-    let closed = cat(boltfs().arg("cat"));
-    assert!(closed.starts_with(b"k8s:enc:"), "as it is stored");
+    let result = boltfs().arg("cat").arg(database).arg(&path).run();
+    assert!(result.stderr.contains("aescbc key \"cbc32\""), "{result}");
+    let ciphertext = cat(boltfs().arg("cat"));
+    assert!(ciphertext.starts_with(b"k8s:enc:"), "as it is stored");
     let text = cat(boltfs().args(&["cat", &option]));
     let text = String::from_utf8(text).expect("text");
     assert!(text.contains(PASSWORD), "{text}");
@@ -186,7 +187,7 @@ fn commands_without_a_mount_accept_the_key_file() {
     let output = command
         .env("BOLTFS_ENCRYPTION_CONFIG", &cluster.keys)
         .output()
-        .expect("it runs");
+        .expect("boltfs runs");
     assert_eq!(String::from_utf8_lossy(&output.stdout), text);
 
     // An exported directory knows its key file.
@@ -200,7 +201,7 @@ fn commands_without_a_mount_accept_the_key_file() {
     assert_eq!(fs::read_to_string(&file).expect("a file"), text);
     let kept = fs::read(files.join(".boltfs/base")).expect("a copy of the database");
     let has = |text: &str| kept.windows(text.len()).any(|part| part == text.as_bytes());
-    assert!(!has("correct horse"), "it is encrypted there");
+    assert!(!has("correct horse"), "the copy has plaintext");
     fs::write(&file, &edited).expect("a file can be written");
     boltfs().arg("apply").arg(&files).run().expect_success();
     assert_eq!(cat(boltfs().args(&["cat", &option])), edited.as_bytes());
@@ -226,7 +227,8 @@ fn an_edit_without_the_key_file_is_refused_and_names_the_option() {
 fn an_object_that_only_a_plugin_could_encrypt_is_refused() {
     let cluster = cluster("kms", "kms.keys.yaml");
     let only = String::from_utf8(fixture("kms.keys.yaml")).expect("text");
-    fs::write(&cluster.keys, only.replace("  - identity: {}\n", "")).expect("it can be written");
+    fs::write(&cluster.keys, only.replace("  - identity: {}\n", ""))
+        .expect("the file can be written");
     let mount = cluster.mount();
     mount.sh(
         "cd .etcd/registry/secrets/shop; printf 'apiVersion: v1\\nkind: Secret\\nmetadata:\\n  \
@@ -251,11 +253,14 @@ fn check_finds_values_that_the_server_cannot_decrypt() {
             .arg(&cluster.database)
             .run()
     };
-    let told = check(&[]);
-    assert!(told.text().contains("--encryption-config FILE"), "{told}");
-    let told = check(&[&cluster.option()]);
-    assert_eq!(told.code(), Some(1), "{told}");
-    let text = told.text();
+    let output = check(&[]);
+    assert!(
+        output.text().contains("--encryption-config FILE"),
+        "{output}"
+    );
+    let output = check(&[&cluster.option()]);
+    assert_eq!(output.code(), Some(1), "{output}");
+    let text = output.text();
     for (name, why) in [
         (
             "configmaps/shop/copied",
@@ -268,15 +273,15 @@ fn check_finds_values_that_the_server_cannot_decrypt() {
         let mut lines = text.lines();
         let line = lines
             .find(|line| line.contains(name))
-            .unwrap_or_else(|| panic!("{told}"));
+            .unwrap_or_else(|| panic!("{output}"));
         assert!(line.starts_with("error: ") && line.contains(why), "{line}");
     }
     let sound = self::cluster("providers", "providers.keys.yaml");
-    let told = boltfs()
+    let output = boltfs()
         .args(&["check", &sound.option()])
         .arg(&sound.database)
         .run();
-    assert_eq!(told.code(), Some(0), "{told}");
+    assert_eq!(output.code(), Some(0), "{output}");
 }
 
 // Proves K21.
@@ -284,7 +289,7 @@ fn check_finds_values_that_the_server_cannot_decrypt() {
 fn a_secret_is_changed_and_compared_without_a_mount() {
     let cluster = Cluster::providers();
     let (database, before) = (&cluster.database, cluster.dir.join("before"));
-    fs::copy(database, &before).expect("it can be copied");
+    fs::copy(database, &before).expect("the database can be copied");
     let run = |command: &str, files: &[&Path]| {
         let line = boltfs().args(&[command, &cluster.option()]);
         files.iter().fold(line, |line, file| line.arg(file)).run()
@@ -295,8 +300,8 @@ fn a_secret_is_changed_and_compared_without_a_mount() {
     let new = cluster.dir.join("new");
     fs::write(&new, text.replace(PASSWORD, "bmV3")).expect("a file can be written");
     run("put", &[database, key, &new]).expect_success();
-    let told = run("diff", &[&before, database]).text();
-    let lines = told.lines();
+    let report = run("diff", &[&before, database]).text();
+    let lines = report.lines();
     let changed: Vec<_> = lines
         .filter(|line| line.starts_with(['+', '-']) && !line.contains("/registry/"))
         .collect();
@@ -304,7 +309,7 @@ fn a_secret_is_changed_and_compared_without_a_mount() {
         format!("-  password: {PASSWORD}"),
         "+  password: bmV3".to_owned(),
     ];
-    assert_eq!(changed, wanted, "{told}");
-    let stored = fs::read(database).expect("it can be read");
+    assert_eq!(changed, wanted, "{report}");
+    let stored = fs::read(database).expect("the database can be read");
     assert!(!stored.windows(4).any(|bytes| bytes == b"bmV3"));
 }

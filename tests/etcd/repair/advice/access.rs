@@ -1,6 +1,6 @@
 //! Paths that are nearly right, and files that boltfs or etcd may not open.
 
-use super::printed;
+use super::printed_command;
 use crate::common::process::{as_ordinary_user, needs_root};
 use crate::repair::{exits_unchanged, fill, quoted, save};
 use crate::support::assert_contains;
@@ -23,7 +23,7 @@ fn debian() -> DataDirs {
 /// it exits.
 fn served_to_user(dirs: &DataDirs) -> Option<usize> {
     let client = format!("http://127.0.0.1:{}", crate::common::process::free_port());
-    let said = dirs.sh(&format!(
+    let report = dirs.sh(&format!(
         "ETCD_UNSUPPORTED_ARCH=$(dpkg --print-architecture) {} $(type -p etcd) --name one \
            --data-dir lib/default --listen-peer-urls {} --listen-client-urls {client} \
            --advertise-client-urls {client} >user.log 2>&1 &
@@ -36,7 +36,7 @@ fn served_to_user(dirs: &DataDirs) -> Option<usize> {
         as_ordinary_user(),
         dirs.peer
     ));
-    let (_, count) = said.split_once("served ")?;
+    let (_, count) = report.split_once("served ")?;
     count.lines().next()?.parse().ok()
 }
 
@@ -56,8 +56,8 @@ const COMMANDS: [&str; 8] = [
 fn commands_on_the_parent_of_a_data_directory_suggest_the_right_path() {
     let dirs = debian();
     for command in COMMANDS.into_iter().chain(["etcd restore old.db {}"]) {
-        let said = dirs.sh(&format!("not boltfs {}", command.replace("{}", "lib")));
-        assert_contains(&said, "lib/default\n");
+        let report = dirs.sh(&format!("not boltfs {}", command.replace("{}", "lib")));
+        assert_contains(&report, "lib/default\n");
     }
     assert_eq!(dirs.sh("ls lib"), "default\n");
     dirs.exits(0, "etcd restore old.db lib --force");
@@ -70,11 +70,11 @@ fn an_unreadable_directory_is_reported_as_permission_denied() {
     for closed in ["lib", "lib/default", "lib/default/member"] {
         for command in COMMANDS {
             let (user, command) = (as_ordinary_user(), command.replace("{}", "lib/default"));
-            let said = dirs.sh(&format!(
+            let report = dirs.sh(&format!(
                 "chmod -R a+rX lib; chmod 0 {closed}; trap 'chmod 755 {closed}' EXIT
                  not {user} ./boltfs {command}"
             ));
-            assert_contains(&said, "permission denied");
+            assert_contains(&report, "permission denied");
         }
     }
 }
@@ -105,7 +105,7 @@ fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
             quoted(&report).iter().any(|quote| log.contains(quote)),
             "{log}"
         );
-        dirs.sh(printed(&report, "boltfs repair"));
+        dirs.sh(printed_command(&report, "boltfs repair"));
         dirs.exits(0, "check lib/default");
         assert_eq!(served_to_user(&dirs), Some(20));
     }

@@ -1,6 +1,6 @@
 //! Files that are deleted under a running etcd.
 
-use super::printed;
+use super::printed_command;
 use crate::common::Etcd;
 use crate::repair::{assert_exact, boltfs, fill, read_keys, save};
 use crate::support::assert_contains;
@@ -12,7 +12,7 @@ const DATA: &str = "etcd's data";
 const QUOTED: &str = "\"etcd's data\"";
 
 /// Starts a cluster whose first keys are only in its database.
-fn running(dirs: &DataDirs, flags: &[&str]) -> Etcd {
+fn start_restored(dirs: &DataDirs, flags: &[&str]) -> Etcd {
     let first = dirs.start("first");
     fill(&Gateway::new(&first), 0..20);
     save(&first, "old.db");
@@ -41,19 +41,19 @@ fn the_printed_command_saves_every_write() {
     ] {
         println!("{deletion}");
         let dirs = DataDirs::new();
-        let etcd = running(&dirs, &[]);
+        let etcd = start_restored(&dirs, &[]);
         dirs.sh(&format!("cd {QUOTED}; {deletion}"));
         let report = refused(&dirs, &format!("boltfs check {QUOTED}"));
         // etcd goes on while the operator reads.
         fill(&Gateway::new(&etcd), 30..40);
         let truth = read_keys(&Gateway::new(&etcd));
-        dirs.sh(printed(&report, "kill -STOP"));
+        dirs.sh(printed_command(&report, "kill -STOP"));
         etcd.wait_for_exit();
 
         // etcd keeps no .snap file open, so those that were deleted are lost.
         let report = dirs.sh(&format!("boltfs check {QUOTED} || true"));
         if report.contains("boltfs repair") {
-            dirs.sh(printed(&report, "boltfs repair"));
+            dirs.sh(printed_command(&report, "boltfs repair"));
         }
         assert_exact(&truth, &read_keys(&Gateway::new(&dirs.start(DATA))));
     }
@@ -68,7 +68,7 @@ fn a_separate_wal_is_saved_to_its_own_directory() {
     fill(&Gateway::new(&etcd), 0..10);
     let truth = read_keys(&Gateway::new(&etcd));
     dirs.sh("rm -r wal");
-    dirs.sh(printed(&dirs.exits(2, "check d"), "kill -STOP"));
+    dirs.sh(printed_command(&dirs.exits(2, "check d"), "kill -STOP"));
     etcd.wait_for_exit();
     dirs.exits(0, "check d --wal-dir wal");
     assert_exact(

@@ -31,8 +31,10 @@ const COMMANDS: [&str; 19] = [
 ];
 
 /// Lists the printed commands whose first path is the data directory, each to the end of its line.
-fn commands_on_directory(said: &str) -> impl Iterator<Item = &str> {
-    let commands = said.lines().flat_map(|line| line.split("boltfs ").skip(1));
+fn commands_on_directory(report: &str) -> impl Iterator<Item = &str> {
+    let commands = report
+        .lines()
+        .flat_map(|line| line.split("boltfs ").skip(1));
     commands.filter(|command| {
         let quoted = command.split('\'').nth(1);
         quoted.is_some_and(|path| path.ends_with("the data"))
@@ -64,8 +66,8 @@ fn every_printed_command_names_the_separate_wal() {
             dirs.sh("rm -rf out the*; cp -a --sparse=always saved/* .; touch 'the wal'/*");
             damage();
             let command = command.replace("{}", &format!("{DATA} {WAL}"));
-            let said = dirs.sh(&format!("boltfs {command} || true"));
-            for printed in commands_on_directory(&said) {
+            let report = dirs.sh(&format!("boltfs {command} || true"));
+            for printed in commands_on_directory(&report) {
                 seen += 1;
                 if !printed.contains("--wal-dir '") {
                     wrong.push(format!("{command}: {printed}"));

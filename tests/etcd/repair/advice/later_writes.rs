@@ -1,6 +1,6 @@
 //! `boltfs etcd restore` over a directory that has later writes than the snapshot.
 
-use super::printed;
+use super::printed_command;
 use crate::repair::{assert_exact, fill, read_keys, save};
 use crate::support::assert_contains;
 use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
@@ -28,7 +28,7 @@ fn later_writes_are_counted_and_the_printed_command_keeps_them() {
              boltfs etcd restore old.db d --wal-dir 'the wal' {flag}"
         ));
         assert_contains(&report, "d has 7 later writes");
-        let kept = dirs.sh(printed(&report, "boltfs etcd restore old.db"));
+        let kept = dirs.sh(printed_command(&report, "boltfs etcd restore old.db"));
         assert!(!kept.contains("later write"), "{kept}");
         assert_exact(
             &truth,
@@ -55,5 +55,5 @@ fn later_writes_are_counted_if_the_wal_does_not_continue_the_snapshot() {
     let report = dirs.exits(0, "etcd restore old.db d --dry-run");
     assert_contains(&report, "d has at least 5 later writes");
     assert!(!report.contains("--wal "), "{report}");
-    dirs.sh(printed(&report, "boltfs check"));
+    dirs.sh(printed_command(&report, "boltfs check"));
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::printed;
+use super::printed_command;
 use crate::datadir::cluster::Cluster;
 use crate::repair::damage::MemberFiles;
 use crate::repair::{assert_exact, exits, fill, read, read_keys};
@@ -38,7 +38,7 @@ fn sh(cluster: &Cluster, lines: &str) -> String {
 /// Runs the printed repair, and returns its exit status and the keys that etcd then serves.
 #[track_caller]
 fn follow(cluster: &Cluster, report: &str) -> (i32, Keys) {
-    let command = printed(report, "boltfs repair");
+    let command = printed_command(report, "boltfs repair");
     let output = cluster.case.sh(command);
     assert_contains(&output.text(), "Repaired");
     let directory = command.split(' ').nth(2).expect("a directory");
@@ -74,7 +74,7 @@ fn check_chooses_the_member_with_the_latest_recoverable_state() {
         assert!(report.lines().count() <= 12, "{report}");
         assert_eq!(
             json["continue_with"]["command"],
-            printed(&report, "boltfs repair")
+            printed_command(&report, "boltfs repair")
         );
         let (exited, served) = follow(&cluster, &report);
         assert_exact(&truth, &served);
@@ -89,14 +89,14 @@ fn check_chooses_the_member_with_the_latest_recoverable_state() {
     MemberFiles(cluster.case.join("m0")).zero_meta_pages();
     assert_contains(&exits(&cluster.case, 1, "check m2 m0"), "Continue with m0");
 
-    // No directory says whose it is, so the operator has to.
+    // No directory identifies its member, so the operator has to supply the name.
     sh(
         &cluster,
         "rm -r m0 m1 m2; cp -a --sparse=always saved/* .; rm m?/member/wal/*",
     );
     for directories in ["m2 m0", "m0"] {
         let report = exits(&cluster.case, 1, &format!("check {directories}"));
-        let command = printed(&report, "boltfs salvage").replace("NAME", "m0");
+        let command = printed_command(&report, "boltfs salvage").replace("NAME", "m0");
         sh(
             &cluster,
             &format!("rm -rf m0 saved.db; cp -a saved/m0 .; rm m0/member/wal/*; set +e; {command}"),

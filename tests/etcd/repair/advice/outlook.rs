@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::printed;
+use super::printed_command;
 use crate::datadir::cluster::Cluster;
 use crate::repair::{call, exits, fill, put};
 use crate::support::assert_contains;
@@ -29,7 +29,7 @@ fn an_alarm_is_named_even_if_only_the_wal_has_it() {
     let report = dirs.exits(0, "check d");
     assert_contains(&report, "NOSPACE");
     assert_contains(&dirs.exits(0, "repair d"), "the alarm NOSPACE is active");
-    dirs.sh(printed(&report, "boltfs etcd compact"));
+    dirs.sh(printed_command(&report, "boltfs etcd compact"));
     assert!(!dirs.exits(0, "check d").contains("alarm"));
 
     let etcd = dirs.start("d");

@@ -1,9 +1,9 @@
-//! The few lines that `check` and `repair` print, and the file with the rest. Every test of
-//! `no_start` also checks the number of lines.
+//! The summary that `check` and `repair` print, and the report file with the details. Every test of
+//! `repair` also checks the length of the summary.
 
 use serde_json::Value;
 
-use super::printed;
+use super::printed_command;
 use crate::common::process::needs_root;
 use crate::repair::damage::{MemberFiles, remove};
 use crate::repair::load::{Source, small_etcd};
@@ -61,9 +61,12 @@ fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
     assert_contains(&dirs.exits(1, "check d"), "--from SNAPSHOT");
     let report = dirs.exits(1, "repair d --dry-run --from first.snapshot");
     assert!(!report.contains("SNAPSHOT"), "{report}");
-    assert_contains(printed(&report, "boltfs repair"), "--from first.snapshot");
+    assert_contains(
+        printed_command(&report, "boltfs repair"),
+        "--from first.snapshot",
+    );
     let report = dirs.exits(1, "repair d");
-    let again = printed(&report, "boltfs repair").replace("SNAPSHOT", "early.snapshot");
+    let again = printed_command(&report, "boltfs repair").replace("SNAPSHOT", "early.snapshot");
     let report = dirs.sh(&again);
     assert_contains(&report, "start etcd with --data-dir NEWDIR, then");
     assert_exact(&source.keys, &dirs.keys_served("NEWDIR"));
@@ -91,16 +94,16 @@ fn the_report_file_quotes_every_lost_key_and_has_the_rollback_command() {
     dirs.sh("cp other/member/snap/db d/member/snap/db");
     let before = fingerprint(&dirs.case, "d/member");
 
-    let said = dirs.exits(1, "repair d --force");
-    assert!(said.len() < 2000, "{said}");
-    let path = printed(&said, "go back: ").replace("go back: ", "");
+    let report = dirs.exits(1, "repair d --force");
+    assert!(report.len() < 2000, "{report}");
+    let path = printed_command(&report, "go back: ").replace("go back: ", "");
     assert_eq!(dirs.sh(&format!("stat -c %a {path}")), "600\n");
     let file = dirs.sh(&format!("cat {path}"));
     let lost = file.lines().filter(|line| line.starts_with("lost: "));
     assert_eq!(lost.count(), 32, "{file}");
     assert_contains(&file, r"lost: $'/z\nlost: /forged\x1b[2J': ");
     assert_contains(&file, "lost: '/a kkk");
-    dirs.sh(printed(&file, "run: ").trim_start_matches("run: "));
+    dirs.sh(printed_command(&file, "run: ").trim_start_matches("run: "));
     assert_eq!(fingerprint(&dirs.case, "d/member"), before);
 
     let result = boltfs(&dirs.case, "repair d --force --json");
@@ -129,7 +132,7 @@ fn a_state_that_stops_at_a_lost_write_counts_and_lists_the_later_ones() {
     }
     let file = dirs.sh("cat d/repair-*.txt");
     assert_eq!(file.matches("left out: /app/k09").count(), 9, "{file}");
-    let report = dirs.sh(&format!("not {}", printed(&file, "boltfs repair")));
+    let report = dirs.sh(&format!("not {}", printed_command(&file, "boltfs repair")));
     assert_first_line(&report, "a mixture");
     assert_eq!(dirs.keys_served("NEWDIR").len(), 99);
 }
@@ -160,7 +163,7 @@ fn a_backup_from_before_the_last_repair_leads_to_a_restore() {
     let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --from late.snapshot");
     assert!(!refusal.contains("--from"), "{refusal}");
     assert_contains(&refusal, "revision 96");
-    dirs.sh(printed(&refusal, "boltfs etcd restore"));
+    dirs.sh(printed_command(&refusal, "boltfs etcd restore"));
     assert_eq!(dirs.keys_served("d").len(), 95);
 }
 
@@ -170,7 +173,7 @@ fn a_changed_value_is_not_called_a_missing_write() {
     dirs.sh("LC_ALL=C sed -i s/value110-/VALUE110-/g d/member/snap/db");
     let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --from early.snapshot");
     assert!(!refusal.contains("lacks writes"), "{refusal}");
-    dirs.sh(printed(&refusal, "boltfs etcd restore"));
+    dirs.sh(printed_command(&refusal, "boltfs etcd restore"));
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
@@ -179,7 +182,7 @@ fn repair_on_a_full_disk_reports_the_needed_space_and_two_remedies_as_root() {
     needs_root!();
     let (dirs, source, d) = small_etcd(Whole);
     d.zero_meta_pages();
-    // With no room at all the rebuild fails, and with little room the new WAL.
+    // With no free space the rebuild fails, and with little space the new WAL.
     for spare in ["0", "2M"] {
         let output = dirs.case.sh_in_namespace(&format!(
             "exec 2>&1; rm -rf new; mkdir -p small; mount -t tmpfs -o size=80m tmpfs small
@@ -187,14 +190,14 @@ fn repair_on_a_full_disk_reports_the_needed_space_and_two_remedies_as_root() {
              head -c {spare} /dev/zero >small/spare; fallocate -l 1 small/d/member/snap/db
              cat small/d/member/snap/db >/dev/null
              not dd if=/dev/zero of=small/filler bs=64K status=none 2>/dev/null; rm small/spare
-             not boltfs repair small/d 2>said; cat said; test $(ls -A small/d) = member
-             $(sed -n 's/.*another disk: //; s,/OTHER/DISK/etcd,new,p' said) >/dev/null"
+             not boltfs repair small/d 2>errors; cat errors; test $(ls -A small/d) = member
+             $(sed -n 's/.*another disk: //; s,/OTHER/DISK/etcd,new,p' errors) >/dev/null"
         ));
-        let said = output.expect_success().text();
-        let needed = printed(&said, "needs up to ").split(' ').nth(3);
-        let needed: u64 = needed.and_then(|mib| mib.parse().ok()).expect(&said);
-        assert!((62..128).contains(&needed), "{said}");
-        assert_contains(&said, "0.tmp (61 MiB) is safe to delete");
+        let report = output.expect_success().text();
+        let needed = printed_command(&report, "needs up to ").split(' ').nth(3);
+        let needed: u64 = needed.and_then(|mib| mib.parse().ok()).expect(&report);
+        assert!((62..128).contains(&needed), "{report}");
+        assert_contains(&report, "0.tmp (61 MiB) is safe to delete");
         assert_exact(&source.keys, &dirs.keys_served("new"));
     }
 }
@@ -207,21 +210,21 @@ fn the_advised_snapshot_of_a_running_etcd_includes_the_separate_wal() {
     let etcd = dirs.start_with("d", &[&flag, "--backend-batch-interval=1h"]);
     fill(&Gateway::new(&etcd), 0..5);
     for command in ["check", "repair", "ls", "stats", "wipe", "etcd compact"] {
-        let said = dirs.sh(&format!("not boltfs {command} d --wal-dir wal"));
+        let report = dirs.sh(&format!("not boltfs {command} d --wal-dir wal"));
         // A command that has --snapshot itself advises that in place of the second command.
-        let commands = if said.contains("add --snapshot") {
+        let commands = if report.contains("add --snapshot") {
             1
         } else {
             2
         };
         assert_eq!(
-            said.matches("db --wal-dir wal ").count(),
+            report.matches("db --wal-dir wal ").count(),
             commands,
-            "{said}"
+            "{report}"
         );
     }
-    let said = dirs.exits(2, "check d --wal-dir wal");
-    let command = printed(&said, "boltfs snapshot")
+    let report = dirs.exits(2, "check d --wal-dir wal");
+    let command = printed_command(&report, "boltfs snapshot")
         .split_inclusive("COPY")
         .next();
     dirs.sh(command.expect("a command"));

@@ -33,7 +33,7 @@ fn put(etcd: &Etcd, object: &Value) {
 
 fn snapshot(etcd: &Etcd, dir: &TempDir) -> PathBuf {
     let file = dir.join("snapshot");
-    etcd.ask(&["snapshot", "save", file.to_str().expect("a plain path")]);
+    etcd.ask(&["snapshot", "save", file.to_str().expect("a UTF-8 path")]);
     file
 }
 
@@ -53,7 +53,7 @@ fn log(database: &Path, arguments: &[&str]) -> Vec<String> {
 // Proves K29.
 #[test]
 fn only_a_change_that_sets_a_timestamp_has_a_manager_and_a_time() {
-    let dir = TempDir::new("etcd-log-authors");
+    let dir = TempDir::new("etcd-wal-authors");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     let [earlier, recent, latest] = [180, 10, 5].map(minutes_ago);
     let mut old = object("old", OLD);
@@ -102,7 +102,7 @@ fn only_a_change_that_sets_a_timestamp_has_a_manager_and_a_time() {
 // Proves K29.
 #[test]
 fn a_damaged_page_is_reported() {
-    let dir = TempDir::new("etcd-log-damage");
+    let dir = TempDir::new("etcd-wal-damage");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     for number in 0..20 {
         let value = format!("value-{number}-{:0900}", 0);

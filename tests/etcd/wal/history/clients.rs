@@ -112,7 +112,7 @@ impl<'a> Clients<'a, '_> {
         }
         self.guarded(key, current, operation.clone());
         if self.rng.one_in(30) {
-            // Two controllers had the same idea.
+            // Two controllers send the same request.
             self.guarded(key, current, operation);
         }
     }

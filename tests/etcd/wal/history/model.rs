@@ -1,4 +1,4 @@
-//! A model of etcd's MVCC store that knows everything, and the WAL encoding of its requests.
+//! A reference model of etcd's MVCC store, and the WAL encoding of its requests.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashSet};
@@ -12,7 +12,7 @@ use boltfs::etcd::wal::request::{Compare, CompareTarget, KeyRange, Operation, Pu
 const AUTH_ENABLE: u32 = 1000;
 const AUTH_DISABLE: u32 = 1011;
 
-/// The state of the model, and all that it has ever written.
+/// The state of the model, and its whole history.
 #[derive(Default)]
 pub struct Model<'a> {
     pub revision: i64,

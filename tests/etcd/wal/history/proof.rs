@@ -1,4 +1,4 @@
-//! Whatever is rebuilt as certain equals the model, and a fair share is certain.
+//! Every revision that is rebuilt as certain equals the model, and most revisions are certain.
 
 use std::collections::BTreeMap;
 
