@@ -169,6 +169,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("etcd restore", "boltfs etcd restore d d", Serves("d")),
     (
         "etcd restore",
+        // `--log` is the earlier name of `--wal`.
         "rm d/member/snap/db; boltfs etcd restore before.db new --log d",
         Serves("new"),
     ),

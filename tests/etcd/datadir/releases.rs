@@ -131,7 +131,7 @@ fn edits_and_restores_make_a_member_for_each_release() {
     for release in RELEASES {
         let dirs = unpack(release);
         let (_, mut keys) = expected(&dirs, "single");
-        dirs.sh("boltfs etcd restore single.snapshot.db d --log single");
+        dirs.sh("boltfs etcd restore single.snapshot.db d --wal single");
         assert_new_member(&dirs, release, &keys);
 
         let (removed, _) = keys.pop_first().unwrap();

@@ -272,7 +272,7 @@ fn a_restored_or_edited_directory_is_healthy_before_and_after_its_first_start() 
         &format!("rm -r d; {restore} --name one"),
         &format!("rm -r d; {restore} --name one --keep-revisions"),
         "boltfs etcd restore d d",
-        "rm -r d; cp -a source d; boltfs etcd restore early.snapshot d --log d",
+        "rm -r d; cp -a source d; boltfs etcd restore early.snapshot d --wal d",
         "echo edited | boltfs put d .etcd/app/k001; boltfs rm d .etcd/app/k002",
         "boltfs etcd compact d",
         "boltfs compact --in-place d; boltfs wipe d",

@@ -162,8 +162,8 @@ fn etcd_restore_rebuilds_a_lost_database_from_a_whole_wal() {
     );
     for arguments in [
         "d new",
-        "gone new --log gone",
-        "early.snapshot new --log gone",
+        "gone new --wal gone",
+        "early.snapshot new --wal gone",
     ] {
         dirs.sh(&format!("rm -rf new; boltfs etcd restore {arguments}"));
         assert_exact(&source.keys, &dirs.keys_served("new"));
@@ -177,7 +177,7 @@ fn damage_to_applied_wal_entries_loses_nothing() {
     let (dirs, source, d) = small_etcd(Recent);
     d.corrupt_record("value048-");
     dirs.copy("d", "restored");
-    dirs.exits(0, "etcd restore restored restored --log restored");
+    dirs.exits(0, "etcd restore restored restored --wal restored");
     assert_exact(&source.keys, &dirs.keys_served("restored"));
     assert_repaired_exactly(&dirs, &source);
 }

@@ -1,4 +1,4 @@
-//! `boltfs etcd restore --log` takes the WAL that continues a snapshot, up to the last committed
+//! `boltfs etcd restore --wal` takes the WAL that continues a snapshot, up to the last committed
 //! entry, and no other WAL.
 
 use std::fs;

@@ -47,10 +47,10 @@ pub fn accepts(gateway: &Gateway, path: &str, request: Value) -> bool {
     answer.expect("etcd answers").is_some()
 }
 
-/// Runs `boltfs etcd restore BACKUP NEW --log DATA`.
+/// Runs `boltfs etcd restore BACKUP NEW --wal DATA`.
 pub fn recover(backup: &Path, data: &Path, new: &Path, options: &[&str]) -> Output {
     let restore = boltfs().args(&["etcd", "restore", "--keep-revisions"]);
-    let restore = restore.arg(backup).arg(new).arg("--log").arg(data);
+    let restore = restore.arg(backup).arg(new).arg("--wal").arg(data);
     restore.args(options).run()
 }
 

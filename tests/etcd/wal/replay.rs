@@ -41,7 +41,7 @@ fn no_confirmed_write_is_missing_after_a_kill() {
     });
 }
 
-/// Kills etcd. Checks that etcd's own replay of the directory and `boltfs etcd restore --log` give
+/// Kills etcd. Checks that etcd's own replay of the directory and `boltfs etcd restore --wal` give
 /// the same state, and returns that state.
 #[track_caller]
 fn kill_and_compare(dir: &TempDir, etcd: Etcd) -> ClusterState {
@@ -58,7 +58,7 @@ fn kill_and_compare(dir: &TempDir, etcd: Etcd) -> ClusterState {
         .args(&["etcd", "restore", "--keep-revisions"])
         .arg(data.join("member/snap/db"))
         .arg(&restored)
-        .arg("--log")
+        .arg("--wal")
         .arg(&data)
         .run()
         .expect_success();

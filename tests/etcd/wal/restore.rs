@@ -222,7 +222,7 @@ fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
 
     let wal = data.to_str().expect("a UTF-8 path");
     let until =
-        |revision: i64| ["--log", wal, "--revision", &revision.to_string()].map(str::to_owned);
+        |revision: i64| ["--wal", wal, "--revision", &revision.to_string()].map(str::to_owned);
     let refused = until(last + 1);
     let refused = restore(
         &refused.each_ref().map(String::as_str),

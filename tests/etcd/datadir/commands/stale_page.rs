@@ -122,7 +122,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("etcd compact", "boltfs etcd compact d --output out", Copies),
     (
         "etcd restore",
-        "boltfs etcd restore d new --log d --revision 25 {}",
+        "boltfs etcd restore d new --wal d --revision 25 {}",
         Refuses,
     ),
     // These commands need a writable mount, which is refused.
