@@ -120,7 +120,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("repair", "boltfs repair d --output out --force", Leaves),
     (
         "repair",
-        "not boltfs repair d --output out 2>errors; $(sed -n 's/.*file with all writes: //p' errors)",
+        "not boltfs repair d --output out 2>err; $(sed -n 's/.*file with all writes: //p' err)",
         Copies("out"),
     ),
     (

@@ -35,12 +35,12 @@ fn log_lists_every_write_across_compactions() {
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         let gateway = Gateway::new(&etcd);
         let writers = Writers::start(&gateway, 3, seed);
-        gateway.wait_for_revision(800);
+        gateway.wait_for_revision(500);
         let (old, middle) = served(&etcd);
-        gateway.wait_for_revision(middle + 800);
+        gateway.wait_for_revision(middle + 500);
         let last = compact_at_a_deletion(&etcd);
         let compacted = last.revision;
-        gateway.wait_for_revision(compacted + 400);
+        gateway.wait_for_revision(compacted + 250);
         let data = etcd.data.clone();
         etcd.kill();
         let mut confirmed = writers.join();

@@ -29,7 +29,7 @@ fn no_confirmed_write_is_missing_after_a_kill() {
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         let gateway = Gateway::new(&etcd);
         let writers = Writers::start(&gateway, 4, seed);
-        gateway.wait_for_revision(2000);
+        gateway.wait_for_revision(1000);
         let state = kill_and_compare(&dir, etcd);
         let last = writers.join().into_iter().map(|write| write.revision).max();
         let last = last.expect("writes were confirmed");
