@@ -1,4 +1,4 @@
-//! A real etcd (Debian's etcd-server and etcd-client), on ports of its own on 127.0.0.1.
+//! A real etcd (Debian's etcd-server and etcd-client), with its own ports on 127.0.0.1.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -17,10 +17,10 @@ pub const QUICK_ELECTION: [&str; 2] = ["--heartbeat-interval=10", "--election-ti
 /// members needs them to keep its leader.
 pub const DEFAULT_ELECTION: [&str; 2] = ["--heartbeat-interval=100", "--election-timeout=1000"];
 
-/// A running etcd of one member; killed on drop.
+/// A running etcd member, which is killed on drop.
 pub struct Etcd {
     child: Child,
-    /// Its data directory.
+    /// The data directory.
     pub data: PathBuf,
     name: String,
     client: String,
@@ -44,8 +44,8 @@ impl Etcd {
         Etcd::start_with(data, name, &peer, &options)
     }
 
-    /// Starts from the data directory that another one left or [`restore`] made, with the peer
-    /// address it knows; waits until it answers.
+    /// Starts etcd on an existing data directory, whose member has the peer URL `peer`, and waits
+    /// until it answers.
     #[track_caller]
     pub fn start_existing(data: &Path, name: &str, peer: &str) -> Etcd {
         Etcd::start_existing_with(data, name, peer, &[])
@@ -89,7 +89,7 @@ impl Etcd {
                 peer,
             ])
             .stdin(Stdio::null())
-            .stderr(out.try_clone().expect("a descriptor can be doubled"))
+            .stderr(out.try_clone().expect("the descriptor can be duplicated"))
             .stdout(out);
         if cfg!(target_arch = "aarch64") {
             command.env("ETCD_UNSUPPORTED_ARCH", "arm64");
@@ -108,32 +108,32 @@ impl Etcd {
         }
     }
 
-    /// The address that members reach it by.
+    /// Returns the peer URL.
     pub fn peer(&self) -> &str {
         &self.peer
     }
 
-    /// The address that clients reach it by.
+    /// Returns the client URL.
     pub fn client(&self) -> &str {
         &self.client
     }
 
-    /// The member's name.
+    /// Returns the member's name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Its process number.
+    /// Returns the process ID.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Where its database lies.
+    /// Returns the path of the database.
     pub fn database(&self) -> PathBuf {
         self.data.join("member/snap/db")
     }
 
-    /// Runs etcdctl against it.
+    /// Runs etcdctl against this member.
     #[track_caller]
     pub fn ctl(&self, arguments: &[&str]) -> Output {
         run(etcdctl()
@@ -141,7 +141,7 @@ impl Etcd {
             .args(arguments))
     }
 
-    /// Runs etcdctl, which must succeed, and returns what it printed.
+    /// Runs etcdctl, which must succeed, and returns its output.
     #[track_caller]
     pub fn ask(&self, arguments: &[&str]) -> String {
         let output = self.ctl(arguments);
@@ -153,7 +153,7 @@ impl Etcd {
         output.text()
     }
 
-    /// Every key and value, in order, as etcdctl prints them with `-w json`.
+    /// Returns every key and value, in order, as etcdctl prints them with `-w json`.
     #[track_caller]
     pub fn everything(&self) -> serde_json::Value {
         let text = self.ask(&["get", "", "--prefix", "-w", "json"]);
@@ -188,13 +188,13 @@ impl Etcd {
         lines
     }
 
-    /// Kills it, as a machine that loses its power.
+    /// Kills the process with SIGKILL.
     pub fn kill(mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 
-    /// Shuts it down gracefully.
+    /// Shuts the process down gracefully.
     #[track_caller]
     pub fn stop(self) {
         run(Command::new("kill").arg(self.pid().to_string())).expect_success();
@@ -203,7 +203,10 @@ impl Etcd {
 
     /// Returns true if the process has ended.
     pub fn has_exited(&mut self) -> bool {
-        self.child.try_wait().expect("it is our child").is_some()
+        self.child
+            .try_wait()
+            .expect("the child can be polled")
+            .is_some()
     }
 
     /// Waits until the process has ended. Returns its log.
@@ -213,12 +216,12 @@ impl Etcd {
         self.log()
     }
 
-    /// Returns what it has logged.
+    /// Returns the output of the process so far.
     pub fn log(&self) -> String {
         String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
     }
 
-    /// Waits until it has a leader and answers.
+    /// Waits until the member has a leader and answers.
     #[track_caller]
     pub fn wait_until_healthy(&self) {
         let healthy = || {
@@ -265,14 +268,14 @@ impl Drop for Etcd {
     }
 }
 
-/// etcdctl with the interface of version 3.
+/// Returns an etcdctl command that uses the v3 API.
 pub fn etcdctl() -> Command {
     let mut command = Command::new("etcdctl");
     command.env("ETCDCTL_API", "3");
     command
 }
 
-/// `etcdctl snapshot restore --skip-hash-check` of a copied database into a new data directory.
+/// Creates a data directory from a database with `etcdctl snapshot restore --skip-hash-check`.
 #[track_caller]
 pub fn restore(database: &Path, data: &Path, name: &str, peer: &str) {
     run(etcdctl()
