@@ -77,7 +77,7 @@ impl Cluster {
 /// writes go on. Returns the acknowledged keys.
 pub fn under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> Vec<String> {
     let done = AtomicUsize::new(0);
-    let stop = AtomicBool::new(false);
+    let stop = AtomicBool::default();
     let write = |client: usize| {
         let keys = (0..).map(|number| format!("/load/{client}/{number}"));
         let keys = keys.take_while(|_| !stop.load(Ordering::Relaxed));
