@@ -62,7 +62,7 @@ fn every_object_decodes_as_in_kubernetes() {
     assert!(objects.len() > 200);
 }
 
-// Proves K3.
+// Proves K91.
 #[test]
 fn every_object_round_trips_through_yaml_and_json() {
     let (mut same, objects) = (0, objects());
@@ -102,6 +102,7 @@ fn an_edit_changes_the_field_and_nothing_else() {
     assert_eq!(save(custom, None), Ok(Saved::Changed(json)));
 }
 
+// Proves K142.
 #[test]
 fn comments_and_quoting_are_no_change() {
     let stored = &objects()["/registry/configmaps/default/cm-1"];
@@ -120,7 +121,7 @@ fn comments_and_quoting_are_no_change() {
     );
 }
 
-// Proves K3.
+// Proves K94.
 #[test]
 fn encrypted_values_and_unknown_kinds_are_shown_as_stored() {
     let encrypted = values("k136-encrypted.db");
@@ -138,7 +139,7 @@ fn encrypted_values_and_unknown_kinds_are_shown_as_stored() {
 
 /// Objects of Kubernetes 1.20 have field 15 of ObjectMeta, and later releases will have fields that
 /// the schema lacks.
-// Proves K3.
+// Proves K91, K103, K141.
 #[test]
 fn fields_that_the_schema_lacks_are_preserved() {
     let stored = &objects()["/registry/configmaps/default/immutable"];
@@ -166,6 +167,7 @@ fn fields_that_the_schema_lacks_are_preserved() {
     assert!(report.starts_with("leftOut: "), "{report}");
 }
 
+// Proves K95.
 #[test]
 fn a_definition_is_applied_in_the_version_that_is_served() {
     let widgets = "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com";
@@ -184,6 +186,7 @@ fn a_definition_is_applied_in_the_version_that_is_served() {
 }
 
 /// Kubernetes 1.25 still stores them as v1beta1, and does not serve that any more.
+// Proves K95.
 #[test]
 fn an_endpoint_slice_is_applied_in_the_version_that_is_served() {
     let text = "apiVersion: discovery.k8s.io/v1beta1\nkind: EndpointSlice\naddressType: IPv4\n\
@@ -246,7 +249,7 @@ const FRAGMENTS: &[&str] = &[
     "0x1", "~", "null", "12:30", "2026-11-28", "...", "---", ", ", "? ", "=", "<<",
 ];
 
-// Proves K3.
+// Proves K91.
 #[test]
 fn any_string_round_trips_through_yaml_and_pyyaml_agrees() {
     let mut rng = Rng::new(17);
@@ -294,7 +297,7 @@ fn any_string_round_trips_through_yaml_and_pyyaml_agrees() {
 
 /// Mutates real objects and their YAML. If the result is accepted, saving its text again is no
 /// change.
-// Proves K3.
+// Proves K91.
 #[test]
 fn damaged_objects_and_texts_never_panic_and_still_round_trip() {
     let mut rng = Rng::new(23);

@@ -99,7 +99,7 @@ fn values() {
     replay("values", targets::values::run);
 }
 
-// Proves K3.
+// Proves K91.
 #[test]
 fn etcd() {
     replay("etcd", targets::etcd::run);

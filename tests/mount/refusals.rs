@@ -39,7 +39,7 @@ fn a_nested_mount_must_be_unmounted_first() {
         .expect_success();
 }
 
-// Proves K18.
+// Proves K204.
 #[test]
 fn an_etcd_data_directory_selects_its_database() {
     let case = Case::new();

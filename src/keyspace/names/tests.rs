@@ -1,6 +1,7 @@
 use super::*;
 use crate::view::testing::Rng;
 
+// Proves K8.
 #[test]
 fn table_of_paths() {
     let table: [(&[u8], &str); 15] = [
@@ -29,6 +30,7 @@ fn table_of_paths() {
     }
 }
 
+// Proves K135.
 #[test]
 fn a_key_that_is_also_a_directory_is_next_to_it() {
     assert_eq!(path(b"/a", KeyKind::Prefix), b"a%");

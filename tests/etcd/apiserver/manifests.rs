@@ -208,7 +208,7 @@ fn new_manifests(new: &str, minor: u32, resources: &[Resource]) -> Vec<String> {
     all
 }
 
-// Proves K27, K37, K38, K39.
+// Proves K37, K152.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn ordinary_manifests_are_refused_or_work_with_the_controllers() {

@@ -38,7 +38,7 @@ fn save_cluster(dir: &TempDir) -> BTreeMap<String, Value> {
     lost
 }
 
-// Proves K4, K13, K26.
+// Proves K4, K26, K98, K140.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn the_recipes_apply_a_lost_cluster_to_a_running_one() {

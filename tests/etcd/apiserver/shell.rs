@@ -164,7 +164,7 @@ fn fill(server: &ApiServer) {
         .expect_success();
 }
 
-// Proves K46, K49.
+// Proves K46.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn kubectl_prints_the_same_through_the_shell() {

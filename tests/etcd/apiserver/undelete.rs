@@ -161,7 +161,7 @@ fn create_and_delete(server: &ApiServer, directory: &Path) -> BTreeMap<String, V
     expected
 }
 
-// Proves K50.
+// Proves K186.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn a_namespace_comes_back_with_its_volumes_bound() {
@@ -249,7 +249,7 @@ fn make_three_mistakes(server: &ApiServer, dir: &TempDir) -> BTreeMap<String, Va
     expected
 }
 
-// Proves K50.
+// Proves K50, K183.
 #[test]
 #[ignore = "needs a recent kube-apiserver and Helm: scripts/test-kubernetes"]
 fn incidents_are_undone_with_the_listed_commands_and_stay_undone() {

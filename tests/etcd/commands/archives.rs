@@ -126,7 +126,7 @@ const TABLE: &[(&str, Use)] = &[
     ("value", Unconcerned),
 ];
 
-// Proves K74.
+// Proves K74, K75, K128, K131.
 #[test]
 fn every_command_reads_a_backup_and_none_changes_it() {
     let case = case();
@@ -190,7 +190,7 @@ fn each_format_yields_the_same_bytes_and_leaves_no_file() {
         .expect_success();
 }
 
-// Proves K74.
+// Proves K128.
 #[test]
 fn a_damaged_archive_is_refused_or_yields_the_same_bytes() {
     let case = case();
@@ -219,7 +219,7 @@ fn a_damaged_archive_is_refused_or_yields_the_same_bytes() {
     });
 }
 
-// Proves K74.
+// Proves K129.
 #[test]
 fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
     let case = case();
@@ -252,7 +252,7 @@ fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
         .expect_success();
 }
 
-// Proves K74.
+// Proves K128.
 #[test]
 fn a_truncated_archive_gets_a_command_only_if_that_unpacks_something() {
     let case = case();
@@ -277,7 +277,6 @@ fn a_truncated_archive_gets_a_command_only_if_that_unpacks_something() {
     }
 }
 
-// Proves K74.
 #[test]
 fn the_member_that_is_read_is_named_if_another_may_hold_a_database() {
     let case = case();
@@ -292,7 +291,7 @@ fn the_member_that_is_read_is_named_if_another_may_hold_a_database() {
     assert_eq!(case.boltfs(&["ls", "rke1.zip"]).expect_success().stderr, "");
 }
 
-// Proves K74.
+// Proves K131.
 #[test]
 fn a_dry_run_predicts_the_refusal_and_an_output_is_never_an_archive() {
     let case = case();
@@ -319,7 +318,7 @@ fn a_dry_run_predicts_the_refusal_and_an_output_is_never_an_archive() {
     assert!(!run("db.gz", "boltfs etcd undelete $b").contains("is refused"));
 }
 
-// Proves K74.
+// Proves K130.
 #[test]
 fn a_declared_size_above_the_limit_is_refused_before_anything_is_unpacked() {
     let output = case().sh(r#"python3 -c "import sys, tarfile
@@ -329,7 +328,7 @@ sys.stdout.buffer.write(member.tobuf(tarfile.GNU_FORMAT))" | gzip >huge.tgz
     assert_failed(&output, 1, "more than 16 GiB");
 }
 
-// Proves K74.
+// Proves K130.
 #[test]
 fn too_little_space_is_refused_with_the_numbers_as_root() {
     let output = case().sh_in_namespace(

@@ -73,7 +73,7 @@ fn names(output: &Output, format: &str) -> Vec<String> {
     names
 }
 
-// Proves K24.
+// Proves K87, K97.
 #[test]
 fn a_namespace_narrows_every_selection_in_every_format() {
     let case = shop();
@@ -116,7 +116,7 @@ fn a_namespace_narrows_every_selection_in_every_format() {
     assert!(table.stderr.contains("left out of the table"), "{table}");
 }
 
-// Proves K4.
+// Proves K102.
 #[test]
 fn a_custom_kind_with_a_built_in_name_is_not_treated_as_built_in() {
     let kinds = "ConfigMap CustomResourceDefinition Deployment Event IPAddress Job Lease Node \
@@ -164,7 +164,7 @@ fn a_custom_kind_with_a_built_in_name_is_not_treated_as_built_in() {
     assert_eq!(headers[..3], ["NAMESPACE", "NAME", "AGE"]);
 }
 
-// Proves K4, K13.
+// Proves K101, K141.
 #[test]
 fn finished_jobs_and_pods_are_omitted_or_printed_with_a_warning() {
     let job = |name: &str, condition: &str, status: &str| {
@@ -203,7 +203,7 @@ fn finished_jobs_and_pods_are_omitted_or_printed_with_a_warning() {
     assert_eq!(files.expect_success().text(), expected);
 }
 
-// Proves K24.
+// Proves K88.
 #[test]
 fn a_table_survives_a_long_cell_and_an_unreadable_first_row() {
     let message = "m".repeat(70_000);
@@ -217,7 +217,7 @@ fn a_table_survives_a_long_cell_and_an_unreadable_first_row() {
     assert_eq!(rows[0].find("MESSAGE"), rows[2].find(&message));
 }
 
-// Proves K24.
+// Proves K89.
 #[test]
 fn a_request_for_kubectl_prints_the_command_that_answers_it() {
     let case = shop();
@@ -272,4 +272,58 @@ fn a_request_for_kubectl_prints_the_command_that_answers_it() {
         unknown.stderr.contains("possible values: yaml"),
         "{unknown}"
     );
+}
+
+/// Returns a case whose `db` is the sample cluster. Its only Secret is encrypted.
+fn sample() -> Case {
+    Case::with(|db| {
+        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
+        fs::copy(sample, db).expect("the sample can be copied");
+    })
+}
+
+// Proves K96.
+#[test]
+fn namespaces_and_definitions_come_first_and_webhooks_last() {
+    let text = get(&sample(), "--apply").text();
+    let lines = text.lines();
+    let mut kinds: Vec<_> = lines
+        .filter_map(|line| line.strip_prefix("kind: "))
+        .collect();
+    kinds.dedup();
+    assert_eq!(kinds[..2], ["Namespace", "CustomResourceDefinition"]);
+    assert_eq!(kinds.last(), Some(&"ValidatingWebhookConfiguration"));
+}
+
+// Proves K103.
+#[test]
+fn objects_that_cannot_be_applied_are_omitted_with_exit_status_1() {
+    let output = get(&sample(), "-n shop --all");
+    assert_eq!(output.code(), Some(1), "{output}");
+    assert!(output.text().contains("kind: ConfigMap"), "{output}");
+    assert!(!output.text().contains("kind: Secret"), "{output}");
+    let omission = "/registry/secrets/shop/db-password: encrypted";
+    assert!(output.stderr.contains(omission), "{output}");
+}
+
+// Proves K100.
+#[test]
+fn objects_that_a_controller_recreates_are_omitted() {
+    let owned_by =
+        |uid: &str| json!({"metadata": {"ownerReferences": [{"uid": uid, "controller": true}]}});
+    let (replica_set, deployment) = ("replicasets/shop/web-1", "deployments/shop/web");
+    let case = cluster(&[
+        object(deployment, "apps/v1", "Deployment", json!({})),
+        object(replica_set, "apps/v1", "ReplicaSet", owned_by(deployment)),
+        object("pods/shop/web-1-a", "v1", "Pod", owned_by(replica_set)),
+        object("pods/shop/orphan", "v1", "Pod", owned_by("gone")),
+    ]);
+    let output = get(&case, "-n shop").expect_success();
+    assert_eq!(names(&output, "yaml"), ["orphan", "web"]);
+    assert!(
+        output.stderr.contains("Pod (1), ReplicaSet (1)"),
+        "{output}"
+    );
+    let all = get(&case, "-n shop --all").expect_success();
+    assert_eq!(names(&all, "yaml"), ["orphan", "web", "web-1", "web-1-a"]);
 }

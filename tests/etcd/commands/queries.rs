@@ -99,7 +99,7 @@ fn objects_are_selected_as_with_kubectl() {
 }
 
 /// Deleted objects are the most common reason to search a database.
-// Proves K24.
+// Proves K84.
 #[test]
 fn a_deleted_object_is_selected_by_kind_and_name() {
     let dir = TempDir::new("asked-deleted");
@@ -126,7 +126,7 @@ fn a_deleted_object_is_selected_by_kind_and_name() {
     assert!(never.contains("there is no pod/pod-none at"), "{never}");
 }
 
-// Proves K24.
+// Proves K88.
 #[test]
 fn a_table_has_a_row_for_each_object() {
     let dir = TempDir::new("asked-table");

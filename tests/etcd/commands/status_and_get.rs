@@ -71,7 +71,7 @@ fn status_matches_the_running_etcd() {
     );
 }
 
-// Proves K2.
+// Proves K2, K82.
 #[test]
 fn get_prints_one_value_as_it_is_shown_and_several_with_their_keys() {
     let dir = TempDir::new("etcd-get");
@@ -109,7 +109,7 @@ fn get_prints_one_value_as_it_is_shown_and_several_with_their_keys() {
     );
 }
 
-// Proves K2.
+// Proves K83.
 #[test]
 fn get_explains_why_a_key_is_missing() {
     let dir = TempDir::new("etcd-get-missing");
@@ -167,7 +167,7 @@ fn get_explains_why_a_key_is_missing() {
     assert_eq!(compacted.code(), Some(1));
 }
 
-// Proves K3.
+// Proves K94.
 #[test]
 fn get_describes_binary_values_instead_of_printing_them() {
     let dir = TempDir::new("etcd-get-binary");
@@ -182,7 +182,7 @@ fn get_describes_binary_values_instead_of_printing_them() {
     assert!(!many.contains('\0') && !many.contains('\u{fffd}'), "{many}");
 }
 
-// Proves K6.
+// Proves K6, K104.
 #[test]
 fn check_reports_invalid_mvcc_records() {
     let dir = TempDir::new("etcd-check-command");
@@ -242,7 +242,7 @@ fn get_shows_old_revisions_and_refuses_compacted_ones() {
     assert!(refused.to_string().contains("the latest is 4"), "{refused}");
 }
 
-// Proves K4.
+// Proves K4, K100.
 #[test]
 fn get_namespace_prints_manifests_for_kubectl_apply() {
     let dir = TempDir::new("etcd-get-namespace");
@@ -293,7 +293,7 @@ fn get_namespace_prints_manifests_for_kubectl_apply() {
     assert!(report.to_string().contains("encrypted"), "{report}");
 }
 
-// Proves K1.
+// Proves K81.
 #[test]
 fn other_databases_are_refused_with_a_message() {
     let (_dir, file) = Fixture::named("all-bytes.db").copy();
@@ -307,7 +307,7 @@ fn other_databases_are_refused_with_a_message() {
 }
 
 /// The check applies to every command that edits.
-// Proves K17.
+// Proves K17, K170.
 #[test]
 fn edits_that_keep_etcd_from_starting_are_refused() {
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/etcd-sample.db");

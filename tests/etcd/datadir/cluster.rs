@@ -114,7 +114,7 @@ pub fn under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> Vec<S
 }
 
 /// Follows the procedure in docs/etcd.md.
-// Proves K19.
+// Proves K19, K216.
 #[test]
 fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
     let cluster = Cluster::new(&["--snapshot-count=100"]);
@@ -164,7 +164,7 @@ fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
     }
 }
 
-// Proves K19.
+// Proves K217.
 #[test]
 fn an_edit_of_a_lagging_follower_repeats_no_revision() {
     let cluster = Cluster::new(&[]);
@@ -187,7 +187,7 @@ fn an_edit_of_a_lagging_follower_repeats_no_revision() {
     assert_contains(&stale.expect_failure().stderr, "compacted");
 }
 
-// Proves K18.
+// Proves K207.
 #[test]
 fn a_database_received_from_the_leader_is_the_database() {
     let cluster = Cluster::new(&["--snapshot-count=1000"]);
@@ -222,7 +222,7 @@ fn a_database_received_from_the_leader_is_the_database() {
 }
 
 /// An alarm is replicated state: a member without it would apply writes that the others refuse.
-// Proves K5.
+// Proves K175.
 #[test]
 fn a_full_cluster_is_compacted_member_by_member_and_stays_one_cluster() {
     let cluster = Cluster::new(&[QUOTA]);

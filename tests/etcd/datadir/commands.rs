@@ -187,7 +187,7 @@ fn all_commands(dirs: &DataDirs) -> BTreeSet<String> {
     help.lines().chain(["mount"]).map(str::to_owned).collect()
 }
 
-// Proves K18.
+// Proves K18, K205, K235.
 #[test]
 fn every_command_includes_the_wal_or_counts_the_omitted_writes() {
     let dirs = killed_etcd(&[]);
@@ -228,7 +228,7 @@ fn a_snapshot_of_a_running_etcd_has_every_acknowledged_write() {
     assert!(found.lines().eq(keys(&etcd)), "{found}");
 }
 
-// Proves K18.
+// Proves K205, K217.
 #[test]
 fn a_damaged_or_ignored_wal_is_named_and_the_revision_is_raised() {
     let dirs = killed_etcd(&[]);
@@ -275,7 +275,7 @@ fn wipe_and_compact_name_the_files_that_still_hold_a_deleted_value() {
     assert!(keys(&dirs.start("d")).is_empty());
 }
 
-// Proves K18.
+// Proves K210.
 #[test]
 fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
     let dirs = killed_etcd(&[]);

@@ -28,7 +28,7 @@ fn assert_backup_is_whole(dirs: &DataDirs) {
     assert_eq!(keys(&dirs.start("back")), ALL_KEYS);
 }
 
-// Proves K32.
+// Proves K32, K220.
 #[test]
 fn an_etcd_that_waits_for_a_mount_exits_and_then_gets_the_commit() {
     let dirs = killed_etcd(&[]);
@@ -46,7 +46,7 @@ fn an_etcd_that_waits_for_a_mount_exits_and_then_gets_the_commit() {
     assert_backup_is_whole(&dirs);
 }
 
-// Proves K32.
+// Proves K32, K220.
 #[test]
 fn an_etcd_that_waits_for_a_restore_exits_and_then_gets_the_snapshot() {
     let dirs = killed_etcd(&[]);
@@ -69,7 +69,7 @@ fn an_etcd_that_waits_for_a_restore_exits_and_then_gets_the_snapshot() {
     assert_backup_is_whole(&dirs);
 }
 
-// Proves K32.
+// Proves K221.
 #[test]
 fn a_commit_that_cannot_invalidate_a_waiting_etcd_is_refused_with_its_pid() {
     let dirs = killed_etcd(&[]);
@@ -83,7 +83,7 @@ fn a_commit_that_cannot_invalidate_a_waiting_etcd_is_refused_with_its_pid() {
     assert_eq!(keys(&dirs.start("d")).len(), 4);
 }
 
-// Proves K32.
+// Proves K220.
 #[test]
 fn without_a_waiting_process_the_old_database_is_not_copied() {
     let dirs = killed_etcd(&[]);

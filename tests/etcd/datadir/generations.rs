@@ -17,7 +17,7 @@ pub fn ids(etcd: &Etcd) -> [u64; 2] {
     ["cluster_id", "member_id"].map(|id| answer["header"][id].as_u64().expect("an ID"))
 }
 
-// Proves K19, K20.
+// Proves K19, K267, K269.
 #[test]
 fn ids_are_new_and_revisions_rise_in_every_generation() {
     let dirs = killed_etcd(&[]);
@@ -40,7 +40,7 @@ fn ids_are_new_and_revisions_rise_in_every_generation() {
     assert_contains(&report, "the revision goes back");
 }
 
-// Proves K20.
+// Proves K267, K269.
 #[test]
 fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
     let dirs = killed_etcd(&[]);
@@ -77,7 +77,7 @@ fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
     }
 }
 
-// Proves K20.
+// Proves K268.
 #[test]
 fn a_token_that_brings_back_an_old_id_needs_force() {
     let dirs = killed_etcd(&[]);

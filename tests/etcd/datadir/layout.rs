@@ -6,7 +6,7 @@ use crate::support::assert_contains;
 
 const WAL_DIR: &[&str] = &["--wal-dir={}/wal"];
 
-// Proves K34.
+// Proves K34, K223.
 #[test]
 fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
     let dirs = killed_etcd(WAL_DIR);
@@ -53,7 +53,7 @@ fn a_restore_to_another_path_also_replaces_the_wal_dir() {
 
 /// Two directories cannot be exchanged in one step. Wherever boltfs is killed, etcd serves the old
 /// state or the new one, or does not start until the printed command is run.
-// Proves K34.
+// Proves K222.
 #[test]
 fn a_kill_between_member_and_wal_dir_never_mixes_them() {
     let dirs = killed_etcd(WAL_DIR);
@@ -87,7 +87,7 @@ fn a_kill_between_member_and_wal_dir_never_mixes_them() {
     );
 }
 
-// Proves K34.
+// Proves K34, K224.
 #[test]
 fn linked_directories_stay_on_their_disks_with_their_modes() {
     let dirs = killed_etcd(&[]);
@@ -110,7 +110,7 @@ fn linked_directories_stay_on_their_disks_with_their_modes() {
     );
 }
 
-// Proves K34.
+// Proves K225.
 #[test]
 fn a_linked_database_is_read_with_its_wal_and_not_edited() {
     let dirs = killed_etcd(&[]);
@@ -128,7 +128,7 @@ fn a_linked_database_is_read_with_its_wal_and_not_edited() {
     }
 }
 
-// Proves K34.
+// Proves K225.
 #[test]
 fn a_mount_point_is_refused_before_any_edit_as_root() {
     needs_root!();
@@ -144,7 +144,7 @@ fn a_mount_point_is_refused_before_any_edit_as_root() {
     assert!(dirs.backups().is_empty());
 }
 
-// Proves K19, K34.
+// Proves K34, K215.
 #[test]
 fn the_printed_command_goes_back_to_the_previous_state() {
     let link = "mv d/member/wal wal; ln -s ../../wal d/member/wal";
@@ -161,7 +161,6 @@ fn the_printed_command_goes_back_to_the_previous_state() {
     }
 }
 
-// Proves K34.
 #[test]
 fn status_locates_the_wal_of_a_member_that_was_put_back_without_it() {
     let dirs = killed_etcd(WAL_DIR);
@@ -171,7 +170,7 @@ fn status_locates_the_wal_of_a_member_that_was_put_back_without_it() {
     assert_eq!(keys(&dirs.start("d")), ALL_KEYS);
 }
 
-// Proves K34.
+// Proves K223.
 #[test]
 fn an_edit_of_a_copy_leaves_the_linked_wal_of_the_original_alone() {
     let dirs = killed_etcd(&[]);

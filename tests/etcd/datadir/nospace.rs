@@ -20,7 +20,7 @@ pub fn fill(etcd: &Etcd) {
     assert!(is_full && etcd.ask(&["alarm", "list"]).contains("NOSPACE"));
 }
 
-// Proves K5.
+// Proves K174.
 #[test]
 fn the_documented_command_clears_the_nospace_alarm() {
     let recipe = recipe("etcd is full");
@@ -48,7 +48,7 @@ fn the_documented_command_clears_the_nospace_alarm() {
     }
 }
 
-// Proves K5.
+// Proves K176.
 #[test]
 fn compaction_needs_space_only_for_the_result_and_reports_how_much_as_root() {
     needs_root!();
@@ -71,7 +71,7 @@ fn compaction_needs_space_only_for_the_result_and_reports_how_much_as_root() {
     assert_contains(&report, &format!(" before, {needed} after"));
 }
 
-// Proves K19, K20.
+// Proves K218.
 #[test]
 fn an_alarm_that_a_new_cluster_inherits_is_reported() {
     let dirs = DataDirs::stopped_after(&[QUOTA], fill);

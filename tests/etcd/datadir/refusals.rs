@@ -29,7 +29,7 @@ fn count_keys(node: &Value) -> u64 {
     below.map(count_keys).sum::<u64>() + u64::from(node["dir"] != true)
 }
 
-// Proves K35.
+// Proves K35, K214.
 #[test]
 fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
     seeded(1, |_, rng| {
@@ -96,7 +96,7 @@ fn without_quorum() -> DataDirs {
     })
 }
 
-// Proves K36.
+// Proves K219.
 #[test]
 fn an_edit_of_the_members_is_stored_or_refused() {
     let dirs = without_quorum();
@@ -147,7 +147,7 @@ fn every_way_to_split_a_cluster_gives_the_same_warning_first() {
     assert!(!dirs.sh("boltfs ls d").contains("warning"));
 }
 
-// Proves K20.
+// Proves K271.
 #[test]
 fn a_restore_says_unchanged_only_if_nothing_was_replaced() {
     let dirs = killed_etcd(&[]);

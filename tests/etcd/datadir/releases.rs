@@ -93,7 +93,7 @@ fn assert_new_member(dirs: &DataDirs, release: &str, keys: &Keys) {
     assert_eq!(&served_keys(&dirs.start("d")), keys);
 }
 
-// Proves K69, K70.
+// Proves K69, K82, K263, K264.
 #[test]
 fn readers_show_what_each_release_served() {
     for release in RELEASES {
@@ -125,7 +125,7 @@ fn readers_show_what_each_release_served() {
     }
 }
 
-// Proves K69.
+// Proves K69, K262.
 #[test]
 fn edits_and_restores_make_a_member_for_each_release() {
     for release in RELEASES {
@@ -141,7 +141,7 @@ fn edits_and_restores_make_a_member_for_each_release() {
     }
 }
 
-// Proves K69, K70.
+// Proves K69, K262.
 #[test]
 fn a_lost_or_outdated_database_is_repaired_exactly() {
     for release in RELEASES {
@@ -158,7 +158,7 @@ fn a_lost_or_outdated_database_is_repaired_exactly() {
     }
 }
 
-// Proves K70.
+// Proves K70, K265.
 #[test]
 fn only_releases_before_3_7_need_snap_files() {
     for release in RELEASES {
@@ -201,7 +201,7 @@ fn a_cluster_of_each_release_continues_with_every_acknowledged_write() {
     }
 }
 
-// Proves K70.
+// Proves K265.
 #[test]
 fn a_restored_database_is_intact_although_its_wal_repeats_its_writes() {
     let dirs = DataDirs::stopped_after(&[], |etcd| put(etcd, "/old", 3));
@@ -213,7 +213,7 @@ fn a_restored_database_is_intact_although_its_wal_repeats_its_writes() {
     assert_eq!(keys(&dirs.start("d")), ["/old/1", "/old/2", "/old/3"]);
 }
 
-// Proves K69.
+// Proves K263.
 #[test]
 fn an_updated_learner_does_not_count_for_quorum() {
     let dirs = DataDirs::stopped_after(&[], |etcd| put(etcd, "/old", 1));

@@ -87,7 +87,7 @@ fn stored_cbor_decodes_to_the_object_that_kube_apiserver_serves() {
     assert_eq!(canonical_json(shown), canonical_json(served));
 }
 
-// Proves K3.
+// Proves K93.
 #[test]
 fn cbor_objects_are_edited_as_yaml_and_new_ones_are_stored_as_cbor() {
     let dir = TempDir::new("cbor");
@@ -136,7 +136,7 @@ fn cbor_objects_are_edited_as_yaml_and_new_ones_are_stored_as_cbor() {
     assert_eq!(after.len(), before.len() + 2);
 }
 
-// Proves K9.
+// Proves K145.
 #[test]
 fn a_deleted_cbor_object_is_restored_byte_for_byte() {
     let dir = TempDir::new("cbor-deleted");
@@ -155,7 +155,7 @@ fn a_deleted_cbor_object_is_restored_byte_for_byte() {
 }
 
 /// An older kube-apiserver reads no CBOR.
-// Proves K3.
+// Proves K93.
 #[test]
 fn a_cbor_object_that_is_copied_among_json_objects_becomes_json() {
     let dir = TempDir::new("cbor-copied");
@@ -174,7 +174,7 @@ fn a_cbor_object_that_is_copied_among_json_objects_becomes_json() {
     );
 }
 
-// Proves K10.
+// Proves K94, K167.
 #[test]
 fn invalid_cbor_is_found() {
     let verify = |body: &[u8]| verify(Schema::get(), &[cbor::MAGIC, body].concat());
@@ -241,7 +241,7 @@ fn random_node(rng: &mut Rng, depth: usize) -> Node {
     })
 }
 
-// Proves K3.
+// Proves K91.
 #[test]
 fn any_value_round_trips_through_cbor_and_damage_never_panics() {
     let gadgets: Vec<Vec<u8>> = gadgets().into_values().collect();

@@ -14,7 +14,7 @@ fn yaml(stored: &[u8]) -> String {
     }
 }
 
-// Proves K3.
+// Proves K92.
 #[test]
 fn an_edit_as_yaml_changes_one_value_of_the_json() {
     let (mut values, mut objects) = (values("k136.snap.db"), 0);
@@ -48,7 +48,7 @@ fn an_edit_as_yaml_changes_one_value_of_the_json() {
     assert!(objects > 20, "{objects} objects");
 }
 
-// Proves K3.
+// Proves K92.
 #[test]
 fn json_is_accepted_in_place_of_yaml() {
     let stored = &values("k136.snap.db")[WIDGET];
@@ -65,7 +65,7 @@ fn json_is_accepted_in_place_of_yaml() {
     assert!(refusal.to_string().contains("spec.added: "), "{refusal}");
 }
 
-// Proves K3.
+// Proves K150.
 #[test]
 fn unquoted_scalars_are_read_as_kubectl_reads_them() {
     let object = "apiVersion: example.com/v1\nkind: Foo\nspec:\n";

@@ -87,7 +87,7 @@ const READABLE: [(&str, &str); 4] = [
     ("talos", "talos.keys.yaml"),
 ];
 
-// Proves K21.
+// Proves K21, K199.
 #[test]
 fn every_value_decrypts_to_the_servers_plaintext() {
     let mut count = 0;
@@ -150,7 +150,7 @@ fn each_cause_of_a_failed_decryption_has_its_own_error() {
     }
 }
 
-// Proves K23.
+// Proves K23, K202.
 #[test]
 fn a_missing_or_wrong_key_is_named_with_its_usual_location() {
     let (none, wrong) = (EncryptionKeys::default(), keys("providers.wrong.keys.yaml"));
@@ -189,7 +189,7 @@ fn a_missing_or_wrong_key_is_named_with_its_usual_location() {
     }
 }
 
-// Proves K21.
+// Proves K200.
 #[test]
 fn a_new_object_is_encrypted_with_the_key_that_the_server_would_use() {
     let custom = br#"{"apiVersion":"crypt.example.com/v1","kind":"Widget","metadata":{}}"#;

@@ -58,7 +58,7 @@ const WAYS: [&str; 4] = [
     "boltfs etcd encode f --key $key $force >encoded; boltfs put db --raw --force $key encoded",
 ];
 
-// Proves K37, K38.
+// Proves K38, K158, K160.
 #[test]
 fn every_command_makes_the_same_decision() {
     let job = "spec: {template: {spec: {restartPolicy: Never, containers: [{name: c}]}}}";
@@ -94,7 +94,7 @@ fn every_command_makes_the_same_decision() {
     }
 }
 
-// Proves K6, K38.
+// Proves K38, K107.
 #[test]
 fn an_object_at_the_wrong_key_is_refused_with_its_key_and_found_by_check() {
     let service = "spec: {clusterIP: None}";
@@ -253,7 +253,7 @@ fn refused_workloads() -> Vec<(&'static str, String, &'static str)> {
     ]
 }
 
-// Proves K37.
+// Proves K37, K159, K168.
 #[test]
 fn objects_that_need_a_server_or_break_a_controller_are_refused() {
     let case = cluster();
@@ -267,7 +267,7 @@ fn objects_that_need_a_server_or_break_a_controller_are_refused() {
     refused(&case, write, "a second document");
 }
 
-// Proves K37.
+// Proves K162.
 #[test]
 fn a_new_cluster_ip_must_be_in_a_service_cidr_if_there_are_any() {
     let case = cluster();
@@ -294,7 +294,7 @@ fn a_new_cluster_ip_must_be_in_a_service_cidr_if_there_are_any() {
     put(&case, &service("c", "clusterIP: 10.2.0.9"));
 }
 
-// Proves K27, K37.
+// Proves K154, K155, K163.
 #[test]
 fn a_manifest_keeps_the_assigned_fields_and_an_edit_may_remove_them() {
     let case = cluster();
@@ -354,7 +354,7 @@ fn a_manifest_keeps_the_assigned_fields_and_an_edit_may_remove_them() {
     assert!(revived["metadata"]["finalizers"].is_array(), "{revived}");
 }
 
-// Proves K37.
+// Proves K153, K156.
 #[test]
 fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects() {
     let case = Case::with(|_| ());
@@ -376,7 +376,7 @@ fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects()
     assert_eq!(service["spec"]["clusterIP"], "10.0.0.1");
 }
 
-// Proves K39.
+// Proves K39, K159.
 #[test]
 fn etcd_put_derives_the_keys_of_documents_and_lists() {
     let case = cluster();
@@ -450,7 +450,7 @@ fn the_key_prefix_of_the_cluster_is_detected() {
     case.sh("boltfs check db").expect_success();
 }
 
-// Proves K27.
+// Proves K158.
 #[test]
 fn a_second_commit_of_a_mount_leaves_completed_manifests_alone() {
     let case = cluster();
@@ -465,7 +465,7 @@ fn a_second_commit_of_a_mount_leaves_completed_manifests_alone() {
     assert_eq!(job["metadata"]["generation"], 1);
 }
 
-// Proves K28.
+// Proves K151.
 #[test]
 fn merge_keys_are_merged_or_refused() {
     let case = cluster();

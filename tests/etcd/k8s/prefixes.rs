@@ -52,7 +52,7 @@ fn objects_are_selected_below_any_prefix() {
     }
 }
 
-// Proves K50.
+// Proves K183.
 #[test]
 fn a_namespace_comes_back_with_its_content_below_any_prefix() {
     for prefix in PREFIXES {
@@ -68,7 +68,7 @@ fn a_namespace_comes_back_with_its_content_below_any_prefix() {
     }
 }
 
-// Proves K39.
+// Proves K200.
 #[test]
 fn a_new_secret_is_encrypted_below_any_prefix() {
     for prefix in PREFIXES {
@@ -82,7 +82,7 @@ fn a_new_secret_is_encrypted_below_any_prefix() {
     }
 }
 
-// Proves K24, K39.
+// Proves K90.
 #[test]
 fn a_second_cluster_is_neither_mixed_in_silently_nor_created_by_a_typo() {
     let case = moved("/t/a");

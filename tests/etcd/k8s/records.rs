@@ -28,7 +28,7 @@ fn change(file: &Path, key: &str, change: KeyChange<'_>) -> i64 {
     last
 }
 
-// Proves K6, K45.
+// Proves K105, K272.
 #[test]
 fn a_truncated_object_is_found() {
     let dir = TempDir::new("kubernetes-cut");
@@ -63,7 +63,7 @@ fn a_truncated_object_is_found() {
     case.sh(&format!("{restore} --force")).expect_success();
 }
 
-// Proves K2.
+// Proves K84.
 #[test]
 fn a_deleted_object_is_shown_as_it_was_before_its_deletion_timestamp() {
     let dir = TempDir::new("kubernetes-terminating");

@@ -8,7 +8,7 @@ use super::manifests::{cluster, get, manifest, put, refused};
 
 const PUT: &str = "boltfs etcd put db f";
 
-// Proves K27.
+// Proves K153, K154.
 #[test]
 fn a_replacement_keeps_the_field_managers_and_the_marks_of_helm() {
     let case = cluster();
@@ -40,7 +40,7 @@ fn a_replacement_keeps_the_field_managers_and_the_marks_of_helm() {
     assert_eq!(get(&case, key), object);
 }
 
-// Proves K37.
+// Proves K164.
 #[test]
 fn two_live_objects_cannot_share_a_uid() {
     let case = cluster();
@@ -68,7 +68,7 @@ fn two_live_objects_cannot_share_a_uid() {
     .expect_success();
 }
 
-// Proves K37, V41.
+// Proves V41, K161.
 #[test]
 fn a_copied_service_cannot_take_an_address_and_a_restored_one_gets_a_warning() {
     let case = cluster();
@@ -122,7 +122,7 @@ fn fields_whose_absence_makes_a_controller_panic_are_required() {
     );
 }
 
-// Proves K37.
+// Proves K165.
 #[test]
 fn an_object_above_the_request_limit_of_etcd_needs_force() {
     let case = cluster();
@@ -177,4 +177,74 @@ fn the_newest_built_in_kinds_have_their_keys_and_hide_no_custom_resource() {
     put(&case, &format!("{definition}---\n{custom}"));
     let found = case.sh("boltfs etcd get db workloads -o keys").text();
     assert!(found.contains("kueue.x-k8s.io/workloads/b"), "{found}");
+}
+
+// Proves K154.
+#[test]
+fn a_manifest_keeps_the_owners_of_the_replaced_object() {
+    let case = cluster();
+    let owner = "ownerReferences: [{apiVersion: v1, kind: Namespace, name: shop, uid: u}]";
+    let owned = manifest("v1 ConfigMap", &format!("shop/owned, {owner}"), "");
+    put(&case, &owned);
+    put(
+        &case,
+        &manifest("v1 ConfigMap", "shop/owned", "data: {a: b}"),
+    );
+    let stored = get(&case, "/registry/configmaps/shop/owned");
+    assert_eq!(stored["data"]["a"], "b");
+    assert_eq!(stored["metadata"]["ownerReferences"][0]["uid"], "u");
+}
+
+// Proves K157, K163.
+#[test]
+fn a_changed_selector_or_volume_is_refused_unless_the_object_is_recreated() {
+    let case = cluster();
+    let claim = |volume: &str| {
+        let request = "accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}";
+        let spec = format!("spec: {{{request}, storageClassName: a, volumeName: {volume}}}");
+        manifest("v1 PersistentVolumeClaim", "shop/data", &spec)
+    };
+    put(&case, &claim("one"));
+    fs::write(case.join("f"), claim("other")).unwrap();
+    refused(&case, PUT, "spec.volumeName is immutable");
+
+    let key = "/registry/deployments/shop/web";
+    let mut deployment = get(&case, key);
+    deployment["spec"]["selector"]["matchLabels"]["new"] = json!("label");
+    deployment["spec"]["template"]["metadata"]["labels"]["new"] = json!("label");
+    fs::write(case.join("f"), deployment.to_string()).unwrap();
+    refused(&case, PUT, "spec.selector is immutable");
+
+    deployment["metadata"]["uid"] = json!("recreated");
+    put(&case, &deployment.to_string());
+    assert_eq!(get(&case, key)["metadata"]["uid"], "recreated");
+}
+
+// Proves K158.
+#[test]
+fn string_data_becomes_data() {
+    let case = cluster();
+    // The other Secrets are encrypted, so a plaintext one would be refused.
+    case.sh("boltfs rm -r db /registry/secrets")
+        .expect_success();
+    put(
+        &case,
+        &manifest("v1 Secret", "shop/new", "stringData: {a: b}"),
+    );
+    let stored = get(&case, "/registry/secrets/shop/new");
+    assert_eq!(stored["data"], json!({"a": "Yg=="}));
+    assert!(stored["stringData"].is_null(), "{stored}");
+}
+
+// Proves K166.
+#[test]
+fn an_object_without_its_namespace_is_stored_with_a_warning() {
+    let case = cluster();
+    let report = put(&case, &manifest("v1 ConfigMap", "gone/a", ""));
+    assert!(
+        report.contains("namespace \"gone\" does not exist"),
+        "{report}"
+    );
+    let stored = get(&case, "/registry/configmaps/gone/a");
+    assert_eq!(stored["metadata"]["name"], "a");
 }

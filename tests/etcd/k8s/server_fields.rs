@@ -68,7 +68,7 @@ fn an_object_that_replaces_another_keeps_its_uid() {
     );
 }
 
-// Proves K9.
+// Proves K146.
 #[test]
 fn removing_the_last_finalizer_deletes_a_terminating_object() {
     let key = "/registry/persistentvolumes/pv-1";
@@ -110,7 +110,7 @@ fn removing_the_last_finalizer_deletes_a_terminating_object() {
 }
 
 /// `sed` on an object that cannot be shown as text, as those of kinds that are newer than boltfs.
-// Proves K10.
+// Proves K167.
 #[test]
 fn a_text_edit_that_breaks_the_lengths_is_found_in_every_kind() {
     let replace = |stored: &[u8], from: &[u8], to: &[u8]| {

@@ -77,7 +77,7 @@ fn field_order_and_indentation_do_not_change_an_object() {
     }
 }
 
-// Proves K28.
+// Proves K149.
 #[test]
 fn likely_mistakes_are_refused_with_line_and_cause() {
     let key = "/registry/configmaps/default/cm-1";

@@ -77,7 +77,7 @@ fn a_request_without_the_secret_of_this_run_is_unauthorized() {
     assert!(!exit.stderr.contains(&secret));
 }
 
-// Proves K47.
+// Proves K124.
 #[test]
 fn requests_are_limited_in_size_and_a_stalled_client_blocks_no_other() {
     let dir = TempDir::new("shell-limits");
@@ -104,7 +104,7 @@ fn requests_are_limited_in_size_and_a_stalled_client_blocks_no_other() {
     shell.get("/version");
 }
 
-// Proves K46.
+// Proves K119.
 #[test]
 fn every_write_is_refused_and_the_database_stays_as_it_was() {
     let dir = TempDir::new("shell-writes");
@@ -156,7 +156,7 @@ fn every_write_is_refused_and_the_database_stays_as_it_was() {
     assert!(fs::read(&file).unwrap() == before);
 }
 
-// Proves K47.
+// Proves K125.
 #[test]
 fn the_private_kubeconfig_and_open_watches_end_with_the_command() {
     let dir = TempDir::new("shell-end");
@@ -182,7 +182,7 @@ fn the_private_kubeconfig_and_open_watches_end_with_the_command() {
     }
 }
 
-// Proves K46.
+// Proves K117.
 #[test]
 fn the_exit_status_is_that_of_the_command_or_125() {
     let case = case();
@@ -222,7 +222,7 @@ fn the_exit_status_is_that_of_the_command_or_125() {
     assert_eq!(shell("db -- flock --nonblock -E 9 db true").code(), Some(9));
 }
 
-// Proves K46.
+// Proves K73.
 #[test]
 fn neither_bashrc_nor_helms_variables_lead_to_the_real_cluster() {
     let case = case();
@@ -242,7 +242,7 @@ fn neither_bashrc_nor_helms_variables_lead_to_the_real_cluster() {
     assert!(output.stderr.contains("read revision"), "{output}");
 }
 
-// Proves K46.
+// Proves K120.
 #[test]
 fn a_cluster_is_found_under_any_prefix_and_several_need_a_choice() {
     let case = Case::with(|_| {});
@@ -272,7 +272,7 @@ fn a_cluster_is_found_under_any_prefix_and_several_need_a_choice() {
     }
 }
 
-// Proves K46.
+// Proves K120.
 #[test]
 fn a_cluster_below_a_usual_prefix_is_not_served_as_an_empty_one() {
     let case = case();
@@ -284,7 +284,7 @@ fn a_cluster_below_a_usual_prefix_is_not_served_as_an_empty_one() {
     assert_failed(&above, 125, "/kubernetes.io/one/");
 }
 
-// Proves K46.
+// Proves K119.
 #[test]
 fn impersonation_is_refused() {
     let dir = TempDir::new("shell-impersonation");
@@ -297,7 +297,7 @@ fn impersonation_is_refused() {
     }
 }
 
-// Proves K48.
+// Proves K121.
 #[test]
 fn without_the_key_file_the_error_has_the_command_that_lists_the_names() {
     let case = case();

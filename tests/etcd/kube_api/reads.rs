@@ -11,7 +11,7 @@ use crate::support::keys::{live_values, served_revision, unpack};
 
 const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
 
-// Proves K46.
+// Proves K118.
 #[test]
 fn every_object_is_reached_through_discovery_in_a_list_and_by_name() {
     let dir = TempDir::new("shell-all");
@@ -63,7 +63,7 @@ fn every_object_is_reached_through_discovery_in_a_list_and_by_name() {
     );
 }
 
-// Proves K46.
+// Proves K118.
 #[test]
 fn pages_add_up_to_the_list_and_bad_parameters_are_named() {
     let dir = TempDir::new("shell-pages");
@@ -123,7 +123,7 @@ fn pages_add_up_to_the_list_and_bad_parameters_are_named() {
         .message(406);
 }
 
-// Proves K46.
+// Proves K118.
 #[test]
 fn a_watch_sends_the_existing_objects_unless_it_continues_a_list() {
     let dir = TempDir::new("shell-watch");
@@ -221,7 +221,7 @@ fn a_long_list_is_streamed_and_never_ends_as_if_it_were_complete() {
     );
 }
 
-// Proves K48.
+// Proves K122.
 #[test]
 fn a_file_that_is_truncated_while_served_gives_errors_and_no_empty_lists() {
     let dir = TempDir::new("shell-truncated");

@@ -141,7 +141,7 @@ function f2; $ARRAY $argv; end
 function f3; set -lx KUBECONFIG ~/live; tool $argv; end
 ";
 
-// Proves K73.
+// Proves K126.
 #[test]
 fn definitions_that_name_a_cluster_or_hold_a_client_in_a_variable_are_removed() {
     let case = case();
@@ -183,7 +183,7 @@ fn a_wrapper_with_its_own_kubeconfig_is_overruled() {
     assert_eq!(run(&case, "-- bash -i <lines").0, "a boltfs\n");
 }
 
-// Proves K73.
+// Proves K127.
 #[test]
 fn a_command_that_cannot_be_guarded_gets_a_warning() {
     let case = case();

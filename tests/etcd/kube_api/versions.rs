@@ -118,7 +118,7 @@ fn custom(kind: &str) -> Vec<u8> {
     ))
 }
 
-// Proves K49.
+// Proves K49, K123.
 #[test]
 fn custom_resources_have_the_names_versions_and_columns_of_their_crd() {
     let dir = TempDir::new("shell-custom");

@@ -78,6 +78,7 @@ pub fn random_edits(rng: &mut Rng, keys: &Keys) -> Edits {
     edits
 }
 
+// Proves K9.
 #[test]
 fn edits_are_served_with_their_revisions_versions_and_leases() {
     let (dir, mut rng) = (TempDir::new("etcd-edit"), Rng::new(11));

@@ -58,7 +58,7 @@ fn a_mount_raises_the_revision_once() {
     }
 }
 
-// Proves K14.
+// Proves K172.
 #[test]
 fn a_bump_needs_both_options_an_etcd_database_and_unedited_records() {
     let dir = TempDir::new("etcd-mount-bump-refused");
@@ -94,7 +94,7 @@ fn a_bump_needs_both_options_an_etcd_database_and_unedited_records() {
     }
 }
 
-// Proves K14.
+// Proves K171.
 #[test]
 fn the_bump_of_a_killed_mount_is_recovered_once() {
     let dir = TempDir::new("etcd-mount-bump-killed");

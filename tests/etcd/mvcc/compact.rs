@@ -64,7 +64,7 @@ fn compaction_keeps_the_visible_records_and_drops_the_rest() {
 }
 
 /// Watchers get the deletion, as after etcd's own compaction.
-// Proves K5.
+// Proves K173.
 #[test]
 fn a_deletion_at_the_revision_itself_is_still_seen_by_a_watch() {
     let dir = TempDir::new("etcd-compact-watch");
@@ -108,7 +108,7 @@ fn a_compacted_or_future_revision_is_refused() {
     ));
 }
 
-// Proves K5.
+// Proves K174.
 #[test]
 fn compacting_a_snapshot_clears_the_nospace_alarm() {
     const QUOTA: &str = "--quota-backend-bytes=4194304";
@@ -141,7 +141,7 @@ fn compacting_a_snapshot_clears_the_nospace_alarm() {
     assert_eq!(etcd.ask(&["alarm", "list"]).trim(), "");
 }
 
-// Proves K5.
+// Proves K177.
 #[test]
 fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
     let (dir, mut rng) = (TempDir::new("etcd-compact-command"), Rng::new(41));
@@ -196,7 +196,7 @@ fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
     assert!(later.stderr.contains("the latest is"), "{later}");
 }
 
-// Proves K5.
+// Proves K178.
 #[test]
 fn a_damaged_database_is_not_compacted() {
     let dir = TempDir::new("etcd-compact-damaged");

@@ -54,7 +54,7 @@ fn assert_tree(snapshot: &Snapshot, index: &Index) {
     }
 }
 
-// Proves K2, K8.
+// Proves K2.
 #[test]
 fn the_index_matches_etcd_at_every_revision() {
     let (dir, mut rng) = (TempDir::new("etcd-index"), Rng::new(7));

@@ -21,6 +21,7 @@ fn assert_all_healthy(cluster: &Cluster) {
     }
 }
 
+// Proves K41.
 #[test]
 fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
     let cluster = Cluster::new(&["--snapshot-count=500"]);
@@ -50,6 +51,7 @@ fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
     exits_unchanged(&cluster.case, "m2", 1, "repair m2 --force-new-cluster");
 }
 
+// Proves K244.
 #[test]
 fn a_learner_does_not_count_for_quorum() {
     let cluster = Cluster::new(&[]);
@@ -77,7 +79,7 @@ fn a_learner_does_not_count_for_quorum() {
     put(&Gateway::new(&cluster.start(1)), "/written", "x");
 }
 
-// Proves K43, K44.
+// Proves K239, K244.
 #[test]
 fn a_member_of_several_is_repaired_only_as_a_new_cluster() {
     let cluster = Cluster::new(&["--snapshot-count=20"]);
@@ -116,7 +118,7 @@ fn a_member_of_several_is_repaired_only_as_a_new_cluster() {
     }
 }
 
-// Proves K40.
+// Proves K227.
 #[test]
 fn quorum_that_was_lost_to_a_member_that_never_started_is_restored() {
     for end in [Etcd::stop, Etcd::kill] {

@@ -312,7 +312,7 @@ fn a_directory_with_a_separate_wal_is_healthy() {
 }
 
 /// etcd repairs these faults itself, and loses no acknowledged write.
-// Proves K41.
+// Proves K229.
 #[test]
 fn check_accepts_a_torn_last_record_and_an_unreadable_raft_snapshot() {
     let dirs = DataDirs::new();

@@ -27,7 +27,7 @@ fn assert_repaired_exactly(dirs: &DataDirs, source: &Source) {
     assert_eq!(revision, source.revision);
 }
 
-// Proves K40.
+// Proves K40, K228.
 #[test]
 fn check_covers_the_directory_unless_it_is_asked_for_the_file() {
     let (dirs, _, d) = small_etcd(Whole);
@@ -98,6 +98,7 @@ fn the_empty_database_that_a_failed_start_leaves_is_no_source() {
     }
 }
 
+// Proves K226.
 #[test]
 fn a_lost_database_that_etcd_would_not_notice_is_reported() {
     let (dirs, source, _) = small_etcd(Recent);
@@ -121,7 +122,7 @@ fn a_database_without_the_bucket_key_or_meta_is_damaged() {
     }
 }
 
-// Proves K45.
+// Proves K272.
 #[test]
 fn a_record_in_the_bucket_lease_is_repaired_and_never_restored() {
     let (dirs, source, _) = small_etcd(Whole);
@@ -149,7 +150,7 @@ fn a_database_from_the_leader_is_used_with_the_wal() {
     assert_repaired_exactly(&dirs, &source);
 }
 
-// Proves K45.
+// Proves K250.
 #[test]
 fn etcd_restore_rebuilds_a_lost_database_from_a_whole_wal() {
     let (dirs, source, d) = small_etcd(Whole);
@@ -182,6 +183,7 @@ fn damage_to_applied_wal_entries_loses_nothing() {
     assert_repaired_exactly(&dirs, &source);
 }
 
+// Proves K248.
 #[test]
 fn a_gap_in_entries_that_the_database_lacks_is_never_silent() {
     let (dirs, source, _) = small_etcd(Whole);
@@ -235,6 +237,7 @@ fn salvage_a_salvage_mount_and_get_show_the_state_that_repair_writes() {
     }
 }
 
+// Proves K43, K250.
 #[test]
 fn a_rebuild_from_pages_reports_lost_revisions_and_makes_clients_list_again() {
     let (dirs, source, d) = small_etcd(Recent);
@@ -253,7 +256,7 @@ fn a_rebuild_from_pages_reports_lost_revisions_and_makes_clients_list_again() {
     assert_contains(&old.expect_failure().stderr, "compacted");
 }
 
-// Proves K42.
+// Proves K233.
 #[test]
 fn one_damaged_meta_page_is_repaired_in_the_file() {
     let (dirs, source, d) = small_etcd(Whole);

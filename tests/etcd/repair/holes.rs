@@ -58,7 +58,7 @@ fn up_to(keys: &Keys, revision: i64) -> Keys {
         .collect()
 }
 
-// Proves K78.
+// Proves K78, K242.
 #[test]
 fn a_repair_stops_before_the_first_hole_unless_later_writes_are_asked_for() {
     let dirs = DataDirs::new();
@@ -213,7 +213,7 @@ fn a_compacted_leaf_in_place_of_the_top_page_is_found_if_all_writes_are_conditio
     assert_exact(&truth, &dirs.keys_served("d"));
 }
 
-// Proves K80.
+// Proves K237.
 #[test]
 fn the_keys_below_a_lost_top_page_are_not_called_doubtful() {
     let dirs = DataDirs::new();
@@ -257,6 +257,7 @@ fn a_changed_value_is_found_if_the_wal_has_it_before_a_gap() {
     assert_exact(&truth, &dirs.keys_served("d"));
 }
 
+// Proves K236.
 #[test]
 fn a_backup_of_another_cluster_causes_no_reported_loss() {
     let (dirs, other) = (DataDirs::new(), DataDirs::new());

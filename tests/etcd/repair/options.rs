@@ -25,7 +25,7 @@ pub fn enable_authentication(gateway: &Gateway) {
     call(gateway, "auth/enable", json!({}));
 }
 
-// Proves K42.
+// Proves K234.
 #[test]
 fn dry_run_and_output_leave_the_directory_unchanged() {
     let (dirs, source, d) = small_etcd(Whole);
@@ -48,6 +48,7 @@ fn dry_run_and_output_leave_the_directory_unchanged() {
     assert_eq!(dirs.keys_served("inexact").len(), 30);
 }
 
+// Proves K42.
 #[test]
 fn the_old_member_is_kept_and_a_second_repair_changes_nothing() {
     let (dirs, _, d) = small_etcd(Whole);
@@ -76,7 +77,7 @@ fn the_directory_of_a_running_etcd_is_refused() {
     assert_exact(&source.keys, &read_keys(&Gateway::new(&etcd)));
 }
 
-// Proves K43, K44.
+// Proves K240, K246.
 #[test]
 fn a_lost_database_with_a_recent_wal_needs_a_snapshot_or_force() {
     let (dirs, source, d) = small_etcd(Recent);
@@ -95,6 +96,7 @@ fn a_lost_database_with_a_recent_wal_needs_a_snapshot_or_force() {
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
+// Proves K42, K240.
 #[test]
 fn a_snapshot_that_the_wal_continues_fills_the_gaps_exactly() {
     let (dirs, source, d) = small_etcd(Recent);
@@ -106,6 +108,7 @@ fn a_snapshot_that_the_wal_continues_fills_the_gaps_exactly() {
     assert_eq!(fingerprint(&dirs.case, "early.snapshot"), snapshot);
 }
 
+// Proves K236.
 #[test]
 fn a_snapshot_of_another_cluster_is_never_merged() {
     let (dirs, _, d) = small_etcd(Recent);
@@ -160,7 +163,7 @@ fn assert_protected(dirs: &DataDirs, directory: &str, count: usize) {
     assert_eq!(read_keys(&root).len(), count);
 }
 
-// Proves K44.
+// Proves K243.
 #[test]
 fn authentication_stays_enabled_or_the_repair_is_refused() {
     let dirs = DataDirs::new();
@@ -223,11 +226,22 @@ fn a_snapshot_after_an_inexact_repair_leads_to_the_old_member() {
     assert_exact(&source.keys, &dirs.keys_served("NEWDIR"));
 }
 
-// Proves K44.
+// Proves K246.
 #[test]
 fn a_database_that_has_lost_only_its_roots_needs_no_force() {
     let (dirs, source, d) = small_etcd(Recent);
     d.zero_pages_with("members_removed");
     dirs.exits(1, "repair d");
     assert_eq!(wrong_values(&source.keys, &dirs.keys_served("d")), [""; 0]);
+}
+
+// Proves K245.
+#[test]
+fn a_missing_wal_directory_needs_force() {
+    let (dirs, source, _) = small_etcd(Whole);
+    dirs.sh("rm -r d/member/wal");
+    let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d");
+    assert_contains(&refusal, "has no WAL directory");
+    assert_contains(&dirs.exits(1, "repair d --force"), "Repaired");
+    assert_exact(&source.keys, &dirs.keys_served("d"));
 }

@@ -34,7 +34,7 @@ fn zero_wal_from(d: &MemberFiles, text: &str) {
     overwrite(&d.wal(), d.record_with(text).offset, &vec![0; 100_000]);
 }
 
-// Proves K40.
+// Proves K226.
 #[test]
 fn a_lost_write_is_found_with_authentication_and_after_an_alarm() {
     let with_auth = |gateway: &Gateway| gateway.log_in("root", "pw").expect("root logs in");
@@ -81,7 +81,7 @@ fn start_restored(dirs: &DataDirs) -> crate::common::Etcd {
     dirs.start("d")
 }
 
-// Proves K43.
+// Proves K226.
 #[test]
 fn an_earlier_version_of_the_bucket_lease_is_found_and_repaired() {
     let dirs = DataDirs::new();
@@ -112,7 +112,7 @@ fn an_earlier_version_of_the_bucket_lease_is_found_and_repaired() {
     }
 }
 
-// Proves K40.
+// Proves K226.
 #[test]
 fn a_key_that_returns_from_before_the_compaction_is_found() {
     let dirs = DataDirs::new();
@@ -154,7 +154,7 @@ fn a_key_that_returns_from_before_the_compaction_is_found() {
     }
 }
 
-// Proves K43.
+// Proves K238.
 #[test]
 fn writes_that_only_the_pages_have_are_kept_if_the_wal_has_lost_its_end() {
     let (dirs, source, d) = small_etcd(Whole);
@@ -170,7 +170,7 @@ fn writes_that_only_the_pages_have_are_kept_if_the_wal_has_lost_its_end() {
     }
 }
 
-// Proves K40, K43.
+// Proves K238.
 #[test]
 fn a_raft_snapshot_or_a_truncated_record_reveals_a_lost_wal_end() {
     let (dirs, _, d) = small_etcd(Whole);
@@ -195,7 +195,7 @@ fn a_raft_snapshot_or_a_truncated_record_reveals_a_lost_wal_end() {
     assert_contains(&dirs.exits(1, "repair d"), "the end of the WAL is lost");
 }
 
-// Proves K44.
+// Proves K246.
 #[test]
 fn a_restored_cluster_with_damaged_first_records_is_not_mistaken_for_a_new_one() {
     let (dirs, _, d) = small_etcd(Recent);
@@ -230,7 +230,7 @@ fn root_pages_from_before_a_restore_are_ignored() {
     assert_contains(&dirs.start("d").ask(&["lease", "list"]), "found 1");
 }
 
-// Proves K43.
+// Proves K238.
 #[test]
 fn repair_is_not_exact_if_the_wal_ends_before_the_database() {
     let (dirs, _, d) = small_etcd(Whole);
@@ -242,7 +242,7 @@ fn repair_is_not_exact_if_the_wal_ends_before_the_database() {
     assert_contains(&dirs.exits(1, "repair d"), "the end of the WAL is lost");
 }
 
-// Proves K40.
+// Proves K226, K265.
 #[test]
 fn a_database_that_etcd_has_recreated_is_repaired_from_a_repeated_restore() {
     let (dirs, source, _) = small_etcd(Recent);
@@ -257,6 +257,7 @@ fn a_database_that_etcd_has_recreated_is_repaired_from_a_repeated_restore() {
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
+// Proves K51.
 #[test]
 fn the_entries_that_etcd_has_discarded_can_be_put_back() {
     let (dirs, source, d) = small_etcd(Whole);
@@ -284,7 +285,7 @@ fn the_entries_that_etcd_has_discarded_can_be_put_back() {
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
-// Proves K40.
+// Proves K226.
 #[test]
 fn a_zeroed_overflow_page_of_a_value_that_is_older_than_the_wal_is_found() {
     let dirs = DataDirs::new();

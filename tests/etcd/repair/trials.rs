@@ -258,6 +258,7 @@ fn try_kinds(dirs: &DataDirs, source: &Source, wal: WalSpan) {
     }
 }
 
+// Proves K40, K42, K43.
 #[test]
 fn each_kind_of_damage_is_found_and_repaired_with_a_whole_wal() {
     seeded_from(0x9ff8_e70a_4f8c, 1, |_, rng| {
@@ -266,7 +267,7 @@ fn each_kind_of_damage_is_found_and_repaired_with_a_whole_wal() {
     });
 }
 
-// Proves K40, K42, K43.
+// Proves K40, K42, K43, K238.
 #[test]
 fn each_kind_of_damage_is_found_and_repaired_with_a_recent_wal() {
     seeded_from(0x6e98_6fe6_6ebe, 1, |_, rng| {

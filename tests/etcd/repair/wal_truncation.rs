@@ -65,7 +65,7 @@ fn discarded_entries_that_the_database_has_are_put_back_without_loss() {
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
-// Proves K51.
+// Proves K51, K251, K252.
 #[test]
 fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
     let (dirs, source) = with_truncated_wal(Database::Lagging, |_| {});

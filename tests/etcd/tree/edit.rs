@@ -29,7 +29,7 @@ fn cluster(dir: &TempDir) -> (PathBuf, Mount) {
 
 pub const CONFIG: &str = "/registry/configmaps/default/cm-1";
 
-// Proves K9.
+// Proves K142.
 #[test]
 fn objects_are_edited_with_ordinary_tools() {
     let dir = TempDir::new("etcd-mount-tools");
@@ -274,7 +274,7 @@ fn a_failed_forced_unmount_does_not_force_a_later_commit() {
     assert_eq!(fs::read(&file).unwrap(), before);
 }
 
-// Proves K10.
+// Proves K169.
 #[test]
 fn encrypted_values_are_not_copied_and_not_mixed_with_others() {
     let dir = TempDir::new("etcd-mount-encrypted");
@@ -336,7 +336,7 @@ fn a_later_commit_keeps_the_revisions_of_an_earlier_one() {
     assert_eq!(version(first + 2), (3, false));
 }
 
-// Proves K9.
+// Proves K143.
 #[test]
 fn edits_of_a_killed_mount_are_recovered() {
     let dir = TempDir::new("etcd-mount-killed");
@@ -429,7 +429,7 @@ end");
 }
 
 /// A key has one file name next to a directory of the same name, and another once that is gone.
-// Proves K8.
+// Proves K136, K138.
 #[test]
 fn a_file_takes_the_place_of_a_directory() {
     let dir = TempDir::new("etcd-mount-place");

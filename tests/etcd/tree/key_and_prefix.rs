@@ -46,7 +46,7 @@ fn keys(wanted: &[(&str, &str)]) -> BTreeMap<String, String> {
         .collect()
 }
 
-// Proves K8.
+// Proves K135.
 #[test]
 fn a_prefix_is_restored_over_a_live_key() {
     let dir = TempDir::new("etcd-twins-back");
@@ -80,7 +80,7 @@ fn a_prefix_is_restored_over_a_live_key() {
     }
 }
 
-// Proves K8.
+// Proves K136.
 #[test]
 fn the_last_write_to_either_name_wins() {
     let dir = TempDir::new("etcd-twins-latest");
@@ -104,7 +104,7 @@ fn the_last_write_to_either_name_wins() {
     }
 }
 
-// Proves K8.
+// Proves K136.
 #[test]
 fn discard_restores_the_original_name() {
     let dir = TempDir::new("etcd-twins-discard");
@@ -118,7 +118,7 @@ fn discard_restores_the_original_name() {
 }
 
 /// A journal that begins after a commit is replayed over a newly built tree.
-// Proves K8.
+// Proves K136.
 #[test]
 fn a_killed_mount_finds_the_key_under_either_name() {
     let dir = TempDir::new("etcd-twins-killed");
@@ -151,4 +151,14 @@ fn a_killed_mount_finds_the_key_under_either_name() {
         let found = found.map(|(key, value)| (key, String::from_utf8(value).unwrap()));
         assert_eq!(found.collect::<BTreeMap<_, _>>(), wanted, "{commits}");
     }
+}
+
+// Proves K137.
+#[test]
+fn an_open_file_is_stale_once_the_other_name_replaces_it() {
+    let dir = TempDir::new("etcd-twins-stale");
+    let mount = Mount::new(&database(&dir), &["--etcd"]);
+    let report = mount.sh("exec 3>>p; printf 1 > p%; not /usr/bin/printf 2 2>&1 >&3");
+    assert!(report.contains("Stale file handle"), "{report}");
+    assert_eq!(mount.sh("cat p%"), "1");
 }

@@ -9,7 +9,7 @@ use crate::common::process::{run, sh};
 use crate::common::{Etcd, Mount, Rng, TempDir};
 use crate::support::keys::{change, save, served, served_keys, start_restored, unpack};
 
-// Proves K15.
+// Proves K15, K139.
 #[test]
 fn the_mount_point_has_the_keys_that_etcd_serves() {
     let (dir, mut rng) = (TempDir::new("etcd-alone"), Rng::new(19));
@@ -52,7 +52,7 @@ fn the_mount_point_has_the_keys_that_etcd_serves() {
     assert!(found.eq(wanted), "{keys:?}");
 }
 
-// Proves K15.
+// Proves K15, K139.
 #[test]
 fn tools_status_and_recovery_work_as_in_any_mount() {
     let dir = TempDir::new("etcd-alone-tools");

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
+use std::io::ErrorKind;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, Mount, Rng, TempDir, process};
 use crate::support::keys::{
-    KeyState, Keys, change, save, served, served_keys_at, served_revision, unpack,
+    KeyState, Keys, change, live_values, save, served, served_keys_at, served_revision, unpack,
 };
 
 /// Returns an extended attribute of a file, or `None` if it is not set.
@@ -52,7 +53,7 @@ pub fn mounted(root: &Path) -> Keys {
     keys
 }
 
-// Proves K7.
+// Proves K7, K132.
 #[test]
 fn the_mounted_tree_matches_etcd_at_every_revision() {
     let (dir, mut rng) = (TempDir::new("etcd-mounted"), Rng::new(13));
@@ -82,7 +83,7 @@ fn the_mounted_tree_matches_etcd_at_every_revision() {
     assert!(fs::write(mount.join(".etcd/new"), "").is_err());
 }
 
-// Proves K13.
+// Proves K140.
 #[test]
 fn the_apply_form_shows_read_only_manifests() {
     let dir = TempDir::new("etcd-mounted-apply");
@@ -103,7 +104,7 @@ fn the_apply_form_shows_read_only_manifests() {
     assert!(fs::write(config.join("cm-1.yaml"), "").is_err());
 }
 
-// Proves K7.
+// Proves K134.
 #[test]
 fn the_root_of_the_tree_cannot_be_moved_or_removed() {
     let dir = TempDir::new("etcd-mounted-root");
@@ -121,7 +122,7 @@ fn the_root_of_the_tree_cannot_be_moved_or_removed() {
     mount.umount_with(&["--discard"]).expect_success();
 }
 
-// Proves K7.
+// Proves K133.
 #[test]
 fn a_compacted_or_future_revision_gives_erange() {
     let dir = TempDir::new("etcd-mounted-revision");
@@ -148,7 +149,7 @@ fn a_compacted_or_future_revision_gives_erange() {
 }
 
 /// One page of the bucket `key` is zeroed.
-// Proves K11.
+// Proves K86.
 #[test]
 fn listing_a_damaged_database_fails_instead_of_omitting_keys() {
     let dir = TempDir::new("etcd-mount-damaged");
@@ -169,7 +170,7 @@ fn listing_a_damaged_database_fails_instead_of_omitting_keys() {
     mount.umount_with(&[]).expect_success();
 }
 
-// Proves K9.
+// Proves K147.
 #[test]
 fn editing_one_member_of_several_gives_a_warning() {
     let dir = TempDir::new("etcd-mount-members");
@@ -187,5 +188,31 @@ fn editing_one_member_of_several_gives_a_warning() {
             has_warning,
             "{report}"
         );
+    }
+}
+
+// Proves K13.
+#[test]
+fn objects_are_shown_as_json_or_as_stored() {
+    let dir = TempDir::new("etcd-mounted-formats");
+    let file = unpack("k136.snap.db", &dir);
+    let key = "/registry/configmaps/default/cm-1";
+    let shown = |option: &str| {
+        let mount = Mount::new(&file, &["-r", "-o", option]);
+        fs::read(mount.join(&format!(".etcd{key}"))).unwrap()
+    };
+    let json: serde_json::Value = serde_json::from_slice(&shown("k8s=json")).unwrap();
+    assert_eq!(json["metadata"]["name"], "cm-1");
+    assert_eq!(shown("k8s=raw"), live_values(&file)[key]);
+}
+
+// Proves K132.
+#[test]
+fn earlier_states_of_the_tree_are_read_only() {
+    let dir = TempDir::new("etcd-mounted-earlier");
+    let mount = Mount::new(&unpack("k136.snap.db", &dir), &[]);
+    for root in [".etcd@100", ".boltfs/base/.etcd"] {
+        let error = fs::write(mount.join(&format!("{root}/new")), "").unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::ReadOnlyFilesystem, "{root}");
     }
 }

@@ -1,5 +1,7 @@
 //! Keys of `.etcd/` keep their bytes and leases when they are moved, copied or restored.
 
+use std::fs;
+use std::io::ErrorKind;
 use std::process::Command;
 
 use boltfs::etcd::mvcc::index::Index;
@@ -11,7 +13,7 @@ use crate::common::{Etcd, Mount, TempDir};
 use crate::support::keys::{live_values, save, start_restored, unpack};
 
 /// Undoes an accidental `etcdctl del --prefix` with `cp`, `tar` and `rsync`.
-// Proves K8.
+// Proves K135.
 #[test]
 fn keys_that_are_also_prefixes_are_restored_in_any_order() {
     let dir = TempDir::new("etcd-mount-beside");
@@ -58,7 +60,7 @@ fn keys_that_are_also_prefixes_are_restored_in_any_order() {
 }
 
 /// Values with different bytes can be shown as the same text.
-// Proves K9.
+// Proves K145.
 #[test]
 fn moved_and_restored_keys_keep_their_bytes() {
     let dir = TempDir::new("etcd-mount-bytes");
@@ -113,7 +115,7 @@ fn moved_and_restored_keys_keep_their_bytes() {
 }
 
 /// A key would never expire without its lease, nor with a lease that has ended.
-// Proves K16.
+// Proves K16, K148.
 #[test]
 fn a_moved_key_keeps_its_lease_if_that_still_exists() {
     let dir = TempDir::new("etcd-mount-leases");
@@ -181,4 +183,19 @@ fn a_directory_of_keys_is_moved_without_a_mount() {
     let new = CONFIG.replace("/default/", "/other/");
     assert_eq!(after[&new], before[CONFIG]);
     assert!(!after.contains_key(CONFIG));
+}
+
+// Proves K144.
+#[test]
+fn a_directory_of_keys_is_not_stored_and_not_renamed() {
+    let dir = TempDir::new("etcd-mount-directories");
+    let file = unpack("k136.snap.db", &dir);
+    let before = live_values(&file);
+    let mount = Mount::new(&file, &["--etcd"]);
+    let error = fs::rename(mount.join("registry"), mount.join("other")).unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::CrossesDevices);
+    mount.sh("mkdir empty");
+    mount.umount();
+    assert_eq!(live_values(&file), before);
+    assert_eq!(Mount::new(&file, &["--etcd"]).sh("ls"), "registry\n");
 }

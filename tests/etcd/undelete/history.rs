@@ -8,7 +8,7 @@ use super::{Cluster, assert_contains_all};
 use crate::support::keys::from_base64;
 use crate::wal::history::begin_later;
 
-// Proves K29.
+// Proves K109.
 #[test]
 fn a_diff_shows_plaintext_with_the_key_file_and_never_ciphertext() {
     let mut cluster = Cluster::new();
@@ -28,7 +28,7 @@ fn a_diff_shows_plaintext_with_the_key_file_and_never_ciphertext() {
     assert!(!diff.contains("k8s:enc") && !diff.contains("@@"), "{diff}");
 }
 
-// Proves K29.
+// Proves K108.
 #[test]
 fn changes_are_selected_by_kind_name_and_namespace() {
     let mut cluster = Cluster::new();
@@ -51,7 +51,7 @@ fn changes_are_selected_by_kind_name_and_namespace() {
     }
 }
 
-// Proves K2.
+// Proves K85.
 #[test]
 fn a_hint_names_a_revision_that_has_the_value_or_the_old_member() {
     let mut cluster = Cluster::new();
@@ -92,7 +92,7 @@ fn unapplied(cluster: &mut Cluster) -> Vec<String> {
     changes.map(describe).collect()
 }
 
-// Proves K29.
+// Proves K112.
 #[test]
 fn writes_behind_a_gap_in_the_wal_are_listed_as_uncertain() {
     let mut cluster = Cluster::new();

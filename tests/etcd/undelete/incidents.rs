@@ -49,7 +49,7 @@ impl Cluster {
     }
 }
 
-// Proves K50.
+// Proves K50, K179, K183, K184.
 #[test]
 fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
     let mut cluster = Cluster::new();
@@ -103,7 +103,7 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
     assert_eq!(after, expected);
 }
 
-// Proves K50.
+// Proves K185, K195.
 #[test]
 fn a_name_selects_from_its_incident_with_its_dependents() {
     let mut cluster = Cluster::new();
@@ -151,7 +151,7 @@ fn a_name_selects_from_its_incident_with_its_dependents() {
     cluster.offline(0, line);
 }
 
-// Proves K50.
+// Proves K183, K187.
 #[test]
 fn a_helm_release_comes_back_as_deployed() {
     for end in [
@@ -183,7 +183,7 @@ fn a_helm_release_comes_back_as_deployed() {
     }
 }
 
-// Proves K50.
+// Proves K189, K190.
 #[test]
 fn a_backup_supplies_only_the_values_that_the_history_lacks() {
     // Also after a first attempt without the backup, whose commit has started a new WAL.
@@ -219,7 +219,7 @@ fn a_backup_supplies_only_the_values_that_the_history_lacks() {
     }
 }
 
-// Proves K50.
+// Proves K190.
 #[test]
 fn an_earlier_deletion_that_the_wal_cannot_prove_is_no_loss() {
     let mut cluster = Cluster::new();
@@ -236,7 +236,7 @@ fn an_earlier_deletion_that_the_wal_cannot_prove_is_no_loss() {
     assert!(!report.contains("shop/revoked"), "{report}");
 }
 
-// Proves K50.
+// Proves K189.
 #[test]
 fn a_backup_names_the_keys_of_a_deleted_range() {
     let mut cluster = Cluster::new();
@@ -253,7 +253,7 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K50.
+// Proves K191, K198.
 #[test]
 fn a_directory_that_does_not_come_back_whole_is_not_called_complete() {
     let mut cluster = Cluster::new();
@@ -274,7 +274,7 @@ fn a_directory_that_does_not_come_back_whole_is_not_called_complete() {
     cluster.offline(0, line);
 }
 
-// Proves K50.
+// Proves K189.
 #[test]
 fn the_member_that_a_restore_has_replaced_is_no_part_of_the_history() {
     let mut cluster = Cluster::new();

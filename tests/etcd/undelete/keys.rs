@@ -2,7 +2,7 @@
 
 use super::{Cluster, assert_contains_all};
 
-// Proves K50.
+// Proves K187.
 #[test]
 fn keys_and_directories_come_back_byte_for_byte() {
     let mut cluster = Cluster::new();
@@ -21,7 +21,7 @@ fn keys_and_directories_come_back_byte_for_byte() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K50.
+// Proves K191.
 #[test]
 fn a_key_keeps_a_lease_that_exists_and_an_expired_key_stays_away() {
     let mut cluster = Cluster::new();
@@ -36,7 +36,7 @@ fn a_key_keeps_a_lease_that_exists_and_an_expired_key_stays_away() {
     assert!(cluster.values().keys().eq(["/app/plain"]));
 }
 
-// Proves K50.
+// Proves K185, K194.
 #[test]
 fn the_last_of_several_deletions_is_undone_and_the_previous_one_is_named() {
     let mut cluster = Cluster::new();

@@ -31,7 +31,7 @@ fn after<'r>(report: &'r str, words: &str) -> &'r str {
     rest
 }
 
-// Proves K50.
+// Proves K179, K180, K197.
 #[test]
 fn the_time_of_one_other_write_or_another_namespace_separates_deletions() {
     let mut cluster = Cluster::new();
@@ -65,7 +65,7 @@ fn the_time_of_one_other_write_or_another_namespace_separates_deletions() {
     cluster.offline(0, "boltfs etcd get d cm/{old,c,x,z} -n blog");
 }
 
-// Proves K50.
+// Proves K195.
 #[test]
 fn an_unreadable_dependent_in_the_next_incident_is_named() {
     let mut cluster = Cluster::new();
@@ -80,7 +80,7 @@ fn an_unreadable_dependent_in_the_next_incident_is_named() {
     assert_contains_all(&report, &["may be dependents", "/secrets/shop/s\n"]);
 }
 
-// Proves K50.
+// Proves K181, K182, K197.
 #[test]
 fn a_request_that_deletes_a_range_is_an_incident_of_its_own() {
     let mut cluster = Cluster::new();
@@ -106,7 +106,7 @@ fn a_request_that_deletes_a_range_is_an_incident_of_its_own() {
     assert_contains_all(&report, &["no deletion to undo in namespace nope"]);
 }
 
-// Proves K50.
+// Proves K189.
 #[test]
 fn the_command_for_a_refused_value_runs_whichever_source_has_the_value() {
     let mut cluster = Cluster::new();

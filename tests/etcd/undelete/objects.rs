@@ -20,7 +20,7 @@ const STORAGE: &str = r#"
 status: {phase: $3}"; }
 "#;
 
-// Proves K50.
+// Proves K186, K187.
 #[test]
 fn a_namespace_comes_back_exactly_and_nothing_else_changes() {
     // With the mark that kube-apiserver sets, and as etcdctl deletes; before and after a
@@ -53,7 +53,7 @@ fn a_namespace_comes_back_exactly_and_nothing_else_changes() {
     }
 }
 
-// Proves K50.
+// Proves K186, K188, K193, K194.
 #[test]
 fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
     let mut cluster = Cluster::new();
@@ -89,7 +89,7 @@ fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
     assert!(after.contains_key("/registry/configmaps/shop/app"));
 }
 
-// Proves K50.
+// Proves K186, K196.
 #[test]
 fn claims_bring_their_volumes_and_no_others() {
     let mut cluster = Cluster::new();
@@ -116,7 +116,7 @@ fn claims_bring_their_volumes_and_no_others() {
     assert_eq!(cluster.values(), expected);
 }
 
-// Proves K50.
+// Proves K188, K194.
 #[test]
 fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
     let mut cluster = Cluster::new();
@@ -145,7 +145,7 @@ fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
     assert_eq!(after, before);
 }
 
-// Proves K50.
+// Proves K192, K198.
 #[test]
 fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
     let mut cluster = Cluster::new();
@@ -172,7 +172,7 @@ fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
     assert_contains_all(&report, &["another Kubernetes cluster"]);
 }
 
-// Proves K50.
+// Proves K185, K196.
 #[test]
 fn objects_are_named_as_in_kubectl_and_checked_against_the_cluster() {
     let mut cluster = Cluster::new();
@@ -214,7 +214,7 @@ fn objects_are_named_as_in_kubectl_and_checked_against_the_cluster() {
     assert!(!has("configmaps/ci/app") && !has("services/specs/shop/web"));
 }
 
-// Proves K50.
+// Proves K183, K196.
 #[test]
 fn a_definition_comes_back_with_its_custom_resources() {
     const DEFINITION: &str = "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com";
@@ -243,7 +243,7 @@ fn a_definition_comes_back_with_its_custom_resources() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K50.
+// Proves K187.
 #[test]
 fn encrypted_objects_need_the_key_only_to_show_a_deletion_mark() {
     let mut cluster = Cluster::new();
@@ -267,7 +267,7 @@ fn encrypted_objects_need_the_key_only_to_show_a_deletion_mark() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K29.
+// Proves K116, K169.
 #[test]
 fn a_ciphertext_is_copied_back_from_a_compacted_revision_to_its_own_key_only() {
     let mut cluster = Cluster::new();

@@ -67,7 +67,7 @@ fn without_hashes(mut users: Content) -> Content {
     users
 }
 
-// Proves K30.
+// Proves K30, K211.
 #[test]
 fn replay_enforces_the_permissions_of_changing_roles() {
     seeded(2, |_, rng| {

@@ -34,7 +34,7 @@ fn keys(path: &Path) -> String {
 }
 
 /// A restore by etcdctl with the same peer URL has the old member ID, cluster ID and term.
-// Proves K31.
+// Proves K274.
 #[test]
 fn the_wal_of_another_generation_is_refused() {
     let dir = TempDir::new("etcd-wal-generations");
@@ -116,7 +116,7 @@ fn every_backup_is_continued_by_its_own_wal() {
 }
 
 /// The backup has one member, and the second one joins in the replayed range.
-// Proves K31.
+// Proves K206, K273.
 #[test]
 fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
     let dir = TempDir::new("etcd-wal-grown");

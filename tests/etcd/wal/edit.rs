@@ -37,7 +37,7 @@ fn backups(data: &Path) -> Vec<PathBuf> {
     entries.filter(|path| !path.ends_with("member")).collect()
 }
 
-// Proves K19.
+// Proves K19, K215.
 #[test]
 fn etcd_serves_the_edits_of_a_mounted_data_directory() {
     seeded(1, |_, rng| {
@@ -74,7 +74,7 @@ fn etcd_serves_the_edits_of_a_mounted_data_directory() {
     });
 }
 
-// Proves K18.
+// Proves K204.
 #[test]
 fn commands_without_a_mount_accept_a_data_directory() {
     let (dir, mut rng) = (TempDir::new("etcd-wal-commands"), Rng::new(3));
@@ -115,7 +115,7 @@ fn commands_without_a_mount_accept_a_data_directory() {
     assert_eq!(backups(&data), kept);
 }
 
-// Proves K19.
+// Proves K215.
 #[test]
 fn a_kill_leaves_the_old_directory_or_the_new_one() {
     seeded(1, |_, rng| {
@@ -155,7 +155,7 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
     });
 }
 
-// Proves K18.
+// Proves K217, K223.
 #[test]
 fn a_missing_or_damaged_wal_is_not_ignored() {
     let dir = TempDir::new("etcd-wal-cut");

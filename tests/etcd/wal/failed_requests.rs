@@ -28,7 +28,7 @@ fn reading(revision: i64) -> Value {
     json!({"success": [read, put(&format!("read {revision}"))]})
 }
 
-// Proves K30.
+// Proves K30, K212.
 #[test]
 fn a_transaction_that_reads_an_unavailable_revision_writes_nothing() {
     let dir = TempDir::new("etcd-wal-refused-read");
@@ -51,7 +51,7 @@ fn a_transaction_that_reads_an_unavailable_revision_writes_nothing() {
 }
 
 /// After a restart, etcd up to 3.6 applies the transaction that it has refused before.
-// Proves K30.
+// Proves K212.
 #[test]
 fn the_database_next_to_the_wal_decides_whether_a_restart_applied_a_request() {
     let dir = TempDir::new("etcd-wal-refused-restart");
@@ -70,7 +70,7 @@ fn the_database_next_to_the_wal_decides_whether_a_restart_applied_a_request() {
     assert_eq!(bucket(&found, "key"), bucket(&wanted, "key"));
 }
 
-// Proves K30.
+// Proves K212.
 #[test]
 fn a_nested_put_without_space_is_not_guessed() {
     let dir = TempDir::new("etcd-wal-refused-nospace");
@@ -137,7 +137,7 @@ fn membership_changes_are_validated() {
     assert_eq!(status(&data)["members"], status(&wanted)["members"]);
 }
 
-// Proves K30.
+// Proves K213.
 #[test]
 fn the_members_from_before_a_restore_are_not_counted() {
     let dir = TempDir::new("etcd-wal-former-members");
@@ -170,7 +170,7 @@ fn the_members_from_before_a_restore_are_not_counted() {
     restore.arg(dir.join("third")).run().expect_success();
 }
 
-// Proves K30.
+// Proves K211.
 #[test]
 fn lease_checkpoints_are_kept() {
     let dir = TempDir::new("etcd-wal-checkpoint");

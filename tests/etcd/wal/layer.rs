@@ -53,7 +53,7 @@ fn truncate(path: &Path, len: u64) {
     file.set_len(len).unwrap();
 }
 
-// Proves K18.
+// Proves K208.
 #[test]
 fn a_mount_replays_the_wal_without_copying_the_database() {
     let dir = TempDir::new("etcd-wal-layered");
@@ -100,7 +100,7 @@ fn backups_and_outputs_include_the_replayed_writes() {
     }
 }
 
-// Proves K18.
+// Proves K209.
 #[test]
 fn truncating_the_database_under_a_replayed_wal_gives_eio() {
     let dir = TempDir::new("etcd-wal-shortened");

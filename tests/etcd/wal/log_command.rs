@@ -27,7 +27,7 @@ fn compact_at_a_deletion(etcd: &Etcd) -> Confirmed {
     }
 }
 
-// Proves K29.
+// Proves K29, K114.
 #[test]
 fn log_lists_every_write_across_compactions() {
     seeded(1, |seed, _| {
@@ -110,7 +110,7 @@ fn assert_get_and_ls_refuse(data: &Path, revision: i64) {
     }
 }
 
-// Proves K29.
+// Proves K29, K110, K114.
 #[test]
 fn log_lists_correct_revisions_wherever_the_wal_begins() {
     seeded(1, |seed, _| {
@@ -167,7 +167,7 @@ fn log_lists_correct_revisions_wherever_the_wal_begins() {
     });
 }
 
-// Proves K29.
+// Proves K83, K114.
 #[test]
 fn get_finds_keys_that_were_deleted_before_a_compaction() {
     let dir = TempDir::new("etcd-wal-deleted");
@@ -217,7 +217,7 @@ fn certain_changes(data: &Path) -> Vec<String> {
         .collect()
 }
 
-// Proves K29.
+// Proves K110.
 #[test]
 fn deleting_a_missing_key_is_no_certain_change() {
     let dir = TempDir::new("etcd-wal-missing");
@@ -242,7 +242,7 @@ fn deleting_a_missing_key_is_no_certain_change() {
     assert_eq!(certain_changes(&data), expected);
 }
 
-// Proves K29.
+// Proves K115.
 #[test]
 fn only_a_lease_that_is_older_than_the_wal_can_hide_keys() {
     let dir = TempDir::new("etcd-wal-leases");

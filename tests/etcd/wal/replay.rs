@@ -21,7 +21,7 @@ fn replay_of_random_requests_matches_etcd() {
     });
 }
 
-// Proves K18.
+// Proves K18, K273.
 #[test]
 fn no_confirmed_write_is_missing_after_a_kill() {
     seeded(1, |seed, _| {

@@ -24,7 +24,7 @@ fn restore(arguments: &[&str], source: &Path, directory: &Path) -> Output {
     restore.args(arguments).run()
 }
 
-// Proves K20.
+// Proves K20, K269.
 #[test]
 fn a_snapshot_becomes_a_cluster_that_others_can_join() {
     let (dir, mut rng) = (TempDir::new("etcd-restore"), Rng::new(5));
@@ -72,7 +72,7 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
     assert_eq!(served_keys(&joined), keys);
 }
 
-// Proves K20.
+// Proves K20, K206.
 #[test]
 fn several_members_start_from_one_snapshot() {
     let (dir, mut rng) = (TempDir::new("etcd-restore-three"), Rng::new(6));
@@ -151,7 +151,7 @@ fn assert_a_killed_member_shows_the_committed_writes(first: Etcd, second: Etcd) 
     );
 }
 
-// Proves K20.
+// Proves K270.
 #[test]
 fn restore_keeps_the_old_member_and_refuses_a_running_etcd() {
     let dir = TempDir::new("etcd-restore-over");
@@ -204,7 +204,7 @@ fn restore_keeps_the_old_member_and_refuses_a_running_etcd() {
     restore(&["--skip-hash-check"], &file, &dir.join("x")).expect_success();
 }
 
-// Proves K20.
+// Proves K31.
 #[test]
 fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
     let (dir, mut rng) = (TempDir::new("etcd-restore-until"), Rng::new(8));
@@ -245,7 +245,7 @@ fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
     }
 }
 
-// Proves K20.
+// Proves K271.
 #[test]
 fn a_kill_leaves_the_old_directory_or_the_restored_one() {
     let (dir, mut rng) = (TempDir::new("etcd-restore-kill"), Rng::new(9));

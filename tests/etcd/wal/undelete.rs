@@ -43,7 +43,7 @@ fn killed_etcd(dir: &TempDir) -> (PathBuf, String, i64) {
     found
 }
 
-// Proves K29.
+// Proves K116.
 #[test]
 fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
     let dir = TempDir::new("etcd-wal-back");
@@ -93,7 +93,7 @@ fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
     assert_eq!(found.len(), VALUES.len() + 3);
 }
 
-// Proves K29.
+// Proves K209.
 #[test]
 fn an_old_revision_of_a_truncated_database_gives_eio() {
     let dir = TempDir::new("etcd-wal-back-cut");

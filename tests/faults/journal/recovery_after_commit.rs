@@ -157,7 +157,7 @@ fn a_second_commit_leaves_other_keys_alone() {
 }
 
 /// The commit deletes an object whose last finalizer was removed. Its file must go, too.
-// Proves K9, T6.
+// Proves T6, K146.
 #[test]
 fn an_object_that_a_commit_has_deleted_leaves_the_mount() {
     let case = Case::with(|db| {

@@ -230,7 +230,7 @@ fn a_key_stays_if_its_copy_is_not_recovered() {
     assert_eq!(now.text(".etcd/b/plain"), "/b/plain");
 }
 
-// Proves K9, T6, V30.
+// Proves T6, V30, K143.
 #[test]
 fn a_recovered_mount_matches_the_live_one() {
     let mut released = 0;

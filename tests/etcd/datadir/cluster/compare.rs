@@ -80,6 +80,7 @@ fn write_without_quorum(cluster: &Cluster, leader: Etcd) {
     });
 }
 
+// Proves K261.
 #[test]
 fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     let mut cluster = Cluster::new(&[]);
@@ -148,6 +149,7 @@ fn with_a_lagging_member() -> Cluster {
     cluster
 }
 
+// Proves K231.
 #[test]
 fn check_accepts_lag_and_reports_divergence_and_damage() {
     let cluster = with_a_lagging_member();

@@ -17,7 +17,7 @@ fn blockers(dirs: &DataDirs, directory: &str) -> Vec<Value> {
     blockers.unwrap().clone()
 }
 
-// Proves K71.
+// Proves K71, K266.
 #[test]
 fn each_upgrade_blocker_is_reported_and_the_printed_command_removes_it() {
     let dirs = unpack("upgrades");
@@ -50,7 +50,7 @@ fn each_upgrade_blocker_is_reported_and_the_printed_command_removes_it() {
     }
 }
 
-// Proves K71.
+// Proves K266.
 #[test]
 fn etcd_itself_removes_the_blockers_of_a_multi_member_cluster() {
     let v2 = |etcd: &Etcd, arguments: &str| {

@@ -70,6 +70,7 @@ fn keys_are_read_from_talos_configurations() {
     );
 }
 
+// Proves K21.
 #[test]
 fn several_files_are_one_set_of_keys() {
     let mut all = keys("providers.wrong.keys.yaml");

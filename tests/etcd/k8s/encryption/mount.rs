@@ -47,7 +47,7 @@ impl Cluster {
     }
 }
 
-// Proves K21.
+// Proves K21, K199.
 #[test]
 fn encrypted_objects_are_edited_as_yaml_and_encrypted_again() {
     let cluster = Cluster::providers();
@@ -165,7 +165,7 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
     assert!(report.contains("1 changed"), "{report}");
 }
 
-// Proves K22.
+// Proves K21, K201.
 #[test]
 fn commands_without_a_mount_accept_the_key_file() {
     let cluster = Cluster::providers();
@@ -208,7 +208,7 @@ fn commands_without_a_mount_accept_the_key_file() {
     assert!(live_values(database)[SECRET].starts_with(b"k8s:enc:aescbc:v1:cbc32:"));
 }
 
-// Proves K23.
+// Proves K203.
 #[test]
 fn an_edit_without_the_key_file_is_refused_and_names_the_option() {
     let cluster = Cluster::providers();
@@ -222,7 +222,7 @@ fn an_edit_without_the_key_file_is_refused_and_names_the_option() {
     mount.umount_with(&["--discard"]).expect_success();
 }
 
-// Proves K23.
+// Proves K202.
 #[test]
 fn an_object_that_only_a_plugin_could_encrypt_is_refused() {
     let cluster = cluster("kms", "kms.keys.yaml");
@@ -242,7 +242,7 @@ fn an_object_that_only_a_plugin_could_encrypt_is_refused() {
     mount.umount_with(&["--discard"]).expect_success();
 }
 
-// Proves K6.
+// Proves K106.
 #[test]
 fn check_finds_values_that_the_server_cannot_decrypt() {
     let cluster = cluster("damaged", "providers.keys.yaml");

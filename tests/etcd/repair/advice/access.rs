@@ -63,7 +63,7 @@ fn commands_on_the_parent_of_a_data_directory_suggest_the_right_path() {
     dirs.exits(0, "etcd restore old.db lib --force");
 }
 
-// Proves K53.
+// Proves K254.
 #[test]
 fn an_unreadable_directory_is_reported_as_permission_denied() {
     let dirs = debian();
@@ -79,7 +79,7 @@ fn an_unreadable_directory_is_reported_as_permission_denied() {
     }
 }
 
-// Proves K54.
+// Proves K54, K255.
 #[test]
 fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
     needs_root!();
@@ -111,7 +111,7 @@ fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
     }
 }
 
-// Proves K54.
+// Proves K256.
 #[test]
 fn a_new_member_belongs_to_etcds_user_as_root() {
     needs_root!();
@@ -132,7 +132,7 @@ fn a_new_member_belongs_to_etcds_user_as_root() {
     }
 }
 
-// Proves K54.
+// Proves K255.
 #[test]
 fn repair_does_not_change_the_owner_of_a_link_target_as_root() {
     needs_root!();

@@ -29,7 +29,7 @@ fn refused(dirs: &DataDirs, line: &str) -> String {
     dirs.sh(&format!("not {line}"))
 }
 
-// Proves K52.
+// Proves K253.
 #[test]
 fn the_printed_command_saves_every_write() {
     for deletion in [
@@ -59,7 +59,7 @@ fn the_printed_command_saves_every_write() {
     }
 }
 
-// Proves K52.
+// Proves K253.
 #[test]
 fn a_separate_wal_is_saved_to_its_own_directory() {
     let dirs = DataDirs::new();

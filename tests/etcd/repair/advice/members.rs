@@ -46,7 +46,7 @@ fn follow(cluster: &Cluster, report: &str) -> (i32, Keys) {
     (output.code().unwrap(), read_keys(&Gateway::new(&etcd)))
 }
 
-// Proves K67.
+// Proves K67, K231, K232.
 #[test]
 fn check_chooses_the_member_with_the_latest_recoverable_state() {
     let (cluster, truth) = with_a_stale_member();
@@ -106,7 +106,7 @@ fn check_chooses_the_member_with_the_latest_recoverable_state() {
     }
 }
 
-// Proves K68.
+// Proves K261.
 #[test]
 fn the_command_for_the_last_directory_keeps_the_last_acknowledged_write() {
     let cluster = Cluster::new(&[]);

@@ -44,7 +44,7 @@ fn an_alarm_is_named_even_if_only_the_wal_has_it() {
     assert!(!dirs.exits(0, "check d").contains("alarm"));
 }
 
-// Proves K55.
+// Proves K230.
 #[test]
 fn the_peers_for_quorum_and_a_removed_member_are_named() {
     let cluster = Cluster::new(&[]);

@@ -45,7 +45,7 @@ fn the_first_line_distinguishes_no_loss_from_the_loss_of_most_keys() {
     );
 }
 
-// Proves K76.
+// Proves K257.
 #[test]
 fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
     let (dirs, source, d) = small_etcd(Recent);
@@ -72,7 +72,7 @@ fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
     assert_exact(&source.keys, &dirs.keys_served("NEWDIR"));
 }
 
-// Proves K76.
+// Proves K258, K259.
 #[test]
 fn the_report_file_quotes_every_lost_key_and_has_the_rollback_command() {
     let dirs = DataDirs::new();
@@ -119,6 +119,7 @@ fn the_report_file_quotes_every_lost_key_and_has_the_rollback_command() {
     assert_eq!(fingerprint(&dirs.case, "d/member"), before);
 }
 
+// Proves K78, K242.
 #[test]
 fn a_state_that_stops_at_a_lost_write_counts_and_lists_the_later_ones() {
     let (dirs, _, d) = small_etcd(Whole);
@@ -137,6 +138,7 @@ fn a_state_that_stops_at_a_lost_write_counts_and_lists_the_later_ones() {
     assert_eq!(dirs.keys_served("NEWDIR").len(), 99);
 }
 
+// Proves K76.
 #[test]
 fn many_broken_objects_in_an_undamaged_directory_are_counted() {
     let dirs = DataDirs::new();

@@ -154,7 +154,7 @@ fn anything(clients: &mut Clients<'_, '_>) {
     }
 }
 
-// Proves K29.
+// Proves K110, K115.
 #[test]
 fn kubernetes_history_is_mostly_certain() {
     run(30, 600, Recent, |clients| clients.kubernetes()).expect_percent(85);
@@ -166,19 +166,20 @@ fn a_whole_wal_makes_most_revisions_certain() {
     run(100, 100, Whole, |clients| clients.random()).expect_percent(80);
 }
 
-// Proves K29.
+// Proves K110, K115.
 #[test]
 fn random_requests_are_never_certain_and_wrong() {
     run(800, 40, Recent, |clients| clients.random()).expect_percent(55);
 }
 
+// Proves K110.
 #[test]
 fn alarms_and_denied_requests_are_never_certain_and_wrong() {
     run(60, 300, Recent, anything).expect_percent(50);
     run(40, 300, Whole, anything).expect_percent(55);
 }
 
-// Proves K29.
+// Proves K110.
 #[test]
 fn a_deleted_namespace_is_rebuilt_from_a_wal_that_begins_later() {
     let words = Words::new();
