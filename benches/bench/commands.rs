@@ -1,10 +1,10 @@
-//! The commands without a mount, beside the real bbolt and beside a smaller job of their own.
+//! The commands without a mount, compared with the real bbolt or with a smaller job.
 
 use super::commits::update;
 use super::data::Place;
 use super::measure::{sh, time};
 use super::mount::{BOLTFS, run};
-use super::runner::{Goal, Runner, text, thousand};
+use super::runner::{Runner, text, thousand};
 use std::fs;
 use std::process::Command;
 
@@ -22,7 +22,6 @@ pub fn whole_buckets(place: &Place, runner: &mut Runner<'_>) {
     let (old, new) = (text(&database), text(&copy));
     runner.row(
         &remove,
-        Goal::Times(1.0),
         &mut || {
             place.copy(&database, &copy);
             time(None, || {
@@ -39,7 +38,6 @@ pub fn whole_buckets(place: &Place, runner: &mut Runner<'_>) {
     let mut read_all = || time(None, || drop(place.oracle("bench-read", &database, None)));
     runner.row(
         &cat,
-        Goal::Times(1.0),
         &mut || time(None, || sh(&format!("{BOLTFS} cat {old} '*/*' || exit 2"))),
         Some(("bbolt reads and hashes", &mut read_all)),
     );
@@ -47,39 +45,80 @@ pub fn whole_buckets(place: &Place, runner: &mut Runner<'_>) {
     run(Command::new(BOLTFS).args(["put", &new, "bucket-000000/key-00000500", "/dev/null"]));
     runner.row(
         &diff,
-        Goal::Times(1.0),
         &mut || time(None, || sh(&format!("{BOLTFS} diff {old} {new}"))),
         Some(("bbolt reads and hashes", &mut read_all)),
     );
-    fs::remove_file(&copy).expect("there is a copy");
+    fs::remove_file(&copy).unwrap();
 }
 
-/// A linear command takes four times as long for four times the job, a quadratic one sixteen times.
-const LINEAR: Goal = Goal::Times(5.0);
+/// `dump` and `load`, next to bbolt reading and writing the same keys without any JSON.
+pub fn dump_and_load(place: &Place, runner: &mut Runner<'_>) {
+    let keys = thousand(place.many);
+    let dump = format!("boltfs dump of {keys} JSON values");
+    let load = format!("boltfs load of {keys} JSON values");
+    if !runner.wants(&[&dump, &load]) {
+        return;
+    }
+    let database = place.database("json", place.many, 200);
+    let dump_line = format!("{BOLTFS} dump {}", text(&database));
+    runner.row(
+        &dump,
+        &mut || time(None, || sh(&format!("{dump_line} || exit 2"))),
+        Some(("bbolt reads and hashes", &mut || {
+            time(None, || {
+                place.oracle("bench-read", &database, None);
+            })
+        })),
+    );
 
-/// `apply` of an exported directory in which every bucket was renamed.
+    let lines = place.disk("dump.jsonl");
+    let new = place.disk("ours.copy");
+    sh(&format!("{dump_line} >{} || exit 2", text(&lines)));
+    let time_creation = |create: &dyn Fn()| {
+        let sample = time(None, create);
+        fs::remove_file(&new).unwrap();
+        sample
+    };
+    let spec = serde_json::json!({"keys": place.many, "value": 200, "kind": "json"});
+    runner.row(
+        &load,
+        &mut || {
+            time_creation(&|| {
+                run(Command::new(BOLTFS).arg("load").args([&new, &lines]));
+            })
+        },
+        Some(("bbolt generates and stores", &mut || {
+            time_creation(&|| {
+                place.oracle("create", &new, Some(spec.clone()));
+            })
+        })),
+    );
+    fs::remove_file(&lines).unwrap();
+}
+
+/// `apply` of an exported directory in which every bucket was renamed. A linear command takes four
+/// times as long as its baseline, a quadratic one sixteen times.
 pub fn applying(place: &Place, runner: &mut Runner<'_>) {
     let directory = place.shm("applied");
     let at = text(&directory);
     let apply = |buckets: u32| {
         let database = directory.join("db");
-        fs::create_dir(&directory).expect("a directory can be made");
+        fs::create_dir(&directory).unwrap();
         let spec = serde_json::json!({"buckets": buckets, "keys": 1, "value": 8});
         place.oracle("create", &database, Some(spec));
         run(Command::new(BOLTFS).args(["export", &format!("{at}/db"), &format!("{at}/out")]));
         for n in 0..buckets {
             let path = |prefix| format!("{at}/out/{prefix}-{n:06}");
-            fs::rename(path("bucket"), path("renamed")).expect("the bucket was exported");
+            fs::rename(path("bucket"), path("renamed")).unwrap();
         }
         let sample = time(None, || {
             run(Command::new(BOLTFS).args(["apply", &format!("{at}/out")]));
         });
-        fs::remove_dir_all(&directory).expect("the directory can be removed");
+        fs::remove_dir_all(&directory).unwrap();
         sample
     };
     runner.row(
         "boltfs apply of 1,600 renamed buckets",
-        LINEAR,
         &mut || apply(1600),
         Some(("400 buckets", &mut || apply(400))),
     );
@@ -99,13 +138,12 @@ pub fn redacting(place: &Place, runner: &mut Runner<'_>) {
             run(Command::new(BOLTFS).args(["redact", "--all"]).args(files));
         });
         for file in [&database, &copy] {
-            fs::remove_file(file).expect("the file was made");
+            fs::remove_file(file).unwrap();
         }
         sample
     };
     runner.row(
         "boltfs redact of 6,000 nested buckets",
-        LINEAR,
         &mut || redact(6000),
         Some(("1,500 buckets", &mut || redact(1500))),
     );

@@ -1,23 +1,22 @@
 //! Commits and checks, beside those of the real bbolt.
 
-use super::data::{Place, changed_value};
+use super::data::{Freelist, Place, changed_value};
 use super::measure::{Sample, sh, time, time_and_watch};
 use super::mount::{BOLTFS, Mount, run};
-use super::runner::{Goal, Runner, text, thousand};
+use super::runner::{Metric, Runner, text, thousand};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// One transaction of the real bbolt.
+/// Measures one transaction of the real bbolt.
 pub fn update(place: &Place, database: &Path, spec: &serde_json::Value) -> Sample {
     sample(&place.oracle("bench-update", database, Some(spec.clone())))
 }
 
-/// What the real bbolt has measured of its own work.
+/// Parses the time and memory that the oracle has measured around its bbolt transaction.
 fn sample(answer: &[u8]) -> Sample {
-    let answer: serde_json::Value =
-        serde_json::from_slice(answer).expect("the oracle answers JSON");
-    let number = |name: &str| answer[name].as_u64().expect("a number");
+    let answer: serde_json::Value = serde_json::from_slice(answer).unwrap();
+    let number = |name: &str| answer[name].as_u64().unwrap();
     Sample {
         wall: number("update_ns") as f64 / 1e9,
         cpu: f64::NAN,
@@ -25,22 +24,23 @@ fn sample(answer: &[u8]) -> Sample {
     }
 }
 
-/// A database that is copied, changed through a mount, and committed; and the same by bbolt.
+/// Measures the commit of a `change` that was made in a mount, and bbolt's transaction for `spec`.
+/// Adds one row for the time and one for the memory.
 fn commit_row(
     place: &Place,
     runner: &mut Runner<'_>,
-    names: [&str; 2],
-    goals: [Goal; 2],
+    name: &str,
     spec: &serde_json::Value,
     change: &dyn Fn(&Mount),
 ) {
-    if !runner.wants(&names) {
+    let memory = format!("{name}: peak anonymous memory");
+    if !runner.wants(&[name, &memory]) {
         return;
     }
     let database = place.large();
     let (mine, theirs) = (place.disk("ours.copy"), place.disk("theirs.copy"));
     let (mut our_samples, mut their_samples) = (Vec::new(), Vec::new());
-    eprint!("{} ", names[0]);
+    eprint!("{name} ");
     for round in 0..runner.rounds {
         let mut ours = || {
             place.copy(&database, &mine);
@@ -50,40 +50,34 @@ fn commit_row(
             drop(mount);
             let _ = fs::remove_file(&mine);
         };
-        let mut reference = || {
+        let mut bbolt = || {
             place.copy(&database, &theirs);
             their_samples.push(update(place, &theirs, spec));
             let _ = fs::remove_file(&theirs);
         };
         if round % 2 == 0 {
             ours();
-            reference();
+            bbolt();
         } else {
-            reference();
+            bbolt();
             ours();
         }
         eprint!(".");
     }
     eprintln!();
-    for (name, goal) in names.into_iter().zip(goals) {
-        let reference = Some(("bbolt", &their_samples[..]));
-        match goal {
-            Goal::Within(_) | Goal::Bytes(_) => runner.add(name, goal, &our_samples, None),
-            _ => runner.add(name, goal, &our_samples, reference),
-        }
-    }
+    let baseline = Some(("bbolt", &their_samples[..]));
+    runner.add(name, Metric::Time, &our_samples, baseline);
+    runner.add(&memory, Metric::Memory, &our_samples, baseline);
 }
 
 pub fn committing(place: &Place, runner: &mut Runner<'_>) {
     let (keys, many) = (thousand(place.keys), thousand(place.many));
     let change = format!("commit of {keys} scattered changes in {many} keys");
-    let change_memory = format!("{change}: peak anonymous memory");
     let stride = 7919; // a prime: the keys come in no order
     commit_row(
         place,
         runner,
-        [&change, &change_memory],
-        [Goal::Times(0.5), Goal::Memory(0.25)],
+        &change,
         &serde_json::json!({
             "change": place.keys, "of": place.many, "stride": stride, "value": 450
         }),
@@ -91,20 +85,18 @@ pub fn committing(place: &Place, runner: &mut Runner<'_>) {
             for n in 0..place.keys {
                 let key = u64::from(n) * stride % u64::from(place.many);
                 let path = mount.bucket().join(format!("key-{key:08}"));
-                fs::write(path, changed_value(n, 450)).expect("a key can be written");
+                fs::write(path, changed_value(n, 450)).unwrap();
             }
         },
     );
     let empty = format!("commit that deletes all of {many} keys");
-    let empty_memory = format!("{empty}: peak anonymous memory");
     commit_row(
         place,
         runner,
-        [&empty, &empty_memory],
-        [Goal::Times(0.5), Goal::Memory(0.25)],
+        &empty,
         &serde_json::json!({"empty": true, "of": place.many}),
         &|mount| {
-            // More than a command line takes.
+            // The names would not fit on a command line.
             sh(&format!(
                 "find {} -mindepth 1 -delete",
                 text(&mount.bucket())
@@ -112,12 +104,10 @@ pub fn committing(place: &Place, runner: &mut Runner<'_>) {
         },
     );
     let drop = format!("commit that deletes a bucket of {many} keys");
-    let drop_time = format!("{drop}, time");
     commit_row(
         place,
         runner,
-        [&drop, &drop_time],
-        [Goal::Times(0.5), Goal::Within(0.050)],
+        &drop,
         &serde_json::json!({"drop": true}),
         &|mount| {
             sh(&format!("rm -r {}", text(&mount.bucket())));
@@ -126,7 +116,10 @@ pub fn committing(place: &Place, runner: &mut Runner<'_>) {
 }
 
 pub fn sparse(place: &Place, runner: &mut Runner<'_>) {
-    for (listed, what) in [(false, "no freelist stored"), (true, "freelist stored")] {
+    for (freelist, what) in [
+        (Freelist::Missing, "no freelist stored"),
+        (Freelist::Stored, "freelist stored"),
+    ] {
         let name = format!(
             "commit of one change in a database of {} GiB, {what}",
             place.sparse >> 30
@@ -134,18 +127,17 @@ pub fn sparse(place: &Place, runner: &mut Runner<'_>) {
         if !runner.wants(&[&name]) {
             continue;
         }
-        let database = place.sparse(listed);
+        let database = place.sparse(freelist);
         let copy = place.disk("ours.copy");
         runner.row(
             &name,
-            Goal::Within(0.100),
             &mut || {
                 run(Command::new("cp")
                     .arg("--sparse=always")
                     .args([&database, &copy]));
                 run(Command::new("sync").arg(&copy));
                 let mount = Mount::new(&copy, &[]);
-                fs::write(mount.bucket().join("key-00000500"), "changed").expect("a key");
+                fs::write(mount.bucket().join("key-00000500"), "changed").unwrap();
                 let sample = time(Some(mount.pid), || mount.commit());
                 drop(mount);
                 let _ = fs::remove_file(&copy);
@@ -164,7 +156,6 @@ pub fn checking(place: &Place, runner: &mut Runner<'_>) {
     let database = place.large();
     runner.row(
         &name,
-        Goal::Times(1.0),
         &mut || {
             time(None, || {
                 run(Command::new(BOLTFS).arg("check").arg(&database));
@@ -178,7 +169,7 @@ pub fn checking(place: &Place, runner: &mut Runner<'_>) {
     );
 }
 
-/// New files with all content of a database.
+/// `compact` and `salvage`, which copy all content to a new file.
 pub fn copying(place: &Place, runner: &mut Runner<'_>) {
     let keys = thousand(place.many);
     let (compact, salvage) = (
@@ -194,22 +185,20 @@ pub fn copying(place: &Place, runner: &mut Runner<'_>) {
         let sample = time(None, || {
             run(Command::new(BOLTFS).arg(command).args([&database, &copy]));
         });
-        fs::remove_file(&copy).expect("there is a new file");
+        fs::remove_file(&copy).unwrap();
         sample
     };
     runner.row(
         &compact,
-        Goal::Times(0.5),
         &mut || ours("compact"),
         Some(("bbolt", &mut || {
             let sample = sample(&place.oracle_with("compact", &[&database, &copy]));
-            fs::remove_file(&copy).expect("there is a new file");
+            fs::remove_file(&copy).unwrap();
             sample
         })),
     );
     runner.row(
         &salvage,
-        Goal::Times(2.0),
         &mut || ours("salvage"),
         Some(("cp and sync", &mut || {
             let sample = time(None, || {
@@ -218,7 +207,7 @@ pub fn copying(place: &Place, runner: &mut Runner<'_>) {
                     .args([&database, &copy]));
                 run(Command::new("sync").arg(&copy));
             });
-            fs::remove_file(&copy).expect("there is a new file");
+            fs::remove_file(&copy).unwrap();
             sample
         })),
     );

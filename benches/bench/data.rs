@@ -8,11 +8,24 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The seed of everything.
+/// The seed of all generated data.
 const SEED: u32 = 5;
 
-/// Where files lie: databases on a disk, their copies in a tmpfs directory that goes when this is
-/// dropped.
+/// The freelist of a generated database.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Freelist {
+    Stored,
+    Missing,
+}
+
+/// Opens a database file for writing, without its lock.
+pub fn open_writable(path: &Path) -> DbFile {
+    let writable = true;
+    DbFile::open(path, writable).unwrap()
+}
+
+/// The files of a run: databases on a disk, and their keys in a tmpfs directory that is removed on
+/// drop.
 pub struct Place {
     dir: PathBuf,
     shm: PathBuf,
@@ -44,40 +57,40 @@ impl Place {
         }
     }
 
-    /// A path in the tmpfs directory.
+    /// Returns a path in the tmpfs directory.
     pub fn shm(&self, name: &str) -> PathBuf {
         self.shm.join(name)
     }
 
-    /// A path beside the databases.
+    /// Returns a path next to the databases.
     pub fn disk(&self, name: &str) -> PathBuf {
         self.dir.join(name)
     }
 
-    /// A program of the real bbolt.
+    /// Runs an operation of the oracle, which uses the real bbolt, with a JSON `spec`.
     pub fn oracle(&self, operation: &str, file: &Path, spec: Option<serde_json::Value>) -> Vec<u8> {
         let Some(spec) = spec else {
             return self.oracle_with(operation, &[file]);
         };
         let path = self.shm("spec.json");
-        fs::write(&path, spec.to_string()).expect("a file can be written");
+        fs::write(&path, spec.to_string()).unwrap();
         self.oracle_with(operation, &[file, &path])
     }
 
-    /// Has the real bbolt do something with these files. Returns its answer.
+    /// Runs an operation of the oracle on `files`. Returns its output.
     pub fn oracle_with(&self, operation: &str, files: &[&Path]) -> Vec<u8> {
         let mut command = Command::new(self.dir.join("oracle"));
         run(command.arg(operation).args(files))
     }
 
-    /// A database of one bucket with `keys` keys, kept for the next run.
+    /// Returns a database of one bucket with `keys` keys, kept for the next run.
     pub fn database(&self, kind: &str, keys: u32, value: u32) -> PathBuf {
         let spec = serde_json::json!({"keys": keys, "value": value, "kind": kind, "seed": SEED});
         self.make(&format!("{kind}-{keys}-{value}-{SEED}.db"), spec)
     }
 
-    /// A database of an etcd that has changed its `keys` keys so many times; their values are
-    /// objects of Kubernetes with a text of `value` bytes.
+    /// Returns an etcd database with `records` revisions of `keys` keys. The values are
+    /// Kubernetes objects with a text of `value` bytes.
     pub fn etcd(&self, keys: u32, records: u32, value: u32) -> PathBuf {
         let spec = serde_json::json!(
             {"keys": keys, "records": records, "value": value, "kind": "etcd", "seed": SEED});
@@ -91,24 +104,24 @@ impl Place {
             let new = path.with_extension("new");
             let _ = fs::remove_file(&new);
             self.oracle("create", &new, Some(spec));
-            fs::rename(&new, &path).expect("a file can be renamed");
+            fs::rename(&new, &path).unwrap();
         }
         path
     }
 
-    /// The usual database.
+    /// Returns the database that most rows use.
     pub fn usual(&self) -> PathBuf {
         self.database("random", self.keys, 200)
     }
 
-    /// The large one: 536 MB.
+    /// Returns the large database: 536 MB.
     pub fn large(&self) -> PathBuf {
         self.database("random", self.many, 450)
     }
 
-    /// The files of a database's bucket in the tmpfs directory.
+    /// Returns a copy of a database's keys, as files in the tmpfs directory.
     pub fn files(&self, database: &Path) -> PathBuf {
-        let name = database.file_stem().expect("it has a name");
+        let name = database.file_stem().unwrap();
         let files = self.shm.join(name);
         if !files.exists() {
             eprintln!("copying {} to {}", database.display(), files.display());
@@ -118,18 +131,18 @@ impl Place {
         files
     }
 
-    /// A copy of a database to be changed, durable.
+    /// Copies a database, and syncs the copy.
     pub fn copy(&self, database: &Path, to: &Path) {
-        fs::copy(database, to).expect("a file can be copied");
-        let file = File::open(to).expect("it is there");
-        file.sync_all().expect("it can be made durable");
+        fs::copy(database, to).unwrap();
+        let file = File::open(to).unwrap();
+        file.sync_all().unwrap();
     }
 
-    /// A file of `len` bytes in the tmpfs directory, of no meaning.
+    /// Returns a file of `len` pseudo-random bytes in the tmpfs directory.
     pub fn blob(&self, len: u64) -> PathBuf {
         let path = self.shm.join("blob");
         if !path.exists() {
-            let mut file = File::create(&path).expect("a file can be made");
+            let mut file = File::create(&path).unwrap();
             let mut state = u64::from(SEED);
             let mut chunk = vec![0u8; 1 << 20];
             let mut rest = len;
@@ -141,18 +154,17 @@ impl Place {
                     word.copy_from_slice(&state.to_le_bytes());
                 }
                 let n = rest.min(chunk.len() as u64);
-                file.write_all(&chunk[..n as usize]).expect("there is room");
+                file.write_all(&chunk[..n as usize]).unwrap();
                 rest -= n;
             }
         }
         path
     }
 
-    /// A database of which a few pages are in use and the rest, up to `sparse` bytes, is free and a
-    /// hole. The freelist that tells so is stored, or none is.
-    pub fn sparse(&self, listed: bool) -> PathBuf {
+    /// Returns a database of `sparse` bytes with a few used pages. The free pages are a hole.
+    pub fn sparse(&self, freelist: Freelist) -> PathBuf {
         let small = self.database("random", 1000, 200);
-        let name = if listed {
+        let name = if freelist == Freelist::Stored {
             "sparse-listed.db"
         } else {
             "sparse.db"
@@ -162,10 +174,10 @@ impl Place {
             return path;
         }
         let new = path.with_extension("new");
-        fs::copy(small, &new).expect("a file can be copied");
-        let disk = DbFile::open(&new, true).expect("it can be opened");
-        let base = Snapshot::open(disk.map().expect("it can be mapped"), Default::default());
-        let base = base.expect("it is a database");
+        fs::copy(small, &new).unwrap();
+        let disk = open_writable(&new);
+        let base = Snapshot::open(disk.map().unwrap(), Default::default());
+        let base = base.unwrap();
         let size = base.page_size() as u64;
         let (old, pages) = (*base.meta(), self.sparse / base.page_size() as u64);
         let mut meta = Meta {
@@ -174,7 +186,7 @@ impl Place {
             txid: old.txid + 1,
             ..old
         };
-        if listed {
+        if freelist == Freelist::Stored {
             let run = (HEADER as u64 + 8 * (pages + 1)).div_ceil(size);
             let free: Vec<u64> = (old.hwm + run..pages).collect();
             let header = Header {
@@ -187,14 +199,14 @@ impl Place {
             bytes.extend((free.len() as u64).to_le_bytes());
             bytes.extend(free.iter().flat_map(|id| id.to_le_bytes()));
             let written = disk.write_all_at(&bytes, old.hwm * size);
-            written.expect("a file can be written");
+            written.unwrap();
             meta.freelist = old.hwm;
         }
-        disk.set_len(self.sparse).expect("a file can have a hole");
+        disk.set_len(self.sparse).unwrap();
         let slot = (meta.txid % 2) as u8;
         let written = disk.write_all_at(&meta.to_page(slot), u64::from(slot) * size);
-        written.expect("a file can be written");
-        fs::rename(&new, &path).expect("a file can be renamed");
+        written.unwrap();
+        fs::rename(&new, &path).unwrap();
         path
     }
 }
@@ -205,7 +217,7 @@ impl Drop for Place {
     }
 }
 
-/// The n-th new value of a large commit; tests/oracle/bench.go writes the same.
+/// Returns the n-th new value of a large commit; tests/oracle/bench.go writes the same.
 pub fn changed_value(n: u32, len: usize) -> Vec<u8> {
     format!("changed {n:08} ")
         .bytes()

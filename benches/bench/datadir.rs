@@ -4,8 +4,8 @@ use super::data::Place;
 use super::etcd_server::{Server, tool};
 use super::measure::{Sample, time, time_and_watch};
 use super::micro::snapshot;
-use super::mount::{BOLTFS, run};
-use super::runner::{Goal, Runner};
+use super::mount::{BOLTFS, Mount, run};
+use super::runner::{Metric, Runner};
 use boltfs::etcd::mvcc::index::Index;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -50,22 +50,18 @@ fn data_directory(place: &Place) -> PathBuf {
     run(&mut etcdutl_restore(&database, &new));
     let server = Server::start(&new, &["--unsafe-no-fsync"]);
     let source = snapshot(&database);
-    let index = Index::latest(&source).expect("the database is etcd's");
+    let index = Index::latest(&source).unwrap();
     let objects = index
         .iter(&source)
         .take((place.etcd_mib * WRITES_PER_MIB) as usize);
     server.put_all(&Vec::from_iter(objects.map(|kv| (kv.key, kv.value))));
     server.stop();
-    fs::remove_file(database).expect("the database can be removed");
+    fs::remove_file(database).unwrap();
     run(Command::new("sync").arg("-f").arg(&new));
-    fs::rename(&new, &path).expect("the directory can be renamed");
-    let files = fs::read_dir(path.join("member/wal"))
-        .expect("there is a WAL")
-        .flatten();
+    fs::rename(&new, &path).unwrap();
+    let files = fs::read_dir(path.join("member/wal")).unwrap().flatten();
     let segments = files.filter(|file| file.path().extension().is_some_and(|end| end == "wal"));
-    let size = fs::metadata(path.join(DATABASE))
-        .expect("there is a database")
-        .len();
+    let size = fs::metadata(path.join(DATABASE)).unwrap().len();
     eprintln!(
         "database file: {} MiB, WAL segments: {}",
         size >> 20,
@@ -98,7 +94,6 @@ pub fn checking(place: &Place, runner: &mut Runner<'_>) {
     let directory = data_directory(place);
     runner.row(
         &name,
-        Goal::Times(1.0),
         &mut || {
             time(None, || {
                 drop(run(Command::new(BOLTFS).arg("check").arg(&directory)))
@@ -110,6 +105,61 @@ pub fn checking(place: &Place, runner: &mut Runner<'_>) {
             // The CPU time of a child is counted when it has ended.
             let cpu = time(None, || server.expect("etcd has started").stop()).cpu;
             Sample { cpu, ..sample }
+        })),
+    );
+}
+
+/// A read-only mount, and its first `status`, which rebuilds the history from the WAL.
+pub fn mounting(place: &Place, runner: &mut Runner<'_>) {
+    let mount = row_name(place, "read-only mount");
+    let status = row_name(place, "first status of that mount");
+    if !runner.wants(&[&mount, &status]) {
+        return;
+    }
+    let directory = data_directory(place);
+    let (mut mounts, mut statuses) = (Vec::new(), Vec::new());
+    for _ in 0..runner.rounds {
+        let mut mounted = None;
+        mounts.push(time(None, || {
+            mounted = Some(Mount::new(&directory, &["-r"]))
+        }));
+        let mounted = mounted.unwrap();
+        statuses.push(time(Some(mounted.pid), || {
+            run(Command::new(BOLTFS).arg("status").arg(mounted.path()));
+        }));
+    }
+    runner.add(&mount, Metric::Time, &mounts, None);
+    runner.add(&status, Metric::Time, &statuses, None);
+}
+
+/// `put DIR` of one key, which diagnoses the directory and writes a new `member`.
+pub fn editing(place: &Place, runner: &mut Runner<'_>) {
+    let name = row_name(place, "put of one key");
+    if !runner.wants(&[&name]) {
+        return;
+    }
+    let directory = data_directory(place);
+    let copy = place.disk("edited");
+    runner.row(
+        &name,
+        &mut || {
+            remove(&copy);
+            run(Command::new("cp").arg("-a").args([&directory, &copy]));
+            run(Command::new("sync").arg("-f").arg(&copy));
+            let sample = time(None, || {
+                run(Command::new(BOLTFS)
+                    .arg("put")
+                    .arg(&copy)
+                    .args(["/key", "/dev/null"]));
+            });
+            remove(&copy);
+            sample
+        },
+        Some(("etcdutl snapshot restore", &mut || {
+            time_creating(
+                &copy,
+                &mut etcdutl_restore(&directory.join(DATABASE), &copy),
+            )
         })),
     );
 }
@@ -130,12 +180,10 @@ pub fn repairing(place: &Place, runner: &mut Runner<'_>) {
     let end = snapshot(&directory.join(DATABASE)).meta().hwm;
     let recent = end - u64::from(place.etcd_mib * WRITES_PER_MIB / 2);
     let database = File::options().write(true).open(damaged.join(DATABASE));
-    let database = database.expect("the copy can be opened");
+    let database = database.unwrap();
     for page in [0, recent] {
         let zeroed = database.write_all_at(&[0; 8192], page * 4096);
-        zeroed
-            .and(database.sync_all())
-            .expect("the copy can be written");
+        zeroed.and(database.sync_all()).unwrap();
     }
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     eprint!("{name} ");
@@ -148,10 +196,8 @@ pub fn repairing(place: &Place, runner: &mut Runner<'_>) {
     eprintln!();
     remove(&damaged);
     let baseline = Some(("etcdutl snapshot restore", &theirs[..]));
-    runner.add(&name, Goal::Times(2.0), &ours, baseline);
-    // A record has 4 KiB; the repair may keep a sixteenth of that.
-    let limit = (32 << 20) + u64::from(records(place)) * 256;
-    runner.add(&memory, Goal::Bytes(limit), &ours, None);
+    runner.add(&name, Metric::Time, &ours, baseline);
+    runner.add(&memory, Metric::Memory, &ours, None);
 }
 
 /// Measures one repair, and verifies that the result has every key.
@@ -179,10 +225,7 @@ fn repair(place: &Place, damaged: &Path, output: &Path) -> Sample {
         "{result:?}"
     );
     let repaired = Index::latest(&snapshot(&output.join(DATABASE)));
-    assert_eq!(
-        repaired.expect("the result is etcd's").len(),
-        keys(place) as usize
-    );
+    assert_eq!(repaired.unwrap().len(), keys(place) as usize);
     remove(output);
     sample
 }
@@ -197,14 +240,13 @@ pub fn maintaining(place: &Place, runner: &mut Runner<'_>) {
     // etcdutl reads no WAL, so both programs get the database file alone.
     let (alone, output) = (place.disk("alone"), place.disk("output"));
     let database = alone.join("snapshot.db");
-    fs::create_dir_all(&alone).expect("a directory can be created");
+    fs::create_dir_all(&alone).unwrap();
     place.copy(&data_directory(place).join(DATABASE), &database);
     let boltfs = |words: &[&str], paths: &[&PathBuf]| {
         time_creating(&output, Command::new(BOLTFS).args(words).args(paths))
     };
     runner.row(
         &restore,
-        Goal::Times(1.0),
         &mut || boltfs(&["etcd", "restore"], &[&database, &output]),
         Some(("etcdutl snapshot restore", &mut || {
             time_creating(&output, &mut etcdutl_restore(&database, &output))
@@ -212,10 +254,9 @@ pub fn maintaining(place: &Place, runner: &mut Runner<'_>) {
     );
     runner.row(
         &compact,
-        Goal::Times(1.0),
         &mut || boltfs(&["compact"], &[&database, &output]),
         Some(("etcdutl defrag", &mut || {
-            fs::create_dir_all(output.join("member/snap")).expect("a directory can be created");
+            fs::create_dir_all(output.join("member/snap")).unwrap();
             place.copy(&database, &output.join(DATABASE));
             let mut defrag = Command::new(tool("etcdutl"));
             defrag.args(["defrag", "--data-dir"]).arg(&output);
@@ -226,7 +267,6 @@ pub fn maintaining(place: &Place, runner: &mut Runner<'_>) {
     );
     runner.row(
         &status,
-        Goal::Times(1.0),
         &mut || boltfs(&["etcd", "status"], &[&database]),
         Some(("etcdutl snapshot status", &mut || {
             let mut status = Command::new(tool("etcdutl"));

@@ -1,11 +1,11 @@
-//! etcd's keys without a mount, beside a running etcd.
+//! Benchmarks of etcd's keys and Kubernetes objects.
 
-use super::data::Place;
+use super::data::{Place, open_writable};
 use super::measure::{sh, time, time_and_watch};
 use super::micro::snapshot;
 use super::mount::{BOLTFS, Mount, run};
-use super::runner::{Goal, Runner, text, thousand};
-use boltfs::bolt::{Changes, CommitOptions, DbFile, commit};
+use super::runner::{Metric, Runner, text, thousand};
+use boltfs::bolt::{Changes, CommitOptions, commit};
 use boltfs::etcd::mvcc::append::{AppendOptions, Appended, KeyChange, append};
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{Form, Saved, Shown, save};
@@ -15,7 +15,7 @@ use std::hint::black_box;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-/// The index that a look at etcd's keys begins with.
+/// The index that the first access to etcd's keys builds.
 pub fn indexing(place: &Place, runner: &mut Runner<'_>) {
     let (records, keys) = (place.many, place.many / 5);
     let name = format!(
@@ -29,20 +29,21 @@ pub fn indexing(place: &Place, runner: &mut Runner<'_>) {
     }
     let database = place.etcd(keys, records, 1000);
     let snapshot = snapshot(&database);
-    let mut measure = || {
+    let measure = || {
         let before = super::measure::anonymous(std::process::id());
         let mut sample = time_and_watch(std::process::id(), || {
-            let index = Index::latest(&snapshot).expect("it is etcd's");
+            let index = Index::latest(&snapshot).unwrap();
             assert_eq!(black_box(index).len(), keys as usize);
         });
         sample.memory = sample.memory.saturating_sub(before);
         sample
     };
-    runner.row(&name, Goal::Within(1.0), &mut measure, None);
-    runner.row(&memory, Goal::Bytes(24 << 20), &mut measure, None);
+    let samples: Vec<_> = (0..runner.rounds).map(|_| measure()).collect();
+    runner.add(&name, Metric::Time, &samples, None);
+    runner.add(&memory, Metric::Memory, &samples, None);
 }
 
-/// All objects as text, and as etcdctl gets them from an etcd that runs.
+/// `etcd get` of all objects, and `etcdctl get` from a running etcd.
 pub fn printing(place: &Place, runner: &mut Runner<'_>) {
     let name = format!("etcd get of {} objects", thousand(place.keys));
     if !runner.wants(&[&name]) {
@@ -57,7 +58,6 @@ pub fn printing(place: &Place, runner: &mut Runner<'_>) {
     );
     runner.row(
         &name,
-        Goal::Times(1.0),
         &mut || time(None, || sh(&ours)),
         Some(("etcdctl", &mut || {
             time(Some(etcd.child.id()), || sh(&theirs))
@@ -80,20 +80,20 @@ pub fn editing(place: &Place, runner: &mut Runner<'_>) {
         let _ = fs::remove_file(&copy);
         sample
     };
-    runner.row(&name, Goal::Within(2.0), &mut measure, None);
+    runner.row(&name, &mut measure, None);
 }
 
 fn edit(database: &Path, count: usize) {
     let snapshot = snapshot(database);
-    let index = Index::latest(&snapshot).expect("it is etcd's");
+    let index = Index::latest(&snapshot).unwrap();
     let edited: BTreeMap<Vec<u8>, Vec<u8>> = index
         .iter(&snapshot)
         .take(count)
         .map(|kv| {
             let Shown::Object(text) = Shown::of(kv.value, Form::Yaml) else {
-                panic!("it is an object");
+                panic!("the value is not an object");
             };
-            let text = String::from_utf8(text).expect("it is text");
+            let text = String::from_utf8(text).unwrap();
             match save(text.replacen("line", "row", 1).as_bytes(), Some(kv.value)) {
                 Ok(Saved::Changed(bytes)) => (kv.key.to_vec(), bytes),
                 other => panic!("{other:?}"),
@@ -104,21 +104,21 @@ fn edit(database: &Path, count: usize) {
     let changes = changes.map(|(key, value)| (key.clone(), KeyChange::Put(value)));
     let (changes, none) = (changes.collect(), Appended::default());
     let appended = append(&snapshot, &index, &changes, AppendOptions::default(), &none);
-    let appended = appended.expect("it can be appended");
-    let disk = DbFile::open(database, true).expect("it can be opened");
+    let appended = appended.unwrap();
+    let disk = open_writable(database);
     let changes = Changes {
         edits: appended.edits(),
         moved: Default::default(),
     };
     let done = commit(&disk, &snapshot, None, changes, &CommitOptions::default());
-    done.expect("it can be committed");
+    done.unwrap();
 }
 
-/// What people do with the objects in a mount, of which the kernel knows nothing yet.
+/// `ls` and `grep` of the objects in a cold mount.
 pub fn looking(place: &Place, runner: &mut Runner<'_>) {
-    for (tool, line, most) in [
-        ("ls -lR", "ls -lR DIR", 3.0),
-        ("grep -r", "grep -r no-such-text DIR", 4.0),
+    for (tool, line) in [
+        ("ls -lR", "ls -lR DIR"),
+        ("grep -r", "grep -r no-such-text DIR"),
     ] {
         let objects = thousand(place.keys);
         let name = format!("{tool} of {objects} objects of etcd, cold mount");
@@ -131,7 +131,7 @@ pub fn looking(place: &Place, runner: &mut Runner<'_>) {
             let line = line.replace("DIR", &text(&mount.path().join("registry")));
             time(Some(mount.pid), || sh(&line))
         };
-        runner.row(&name, Goal::Within(most), &mut measure, None);
+        runner.row(&name, &mut measure, None);
     }
 }
 
@@ -147,7 +147,7 @@ pub fn committing(place: &Place, runner: &mut Runner<'_>) {
     let mut measure = || {
         place.copy(&database, &copy);
         let mount = Mount::new(&copy, &["--etcd"]);
-        // Each of the 200 namespaces has as many.
+        // The 200 namespaces are of equal size, so these 20 have a tenth of the objects.
         let edited = mount.path().join("registry/configmaps/namespace-0[01]?/*");
         sh(&format!("sed -i s/line/row/ {}", text(&edited)));
         let sample = time(Some(mount.pid), || mount.commit());
@@ -155,7 +155,7 @@ pub fn committing(place: &Place, runner: &mut Runner<'_>) {
         let _ = fs::remove_file(&copy);
         sample
     };
-    runner.row(&name, Goal::Within(2.0), &mut measure, None);
+    runner.row(&name, &mut measure, None);
 }
 
 /// A running etcd that was restored from a database.

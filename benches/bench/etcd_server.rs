@@ -39,9 +39,8 @@ pub struct Server {
 impl Server {
     /// Starts etcd, and returns when it has answered a linearizable read.
     pub fn start(directory: &Path, flags: &[&str]) -> Server {
-        let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-        let [address, peer] =
-            listeners.map(|free| free.local_addr().expect("an address").to_string());
+        let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let [address, peer] = listeners.map(|free| free.local_addr().unwrap().to_string());
         let log = directory.with_extension("log");
         let child = Command::new(tool("etcd"))
             .arg("--data-dir")
@@ -50,7 +49,7 @@ impl Server {
             .arg(format!("--listen-client-urls=http://{address}"))
             .arg(format!("--advertise-client-urls=http://{address}"))
             .args([FLAGS, flags].concat())
-            .stderr(File::create(&log).expect("a file can be created"))
+            .stderr(File::create(&log).unwrap())
             .spawn();
         let child = child.expect("etcd runs");
         let mut server = Server { child, address };

@@ -1,7 +1,7 @@
-//! How fast boltfs is, beside the same files in a tmpfs directory and beside the real bbolt.
+//! Measures boltfs next to the same files on tmpfs, the real bbolt, and etcd's tools.
 //!
 //! Run by `scripts/bench`, which builds what this needs. Each row measures its contestants in turn,
-//! several rounds in one run, and tells the medians and their ratio. Nothing here passes or fails.
+//! several rounds in one run, and prints the medians and their ratio. Nothing here passes or fails.
 
 mod commands;
 mod commits;
@@ -20,7 +20,7 @@ use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::time::Instant;
 
-/// Groups of rows that share what they need.
+/// Groups of rows that share their data.
 const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     mounts::searching,
     mounts::listing,
@@ -37,6 +37,7 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     commits::checking,
     commits::copying,
     commands::whole_buckets,
+    commands::dump_and_load,
     commands::applying,
     commands::redacting,
     etcd::indexing,
@@ -45,6 +46,8 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     etcd::looking,
     etcd::committing,
     datadir::checking,
+    datadir::mounting,
+    datadir::editing,
     datadir::repairing,
     datadir::maintaining,
     micro::finding,
@@ -58,7 +61,7 @@ const USAGE: &str = "usage: scripts/bench [--quick] [--rounds N] [--only TEXT]â€
   --quick        a tenth of the keys and three rounds: to try it out
   --rounds N     measure each contestant N times (default: 7)
   --only TEXT    only the rows whose name has TEXT in it
-  --dir DIR      where the databases lie (default: target/bench); wants 25 GB
+  --dir DIR      the directory for the databases (default: target/bench); needs 25 GB
   --etcd-size MIB
                  the size of the database in the etcd data directory (default: 4096)
   --markdown FILE, --svg FILE
@@ -113,7 +116,7 @@ fn main() {
     };
     let started = Instant::now();
     std::fs::create_dir_all(&options.dir).expect("the directory of the databases can be made");
-    let dir = options.dir.canonicalize().expect("it has a path");
+    let dir = options.dir.canonicalize().unwrap();
     let place = data::Place::new(dir, options.quick, options.etcd_mib);
     let mut results = Vec::new();
     for group in GROUPS {

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
-/// What one run of one contestant took.
+/// The cost of one run of one contestant.
 #[derive(Clone, Copy, Default)]
 pub struct Sample {
     /// Seconds that passed.
@@ -58,9 +58,10 @@ pub fn time(server: Option<u32>, work: impl FnOnce()) -> Sample {
     }
 }
 
-/// As [`time`], and looks at the server's memory while `work` is done.
+/// Like [`time`], and samples the peak memory of the server during `work`.
 pub fn time_and_watch(server: u32, work: impl FnOnce()) -> Sample {
-    let (done, peak) = (AtomicBool::new(false), AtomicU64::new(0));
+    let done = AtomicBool::new(false);
+    let peak = AtomicU64::new(0);
     let mut sample = Sample::default();
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -76,7 +77,7 @@ pub fn time_and_watch(server: u32, work: impl FnOnce()) -> Sample {
     sample
 }
 
-/// Runs a line of shell to its end. What it prints goes through a pipe: grep and tar do less when
+/// Runs a line of shell to its end. Its output goes through a pipe: grep and tar do less when
 /// they see `/dev/null`.
 pub fn sh(line: &str) {
     let mut child = Command::new("sh")
@@ -86,15 +87,15 @@ pub fn sh(line: &str) {
         .stdout(Stdio::piped())
         .spawn()
         .expect("sh runs");
-    let mut output = child.stdout.take().expect("it was asked for");
+    let mut output = child.stdout.take().unwrap();
     let mut buffer = vec![0; 1 << 18];
-    while output.read(&mut buffer).expect("a pipe can be read") > 0 {}
+    while output.read(&mut buffer).unwrap() > 0 {}
     let status = child.wait().expect("sh ends");
     // grep answers 1 for no match.
     assert!(matches!(status.code(), Some(0 | 1)), "{line}: {status}");
 }
 
-/// The middle one.
+/// Returns the median, or NaN without values.
 pub fn median(values: impl Iterator<Item = f64>) -> f64 {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);

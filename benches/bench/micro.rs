@@ -1,9 +1,9 @@
-//! The parts by themselves, in this process: what decided how they are built.
+//! Benchmarks of library code in this process, each next to the design that was not chosen.
 
 use super::commits::update;
-use super::data::{Place, changed_value};
+use super::data::{Place, changed_value, open_writable};
 use super::measure::time;
-use super::runner::{Goal, Runner, thousand};
+use super::runner::{Runner, thousand};
 use boltfs::bolt::{
     Bucket, BucketEdit, Changes, CommitOptions, DbFile, Disk, Edit, Snapshot, Source, commit,
 };
@@ -14,24 +14,24 @@ use std::hint::black_box;
 use std::path::Path;
 
 const BUCKET: &[u8] = b"bucket-000000";
-/// A prime: what is taken in steps of it comes in no order.
+/// A prime, so that steps of this size visit the keys in a scattered order.
 const STRIDE: u64 = 7919;
 
-/// The current state of a database.
+/// Returns the current state of a database.
 pub fn snapshot(path: &Path) -> Snapshot {
-    let disk = DbFile::open(path, false).expect("it can be opened");
-    let map = disk.map().expect("it can be mapped");
-    Snapshot::open(map, Default::default()).expect("it is a database")
+    let writable = false;
+    let disk = DbFile::open(path, writable).unwrap();
+    let map = disk.map().unwrap();
+    Snapshot::open(map, Default::default()).unwrap()
 }
 
 fn bucket(snapshot: &Snapshot) -> Bucket<'_> {
     let root = snapshot.root();
-    let element = root.get(BUCKET).expect("it is sound").expect("it is there");
-    root.sub_bucket(&element).expect("it is sound")
+    let element = root.get(BUCKET).unwrap().unwrap();
+    root.sub_bucket(&element).unwrap()
 }
 
-/// Every page on the way could be verified to be in order at each look-up, or only where a key is
-/// missed.
+/// Lookups that verify the order of keys only after a miss, and lookups that verify each page.
 pub fn finding(place: &Place, runner: &mut Runner<'_>) {
     let name = format!("library only: {} lookups by key", thousand(place.keys));
     if !runner.wants(&[&name]) {
@@ -39,22 +39,23 @@ pub fn finding(place: &Place, runner: &mut Runner<'_>) {
     }
     let snapshot = snapshot(&place.large());
     let bucket = bucket(&snapshot);
-    let find = |verify: bool| {
+    let find_all = |before_lookup: &dyn Fn(&[u8])| {
         for n in 0..u64::from(place.keys) {
             let key = format!("key-{:08}", n * STRIDE % u64::from(place.many));
-            if verify {
-                let verified = bucket.verify_path(key.as_bytes(), |_| false);
-                verified.expect("it is sound");
-            }
-            let found = bucket.get(key.as_bytes()).expect("it is sound");
+            before_lookup(key.as_bytes());
+            let found = bucket.get(key.as_bytes()).unwrap();
             assert!(black_box(found).is_some());
         }
     };
+    let verify = |key: &[u8]| {
+        bucket.verify_path(key, |_| false).unwrap();
+    };
     runner.row(
         &name,
-        Goal::Times(1.0),
-        &mut || time(None, || find(false)),
-        Some(("verifying each page", &mut || time(None, || find(true)))),
+        &mut || time(None, || find_all(&|_| ())),
+        Some(("verifying each page", &mut || {
+            time(None, || find_all(&verify))
+        })),
     );
 }
 
@@ -79,10 +80,9 @@ pub fn merging(place: &Place, runner: &mut Runner<'_>) {
         {"change": place.keys, "of": place.many, "stride": STRIDE, "value": 450});
     runner.row(
         &name,
-        Goal::Times(0.5),
         &mut || {
             place.copy(&database, &mine);
-            let disk = DbFile::open(&mine, true).expect("it can be opened");
+            let disk = open_writable(&mine);
             let base = snapshot(&mine);
             let puts = changed.iter().map(|(key, value)| {
                 let (key, value) = (Cow::Borrowed(key.as_bytes()), Cow::Borrowed(&value[..]));
@@ -101,7 +101,7 @@ pub fn merging(place: &Place, runner: &mut Runner<'_>) {
             let sample = time(None, || {
                 commit(&disk, &base, None, changes, &CommitOptions::default())
                     .map(drop)
-                    .expect("it can be committed");
+                    .unwrap();
             });
             let _ = fs::remove_file(&mine);
             sample
@@ -115,7 +115,7 @@ pub fn merging(place: &Place, runner: &mut Runner<'_>) {
     );
 }
 
-/// White space moved around tokens that are copied, and a value that is parsed and printed.
+/// Indentation that copies tokens, and indentation that parses and prints each value.
 pub fn rendering(place: &Place, runner: &mut Runner<'_>) {
     let name = format!(
         "library only: {} JSON values indented",
@@ -127,12 +127,11 @@ pub fn rendering(place: &Place, runner: &mut Runner<'_>) {
     let snapshot = snapshot(&place.database("json", place.keys, 200));
     let values: Vec<&[u8]> = bucket(&snapshot)
         .iter()
-        .map(|element| element.expect("it is sound").value)
+        .map(|element| element.unwrap().value)
         .collect();
     let mut text = Vec::new();
     runner.row(
         &name,
-        Goal::Times(1.0),
         &mut || {
             time(None, || {
                 for value in &values {
@@ -145,9 +144,8 @@ pub fn rendering(place: &Place, runner: &mut Runner<'_>) {
         Some(("serde_json", &mut || {
             time(None, || {
                 for value in &values {
-                    let parsed: serde_json::Value =
-                        serde_json::from_slice(value).expect("it is JSON");
-                    black_box(serde_json::to_vec_pretty(&parsed).expect("it can be printed"));
+                    let parsed: serde_json::Value = serde_json::from_slice(value).unwrap();
+                    black_box(serde_json::to_vec_pretty(&parsed).unwrap());
                 }
             })
         })),

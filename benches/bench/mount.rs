@@ -7,10 +7,10 @@ use std::process::{Command, Stdio};
 /// The program that is measured.
 pub const BOLTFS: &str = env!("CARGO_BIN_EXE_boltfs");
 
-/// A live mount; what was staged is dropped with it.
+/// A live mount; its edits are discarded on drop.
 pub struct Mount {
     point: PathBuf,
-    /// The process that serves it.
+    /// The mount daemon.
     pub pid: u32,
 }
 
@@ -29,7 +29,7 @@ impl Mount {
     /// An empty directory to mount `database` on.
     pub fn point(database: &Path) -> PathBuf {
         let point = database.with_extension(format!("mnt-{}", std::process::id()));
-        fs::create_dir_all(&point).expect("a mount point can be made");
+        fs::create_dir_all(&point).unwrap();
         point
     }
 
@@ -46,7 +46,7 @@ impl Mount {
     }
 
     fn server(&self) -> u32 {
-        let info = fs::read_to_string(self.point.join(".boltfs/info")).expect("it is mounted");
+        let info = fs::read_to_string(self.point.join(".boltfs/info")).unwrap();
         let info: serde_json::Value = serde_json::from_str(&info).expect("info is JSON");
         info["pid"].as_u64().expect("info has the process's id") as u32
     }
@@ -56,7 +56,7 @@ impl Mount {
         self.point.join("bucket-000000")
     }
 
-    /// Where it is mounted.
+    /// Returns the mount point.
     pub fn path(&self) -> &Path {
         &self.point
     }
@@ -87,10 +87,10 @@ pub fn run(command: &mut Command) -> Vec<u8> {
     let output = command
         .output()
         .unwrap_or_else(|e| panic!("{command:?}: {e}"));
-    let said = String::from_utf8_lossy(&output.stderr);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(
         output.status.success(),
-        "{command:?}: {}\n{said}",
+        "{command:?}: {}\n{stderr}",
         output.status
     );
     output.stdout

@@ -1,9 +1,9 @@
 //! Benchmarks of common tools in a mount, compared with the same files on tmpfs.
 
-use super::data::Place;
+use super::data::{Freelist, Place};
 use super::measure::{sh, time, time_and_watch};
 use super::mount::{BOLTFS, Mount, run};
-use super::runner::{Goal, Runner, text, thousand};
+use super::runner::{Metric, Runner, text, thousand};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -28,13 +28,11 @@ pub fn searching(place: &Place, runner: &mut Runner<'_>) {
     };
     runner.row(
         &first,
-        Goal::Times(2.0),
         &mut || cold(&[]),
         Some(("tmpfs", &mut || time(None, || grep(&files)))),
     );
     runner.row(
         &prefetch,
-        Goal::Times(1.0),
         &mut || cold(&[]),
         Some(("-o noprefetch", &mut || cold(&["-o", "noprefetch"]))),
     );
@@ -43,7 +41,6 @@ pub fn searching(place: &Place, runner: &mut Runner<'_>) {
     grep(&bucket);
     runner.row(
         &again,
-        Goal::Times(1.5),
         &mut || time(Some(mount.pid), || grep(&bucket)),
         Some(("tmpfs", &mut || time(None, || grep(&files)))),
     );
@@ -56,7 +53,6 @@ pub fn listing(place: &Place, runner: &mut Runner<'_>) {
         let files = text(&place.files(&database));
         runner.row(
             &name,
-            Goal::Times(2.0),
             &mut || {
                 let mount = Mount::new(&database, &[]);
                 time(Some(mount.pid), || {
@@ -73,20 +69,11 @@ pub fn listing(place: &Place, runner: &mut Runner<'_>) {
 pub fn looking(place: &Place, runner: &mut Runner<'_>) {
     let many = thousand(place.many);
     let rows = [
-        (
-            format!("ls -lU of {many} keys"),
-            "ls -lU DIR",
-            Goal::Times(1.0),
-        ),
-        (
-            format!("find -size of {many} keys"),
-            "find DIR -size +100k",
-            Goal::Times(1.0),
-        ),
+        (format!("ls -lU of {many} keys"), "ls -lU DIR"),
+        (format!("find -size of {many} keys"), "find DIR -size +100k"),
         (
             format!("cat of one of {many} keys, cold mount"),
             "cat DIR/key-00054321",
-            Goal::Over(0.001),
         ),
     ];
     let names: Vec<&str> = rows.iter().map(|(name, ..)| name.as_str()).collect();
@@ -95,10 +82,9 @@ pub fn looking(place: &Place, runner: &mut Runner<'_>) {
     }
     let database = place.large();
     let files = text(&place.files(&database));
-    for (name, line, goal) in &rows {
+    for (name, line) in &rows {
         runner.row(
             name,
-            *goal,
             &mut || {
                 let mount = Mount::new(&database, &[]);
                 let line = line.replace("DIR", &text(&mount.bucket()));
@@ -120,7 +106,6 @@ pub fn removing(place: &Place, runner: &mut Runner<'_>) {
     let (files, copy) = (place.files(&database), place.shm("copy"));
     runner.row(
         &name,
-        Goal::Times(4.0),
         &mut || {
             let mount = Mount::new(&database, &[]);
             time(Some(mount.pid), || {
@@ -144,14 +129,13 @@ pub fn copying(place: &Place, runner: &mut Runner<'_>) {
     let cp = |to: &Path| sh(&format!("cp -r {} {}", text(&files), text(to)));
     runner.row(
         &name,
-        Goal::Times(6.0),
         &mut || {
             let mount = Mount::new(&database, &[]);
             time(Some(mount.pid), || cp(&mount.path().join("new")))
         },
         Some(("tmpfs", &mut || {
             let sample = time(None, || cp(&copy));
-            fs::remove_dir_all(&copy).expect("a directory can be removed");
+            fs::remove_dir_all(&copy).unwrap();
             sample
         })),
     );
@@ -168,12 +152,11 @@ pub fn keeping(place: &Place, runner: &mut Runner<'_>) {
     let files = place.files(&database);
     let pack = |dir: &Path| {
         let (up, name) = (dir.parent(), dir.file_name());
-        let (up, name) = up.zip(name).expect("a path below the root");
+        let (up, name) = up.zip(name).unwrap();
         sh(&format!("tar c -C {} {}", text(up), name.display()));
     };
     runner.row(
         &tar,
-        Goal::Times(2.0),
         &mut || {
             let mount = Mount::new(&database, &[]);
             time(Some(mount.pid), || pack(&mount.bucket()))
@@ -190,11 +173,10 @@ pub fn keeping(place: &Place, runner: &mut Runner<'_>) {
     sync(&copy);
     runner.row(
         &rsync,
-        Goal::Times(2.0),
         &mut || time(Some(mount.pid), || sync(&target)),
         Some(("tmpfs", &mut || time(None, || sync(&copy)))),
     );
-    fs::remove_dir_all(&copy).expect("a directory can be removed");
+    fs::remove_dir_all(&copy).unwrap();
 }
 
 pub fn large_value(place: &Place, runner: &mut Runner<'_>) {
@@ -215,14 +197,13 @@ pub fn large_value(place: &Place, runner: &mut Runner<'_>) {
     };
     runner.row(
         &write,
-        Goal::Times(2.0),
         &mut || {
             let mount = Mount::new(&usual, &[]);
             time(Some(mount.pid), || dd(&blob, &mount.bucket().join("large")))
         },
         Some(("tmpfs", &mut || {
             let sample = time(None, || dd(&blob, &copy));
-            fs::remove_file(&copy).expect("a file can be removed");
+            fs::remove_file(&copy).unwrap();
             sample
         })),
     );
@@ -234,11 +215,10 @@ pub fn large_value(place: &Place, runner: &mut Runner<'_>) {
         dd(&blob, &mount.bucket().join("large"));
         mount.commit();
         drop(mount);
-        fs::rename(&new, &database).expect("a file can be renamed");
+        fs::rename(&new, &database).unwrap();
     }
     runner.row(
         &read,
-        Goal::Times(2.0),
         &mut || {
             let mount = Mount::new(&database, &[]);
             let file = mount.bucket().join("large");
@@ -266,7 +246,6 @@ pub fn json(place: &Place, runner: &mut Runner<'_>) {
     };
     runner.row(
         &name,
-        Goal::Times(2.0),
         &mut || grep(&[]),
         Some(("--raw", &mut || grep(&["--raw"]))),
     );
@@ -277,7 +256,7 @@ pub fn mounting(place: &Place, runner: &mut Runner<'_>) {
     let sparse = format!("mounting a sparse file of {} GiB", place.sparse >> 30);
     let rows = [
         (&many, (|p: &Place| p.large()) as fn(&Place) -> _),
-        (&sparse, |p| p.sparse(true)),
+        (&sparse, |p| p.sparse(Freelist::Stored)),
     ];
     for (name, database) in rows {
         if !runner.wants(&[name]) {
@@ -286,14 +265,13 @@ pub fn mounting(place: &Place, runner: &mut Runner<'_>) {
         let database = database(place);
         runner.row(
             name,
-            Goal::Over(0.020),
             &mut || {
                 let point = Mount::point(&database);
                 let mut mount = None;
                 let sample = time(None, || {
                     let live = Mount::only(&database, point);
                     let key = live.bucket().join("key-00000500");
-                    fs::metadata(key).expect("the key is there");
+                    fs::metadata(key).unwrap();
                     mount = Some(live);
                 });
                 drop(mount);
@@ -310,7 +288,7 @@ pub fn mounting(place: &Place, runner: &mut Runner<'_>) {
 
 pub fn memory(place: &Place, runner: &mut Runner<'_>) {
     let name = format!(
-        "anonymous memory after listing, stating, reading {} keys",
+        "anonymous memory after ls -l and grep -r of {} keys",
         thousand(place.many)
     );
     if !runner.wants(&[&name]) {
@@ -326,5 +304,5 @@ pub fn memory(place: &Place, runner: &mut Runner<'_>) {
             sh(&format!("grep -r {NOWHERE} {bucket}"));
         })
     };
-    runner.add(&name, Goal::Bytes(24 << 20), &[sample], None);
+    runner.add(&name, Metric::Memory, &[sample], None);
 }

@@ -1,7 +1,7 @@
 //! The results as a table for docs/speed.md, and as a plot.
 
 use super::measure::Sample;
-use super::runner::{Goal, Outcome};
+use super::runner::{Metric, Outcome};
 use std::fmt::Write;
 use std::fs;
 use std::process::Command;
@@ -21,65 +21,39 @@ fn mebibytes(bytes: u64) -> String {
 
 impl Outcome {
     fn shown(&self, sample: &Sample) -> String {
-        match self.goal {
-            Goal::Memory(_) | Goal::Bytes(_) => mebibytes(sample.memory),
-            _ => seconds(sample.wall),
+        match self.metric {
+            Metric::Memory => mebibytes(sample.memory),
+            Metric::Time => seconds(sample.wall),
         }
     }
+}
 
-    /// Returns the measured value and the goal as text, and whether the goal is met.
-    fn reached(&self) -> (String, String, bool) {
-        let over = |s: &Sample| self.ours.wall - s.wall;
-        match self.goal {
-            Goal::Times(limit) | Goal::Memory(limit) => (
-                format!("{:.2}", self.ratio),
-                format!("at most {limit}"),
-                self.ratio <= limit,
-            ),
-            Goal::Over(limit) => {
-                let over = self.reference.as_ref().map_or(0.0, |(_, s)| over(s));
-                let shown = format!(
-                    "{}{}",
-                    if over < 0.0 { "-" } else { "+" },
-                    seconds(over.abs())
-                );
-                (shown, format!("at most +{}", seconds(limit)), over <= limit)
-            }
-            Goal::Within(limit) => (
-                seconds(self.ours.wall),
-                format!("at most {}", seconds(limit)),
-                self.ours.wall <= limit,
-            ),
-            Goal::Bytes(limit) => (
-                mebibytes(self.ours.memory),
-                format!("below {}", mebibytes(limit)),
-                self.ours.memory < limit,
-            ),
-        }
+/// Formats a ratio. A row without a baseline has none.
+fn ratio(value: f64) -> String {
+    if value.is_finite() {
+        format!("{value:.2}")
+    } else {
+        String::new()
     }
 }
 
 /// Formats the results as a table, headed by a description of the machine.
 pub fn markdown(results: &[Outcome], rounds: usize) -> String {
     let mut text = format!("{}; medians of {rounds} interleaved rounds\n\n", machine());
-    text.push_str("| operation | boltfs | baseline | ratio | CPU ratio | target | |\n");
-    text.push_str("| --- | ---: | ---: | ---: | ---: | --- | --- |\n");
+    text.push_str("| operation | boltfs | baseline | ratio | CPU ratio |\n");
+    text.push_str("| --- | ---: | ---: | ---: | ---: |\n");
     for outcome in results {
-        let baseline = match &outcome.reference {
-            Some((who, sample)) => format!("{who} {}", outcome.shown(sample)),
+        let baseline = match &outcome.baseline {
+            Some((label, sample)) => format!("{label} {}", outcome.shown(sample)),
             None => String::new(),
         };
-        let (reached, goal, good) = outcome.reached();
-        let cpu = match outcome.cpu_ratio {
-            ratio if ratio.is_finite() => format!("{ratio:.2}"),
-            _ => String::new(),
-        };
-        let mark = if good { "✓" } else { "missed" };
         let _ = writeln!(
             text,
-            "| {} | {} | {baseline} | {reached} | {cpu} | {goal} | {mark} |",
+            "| {} | {} | {baseline} | {} | {} |",
             outcome.name,
             outcome.shown(&outcome.ours),
+            ratio(outcome.ratio),
+            ratio(outcome.cpu_ratio),
         );
     }
     text
@@ -89,7 +63,8 @@ fn machine() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let field = |text: &str, name: &str| {
         let line = text.lines().find(|line| line.starts_with(name))?.to_owned();
-        Some(line.split_once(':')?.1.trim().to_owned())
+        let (_, value) = line.split_once(':')?;
+        Some(value.trim().to_owned())
     };
     let cpu = read("/proc/cpuinfo");
     let model = field(&cpu, "model name").unwrap_or_else(|| "unknown processor".to_owned());
@@ -119,7 +94,8 @@ pub fn svg(results: &[Outcome]) -> String {
     const TOP: f64 = 48.0;
     // From a tenth of the time to ten times as long.
     let x = |ratio: f64| LEFT + WIDTH * (ratio.clamp(0.1, 10.0).log10() + 1.0) / 2.0;
-    let compared = |outcome: &&Outcome| matches!(outcome.goal, Goal::Times(_));
+    let compared =
+        |outcome: &&Outcome| outcome.metric == Metric::Time && outcome.baseline.is_some();
     let rows: Vec<_> = results.iter().filter(compared).collect();
     let height = TOP + ROW * rows.len() as f64 + 12.0;
     let mut svg = format!(
@@ -145,7 +121,7 @@ pub fn svg(results: &[Outcome]) -> String {
         let (from, to) = (x(1.0), x(outcome.ratio));
         let fill = if to <= from { "#4a8" } else { "#d93" };
         let name = outcome.name.replace('&', "&amp;").replace('<', "&lt;");
-        let baseline = outcome.reference.as_ref().map_or("", |(who, _)| who);
+        let baseline = outcome.baseline.as_ref().map_or("", |(label, _)| label);
         let _ = writeln!(
             svg,
             "<text x=\"{}\" y=\"{}\" text-anchor=\"end\">{name}</text>\n\

@@ -3,28 +3,20 @@
 use super::measure::{Sample, median};
 use std::path::Path;
 
-/// What is to be reached.
-#[derive(Clone, Copy)]
-pub enum Goal {
-    /// At most this many times what the reference takes.
-    Times(f64),
-    /// At most so many seconds more than the reference.
-    Over(f64),
-    /// At most so many seconds.
-    Within(f64),
-    /// At most this part of the reference's memory.
-    Memory(f64),
-    /// At most so many bytes.
-    Bytes(u64),
+/// The quantity that a row shows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Metric {
+    Time,
+    Memory,
 }
 
-/// What one row came to: medians.
+/// The medians of one row.
 pub struct Outcome {
     pub name: String,
-    pub goal: Goal,
-    /// Ours, and what it is compared with.
+    pub metric: Metric,
     pub ours: Sample,
-    pub reference: Option<(&'static str, Sample)>,
+    /// The name and the result of the baseline.
+    pub baseline: Option<(&'static str, Sample)>,
     /// The median of the ratios of each round, not the ratio of the medians.
     pub ratio: f64,
     pub cpu_ratio: f64,
@@ -37,7 +29,7 @@ pub struct Runner<'a> {
     results: &'a mut Vec<Outcome>,
 }
 
-/// Does its work once.
+/// A function that runs one side of a row once.
 pub type Contestant<'a> = &'a mut dyn FnMut() -> Sample;
 
 impl<'a> Runner<'a> {
@@ -53,33 +45,32 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Whether one of these rows is asked for.
+    /// Returns true if `--only` selects one of these rows.
     pub fn wants(&self, names: &[&str]) -> bool {
         names.iter().any(|name| (self.wanted)(name))
     }
 
-    /// One row that both contestants have.
+    /// Measures the time of `ours`, and of the baseline if there is one.
     pub fn row(
         &mut self,
         name: &str,
-        goal: Goal,
         ours: Contestant<'_>,
-        reference: Option<(&'static str, Contestant<'_>)>,
+        baseline: Option<(&'static str, Contestant<'_>)>,
     ) {
         if !self.wants(&[name]) {
             return;
         }
         eprint!("{name} ");
         let (mut mine, mut theirs) = (Vec::new(), Vec::new());
-        let who = reference.as_ref().map(|(who, _)| *who);
-        let mut reference = reference.map(|(_, contestant)| contestant);
+        let label = baseline.as_ref().map(|(label, _)| *label);
+        let mut baseline = baseline.map(|(_, contestant)| contestant);
         for round in 0..self.rounds {
-            // Who comes second finds warmer caches: each in its turn.
+            // The second contestant finds warmer caches, so the order alternates.
             if round % 2 == 0 {
                 mine.push(ours());
             }
-            if let Some(reference) = &mut reference {
-                theirs.push(reference());
+            if let Some(baseline) = &mut baseline {
+                theirs.push(baseline());
             }
             if round % 2 == 1 {
                 mine.push(ours());
@@ -87,49 +78,54 @@ impl<'a> Runner<'a> {
             eprint!(".");
         }
         eprintln!();
-        self.add(name, goal, &mine, who.map(|who| (who, &theirs[..])));
+        self.add(
+            name,
+            Metric::Time,
+            &mine,
+            label.map(|label| (label, &theirs[..])),
+        );
     }
 
-    /// A row whose samples were taken elsewhere.
+    /// Adds a row labelse samples the caller has taken.
     pub fn add(
         &mut self,
         name: &str,
-        goal: Goal,
+        metric: Metric,
         ours: &[Sample],
-        reference: Option<(&'static str, &[Sample])>,
+        baseline: Option<(&'static str, &[Sample])>,
     ) {
-        let middle = |samples: &[Sample]| Sample {
+        let medians = |samples: &[Sample]| Sample {
             wall: median(samples.iter().map(|s| s.wall)),
             cpu: median(samples.iter().map(|s| s.cpu)),
             memory: median(samples.iter().map(|s| s.memory as f64)) as u64,
         };
         let ratio = |of: fn(&Sample) -> f64| {
-            let pairs = reference
+            let pairs = baseline
                 .iter()
                 .flat_map(|(_, theirs)| ours.iter().zip(*theirs));
             median(pairs.map(|(a, b)| of(a) / of(b)))
         };
-        let of: fn(&Sample) -> f64 = match goal {
-            Goal::Memory(_) => |s| s.memory as f64,
-            _ => |s| s.wall,
+        let of: fn(&Sample) -> f64 = match metric {
+            Metric::Memory => |s| s.memory as f64,
+            Metric::Time => |s| s.wall,
         };
         self.results.push(Outcome {
             name: name.to_owned(),
-            goal,
-            ours: middle(ours),
+            metric,
+            ours: medians(ours),
             ratio: ratio(of),
             cpu_ratio: ratio(|s| s.cpu),
-            reference: reference.map(|(who, samples)| (who, middle(samples))),
+            baseline: baseline.map(|(label, samples)| (label, medians(samples))),
         });
     }
 }
 
-/// A path as a shell takes it: those here have no character that means anything to one.
+/// Formats a path for a shell. The paths of the benchmarks need no quotes.
 pub fn text(path: &Path) -> String {
     path.display().to_string()
 }
 
-/// `n` with a comma at each thousand.
+/// Formats `n` with a comma at each thousand.
 pub fn thousand(n: u32) -> String {
     let digits = n.to_string();
     let mut out = String::new();
