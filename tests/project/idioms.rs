@@ -103,6 +103,15 @@ fn is_bool_pattern(pattern: &Pat) -> bool {
     }
 }
 
+/// Returns true for a call such as `flag.store(true, Ordering::Relaxed)`.
+fn is_atomic_operation(call: &syn::ExprMethodCall) -> bool {
+    let Some(Expr::Path(last)) = call.args.last() else {
+        return false;
+    };
+    let mut segments = last.path.segments.iter();
+    segments.any(|segment| segment.ident == "Ordering")
+}
+
 /// Returns true for `drop(f())`. `drop(name)` ends a lifetime, which is the purpose of `drop`.
 fn is_drop_of_result(expression: &Expr) -> bool {
     let Expr::Call(call) = expression else {
@@ -159,7 +168,7 @@ impl<'ast> Visit<'ast> for Checker<'_> {
 
     /// The name of a setter explains its only argument, as in `options.read_only(true)`.
     fn visit_expr_method_call(&mut self, node: &'ast syn::ExprMethodCall) {
-        if node.args.len() > 1 {
+        if node.args.len() > 1 && !is_atomic_operation(node) {
             self.check_arguments(&node.method, &node.args);
         }
         visit::visit_expr_method_call(self, node);
