@@ -22,7 +22,7 @@ use boltfs::vfs::Error;
 use rustix::time::{ClockId, clock_gettime};
 
 /// The number of random mutations of sound databases.
-const MUTATIONS: usize = 100_000;
+const MUTATIONS: usize = 50_000;
 /// The number of threads that run the mutations.
 const THREADS: usize = 2;
 /// One mutation in this many starts from a large fixture.
@@ -153,7 +153,7 @@ fn input(rng: &mut Rng, fixture: usize) -> Vec<u8> {
 
 // Proves D5.
 #[test]
-fn nothing_readable_is_lost_by_100_000_mutations_of_sound_databases() {
+fn nothing_readable_is_lost_by_50_000_mutations_of_sound_databases() {
     let is_healthy = |name: &str| {
         let mut healthy = Fixture::of_class("healthy");
         healthy.any(|fixture| fixture.name().strip_suffix(".db") == Some(name))
@@ -162,9 +162,10 @@ fn nothing_readable_is_lost_by_100_000_mutations_of_sound_databases() {
     let (small, large): (Vec<usize>, Vec<usize>) =
         healthy.partition(|&n| FIXTURES[n].bytes.len() <= MAX_SMALL_SIZE);
     assert!(small.len() > 8 && large.len() > 3);
-    let work = || {
+    let work = |thread: usize| {
         let mut stats = Stats::default();
-        crate::common::rng::seeded(MUTATIONS / THREADS, |seed, rng| {
+        let cases = MUTATIONS / THREADS;
+        crate::common::rng::seeded_from((thread * cases) as u64, cases, |seed, rng| {
             let among = if rng.one_in(LARGE_INTERVAL) {
                 &large
             } else {
@@ -187,7 +188,9 @@ fn nothing_readable_is_lost_by_100_000_mutations_of_sound_databases() {
     };
     let mut stats = Stats::default();
     thread::scope(|scope| {
-        let workers: Vec<_> = (0..THREADS).map(|_| scope.spawn(work)).collect();
+        let workers: Vec<_> = (0..THREADS)
+            .map(|thread| scope.spawn(move || work(thread)))
+            .collect();
         for worker in workers {
             match worker.join() {
                 Ok(done) => stats.add(done),
