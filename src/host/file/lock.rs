@@ -117,7 +117,11 @@ fn is_unmounted(file: &dyn Lockable) -> bool {
 /// Returns true if a process is known to hold a lock on the file at `path`, which need not be
 /// readable. Takes no lock itself, not even for a moment.
 pub fn is_held(path: &Path) -> bool {
-    let file = rustix::fs::open(path, IDENTIFY_ONLY | OFlags::NOFOLLOW, Mode::empty());
+    let file = rustix::fs::open(
+        path,
+        IDENTIFY_ONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC,
+        Mode::empty(),
+    );
     file.is_ok_and(|file| !locking_pids(&File::from(file)).is_empty())
 }
 
