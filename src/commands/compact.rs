@@ -18,7 +18,8 @@ use crate::view::size::size;
 /// Shrink a database by removing free pages (defragment)
 ///
 /// The result has the same content in as few pages as possible, and no deleted data. A damaged
-/// database is refused. Exit status: 0 done; 1 refused or failed, and no new file was created.
+/// database is refused. Exit status: 0 done; 1 refused or failed, and no new file was created; or
+/// the copy of a damaged etcd data directory may lack writes.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs compact db smaller.db")]
 pub struct CompactArgs {

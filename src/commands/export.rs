@@ -16,7 +16,8 @@ use crate::view::plural;
 /// Write all buckets and keys as plain files
 ///
 /// Needs no mount. The files are those that a mount would show. Edit them, then commit with `boltfs
-/// apply`. Exit status: 0 done; 1 the directory was not created.
+/// apply`. Exit status: 0 done; 1 the directory was not created, or the copy of a damaged etcd
+/// data directory may lack writes.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs export db files")]
 pub struct ExportArgs {

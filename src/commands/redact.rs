@@ -32,7 +32,8 @@ use crate::view::visible::line;
 /// no key. Without it, only their names remain.
 ///
 /// Key names are not redacted: review them before you send the file. Exit status: 0 done; 1 refused
-/// or failed, and no file was created.
+/// or failed, and no file was created; or the copy of a damaged etcd data directory may lack
+/// writes.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs redact db to-send.db")]
 pub struct RedactArgs {

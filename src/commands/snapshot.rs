@@ -20,7 +20,7 @@ use crate::view::size::size;
 /// Copies the last committed state between two commits of the application, and uses both meta pages
 /// to verify that the copy is consistent. If the application commits too often for that, --freeze
 /// pauses it during the copy, and always resumes it. Exit status: 0 done; 1 refused or failed, and
-/// no file was created.
+/// no file was created; or the copy of a damaged etcd data directory may lack writes.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs snapshot db copy.db")]
 pub struct SnapshotArgs {

@@ -21,7 +21,8 @@ use crate::view::size::size;
 ///
 /// Drops old revisions, writes the rest to a new, smaller file, and clears the NOSPACE alarm. Live
 /// keys, the revision, the members and the WAL stay as they are. Needs disk space for the result
-/// only. Exit status: 0 compacted, or nothing to do; 1 refused or failed.
+/// only. Exit status: 0 compacted, or nothing to do; 1 refused or failed, or the copy of a damaged
+/// data directory may lack writes.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd compact db")]
 pub struct CompactArgs {
