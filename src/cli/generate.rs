@@ -47,7 +47,7 @@ pub enum Shell {
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs generate completions bash > boltfs.bash")]
 pub struct GenerateArgs {
-    /// What to print
+    /// The output to print
     #[arg(value_name = "WHAT")]
     kind: Kind,
 

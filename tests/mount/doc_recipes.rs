@@ -87,7 +87,8 @@ const BLOCKS: &[Block] = &[
             "boltfs etcd restore db DIR --name control-plane-1; boltfs snapshot DIR SNAPSHOT
              rm DIR/member/snap/db; set +e",
         ),
-        check: "[ $? = 1 ] && boltfs check DIR && boltfs etcd get DIR cm/app -n shop | grep 10.0.0.99",
+        check: "[ $? = 1 ] && boltfs check DIR && boltfs etcd get DIR cm/app -n shop | grep \
+            10.0.0.99",
     },
     Block {
         page: "docs/troubleshooting.md",

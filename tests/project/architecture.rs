@@ -1,5 +1,5 @@
 //! The layout is the architecture: imports run downward from module to module, and no files of
-//! `src` import each other in a circle.
+//! `src` import each other in a cycle.
 //!
 //! The sources are parsed, and each path in them is followed to the file that defines what it
 //! names: a re-export leads on to the file behind it. Test modules do not count.
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use syn::visit::{self, Visit};
 
-/// The top-level modules, from the lowest to the highest. Those of one line do not know each other.
+/// The top-level modules, from the lowest to the highest. Modules in one line are independent.
 const LAYERS: &[&[&str]] = &[
     &["codec", "panic_message", "sync"],
     &["bolt"],
@@ -38,13 +38,13 @@ type Module = Vec<String>;
 
 /// One file of `src`.
 struct Source {
-    /// Where it lies, below `src`.
+    /// The path below `src`.
     file: String,
-    /// What its names stand for: imports, and modules declared here.
+    /// The targets of the names in scope: imports, and modules that the file declares.
     names: BTreeMap<String, Module>,
-    /// Names that others reach through it.
+    /// The targets of its re-exports.
     exports: BTreeMap<String, Module>,
-    /// Every path in it, from the root of the crate.
+    /// Every path that the file uses, from the root of the crate.
     paths: BTreeSet<Module>,
 }
 
@@ -60,18 +60,18 @@ fn rust_files(dir: &Path, found: &mut Vec<PathBuf>) {
         let path = entry.unwrap().path();
         if path.is_dir() {
             rust_files(&path, found);
-        } else if path.extension().is_some_and(|e| e == "rs") && !has_tests_alone(&path) {
+        } else if path.extension().is_some_and(|e| e == "rs") && !is_test_file(&path) {
             found.push(path);
         }
     }
 }
 
-/// Whether a file has nothing but tests.
-fn has_tests_alone(path: &Path) -> bool {
+/// Returns true if the file has only tests.
+fn is_test_file(path: &Path) -> bool {
     path.ends_with("tests.rs") || path.parent().is_some_and(|dir| dir.ends_with("tests"))
 }
 
-/// The module that the file at `path`, below `src`, is.
+/// Returns the module of the file at `path`, which is relative to `src`.
 fn module_of(path: &Path) -> Module {
     let mut module: Module = path
         .with_extension("")
@@ -86,7 +86,8 @@ fn module_of(path: &Path) -> Module {
 
 impl Crate {
     fn read() -> Crate {
-        let (root, mut files) = (source_dir(), Vec::new());
+        let root = source_dir();
+        let mut files = Vec::new();
         rust_files(&root, &mut files);
         let sources = files.iter().filter_map(|path| {
             let below = path.strip_prefix(&root).unwrap();
@@ -100,7 +101,7 @@ impl Crate {
         Crate(sources.collect())
     }
 
-    /// The file that defines what `path` names; `None` for a module as such.
+    /// Returns the file that defines the item at `path`, or `None` if `path` is a module.
     fn definition(&self, path: &Module) -> Option<&Source> {
         let mut path = path.clone();
         for _ in 0..16 {
@@ -117,10 +118,10 @@ impl Crate {
                 None => return Some(source),
             }
         }
-        panic!("re-exports lead in a circle: {path:?}");
+        panic!("re-exports lead in a cycle: {path:?}");
     }
 
-    /// The files that each file imports from.
+    /// Returns the files that each file imports from.
     fn imports(&self) -> BTreeMap<&str, BTreeSet<&str>> {
         let imports = self.0.values().map(|source| {
             let named = source.paths.iter().filter_map(|path| self.definition(path));
@@ -157,7 +158,7 @@ impl Source {
     }
 }
 
-/// `path` from the root of the crate, if it starts there or in a module nearby.
+/// Makes `path` absolute, if it starts with `crate`, `self` or `super`.
 fn absolute(path: &[String], module: &Module) -> Option<Module> {
     let (first, rest) = path.split_first()?;
     let mut from = match first.as_str() {
@@ -168,7 +169,9 @@ fn absolute(path: &[String], module: &Module) -> Option<Module> {
     };
     for segment in rest {
         match segment.as_str() {
-            "super" => drop(from.pop()),
+            "super" => {
+                from.pop();
+            }
             segment => from.push(segment.to_owned()),
         }
     }
@@ -182,7 +185,7 @@ fn is_test(attributes: &[syn::Attribute]) -> bool {
     })
 }
 
-/// First pass: what a file imports, re-exports, and declares as modules.
+/// The first pass, which collects the imports, re-exports and modules of a file.
 struct Declarations<'a> {
     source: &'a mut Source,
     module: &'a Module,
@@ -206,8 +209,8 @@ impl Declarations<'_> {
                 self.name(name.clone(), name, before, exported);
             }
             syn::UseTree::Rename(rename) => {
-                let (name, called) = (rename.ident.to_string(), rename.rename.to_string());
-                self.name(name, called, before, exported);
+                let (name, alias) = (rename.ident.to_string(), rename.rename.to_string());
+                self.name(name, alias, before, exported);
             }
             syn::UseTree::Glob(_) => {
                 let path = [before.as_slice(), &["*".to_owned()]].concat();
@@ -216,10 +219,10 @@ impl Declarations<'_> {
         }
     }
 
-    fn name(&mut self, name: String, called: String, before: &[String], exported: bool) {
-        let (mut path, mut called) = (before.to_vec(), called);
+    fn name(&mut self, name: String, mut alias: String, before: &[String], exported: bool) {
+        let mut path = before.to_vec();
         if name == "self" {
-            called = before.last().cloned().unwrap_or(called);
+            alias = before.last().cloned().unwrap_or(alias);
         } else {
             path.push(name);
         }
@@ -232,11 +235,11 @@ impl Declarations<'_> {
         });
         let Some(target) = target else { return };
         if exported {
-            self.source.exports.insert(called.clone(), target.clone());
+            self.source.exports.insert(alias.clone(), target.clone());
         } else {
             self.source.paths.insert(target.clone());
         }
-        self.source.names.insert(called, target);
+        self.source.names.insert(alias, target);
     }
 }
 
@@ -263,7 +266,7 @@ impl<'ast> Visit<'ast> for Declarations<'_> {
     }
 }
 
-/// Second pass: every path that is used.
+/// The second pass, which collects every path that the file uses.
 struct Paths<'a> {
     source: &'a mut Source,
     module: &'a Module,
@@ -281,9 +284,9 @@ impl<'ast> Visit<'ast> for Paths<'_> {
         visit::visit_path(self, path);
     }
 
-    fn visit_macro(&mut self, makro: &'ast syn::Macro) {
+    fn visit_macro(&mut self, node: &'ast syn::Macro) {
         type List = syn::punctuated::Punctuated<syn::Expr, syn::Token![,]>;
-        if let Ok(arguments) = makro.parse_body_with(List::parse_terminated) {
+        if let Ok(arguments) = node.parse_body_with(List::parse_terminated) {
             for argument in &arguments {
                 self.visit_expr(argument);
             }
@@ -332,7 +335,7 @@ fn imports_run_downward() {
 }
 
 #[test]
-fn no_files_import_each_other_in_a_circle() {
+fn no_files_import_each_other_in_a_cycle() {
     let sources = Crate::read();
     let imports = sources.imports();
     let reach = |from: &str| {
@@ -347,30 +350,30 @@ fn no_files_import_each_other_in_a_circle() {
         seen
     };
     let reached: BTreeMap<&str, _> = imports.keys().map(|&file| (file, reach(file))).collect();
-    let circles: BTreeSet<Vec<&str>> = reached
+    let cycles: BTreeSet<Vec<&str>> = reached
         .iter()
         .map(|(&file, from)| {
             let back = from.iter().filter(|other| reached[**other].contains(file));
             back.copied().collect::<Vec<_>>()
         })
-        .filter(|circle| circle.len() > 1)
+        .filter(|cycle| cycle.len() > 1)
         .collect();
-    let told = circles.iter().map(|circle| {
-        let edges = circle.iter().flat_map(|file| {
-            let inside = imports[file].iter().filter(|other| circle.contains(other));
+    let report = cycles.iter().map(|cycle| {
+        let edges = cycle.iter().flat_map(|file| {
+            let inside = imports[file].iter().filter(|other| cycle.contains(other));
             inside.map(move |other| format!("    {file} -> {other}"))
         });
         format!(
             "{} files:\n{}",
-            circle.len(),
+            cycle.len(),
             edges.collect::<Vec<_>>().join("\n")
         )
     });
-    let told: Vec<_> = told.collect();
+    let report: Vec<_> = report.collect();
     assert!(
-        told.is_empty(),
+        report.is_empty(),
         "files that import each other:\n{}",
-        told.join("\n")
+        report.join("\n")
     );
 }
 
@@ -427,7 +430,9 @@ fn databases_are_opened_in_one_place() {
                 continue;
             };
             match top_module(&source.file) {
-                "open" => drop(used.insert(opener)),
+                "open" => {
+                    used.insert(opener);
+                }
                 "bolt" => {}
                 _ if MAY_OPEN.contains(&&*source.file) => {}
                 _ => callers.push(format!("{} calls {opener}", source.file)),

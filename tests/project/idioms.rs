@@ -103,6 +103,13 @@ fn is_bool_pattern(pattern: &Pat) -> bool {
     }
 }
 
+/// Returns true for a path such as `Mutex::new`, whose argument is the content of the cell.
+fn is_cell_constructor(path: &syn::Path) -> bool {
+    const CELLS: [&str; 4] = ["AtomicBool", "Cell", "Mutex", "RwLock"];
+    let mut segments = path.segments.iter();
+    segments.any(|segment| CELLS.iter().any(|cell| segment.ident == cell))
+}
+
 /// Returns true for a call such as `flag.store(true, Ordering::Relaxed)`.
 fn is_atomic_operation(call: &syn::ExprMethodCall) -> bool {
     let Some(Expr::Path(last)) = call.args.last() else {
@@ -160,6 +167,7 @@ impl<'ast> Visit<'ast> for Checker<'_> {
     fn visit_expr_call(&mut self, node: &'ast syn::ExprCall) {
         if let Expr::Path(function) = &*node.func
             && let Some(last) = function.path.segments.last()
+            && !is_cell_constructor(&function.path)
         {
             self.check_arguments(&last.ident, &node.args);
         }

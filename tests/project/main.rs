@@ -1,4 +1,4 @@
-//! The project itself: the docs agree with the code and the tests.
+//! Checks the repository itself: its layers, its style, and that the docs agree with the tests.
 
 mod architecture;
 mod idioms;

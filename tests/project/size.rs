@@ -1,14 +1,14 @@
-//! No file, function or line of the sources is longer than a reader can take in.
+//! Limits the length of files, functions and lines.
 
 use crate::sources::{File, files, rust_files};
 
-const MOST_LINES_OF_A_FILE: usize = 500;
-const MOST_LINES_OF_A_FUNCTION: usize = 70;
+const MAX_FILE_LINES: usize = 500;
+const MAX_FUNCTION_LINES: usize = 70;
 /// In characters.
-const LONGEST_LINE: usize = 100;
+const MAX_LINE_LENGTH: usize = 100;
 
-/// The functions of a source that rustfmt has formatted: where each starts, and its number of
-/// lines. The closing brace of a function stands below the start of its first line.
+/// Returns the first line and the number of lines of each function, in a source that rustfmt has
+/// formatted. The closing brace of a function stands below the start of its first line.
 fn functions(text: &str) -> Vec<(usize, usize)> {
     let lines: Vec<&str> = text.lines().collect();
     let starts = lines.iter().enumerate().filter(|(_, line)| {
@@ -43,23 +43,27 @@ fn the_length_of_a_function_is_found() {
 
 #[test]
 fn no_file_and_no_function_is_too_long() {
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     for File { path, text } in rust_files() {
         let path = path.display();
         let count = text.lines().count();
-        if count > MOST_LINES_OF_A_FILE {
-            wrong.push(format!("{path} has {count} lines"));
+        if count > MAX_FILE_LINES {
+            violations.push(format!("{path} has {count} lines"));
         }
         let functions = functions(&text).into_iter();
-        let long = functions.filter(|&(_, count)| count > MOST_LINES_OF_A_FUNCTION);
-        wrong.extend(long.map(|(line, count)| format!("{path}:{line} has {count} lines")));
+        let long = functions.filter(|&(_, count)| count > MAX_FUNCTION_LINES);
+        violations.extend(long.map(|(line, count)| format!("{path}:{line} has {count} lines")));
     }
-    assert!(wrong.is_empty(), "too long:\n{}", wrong.join("\n"));
+    assert!(
+        violations.is_empty(),
+        "too long:\n{}",
+        violations.join("\n")
+    );
 }
 
 #[test]
 fn no_line_is_too_long() {
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     // A row of a table and a single word cannot be broken.
     let is_whole = |line: &str| line.starts_with('|') || !line.trim().contains(' ');
     let mut texts = files(&["."], "md");
@@ -67,13 +71,13 @@ fn no_line_is_too_long() {
     for File { path, text } in texts {
         let lines = (1..).zip(text.lines());
         let long = lines
-            .filter(|(_, line)| line.chars().count() > LONGEST_LINE)
+            .filter(|(_, line)| line.chars().count() > MAX_LINE_LENGTH)
             .filter(|(_, line)| path.extension().is_some_and(|e| e == "rs") || !is_whole(line));
-        wrong.extend(long.map(|(number, _)| format!("{}:{number}", path.display())));
+        violations.extend(long.map(|(number, _)| format!("{}:{number}", path.display())));
     }
     assert!(
-        wrong.is_empty(),
-        "more than {LONGEST_LINE} characters in:\n{}",
-        wrong.join("\n")
+        violations.is_empty(),
+        "more than {MAX_LINE_LENGTH} characters in:\n{}",
+        violations.join("\n")
     );
 }

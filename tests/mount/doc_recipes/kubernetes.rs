@@ -68,7 +68,8 @@ const ROWS: &[Row] = &[
         task: "bring a whole cluster",
         // Encrypted objects are left out, and the exit status says so.
         setup: "set +o pipefail",
-        replace: "kubectl apply --server-side --force-conflicts -f -=grep 'kind: CustomResourceDefinition'",
+        replace: "kubectl apply --server-side --force-conflicts -f -=grep 'kind: \
+            CustomResourceDefinition'",
         ..PLAIN
     },
     Row {
@@ -100,13 +101,15 @@ const ROWS: &[Row] = &[
     },
     Row {
         task: "put a manifest",
-        setup: "printf 'apiVersion: v1\\nkind: ConfigMap\\ndata: {a: new}\\n' > app.yaml; boltfs db mnt",
+        setup: "printf 'apiVersion: v1\\nkind: ConfigMap\\ndata: {a: new}\\n' > app.yaml; \
+            boltfs db mnt",
         check: "; boltfs umount mnt; boltfs etcd get db cm/app -n shop | grep 'a: new'",
         ..PLAIN
     },
     Row {
         task: "store manifests",
-        setup: "echo '{apiVersion: v1, kind: ConfigMap, metadata: {name: b}, data: {a: new}}' > app.yaml",
+        setup: "echo '{apiVersion: v1, kind: ConfigMap, metadata: {name: b}, data: {a: new}}' > \
+            app.yaml",
         check: "; boltfs etcd get db cm/b -n shop | grep 'a: new'",
         ..PLAIN
     },
@@ -132,13 +135,15 @@ const ROWS: &[Row] = &[
     },
     Row {
         task: "see what would come back",
-        setup: "cp db backup.db; boltfs rm -r db .etcd/registry/{configmaps,secrets,namespaces}/shop",
+        setup: "cp db backup.db; boltfs rm -r db \
+            .etcd/registry/{configmaps,secrets,namespaces}/shop",
         check: "| grep shop/app; not boltfs etcd get db ns/shop",
         ..PLAIN
     },
     Row {
         task: "bring back a namespace",
-        setup: "cp db backup.db; boltfs rm -r db .etcd/registry/{configmaps,secrets,namespaces}/shop",
+        setup: "cp db backup.db; boltfs rm -r db \
+            .etcd/registry/{configmaps,secrets,namespaces}/shop",
         check: "; boltfs etcd get db ns/shop secret/db-password -o keys | grep -c shop | grep 2
          boltfs etcd get db cm/app -n shop | grep 10.0.0.99",
         ..PLAIN

@@ -1,4 +1,4 @@
-//! What three shells complete, asked from the shells themselves.
+//! Tests of the completions, in the real bash, zsh and fish.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +9,7 @@ use crate::common::TempDir;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{run, sh};
 
-/// A directory with the completions of `shell`, a database and a mount point.
+/// Returns a directory with the completions of `shell`, a database and a mount point.
 fn place(shell: &str, file: &str) -> TempDir {
     let dir = TempDir::new(shell);
     fs::write(dir.join(file), printed(&["generate", "completions", shell])).unwrap();
@@ -40,13 +40,13 @@ const DATABASES: [&str; 4] = [
     "../data",
 ];
 
-/// Where `boltfs` is found that a shell asks for the paths in a database.
+/// Returns a `PATH` with `boltfs`, which the shell runs to list the paths in a database.
 fn path() -> String {
     let directory = Path::new(BOLTFS).parent().expect("it lies in a directory");
     format!("{}:{}", directory.display(), std::env::var("PATH").unwrap())
 }
 
-/// What bash offers for the last of the words.
+/// Returns the completions that bash offers for the last of the words.
 fn bash(dir: &Path, words: &[&str]) -> Vec<String> {
     let last = words.len() - 1;
     let script = format!(
@@ -138,7 +138,7 @@ fn zsh_completes() {
             .current_dir(dir.join("files")));
         fs::read_to_string(dir.join("out")).unwrap_or_else(|e| panic!("{e}: {output}"))
     };
-    // The shell does not say when it has completed: on a busy machine it is waited for longer.
+    // zsh does not signal the end of a completion, so a busy machine gets longer delays.
     let completes = |line: &str, wanted: &str| {
         let mut told = String::new();
         for wait in [1, 4, 12] {
