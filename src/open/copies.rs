@@ -36,7 +36,7 @@ pub fn in_use(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
         Idle::Replayable(plan) => Some(*plan),
         Idle::NoDamage => None,
     };
-    let stand_in = in_use::open_copy(path, options.wait.max(live::PATIENCE))?;
+    let stand_in = in_use::open_copy(path, options.wait.max(live::WAIT_LIMIT))?;
     let opened = Opened {
         plan,
         ..Opened::standing_in(stand_in)

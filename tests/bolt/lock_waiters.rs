@@ -8,7 +8,7 @@ use std::thread;
 
 use crate::common::case::{Case, signal};
 use crate::common::oracle::Failure;
-use crate::common::process::{PATIENCE, wait_until};
+use crate::common::process::{WAIT_LIMIT, wait_until};
 use crate::common::read::read_all;
 use crate::common::steps::stopped_at;
 use crate::common::{Edit, Fixture, Node, Options, Oracle};
@@ -36,7 +36,7 @@ fn write_concurrently(case: &Case, arguments: &str) -> Result<(), Failure> {
         };
         Oracle::new().edit(&db, &[edits], options)
     });
-    wait_until("the program has opened the database", PATIENCE, || {
+    wait_until("the program has opened the database", WAIT_LIMIT, || {
         count_openers(file) > before
     });
     signal("CONT", &stopped);

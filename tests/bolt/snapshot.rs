@@ -17,7 +17,7 @@ use crate::common::steps::at_each_step;
 use crate::common::{Fixture, Node, Oracle, TempDir};
 
 /// The timeout for events that take milliseconds on an idle machine.
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_LIMIT: Duration = Duration::from_secs(120);
 
 fn snapshot(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
     run(Command::new(BOLTFS).arg("snapshot").args(arguments))
@@ -102,7 +102,7 @@ fn there_is_no_copy_if_commits_come_too_fast() {
     let directory = TempDir::new("too-fast");
     let (path, copy) = (directory.join("db"), directory.join("copy"));
     let writer = Writer::start(&path, 30_000);
-    wait_until("a commit ends meanwhile", PATIENCE, || {
+    wait_until("a commit ends meanwhile", WAIT_LIMIT, || {
         let output = snapshot(&[&path, &copy, &"--wait", &"0"]);
         if output.is_success() {
             verify_and_remove(&copy);
@@ -174,7 +174,7 @@ fn a_file_system_with_reflinks_clones_atomically_as_root() {
 fn await_commit(path: &Path) {
     let txid = || open(path).map_or(0, |snapshot| snapshot.meta().txid);
     let before = txid();
-    wait_until("the writer goes on", PATIENCE, || txid() > before);
+    wait_until("the writer goes on", WAIT_LIMIT, || txid() > before);
 }
 
 /// With `--freeze` the writer is stopped during the copy, and resumed afterwards.

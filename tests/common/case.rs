@@ -13,7 +13,7 @@ use super::fs::{bucket, tree, value};
 use super::mount::{BOLTFS, mount_table, need_fuse};
 use super::oracle::{Options, Oracle};
 use super::process::{
-    Output, PATIENCE, as_root, assert_says_as_root, is_root, processes_with, run, script,
+    Output, WAIT_LIMIT, as_root, assert_says_as_root, is_root, processes_with, run, script,
     wait_until,
 };
 use super::temp::TempDir;
@@ -207,7 +207,7 @@ impl Case {
     #[track_caller]
     pub fn daemon(&self) -> i32 {
         let mut daemons = Vec::new();
-        wait_until("there is one mount daemon", PATIENCE, || {
+        wait_until("there is one mount daemon", WAIT_LIMIT, || {
             daemons = self.daemons();
             daemons.len() == 1
         });
@@ -217,25 +217,27 @@ impl Case {
     /// Waits until `mnt` is mounted.
     #[track_caller]
     pub fn await_mounted(&self) {
-        wait_until("mnt is mounted", PATIENCE, || self.mount_entry().is_some());
+        wait_until("mnt is mounted", WAIT_LIMIT, || {
+            self.mount_entry().is_some()
+        });
     }
 
     /// Waits until the database is locked.
     #[track_caller]
     pub fn await_locked(&self) {
-        wait_until("the database is locked", PATIENCE, || self.is_locked());
+        wait_until("the database is locked", WAIT_LIMIT, || self.is_locked());
     }
 
     /// Waits until the database is unlocked, for example after its daemon was killed.
     #[track_caller]
     pub fn await_unlocked(&self) {
-        wait_until("the lock is free", PATIENCE, || !self.is_locked());
+        wait_until("the lock is free", WAIT_LIMIT, || !self.is_locked());
     }
 
     /// Waits until `mnt` is unmounted and the database is unlocked.
     #[track_caller]
     pub fn await_end(&self) {
-        wait_until("the mount has ended", PATIENCE, || {
+        wait_until("the mount has ended", WAIT_LIMIT, || {
             self.mount_entry().is_none() && !self.is_locked()
         });
     }
@@ -321,7 +323,7 @@ impl Running {
             let rest = stat.split_once(&format!("({name}) "));
             rest.is_some_and(|(_, rest)| rest.split(' ').nth(2) == Some(&group))
         };
-        wait_until(&format!("{name} runs"), PATIENCE, || {
+        wait_until(&format!("{name} runs"), WAIT_LIMIT, || {
             let mut all = fs::read_dir("/proc").unwrap().flatten();
             all.any(is_program)
         });
@@ -346,7 +348,7 @@ impl Running {
     /// Waits for the process to exit. Returns the exit status as a shell reports it, and stderr.
     #[track_caller]
     pub fn end(mut self) -> (i32, String) {
-        wait_until("a process has ended", PATIENCE, || !self.is_running());
+        wait_until("a process has ended", WAIT_LIMIT, || !self.is_running());
         let status = self.0.wait().unwrap();
         let mut message = String::new();
         if let Some(mut stderr) = self.0.stderr.take() {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use super::process::{Output, PATIENCE, free_port, run, wait_until};
+use super::process::{Output, WAIT_LIMIT, free_port, run, wait_until};
 
 const NEEDS: &str =
     "the tests run a real etcd: apt-get install etcd-server etcd-client (scripts/test does it)";
@@ -174,7 +174,7 @@ impl Etcd {
             .spawn()
             .expect("etcdctl runs");
         let mut lines = Vec::new();
-        wait_until(&format!("the watch reaches {last}"), PATIENCE, || {
+        wait_until(&format!("the watch reaches {last}"), WAIT_LIMIT, || {
             let text = fs::read_to_string(&path).unwrap_or_default();
             lines = text.lines().map(str::to_owned).collect();
             let Some(key_line) = lines.iter().position(|line| line == last) else {

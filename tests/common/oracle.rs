@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
-use super::process::PATIENCE;
+use super::process::WAIT_LIMIT;
 use super::tree::{Edit, Node, Tree, from_hex, to_hex};
 
 /// The location of the sources of Debian's golang-*-dev packages.
@@ -37,7 +37,7 @@ pub struct Options {
     pub fill_percent: Option<f64>,
     /// Skips fsync.
     pub no_sync: bool,
-    /// Waits up to [`PATIENCE`] for the file lock, instead of two seconds.
+    /// Waits up to [`WAIT_LIMIT`] for the file lock, instead of two seconds.
     pub patient: bool,
 }
 
@@ -279,10 +279,10 @@ impl Oracle {
         let mut process = slot.take().unwrap_or_else(Process::start);
         // A broken pipe is reported below, as a missing response.
         let _ = writeln!(process.stdin, "{request}").and_then(|()| process.stdin.flush());
-        let line = match process.responses.recv_timeout(PATIENCE) {
+        let line = match process.responses.recv_timeout(WAIT_LIMIT) {
             Ok(line) => line,
             Err(RecvTimeoutError::Timeout) => {
-                return Err(Failure::Panic(format!("no answer within {PATIENCE:?}")));
+                return Err(Failure::Panic(format!("no answer within {WAIT_LIMIT:?}")));
             }
             Err(RecvTimeoutError::Disconnected) => {
                 return Err(Failure::Panic(process.crash_message()));
@@ -364,7 +364,7 @@ impl Options {
             "no_freelist_sync": self.no_freelist_sync,
             "fill_percent": self.fill_percent.unwrap_or(0.0),
             "no_sync": self.no_sync,
-            "timeout_ms": if self.patient { PATIENCE.as_millis() } else { 0 },
+            "timeout_ms": if self.patient { WAIT_LIMIT.as_millis() } else { 0 },
         })
     }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 /// The time limit that ends a hanging test. It is far above the duration of any working step, even
 /// on a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(600);
+pub const WAIT_LIMIT: Duration = Duration::from_secs(600);
 
 /// The result of running a program.
 #[derive(Clone, Debug)]
@@ -75,10 +75,10 @@ impl fmt::Display for Output {
     }
 }
 
-/// Runs `command` to completion, for at most [`PATIENCE`].
+/// Runs `command` to completion, for at most [`WAIT_LIMIT`].
 #[track_caller]
 pub fn run(command: &mut Command) -> Output {
-    run_within(PATIENCE, command)
+    run_within(WAIT_LIMIT, command)
 }
 
 /// Runs `command`, and kills it after `timeout`. The output goes to files, because a daemon that
@@ -192,7 +192,7 @@ pub fn again_as_root(inside: &str) {
     let test_binary = std::env::current_exe().unwrap();
     let mut command = as_root(&test_binary);
     command.args(["--exact", test, "--nocapture"]);
-    let output = run_within(PATIENCE, &mut command);
+    let output = run_within(WAIT_LIMIT, &mut command);
     assert!(
         output.is_success() && output.text().contains("\ntest result: ok. 1 passed;"),
         "{test} must run as root, here through `sudo -n`:\n{output}"

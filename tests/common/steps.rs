@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use super::case::{Case, Running};
-use super::process::{PATIENCE, run, wait_until};
+use super::process::{WAIT_LIMIT, run, wait_until};
 use super::temp::TempDir;
 
 /// The system calls that create a new file.
@@ -73,7 +73,7 @@ pub fn stopped_at(case: &Case, call: &str, number: u32, args: &str) -> (Running,
          boltfs {args}"
     ));
     let mut stopped = None;
-    wait_until("boltfs has stopped or ended", PATIENCE, || {
+    wait_until("boltfs has stopped or ended", WAIT_LIMIT, || {
         let has_ended = !running.is_running();
         let trace = std::fs::read_to_string(case.join("trace")).unwrap_or_default();
         let mut lines = trace.lines();

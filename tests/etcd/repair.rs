@@ -30,7 +30,7 @@ use crate::support::data_dirs::{DataDirs, wait_until_serving};
 use crate::support::gateway::{Gateway, number, text};
 use crate::support::keys::{KeyState, Keys, from_base64};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_LIMIT: Duration = Duration::from_secs(120);
 
 /// The checks of a directory by `boltfs check` and by etcd itself.
 impl DataDirs {

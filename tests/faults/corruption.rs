@@ -16,7 +16,7 @@ use std::path::Path;
 use rustix::io::Errno;
 
 use crate::common::case::Case;
-use crate::common::process::{PATIENCE, wait_until};
+use crate::common::process::{WAIT_LIMIT, wait_until};
 use crate::common::{Node, Tree};
 
 /// Mounts `db` on `mnt` with a foreground daemon, whose standard error goes to the file `stderr`.
@@ -28,7 +28,7 @@ pub fn mount(case: &Case, options: &str) {
     .expect_success();
     case.await_mounted();
     // The mount appears shortly before the daemon answers commands.
-    wait_until("the daemon answers", PATIENCE, || {
+    wait_until("the daemon answers", WAIT_LIMIT, || {
         case.boltfs(&["status", "mnt"]).is_success()
     });
 }

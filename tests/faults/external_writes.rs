@@ -13,7 +13,7 @@ use rustix::io::Errno;
 use super::truncation::open;
 use crate::common::commits::findings;
 use crate::common::mount::boltfs;
-use crate::common::process::PATIENCE;
+use crate::common::process::WAIT_LIMIT;
 use crate::common::staged::{Item, Staged};
 use crate::common::{Mount, Node, TempDir, Tree};
 
@@ -124,7 +124,7 @@ fn a_mount_outlives_the_truncation_of_its_database() {
         let started = Instant::now();
         let (correct, failed) = read_through(mount.path(), &tree);
         println!("cut to {kept_percent} %: {correct} files can be read, {failed} cannot");
-        assert!(started.elapsed() < PATIENCE);
+        assert!(started.elapsed() < WAIT_LIMIT);
         // Each quarter of the file holds one bucket. The kernel may also have cached lost values.
         assert!(correct + failed == 6000 && correct >= 1500 * (kept_percent as usize / 25));
         assert!(

@@ -5,22 +5,22 @@ use std::sync::mpsc;
 use std::thread;
 
 use crate::common::fs::{Fs, bucket, tree, value};
-use crate::common::process::PATIENCE;
+use crate::common::process::WAIT_LIMIT;
 use crate::common::tree::{Node, Tree};
 use boltfs::overlay::Ino;
 use boltfs::view::name::{self, Parent};
 
 const MANY: usize = 100_000;
 
-/// Runs `work`, and fails the test if it takes longer than [`PATIENCE`].
+/// Runs `work`, and fails the test if it takes longer than [`WAIT_LIMIT`].
 pub fn in_time(work: impl FnOnce() + Send + 'static) {
     let (finished, wait) = mpsc::channel();
     let worker = thread::spawn(move || {
         work();
         let _ = finished.send(());
     });
-    match wait.recv_timeout(PATIENCE) {
-        Err(mpsc::RecvTimeoutError::Timeout) => panic!("not finished after {PATIENCE:?}"),
+    match wait.recv_timeout(WAIT_LIMIT) {
+        Err(mpsc::RecvTimeoutError::Timeout) => panic!("not finished after {WAIT_LIMIT:?}"),
         Ok(()) | Err(mpsc::RecvTimeoutError::Disconnected) => worker.join().unwrap(),
     }
 }

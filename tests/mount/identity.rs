@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::common::case::{Case, Running, assert_failed, signal};
-use crate::common::process::{Output, PATIENCE, needs_root, run_within, wait_until};
+use crate::common::process::{Output, WAIT_LIMIT, needs_root, run_within, wait_until};
 
 /// Two databases `a` and `b`. The mount of `b` has the device number of the former mount of `a`,
 /// whose daemon is still alive.
@@ -25,7 +25,7 @@ fn reused(mount: &str, ending: &str) -> Reused {
         let case = Case::new();
         case.sh("cp db a; mv db b; mkdir ma mb").expect_success();
         let a = case.start(mount);
-        wait_until("a is mounted", PATIENCE, || {
+        wait_until("a is mounted", WAIT_LIMIT, || {
             case.mount_entry_of("ma").is_some()
         });
         let device = |name: &str| {
@@ -106,7 +106,7 @@ fn a_signal_to_a_stale_daemon_spares_other_mounts_as_root() {
     let case = &reused.case;
     let user = case.start("env -C mb/b sleep 600");
     let cwd = format!("/proc/{}/cwd", user.id());
-    wait_until("the process uses the mount", PATIENCE, || {
+    wait_until("the process uses the mount", WAIT_LIMIT, || {
         fs::read_link(&cwd).is_ok_and(|cwd| cwd.ends_with("mb/b"))
     });
     reused.a.signal("TERM");
@@ -151,7 +151,7 @@ fn interrupted_after(case: &Case, args: &[&str], seconds: u64) -> Output {
     let seconds = seconds.to_string();
     let mut command_line = vec!["-s", "INT", &seconds, "boltfs"];
     command_line.extend(args);
-    run_within(PATIENCE, case.command("timeout").args(command_line))
+    run_within(WAIT_LIMIT, case.command("timeout").args(command_line))
 }
 
 /// A command names the stopped daemon that it waits for, and interrupting the command has no

@@ -21,7 +21,7 @@ use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::common::mount::Mount;
-use crate::common::process::PATIENCE;
+use crate::common::process::WAIT_LIMIT;
 use crate::common::rng::Rng;
 use crate::common::temp::TempDir;
 use file_io::{random_write, read_by_sendfile, read_direct, read_mapped, read_plain};
@@ -281,11 +281,11 @@ fn watchdog(stress: &Stress, daemons: &[i32], done: &AtomicBool) {
         if now != last {
             last = now;
             since = Instant::now();
-        } else if since.elapsed() > PATIENCE {
+        } else if since.elapsed() > WAIT_LIMIT {
             for pid in daemons.iter().filter_map(|pid| Pid::from_raw(*pid)) {
                 let _ = kill_process(pid, Signal::KILL);
             }
-            panic!("deadlock: no progress for {PATIENCE:?}");
+            panic!("deadlock: no progress for {WAIT_LIMIT:?}");
         }
     }
 }

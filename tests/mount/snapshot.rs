@@ -5,7 +5,7 @@ use std::fs;
 use crate::common::Oracle;
 use crate::common::case::Case;
 use crate::common::oracle;
-use crate::common::process::{PATIENCE, wait_until};
+use crate::common::process::{WAIT_LIMIT, wait_until};
 
 // Proves R7.
 #[test]
@@ -14,7 +14,7 @@ fn a_database_in_use_can_be_mounted_as_a_snapshot() {
     case.sh("mkdir tmp other").expect_success();
     // Start a bbolt process that commits continuously.
     let writer = case.start(&format!("{} churn live 16", oracle::program().display()));
-    wait_until("bbolt writes", PATIENCE, || {
+    wait_until("bbolt writes", WAIT_LIMIT, || {
         fs::metadata(case.join("live")).is_ok_and(|file| file.len() > 1 << 16)
     });
     case.sh("TMPDIR=$PWD/tmp boltfs --wait 120 -r --snapshot live mnt")

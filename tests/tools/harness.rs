@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::common::mount::{BOLTFS, is_mounted, need_fuse};
 use crate::common::process::{
-    Output, PATIENCE, is_root, processes_with, run, run_within, script, wait_until,
+    Output, WAIT_LIMIT, is_root, processes_with, run, run_within, script, wait_until,
 };
 use crate::common::tree::{Edit, Tree};
 use crate::common::{Bulk, Options, Oracle, TempDir};
@@ -184,7 +184,7 @@ impl TestMount {
         // Even root cannot enter another user's mount, so the shell changes directory itself.
         let line = script(&format!("cd \"$MNT\"\n{line}"));
         run_within(
-            PATIENCE,
+            WAIT_LIMIT,
             self.command("bash").args(["-euo", "pipefail", "-c", &line]),
         )
     }
@@ -229,7 +229,7 @@ impl TestMount {
         let is_inside = |pid: &str| {
             fs::read_link(format!("/proc/{pid}/cwd")).is_ok_and(|at| at.starts_with(self.point()))
         };
-        wait_until("no process uses the mount", PATIENCE, || {
+        wait_until("no process uses the mount", WAIT_LIMIT, || {
             let processes = fs::read_dir("/proc").unwrap().flatten();
             !processes
                 .filter_map(|entry| entry.file_name().into_string().ok())

@@ -11,7 +11,7 @@ use rustix::fs::{Mode, OFlags};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 
-use crate::common::process::{PATIENCE, wait_until};
+use crate::common::process::{WAIT_LIMIT, wait_until};
 use crate::harness::TestMount;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -74,7 +74,7 @@ impl Terminal {
     /// Waits until `text` appears after the previous match.
     #[track_caller]
     pub fn wait_for(&mut self, text: &str) -> &mut Terminal {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_LIMIT;
         loop {
             let screen = self.text();
             if let Some(offset) = screen.get(self.seen..).and_then(|new| new.find(text)) {
@@ -104,7 +104,7 @@ impl Terminal {
     #[track_caller]
     pub fn expect_exit(mut self) {
         let mut status: Option<ExitStatus> = None;
-        wait_until("the program on the terminal has ended", PATIENCE, || {
+        wait_until("the program on the terminal has ended", WAIT_LIMIT, || {
             status = self.child.try_wait().unwrap();
             status.is_some()
         });

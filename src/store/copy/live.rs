@@ -27,7 +27,7 @@ use crate::store::copy::{self, NewDatabase};
 use crate::store::proof::{accept_all, prove};
 
 /// Default time limit for retries.
-pub const PATIENCE: Duration = Duration::from_secs(10);
+pub const WAIT_LIMIT: Duration = Duration::from_secs(10);
 
 /// Number of bytes that are read between two checks of the meta pages.
 const PART: usize = 1 << 20;

@@ -8,14 +8,14 @@ use boltfs::bolt::page::{BUCKET_FLAG, LEAF};
 use super::all_text;
 use super::findings::{PS, check};
 use crate::common::build::{Build, Item, inline, leaf_image, paged, plain};
-use crate::common::process::PATIENCE;
+use crate::common::process::WAIT_LIMIT;
 
-/// Runs `work`, and asserts that it finishes within [`PATIENCE`].
+/// Runs `work`, and asserts that it finishes within [`WAIT_LIMIT`].
 fn in_time<T>(work: impl FnOnce() -> T) -> T {
     let started = Instant::now();
     let result = work();
     let took = started.elapsed();
-    assert!(took < PATIENCE, "took {took:?}");
+    assert!(took < WAIT_LIMIT, "took {took:?}");
     result
 }
 

@@ -13,7 +13,7 @@ use super::server::{ApiServer, start_new};
 use super::{KINDS, Resource, known_to, resources};
 use crate::common::TempDir;
 use crate::common::mount::BOLTFS;
-use crate::common::process::{Output, PATIENCE, run, wait_until};
+use crate::common::process::{Output, WAIT_LIMIT, run, wait_until};
 use crate::support::keys::start_restored;
 
 const MANIFESTS: &str = include_str!("manifests.yaml");
@@ -72,7 +72,7 @@ impl ControllerManager {
     #[track_caller]
     fn wait_until(&mut self, what: &str, mut condition: impl FnMut() -> bool) {
         let what = format!("{what}; see {}", self.log.display());
-        wait_until(&what, PATIENCE, || {
+        wait_until(&what, WAIT_LIMIT, || {
             // Each kubectl takes time from the controllers.
             std::thread::sleep(Duration::from_millis(300));
             let is_met = condition();

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::server::{ApiServer, start_new};
 use crate::common::case::Running;
-use crate::common::process::{PATIENCE, wait_until};
+use crate::common::process::{WAIT_LIMIT, wait_until};
 use crate::common::{Rng, TempDir};
 
 const PODS: usize = 500;
@@ -81,7 +81,7 @@ fn a_released_volume_is_bound_again(server: &ApiServer, dir: &Path) {
     server.with_stream(&["create"], STORAGE).expect_success();
     let _controllers = start_volume_controllers(server.minor, dir);
     let await_phase = |object: &str, phase: &str| {
-        wait_until(&format!("{object} is {phase}"), PATIENCE, || {
+        wait_until(&format!("{object} is {phase}"), WAIT_LIMIT, || {
             server.ask(&[
                 "get",
                 object,
@@ -102,7 +102,7 @@ fn a_released_volume_is_bound_again(server: &ApiServer, dir: &Path) {
     let apply = "boltfs etcd get db -n shop 2>advice | kubectl apply --server-side -f -";
     bash(server, dir, apply);
     // The controller has seen the new claim, and refuses to bind it.
-    wait_until("the binding fails", PATIENCE, || {
+    wait_until("the binding fails", WAIT_LIMIT, || {
         server
             .ask(&["get", "events", "-n", "shop"])
             .contains("FailedBinding")

@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::common::mount::BOLTFS;
-use crate::common::process::{Output, PATIENCE, free_port, run, wait_until};
+use crate::common::process::{Output, WAIT_LIMIT, free_port, run, wait_until};
 use crate::common::{Etcd, TempDir};
 use crate::support::keys::start_restored;
 
@@ -168,7 +168,7 @@ fn ready(mut child: Child, directory: &Path) -> Option<Child> {
     let (mut is_ready, mut has_ended) = (false, false);
     let log = directory.join("log");
     let what = format!("kube-apiserver is ready; its log is {}", log.display());
-    wait_until(&what, PATIENCE, || {
+    wait_until(&what, WAIT_LIMIT, || {
         // Each kubectl takes time from the server.
         std::thread::sleep(Duration::from_millis(300));
         is_ready = kubectl(directory, &["get", "--raw", "/readyz"]).is_success();
@@ -223,7 +223,7 @@ pub fn start_again(dir: &TempDir, file: &Path) -> ApiServer {
 /// Waits until the server has established the CRD of widgets.
 #[track_caller]
 pub fn await_widgets(server: &ApiServer) {
-    wait_until("the server has widgets", PATIENCE, || {
+    wait_until("the server has widgets", WAIT_LIMIT, || {
         server.kubectl(&["get", "-A", "widgets"]).is_success()
     });
 }

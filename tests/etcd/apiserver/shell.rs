@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::server::{ApiServer, await_widgets, start_new};
 use super::{CHANGING, KINDS, OBJECTS, Resource, known_to, resources};
 use crate::common::TempDir;
-use crate::common::process::{PATIENCE, wait_until};
+use crate::common::process::{WAIT_LIMIT, wait_until};
 
 /// Objects with labels, events and printer columns.
 const MORE: &str = include_str!("shell.yaml");
@@ -141,7 +141,7 @@ fn fill(server: &ApiServer) {
         .with_stream(&["create", "--validate=false"], MORE)
         .expect_success();
     await_widgets(server);
-    wait_until("the server has dials", PATIENCE, || {
+    wait_until("the server has dials", WAIT_LIMIT, || {
         server.kubectl(&["get", "dials"]).is_success()
     });
     let validate = format!("--validate={}", server.minor >= 34);

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::server::ApiServer;
 use crate::common::mount::boltfs;
-use crate::common::process::{PATIENCE, wait_until};
+use crate::common::process::{WAIT_LIMIT, wait_until};
 use crate::common::{Etcd, TempDir};
 use crate::support::keys::served_revision;
 
@@ -97,7 +97,7 @@ fn await_field(server: &ApiServer, arguments: &str, field: &str, expected: &str)
         .into_iter()
         .chain(arguments.split(' '))
         .collect();
-    wait_until(&format!("{arguments}: {expected}"), PATIENCE, || {
+    wait_until(&format!("{arguments}: {expected}"), WAIT_LIMIT, || {
         std::thread::sleep(std::time::Duration::from_millis(300));
         server.ask(&words) == expected
     });

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use crate::common::mount::BOLTFS;
-use crate::common::process::{PATIENCE, run, wait_until};
+use crate::common::process::{WAIT_LIMIT, run, wait_until};
 use crate::common::read::read_all;
 use crate::common::{Etcd, Node, Oracle, TempDir};
 
@@ -89,7 +89,7 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
         last = now;
     }
     // `--freeze` has not left etcd stopped.
-    wait_until("etcd takes writes again", PATIENCE, || {
+    wait_until("etcd takes writes again", WAIT_LIMIT, || {
         let output = run(Command::new(BOLTFS)
             .args(["snapshot", "--wait", "300"])
             .arg(etcd.database())

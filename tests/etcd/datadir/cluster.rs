@@ -18,7 +18,7 @@ use crate::support::assert_contains;
 use crate::support::gateway::{Gateway, text};
 use crate::support::keys::{served, served_keys, served_revision};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_LIMIT: Duration = Duration::from_secs(120);
 
 /// The members `m0` to `m2`. Each data directory has the name of its member.
 pub struct Cluster {
@@ -100,7 +100,7 @@ pub fn under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> Vec<S
     thread::scope(|scope| {
         let stop = Stop(&stop);
         let clients: Vec<_> = (0..16).map(|n| scope.spawn(move || write(n))).collect();
-        let patience = PATIENCE * 3;
+        let patience = WAIT_LIMIT * 3;
         wait_until("writes are acknowledged", patience, || {
             done.load(Ordering::Relaxed) >= count
         });
@@ -142,7 +142,7 @@ fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
     let old = [1, 2].map(|n| cluster.launch(n));
     old.iter().for_each(Etcd::wait_until_healthy);
     old[0].ask(&["put", "/old-cluster", "1"]);
-    wait_until("m0 rejects the old cluster", PATIENCE, || {
+    wait_until("m0 rejects the old cluster", WAIT_LIMIT, || {
         old.iter()
             .any(|etcd| etcd.log().contains("cluster ID mismatch"))
     });
@@ -235,7 +235,7 @@ fn a_full_cluster_is_compacted_member_by_member_and_stays_one_cluster() {
     let report = cluster.sh("for member in m0 m1 m2; do boltfs etcd compact $member; done");
     assert_contains(&report, "etcdctl alarm disarm");
     let members = [0, 1, 2].map(|n| cluster.launch(n));
-    wait_until("the cluster has quorum", PATIENCE, || {
+    wait_until("the cluster has quorum", WAIT_LIMIT, || {
         members[0].ctl(&["get", "x"]).is_success()
     });
     members[0].ask(&["alarm", "disarm"]);

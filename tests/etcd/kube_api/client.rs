@@ -13,7 +13,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
 
 use crate::common::mount::BOLTFS;
-use crate::common::process::{PATIENCE, wait_until};
+use crate::common::process::{WAIT_LIMIT, wait_until};
 
 /// The `Accept` header of `kubectl get`.
 pub const TABLE: &str = "Accept: application/json;as=Table;v=v1;g=meta.k8s.io,application/json";
@@ -83,7 +83,7 @@ impl Shell {
     #[track_caller]
     pub fn send(&self, request: &str, headers: &[&str], body: &[u8]) -> Response {
         let mut stream = TcpStream::connect(&self.address).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(WAIT_LIMIT)).unwrap();
         let headers: String = headers.iter().map(|line| format!("{line}\r\n")).collect();
         let head = format!("{request} HTTP/1.1\r\nHost: here\r\n{headers}\r\n");
         // The server may answer and close before it has read everything.
@@ -139,7 +139,7 @@ impl Shell {
     /// Waits until boltfs has exited.
     #[track_caller]
     pub fn wait_for_exit(&mut self) {
-        wait_until("the shell exits", PATIENCE, || {
+        wait_until("the shell exits", WAIT_LIMIT, || {
             self.child.try_wait().unwrap().is_some()
         });
     }
@@ -175,7 +175,7 @@ fn first_line(stdout: ChildStdout) -> String {
         sender.send(line)
     });
     receiver
-        .recv_timeout(PATIENCE)
+        .recv_timeout(WAIT_LIMIT)
         .expect("the shell starts its command")
 }
 

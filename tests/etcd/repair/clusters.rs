@@ -4,7 +4,7 @@ use std::thread;
 
 use super::damage::{MemberFiles, remove};
 use super::{
-    PATIENCE, assert_exact, assert_healthy, exits, exits_unchanged, fill, put, read, read_keys,
+    WAIT_LIMIT, assert_exact, assert_healthy, exits, exits_unchanged, fill, put, read, read_keys,
 };
 use crate::common::Etcd;
 use crate::common::process::{free_port, wait_until};
@@ -63,7 +63,7 @@ fn a_learner_does_not_count_for_quorum() {
     assert_healthy(&cluster.case, "m0");
 
     let (first, learner) = (cluster.start(0), cluster.launch(1));
-    wait_until("the learner has the keys", PATIENCE, || {
+    wait_until("the learner has the keys", WAIT_LIMIT, || {
         let get = learner.ctl(&["get", "/app/k009", "--consistency=s"]);
         get.text().contains("value009")
     });

@@ -9,7 +9,7 @@ use super::damage::{MemberFiles, flip, truncate};
 use super::load::{COPIES, Load, Source};
 use super::options::enable_authentication;
 use super::{
-    PATIENCE, assert_exact, assert_healthy, call, fill, put, read_keys, read_revision, save,
+    WAIT_LIMIT, assert_exact, assert_healthy, call, fill, put, read_keys, read_revision, save,
 };
 use crate::common::process::{free_port, wait_until};
 use crate::common::rng::seeded;
@@ -53,7 +53,7 @@ fn end_under_load(etcd: Etcd, rng: &mut Rng, end: fn(Etcd)) {
             });
         }
         let count = rng.range(20, 400);
-        wait_until("etcd takes requests", PATIENCE, || {
+        wait_until("etcd takes requests", WAIT_LIMIT, || {
             sent.load(Ordering::Relaxed) >= count
         });
         end(etcd);
@@ -182,7 +182,7 @@ fn a_directory_with_revoked_and_expired_leases_is_healthy() {
             gateway.call("kv/put", &request).expect("etcd answers");
         }
         call(gateway, "lease/revoke", json!({"ID": 1}));
-        wait_until("the lease expires", PATIENCE, || {
+        wait_until("the lease expires", WAIT_LIMIT, || {
             read_keys(gateway).is_empty()
         });
         compact(gateway, read_revision(gateway));
@@ -250,7 +250,7 @@ fn a_wal_with_writes_refused_for_lack_of_space_is_healthy() {
     let quota = ["--quota-backend-bytes=1000000"];
     assert_stays_healthy(&DataDirs::new(), &quota, |etcd, gateway| {
         let large = json!({"key": text("large"), "value": text([b'x'; 200_000])});
-        wait_until("etcd is full", PATIENCE, || {
+        wait_until("etcd is full", WAIT_LIMIT, || {
             save(etcd, "unused.snapshot");
             gateway.call("kv/put", &large).unwrap().is_none()
         });

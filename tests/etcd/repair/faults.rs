@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use super::damage::{MemberFiles, PAGE, flip, overwrite, remove};
 use super::load::{Source, small_etcd};
 use super::{
-    PATIENCE, assert_exact, assert_healthy, boltfs, call, exits_unchanged, fill, fingerprint, put,
-    wrong_values,
+    WAIT_LIMIT, assert_exact, assert_healthy, boltfs, call, exits_unchanged, fill, fingerprint,
+    put, wrong_values,
 };
 use crate::common::process::wait_until;
 use crate::support::assert_contains;
@@ -279,7 +279,7 @@ fn fill_segment(gateway: &Gateway, d: &MemberFiles) {
         "success": [{"request_put": {"key": text("k"), "value": text(vec![1; 1_400_000])}}],
     });
     let before = d.wal();
-    wait_until("etcd starts a new segment", PATIENCE, || {
+    wait_until("etcd starts a new segment", WAIT_LIMIT, || {
         call(gateway, "kv/txn", failed.clone());
         d.wal() != before
     });
@@ -309,7 +309,7 @@ fn repair_works_with_several_wal_segments_and_after_a_purge() {
     dirs.copy("d", "both");
 
     let etcd = dirs.start_with("d", &["--max-wals=1"]);
-    wait_until("etcd purges", PATIENCE, || d.segments().len() == 1);
+    wait_until("etcd purges", WAIT_LIMIT, || d.segments().len() == 1);
     etcd.stop();
     assert_healthy(&dirs.case, "d");
     dirs.copy("d", "purged");

@@ -6,7 +6,8 @@ use super::damage::{MemberFiles, PAGE, flip, overwrite, remove, truncate};
 use super::load::{Source, small_etcd};
 use super::options::enable_authentication;
 use super::{
-    PATIENCE, assert_exact, call, exits_unchanged, fill, put, read, read_keys, read_revision, save,
+    WAIT_LIMIT, assert_exact, call, exits_unchanged, fill, put, read, read_keys, read_revision,
+    save,
 };
 use crate::common::process::wait_until;
 use crate::support::assert_contains;
@@ -272,7 +273,7 @@ fn the_entries_that_etcd_has_discarded_can_be_put_back() {
     let sector = (sector..).step_by(512).find(is_inside).expect("a sector");
     overwrite(&d.wal(), sector, &[0; 512]);
     let etcd = dirs.launch("d");
-    wait_until("etcd truncates the WAL", PATIENCE, || {
+    wait_until("etcd truncates the WAL", WAIT_LIMIT, || {
         etcd.log().contains("restarting")
     });
     etcd.kill();

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use crate::common::Etcd;
-use crate::common::process::{PATIENCE, wait_until};
+use crate::common::process::{WAIT_LIMIT, wait_until};
 
 /// A client of one etcd, optionally logged in as a user.
 #[derive(Debug, Clone)]
@@ -44,7 +44,7 @@ impl Gateway {
     /// etcd does not answer any more.
     pub fn call(&self, path: &str, request: &Value) -> io::Result<Option<Value>> {
         let mut stream = TcpStream::connect(&self.address)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(WAIT_LIMIT))?;
         let body = request.to_string();
         // With HTTP/1.0 the response is not chunked, and ends with the connection.
         let head = format!(
@@ -67,10 +67,14 @@ impl Gateway {
     #[track_caller]
     pub fn wait_for_revision(&self, revision: i64) {
         let request = json!({"key": text("x")});
-        wait_until(&format!("etcd is at revision {revision}"), PATIENCE, || {
-            let answer = self.call("kv/range", &request).expect("etcd answers");
-            answer.is_some_and(|answer| number(&answer["header"]["revision"]) >= revision)
-        });
+        wait_until(
+            &format!("etcd is at revision {revision}"),
+            WAIT_LIMIT,
+            || {
+                let answer = self.call("kv/range", &request).expect("etcd answers");
+                answer.is_some_and(|answer| number(&answer["header"]["revision"]) >= revision)
+            },
+        );
     }
 }
 

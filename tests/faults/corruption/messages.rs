@@ -5,7 +5,7 @@ use std::fs;
 use boltfs::bolt::page::{Header, LEAF};
 
 use crate::common::case::{Case, assert_failed};
-use crate::common::process::PATIENCE;
+use crate::common::process::WAIT_LIMIT;
 use crate::common::process::wait_until;
 use crate::common::{Bulk, Fixture, Mount, Options, Oracle};
 use crate::corruption::failing_disk::FailingDisk;
@@ -80,12 +80,12 @@ fn a_large_database_is_checked_in_the_background() {
     assert!(fs::metadata(case.db()).unwrap().len() > 20 << 20);
     mount(&case, "");
     let status = || case.boltfs(&["status", "mnt"]).expect_success().text();
-    wait_until("status reports the damage", PATIENCE, || {
+    wait_until("status reports the damage", WAIT_LIMIT, || {
         status().contains("damage: ")
     });
     let line = format!("\n  damage: bucket bucket-000000: page {page} is all zeros");
     assert!(status().contains(&line), "{}", status());
-    wait_until("the daemon warns", PATIENCE, || {
+    wait_until("the daemon warns", WAIT_LIMIT, || {
         daemon_stderr(&case).ends_with('\n')
     });
     let expected = format!("is damaged: bucket bucket-000000: page {page} is all zeros");

@@ -5,7 +5,7 @@ use std::thread;
 
 use serde_json::{Value, json};
 
-use super::{Cluster, PATIENCE};
+use super::{Cluster, WAIT_LIMIT};
 use crate::common::Etcd;
 use crate::common::etcd::etcdctl;
 use crate::common::process::{run, wait_until};
@@ -72,7 +72,7 @@ fn write_without_quorum(cluster: &Cluster, leader: Etcd) {
             let gateway = &gateway;
             scope.spawn(move || assert!(!matches!(gateway.call("kv/put", &request), Ok(Some(_)))));
         }
-        wait_until("the leader has appended the writes", PATIENCE, || {
+        wait_until("the leader has appended the writes", WAIT_LIMIT, || {
             let start = cluster.sh("head -c 1M m1/member/wal/*.wal | tr -cd a-z/");
             start.matches("/unanswered/").count() == 30
         });
