@@ -9,7 +9,10 @@ use crate::common::case::{Case, assert_failed};
 // Proves T37.
 #[test]
 fn a_journal_of_format_1_is_recovered_and_upgraded() {
-    let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/killed-1.db");
+    let released = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/released/0.1.0/killed-1.db"
+    );
     let case = Case::with(|db| {
         fs::copy(released, db).unwrap();
     });

@@ -113,7 +113,10 @@ fn a_long_list_of_skipped_edits_is_complete_in_a_file() {
 // Proves T105.
 #[test]
 fn a_journal_of_format_1_adds_keys_to_a_changed_database_and_changes_none() {
-    let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/killed-1.db");
+    let released = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/released/0.1.0/killed-1.db"
+    );
     let case = Case::with(|db| {
         fs::copy(released, db).unwrap();
     });
