@@ -23,7 +23,7 @@ fn open(bytes: Vec<u8>) -> Result<Snapshot, boltfs::bolt::Error> {
 }
 
 /// Checks `snapshot` with one thread and with three, and asserts that the reports agree.
-fn run(snapshot: &Snapshot) -> Report {
+fn check_consistently(snapshot: &Snapshot) -> Report {
     let options = Options {
         threads: 1,
         ..Default::default()
@@ -35,7 +35,7 @@ fn run(snapshot: &Snapshot) -> Report {
         ..options
     };
     let parallel = check(snapshot, options, &mut |_| {});
-    assert_eq!(all_text(&parallel), all_text(&report));
+    assert_eq!(findings_text(&parallel), findings_text(&report));
     assert_eq!(parallel.counts, report.counts);
     assert!(parallel.walks == 1 || !report.is_sound());
     assert_eq!(parallel.reachable, report.reachable);
@@ -76,12 +76,12 @@ fn assert_consistent(snapshot: &Snapshot, report: &Report) {
         assert!(!free.intersects(&report.reachable));
         assert!(free.iter().all(|pgid| (2..hwm).contains(&pgid)));
     }
-    let kept: u64 = report.findings.iter().count() as u64;
-    let all = [Severity::Note, Severity::Warning, Severity::Error]
+    let kept = report.findings.iter().count() as u64;
+    let total = [Severity::Note, Severity::Warning, Severity::Error]
         .map(|s| report.findings.count(s))
         .iter()
         .sum::<u64>();
-    assert_eq!(kept + report.findings.dropped(), all);
+    assert_eq!(kept + report.findings.dropped(), total);
     for finding in report.findings.iter() {
         let line = finding.to_string();
         assert!(!line.chars().any(char::is_control), "{line:?}");
@@ -92,7 +92,7 @@ fn read(path: &Path) -> Vec<u8> {
     std::fs::read(path).unwrap_or_else(|e| panic!("cannot read {}: {e}", path.display()))
 }
 
-fn all_text(report: &Report) -> String {
+fn findings_text(report: &Report) -> String {
     let lines: Vec<String> = report.findings.iter().map(|f| f.to_string()).collect();
     lines.join("\n")
 }
@@ -101,10 +101,10 @@ fn all_text(report: &Report) -> String {
 fn bbolt_reports_error(fixture: &Fixture) -> bool {
     let result = &fixture.entry["go_bbolt_1_5_0_readonly"];
     let check = &result["check"];
-    let found = check
+    let has_errors = check
         .as_array()
         .is_some_and(|lines| lines != &[Value::from("ok")]);
-    found || result.get("crash").is_some()
+    has_errors || result.get("crash").is_some()
 }
 
 #[test]
@@ -122,8 +122,8 @@ fn findings_on_fixtures_match_the_manifest() {
                 continue;
             }
         };
-        let report = run(&snapshot);
-        let text = all_text(&report);
+        let report = check_consistently(&snapshot);
+        let text = findings_text(&report);
         match class {
             "healthy" => assert!(report.is_sound(), "{name}: {text}"),
             "recoverable" | "corrupt" => assert!(!report.is_sound(), "{name} passes"),
@@ -143,10 +143,10 @@ fn findings_on_fixtures_match_the_manifest() {
                 .iter()
                 .map(|part| crate::common::tree::from_hex(part.as_str().unwrap()))
                 .collect();
-            let named = |f: &&boltfs::bolt::check::Finding| {
+            let is_error_at_bad_path = |f: &&boltfs::bolt::check::Finding| {
                 f.severity() == Severity::Error && f.path() == bad
             };
-            let finding = report.findings.iter().find(named);
+            let finding = report.findings.iter().find(is_error_at_bad_path);
             assert!(finding.is_some(), "{name}: nothing about {bad:?}: {text}");
             assert!(finding.is_some_and(|f| f.pgid.is_some()), "{name}: {text}");
         }
@@ -159,7 +159,7 @@ fn findings_on_fixtures_match_the_manifest() {
         if let Some(content) = fixture.entry.get("content")
             && class == "healthy"
         {
-            let (keys, buckets) = count(content);
+            let (keys, buckets) = count_keys_and_buckets(content);
             assert_eq!(report.counts.keys, keys, "{name}");
             let counted = report.counts.buckets + report.counts.inline_buckets;
             assert_eq!(counted, buckets, "{name}");
@@ -168,12 +168,12 @@ fn findings_on_fixtures_match_the_manifest() {
 }
 
 /// Counts the keys and the buckets in the `content` of a manifest entry.
-fn count(content: &Value) -> (u64, u64) {
+fn count_keys_and_buckets(content: &Value) -> (u64, u64) {
     let keys = content["keys"].as_object().map_or(0, |keys| keys.len()) as u64;
     let empty = serde_json::Map::new();
     let buckets = content["buckets"].as_object().unwrap_or(&empty);
     buckets.values().fold((keys, 0), |(keys, buckets), sub| {
-        let (k, b) = count(sub);
-        (keys + k, buckets + b + 1)
+        let (sub_keys, sub_buckets) = count_keys_and_buckets(sub);
+        (keys + sub_keys, buckets + sub_buckets + 1)
     })
 }

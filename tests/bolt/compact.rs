@@ -19,7 +19,7 @@ fn compact(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
 }
 
 /// Returns the number of free pages, as bbolt counts them.
-fn free_pages(file: &Path) -> usize {
+fn count_free_pages(file: &Path) -> usize {
     let pages = Oracle::shared().pages(file).unwrap();
     pages.iter().filter(|page| page.kind == "free").count()
 }
@@ -44,7 +44,7 @@ fn every_readable_fixture_keeps_its_content_and_loses_its_free_pages() {
         Oracle::shared().assert_sound(&copy);
         let theirs = Oracle::shared().dump(&copy).unwrap();
         content.assert_same(&theirs, name);
-        assert_eq!(free_pages(&copy), 0, "{name}");
+        assert_eq!(count_free_pages(&copy), 0, "{name}");
         let probe = Oracle::shared().probe(&copy, Options::default()).unwrap();
         assert_eq!(probe.write, Ok(()), "{name}");
         assert_eq!(probe.after, [""; 0], "{name}");
@@ -87,7 +87,7 @@ fn compaction_in_place_keeps_the_inode() {
     assert!(after.len() < before.len() / 100, "{}", after.len());
     assert_eq!(after.ino(), before.ino(), "the file was replaced");
     assert_eq!((after.mode(), after.uid()), (before.mode(), before.uid()));
-    assert_eq!(free_pages(&path), 0);
+    assert_eq!(count_free_pages(&path), 0);
     fs::remove_file(&other).unwrap();
     Oracle::shared().assert_sound(&path);
     content.assert_same(&read_all(&path), "--in-place");
@@ -160,21 +160,23 @@ fn pages_are_filled_to_the_requested_percentage() {
         .create_bulk(&path, &bulk, Options::default())
         .unwrap();
     oracle.compact(&path, &theirs).unwrap();
-    let leaves = |file: &Path| {
+    let count_leaves = |file: &Path| {
         let pages = oracle.pages(file).unwrap();
         let is_leaf = |page: &&Page| page.kind == "leaf";
         pages.iter().filter(is_leaf).count()
     };
-    let filled = |percent: &str| {
+    let leaves_at_fill = |percent: &str| {
         let copy = directory.join(percent);
         compact(&[&path, &copy, &"--fill", &percent]).expect_success();
         read_all(&path).assert_same(&read_all(&copy), percent);
         oracle.assert_sound(&copy);
-        leaves(&copy)
+        count_leaves(&copy)
     };
-    let [full, most, half] = ["100", "90", "50"].map(filled);
-    let theirs = leaves(&theirs);
-    assert!(full <= theirs, "{full} pages, bbolt {theirs}");
+    let full = leaves_at_fill("100");
+    let most = leaves_at_fill("90");
+    let half = leaves_at_fill("50");
+    let their_leaves = count_leaves(&theirs);
+    assert!(full <= their_leaves, "{full} pages, bbolt {their_leaves}");
     assert!(most > full && most < full * 12 / 10, "{most}, {full}");
     assert!(
         half > full * 19 / 10 && half < full * 22 / 10,
@@ -220,9 +222,13 @@ fn invalid_input_is_refused_with_a_reason() {
     assert_stderr(&compact(&[&path, &path]), 1, "exists already, and is never");
     fs::remove_file(&copy).unwrap();
 
-    let into = |db: &Path| compact(&[&db, &copy]);
-    assert_stderr(&into(directory.path()), 1, "is a directory");
-    assert_stderr(&into(&directory.join("none")), 1, "does not exist");
+    let compact_to_copy = |db: &Path| compact(&[&db, &copy]);
+    assert_stderr(&compact_to_copy(directory.path()), 1, "is a directory");
+    assert_stderr(
+        &compact_to_copy(&directory.join("none")),
+        1,
+        "does not exist",
+    );
     assert_stderr(
         &compact(&[&path, &directory.join("none/made")]),
         1,
@@ -231,9 +237,9 @@ fn invalid_input_is_refused_with_a_reason() {
     assert_eq!(compact(&[&path]).code(), Some(2));
     assert_eq!(compact(&[&path, &copy, &"--in-place"]).code(), Some(2));
     let (_other, foreign) = Fixture::named("big-endian-s390x.db").copy();
-    assert_stderr(&into(&foreign), 1, "big-endian");
+    assert_stderr(&compact_to_copy(&foreign), 1, "big-endian");
 
-    let refused = while_in_use(&path, || into(&path));
+    let refused = while_in_use(&path, || compact_to_copy(&path));
     assert_stderr(&refused, 1, "is in use by ");
 
     let journal = directory.join("three-levels.db.boltfs-journal");
@@ -242,7 +248,7 @@ fn invalid_input_is_refused_with_a_reason() {
     assert_stderr(&in_place, 1, "holds edits of an earlier mount");
     fs::remove_file(&journal).unwrap();
 
-    let whole = fs::read(&path).unwrap();
+    let original = fs::read(&path).unwrap();
     let limited = format!(
         "ulimit -f 8; exec {BOLTFS} compact {} {}",
         path.display(),
@@ -250,9 +256,9 @@ fn invalid_input_is_refused_with_a_reason() {
     );
     let output = run(Command::new("bash").args(["-c", &limited]));
     assert_stderr(&output, 1, "Try again with a higher limit (ulimit -f).");
-    assert!(whole == fs::read(&path).unwrap());
-    fs::write(&path, &whole[..whole.len() / 2]).unwrap();
-    assert_stderr(&into(&path), 1, "truncated");
+    assert!(original == fs::read(&path).unwrap());
+    fs::write(&path, &original[..original.len() / 2]).unwrap();
+    assert_stderr(&compact_to_copy(&path), 1, "truncated");
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
 }
 
@@ -275,8 +281,11 @@ fn an_interrupted_compaction_leaves_no_partial_file() {
         };
         let command = [BOLTFS, "compact", path.to_str().unwrap(), target];
         let steps = at_each_step(&command, |step: &Step| {
-            let entries = fs::read_dir(directory.path()).unwrap().flatten();
-            let names: Vec<_> = entries.map(|entry| entry.file_name()).collect();
+            let names: Vec<_> = fs::read_dir(directory.path())
+                .unwrap()
+                .flatten()
+                .map(|entry| entry.file_name())
+                .collect();
             for name in names {
                 if name.to_string_lossy().starts_with('.') {
                     // A hidden temporary link, which the next run removes.

@@ -14,30 +14,35 @@ use crate::common::{Options, Oracle, TempDir};
 
 /// Applies one edit, or returns the error that refuses it.
 fn apply(root: &mut BucketMut<'_, '_>, edit: &Edit) -> Result<(), Error> {
-    let refused = || Error::other("there is no such bucket");
+    let no_such_bucket = || Error::other("there is no such bucket");
     match edit {
-        Edit::Put { path, key, value } => {
-            within(root, path, |b| b.ok_or_else(refused)?.put(key, value))
+        Edit::Put { path, key, value } => with_bucket_at(root, path, |b| {
+            b.ok_or_else(no_such_bucket)?.put(key, value)
+        }),
+        Edit::Delete { path, key } => {
+            with_bucket_at(root, path, |b| b.ok_or_else(no_such_bucket)?.delete(key))
         }
-        Edit::Delete { path, key } => within(root, path, |b| b.ok_or_else(refused)?.delete(key)),
         Edit::CreateBucket { path } => {
             let (name, parent) = path.split_last().unwrap();
-            within(root, parent, |b| {
-                b.ok_or_else(refused)?.create_bucket(name).map(drop)
+            with_bucket_at(root, parent, |b| {
+                b.ok_or_else(no_such_bucket)?.create_bucket(name).map(drop)
             })
         }
         Edit::DeleteBucket { path } => {
             let (name, parent) = path.split_last().unwrap();
-            within(root, parent, |b| b.ok_or_else(refused)?.delete_bucket(name))
+            with_bucket_at(root, parent, |b| {
+                b.ok_or_else(no_such_bucket)?.delete_bucket(name)
+            })
         }
-        Edit::SetSequence { path, seq } => within(root, path, |b| {
-            b.ok_or_else(refused)?.set_sequence(*seq);
+        Edit::SetSequence { path, seq } => with_bucket_at(root, path, |b| {
+            b.ok_or_else(no_such_bucket)?.set_sequence(*seq);
             Ok(())
         }),
     }
 }
 
-fn within<T>(
+/// Calls `then` with the bucket at `path`, or with `None` if there is none.
+fn with_bucket_at<T>(
     bucket: &mut BucketMut<'_, '_>,
     path: &[Vec<u8>],
     then: impl FnOnce(Option<&mut BucketMut<'_, '_>>) -> Result<T, Error>,
@@ -46,7 +51,7 @@ fn within<T>(
         return then(Some(bucket));
     };
     match bucket.bucket(name)? {
-        Some(mut inner) => within(&mut inner, rest, then),
+        Some(mut inner) => with_bucket_at(&mut inner, rest, then),
         None => then(None),
     }
 }
@@ -98,7 +103,7 @@ fn random_edit(rng: &mut Rng, model: &Tree) -> Edit {
         .into_iter()
         .filter(|p| !p.is_empty())
         .collect();
-    let name = |rng: &mut Rng| format!("n{:02}", rng.below(40)).into_bytes();
+    let random_name = |rng: &mut Rng| format!("n{:02}", rng.below(40)).into_bytes();
     if paths.is_empty() || rng.one_in(12) {
         let mut path = if paths.is_empty() || rng.one_in(3) {
             Vec::new()
@@ -106,7 +111,7 @@ fn random_edit(rng: &mut Rng, model: &Tree) -> Edit {
             rng.pick(&paths).clone()
         };
         path.truncate(3);
-        path.push(name(rng));
+        path.push(random_name(rng));
         return Edit::CreateBucket { path };
     }
     let path = rng.pick(&paths).clone();
@@ -118,14 +123,14 @@ fn random_edit(rng: &mut Rng, model: &Tree) -> Edit {
         },
         2..7 => Edit::Delete {
             path,
-            key: name(rng),
+            key: random_name(rng),
         },
         _ => {
             let len = match rng.below(10) {
                 0 => rng.below(9000),
                 _ => rng.below(200),
             };
-            let (key, value) = (name(rng), rng.bytes(len));
+            let (key, value) = (random_name(rng), rng.bytes(len));
             Edit::Put { path, key, value }
         }
     }
@@ -163,14 +168,14 @@ fn db_and_bbolt_edit_the_same_file_in_turn() {
             for _ in 0..rng.range(1, 4) {
                 let rolls_back = rng.one_in(4);
                 let mut next = model.clone();
-                let done = db.update(|root| {
+                let result = db.update(|root| {
                     for _ in 0..rng.range(1, 60) {
                         let edit = random_edit(rng, &next);
-                        let (ours, wanted) = (apply(root, &edit), next.apply(&edit));
+                        let (ours, expected) = (apply(root, &edit), next.apply(&edit));
                         assert_eq!(
                             ours.is_ok(),
-                            wanted.is_ok(),
-                            "{edit:?}: {ours:?} {wanted:?}"
+                            expected.is_ok(),
+                            "{edit:?}: {ours:?} {expected:?}"
                         );
                     }
                     next.assert_same(&read_uncommitted(root), "the write transaction");
@@ -180,7 +185,7 @@ fn db_and_bbolt_edit_the_same_file_in_turn() {
                         Ok(())
                     }
                 });
-                assert_eq!(done.is_err(), rolls_back, "{done:?}");
+                assert_eq!(result.is_err(), rolls_back, "{result:?}");
                 if !rolls_back {
                     model = next;
                 }
@@ -233,10 +238,10 @@ fn impossible_edits_are_refused() {
     drop(db);
     Oracle::shared().assert_sound(&path);
     let db = Db::open_read_only(&path).unwrap();
-    let also = Db::open_read_only(&path).unwrap();
+    let second_reader = Db::open_read_only(&path).unwrap();
     let sequence = |root: Bucket<'_>| Ok(root.bucket(b"b")?.map(|b| b.sequence()));
     assert_eq!(db.view(sequence).unwrap(), Some(1));
-    assert_eq!(also.view(sequence).unwrap(), Some(1));
+    assert_eq!(second_reader.view(sequence).unwrap(), Some(1));
 }
 
 /// A file that is truncated during a read gives an error, not zeros.
@@ -248,12 +253,12 @@ fn truncation_during_a_read_is_an_error() {
     let mut db = Db::open(&path).unwrap();
     db.update(|root| root.create_bucket(b"b")?.put(b"k", &[7; 5000]))
         .unwrap();
-    let cut = db.view(|root| {
+    let result = db.view(|root| {
         let other = std::fs::File::options().write(true).open(&path).unwrap();
         other.set_len(16384 + 8192).unwrap();
         Ok(root.sequence())
     });
-    assert!(matches!(cut, Err(Error::Io { .. })), "{cut:?}");
+    assert!(matches!(result, Err(Error::Io { .. })), "{result:?}");
 }
 
 /// After a durable commit the file is mapped again, which needs address space. If that fails, the

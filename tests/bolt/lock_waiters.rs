@@ -27,8 +27,8 @@ fn write_concurrently(case: &Case, arguments: &str) -> Result<(), Failure> {
         },
     ];
     let db = case.db();
-    let file = fs::metadata(&db).unwrap().ino();
-    let before = count_openers(file);
+    let inode = fs::metadata(&db).unwrap().ino();
+    let before = count_openers(inode);
     let writer = thread::spawn(move || {
         let options = Options {
             patient: true,
@@ -37,7 +37,7 @@ fn write_concurrently(case: &Case, arguments: &str) -> Result<(), Failure> {
         Oracle::new().edit(&db, &[edits], options)
     });
     wait_until("the program has opened the database", WAIT_LIMIT, || {
-        count_openers(file) > before
+        count_openers(inode) > before
     });
     signal("CONT", &stopped);
     let (status, stderr) = boltfs.end();
@@ -49,21 +49,24 @@ fn write_concurrently(case: &Case, arguments: &str) -> Result<(), Failure> {
 fn count_openers(inode: u64) -> usize {
     let has_open = |process: &fs::DirEntry| {
         let files = fs::read_dir(process.path().join("fd"));
-        let mut files = files.into_iter().flatten().flatten();
-        files.any(|file| fs::metadata(file.path()).is_ok_and(|m| m.ino() == inode))
+        files
+            .into_iter()
+            .flatten()
+            .flatten()
+            .any(|file| fs::metadata(file.path()).is_ok_and(|m| m.ino() == inode))
     };
     let processes = fs::read_dir("/proc").unwrap().flatten();
     processes.filter(has_open).count()
 }
 
-fn has_key(db: &Path) -> bool {
+fn has_key_of_waiter(db: &Path) -> bool {
     let content = read_all(db);
     content.nodes.get(&b"from outside"[..]).is_some_and(
         |node| matches!(node, Node::Bucket(bucket) if bucket.nodes.contains_key(&b"key"[..])),
     )
 }
 
-fn copy_of(fixture: &str) -> Case {
+fn case_of_fixture(fixture: &str) -> Case {
     let (_directory, path) = Fixture::named(fixture).copy();
     Case::with(|db| fs::copy(path, db).map(|_| ()).unwrap())
 }
@@ -71,9 +74,9 @@ fn copy_of(fixture: &str) -> Case {
 // Proves R2.
 #[test]
 fn a_waiter_can_write_after_a_compaction_in_place() {
-    let case = copy_of("three-levels.db");
+    let case = case_of_fixture("three-levels.db");
     write_concurrently(&case, "compact --in-place db").unwrap();
-    assert!(has_key(&case.db()));
+    assert!(has_key_of_waiter(&case.db()));
     Oracle::shared().assert_sound(&case.db());
 }
 
@@ -86,7 +89,7 @@ fn a_waiter_for_a_replaced_snapshot_gets_an_error() {
         (edit, "wipe db"),
         ("check db", "compact --in-place db"),
     ] {
-        let case = copy_of("etcd-snapshot.db");
+        let case = case_of_fixture("etcd-snapshot.db");
         case.sh(&format!("boltfs {before}")).expect_success();
         match write_concurrently(&case, arguments) {
             Ok(()) => panic!("{arguments}: bbolt wrote to the replaced file"),

@@ -116,7 +116,7 @@ fn the_model_agrees_with_bbolt() {
         oracle.edit(&file, &[growth.to_vec()], options).unwrap();
         for _ in 0..rng.range(1, 5) {
             let edits: Vec<Edit> = (0..rng.range(1, 40))
-                .filter_map(|_| valid_edit(rng, &mut tree))
+                .filter_map(|_| apply_random_edit(rng, &mut tree))
                 .collect();
             oracle
                 .edit(&file, &[edits], options)
@@ -133,7 +133,7 @@ fn the_model_agrees_with_bbolt() {
 }
 
 /// Applies a random edit to `tree`. Returns it, or `None` if it was invalid.
-fn valid_edit(rng: &mut Rng, tree: &mut Tree) -> Option<Edit> {
+fn apply_random_edit(rng: &mut Rng, tree: &mut Tree) -> Option<Edit> {
     let paths = tree.bucket_paths();
     let mut path = if paths.is_empty() || rng.one_in(8) {
         vec![]

@@ -108,7 +108,7 @@ impl Database {
     fn root_of(&self, path: &str) -> u64 {
         let state = self.state();
         let mut bucket = state.root();
-        for name in names(path) {
+        for name in split_path(path) {
             bucket = bucket.bucket(&name).unwrap().unwrap();
         }
         bucket.at().root
@@ -136,23 +136,28 @@ impl Database {
 
     /// Returns the content of the copies that a repair has kept.
     fn kept_originals(&self) -> Vec<Vec<u8>> {
-        let entries = fs::read_dir(self.directory.path()).unwrap().flatten();
-        let kept = entries.filter(|entry| entry.file_name().to_string_lossy().contains(".old-"));
-        kept.map(|entry| fs::read(entry.path()).unwrap()).collect()
+        fs::read_dir(self.directory.path())
+            .unwrap()
+            .flatten()
+            .filter(|entry| entry.file_name().to_string_lossy().contains(".old-"))
+            .map(|entry| fs::read(entry.path()).unwrap())
+            .collect()
     }
 }
 
-fn names(path: &str) -> Vec<Vec<u8>> {
+fn split_path(path: &str) -> Vec<Vec<u8>> {
     path.split('/').map(|name| name.into()).collect()
 }
 
 fn bucket(path: &str) -> Edit {
-    Edit::CreateBucket { path: names(path) }
+    Edit::CreateBucket {
+        path: split_path(path),
+    }
 }
 
 fn put(path: &str, key: &str, value: &str) -> Edit {
     Edit::Put {
-        path: names(path),
+        path: split_path(path),
         key: key.into(),
         value: value.into(),
     }

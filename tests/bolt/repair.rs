@@ -155,17 +155,17 @@ fn a_power_cut_leaves_all_content() {
         let report = check(&base, Default::default(), &mut |_| ());
         let plan = Plan::of(&base, &report).expect("no content is damaged");
         plan.commit(&disk, &base, &report).unwrap();
-        let mut done = bytes;
+        let mut written = bytes;
         for op in disk.ops() {
             if let Op::Write { offset, bytes } = &op {
                 let torn = bytes[..bytes.len().min(60)].to_vec();
-                let mut torn_file = done.clone();
+                let mut torn_file = written.clone();
                 let (offset, bytes) = (*offset, torn);
                 apply(&mut torn_file, &Op::Write { offset, bytes });
                 assert_holds(&torn_file, &before, name);
             }
-            apply(&mut done, &op);
-            assert_holds(&done, &before, name);
+            apply(&mut written, &op);
+            assert_holds(&written, &before, name);
         }
     }
 }
@@ -173,20 +173,20 @@ fn a_power_cut_leaves_all_content() {
 // Proves D41.
 #[test]
 fn a_sound_file_is_not_modified() {
-    let mut left = 0;
+    let mut unchanged = 0;
     for fixture in Fixture::all() {
         let name = fixture.name();
-        let foreign = name == "big-endian-s390x.db";
-        if fixture.class() == "corrupt" || REPAIRABLE.contains(&name) || foreign {
+        let is_big_endian = name == "big-endian-s390x.db";
+        if fixture.class() == "corrupt" || REPAIRABLE.contains(&name) || is_big_endian {
             continue;
         }
         let (_directory, path) = fixture.copy();
         let bytes = fs::read(&path).unwrap();
         assert_stderr(&repair(&path, &[]), 0, "boltfs: nothing to repair in ");
         assert!(bytes == fs::read(&path).unwrap(), "{name}");
-        left += 1;
+        unchanged += 1;
     }
-    assert!(left > 30, "{left}");
+    assert!(unchanged > 30, "{unchanged}");
 }
 
 // Proves D43.
@@ -196,12 +196,12 @@ fn the_older_state_becomes_the_current_one() {
         let (_directory, path) = Fixture::named(name).copy();
         let before = content(&path, Some(1));
         let copy = path.with_extension("copy");
-        let found = repair(&path, &["--output", copy.to_str().unwrap()]);
-        assert_stderr(&found, 1, "rolled back to transaction 3");
+        let to_copy = repair(&path, &["--output", copy.to_str().unwrap()]);
+        assert_stderr(&to_copy, 1, "rolled back to transaction 3");
         assert_bbolt_accepts(&copy, &before, name);
 
-        let done = repair(&path, &["--meta", "1"]);
-        assert_stderr(&done, 0, "rolled back to transaction 3");
+        let in_place = repair(&path, &["--meta", "1"]);
+        assert_stderr(&in_place, 0, "rolled back to transaction 3");
         assert_bbolt_accepts(&path, &before, name);
     }
     // A sound file can be rolled back too.
@@ -330,17 +330,17 @@ fn a_full_disk_leaves_the_file_unchanged() {
     let (directory, path) = Fixture::named("freelist-live-page.db").copy();
     let bytes = fs::read(&path).unwrap();
     let made = directory.join("made");
-    let limited = |options: &str| {
+    let repair_with_size_limit = |options: &str| {
         let line = format!(
             "ulimit -f 8; exec {BOLTFS} repair {} {options}",
             path.display()
         );
         run(Command::new("bash").args(["-c", &line]))
     };
-    let output = limited(&format!("--output {}", made.display()));
+    let output = repair_with_size_limit(&format!("--output {}", made.display()));
     assert_stderr(&output, 1, "nothing was committed");
     assert!(!made.exists());
-    let output = limited(&format!("--backup {}", made.display()));
+    let output = repair_with_size_limit(&format!("--backup {}", made.display()));
     assert_stderr(&output, 1, "the backup ");
     assert!(!made.exists());
     assert!(bytes == fs::read(&path).unwrap());
@@ -391,19 +391,20 @@ fn removal_is_not_advised_for_a_file_without_meta_pages() {
         let mut bytes = fs::read(&path).unwrap();
         bytes[..zeros].fill(0);
         fs::write(&path, &bytes).unwrap();
-        let data = bytes.iter().position(|&byte| byte != 0).unwrap();
-        let shown = path.display().to_string();
-        let point = directory.join("mnt").display().to_string();
-        fs::create_dir(&point).unwrap();
+        let leading_zeros = bytes.iter().position(|&byte| byte != 0).unwrap();
+        let db = path.display().to_string();
+        let mount_point = directory.join("mnt").display().to_string();
+        fs::create_dir(&mount_point).unwrap();
         for args in [
-            &["check", &shown][..],
-            &["repair", &shown],
-            &[&shown, &point],
-            &["-r", &shown, &point],
+            &["check", &db][..],
+            &["repair", &db],
+            &[&db, &mount_point],
+            &["-r", &db, &mount_point],
         ] {
             let output = run(Command::new(BOLTFS).args(args));
-            let expected =
-                format!("the file starts with {data} zero bytes, where the two meta pages");
+            let expected = format!(
+                "the file starts with {leading_zeros} zero bytes, where the two meta pages"
+            );
             assert!(output.stderr.contains(&expected), "{output}");
             assert!(
                 output.stderr.contains("Keep this file as it is"),

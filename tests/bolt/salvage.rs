@@ -60,22 +60,22 @@ enum Content {
 
 /// Returns every key and bucket by its path.
 fn elements(tree: &Tree) -> BTreeMap<Vec<Vec<u8>>, Content> {
-    let mut found = BTreeMap::new();
+    let mut by_path = BTreeMap::new();
     for (name, node) in &tree.nodes {
         let path = vec![name.clone()];
         match node {
             Node::Value(value) => {
-                found.insert(path, Content::Value(value.clone()));
+                by_path.insert(path, Content::Value(value.clone()));
             }
             Node::Bucket(below) => {
                 for (rest, content) in elements(below) {
-                    found.insert([&path[..], &rest].concat(), content);
+                    by_path.insert([&path[..], &rest].concat(), content);
                 }
-                found.insert(path, Content::Bucket(below.seq));
+                by_path.insert(path, Content::Bucket(below.seq));
             }
         }
     }
-    found
+    by_path
 }
 
 // Proves R3.
@@ -90,9 +90,9 @@ fn a_sound_database_is_salvaged_completely() {
         let before = fs::read(&path).unwrap();
         let out = directory.join("made");
         // An invalid meta page may have been the newer one.
-        let has_both = open(&path).unwrap().metas().slots.iter().all(Result::is_ok);
+        let has_both_metas = open(&path).unwrap().metas().slots.iter().all(Result::is_ok);
         let output = salvage(&[&path, &out]);
-        if !has_both {
+        if !has_both_metas {
             assert_output(&output, 1, "is damaged: if it was the newer one");
         } else if UNVERIFIED.contains(&name) {
             assert_output(&output, 1, "not verified");
@@ -132,50 +132,56 @@ const LOST: &[(&str, usize, usize)] = &[
 #[test]
 fn corrupted_fixtures_lose_only_the_expected_entries() {
     let (_directory, sound) = Fixture::named("freelist-live-page.db").copy();
-    let whole = elements(&read_all(&sound));
-    assert_eq!(whole.len(), 117);
-    let mut found = Vec::new();
+    let original = elements(&read_all(&sound));
+    assert_eq!(original.len(), 117);
+    let mut losses = Vec::new();
     for fixture in Fixture::of_class("corrupt") {
         let name = fixture.name();
         let (directory, path) = fixture.copy();
         let out = directory.join("made");
         let output = salvage(&[&path, &out]);
         if output.code() == Some(2) {
-            let nothing = ["zero-length.db", "random-16k.db"];
-            assert!(nothing.contains(&name) && !out.exists(), "{name}: {output}");
+            let unsalvageable = ["zero-length.db", "random-16k.db"];
+            assert!(
+                unsalvageable.contains(&name) && !out.exists(),
+                "{name}: {output}"
+            );
             continue;
         }
         let salvaged = Salvaged::read(&out);
-        let tree = elements(&salvaged.in_place);
+        let in_place = elements(&salvaged.in_place);
         let orphans = elements(&salvaged.orphans);
-        for (path, content) in &tree {
+        for (path, content) in &in_place {
             assert_eq!(
-                whole.get(path),
+                original.get(path),
                 Some(content),
                 "{name}: invented {}",
                 show(path)
             );
         }
-        let missing: Vec<_> = whole
+        let missing: Vec<_> = original
             .iter()
-            .filter(|(path, _)| !tree.contains_key(*path))
+            .filter(|(path, _)| !in_place.contains_key(*path))
             .collect();
         let is_orphan = |path: &[Vec<u8>], content: &Content| {
-            let mut found = orphans.iter();
-            found.any(|(at, there)| at.last() == path.last() && there == content)
+            orphans
+                .iter()
+                .any(|(orphan_path, orphan)| orphan_path.last() == path.last() && orphan == content)
         };
-        let gone = missing.iter().filter(|(path, content)| {
-            matches!(content, Content::Value(_)) && !is_orphan(path, content)
-        });
-        let gone = gone.count();
+        let lost_keys = missing
+            .iter()
+            .filter(|(path, content)| {
+                matches!(content, Content::Value(_)) && !is_orphan(path, content)
+            })
+            .count();
         // Any loss is reported by the exit status.
         let is_whole = missing.is_empty() && orphans.is_empty();
         assert!(is_whole || output.code() == Some(1), "{output}");
         if !missing.is_empty() {
-            found.push((name, missing.len(), gone));
+            losses.push((name, missing.len(), lost_keys));
         }
     }
-    assert_eq!(found, LOST);
+    assert_eq!(losses, LOST);
 }
 
 // Proves R13.
@@ -329,33 +335,32 @@ fn deleted_keys_are_recovered_from_free_pages() {
         key: key.into(),
         value: format!("the value of {key}").into(),
     };
-    let out = vec![
+    let creation = vec![
         Edit::CreateBucket {
             path: bucket.clone(),
         },
         put("kept"),
         put("gone"),
     ];
-    let gone = Edit::Delete {
+    let deletion = Edit::Delete {
         path: bucket.clone(),
         key: b"gone".to_vec(),
     };
     let options = Options::default();
     Oracle::shared()
-        .edit(&path, &[out, vec![gone]], options)
+        .edit(&path, &[creation, vec![deletion]], options)
         .unwrap();
-    let found = directory.join("found");
+    let out = directory.join("found");
     assert_output(
-        &salvage(&[&path, &found]),
+        &salvage(&[&path, &out]),
         0,
         "deleted keys or other values, from pages that this state does not use",
     );
-    let salvaged = Salvaged::read(&found);
+    let salvaged = Salvaged::read(&out);
     read_all(&path).assert_same(&salvaged.in_place, "the live keys");
-    let orphans = elements(&salvaged.orphans)
+    let orphans: Vec<_> = elements(&salvaged.orphans)
         .into_iter()
-        .filter(|(_, c)| matches!(c, Content::Value(_)));
-    let orphans: Vec<_> = orphans
+        .filter(|(_, c)| matches!(c, Content::Value(_)))
         .map(|(path, value)| (path.last().cloned(), value))
         .collect();
     let value = Content::Value(b"the value of gone".to_vec());
@@ -395,11 +400,13 @@ fn stale_branch_pages_hide_no_leaf() {
 
     salvage(&[&path, &out]).expect_success();
     let orphans = elements(&Salvaged::read(&out).orphans);
-    let names = orphans.iter().filter_map(|(path, content)| match content {
-        Content::Value(_) => path.last().map(|name| show(std::slice::from_ref(name))),
-        Content::Bucket(_) => None,
-    });
-    let mut names: Vec<_> = names.collect();
+    let mut names: Vec<_> = orphans
+        .iter()
+        .filter_map(|(path, content)| match content {
+            Content::Value(_) => path.last().map(|name| show(std::slice::from_ref(name))),
+            Content::Bucket(_) => None,
+        })
+        .collect();
     names.sort();
     assert_eq!(names, ["/a-other", "/a-ruled-out", "/x-in-circle"]);
 }
@@ -452,19 +459,19 @@ fn invalid_input_is_refused_with_a_reason() {
     );
     let output = run(Command::new("bash").args(["-c", &limited]));
     assert_output(&output, 2, "Try again with a higher limit (ulimit -f).");
+}
 
-    // The rest of a truncated file is salvaged.
-    let whole = read_all(&Fixture::named("three-levels.db").copy_to(directory.path()));
-    let cut = directory.join("three-levels.db");
-    let bytes = fs::read(&cut).unwrap();
-    fs::write(&cut, &bytes[..bytes.len() / 8]).unwrap();
-    assert_output(&salvage(&[&cut, &out]), 1, "missing");
-    let (there, whole) = (elements(&Salvaged::read(&out).in_place), elements(&whole));
-    assert!(
-        there
-            .iter()
-            .all(|(path, content)| whole.get(path) == Some(content))
-    );
+#[test]
+fn the_rest_of_a_truncated_file_is_salvaged() {
+    let (directory, path) = Fixture::named("three-levels.db").copy();
+    let out = directory.join("made");
+    let original = elements(&read_all(&path));
+    let bytes = fs::read(&path).unwrap();
+    fs::write(&path, &bytes[..bytes.len() / 8]).unwrap();
+    assert_output(&salvage(&[&path, &out]), 1, "missing");
+    for (path, content) in &elements(&Salvaged::read(&out).in_place) {
+        assert_eq!(original.get(path), Some(content));
+    }
 }
 
 // Proves R25.
@@ -479,12 +486,12 @@ fn an_interrupted_salvage_leaves_no_partial_file() {
         out.to_str().unwrap(),
     ];
     let steps = at_each_step(&command, |step| {
-        let names = fs::read_dir(directory.path()).unwrap().count();
+        let file_count = fs::read_dir(directory.path()).unwrap().count();
         if out.exists() {
             let salvaged = Salvaged::read(&out);
             assert_eq!(elements(&salvaged.in_place).len(), 117, "{step:?}");
         } else {
-            assert_eq!(names, 1, "{step:?}");
+            assert_eq!(file_count, 1, "{step:?}");
         }
         let _ = fs::remove_file(&out);
     });

@@ -241,9 +241,10 @@ fn an_unlocked_database_is_copied() {
 fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
     let copy = directory.join("copy");
-    let refuse = |from: &Path, expected| assert_stderr(&snapshot(&[&from, &copy]), 1, expected);
-    refuse(directory.path(), "is a directory");
-    refuse(&directory.join("none"), "does not exist");
+    let assert_refused =
+        |from: &Path, expected| assert_stderr(&snapshot(&[&from, &copy]), 1, expected);
+    assert_refused(directory.path(), "is a directory");
+    assert_refused(&directory.join("none"), "does not exist");
     for (name, expected) in [
         ("big-endian-s390x.db", "big-endian"),
         ("page-zeroed.db", "itself is damaged, and there is no copy"),
@@ -251,7 +252,7 @@ fn invalid_input_is_refused_with_a_reason() {
         ("zero-length.db", "There is nothing in it"),
     ] {
         let (_directory, damaged) = Fixture::named(name).copy();
-        refuse(&damaged, expected);
+        assert_refused(&damaged, expected);
     }
     let again = snapshot(&[&path, &path]);
     assert_stderr(&again, 1, "exists already, and is never replaced");

@@ -20,7 +20,7 @@ fn stats(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
 
 /// Runs `boltfs stats --json`, and returns the parsed output.
 #[track_caller]
-fn json(file: &Path, more: &[&str]) -> Value {
+fn stats_json(file: &Path, more: &[&str]) -> Value {
     let output = run(Command::new(BOLTFS)
         .args(["stats", "--json"])
         .arg(file)
@@ -34,14 +34,14 @@ fn json(file: &Path, more: &[&str]) -> Value {
 /// Converts a bucket's counts to the fields of bbolt's `BucketStats`, which counts the bucket
 /// itself as a bucket, and each sub-bucket as a key.
 fn as_bucket_stats(bucket: &Value) -> Vec<(&'static str, u64)> {
-    let n = |name: &str| bucket[name].as_u64().unwrap();
+    let count = |name: &str| bucket[name].as_u64().unwrap();
     vec![
-        ("BranchPageN", n("branch_pages")),
-        ("LeafPageN", n("leaf_pages")),
-        ("KeyN", n("keys") + n("buckets")),
-        ("BucketN", n("buckets") + 1),
-        ("InlineBucketN", n("inline_buckets")),
-        ("InlineBucketInuse", n("inline_bytes")),
+        ("BranchPageN", count("branch_pages")),
+        ("LeafPageN", count("leaf_pages")),
+        ("KeyN", count("keys") + count("buckets")),
+        ("BucketN", count("buckets") + 1),
+        ("InlineBucketN", count("inline_buckets")),
+        ("InlineBucketInuse", count("inline_bytes")),
     ]
 }
 
@@ -54,7 +54,7 @@ fn the_counts_of_each_bucket_match_bbolt() {
         let Ok(theirs) = Oracle::shared().stats(&path) else {
             continue;
         };
-        let ours = json(&path, &[]);
+        let ours = stats_json(&path, &[]);
         let each = theirs["each"].as_object().unwrap();
         let buckets = ours["buckets"].as_array().unwrap();
         assert_eq!(buckets.len(), each.len(), "{}", fixture.name());
@@ -99,21 +99,25 @@ fn the_predicted_compacted_size_is_exact() {
             value,
             ..Bulk::default()
         };
-        let made = Oracle::shared().create_bulk(&path, &bulk, Options::default());
-        made.unwrap();
+        Oracle::shared()
+            .create_bulk(&path, &bulk, Options::default())
+            .unwrap();
         files.push(path);
     }
     for path in files {
-        let predicted = json(&path, &[])["file"]["compacted_bytes"].as_u64();
-        let made = directory.join("made");
-        let compact = run(Command::new(BOLTFS).arg("compact").arg(&path).arg(&made));
+        let predicted = stats_json(&path, &[])["file"]["compacted_bytes"].as_u64();
+        let compacted = directory.join("made");
+        let compact = run(Command::new(BOLTFS)
+            .arg("compact")
+            .arg(&path)
+            .arg(&compacted));
         let name = path.display();
         if !compact.is_success() {
             continue;
         }
-        let len = fs::metadata(&made).unwrap().len();
+        let len = fs::metadata(&compacted).unwrap().len();
         assert_eq!(predicted, Some(len), "{name}");
-        fs::remove_file(&made).unwrap();
+        fs::remove_file(&compacted).unwrap();
     }
 }
 
@@ -121,8 +125,8 @@ fn the_predicted_compacted_size_is_exact() {
 #[test]
 fn one_bucket_can_be_selected() {
     let (_directory, path) = Fixture::named("freelist-missing.db").copy();
-    let whole = json(&path, &[]);
-    let bad = json(&path, &["bad"]);
+    let whole = stats_json(&path, &[]);
+    let bad = stats_json(&path, &["bad"]);
     let row = |value: &Value, name: &str| {
         let rows = value["buckets"].as_array().unwrap();
         let row = rows.iter().find(|row| row["name"] == name);
@@ -134,7 +138,10 @@ fn one_bucket_can_be_selected() {
     assert_eq!(row(&bad, "bad/tiny")["inline"], true);
     assert_eq!(bad["own"]["keys"], 61);
     assert!(bad["file"].is_null());
-    assert_eq!(json(&path, &["bad/sub/"])["own"]["value_bytes"], 8 * 40);
+    assert_eq!(
+        stats_json(&path, &["bad/sub/"])["own"]["value_bytes"],
+        8 * 40
+    );
     // The largest values have their paths.
     let largest = whole["largest"].as_array().unwrap();
     let bytes: Vec<_> = largest

@@ -27,8 +27,10 @@ fn wipe(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
 /// Counts the occurrences of the secret in `file`.
 fn count_secrets(file: &Path) -> usize {
     let bytes = fs::read(file).unwrap();
-    let found = bytes.windows(SECRET.len());
-    found.filter(|&bytes| bytes == SECRET).count()
+    bytes
+        .windows(SECRET.len())
+        .filter(|&bytes| bytes == SECRET)
+        .count()
 }
 
 /// Creates a database from which bbolt has deleted the secret three times: as a short value, as a
@@ -150,26 +152,26 @@ fn a_power_cut_leaves_all_content() {
         let report = check(&base, Default::default(), &mut |_| {});
         let done = renew(&disk, &base, &report).unwrap();
         overwrite(&disk, &base, &report, &done, &mut |_| {}).unwrap();
-        let (mut synced, mut all) = (bytes.clone(), bytes);
+        let (mut synced, mut written) = (bytes.clone(), bytes);
         for op in disk.ops() {
             if let Op::Write { offset, bytes } = &op {
                 for len in [60, bytes.len() / 2, bytes.len()] {
                     let (offset, bytes) = (*offset, bytes[..bytes.len().min(len)].to_vec());
                     let part = Op::Write { offset, bytes };
-                    for before in [&synced, &all] {
+                    for before in [&synced, &written] {
                         let mut file = before.clone();
                         apply(&mut file, &part);
                         assert_holds(&file, &content, name);
                     }
                 }
             }
-            apply(&mut all, &op);
+            apply(&mut written, &op);
             if op == Op::Sync {
-                synced.clone_from(&all);
+                synced.clone_from(&written);
             }
         }
-        assert!(all == disk.bytes());
-        assert_holds(&all, &content, name);
+        assert!(written == disk.bytes());
+        assert_holds(&written, &content, name);
     }
 }
 

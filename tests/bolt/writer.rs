@@ -14,7 +14,7 @@ use boltfs::bolt::{CommitOptions, commit, empty_database};
 
 const PAGE_SIZES: [usize; 9] = [512, 512, 512, 1024, 1024, 2048, 4096, 16384, 65536];
 
-fn empty(page_size: usize) -> Db {
+fn empty_db(page_size: usize) -> Db {
     Db {
         disk: MemDisk::new(empty_database(page_size as u32)),
         tree: Tree::default(),
@@ -26,7 +26,7 @@ fn empty(page_size: usize) -> Db {
 #[test]
 fn random_commits() {
     seeded(600, |_, rng| {
-        let mut db = empty(*rng.pick(&PAGE_SIZES));
+        let mut db = empty_db(*rng.pick(&PAGE_SIZES));
         for _ in 0..rng.range(2, 14) {
             db.mount(rng);
         }
@@ -34,8 +34,8 @@ fn random_commits() {
 }
 
 /// Creates a bucket with a tall B+tree, from long keys in small pages.
-fn deep(rng: &mut Rng, keys: usize) -> Db {
-    let mut db = empty(512);
+fn deep_db(rng: &mut Rng, keys: usize) -> Db {
+    let mut db = empty_db(512);
     let mut bucket = Tree::default();
     for n in 0..keys {
         let mut key = format!("{n:05}").into_bytes();
@@ -60,7 +60,7 @@ fn deep(rng: &mut Rng, keys: usize) -> Db {
 fn a_deep_tree_shrinks() {
     seeded(40, |_, rng| {
         let keys = rng.range(200, 3000);
-        let db = deep(rng, keys);
+        let db = deep_db(rng, keys);
         let names: Vec<_> = match &db.tree.nodes[&b"b"[..]] {
             Node::Bucket(bucket) => bucket.nodes.keys().cloned().collect(),
             Node::Value(_) => unreachable!(),

@@ -41,8 +41,8 @@ pub fn daemon_stderr(case: &Case) -> String {
 
 /// Reads all files below `directory`. Returns their content by path, and the number of errors, each
 /// of which must be EIO.
-pub fn read(directory: &Path) -> (BTreeMap<String, Vec<u8>>, usize) {
-    let (mut found, mut failed) = (BTreeMap::new(), 0);
+pub fn read_files(directory: &Path) -> (BTreeMap<String, Vec<u8>>, usize) {
+    let (mut files, mut errors) = (BTreeMap::new(), 0);
     let mut count_error = |e: &std::io::Error, path: &Path| {
         assert_eq!(
             Errno::from_io_error(e),
@@ -50,14 +50,14 @@ pub fn read(directory: &Path) -> (BTreeMap<String, Vec<u8>>, usize) {
             "{}: {e}",
             path.display()
         );
-        failed += 1;
+        errors += 1;
     };
     let mut directories = vec![directory.to_path_buf()];
-    while let Some(at) = directories.pop() {
-        let entries = match fs::read_dir(&at) {
+    while let Some(current) = directories.pop() {
+        let entries = match fs::read_dir(&current) {
             Ok(entries) => entries,
             Err(e) => {
-                count_error(&e, &at);
+                count_error(&e, &current);
                 continue;
             }
         };
@@ -65,7 +65,7 @@ pub fn read(directory: &Path) -> (BTreeMap<String, Vec<u8>>, usize) {
             let path = match entry {
                 Ok(entry) => entry.path(),
                 Err(e) => {
-                    count_error(&e, &at);
+                    count_error(&e, &current);
                     continue;
                 }
             };
@@ -76,17 +76,17 @@ pub fn read(directory: &Path) -> (BTreeMap<String, Vec<u8>>, usize) {
             match fs::read(&path) {
                 Ok(bytes) => {
                     let name = path.strip_prefix(directory).unwrap().to_str().unwrap();
-                    found.insert(name.to_owned(), bytes);
+                    files.insert(name.to_owned(), bytes);
                 }
                 Err(e) => count_error(&e, &path),
             }
         }
     }
-    (found, failed)
+    (files, errors)
 }
 
 /// Returns all values of `tree` by path. The keys must be valid file names.
-pub fn values(tree: &Tree) -> BTreeMap<String, Vec<u8>> {
+pub fn values_by_path(tree: &Tree) -> BTreeMap<String, Vec<u8>> {
     let mut all = BTreeMap::new();
     for (key, node) in &tree.nodes {
         let key = String::from_utf8(key.clone()).expect("keys are UTF-8");
@@ -95,7 +95,7 @@ pub fn values(tree: &Tree) -> BTreeMap<String, Vec<u8>> {
                 all.insert(key, value.clone());
             }
             Node::Bucket(bucket) => {
-                let below = values(bucket).into_iter();
+                let below = values_by_path(bucket).into_iter();
                 all.extend(below.map(|(path, value)| (format!("{key}/{path}"), value)));
             }
         }

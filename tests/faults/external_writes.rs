@@ -10,7 +10,7 @@ use boltfs::bolt::check;
 use boltfs::bolt::{CommitOptions, commit, empty_database};
 use rustix::io::Errno;
 
-use super::truncation::open;
+use super::truncation::open_writable;
 use crate::common::commits::findings;
 use crate::common::mount::boltfs;
 use crate::common::process::WAIT_LIMIT;
@@ -22,8 +22,8 @@ use crate::common::{Mount, Node, TempDir, Tree};
 fn create_large(file: &Path, buckets: usize, keys: usize) -> Tree {
     fs::write(file, empty_database(4096)).unwrap();
     let mut tree = Tree::default();
-    let mut commit_to = |change: &dyn Fn(&mut Staged)| {
-        let (disk, base) = open(file);
+    let mut commit_change = |change: &dyn Fn(&mut Staged)| {
+        let (disk, base) = open_writable(file);
         let free = findings(&base).0.free;
         let mut staged = Staged::new(&tree, vec![]);
         change(&mut staged);
@@ -34,16 +34,16 @@ fn create_large(file: &Path, buckets: usize, keys: usize) -> Tree {
         commit(&disk, &base, None, staged.changes(&base, &tree), &options).unwrap();
         tree = staged.tree();
     };
-    let junk = |staged: &mut Staged| {
+    let add_junk = |staged: &mut Staged| {
         let mut bucket = Staged::default();
         bucket
             .nodes
             .insert(b"k".to_vec(), Item::Value(vec![b'x'; 100_000]));
         staged.nodes.insert(b"junk".to_vec(), Item::Bucket(bucket));
     };
-    commit_to(&junk);
+    commit_change(&add_junk);
     for b in 0..buckets {
-        commit_to(&|staged| {
+        commit_change(&|staged| {
             let mut bucket = Staged::default();
             for n in 0..keys {
                 let value = format!("bucket {b} key {n:06} ").repeat(20);
@@ -57,8 +57,8 @@ fn create_large(file: &Path, buckets: usize, keys: usize) -> Tree {
                 .insert(format!("b{b}").into_bytes(), Item::Bucket(bucket));
         });
     }
-    commit_to(&|staged| drop(staged.nodes.remove(&b"junk"[..])));
-    commit_to(&|staged| {
+    commit_change(&|staged| drop(staged.nodes.remove(&b"junk"[..])));
+    commit_change(&|staged| {
         staged
             .nodes
             .extend([(b"last".to_vec(), Item::Bucket(Staged::default()))])
@@ -102,10 +102,10 @@ fn a_mount_outlives_the_truncation_of_its_database() {
         let len = fs::metadata(&file).unwrap().len();
         let mount = Mount::new(&file, &[]);
         fs::write(mount.join("b0/new"), "an edit that is to be kept").unwrap();
-        let end = AtomicBool::default();
+        let should_stop = AtomicBool::default();
         std::thread::scope(|scope| {
             scope.spawn(|| {
-                while !end.load(Ordering::Relaxed) {
+                while !should_stop.load(Ordering::Relaxed) {
                     // Reads of lost files may fail, but must not hang.
                     crate::common::process::sh(
                         mount.path(),
@@ -119,7 +119,7 @@ fn a_mount_outlives_the_truncation_of_its_database() {
                 other.set_len(len * percent / 100 - percent).unwrap();
                 std::thread::sleep(Duration::from_millis(10));
             }
-            end.store(true, Ordering::Relaxed);
+            should_stop.store(true, Ordering::Relaxed);
         });
         let started = Instant::now();
         let (correct, failed) = read_through(mount.path(), &tree);
@@ -165,7 +165,7 @@ fn a_check_terminates_while_the_file_shrinks() {
     let len = whole.len() as u64;
     for (threads, percent) in [(1, 90), (1, 50), (1, 1), (2, 90), (2, 50), (2, 1)] {
         fs::write(&file, &whole).unwrap();
-        let (_file, snapshot) = open(&file);
+        let (_file, snapshot) = open_writable(&file);
         let truncate = || {
             let other = File::options().write(true).open(&file).unwrap();
             other.set_len(len * percent / 100).unwrap();
@@ -282,13 +282,11 @@ fn a_commit_is_refused_after_an_external_write() {
             break;
         }
         if what == "replaced" {
-            let rescued = fs::read_dir(dir.path())
+            let rescued_file = fs::read_dir(dir.path())
                 .unwrap()
-                .map(|entry| entry.unwrap().path());
-            let rescued = rescued
-                .into_iter()
+                .map(|entry| entry.unwrap().path())
                 .find(|path| path.to_string_lossy().contains("rescued"));
-            let rescued = Mount::new(&rescued.expect("the edits are in a file"), &["-r"]);
+            let rescued = Mount::new(&rescued_file.expect("the edits are in a file"), &["-r"]);
             assert_eq!(fs::read(rescued.join("b0/000001")).unwrap(), b"changed");
             rescued.umount();
             fs::remove_file(dir.join("db.boltfs-journal")).unwrap();

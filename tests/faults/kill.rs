@@ -14,7 +14,7 @@ use crate::common::mount::boltfs;
 use crate::common::process::{needs_root, run};
 use crate::common::rng::seeded;
 use crate::common::{Mount, Node, Options, Oracle, Rng, TempDir, Tree};
-use operation::{Op, choose};
+use operation::{Op, random_op};
 
 /// The operations that ran before the daemon died.
 struct Script {
@@ -66,7 +66,7 @@ fn run_script(seed: u64, start: Tree, root: &Path, journal: &Path, fsync: Fsync)
     };
     loop {
         let tree = script.last_state();
-        let op = choose(&mut rng, tree, &mut serial);
+        let op = random_op(&mut rng, tree, &mut serial);
         if let Err(e) = op.run(root) {
             let disconnects = [Errno::NOTCONN, Errno::CONNABORTED, Errno::INTR, Errno::IO];
             let gone = Errno::from_io_error(&e).is_some_and(|errno| disconnects.contains(&errno));
@@ -85,15 +85,15 @@ fn run_script(seed: u64, start: Tree, root: &Path, journal: &Path, fsync: Fsync)
     }
 }
 
-fn first_tree(rng: &mut Rng) -> Tree {
+fn initial_tree(rng: &mut Rng) -> Tree {
     let mut tree = Tree::default();
     for bucket in 0..3 {
         let mut content = Tree::default();
         for key in 0..rng.below(40) {
-            let value = rng.range(0, 300);
+            let len = rng.range(0, 300);
             content
                 .nodes
-                .insert(format!("k{key}").into(), Node::Value(rng.bytes(value)));
+                .insert(format!("k{key}").into(), Node::Value(rng.bytes(len)));
         }
         tree.nodes
             .insert(format!("b{bucket}").into(), Node::Bucket(content));
@@ -109,11 +109,11 @@ struct Killed {
     script: Script,
 }
 
-fn killed(seed: u64, rng: &mut Rng, fsync: Fsync) -> Killed {
+fn run_until_killed(seed: u64, rng: &mut Rng, fsync: Fsync) -> Killed {
     let dir = TempDir::new("kill");
     let database = dir.join("db");
     let journal = dir.join("db.boltfs-journal");
-    let tree = first_tree(rng);
+    let tree = initial_tree(rng);
     let options = Options::default();
     Oracle::shared().create(&database, &tree, options).unwrap();
     let mount = Mount::new(&database, &["--raw"]);
@@ -125,8 +125,9 @@ fn killed(seed: u64, rng: &mut Rng, fsync: Fsync) -> Killed {
     for pid in mount.processes() {
         run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
     }
-    let script = script.recv_timeout(Duration::from_secs(60));
-    let script = script.expect("the script ends when the file system is gone");
+    let script = script
+        .recv_timeout(Duration::from_secs(60))
+        .expect("the script ends when the file system is gone");
     drop(mount);
     Killed {
         _dir: dir,
@@ -136,19 +137,19 @@ fn killed(seed: u64, rng: &mut Rng, fsync: Fsync) -> Killed {
     }
 }
 
-/// Like [`killed`], but retries until the journal has edits: on a busy machine the kill may come
-/// before the first one.
+/// Like [`run_until_killed`], but retries until the journal has edits: on a busy machine the
+/// kill may come before the first one.
 fn killed_with_edits(seed: u64) -> Killed {
     const HEADER: u64 = 48;
     (seed..seed + 1000)
-        .map(|seed| killed(seed, &mut Rng::new(seed), Fsync::Never))
+        .map(|seed| run_until_killed(seed, &mut Rng::new(seed), Fsync::Never))
         .find(|killed| fs::metadata(&killed.journal).is_ok_and(|m| m.len() > HEADER))
         .expect("one mount is killed after an edit")
 }
 
 impl Killed {
     /// Recovers, commits, and reads the result with bbolt.
-    fn recovered(&self) -> Tree {
+    fn recover(&self) -> Tree {
         // The killed daemon may still hold the lock. boltfs waits for it.
         let mount = Mount::new(&self.database, &["--raw", "--recover"]);
         mount.umount();
@@ -167,8 +168,8 @@ impl Killed {
 fn acknowledged_edits_survive_a_kill() {
     let (mut kills, mut operations) = (0, 0);
     seeded(200, |seed, rng| {
-        let killed = killed(seed, rng, Fsync::Never);
-        let found = killed.recovered();
+        let killed = run_until_killed(seed, rng, Fsync::Never);
+        let found = killed.recover();
         if found != *killed.script.last_state() {
             let after = killed.script.state_after_interrupted();
             after.assert_same(&found, "neither before nor after the interrupted operation");
@@ -184,8 +185,8 @@ fn acknowledged_edits_survive_a_kill() {
 fn edits_before_fsync_survive_a_power_cut() {
     let (mut cuts, mut lost) = (0, 0);
     seeded(40, |seed, rng| {
-        let killed = killed(seed, rng, Fsync::Sometimes);
-        let state = killed.script.synced_state;
+        let killed = run_until_killed(seed, rng, Fsync::Sometimes);
+        let synced_state = killed.script.synced_state;
         let journal = fs::read(&killed.journal).unwrap_or_default();
         if journal.len() < 48 {
             // The daemon was killed before it acknowledged the first operation.
@@ -199,27 +200,27 @@ fn edits_before_fsync_survive_a_power_cut() {
         // Any prefix of the unsynced bytes may have reached the disk, followed by zeros or garbage.
         // The header is durable before the first operation is acknowledged.
         let len = killed.script.synced_len.max(48) as usize;
-        let whole = journal.len();
-        let kept = rng.range(len, whole);
+        let full_len = journal.len();
+        let kept = rng.range(len, full_len);
         let mut torn = journal[..kept].to_vec();
         if rng.one_in(2) {
-            torn.resize(rng.range(kept, whole), 0);
+            torn.resize(rng.range(kept, full_len), 0);
         } else {
-            let garbage_len = rng.range(0, 600).min(whole - kept);
+            let garbage_len = rng.range(0, 600).min(full_len - kept);
             torn.extend(rng.bytes(garbage_len));
         }
         fs::write(&killed.journal, torn).unwrap();
-        let found = killed.recovered();
-        let after = killed.script.states[state..]
+        let found = killed.recover();
+        let steps_after_sync = killed.script.states[synced_state..]
             .iter()
             .position(|tree| *tree == found);
-        if after.is_none() {
+        if steps_after_sync.is_none() {
             // The interrupted operation was in the journal too.
             let last = killed.script.state_after_interrupted();
             last.assert_same(&found, "no state since the last fsync");
         }
         cuts += 1;
-        lost += killed.script.states.len() - 1 - state - after.unwrap_or(0);
+        lost += killed.script.states.len() - 1 - synced_state - steps_after_sync.unwrap_or(0);
     });
     println!("{cuts} power cuts, {lost} operations after the last fsync lost, none before it");
 }
@@ -234,8 +235,8 @@ fn the_edits_of_a_killed_mount_wait_for_a_decision() {
         .args(&["--raw"])
         .arg(&killed.database)
         .arg(mountpoint.path())
-        .run();
-    let output = output.expect_failure();
+        .run()
+        .expect_failure();
     assert_eq!(output.code(), Some(1));
     for word in [
         "never committed",
@@ -305,7 +306,7 @@ fn a_journal_of_committed_edits_is_removed() {
     let dir = TempDir::new("done");
     let database = dir.join("db");
     let journal = dir.join("db.boltfs-journal");
-    let tree = first_tree(&mut Rng::new(9));
+    let tree = initial_tree(&mut Rng::new(9));
     Oracle::shared()
         .create(&database, &tree, Options::default())
         .unwrap();
@@ -334,7 +335,7 @@ fn a_read_only_directory_is_a_warning_as_root() {
     // Only the database is writable in a read-only bind mount of its directory. That needs root.
     let dir = TempDir::new("readonly");
     let database = dir.join("db");
-    let tree = first_tree(&mut Rng::new(10));
+    let tree = initial_tree(&mut Rng::new(10));
     Oracle::shared()
         .create(&database, &tree, Options::default())
         .unwrap();

@@ -121,8 +121,9 @@ fn a_check_advises_salvage_before_repair() {
     let text = with_damaged_meta(MetaPage::Newer)
         .boltfs(&["check", "db"])
         .text();
-    let (salvage, repair) = (text.find("boltfs salvage"), text.find("boltfs repair"));
-    assert!(salvage.is_some() && salvage < repair, "{text}");
+    let salvage = text.find("boltfs salvage").expect(&text);
+    let repair = text.find("boltfs repair").expect(&text);
+    assert!(salvage < repair, "{text}");
 }
 
 // Proves D33, D34.

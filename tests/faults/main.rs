@@ -21,7 +21,7 @@ use std::path::Path;
 
 /// Creates a database with a bucket `b` that holds `k`, `l` and 100 more keys. Two later commits
 /// leave some free pages.
-fn database(db: &Path) {
+fn create_database(db: &Path) {
     let mut bucket = Tree::default();
     for n in 0..100 {
         let key = format!("key{n:03}").into_bytes();
@@ -35,8 +35,9 @@ fn database(db: &Path) {
         .insert(b"l".to_vec(), Node::Value(b"other".to_vec()));
     let mut tree = Tree::default();
     tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
-    let create = Oracle::shared().create(db, &tree, Options::default());
-    create.unwrap();
+    Oracle::shared()
+        .create(db, &tree, Options::default())
+        .unwrap();
     let put = |value: &[u8]| crate::common::Edit::Put {
         path: vec![b"b".to_vec()],
         key: b"key050".to_vec(),

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::common::case::{Case, assert_failed};
-use crate::database;
+use crate::create_database;
 use crate::syscall_errors::inject;
 
 /// The first `HashSet` of each thread calls `getrandom`, and panics if that fails.
@@ -14,7 +14,7 @@ const FAULT: &str = "error=EIO";
 fn a_panic_fails_one_request_and_commits_nothing() {
     // Panic on a FUSE thread, and on the thread of a control command.
     for request in ["cat mnt/.boltfs/info", "echo discard > mnt/.boltfs/control"] {
-        let case = Case::with(database);
+        let case = Case::with(create_database);
         let before = fs::read(case.db()).unwrap();
         case.sh("boltfs db mnt; echo first > mnt/b/k; mkdir mnt/new; rm mnt/b/l")
             .expect_success();
@@ -28,13 +28,14 @@ fn a_panic_fails_one_request_and_commits_nothing() {
         assert!(trace.contains("(INJECTED)"), "{request}: {trace}");
         assert!(failed.stderr.contains("Input/output error"), "{failed}");
         // The mount becomes read-only, and still shows the acknowledged edits.
-        let output = case.sh(
-            "cat mnt/b/k; ls mnt; if echo x > mnt/b/k; then exit 9; fi; if mkdir mnt/other; \
+        let output = case
+            .sh(
+                "cat mnt/b/k; ls mnt; if echo x > mnt/b/k; then exit 9; fi; if mkdir mnt/other; \
              then exit 9; fi
              if echo commit > mnt/.boltfs/control; then exit 9; fi; cat mnt/.boltfs/control; \
              grep -c . mnt/b/key000",
-        );
-        let output = output.expect_success();
+            )
+            .expect_success();
         let text = output.text();
         let journal = format!("{}.boltfs-journal", case.db().display());
         let lines: Vec<_> = text.lines().collect();
@@ -78,7 +79,7 @@ fn a_panic_fails_one_request_and_commits_nothing() {
 /// A control command runs on a thread of its own, whose creation can fail.
 #[test]
 fn a_failed_thread_start_fails_only_its_command() {
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     case.sh("boltfs db mnt; echo first > mnt/b/k")
         .expect_success();
     let strace = inject(&case, "clone,clone3", "error=EAGAIN");

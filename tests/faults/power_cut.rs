@@ -117,7 +117,7 @@ impl Case {
         for _ in 0..rng.range(1, 4) {
             let (free_pages, mut staged) = (case.free_pages(), Staged::new(&case.tree, vec![]));
             staged.mutate(rng, page_size.min(1024));
-            case.only_buckets_in_root(&mut staged);
+            case.remove_root_keys(&mut staged);
             let options = CommitOptions {
                 free: free_pages.as_ref(),
                 abandon_freelist: rng.one_in(6),
@@ -137,7 +137,7 @@ impl Case {
     }
 
     /// Removes plain keys from the root bucket, which bbolt cannot create.
-    fn only_buckets_in_root(&self, staged: &mut Staged) {
+    fn remove_root_keys(&self, staged: &mut Staged) {
         staged
             .nodes
             .retain(|_, item| matches!(item, Item::Bucket(_)));
@@ -197,11 +197,11 @@ impl PowerCuts<'_> {
         }
     }
 
-    fn each(&self, rng: &mut Rng, verify: &mut dyn FnMut(&mut Rng, State, Allowed)) {
+    fn for_each_state(&self, rng: &mut Rng, verify: &mut dyn FnMut(&mut Rng, State, Allowed)) {
         let mut seen = HashSet::new();
         for done in 0..=self.ops.len() {
             let mut states = Vec::new();
-            states::after(rng, self.before, self.ops, done, &mut seen, &mut |state| {
+            states::for_each_after(rng, self.before, self.ops, done, &mut seen, &mut |state| {
                 states.push(state);
             });
             for state in states {
@@ -212,18 +212,18 @@ impl PowerCuts<'_> {
 
     /// Builds and verifies each state that a power failure can leave.
     fn verify(&self, rng: &mut Rng, bbolt: &mut Bbolt<'_>, counters: &mut Counters) {
-        self.each(rng, &mut |rng, state, allowed| {
-            let fails = |why: String| -> ! { panic!("{}: {why}", state.how) };
+        self.for_each_state(rng, &mut |rng, state, allowed| {
+            let fail = |why: String| -> ! { panic!("{}: {why}", state.how) };
             let content = verify_content(&state.bytes, self.old, self.new, allowed)
-                .unwrap_or_else(|e| fails(e));
+                .unwrap_or_else(|e| fail(e));
             counters.states += 1;
             counters.old += usize::from(content == self.old);
             counters.new += usize::from(content == self.new);
-            verify_next_commit(rng, &state.bytes, content).unwrap_or_else(|e| fails(e));
+            verify_next_commit(rng, &state.bytes, content).unwrap_or_else(|e| fail(e));
             counters.next_commits += 1;
             bbolt
                 .verify(&state, content, counters)
-                .unwrap_or_else(|e| fails(e));
+                .unwrap_or_else(|e| fail(e));
         });
     }
 }
@@ -302,7 +302,7 @@ fn every_power_cut_leaves_the_old_content_or_the_new() {
         let (mut prior, mut old): (Option<Committed>, Tree) = (None, case.tree.clone());
         for _ in 0..rng.range(1, 3) {
             staged.mutate(rng, case.page_size.min(1024));
-            case.only_buckets_in_root(&mut staged);
+            case.remove_root_keys(&mut staged);
             let before = case.disk.bytes();
             case.disk.reset();
             let changes = staged.changes(&base, &case.tree);
@@ -357,7 +357,7 @@ fn a_writer_without_syncs_is_detected() {
         }),
     ];
     for (what, sabotage) in writers {
-        let (mut found, mut commits) = (0, 0);
+        let (mut detected, mut commits) = (0, 0);
         seeded(12, |_, rng| {
             let case = Case::random(rng);
             let (before, base) = (case.disk.bytes(), case.disk.snapshot());
@@ -377,19 +377,19 @@ fn a_writer_without_syncs_is_detected() {
                 new: &new,
                 page_size: case.page_size,
             };
-            let mut bad = false;
-            cuts.each(rng, &mut |_, state, allowed| {
+            let mut has_bad_state = false;
+            cuts.for_each_state(rng, &mut |_, state, allowed| {
                 let allowed = if returned { Allowed::New } else { allowed };
-                bad |= verify_content(&state.bytes, &case.tree, &new, allowed).is_err();
+                has_bad_state |= verify_content(&state.bytes, &case.tree, &new, allowed).is_err();
             });
-            found += usize::from(bad);
+            detected += usize::from(has_bad_state);
             commits += 1;
         });
-        assert_eq!(found, commits, "{what} goes unnoticed");
+        assert_eq!(detected, commits, "{what} goes unnoticed");
     }
 }
 
-fn reusing(free: Option<&FreePages>) -> CommitOptions<'_> {
+fn options_reusing(free: Option<&FreePages>) -> CommitOptions<'_> {
     CommitOptions {
         free,
         ..CommitOptions::default()
@@ -407,17 +407,17 @@ fn a_commit_on_the_older_state_survives_power_cuts() {
         let mut staged = Staged::new(&case.tree, vec![]);
         staged.mutate(rng, case.page_size.min(1024));
         let free_pages = case.free_pages();
-        let options = reusing(free_pages.as_ref());
+        let options = options_reusing(free_pages.as_ref());
         let changes = staged.changes(&older, &case.tree);
-        let newest = commit(&case.disk, &older, None, changes, &options);
-        let newest = newest.expect("the in-memory disk does not fail");
+        let newest = commit(&case.disk, &older, None, changes, &options)
+            .expect("the in-memory disk does not fail");
         let newest_tree = staged.tree();
         let before = case.disk.bytes();
-        let open = OpenOptions {
+        let open_options = OpenOptions {
             meta: Some(older.slot()),
             ..OpenOptions::default()
         };
-        let base = Snapshot::open(Map::from(before.clone()), open).unwrap();
+        let base = Snapshot::open(Map::from(before.clone()), open_options).unwrap();
         let now = case.disk.snapshot();
         let mut live = pages(&now, &findings(&now).0);
         let (report, _) = findings(&base);
@@ -433,10 +433,10 @@ fn a_commit_on_the_older_state_survives_power_cuts() {
                 live.remove(u64::from(base.slot()));
             }
             case.disk.guard(&live, case.page_size);
-            let options = reusing(report.free.as_ref());
+            let options = options_reusing(report.free.as_ref());
             let changes = staged.changes(&base, &case.tree);
-            let done = commit(&case.disk, &base, prior.as_ref(), changes, &options);
-            let done = done.expect("the in-memory disk does not fail");
+            let done = commit(&case.disk, &base, prior.as_ref(), changes, &options)
+                .expect("the in-memory disk does not fail");
             assert!(done.meta.txid > newest.meta.txid);
             // A freelist is stored if the base has one.
             let has_list = |meta: &Meta| meta.freelist != u64::MAX;
@@ -449,13 +449,13 @@ fn a_commit_on_the_older_state_survives_power_cuts() {
                 new: &new,
                 page_size: case.page_size,
             };
-            cuts.each(rng, &mut |_, state, allowed| {
+            cuts.for_each_state(rng, &mut |_, state, allowed| {
                 let as_is = verify_content(&state.bytes, &old, &new, allowed);
                 let torn = state.torn_within_sector && round == 0;
-                let chosen = as_is.is_err()
+                let falls_back = as_is.is_err()
                     && torn
                     && verify_content(&state.bytes, &case.tree, &case.tree, allowed).is_ok();
-                assert!(as_is.is_ok() || chosen, "{}: {as_is:?}", state.how);
+                assert!(as_is.is_ok() || falls_back, "{}: {as_is:?}", state.how);
                 states += 1;
             });
             commits += 1;

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::{Oracle, Tree};
-use crate::database;
+use crate::create_database;
 
 fn dump(file: &Path) -> Tree {
     Oracle::shared().assert_sound(file);
@@ -19,16 +19,17 @@ const FILL: &str = "fill() { for size in 64K 4K 512 1; \
 // Proves T93.
 #[test]
 fn a_file_size_limit_gives_an_error_and_no_signal() {
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     let before = dump(&case.db());
     let blocks = fs::metadata(case.db()).unwrap().len() / 1024 + 8;
     // The journal reaches the limit first. The write that does not fit is refused atomically.
-    let output = case.sh(&format!(
-        "(ulimit -f {blocks}; boltfs db mnt); echo new > mnt/b/k; cp mnt/.boltfs/pending was
+    let output = case
+        .sh(&format!(
+            "(ulimit -f {blocks}; boltfs db mnt); echo new > mnt/b/k; cp mnt/.boltfs/pending was
          if head -c 100K /dev/zero > mnt/b/large; then exit 9; fi
          ls -s mnt/b/large; rm mnt/b/large; cmp mnt/.boltfs/pending was; boltfs umount mnt"
-    ));
-    let output = output.expect_success();
+        ))
+        .expect_success();
     assert!(output.stderr.contains("File too large"), "{output}");
     assert!(output.stderr.contains(": 1 key changed\n"), "{output}");
 
@@ -64,7 +65,7 @@ fn a_file_size_limit_gives_an_error_and_no_signal() {
 // Proves T7, T95.
 #[test]
 fn the_first_edit_on_a_full_disk_is_refused_as_root() {
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     let output = case.sh(&format!(
         "{FILL}; mkdir full; $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full; \
          cp db full/db; boltfs full/db mnt; fill
@@ -86,7 +87,7 @@ fn the_first_edit_on_a_full_disk_is_refused_as_root() {
 // Proves T94, T95.
 #[test]
 fn a_full_disk_accepts_removals_as_root() {
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     let output = case.sh(&format!(
         "{FILL}; refused() {{ if cat db > mnt/b/$1; then exit 9; fi 2> /dev/null; }}
          mkdir full; $as_root mount -t tmpfs -o size=512k,mode=777 tmpfs full; cp db full/db
@@ -107,11 +108,12 @@ fn a_full_disk_accepts_removals_as_root() {
     assert_eq!(deleted, "  deleted  b/key001  100 bytes", "{output}");
     assert!(unjournaled.starts_with("No journal"), "{output}");
     let daemon = case.daemon();
-    let output = case.sh(&format!(
+    let output = case
+        .sh(&format!(
         "kill -9 {daemon}; $as_root umount -l mnt; boltfs --recover full/db mnt; boltfs umount mnt
          cp full/db db; ls -A full | grep -v filler; $as_root umount -l full"
-    ));
-    let output = output.expect_success();
+    ))
+        .expect_success();
     assert_eq!(output.text(), "db\n", "{output}");
     assert!(
         output.stderr.contains("1 key added, 90 deleted"),
@@ -126,7 +128,7 @@ fn a_full_disk_accepts_removals_as_root() {
 // Proves T94.
 #[test]
 fn removals_accepted_on_a_full_disk_are_committed_as_root() {
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     let output = case.sh(&format!(
         "{FILL}; head -c 2M /dev/zero | boltfs put db b/big
          boltfs db mnt -- sh -c 'cd mnt/b; seq -f many-%0100g 2000 | xargs touch'
@@ -147,8 +149,8 @@ fn removals_accepted_on_a_full_disk_are_committed_as_root() {
 /// A full tmpfs cannot map a hole, such as bbolt leaves at the end of a file that it has grown.
 #[test]
 fn holes_are_read_on_a_full_tmpfs_as_root() {
-    let case = Case::with(database);
-    let output = case.sh(&format!(
+    let case = Case::with(create_database);
+    case.sh(&format!(
         "{FILL}; head -c 200K /dev/zero > zeros; boltfs put db b/zeros zeros
          yes | head -c 200K | boltfs put db b/big || true
          boltfs rm db b/big; boltfs put db b/x /dev/null
@@ -156,8 +158,8 @@ fn holes_are_read_on_a_full_tmpfs_as_root() {
          cp --sparse=always db full/sparse; cp --sparse=never db full/db; truncate -s +16M full/db
          fill; boltfs cat full/sparse b/zeros | cmp - zeros
          boltfs check full/db; boltfs rm full/db b/k; cp full/db db; $as_root umount -l full"
-    ));
-    output.expect_success();
+    ))
+    .expect_success();
     assert_eq!(case.value("b", "k"), None);
 }
 
@@ -165,7 +167,7 @@ fn holes_are_read_on_a_full_tmpfs_as_root() {
 // Proves T7.
 #[test]
 fn an_edit_that_does_not_fit_changes_nothing_as_root() {
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     let long = "n".repeat(250);
     case.sh(&format!(
         "{FILL}; mkdir full; $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full; \
@@ -223,15 +225,16 @@ fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
         );
         fs::copy(fixtures, db).unwrap();
     });
-    let output = case.sh(&format!(
-        "{FILL}; mkdir full; size=$(stat -c %s db); \
+    let output = case
+        .sh(&format!(
+            "{FILL}; mkdir full; size=$(stat -c %s db); \
          $as_root mount -t tmpfs -o size=$((size + 100000)),mode=777 tmpfs full; cp db full/db
          boltfs full/db mnt; mkdir mnt/new; fill; ls -A full > was; boltfs umount mnt || echo $?; \
          cmp db full/db; ls -A full | cmp - was
          rm full/filler*; mv full/db .; mv full/db.boltfs-journal .; $as_root umount -l full; \
          boltfs --recover db mnt; boltfs umount mnt; boltfs check db"
-    ));
-    let output = output.expect_success();
+        ))
+        .expect_success();
     assert!(output.text().starts_with("1\n"), "{output}");
     assert!(output.stderr.contains("NOT COMMITTED: "), "{output}");
     assert!(
@@ -248,17 +251,18 @@ fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
 // Proves T96.
 #[test]
 fn many_commits_with_few_open_files_lose_nothing_as_root() {
-    let case = Case::with(database);
-    let output = case.sh(
-        "(ulimit -n 64; boltfs db mnt); yes long | head -c 1000 > long || true
+    let case = Case::with(create_database);
+    let output = case
+        .sh(
+            "(ulimit -n 64; boltfs db mnt); yes long | head -c 1000 > long || true
          for n in $(seq 200); do { echo $n; cat long; } > one; cp one mnt/b/n$n; \
          echo commit > mnt/.boltfs/control; done
          printf last > mnt/b/k; [ -s db.boltfs-journal ]; \
          $as_root sh -c 'echo 1 > /proc/sys/vm/drop_caches'
          for n in $(seq 200); do { echo $n; cat long; } | cmp - mnt/b/n$n; done; \
          timeout 60 boltfs umount mnt; ls db*",
-    );
-    let output = output.expect_success();
+        )
+        .expect_success();
     assert_eq!(output.text(), "db\n", "{output}");
     let content = case.content();
     let b = [b"b".to_vec()];
@@ -275,7 +279,7 @@ fn many_commits_with_few_open_files_lose_nothing_as_root() {
 // Proves T97.
 #[test]
 fn the_limit_of_open_files_is_raised() {
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     case.sh("(ulimit -Sn 64; ulimit -Hn 300; boltfs db mnt)")
         .expect_success();
     let limits = fs::read_to_string(format!("/proc/{}/limits", case.daemon())).unwrap();

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::common::case::{Case, Running, assert_failed, signal};
 use crate::common::process::{needs_root, processes_with};
 use crate::common::{Oracle, Tree};
-use crate::database;
+use crate::create_database;
 
 /// The system calls with which a commit changes the disk.
 const CALLS: [&str; 6] = [
@@ -55,7 +55,7 @@ struct States {
 
 impl States {
     fn record() -> States {
-        let case = Case::with(database);
+        let case = Case::with(create_database);
         let old = content(&case.db());
         case.sh(&format!("boltfs db mnt; {EDIT}; boltfs umount mnt"))
             .expect_success();
@@ -83,7 +83,7 @@ impl States {
 fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
     needs_root!();
     let States { old, new } = States::record();
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     let original = std::fs::read(case.db()).unwrap();
     let (mut old_count, mut new_count) = (0, 0);
     for commit in COMMITS {
@@ -112,10 +112,10 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
                     assert_failed(&case.boltfs(&["umount", "mnt"]), 1, " has died; ");
                 }
                 assert!(case.mount_entry().is_none(), "{what}");
-                let journal = case.join("db.boltfs-journal").exists();
+                let has_journal = case.join("db.boltfs-journal").exists();
                 if found.difference(&old).is_none() {
                     old_count += 1;
-                    assert!(journal, "{what}: the edits are lost");
+                    assert!(has_journal, "{what}: the edits are lost");
                     case.sh("boltfs --recover db mnt; boltfs umount mnt")
                         .expect_success();
                 } else {
@@ -143,7 +143,7 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
 #[test]
 fn a_restored_database_with_the_same_meta_keeps_the_journal_as_root() {
     needs_root!();
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     case.sh(
         "cp db other; boltfs other mnt; printf theirs > mnt/b/k; boltfs umount mnt
          boltfs db mnt; printf edited > mnt/b/k",
@@ -182,7 +182,7 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
     needs_root!();
     let states = States::record();
     let new = &states.new;
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     let original = std::fs::read(case.db()).unwrap();
     let (mut failed, mut unknown) = (0, 0);
     for commit in COMMITS {
@@ -299,7 +299,7 @@ fn verify_failed_commit(
 #[test]
 fn a_slow_commit_prints_a_notice_as_root() {
     needs_root!();
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     case.sh("boltfs db mnt; printf hello > mnt/b/k")
         .expect_success();
     let strace = inject(&case, "fdatasync", "delay_enter=3s:when=1");
@@ -322,7 +322,7 @@ fn a_slow_commit_prints_a_notice_as_root() {
 #[test]
 fn a_slow_discard_prints_no_commit_notice_as_root() {
     needs_root!();
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     case.sh("boltfs db mnt; echo hello > mnt/b/k")
         .expect_success();
     let strace = inject(&case, "unlink,unlinkat", "delay_enter=3s:when=1");
@@ -340,14 +340,14 @@ fn a_slow_discard_prints_no_commit_notice_as_root() {
 // Proves C14, T92.
 #[test]
 fn readers_do_not_wait_for_a_slow_disk() {
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     case.sh(
         "boltfs db mnt; mkdir mnt/c mnt/d; echo x > mnt/c/k; echo commit > mnt/.boltfs/control",
     )
     .expect_success();
     // The rounds block on the creation of the journal, on an fsync, and on a commit. Other edits
     // wait behind each of them.
-    for (waits, others) in [
+    for (blocking_edit, others) in [
         (
             "echo 1 > mnt/c/one",
             "echo 2 > mnt/c/two & echo 3 > mnt/d/three &",
@@ -364,7 +364,7 @@ fn readers_do_not_wait_for_a_slow_disk() {
         let slow = inject(&case, "fdatasync,fsync", "delay_enter=6000000");
         let output = case.sh(&format!(
             "exec 3>&1 > /dev/null 2>&1
-             {{ ( {waits}; echo over > over ) & {others}
+             {{ ( {blocking_edit}; echo over > over ) & {others}
              }} 3>&-
              sleep 0.5
              for i in 1 2 3; do ls -l mnt/b; cat mnt/b/key02?; ls mnt; done
@@ -389,7 +389,7 @@ fn readers_do_not_wait_for_a_slow_disk() {
 /// mount, whose daemon is stopped. More readers block on it than there are FUSE threads.
 #[test]
 fn cached_reads_do_not_wait_for_blocked_ones() {
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     case.sh(
         "for n in 1 2 3 4 5 6 7 8; do head -c 5000000 /dev/urandom > large$n
              boltfs put db b/large$n large$n; done
@@ -399,15 +399,17 @@ fn cached_reads_do_not_wait_for_blocked_ones() {
              boltfs -r disk/b/db mnt; ls -lR mnt > listed; cat mnt/b/text",
     )
     .expect_success();
-    let disk = processes_with(&[OsStr::new("--serving"), OsStr::new("outer")]);
-    let disk = disk.iter().find(|pid| case.daemons().contains(pid));
-    let disk = disk.unwrap().to_string();
-    signal("STOP", &disk);
+    let outer_daemon = processes_with(&[OsStr::new("--serving"), OsStr::new("outer")])
+        .iter()
+        .find(|pid| case.daemons().contains(pid))
+        .unwrap()
+        .to_string();
+    signal("STOP", &outer_daemon);
     let reading =
         case.start("sh -c 'for n in 1 2 3 4 5 6 7 8; do cmp mnt/b/large$n large$n & done; wait'");
     let others = case.sh("sleep 1
          timeout 20 ls -lR mnt | cmp - listed; timeout 20 cat mnt/b/text mnt/.boltfs/pending");
-    signal("CONT", &disk);
+    signal("CONT", &outer_daemon);
     assert_eq!(others.expect_success().text(), "text\n");
     assert_eq!(reading.end(), (0, String::new()));
     case.sh("boltfs umount mnt; boltfs umount disk")
@@ -416,7 +418,7 @@ fn cached_reads_do_not_wait_for_blocked_ones() {
 
 #[test]
 fn a_slow_commit_shows_progress_on_a_terminal() {
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     case.sh("boltfs db mnt; for n in $(seq 9); do head -c 1M /dev/zero > mnt/b/large$n; done")
         .expect_success();
     let _strace = inject(&case, "pwrite64", "delay_enter=200000");
@@ -430,7 +432,7 @@ fn a_slow_commit_shows_progress_on_a_terminal() {
 #[test]
 fn a_database_that_is_replaced_during_a_commit_is_left_alone_as_root() {
     needs_root!();
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     case.sh("cp db new; boltfs db mnt; echo edited > mnt/b/k")
         .expect_success();
     let _strace = inject(&case, "pwrite64", "delay_enter=1000000");
@@ -443,7 +445,7 @@ fn a_database_that_is_replaced_during_a_commit_is_left_alone_as_root() {
 #[test]
 fn a_kernel_without_fuse_device_cloning_works_as_root() {
     needs_root!();
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     let output = case.sh(
         "strace -f -qq -o trace -e trace=ioctl -e inject=ioctl:error=ENOTTY \
            boltfs -f db mnt & for n in $(seq 500); do [ -e mnt/b/k ] && break; sleep 0.02; done

@@ -29,7 +29,7 @@ struct TruncatingDisk {
 }
 
 impl TruncatingDisk {
-    fn call(&self) {
+    fn count_call(&self) {
         if self.calls.fetch_add(1, Ordering::Relaxed) == self.at {
             self.truncate();
         }
@@ -53,17 +53,17 @@ impl Disk for TruncatingDisk {
     }
 
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
-        self.call();
+        self.count_call();
         self.file.write_all_at(buf, offset)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.call();
+        self.count_call();
         self.file.set_len(len)
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.call();
+        self.count_call();
         Ok(())
     }
 
@@ -72,7 +72,7 @@ impl Disk for TruncatingDisk {
     }
 }
 
-pub fn open(file: &Path) -> (DbFile, Snapshot) {
+pub fn open_writable(file: &Path) -> (DbFile, Snapshot) {
     survive_lost_bytes();
     let writable = true;
     let file = DbFile::open(file, writable).unwrap();
@@ -81,11 +81,11 @@ pub fn open(file: &Path) -> (DbFile, Snapshot) {
 }
 
 /// Creates a database of a few hundred pages, some of them free.
-fn database(rng: &mut Rng, file: &Path, page_size: usize) -> Tree {
+fn create_random_database(rng: &mut Rng, file: &Path, page_size: usize) -> Tree {
     fs::write(file, empty_database(page_size as u32)).unwrap();
     let mut tree = Tree::default();
     for _ in 0..rng.range(2, 4) {
-        let (disk, base) = open(file);
+        let (disk, base) = open_writable(file);
         let mut staged = Staged::new(&tree, vec![]);
         let mut bucket = Staged::default();
         for n in 0..rng.range(50, 400) {
@@ -122,8 +122,8 @@ fn truncated_pages_are_never_committed() {
     seeded_from(0x1500_41d4_e936, 250, |seed, rng| {
         let path = dir.join(&format!("{seed}.db"));
         let page_size = *rng.pick(&[512, 1024, 4096]);
-        let tree = database(rng, &path, page_size);
-        let (file, base) = open(&path);
+        let tree = create_random_database(rng, &path, page_size);
+        let (file, base) = open_writable(&path);
         let (report, _) = findings(&base);
         let mut staged = Staged::new(&tree, vec![]);
         for _ in 0..rng.range(1, 4) {
@@ -137,12 +137,12 @@ fn truncated_pages_are_never_committed() {
         }
         let new = staged.tree();
         let len = file.size().unwrap() as usize;
-        let most = if rng.one_in(3) { len + len / 4 } else { len };
+        let max_len = if rng.one_in(3) { len + len / 4 } else { len };
         let disk = TruncatingDisk {
             file,
             calls: AtomicUsize::new(0),
             at: rng.below(7),
-            to: rng.below(most) as u64,
+            to: rng.below(max_len) as u64,
         };
         let options = CommitOptions {
             free: report.free.as_ref().filter(|_| rng.one_in(2)),
@@ -153,7 +153,7 @@ fn truncated_pages_are_never_committed() {
         match done {
             Ok(_) => {
                 // The commit succeeded, so the truncation cannot have removed a live page.
-                let (_, after) = open(&path);
+                let (_, after) = open_writable(&path);
                 let reading = crate::common::read::read(&after);
                 let errors = &reading.errors;
                 assert!(errors.is_empty(), "{:?} {}: {errors:?}", disk.at, disk.to);
@@ -220,37 +220,37 @@ fn the_rest_of_a_shrinking_file_is_served() {
     let dir = TempDir::new("shrink");
     seeded_from(0xccbc_adba_8e0a, 6, |seed, rng| {
         let path = dir.join(&format!("{seed}.db"));
-        database(rng, &path, 4096);
-        let (file, base) = open(&path);
+        create_random_database(rng, &path, 4096);
+        let (file, base) = open_writable(&path);
         let len = file.size().unwrap();
         let options = VfsOptions::of_file(0, 0, 0o600, std::time::SystemTime::UNIX_EPOCH);
         let vfs = Vfs::new(base, options);
-        let (whole, errors) = walk(&vfs);
-        assert!(errors == 0 && whole.len() > 50);
-        let whole: std::collections::BTreeMap<_, _> = whole.into_iter().collect();
-        let end = AtomicBool::default();
+        let (original, errors) = walk(&vfs);
+        assert!(errors == 0 && original.len() > 50);
+        let original: std::collections::BTreeMap<_, _> = original.into_iter().collect();
+        let should_stop = AtomicBool::default();
         std::thread::scope(|scope| {
             for _ in 0..2 {
                 scope.spawn(|| {
-                    while !end.load(Ordering::Relaxed) {
+                    while !should_stop.load(Ordering::Relaxed) {
                         for (path, bytes) in walk(&vfs).0 {
-                            assert_eq!(whole.get(&path), Some(&bytes), "{path}");
+                            assert_eq!(original.get(&path), Some(&bytes), "{path}");
                         }
                     }
                 });
             }
-            let mut now = len;
+            let mut current_len = len;
             let other = File::options().write(true).open(&path).unwrap();
-            while now > 9000 {
-                now -= rng.range(1, 9000) as u64;
-                other.set_len(now).unwrap();
+            while current_len > 9000 {
+                current_len -= rng.range(1, 9000) as u64;
+                other.set_len(current_len).unwrap();
                 std::thread::sleep(Duration::from_millis(2));
             }
-            end.store(true, Ordering::Relaxed);
+            should_stop.store(true, Ordering::Relaxed);
         });
         let (left, errors) = walk(&vfs);
         assert!(errors > 0, "something is gone");
-        assert!(left.len() < whole.len());
+        assert!(left.len() < original.len());
         assert!(vfs.create(Ino::ROOT, b"x", 0o600, 0, 0).is_err());
         assert!(vfs.mkdir(Ino::ROOT, b"x", 0o700, 0, 0).is_err());
     });
@@ -271,7 +271,7 @@ fn keys_after_deleted_ones_are_listed() {
     assert_eq!(build.leaf(&items[..20]), first);
     fs::write(&path, build.file()).unwrap();
 
-    let (_file, base) = open(&path);
+    let (_file, base) = open_writable(&path);
     let options = VfsOptions::of_file(0, 0, 0o600, std::time::SystemTime::UNIX_EPOCH);
     let vfs = Vfs::new(base, options);
     let bucket = vfs.lookup(Ino::ROOT, b"bucket").unwrap().ino;

@@ -29,7 +29,7 @@ enum Outcome {
 }
 
 /// Commits random edits as a mount does, and asserts that nothing is lost.
-fn edit(bytes: &[u8], base: &Snapshot, before: &Reading, rng: &mut Rng) -> Outcome {
+fn edit_and_commit(bytes: &[u8], base: &Snapshot, before: &Reading, rng: &mut Rng) -> Outcome {
     let (report, _) = findings(base);
     let disk = MemDisk::new(bytes.to_vec());
     // Guard every page that is not known to be free.
@@ -62,10 +62,10 @@ fn edit(bytes: &[u8], base: &Snapshot, before: &Reading, rng: &mut Rng) -> Outco
             let expected = staged.tree();
             // Misplaced keys come from a stale page. They can shadow other keys, or appear once the
             // keys that shadow them are deleted.
-            let displaced = report.findings.iter().any(|f| f.kind == Kind::KeyOrder);
-            let displaced = displaced || before.errors.iter().any(|(_, e)| is_too_long(e));
+            let displaced = report.findings.iter().any(|f| f.kind == Kind::KeyOrder)
+                || before.errors.iter().any(|(_, e)| is_too_long(e));
             if displaced || !before.lost.is_empty() || !before.doubled.is_empty() {
-                assert_within(&expected, &found.tree, before, &mut vec![]);
+                assert_contains(&expected, &found.tree, before, &mut vec![]);
             } else {
                 expected.assert_same(&found.tree, "content");
                 assert!(found.lost.is_empty() && found.doubled.is_empty());
@@ -91,7 +91,7 @@ fn is_too_long(e: &Error) -> bool {
 
 /// Asserts that `found` has all of `expected`, except for keys that lookups missed before: an edit
 /// of such a key creates a new one.
-fn assert_within(expected: &Tree, found: &Tree, before: &Reading, path: &mut Vec<Vec<u8>>) {
+fn assert_contains(expected: &Tree, found: &Tree, before: &Reading, path: &mut Vec<Vec<u8>>) {
     // A page whose overflow count was too large becomes readable once the file has grown enough.
     let too_long = before.errors.iter().any(|(_, e)| is_too_long(e));
     for (name, node) in &expected.nodes {
@@ -102,7 +102,7 @@ fn assert_within(expected: &Tree, found: &Tree, before: &Reading, path: &mut Vec
             _ if gone.any(|path| path.last() == Some(name)) => {}
             (Node::Value(_), Some(Node::Value(_))) if too_long => {}
             (Node::Bucket(expected), Some(Node::Bucket(found))) => {
-                assert_within(expected, found, before, path);
+                assert_contains(expected, found, before, path);
             }
             (expected, found) => assert_eq!(Some(expected), found, "{}", show(path)),
         }
@@ -111,7 +111,7 @@ fn assert_within(expected: &Tree, found: &Tree, before: &Reading, path: &mut Vec
 }
 
 /// Returns true if the content is small enough for many random commits.
-fn is_usable(reading: &Reading) -> bool {
+fn is_small_enough(reading: &Reading) -> bool {
     reading.tree.count().0 < 20_000
 }
 
@@ -125,7 +125,7 @@ fn commits_to_any_fixture_lose_nothing() {
         let bytes = fs::read(&file).unwrap();
         let Some(base) = open(&bytes) else { continue };
         let before = read(&base);
-        if !is_usable(&before) {
+        if !is_small_enough(&before) {
             continue;
         }
         let class = fixture.class();
@@ -136,7 +136,7 @@ fn commits_to_any_fixture_lose_nothing() {
         let mut refused = Vec::new();
         let seeds = if bytes.len() > 1 << 20 { 6 } else { 40 };
         for seed in 0..seeds {
-            match edit(&bytes, &base, &before, &mut Rng::new(seed)) {
+            match edit_and_commit(&bytes, &base, &before, &mut Rng::new(seed)) {
                 Outcome::Refused(why) => refused.push(why),
                 Outcome::Committed(bytes) if passes_bbolt_check && seed % 5 == 0 => {
                     fs::write(&file, &bytes).unwrap();
@@ -241,9 +241,9 @@ fn commit_to_damaged<'a>(
 /// Corrupts `bytes` as faulty memory, faulty disks and crashes do.
 fn corrupt(rng: &mut Rng, bytes: &mut [u8], page_size: usize) {
     let pages = bytes.len() / page_size;
-    let page = |rng: &mut Rng| (2 + rng.below(pages - 2)) * page_size;
+    let random_page_offset = |rng: &mut Rng| (2 + rng.below(pages - 2)) * page_size;
     for _ in 0..rng.range(1, 3) {
-        let (a, b) = (page(rng), page(rng));
+        let (a, b) = (random_page_offset(rng), random_page_offset(rng));
         match rng.below(9) {
             0 => bytes[a + rng.below(page_size)] ^= 1 << rng.below(8),
             1 => bytes[a + rng.below(48)] = rng.next() as u8,
@@ -303,7 +303,7 @@ fn mutations_lose_nothing() {
                 continue;
             };
             let before = read(&base);
-            match edit(&bytes, &base, &before, rng) {
+            match edit_and_commit(&bytes, &base, &before, rng) {
                 Outcome::Committed(_) => committed += 1,
                 Outcome::Refused(_) => refused += 1,
             }

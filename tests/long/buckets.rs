@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use rustix::fs::{Mode, OFlags, mkdirat, openat};
 
-use super::load::{database, memory};
+use super::load::{create_database, daemon_memory};
 
 use crate::common::{Mount, Oracle, TempDir, Tree};
 
@@ -14,7 +14,7 @@ use crate::common::{Mount, Oracle, TempDir, Tree};
 fn twenty_thousand_sibling_buckets() {
     const BUCKETS: u32 = 20_000;
     let dir = TempDir::new("buckets");
-    let database = database(&dir, &Tree::default());
+    let database = create_database(&dir, &Tree::default());
     let started = Instant::now();
     let mount = Mount::new(&database, &[]);
     for number in 0..BUCKETS {
@@ -22,7 +22,7 @@ fn twenty_thousand_sibling_buckets() {
     }
     println!(
         "{BUCKETS} buckets: {} MiB, {:?}",
-        memory(&mount),
+        daemon_memory(&mount),
         started.elapsed()
     );
     let report = mount.umount();
@@ -38,7 +38,7 @@ const DIRECTORY: OFlags = OFlags::DIRECTORY.union(OFlags::CLOEXEC);
 
 /// Returns the depth of the buckets named `n` below `directory`. Uses `openat`, because the path
 /// would exceed `PATH_MAX`.
-fn depth(directory: &Path) -> u32 {
+fn nesting_depth(directory: &Path) -> u32 {
     let mut at = File::open(directory).unwrap();
     let mut depth = 0;
     while let Ok(next) = openat(&at, "n", DIRECTORY, Mode::empty()) {
@@ -52,13 +52,17 @@ fn depth(directory: &Path) -> u32 {
 fn twenty_thousand_nested_buckets() {
     const NESTED: u32 = 20_000;
     let dir = TempDir::new("nested");
-    let database = database(&dir, &Tree::default());
+    let database = create_database(&dir, &Tree::default());
     let boltfs =
-        |words: &[&str], of: &Path| crate::common::mount::boltfs().args(words).arg(of).run();
+        |words: &[&str], path: &Path| crate::common::mount::boltfs().args(words).arg(path).run();
     let mut clock = Instant::now();
-    let mut step = |what: &str, mount: &Mount| {
-        println!("{what}: {} MiB, {:?}", memory(mount), clock.elapsed());
-        assert!(memory(mount) < 100, "{what}");
+    let mut check_memory = |what: &str, mount: &Mount| {
+        println!(
+            "{what}: {} MiB, {:?}",
+            daemon_memory(mount),
+            clock.elapsed()
+        );
+        assert!(daemon_memory(mount) < 100, "{what}");
         clock = Instant::now();
     };
     let mount = Mount::new(&database, &[]);
@@ -68,7 +72,7 @@ fn twenty_thousand_nested_buckets() {
         at = openat(&at, "n", DIRECTORY, Mode::empty()).unwrap().into();
     }
     drop(at);
-    step("made", &mount);
+    check_memory("made", &mount);
     let inspect = |mount: &Mount| {
         // Each bucket has one line, in which the path is shortened.
         let pending = fs::read_to_string(mount.join(".boltfs/pending")).unwrap();
@@ -84,21 +88,21 @@ fn twenty_thousand_nested_buckets() {
         );
     };
     inspect(&mount);
-    step("pending, status, diff, find", &mount);
+    check_memory("pending, status, diff, find", &mount);
     let report = mount.umount();
     assert!(report.contains("20000 buckets added"), "{report}");
 
     let check = boltfs(&["check"], &database).expect_success();
     assert!(check.text().contains("20000 buckets"), "{check}");
     let mount = Mount::new(&database, &[]);
-    assert_eq!(depth(mount.path()), NESTED);
-    step("committed, checked and walked down again", &mount);
+    assert_eq!(nesting_depth(mount.path()), NESTED);
+    check_memory("committed, checked and walked down again", &mount);
     fs::create_dir(mount.join("beside")).unwrap();
-    assert_eq!(depth(mount.path()), NESTED);
-    assert_eq!(depth(&mount.join(".boltfs/base")), NESTED);
-    step("walked down beside an edit", &mount);
+    assert_eq!(nesting_depth(mount.path()), NESTED);
+    assert_eq!(nesting_depth(&mount.join(".boltfs/base")), NESTED);
+    check_memory("walked down beside an edit", &mount);
     mount.sh("rmdir beside; rm -r n");
-    step("removed", &mount);
+    check_memory("removed", &mount);
     let pending = fs::read_to_string(mount.join(".boltfs/pending")).unwrap();
     assert!(pending.starts_with("deleted\tn/\t"), "{pending}");
     assert_eq!(pending.lines().count(), 1);

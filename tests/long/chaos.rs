@@ -90,12 +90,14 @@ fn acknowledged_edits_survive_every_end_of_a_mount() {
                 let work = move || {
                     let mut worker = Worker::new(rng);
                     for _ in 0..ROUNDS / MOUNTS {
-                        worker.round();
+                        worker.run_round();
                     }
                 };
                 let name = format!("worker {worker}");
-                let started = thread::Builder::new().name(name).spawn_scoped(scope, work);
-                started.unwrap();
+                thread::Builder::new()
+                    .name(name)
+                    .spawn_scoped(scope, work)
+                    .unwrap();
             }
         });
     });
@@ -115,7 +117,7 @@ impl Worker {
     }
 
     /// Mounts, edits, ends the mount, and verifies the database with bbolt.
-    fn round(&mut self) {
+    fn run_round(&mut self) {
         self.steps.clear();
         self.mount(&[]);
         self.edit();
@@ -150,11 +152,11 @@ impl Worker {
             "{output}\n{}",
             self.history()
         );
-        assert_eq!(self.shown(), self.staged, "{}", self.history());
+        assert_eq!(self.mounted_content(), self.staged, "{}", self.history());
     }
 
     /// Reads the content of the bucket through the mount.
-    fn shown(&self) -> Content {
+    fn mounted_content(&self) -> Content {
         let entries = fs::read_dir(self.case.join("mnt/b")).unwrap();
         entries
             .map(|entry| {
@@ -170,7 +172,7 @@ impl Worker {
         self.case.join("mnt/b").join(key)
     }
 
-    fn value(&mut self) -> Vec<u8> {
+    fn unique_value(&mut self) -> Vec<u8> {
         self.values += 1;
         let mut value = format!("value {} ", self.values).into_bytes();
         // Some values are too long to be kept in memory.
@@ -204,15 +206,15 @@ impl Worker {
                     }
                 }
                 3 if self.rng.one_in(3) => {
-                    self.control("commit");
+                    self.send_control("commit");
                     self.stored = self.staged.clone();
                 }
                 4 if self.rng.one_in(4) => {
-                    self.control("discard");
+                    self.send_control("discard");
                     self.staged = self.stored.clone();
                 }
                 _ => {
-                    let value = self.value();
+                    let value = self.unique_value();
                     self.note(format!("write {key}: {} bytes", value.len()));
                     fs::write(self.path(&key), &value).unwrap();
                     self.staged.insert(key, value);
@@ -221,7 +223,7 @@ impl Worker {
         }
     }
 
-    fn control(&mut self, word: &str) {
+    fn send_control(&mut self, word: &str) {
         self.note(word);
         let written = fs::write(self.case.join("mnt/.boltfs/control"), word);
         assert!(written.is_ok(), "{word}: {written:?}\n{}", self.history());
@@ -250,19 +252,19 @@ impl Worker {
     fn end(&mut self, end: End) {
         match end {
             End::Umount => {
-                self.succeed(BOLTFS, &["umount", "mnt"]);
+                self.run_until_success(BOLTFS, &["umount", "mnt"]);
                 self.stored = self.staged.clone();
             }
             End::Discard => {
-                self.succeed(BOLTFS, &["umount", "--discard", "mnt"]);
+                self.run_until_success(BOLTFS, &["umount", "--discard", "mnt"]);
                 self.staged = self.stored.clone();
             }
             End::Plain => {
-                self.succeed("umount", &["-i", "mnt"]);
+                self.run_until_success("umount", &["-i", "mnt"]);
                 self.stored = self.staged.clone();
             }
             End::Fusermount => {
-                self.succeed("fusermount3", &["-u", "mnt"]);
+                self.run_until_success("fusermount3", &["-u", "mnt"]);
                 self.stored = self.staged.clone();
             }
             End::Terminate => {
@@ -270,14 +272,14 @@ impl Worker {
                 self.stored = self.staged.clone();
             }
             End::TerminateBusy => {
-                let (key, mut open) = self.open();
+                let (key, mut open) = self.create_open_file();
                 signal("TERM", &self.case.daemon().to_string());
                 self.write_late(&key, &mut open);
                 drop(open);
             }
             End::Lazy => {
-                let (key, mut open) = self.open();
-                self.succeed("fusermount3", &["-u", "-z", "mnt"]);
+                let (key, mut open) = self.create_open_file();
+                self.run_until_success("fusermount3", &["-u", "-z", "mnt"]);
                 self.write_late(&key, &mut open);
                 drop(open);
             }
@@ -287,7 +289,7 @@ impl Worker {
     }
 
     /// Runs a program that must succeed. Retries while another process keeps the mount busy.
-    fn succeed(&mut self, program: &str, words: &[&str]) {
+    fn run_until_success(&mut self, program: &str, words: &[&str]) {
         for _ in 0..100 {
             let output = run(self.case.command(program).args(words));
             if output.is_success() {
@@ -304,9 +306,9 @@ impl Worker {
     }
 
     /// Creates a key, and returns it with its open file.
-    fn open(&mut self) -> (String, File) {
+    fn create_open_file(&mut self) -> (String, File) {
         let key = format!("late{}", self.rng.below(3));
-        let first = self.value();
+        let first = self.unique_value();
         let mut open = File::create(self.path(&key)).unwrap();
         open.write_all(&first).unwrap();
         self.staged.insert(key.clone(), first);
@@ -315,7 +317,7 @@ impl Worker {
 
     /// Writes to an open file of a mount that is ending. Acknowledged bytes must be committed.
     fn write_late(&mut self, key: &str, open: &mut File) {
-        let more = [b" late ", &self.value()[..]].concat();
+        let more = [b" late ", &self.unique_value()[..]].concat();
         let written = open.write(&more);
         self.note(format!("late write: {written:?}"));
         if let Ok(length) = written
@@ -336,7 +338,7 @@ impl Worker {
         assert_eq!(self.content(), self.stored, "killed\n{}", self.history());
         // If everything was committed there is no journal, and `--recover` only warns.
         self.mount(&["--recover"]);
-        self.succeed(BOLTFS, &["umount", "mnt"]);
+        self.run_until_success(BOLTFS, &["umount", "mnt"]);
         self.stored = self.staged.clone();
     }
 
@@ -345,12 +347,12 @@ impl Worker {
     fn reuse_device_number(&mut self) {
         let daemon = self.daemon();
         let _ = kill_process(daemon, Signal::STOP);
-        self.succeed("fusermount3", &["-u", "mnt"]);
+        self.run_until_success("fusermount3", &["-u", "mnt"]);
         self.stored = self.staged.clone();
-        let (next, point) = (self.case.join("next.db"), self.case.join("next"));
-        fs::create_dir(&point).unwrap();
-        self.succeed(BOLTFS, &["--create", "next.db", "next"]);
-        fs::create_dir(point.join("b")).unwrap();
+        let (next, mount_point) = (self.case.join("next.db"), self.case.join("next"));
+        fs::create_dir(&mount_point).unwrap();
+        self.run_until_success(BOLTFS, &["--create", "next.db", "next"]);
+        fs::create_dir(mount_point.join("b")).unwrap();
         let discard = self.rng.one_in(2);
         self.note(format!("device reused, discard: {discard}"));
         // The second unmount must not depend on the stopped daemon. Resuming that daemon after a
@@ -360,12 +362,12 @@ impl Worker {
             let _ = kill_process(daemon, Signal::CONT);
         });
         let words = ["umount", "next", "--discard"];
-        self.succeed(BOLTFS, &words[..if discard { 3 } else { 2 }]);
+        self.run_until_success(BOLTFS, &words[..if discard { 3 } else { 2 }]);
         waker.join().unwrap();
         let content = Oracle::shared().dump(&next).unwrap();
         assert_eq!(content.nodes.is_empty(), discard, "{}", self.history());
         fs::remove_file(&next).unwrap();
-        fs::remove_dir(&point).unwrap();
+        fs::remove_dir(&mount_point).unwrap();
     }
 
     /// Returns the content of the bucket as bbolt reads it.

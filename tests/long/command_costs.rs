@@ -1,6 +1,6 @@
 //! The work and the memory of the commands without a mount grow no faster than their job.
 //!
-//! The commands run in this process, whose allocator counts. Each look-up and each staged edit
+//! The commands run in this process, whose allocator counts. Each lookup and each staged edit
 //! allocates, so the number of allocations measures work, whatever the load of the machine.
 
 use std::ffi::{OsStr, OsString};
@@ -20,7 +20,7 @@ struct Cost {
 
 /// Runs `boltfs` in this thread, which must end with `status`.
 #[track_caller]
-fn cost(status: u8, args: &[&dyn AsRef<OsStr>]) -> Cost {
+fn measure(status: u8, args: &[&dyn AsRef<OsStr>]) -> Cost {
     let args: Vec<OsString> = args.iter().map(|arg| arg.as_ref().to_owned()).collect();
     let run = || peak_in(|| boltfs::cli::run_first(&args));
     let ((ended_with, peak_bytes), allocations) = allocations_in(run);
@@ -32,7 +32,7 @@ fn cost(status: u8, args: &[&dyn AsRef<OsStr>]) -> Cost {
 }
 
 /// Makes a database whose bucket `b` has `count` entries, each a copy of `node`.
-fn filled(count: usize, node: &Node) -> Case {
+fn case_with_entries(count: usize, node: &Node) -> Case {
     let nodes = (0..count).map(|n| (format!("key-{n:06}").into_bytes(), node.clone()));
     let bucket = Tree {
         seq: 0,
@@ -48,21 +48,21 @@ const MANY: usize = 101_000;
 #[test]
 fn rm_does_no_work_for_each_key_of_a_bucket() {
     let [few, many] = [FEW, MANY].map(|count| {
-        let case = filled(count, &value("v"));
-        let cost = cost(0, &[&"rm", &"-r", &case.db(), &"b"]);
+        let case = case_with_entries(count, &value("v"));
+        let cost = measure(0, &[&"rm", &"-r", &case.db(), &"b"]);
         assert!(case.content().nodes.is_empty());
         cost
     });
-    let for_each_page = (MANY - FEW) / 20;
-    let is_flat = many.allocations < few.allocations + for_each_page;
+    let page_allowance = (MANY - FEW) / 20;
+    let is_flat = many.allocations < few.allocations + page_allowance;
     assert!(is_flat, "{few:?} {many:?}");
 }
 
 #[test]
 fn cat_keeps_no_list_of_the_matching_keys() {
     let [few, many] = [FEW, MANY].map(|count| {
-        let case = filled(count, &value(""));
-        cost(0, &[&"cat", &case.db(), &"b/*"])
+        let case = case_with_entries(count, &value(""));
+        measure(0, &[&"cat", &case.db(), &"b/*"])
     });
     assert!(many.peak_bytes < few.peak_bytes + MANY, "{few:?} {many:?}");
 }
@@ -70,10 +70,10 @@ fn cat_keeps_no_list_of_the_matching_keys() {
 #[test]
 fn diff_does_no_work_for_each_equal_key() {
     let [few, many] = [FEW, MANY].map(|count| {
-        let case = filled(count, &value("v"));
+        let case = case_with_entries(count, &value("v"));
         case.sh("cp db new; printf w | boltfs put new b/key-000500")
             .expect_success();
-        cost(1, &[&"diff", &"--stat", &case.db(), &case.join("new")])
+        measure(1, &[&"diff", &"--stat", &case.db(), &case.join("new")])
     });
     let is_flat = many.allocations < few.allocations + 100;
     assert!(is_flat, "{few:?} {many:?}");
@@ -82,16 +82,21 @@ fn diff_does_no_work_for_each_equal_key() {
 #[test]
 fn apply_of_renamed_buckets_is_linear() {
     let [few, many] = [200, 800].map(|count| {
-        let case = filled(count, &Node::Bucket(Tree::default()));
+        let case = case_with_entries(count, &Node::Bucket(Tree::default()));
         case.boltfs(&["export", "db", "out"]).expect_success();
         for n in 0..count {
             let path = |prefix| case.join(&format!("out/b/{prefix}-{n:06}"));
             fs::rename(path("key"), path("renamed")).unwrap();
         }
-        let cost = cost(0, &[&"apply", &case.join("out")]);
+        let cost = measure(0, &[&"apply", &case.join("out")]);
         let content = case.content();
-        let names = content.bucket(&[b"b".to_vec()]).unwrap().nodes.keys();
-        let renamed: Vec<_> = names.map(|name| name.starts_with(b"renamed")).collect();
+        let renamed: Vec<_> = content
+            .bucket(&[b"b".to_vec()])
+            .unwrap()
+            .nodes
+            .keys()
+            .map(|name| name.starts_with(b"renamed"))
+            .collect();
         assert_eq!(renamed, vec![true; count]);
         cost
     });
@@ -104,7 +109,7 @@ fn redact_of_nested_buckets_takes_linear_memory() {
         let (case, key) = (Case::new(), "a/".repeat(depth) + "k");
         case.sh(&format!("printf secret | boltfs put -p db {key}"))
             .expect_success();
-        let cost = cost(0, &[&"redact", &case.db(), &case.join("out"), &"a/a"]);
+        let cost = measure(0, &[&"redact", &case.db(), &case.join("out"), &"a/a"]);
         assert_eq!(case.boltfs(&["cat", "out", &key]).text(), "xxxxxx");
         cost
     });

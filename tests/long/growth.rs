@@ -13,7 +13,7 @@ use boltfs::view::name::{self, Parent};
 const MANY: usize = 100_000;
 
 /// Runs `work`, and fails the test if it takes longer than [`WAIT_LIMIT`].
-pub fn in_time(work: impl FnOnce() + Send + 'static) {
+pub fn run_within_limit(work: impl FnOnce() + Send + 'static) {
     let (finished, wait) = mpsc::channel();
     let worker = thread::spawn(move || {
         work();
@@ -26,7 +26,7 @@ pub fn in_time(work: impl FnOnce() + Send + 'static) {
 }
 
 /// Returns a bucket `b` with [`MANY`] keys, which `key` generates.
-fn full(key: impl Fn(usize) -> Vec<u8>) -> Tree {
+fn large_bucket(key: impl Fn(usize) -> Vec<u8>) -> Tree {
     let nodes = (0..MANY).map(|n| (key(n), Node::Value(b"value".to_vec())));
     let b = Tree {
         seq: 0,
@@ -35,32 +35,33 @@ fn full(key: impl Fn(usize) -> Vec<u8>) -> Tree {
     tree([("b", Node::Bucket(b))])
 }
 
-fn number(n: usize) -> Vec<u8> {
+fn numbered_key(n: usize) -> Vec<u8> {
     format!("key-{n:06}").into_bytes()
 }
 
 /// Returns up to `batch_size` names of `dir` after `cookie`, and the next cookie.
-fn names(fs: &Fs, dir: Ino, cookie: u64, batch_size: usize) -> (Vec<Vec<u8>>, u64) {
+fn list_batch(fs: &Fs, dir: Ino, cookie: u64, batch_size: usize) -> (Vec<Vec<u8>>, u64) {
     let (mut names, mut end) = (Vec::new(), cookie);
-    let listed = fs.vfs.readdir(dir, cookie, &mut |entry| {
-        end = entry.cookie;
-        if entry.name != b"." && entry.name != b".." {
-            names.push(entry.name.to_vec());
-        }
-        names.len() < batch_size
-    });
-    listed.unwrap();
+    fs.vfs
+        .readdir(dir, cookie, &mut |entry| {
+            end = entry.cookie;
+            if entry.name != b"." && entry.name != b".." {
+                names.push(entry.name.to_vec());
+            }
+            names.len() < batch_size
+        })
+        .unwrap();
     (names, end)
 }
 
 #[test]
 fn a_directory_that_is_emptied_while_it_is_read() {
-    in_time(|| {
-        let mut fs = Fs::new(&full(number));
+    run_within_limit(|| {
+        let mut fs = Fs::new(&large_bucket(numbered_key));
         let dir = fs.at("b").unwrap();
         let (mut cookie, mut removed) = (0, 0);
         loop {
-            let (names, end) = names(&fs, dir, cookie, 1);
+            let (names, end) = list_batch(&fs, dir, cookie, 1);
             let Some(name) = names.first() else { break };
             fs.vfs.unlink(dir, name).unwrap();
             (cookie, removed) = (end, removed + 1);
@@ -73,11 +74,11 @@ fn a_directory_that_is_emptied_while_it_is_read() {
 
 #[test]
 fn a_directory_that_is_emptied_from_its_start() {
-    in_time(|| {
-        let fs = Fs::new(&full(number));
+    run_within_limit(|| {
+        let fs = Fs::new(&large_bucket(numbered_key));
         let dir = fs.at("b").unwrap();
         let mut removed = 0;
-        while let Some(name) = names(&fs, dir, 0, 1).0.first() {
+        while let Some(name) = list_batch(&fs, dir, 0, 1).0.first() {
             fs.vfs.unlink(dir, name).unwrap();
             removed += 1;
         }
@@ -87,16 +88,15 @@ fn a_directory_that_is_emptied_from_its_start() {
 
 #[test]
 fn a_directory_that_is_filled_and_emptied_file_by_file() {
-    in_time(|| {
+    run_within_limit(|| {
         let mut fs = Fs::new(&tree([("b", bucket([]))]));
         let dir = fs.at("b").unwrap();
         for n in 0..MANY {
-            let made = fs.vfs.create(dir, &number(n), 0o644, 0, 0);
-            made.unwrap();
+            fs.vfs.create(dir, &numbered_key(n), 0o644, 0, 0).unwrap();
         }
         assert_eq!(fs.ls("b").len(), MANY);
         for n in 0..MANY {
-            fs.vfs.unlink(dir, &number(n)).unwrap();
+            fs.vfs.unlink(dir, &numbered_key(n)).unwrap();
         }
         assert!(fs.ls("b").is_empty());
         fs.commit();
@@ -105,7 +105,7 @@ fn a_directory_that_is_filled_and_emptied_file_by_file() {
 
 #[test]
 fn a_file_that_is_appended_to() {
-    in_time(|| {
+    run_within_limit(|| {
         const LINE: &[u8] = b"one hundred bytes, more or less, are what a line of a log has; \
                               this one has a few less than that\n";
         let mut fs = Fs::new(&tree([("b", bucket([("log", value(LINE))]))]));
@@ -123,17 +123,16 @@ fn a_file_that_is_appended_to() {
 
 #[test]
 fn long_names_that_share_a_prefix() {
-    in_time(|| {
-        let key = |n: usize| [&b"x".repeat(400)[..], &number(n)].concat();
-        let mut fs = Fs::new(&full(key));
+    run_within_limit(|| {
+        let key = |n: usize| [&b"x".repeat(400)[..], &numbered_key(n)].concat();
+        let mut fs = Fs::new(&large_bucket(key));
         let dir = fs.at("b").unwrap();
         for n in 0..MANY {
             let name = name::encode(&key(n), Parent::Other);
             assert!(name.len() <= 255);
             let found = fs.vfs.lookup(dir, &name).unwrap();
             if n % 2 == 0 {
-                let written = fs.vfs.write(found.ino, 0, b"V");
-                written.unwrap();
+                fs.vfs.write(found.ino, 0, b"V").unwrap();
             }
         }
         let after = fs.commit();
@@ -150,12 +149,11 @@ fn long_names_that_share_a_prefix() {
 
 #[test]
 fn many_nested_and_sibling_buckets() {
-    in_time(|| {
+    run_within_limit(|| {
         let mut fs = Fs::new(&tree([("b", bucket([]))]));
         let mut dir = fs.at("b").unwrap();
         for n in 0..MANY {
-            let made = fs.vfs.mkdir(dir, &number(n), 0o755, 0, 0);
-            let made = made.unwrap();
+            let made = fs.vfs.mkdir(dir, &numbered_key(n), 0o755, 0, 0).unwrap();
             if n % 100 == 0 {
                 dir = made.ino;
             }

@@ -6,7 +6,7 @@ use boltfs::etcd::rebuild::{JoinOptions, Rebuilder};
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 
-use crate::growth::in_time;
+use crate::growth::run_within_limit;
 
 const JOBS: usize = 100_000;
 
@@ -16,7 +16,7 @@ const DELETE_RANGE: u32 = 5;
 const ALARM: u32 = 10;
 
 /// Encodes a request whose arguments are the bytes fields 1, 2, and so on.
-fn request(field: u32, arguments: &[&str]) -> Vec<u8> {
+fn encode_request(field: u32, arguments: &[&str]) -> Vec<u8> {
     let (mut inner, mut outer) = (Vec::new(), Vec::new());
     for (number, argument) in (1..).zip(arguments) {
         put_bytes(&mut inner, number, argument.as_bytes());
@@ -28,8 +28,8 @@ fn request(field: u32, arguments: &[&str]) -> Vec<u8> {
 /// Returns the keys that are rebuilt from a WAL of `first`, and then of the jobs.
 fn keys_after(first: Vec<u8>) -> Vec<Vec<u8>> {
     let jobs = (0..JOBS).flat_map(|job| {
-        let put = request(PUT, &[&format!("/jobs/{job}"), "run"]);
-        [request(DELETE_RANGE, &["/jobs/", "/jobs0"]), put]
+        let put = encode_request(PUT, &[&format!("/jobs/{job}"), "run"]);
+        [encode_request(DELETE_RANGE, &["/jobs/", "/jobs0"]), put]
     });
     let mut writer = WalWriter::after(0);
     for (index, request) in (1000..).zip(std::iter::once(first).chain(jobs)) {
@@ -41,13 +41,17 @@ fn keys_after(first: Vec<u8>) -> Vec<Vec<u8>> {
     let (map, bytes) = (Map::from(Vec::new()), &writer.into_bytes()[..]);
     let wal = Wal::read(vec![Segment { name: "", bytes }]);
     let rebuilt = Rebuilder::new(&map, &wal, &|| {}).join(&wal, JoinOptions::up_to(u64::MAX));
-    let records = rebuilt.content.records.iter();
-    records.map(|record| record.kv.key.to_vec()).collect()
+    rebuilt
+        .content
+        .records
+        .iter()
+        .map(|record| record.kv.key.to_vec())
+        .collect()
 }
 
 #[test]
 fn deletions_that_are_certain() {
-    in_time(|| assert_eq!(keys_after(Vec::new()), [b"/jobs/99999"]));
+    run_within_limit(|| assert_eq!(keys_after(Vec::new()), [b"/jobs/99999"]));
 }
 
 #[test]
@@ -57,5 +61,5 @@ fn deletions_that_an_alarm_may_have_stopped() {
     put_number(&mut disarm, 1, 2);
     put_number(&mut disarm, 3, 1);
     put_bytes(&mut first, ALARM, &disarm);
-    in_time(|| assert_eq!(keys_after(first), [b"/jobs/99999"]));
+    run_within_limit(|| assert_eq!(keys_after(first), [b"/jobs/99999"]));
 }

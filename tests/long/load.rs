@@ -13,7 +13,7 @@ use crate::common::rng::seeded;
 use crate::common::{Bulk, Mount, Node, Options, Oracle, Rng, TempDir, Tree};
 
 /// Anonymous memory of the process that serves `mount`, in MiB.
-pub fn memory(mount: &Mount) -> u64 {
+pub fn daemon_memory(mount: &Mount) -> u64 {
     let pid = mount.processes()[0];
     let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the daemon runs");
     let line = status
@@ -25,7 +25,7 @@ pub fn memory(mount: &Mount) -> u64 {
     kib.parse::<u64>().unwrap() / 1024
 }
 
-pub fn database(dir: &TempDir, content: &Tree) -> std::path::PathBuf {
+pub fn create_database(dir: &TempDir, content: &Tree) -> std::path::PathBuf {
     let database = dir.join("db");
     Oracle::shared()
         .create(&database, content, Options::default())
@@ -47,7 +47,7 @@ fn one_bucket(values: &[(&str, &[u8])]) -> Tree {
 
 /// Makes one random operation on the bytes `range` of a file, and of its `model`.
 #[allow(unsafe_code)]
-fn operate(
+fn run_random_operation(
     rng: &mut Rng,
     path: &Path,
     file: &File,
@@ -108,7 +108,7 @@ fn a_million_random_reads_writes_truncations_and_maps_of_one_value() {
     const MAX_SIZE: usize = 256 << 10;
     seeded(1, |_, rng| {
         let dir = TempDir::new("fsx");
-        let database = database(&dir, &one_bucket(&[("value", b"")]));
+        let database = create_database(&dir, &one_bucket(&[("value", b"")]));
         let mount = Mount::new(&database, &["--raw"]);
         let path = mount.join("b/value");
         let file = OpenOptions::new()
@@ -122,10 +122,13 @@ fn a_million_random_reads_writes_truncations_and_maps_of_one_value() {
             let max_len = if rng.one_in(500) { MAX_SIZE } else { 4 << 10 };
             let at = rng.below(MAX_SIZE - 1);
             let len = rng.range(1, max_len.min(MAX_SIZE - at));
-            operate(rng, &path, &file, &mut model, at..at + len, number);
+            run_random_operation(rng, &path, &file, &mut model, at..at + len, number);
         }
-        println!("fsx: {OPERATIONS} operations, {} MiB", memory(&mount));
-        assert!(memory(&mount) < 64, "a value of 256 KiB was edited");
+        println!(
+            "fsx: {OPERATIONS} operations, {} MiB",
+            daemon_memory(&mount)
+        );
+        assert!(daemon_memory(&mount) < 64, "a value of 256 KiB was edited");
         drop(file);
         mount.umount();
         let found = Oracle::shared().dump(&database).unwrap();
@@ -184,7 +187,7 @@ fn sixteen_processes_in_the_same_buckets() {
             tree.nodes
                 .insert(format!("b{bucket}").into(), Node::Bucket(Tree::default()));
         }
-        let database = database(&dir, &tree);
+        let database = create_database(&dir, &tree);
         let mount = Mount::new(&database, &["--raw"]);
         let workers: Vec<_> = (0..16)
             .map(|number| {
@@ -215,7 +218,7 @@ fn sixteen_processes_in_the_same_buckets() {
         }
         println!(
             "16 processes: {operations} operations, {} MiB",
-            memory(&mount)
+            daemon_memory(&mount)
         );
         mount.umount();
         let found = Oracle::shared().dump(&database).unwrap();
@@ -249,12 +252,12 @@ fn a_bucket_of_a_million_keys_listed_grepped_and_half_deleted() {
         sh(&format!("ls -U {bucket} | wc -l")).trim(),
         KEYS.to_string()
     );
-    let listed = memory(&mount);
+    let listed = daemon_memory(&mount);
     assert_eq!(
         sh(&format!("find {bucket} -type f -size +0 | wc -l")).trim(),
         KEYS.to_string()
     );
-    // Random bytes: no value is this text. grep reads each of them to find out.
+    // No value contains this text, so grep has to read all of them.
     assert_eq!(
         sh(&format!(
             "grep -rc --include='*' no-such-text {bucket} | wc -l"
@@ -262,13 +265,13 @@ fn a_bucket_of_a_million_keys_listed_grepped_and_half_deleted() {
         .trim(),
         KEYS.to_string()
     );
-    let read = memory(&mount);
+    let read = daemon_memory(&mount);
     sh(&format!("find {bucket} -type f -name '*[02468]' -delete"));
     assert_eq!(
         sh(&format!("ls -U {bucket} | wc -l")).trim(),
         (KEYS / 2).to_string()
     );
-    let deleted = memory(&mount);
+    let deleted = daemon_memory(&mount);
     println!(
         "a million keys: {listed} MiB after listing, {read} MiB after reading, {deleted} \
          MiB with half of them deleted"
@@ -293,7 +296,7 @@ fn a_bucket_of_a_million_keys_listed_grepped_and_half_deleted() {
 fn one_value_of_a_gibibyte() {
     const SIZE: u64 = 1 << 30;
     let dir = TempDir::new("gibibyte");
-    let database = database(&dir, &one_bucket(&[("small", b"x")]));
+    let database = create_database(&dir, &one_bucket(&[("small", b"x")]));
     // Each piece encodes its position, so that a misplaced piece is detected.
     let piece = |number: u64| -> Vec<u8> {
         (0..(1 << 20) / 8)
@@ -316,7 +319,7 @@ fn one_value_of_a_gibibyte() {
     }
     drop(file);
     verify(&mount.join("b/big"));
-    let staged = memory(&mount);
+    let staged = daemon_memory(&mount);
     mount.umount();
 
     let mount = Mount::new(&database, &["-r"]);
@@ -324,16 +327,16 @@ fn one_value_of_a_gibibyte() {
     assert_eq!(fs::read(mount.join("b/small")).unwrap(), b"x");
     println!(
         "a gibibyte: {staged} MiB while it is staged, {} MiB when it is read",
-        memory(&mount)
+        daemon_memory(&mount)
     );
     assert!(staged < 64, "staged content has used {staged} MiB");
-    assert!(memory(&mount) < 24);
+    assert!(daemon_memory(&mount) < 24);
     mount.umount();
     Oracle::shared().assert_sound(&database);
 }
 
 /// Returns the CPU time that the daemon has used, in ticks of 10 ms.
-fn ticks(mount: &Mount) -> u64 {
+fn cpu_ticks(mount: &Mount) -> u64 {
     let pid = mount.processes()[0];
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("the daemon runs");
     let (_, fields) = stat.rsplit_once(") ").unwrap();
@@ -344,7 +347,7 @@ fn ticks(mount: &Mount) -> u64 {
 #[test]
 fn an_idle_daemon_stops_busy_polling() {
     let dir = TempDir::new("idle");
-    let database = database(&dir, &one_bucket(&[]));
+    let database = create_database(&dir, &one_bucket(&[]));
     let mount = Mount::new(&database, &[]);
     // Two threads send requests back to back, some of them slow.
     std::thread::scope(|scope| {
@@ -363,9 +366,9 @@ fn an_idle_daemon_stops_busy_polling() {
             });
         }
     });
-    let used = ticks(&mount);
+    let used = cpu_ticks(&mount);
     std::thread::sleep(Duration::from_secs(2));
-    let idle = ticks(&mount) - used;
+    let idle = cpu_ticks(&mount) - used;
     assert!(idle < 30, "{idle} hundredths of a second in two seconds");
     assert_eq!(fs::read_dir(mount.path().join("b")).unwrap().count(), 2_000);
     mount.umount();
@@ -378,22 +381,21 @@ fn an_idle_daemon_stops_busy_polling() {
 fn a_file_with_a_short_first_piece_is_not_kept_in_memory() {
     const MIB: usize = 200;
     let dir = TempDir::new("short-first");
-    let database = database(&dir, &one_bucket(&[]));
+    let database = create_database(&dir, &one_bucket(&[]));
     let mount = Mount::new(&database, &[]);
     let path = mount.join("b/k");
-    let mut whole = b"a short header\n".to_vec();
-    fs::write(&path, &whole).unwrap();
-    let file = OpenOptions::new().append(true).open(&path);
-    let file = file.unwrap();
+    let mut expected = b"a short header\n".to_vec();
+    fs::write(&path, &expected).unwrap();
+    let file = OpenOptions::new().append(true).open(&path).unwrap();
     for n in 0..MIB {
         let piece = vec![n as u8; 1 << 20];
         std::io::Write::write_all(&mut &file, &piece).unwrap();
-        whole.extend(&piece);
+        expected.extend(&piece);
     }
     drop(file);
-    let kept = memory(&mount);
+    let kept = daemon_memory(&mount);
     println!("{MIB} MiB behind a short first piece: {kept} MiB");
     assert!(kept < 64, "{kept} MiB are kept in memory");
-    assert!(fs::read(&path).unwrap() == whole);
+    assert!(fs::read(&path).unwrap() == expected);
     mount.umount();
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::{Fixture, Rng};
-use crate::targets::commit::{Outcome, mounted};
+use crate::targets::commit::{Outcome, mount_and_edit};
 use crate::targets::input::Input;
 use crate::targets::mutant::{self, FIXTURES};
 use crate::targets::reader;
@@ -52,7 +52,7 @@ struct Stats {
 
 impl Stats {
     /// Runs one case on a file of `len` bytes, asserts its limits, and records its outcome.
-    fn case(&mut self, what: &str, len: usize, run: impl FnOnce() -> Outcome) {
+    fn run_case(&mut self, what: &str, len: usize, run: impl FnOnce() -> Outcome) {
         let started = processor_time();
         let (outcome, memory) = memory::peak_in(run);
         let took = processor_time() - started;
@@ -65,10 +65,10 @@ impl Stats {
         self.committed += outcome.committed;
         self.too_large += usize::from(outcome.too_large);
         if let Some(why) = outcome.unopened {
-            *self.unopened.entry(kind(&why)).or_default() += 1;
+            *self.unopened.entry(mask_numbers(&why)).or_default() += 1;
         }
         for why in outcome.refused {
-            *self.refused.entry(kind(&why)).or_default() += 1;
+            *self.refused.entry(mask_numbers(&why)).or_default() += 1;
         }
         self.slowest = self.slowest.max(took);
         self.most_memory = self.most_memory.max(memory);
@@ -114,7 +114,7 @@ fn processor_time() -> Duration {
 }
 
 /// Replaces each number in `text` by `N`.
-fn kind(text: &str) -> String {
+fn mask_numbers(text: &str) -> String {
     let mut kind = String::new();
     for c in text.chars() {
         match c {
@@ -127,7 +127,7 @@ fn kind(text: &str) -> String {
 }
 
 /// Returns a fuzzer input with a few mutations of `fixture`, followed by edits.
-fn input(rng: &mut Rng, fixture: usize) -> Vec<u8> {
+fn random_input(rng: &mut Rng, fixture: usize) -> Vec<u8> {
     let changes = 1 + rng.below(3);
     let mut input = vec![fixture as u8, changes as u8];
     for _ in 0..changes {
@@ -172,15 +172,15 @@ fn nothing_readable_is_lost_by_50_000_mutations_of_sound_databases() {
                 &small
             };
             let fixture = *rng.pick(among);
-            let input = input(rng, fixture);
-            stats.case(
+            let input = random_input(rng, fixture);
+            stats.run_case(
                 &format!("seed {seed}"),
                 FIXTURES[fixture].bytes.len(),
                 || {
                     let mut input = Input::new(&input);
                     let file = mutant::database(&mut input);
-                    reader::database(file.clone());
-                    mounted(file, &mut input)
+                    reader::read_database(file.clone());
+                    mount_and_edit(file, &mut input)
                 },
             );
         });
@@ -226,13 +226,13 @@ fn nothing_readable_is_lost_by_edits_of_any_fixture() {
             _ if file.len() > 1 << 20 => 1,
             _ => EDITS / 10,
         };
-        reader::database(file.clone());
+        reader::read_database(file.clone());
         for n in 0..edits {
             let mut rng = Rng::new(n as u64);
             let input = rng.bytes(100);
             let what = format!("{} {n}", fixture.name());
-            stats.case(&what, file.len(), || {
-                mounted(file.clone(), &mut Input::new(&input))
+            stats.run_case(&what, file.len(), || {
+                mount_and_edit(file.clone(), &mut Input::new(&input))
             });
         }
     }
@@ -245,13 +245,13 @@ fn nothing_readable_is_lost_by_edits_of_any_fixture() {
 fn truncation_needs_memory_only_for_the_rest() {
     let mut fs = Fs::new(&tree([("b", bucket([]))]));
     fs.keep_journal();
-    // `held` is kept in memory, and `kept` only in the journal.
-    let (held, kept) = (fs.create("b/held"), fs.create("b/kept"));
-    let (held, kept) = (held.unwrap(), kept.unwrap());
+    // The content of one file stays in memory, and that of the other only in the journal.
+    let (in_memory, in_journal) = (fs.create("b/held"), fs.create("b/kept"));
+    let (in_memory, in_journal) = (in_memory.unwrap(), in_journal.unwrap());
     let whole = vec![b'x'; 4 << 20];
-    fs.vfs.write(held, 1, &whole).unwrap();
-    fs.vfs.write(held, 0, b"x").unwrap();
-    fs.vfs.write(kept, 0, &whole).unwrap();
+    fs.vfs.write(in_memory, 1, &whole).unwrap();
+    fs.vfs.write(in_memory, 0, b"x").unwrap();
+    fs.vfs.write(in_journal, 0, &whole).unwrap();
     for is_committed in [false, true] {
         if is_committed {
             // Mapping the in-memory journal would copy it.
@@ -259,12 +259,12 @@ fn truncation_needs_memory_only_for_the_rest() {
             fs.commit();
         }
         let pending = fs.pending();
-        for ino in [kept, held] {
-            if ino == held && !is_committed {
+        for ino in [in_journal, in_memory] {
+            if ino == in_memory && !is_committed {
                 continue; // Uncommitted content in memory is truncated in place.
             }
             let journal = fs.journal().map(|journal| journal.bytes());
-            memory::with_at_most(1 << 20, || {
+            memory::with_allocation_limit(1 << 20, || {
                 let refused = fs.truncate(ino, 3 << 20);
                 assert!(matches!(refused, Err(Error::NoMemory)), "{refused:?}");
             });
@@ -277,9 +277,9 @@ fn truncation_needs_memory_only_for_the_rest() {
     let fs = Fs::new(&tree([("b", bucket([]))]));
     let ino = fs.save("b/held", &whole).unwrap();
     let snapshot = fs.vfs.staged_snapshot();
-    let (cut, most) = memory::peak_in(|| fs.truncate(ino, 1 << 10));
+    let (cut, peak) = memory::peak_in(|| fs.truncate(ino, 1 << 10));
     cut.unwrap();
-    assert!(most < 1 << 20, "{most} bytes");
+    assert!(peak < 1 << 20, "{peak} bytes");
     assert_eq!(fs.read("b/held").unwrap(), [b'x'; 1 << 10]);
     drop(snapshot);
 }
@@ -303,7 +303,7 @@ fn an_edit_without_memory_is_refused() {
     let (pending, journal) = (fs.pending(), fs.journal().unwrap().bytes());
     for ino in [old, new, committed, kept] {
         let content = fs.read_node(ino).unwrap();
-        memory::with_at_most(1 << 20, || {
+        memory::with_allocation_limit(1 << 20, || {
             for offset in [2 << 20, 1 << 30] {
                 let written = fs.vfs.write(ino, offset, b"far behind");
                 assert!(matches!(written, Err(Error::NoMemory)), "{written:?}");
@@ -316,6 +316,6 @@ fn an_edit_without_memory_is_refused() {
     assert_eq!(fs.pending(), pending);
     assert_eq!(fs.journal().unwrap().bytes(), journal);
     // An edit within the limit succeeds.
-    memory::with_at_most(1 << 20, || fs.vfs.write(old, 1 << 18, b"x")).unwrap();
+    memory::with_allocation_limit(1 << 20, || fs.vfs.write(old, 1 << 18, b"x")).unwrap();
     fs.commit();
 }

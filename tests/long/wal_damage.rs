@@ -5,7 +5,7 @@ use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 
 use crate::common::rng::seeded;
-use crate::growth::in_time;
+use crate::growth::run_within_limit;
 use crate::targets;
 
 /// The size of a crafted segment. A quadratic reader needs far too long for it.
@@ -56,7 +56,7 @@ fn read_in_time(mut file: Vec<u8>, part: impl Fn(usize) -> Vec<u8>) {
         file.extend(part(file.len()));
     }
     file.resize(SIZE, 1);
-    in_time(move || {
+    run_within_limit(move || {
         let (name, bytes) = ("wal", &file[..]);
         let mut wal = Wal::read(vec![Segment { name, bytes }]);
         assert_ne!(wal.damage, []);

@@ -13,16 +13,20 @@ use crate::common::case::{Case, assert_failed};
 #[test]
 fn edits_are_committed_only_if_the_command_succeeds() {
     let case = Case::new();
-    let output = case.boltfs(&[
-        "db",
-        "--",
-        "sh",
-        "-c",
-        "cd \"$BOLTFS_MOUNT\" && echo one > b/k && pwd",
-    ]);
-    let output = output.expect_success();
-    let point = output.text();
-    assert!(!Path::new(point.trim()).exists(), "{point} is left");
+    let output = case
+        .boltfs(&[
+            "db",
+            "--",
+            "sh",
+            "-c",
+            "cd \"$BOLTFS_MOUNT\" && echo one > b/k && pwd",
+        ])
+        .expect_success();
+    let mount_point = output.text();
+    assert!(
+        !Path::new(mount_point.trim()).exists(),
+        "{mount_point} is left"
+    );
     assert_eq!(case.value("b", "k").as_deref(), Some("one"));
 
     let output = case.sh("boltfs db mnt -- sh -c 'echo two > mnt/b/k; exit 7'");
@@ -60,19 +64,19 @@ fn a_command_that_ignores_the_mount_gets_a_hint() {
 #[test]
 fn signals_reach_the_command_and_not_the_mount() {
     let case = Case::new();
-    let run = case.start("boltfs db mnt -- sh -c 'echo x > mnt/b/k; exec sleep 600'");
+    let running = case.start("boltfs db mnt -- sh -c 'echo x > mnt/b/k; exec sleep 600'");
     case.await_mounted();
     case.sh("until grep -q x mnt/b/k; do sleep 0.05; done")
         .expect_success();
     // Ctrl-C goes to the whole process group.
-    run.signal_group("INT");
-    let (status, stderr) = run.end();
+    running.signal_group("INT");
+    let (status, stderr) = running.end();
     assert_eq!(status, 128 + 2, "{stderr}");
     assert!(stderr.contains("discarded 1 change"), "{stderr}");
-    let run = case.start("boltfs db mnt -- sleep 600");
-    run.await_program("sleep");
-    run.signal("TERM");
-    let (status, stderr) = run.end();
+    let running = case.start("boltfs db mnt -- sleep 600");
+    running.await_program("sleep");
+    running.signal("TERM");
+    let (status, stderr) = running.end();
     assert_eq!(status, 128 + 15, "{stderr}");
     assert!(case.mount_entry().is_none() && !case.is_locked());
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
@@ -85,12 +89,13 @@ fn after_an_unmount_the_command_still_decides() {
     let output = case.sh("boltfs db mnt -- sh -c 'echo x > mnt/b/k; fusermount3 -u mnt; exit 3'");
     assert_failed(&output, 3, "discarded 1 change");
     // The command keeps running until the warning appears.
-    let output = case.sh(
-        "touch msgs; boltfs db mnt -- sh -c 'echo x > mnt/b/k; fusermount3 -u mnt
+    let output = case
+        .sh(
+            "touch msgs; boltfs db mnt -- sh -c 'echo x > mnt/b/k; fusermount3 -u mnt
          until grep \"was unmounted while the command runs: \" msgs; do sleep 0.05; \
          done' 2> msgs; cat msgs",
-    );
-    let output = output.expect_success();
+        )
+        .expect_success();
     assert!(output.text().contains("committed"), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("x"));
 }
@@ -99,18 +104,19 @@ fn after_an_unmount_the_command_still_decides() {
 #[test]
 fn umount_is_refused_while_the_command_runs() {
     let case = Case::new();
-    let output = case.sh("boltfs db mnt -- bash -c 'echo x > mnt/b/k; \
+    let output = case
+        .sh("boltfs db mnt -- bash -c 'echo x > mnt/b/k; \
                           if boltfs umount mnt || boltfs umount --discard mnt; then exit 0; fi
          echo commit > mnt/.boltfs/control; echo y > mnt/b/k; \
                           if timeout 10 boltfs umount --discard mnt; then exit 0; fi
          [ -e mnt/b ] && exit 3' ||
-         [ $? = 3 ]");
-    let output = output.expect_success();
+         [ $? = 3 ]")
+        .expect_success();
     let refusal = "belongs to a running command";
     assert_eq!(output.stderr.matches(refusal).count(), 3, "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("x"));
     // The same holds from outside the command, and a refused discard has no later effect.
-    let run = case
+    let running = case
         .start("boltfs db mnt -- bash -c 'echo z > mnt/b/k; until [ -e go ]; do sleep 0.05; done'");
     case.await_mounted();
     case.sh("until grep -q z mnt/b/k; do sleep 0.05; done")
@@ -119,7 +125,7 @@ fn umount_is_refused_while_the_command_runs() {
     assert_failed(&discard, 1, refusal);
     assert!(case.mount_entry().is_some());
     case.sh("touch go").expect_success();
-    let (status, stderr) = run.end();
+    let (status, stderr) = running.end();
     assert_eq!(status, 0, "{stderr}");
     assert_eq!(case.value("b", "k").as_deref(), Some("z"));
 }

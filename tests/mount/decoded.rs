@@ -107,11 +107,12 @@ fn an_edit_that_breaks_an_encoding_is_reported() {
         ),
     ] {
         let case = Case::of_program(program);
-        let output = case.sh(&format!(
-            "boltfs --strict db mnt; cd mnt; {edit}; cd ..; not boltfs umount mnt
+        let output = case
+            .sh(&format!(
+                "boltfs --strict db mnt; cd mnt; {edit}; cd ..; not boltfs umount mnt
              boltfs umount --discard mnt; boltfs db mnt; cd mnt; {edit}; cd ..; boltfs umount mnt"
-        ));
-        let output = output.expect_success();
+            ))
+            .expect_success();
         assert_eq!(output.stderr.matches(message).count(), 2, "{output}");
         assert!(
             output.stderr.contains("--strict commits no damage"),
@@ -154,8 +155,10 @@ fn the_decoded_tree_reflects_edits() {
          boltfs commit .; see new/key
          not test -e $there/.boltfs; rm b/other; not test -e $there/b/other
          cd ..; boltfs umount --discard mnt");
-    let number = |name, n| format!("can be MessagePack:\n {name}: {n}\n");
-    let [one, two, three] = [("one", 1), ("one", 2), ("two", 3)].map(|(name, n)| number(name, n));
+    let decoded = |name, number| format!("can be MessagePack:\n {name}: {number}\n");
+    let one = decoded("one", 1);
+    let two = decoded("one", 2);
+    let three = decoded("two", 3);
     let expected = format!("some text\n{one}{two}{two}{three}{three}");
     assert_eq!(output.expect_success().text(), expected);
 }

@@ -232,16 +232,16 @@ const BLOCKS: &[Block] = &[
     },
 ];
 
-fn page(name: &str) -> String {
+fn read_page(name: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
     fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
 }
 
 /// Returns the indented blocks of a page.
-fn blocks(name: &str) -> Vec<String> {
-    let page = page(name);
-    let blocks = page.split("\n\n").filter(|block| block.starts_with("    "));
-    blocks
+fn indented_blocks(name: &str) -> Vec<String> {
+    let page = read_page(name);
+    page.split("\n\n")
+        .filter(|block| block.starts_with("    "))
         .map(|block| block.trim().replace("\n    ", "\n"))
         .collect()
 }
@@ -255,14 +255,14 @@ fn sample() -> Case {
 
 #[test]
 fn each_block_of_commands_works() {
-    let mut left: Vec<_> = BLOCKS.iter().collect();
+    let mut unmatched: Vec<_> = BLOCKS.iter().collect();
     for name in PAGES {
-        for block in blocks(name) {
-            let known = left
+        for block in indented_blocks(name) {
+            let index = unmatched
                 .iter()
-                .position(|known| known.page == name && block.starts_with(known.start));
-            let known = known.unwrap_or_else(|| panic!("{name}: nothing runs this:\n{block}"));
-            let Block { place, check, .. } = left.remove(known);
+                .position(|known| known.page == name && block.starts_with(known.start))
+                .unwrap_or_else(|| panic!("{name}: nothing runs this:\n{block}"));
+            let Block { place, check, .. } = unmatched.remove(index);
             let before = match place {
                 Sample => "",
                 After(lines) => lines,
@@ -272,13 +272,13 @@ fn each_block_of_commands_works() {
             sample().sh(&line).expect_success();
         }
     }
-    let left: Vec<_> = left.iter().map(|block| block.start).collect();
-    assert!(left.is_empty(), "no page has {left:?} any more");
+    let unmatched: Vec<_> = unmatched.iter().map(|block| block.start).collect();
+    assert!(unmatched.is_empty(), "no page has {unmatched:?} any more");
 }
 
 /// Returns the rows of the table under a heading, each as its task and its commands.
-fn rows(name: &str, heading: &str) -> Vec<(String, Vec<String>)> {
-    let page = page(name);
+fn table_rows(name: &str, heading: &str) -> Vec<(String, Vec<String>)> {
+    let page = read_page(name);
     let (_, section) = page
         .split_once(&format!("\n## {heading}\n"))
         .unwrap_or_else(|| panic!("{name} has no {heading}"));
@@ -296,8 +296,9 @@ fn rows(name: &str, heading: &str) -> Vec<(String, Vec<String>)> {
                 panic!("{row}");
             };
             let code = commands.split('`').skip(1).step_by(2);
-            let commands = code.filter(|code| code.contains(' '));
-            let commands = commands.map(|code| code.replace("\\|", "|"));
+            let commands = code
+                .filter(|code| code.contains(' '))
+                .map(|code| code.replace("\\|", "|"));
             (task.to_owned(), commands.collect())
         })
         .collect()

@@ -35,8 +35,9 @@ fn application() -> Case {
     ];
     let nodes = nodes.map(|(key, node)| (key.into(), node)).into();
     Case::with(|db| {
-        let created = Oracle::shared().create(db, &Tree { seq: 0, nodes }, Options::default());
-        created.unwrap();
+        Oracle::shared()
+            .create(db, &Tree { seq: 0, nodes }, Options::default())
+            .unwrap();
     })
 }
 
@@ -164,7 +165,7 @@ fn strict_refuses_damage_and_accepts_harmless_edits() {
 
 /// Creates a database with JSON in `j`, protobuf in `p`, MessagePack in `m`, and more records in
 /// `many` than boltfs samples.
-fn formats() -> Case {
+fn case_with_formats() -> Case {
     let case = Case::new();
     case.sh(r#"rm db; {
         echo '{"path":"j/a","json":{"id":9007199254740995,"n":1}}'
@@ -181,7 +182,7 @@ fn formats() -> Case {
 // Proves V42, V43.
 #[test]
 fn damage_is_found_in_renamed_and_copied_keys() {
-    let case = formats();
+    let case = case_with_formats();
     let protobuf = "no longer valid protobuf";
     let json = "was JSON";
     let round = "sed s/995/996/";
@@ -227,7 +228,7 @@ fn damage_is_found_in_renamed_and_copied_keys() {
 // Proves V35.
 #[test]
 fn the_bucket_decides_how_new_json_is_stored() {
-    let case = formats();
+    let case = case_with_formats();
     case.sh(
         r#"printf '{"name":"z"}' | boltfs put db many/named; cp db both
         boltfs rm db many/named
@@ -259,8 +260,9 @@ fn empty_buckets_that_git_drops_are_damage() {
              boltfs apply --strict {files}"
         ));
         assert_eq!(output.code(), Some(1), "{output}");
-        let advice = output.stderr.lines();
-        let advice: Vec<_> = advice
+        let advice: Vec<_> = output
+            .stderr
+            .lines()
             .filter_map(|line| line.split_once("bucket: "))
             .collect();
         assert_eq!(advice.len(), 2, "{output}");

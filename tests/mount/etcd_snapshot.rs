@@ -219,10 +219,10 @@ fn a_killed_commit_leaves_the_old_or_the_new_snapshot() {
             assert_valid_hash(&case.db());
             let current = content(&case.db());
             let _ = case.boltfs(&["umount", "mnt"]);
-            let journal = case.join("db.boltfs-journal").exists();
+            let has_journal = case.join("db.boltfs-journal").exists();
             if current == old {
                 old_count += 1;
-                assert!(journal, "{call} {number}: the edit is lost");
+                assert!(has_journal, "{call} {number}: the edit is lost");
                 case.sh("boltfs --recover db mnt; boltfs umount mnt")
                     .expect_success();
             } else {

@@ -25,8 +25,8 @@ enum Entry {
 }
 
 /// Splits a key into printable characters and other bytes.
-fn characters(key: &[u8]) -> Vec<Result<char, u8>> {
-    let mut found = Vec::new();
+fn split_characters(key: &[u8]) -> Vec<Result<char, u8>> {
+    let mut parts = Vec::new();
     let mut rest = key;
     while let Some(&first) = rest.first() {
         let character = (1..=4).find_map(|len| {
@@ -34,9 +34,9 @@ fn characters(key: &[u8]) -> Vec<Result<char, u8>> {
             text.chars().next().filter(|c| !c.is_control())
         });
         rest = &rest[character.map_or(1, char::len_utf8)..];
-        found.push(character.ok_or(first));
+        parts.push(character.ok_or(first));
     }
-    found
+    parts
 }
 
 fn is_like_an_id(key: &[u8]) -> bool {
@@ -52,8 +52,8 @@ enum Level {
 
 /// Returns the file name of a key. Implements the documented rules independently of boltfs.
 fn name_of(key: &[u8], level: Level) -> Vec<u8> {
-    let characters = characters(key);
-    let text = characters
+    let characters = split_characters(key);
+    let text_len = characters
         .iter()
         .flatten()
         .map(|c| c.len_utf8())
@@ -61,7 +61,7 @@ fn name_of(key: &[u8], level: Level) -> Vec<u8> {
     let escape = |byte: u8| format!("%{byte:02X}").into_bytes();
     let parts: Vec<Vec<u8>> = if key == b"." || key == b".." {
         vec![b"%2E".repeat(key.len())]
-    } else if text == key.len() || (4 * text >= 3 * key.len() && !is_like_an_id(key)) {
+    } else if text_len == key.len() || (4 * text_len >= 3 * key.len() && !is_like_an_id(key)) {
         let is_first_escaped =
             key.starts_with(b"0x") || (level == Level::Root && key == b".boltfs");
         let parts = characters.iter().enumerate().map(|(at, part)| match *part {
@@ -95,7 +95,7 @@ fn name_of(key: &[u8], level: Level) -> Vec<u8> {
 }
 
 /// Returns the listing that the manifest's `bucket` must have.
-fn expected(bucket: &Value, level: Level) -> Listing {
+fn expected_listing(bucket: &Value, level: Level) -> Listing {
     let empty = serde_json::Map::new();
     let entries = |field: &str| bucket[field].as_object().unwrap_or(&empty).clone();
     let files = entries("keys").into_iter().map(|(key, value)| {
@@ -108,7 +108,7 @@ fn expected(bucket: &Value, level: Level) -> Listing {
     let directories = entries("buckets").into_iter().map(|(key, sub)| {
         (
             name_of(&from_hex(&key), level),
-            Entry::Directory(expected(&sub, Level::Nested)),
+            Entry::Directory(expected_listing(&sub, Level::Nested)),
         )
     });
     files.chain(directories).collect()
@@ -158,7 +158,7 @@ fn read_listing(directory: &Path, errors: &mut Vec<(PathBuf, io::Error)>) -> Lis
 }
 
 /// Returns the content and the modification time of a file.
-fn state(file: &Path) -> (Vec<u8>, std::time::SystemTime) {
+fn content_and_mtime(file: &Path) -> (Vec<u8>, std::time::SystemTime) {
     let metadata: Metadata = fs::metadata(file).unwrap();
     (fs::read(file).unwrap(), metadata.modified().unwrap())
 }
@@ -170,18 +170,21 @@ fn readable_fixtures_show_their_content_and_are_not_modified() {
         for fixture in Fixture::of_class(class).filter(|f| f.text("byte_order") != "big") {
             let name = fixture.name();
             let (_dir, file) = fixture.copy();
-            let before = state(&file);
+            let before = content_and_mtime(&file);
             let mount = Mount::new(&file, &["--raw"]);
             let mut errors = Vec::new();
             let listing = read_listing(mount.path(), &mut errors);
             assert!(errors.is_empty(), "{name}: {errors:?}");
             assert!(
-                listing == expected(&fixture.entry["content"], Level::Root),
+                listing == expected_listing(&fixture.entry["content"], Level::Root),
                 "{name}: {listing:?}"
             );
             let report = mount.umount();
             assert!(report.contains("nothing to commit"), "{name}: {report}");
-            assert!(state(&file) == before, "{name}: the file was modified");
+            assert!(
+                content_and_mtime(&file) == before,
+                "{name}: the file was modified"
+            );
         }
     }
 }
@@ -192,11 +195,11 @@ fn corruption_causes_eio_only_on_the_affected_path() {
     for fixture in Fixture::of_class("corrupt").filter(|f| f.entry["content"].is_object()) {
         let name = fixture.name();
         let (_dir, file) = fixture.copy();
-        let before = state(&file);
+        let before = content_and_mtime(&file);
         let mount = Mount::new(&file, &["--raw"]);
         let mut errors = Vec::new();
         let mut listing = read_listing(mount.path(), &mut errors);
-        for (key, node) in expected(&fixture.entry["content"], Level::Root) {
+        for (key, node) in expected_listing(&fixture.entry["content"], Level::Root) {
             assert_eq!(
                 listing.remove(&key),
                 Some(node),
@@ -234,7 +237,10 @@ fn corruption_causes_eio_only_on_the_affected_path() {
             assert!(!errors.is_empty(), "{name}: no error occurred");
         }
         mount.umount();
-        assert!(state(&file) == before, "{name}: the file was modified");
+        assert!(
+            content_and_mtime(&file) == before,
+            "{name}: the file was modified"
+        );
     }
 }
 
@@ -246,7 +252,7 @@ fn unusable_fixtures_are_refused_with_advice() {
     let mut count = 0;
     for fixture in unusable.chain(foreign) {
         let (_dir, file) = fixture.copy();
-        let before = state(&file);
+        let before = content_and_mtime(&file);
         // A truncated file can be mounted read-only, which the tests of faults cover.
         let is_truncated = fixture.name().starts_with("truncated");
         let option_sets: &[&[&str]] = if is_truncated {
@@ -267,7 +273,7 @@ fn unusable_fixtures_are_refused_with_advice() {
             );
         }
         assert!(
-            state(&file) == before,
+            content_and_mtime(&file) == before,
             "{}: the file was modified",
             fixture.name()
         );

@@ -187,19 +187,19 @@ fn id(which: &str) -> String {
 fn invalid_mount_options_are_refused_as_root() {
     needs_root!();
     let case = Case::new();
-    let refused = |options: &str, message: &str| {
+    let assert_refused = |options: &str, message: &str| {
         assert_failed(&case.boltfs(&["-o", options, "db", "mnt"]), 2, message);
         assert!(case.mount_entry().is_none());
     };
-    refused("ro,alow_other", "unknown mount option 'alow_other'");
-    refused(
+    assert_refused("ro,alow_other", "unknown mount option 'alow_other'");
+    assert_refused(
         "uid=no-such-user",
         "'uid=no-such-user': there is no such user",
     );
-    refused("gid=", "'gid=': there is no such group");
-    refused("umask=99", "'umask=99': give three octal digits");
-    refused("backup=", "'backup=': give the file");
-    refused("remount,ro", "remount is not supported");
+    assert_refused("gid=", "'gid=': there is no such group");
+    assert_refused("umask=99", "'umask=99': give three octal digits");
+    assert_refused("backup=", "'backup=': give the file");
+    assert_refused("remount,ro", "remount is not supported");
 
     let output = sh_ok(
         &case,

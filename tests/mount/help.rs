@@ -35,10 +35,10 @@ fn the_example_of_each_command_succeeds() {
         } else {
             "printf note > note.txt; boltfs put db cluster/note note.txt"
         };
-        let exported = "cp db db1; cp db db2; [[ $1 != *apply* ]] || boltfs export db files";
+        let prepare_files = "cp db db1; cp db db2; [[ $1 != *apply* ]] || boltfs export db files";
         let quoted = example.replace('\'', r"'\''");
         let output = case.sh(&format!(
-            "set -- '{quoted}'; {setup}; {exported}
+            "set -- '{quoted}'; {setup}; {prepare_files}
              status=0; {{ {example}; }} >out || status=$?
              [ ! -e mnt/.boltfs ] || boltfs umount --discard mnt
              exit $status"
@@ -59,8 +59,11 @@ fn the_opening_example_reads_and_edits_an_ordinary_database() {
     case.sh(fill).expect_success();
     let help = case.boltfs(&["--help"]).expect_success().text();
     let (intro, _) = help.split_once("\nLook:\n").unwrap();
-    let example = intro.lines().filter_map(|line| line.strip_prefix("    "));
-    let example = example.collect::<Vec<_>>().join("\n");
+    let example = intro
+        .lines()
+        .filter_map(|line| line.strip_prefix("    "))
+        .collect::<Vec<_>>()
+        .join("\n");
     let mail = r#"  "mail": "alice@example.org""#;
     assert_eq!(
         case.sh(&example).expect_success().text(),

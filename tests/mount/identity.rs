@@ -11,7 +11,7 @@ use crate::common::process::{Output, WAIT_LIMIT, needs_root, run_within, wait_un
 
 /// Two databases `a` and `b`. The mount of `b` has the device number of the former mount of `a`,
 /// whose daemon is still alive.
-struct Reused {
+struct ReusedDevice {
     case: Case,
     a: Running,
 }
@@ -20,7 +20,7 @@ struct Reused {
 /// alive. Then mounts `b` with the same device number.
 ///
 /// Retries if another mount on this machine takes the number first.
-fn reused(mount: &str, ending: &str) -> Reused {
+fn reuse_device_number(mount: &str, ending: &str) -> ReusedDevice {
     for _ in 0..20 {
         let case = Case::new();
         case.sh("cp db a; mv db b; mkdir ma mb").expect_success();
@@ -50,7 +50,7 @@ fn reused(mount: &str, ending: &str) -> Reused {
                 ))
                 .expect_success();
                 if device("mb") == expected {
-                    return Reused { case, a };
+                    return ReusedDevice { case, a };
                 }
                 break;
             }
@@ -61,8 +61,9 @@ fn reused(mount: &str, ending: &str) -> Reused {
     panic!("no mount got the device number of the one before it");
 }
 
-impl Reused {
-    fn value(&self, db: &str) -> Option<String> {
+impl ReusedDevice {
+    /// Returns the committed value of `b/edited` in `db`.
+    fn edited_value(&self, db: &str) -> Option<String> {
         let shown = self.case.sh(&format!(
             "flock {db} true; boltfs -r {db} look; cat look/b/edited || true; \
              boltfs umount look > /dev/null 2>&1"
@@ -78,7 +79,7 @@ impl Reused {
 fn a_stale_daemon_does_not_answer_for_another_mount_as_root() {
     needs_root!();
     for (options, kept) in [(&["--discard"][..], None), (&[][..], Some("of-b"))] {
-        let reused = reused("boltfs -f a ma", "kill -STOP $A; umount -i ma");
+        let reused = reuse_device_number("boltfs -f a ma", "kill -STOP $A; umount -i ma");
         let case = &reused.case;
         let status = case.boltfs(&["status", "mb"]).expect_success().text();
         assert!(status.contains("/b is mounted on "), "{status}");
@@ -93,8 +94,8 @@ fn a_stale_daemon_does_not_answer_for_another_mount_as_root() {
         reused.a.signal("CONT");
         case.sh("mkdir look; for n in f*; do if mountpoint -q $n; then umount $n; fi; done")
             .expect_success();
-        assert_eq!(reused.value("b").as_deref(), kept);
-        assert_eq!(reused.value("a").as_deref(), Some("of-a"));
+        assert_eq!(reused.edited_value("b").as_deref(), kept);
+        assert_eq!(reused.edited_value("a").as_deref(), Some("of-a"));
     }
 }
 
@@ -102,7 +103,7 @@ fn a_stale_daemon_does_not_answer_for_another_mount_as_root() {
 #[test]
 fn a_signal_to_a_stale_daemon_spares_other_mounts_as_root() {
     needs_root!();
-    let reused = reused("boltfs -f a ma", "kill -STOP $A; umount -i ma");
+    let reused = reuse_device_number("boltfs -f a ma", "kill -STOP $A; umount -i ma");
     let case = &reused.case;
     let user = case.start("env -C mb/b sleep 600");
     let cwd = format!("/proc/{}/cwd", user.id());
@@ -121,8 +122,8 @@ fn a_signal_to_a_stale_daemon_spares_other_mounts_as_root() {
     case.boltfs(&["umount", "mb"]).expect_success();
     case.sh("mkdir look; for n in f*; do if mountpoint -q $n; then umount $n; fi; done")
         .expect_success();
-    assert_eq!(reused.value("a").as_deref(), Some("of-a"));
-    assert_eq!(reused.value("b").as_deref(), Some("of-b"));
+    assert_eq!(reused.edited_value("a").as_deref(), Some("of-a"));
+    assert_eq!(reused.edited_value("b").as_deref(), Some("of-b"));
 }
 
 /// The mount of a command is unmounted from outside, while the command runs.
@@ -130,7 +131,7 @@ fn a_signal_to_a_stale_daemon_spares_other_mounts_as_root() {
 #[test]
 fn an_unmounted_command_does_not_answer_for_another_mount_as_root() {
     needs_root!();
-    let reused = reused(
+    let reused = reuse_device_number(
         "boltfs a ma -- bash -c 'until [ -e done ]; do sleep 0.05; done'",
         "fusermount3 -u ma",
     );
@@ -142,12 +143,12 @@ fn an_unmounted_command_does_not_answer_for_another_mount_as_root() {
         "touch done; mkdir look; for n in f*; do if mountpoint -q $n; then umount $n; fi; done",
     )
     .expect_success();
-    assert_eq!(reused.value("b").as_deref(), Some("of-b"));
-    assert_eq!(reused.value("a").as_deref(), Some("of-a"));
+    assert_eq!(reused.edited_value("b").as_deref(), Some("of-b"));
+    assert_eq!(reused.edited_value("a").as_deref(), Some("of-a"));
 }
 
 /// Runs `boltfs`, and interrupts it like Ctrl-C after `seconds`.
-fn interrupted_after(case: &Case, args: &[&str], seconds: u64) -> Output {
+fn run_and_interrupt(case: &Case, args: &[&str], seconds: u64) -> Output {
     let seconds = seconds.to_string();
     let mut command_line = vec!["-s", "INT", &seconds, "boltfs"];
     command_line.extend(args);
@@ -174,7 +175,7 @@ fn a_stopped_daemon_is_named_and_giving_up_changes_nothing() {
     ];
     // Each command waits until it is interrupted, so run them in parallel.
     let outputs = thread::scope(|scope| {
-        let threads = commands.map(|args| scope.spawn(|| interrupted_after(&case, args, 10)));
+        let threads = commands.map(|args| scope.spawn(|| run_and_interrupt(&case, args, 10)));
         threads.map(|thread| thread.join().unwrap())
     });
     for output in outputs {

@@ -13,23 +13,24 @@ use crate::common::process::run;
 
 /// Returns the standard output of `boltfs`, which must succeed.
 #[track_caller]
-fn printed(args: &[&str]) -> String {
+fn stdout_of(args: &[&str]) -> String {
     run(Command::new(BOLTFS).args(args)).expect_success().text()
 }
 
 /// Returns the commands that `boltfs --help` lists, such as `ls` and `etcd get`.
 fn commands() -> Vec<String> {
-    let help = printed(&["--help"]);
+    let help = stdout_of(&["--help"]);
     let (_, list) = help.split_once("\nLook:\n").unwrap();
     let (list, _) = list.split_once("\nUsage:").unwrap();
-    let entries = list.lines().filter_map(|line| line.strip_prefix("  "));
-    let names = entries.map(|entry| entry.split("  ").next().unwrap().to_owned());
-    names.collect()
+    list.lines()
+        .filter_map(|line| line.strip_prefix("  "))
+        .map(|entry| entry.split("  ").next().unwrap().to_owned())
+        .collect()
 }
 
 #[test]
 fn help_is_on_one_screen() {
-    let help = printed(&["-h"]);
+    let help = stdout_of(&["-h"]);
     assert!(help.lines().count() <= 24, "{help}");
     assert!(
         help.lines().all(|line| line.chars().count() <= 80),
@@ -40,7 +41,7 @@ fn help_is_on_one_screen() {
     }
     assert!(help.contains("export, apply"), "{help}");
     // The long help also has the options that the short one hides.
-    let long = printed(&["--help"]);
+    let long = stdout_of(&["--help"]);
     assert!(long.contains("Exit status: "), "{long}");
     for hidden in ["--bump-revision <N>", "--mark-compacted"] {
         assert!(
@@ -82,8 +83,8 @@ fn the_test_script_lists_its_changes() {
 #[test]
 fn the_version_is_that_of_the_crate() {
     let version = format!("boltfs {}\n", env!("CARGO_PKG_VERSION"));
-    assert_eq!(printed(&["--version"]), version);
-    assert_eq!(printed(&["-V"]), version);
+    assert_eq!(stdout_of(&["--version"]), version);
+    assert_eq!(stdout_of(&["-V"]), version);
 }
 
 #[test]

@@ -55,10 +55,10 @@ fn a_mount_is_found_by_every_name_of_its_database() {
     let case = Case::new();
     case.sh("ln db hard; mkdir other; boltfs db mnt")
         .expect_success();
-    let point = case.join("mnt").display().to_string();
+    let mount_point = case.join("mnt").display().to_string();
     let refused = case.boltfs(&["hard", "other"]);
-    assert_failed(&refused, 1, &format!("/hard is mounted on {point} "));
-    assert_failed(&refused, 1, &format!("boltfs umount {point}\n"));
+    assert_failed(&refused, 1, &format!("/hard is mounted on {mount_point} "));
+    assert_failed(&refused, 1, &format!("boltfs umount {mount_point}\n"));
     let daemon = case.daemon();
     let user = case.start("sleep 600 < mnt/b/k");
     case.sh(&format!(

@@ -38,13 +38,13 @@ fn application() -> Case {
 }
 
 /// Reads a bucket with the real bbolt.
-fn bucket(case: &Case, name: &str) -> Tree {
+fn read_bucket(case: &Case, name: &str) -> Tree {
     case.content().bucket(&[name.into()]).unwrap().clone()
 }
 
 /// Runs `lines` in a strict mount, which must refuse them. Returns its message.
 #[track_caller]
-fn refused_by_strict(case: &Case, lines: &str) -> String {
+fn strict_refusal(case: &Case, lines: &str) -> String {
     let before = case.content();
     let lines = format!("cd \"$BOLTFS_MOUNT\" && {lines}");
     let output = case.boltfs(&["--strict", "db", "--", "sh", "-c", &lines]);
@@ -59,7 +59,7 @@ fn refused_by_strict(case: &Case, lines: &str) -> String {
 fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
     let case = application();
     let add = "for id in $(seq 4 30); do printf {} >users/$(boltfs name --int $id); done";
-    assert!(refused_by_strict(&case, add).contains("user.bbolt.sequence -v 30"));
+    assert!(strict_refusal(&case, add).contains("user.bbolt.sequence -v 30"));
     for edit in [
         format!("boltfs db mnt; (cd mnt; {add}); boltfs umount mnt"),
         "printf {} | boltfs put db users/$(boltfs name --int 31)".to_owned(),
@@ -68,7 +68,7 @@ fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
             "{{ {edit}; }} 2>msgs; eval \"$(grep -o 'boltfs sequence [^;]*' msgs)\""
         ))
         .expect_success();
-        let users = bucket(&case, "users");
+        let users = read_bucket(&case, "users");
         assert_eq!(users.seq, users.nodes.len() as u64);
     }
     let printed = case.boltfs(&["sequence", "db", "users"]).expect_success();
@@ -88,7 +88,7 @@ fn a_sequence_that_repeats_ids_needs_force() {
     case.refuses(&["sequence", "db", "meta/schema", "2"]);
     case.sh("boltfs sequence --force db users 1")
         .expect_success();
-    assert_eq!(bucket(&case, "users").seq, 1);
+    assert_eq!(read_bucket(&case, "users").seq, 1);
     assert_failed(&case.boltfs(&["sequence", "db", "users", "2"]), 1, "Give 3");
 }
 
@@ -97,9 +97,9 @@ fn a_sequence_that_repeats_ids_needs_force() {
 fn text_in_place_of_a_binary_number_is_refused_by_strict() {
     let case = application();
     for edit in ["printf 8 >meta/schema", "echo 8 >meta/schema"] {
-        assert!(refused_by_strict(&case, edit).contains("boltfs value --int 8"));
+        assert!(strict_refusal(&case, edit).contains("boltfs value --int 8"));
     }
-    assert!(refused_by_strict(&case, "printf {} >users/21").contains("0x0000000000000015"));
+    assert!(strict_refusal(&case, "printf {} >users/21").contains("0x0000000000000015"));
     for (arguments, expected) in [
         ("--int 10", 10u64.to_be_bytes()),
         ("--int -2 --little-endian", (-2i64).to_le_bytes()),
@@ -109,7 +109,7 @@ fn text_in_place_of_a_binary_number_is_refused_by_strict() {
             "boltfs --strict db mnt; boltfs value {arguments} >mnt/meta/schema; boltfs umount mnt"
         ))
         .expect_success();
-        let stored = &bucket(&case, "meta").nodes[&b"schema"[..]];
+        let stored = &read_bucket(&case, "meta").nodes[&b"schema"[..]];
         assert!(*stored == Node::Value(expected.to_vec()), "{arguments}");
     }
     let too_long = case.boltfs(&["value", "--int", "256", "--bytes", "1"]);
@@ -127,14 +127,14 @@ fn tools_make_temporary_files_and_backups_beside_a_binary_key() {
          grep 'bak.*leftover' mnt/.boltfs/pending; rm $f.bak",
     ] {
         let case = application();
-        let mut expected = bucket(&case, "users");
+        let mut expected = read_bucket(&case, "users");
         let new = Node::Value(br#"{"name":"new"}"#.to_vec());
         expected.nodes.insert(1u64.to_be_bytes().to_vec(), new);
         case.sh(&format!(
             "f=mnt/users/{ONE}; boltfs --strict db mnt; {edit}; boltfs umount mnt"
         ))
         .expect_success();
-        assert!(bucket(&case, "users") == expected, "{edit}");
+        assert!(read_bucket(&case, "users") == expected, "{edit}");
     }
 }
 

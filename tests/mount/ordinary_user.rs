@@ -17,7 +17,7 @@ user() { $user "$@"; }
 "#;
 
 #[track_caller]
-fn with_user(case: &Case, lines: &str) -> Output {
+fn run_with_user(case: &Case, lines: &str) -> Output {
     case.sh_in_namespace(&[WITH_USER, lines].concat())
         .expect_success()
 }
@@ -28,11 +28,12 @@ fn with_user(case: &Case, lines: &str) -> Output {
 fn a_daemon_outside_the_user_namespace_is_recognised_as_root() {
     needs_root!();
     let case = Case::new();
-    let output = case.sh("cp \"$boltfs\" boltfs; chmod 755 . boltfs; ./boltfs db mnt
+    let output = case
+        .sh("cp \"$boltfs\" boltfs; chmod 755 . boltfs; ./boltfs db mnt
          nobody=\"setpriv --reuid=nobody --regid=nogroup --clear-groups\"
          not $nobody unshare --user --map-root-user ./boltfs diff $PWD/mnt
-         ./boltfs umount --discard mnt 2> /dev/null");
-    let output = output.expect_success();
+         ./boltfs umount --discard mnt 2> /dev/null")
+        .expect_success();
     let expected = "outside this namespace";
     assert!(output.stderr.contains(expected), "{output}");
 }
@@ -59,16 +60,17 @@ fn a_user_without_a_name_gets_a_reason_as_root() {
 fn a_fusermount3_that_is_not_setuid_is_reported_as_root() {
     needs_root!();
     let case = Case::new();
-    let output = case.sh_in_namespace(
-        r#"
+    let output = case
+        .sh_in_namespace(
+            r#"
         mknod fuse c 10 229; chmod 666 fuse; mount --bind fuse /dev/fuse
         cp "$boltfs" "$(command -v fusermount3)" .; chmod 755 . boltfs fusermount3
         chown -R nobody db mnt
         not setpriv --reuid=nobody --regid=nogroup --clear-groups \
             env "PATH=$PWD:$PATH" boltfs db mnt
         "#,
-    );
-    let output = output.expect_success();
+        )
+        .expect_success();
     let expected = "chmod u+s \"$(command -v fusermount3)\"";
     assert!(output.stderr.contains(expected), "{output}");
 }
@@ -77,7 +79,7 @@ fn a_fusermount3_that_is_not_setuid_is_reported_as_root() {
 fn an_ordinary_user_mounts_through_fusermount3_as_root() {
     needs_root!();
     let case = Case::new();
-    let output = with_user(
+    let output = run_with_user(
         &case,
         r#"
         user ./boltfs user/db user/mnt
@@ -138,7 +140,7 @@ fn a_killed_discard_of_a_user_drops_nothing_as_root() {
     needs_root!();
     let case = Case::new();
     let before = fs::read(case.db()).unwrap();
-    with_user(
+    run_with_user(
         &case,
         r#"
         mkdir slow
@@ -164,7 +166,7 @@ exec /bin/fusermount3 "$@"
 fn a_reader_of_the_database_can_edit_a_copy_as_root() {
     needs_root!();
     let case = Case::new();
-    let output = with_user(
+    let output = run_with_user(
         &case,
         r#"
         chown 0:0 user/db; chmod 444 user/db

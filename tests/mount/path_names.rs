@@ -95,25 +95,28 @@ fn run_all(stem: &str, wrap: fn(&str) -> String) {
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
-fn quietly(script: &str) -> String {
+fn discard_stdout(script: &str) -> String {
     format!("{{ {script}; }} >/dev/null")
 }
 
 #[test]
 fn every_command_has_a_script() {
-    let named = SCRIPTS.iter().filter(|(command, _)| !command.is_empty());
-    let named: BTreeSet<_> = named.map(|(command, _)| command.to_string()).collect();
+    let named: BTreeSet<_> = SCRIPTS
+        .iter()
+        .filter(|(command, _)| !command.is_empty())
+        .map(|(command, _)| command.to_string())
+        .collect();
     assert_eq!(named, listed_commands());
 }
 
 #[test]
 fn every_command_takes_paths_that_are_not_utf8() {
-    run_all("$'caf\\xe9'", quietly);
+    run_all("$'caf\\xe9'", discard_stdout);
 }
 
 #[test]
 fn every_command_takes_names_of_250_bytes() {
-    run_all(&"n".repeat(249), quietly);
+    run_all(&"n".repeat(249), discard_stdout);
 }
 
 // Proves S6.

@@ -20,7 +20,7 @@ const TESTS: usize = 398;
 const SKIPPED: [&str; 1] = ["link::link_count_max"];
 
 /// Returns the path of the suite's program.
-fn suite() -> PathBuf {
+fn suite_path() -> PathBuf {
     let suite = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join(format!("target/tools/pjdfstest-{VERSION}/bin/pjdfstest"));
     assert!(
@@ -34,7 +34,7 @@ fn suite() -> PathBuf {
 
 /// Returns a command that runs the suite under strace. The suite does not print the names that the
 /// file system refuses, but `trace` shows them.
-fn traced(suite: &Path, trace: &Path) -> Command {
+fn traced_command(suite: &Path, trace: &Path) -> Command {
     let mut command = Command::new("strace");
     command
         .args(["-f", "--seccomp-bpf", "-qq", "-Z", "-e", "trace=%file"])
@@ -49,7 +49,7 @@ fn traced(suite: &Path, trace: &Path) -> Command {
 #[test]
 fn pjdfstest_as_root() {
     needs_root!();
-    let suite = suite();
+    let suite = suite_path();
     let directory = TempDir::new("posix");
     let database = directory.join("db");
     let mount = Mount::new(&database, &["--create", "-o", "allow_other"]);
@@ -67,7 +67,7 @@ fn pjdfstest_as_root() {
     let configuration = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/pjdfstest.toml");
     let trace = directory.join("trace");
     let run = |configuration: &Path, tests: &[String]| {
-        let mut suite = traced(&suite, &trace);
+        let mut suite = traced_command(&suite, &trace);
         suite.arg("--configuration-file").arg(configuration);
         suite.arg("--path").arg(&test_dir);
         suite.arg("--secondary-fs").arg(directory.path());

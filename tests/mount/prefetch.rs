@@ -99,7 +99,7 @@ struct Stress {
 }
 
 /// Returns the MVCC records of an etcd that stored these files in random order.
-fn records(contents: &[Vec<u8>], rng: &mut Rng) -> Vec<(Vec<u8>, Vec<u8>)> {
+fn mvcc_records(contents: &[Vec<u8>], rng: &mut Rng) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut files: Vec<usize> = (0..contents.len()).collect();
     for last in (1..files.len()).rev() {
         files.swap(last, rng.range(0, last));
@@ -125,7 +125,7 @@ fn records(contents: &[Vec<u8>], rng: &mut Rng) -> Vec<(Vec<u8>, Vec<u8>)> {
 
 /// Creates a database with one directory of small files, and returns their contents. Most files
 /// share a page, and a few fill one.
-fn database(path: &Path, place: Place, rng: &mut Rng) -> Vec<Vec<u8>> {
+fn create_database(path: &Path, place: Place, rng: &mut Rng) -> Vec<Vec<u8>> {
     fs::write(path, empty_database(4096)).unwrap();
     let contents: Vec<Vec<u8>> = (0..FILES)
         .map(|file| {
@@ -140,19 +140,21 @@ fn database(path: &Path, place: Place, rng: &mut Rng) -> Vec<Vec<u8>> {
         .collect();
     let writable = true;
     let disk = DbFile::open(path, writable).unwrap();
-    let base = Snapshot::open(disk.map().unwrap(), Default::default());
-    let base = base.unwrap();
+    let base = Snapshot::open(disk.map().unwrap(), Default::default()).unwrap();
     let buckets = match place {
         Place::Bucket => {
-            let values = contents.iter().enumerate();
-            let values = values.map(|(file, value)| (key(file).into_bytes(), value.clone()));
+            let values = contents
+                .iter()
+                .enumerate()
+                .map(|(file, value)| (key(file).into_bytes(), value.clone()));
             vec![("bucket", values.collect())]
         }
-        Place::Tree => vec![("key", records(&contents, rng)), ("meta", Vec::new())],
+        Place::Tree => vec![("key", mvcc_records(&contents, rng)), ("meta", Vec::new())],
     };
     let edits = buckets.into_iter().map(|(name, values): (_, Vec<_>)| {
-        let puts = values.into_iter();
-        let puts = puts.map(|(key, value)| Ok((Cow::Owned(key), Edit::Put(Cow::Owned(value)))));
+        let puts = values
+            .into_iter()
+            .map(|(key, value)| Ok((Cow::Owned(key), Edit::Put(Cow::Owned(value)))));
         let bucket = BucketEdit {
             source: Source::New,
             sequence: None,
@@ -188,7 +190,7 @@ impl Stress {
         self.bucket.join(key(file))
     }
 
-    fn step(&self) {
+    fn record_progress(&self) {
         self.progress.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -197,7 +199,7 @@ impl Stress {
         let expected = &self.files[file];
         let before = expected.sequence_counter.load(Ordering::SeqCst);
         let found = read_with(&self.path(file));
-        self.step();
+        self.record_progress();
         let content = expected.content();
         if before % 2 == 1 || expected.sequence_counter.load(Ordering::SeqCst) != before {
             return;
@@ -207,7 +209,7 @@ impl Stress {
     }
 
     /// Reads every file once, starting at the reader's position.
-    fn walk(&self, reader: usize, read_with: impl Fn(&Path) -> Vec<u8>) {
+    fn read_all(&self, reader: usize, read_with: impl Fn(&Path) -> Vec<u8>) {
         let start = self.readers[reader].load(Ordering::Relaxed);
         for n in 0..FILES {
             let file = (start + n) % FILES;
@@ -217,8 +219,8 @@ impl Stress {
     }
 
     /// Writes to files just ahead of a reader.
-    fn write(&self, writer: usize, writers: usize, rng: &mut Rng) {
-        let mut write = writer as u64 + 1;
+    fn write_until_done(&self, writer: usize, writers: usize, rng: &mut Rng) {
+        let mut write_id = writer as u64 + 1;
         while !self.done.load(Ordering::Relaxed) {
             let reader = rng.below(self.readers.len());
             let near = self.readers[reader].load(Ordering::Relaxed) + rng.below(80);
@@ -227,14 +229,14 @@ impl Stress {
             if file >= FILES {
                 continue;
             }
-            write += writers as u64;
+            write_id += writers as u64;
             let expected = &self.files[file];
             expected.sequence_counter.fetch_add(1, Ordering::SeqCst);
             let old = expected.content().clone();
-            let new = random_write(&self.path(file), file, write, old, rng);
+            let new = random_write(&self.path(file), file, write_id, old, rng);
             *expected.content() = new;
             expected.sequence_counter.fetch_add(1, Ordering::SeqCst);
-            self.step();
+            self.record_progress();
             if rng.one_in(4) {
                 self.read(file, |path| fs::read(path).unwrap());
             }
@@ -272,7 +274,7 @@ fn assert_same(file: usize, found: &[u8], expected: &[u8]) {
 
 /// Panics if there is no progress for a long time. Kills the daemon first, to wake the blocked
 /// threads.
-fn watchdog(stress: &Stress, daemons: &[i32], done: &AtomicBool) {
+fn run_watchdog(stress: &Stress, daemons: &[i32], done: &AtomicBool) {
     let mut last = 0;
     let mut since = Instant::now();
     while !done.load(Ordering::Relaxed) {
@@ -292,7 +294,7 @@ fn watchdog(stress: &Stress, daemons: &[i32], done: &AtomicBool) {
 
 /// Runs one mount, in which the readers read all files while the writers write just ahead of them.
 /// Returns the number of compared reads.
-fn round(database: &Path, place: Place, contents: &mut Vec<Vec<u8>>, rng: &mut Rng) -> u64 {
+fn run_round(database: &Path, place: Place, contents: &mut Vec<Vec<u8>>, rng: &mut Rng) -> u64 {
     let mount = Mount::new(database, place.mount_options());
     let stress = Stress::new(&mount, place, contents);
     // List the directory, because the kernel accepts prefetched data only for known inodes.
@@ -302,17 +304,19 @@ fn round(database: &Path, place: Place, contents: &mut Vec<Vec<u8>>, rng: &mut R
     const WRITERS: usize = 2;
     let seeds: Vec<u64> = (0..WRITERS).map(|_| rng.next()).collect();
     thread::scope(|scope| {
-        scope.spawn(|| watchdog(&stress, &daemons, &done));
+        scope.spawn(|| run_watchdog(&stress, &daemons, &done));
         let stress = &stress;
         let writers: Vec<_> = seeds
             .into_iter()
             .enumerate()
-            .map(|(n, seed)| scope.spawn(move || stress.write(n, WRITERS, &mut Rng::new(seed))))
+            .map(|(n, seed)| {
+                scope.spawn(move || stress.write_until_done(n, WRITERS, &mut Rng::new(seed)))
+            })
             .collect();
         let readers = [
-            scope.spawn(|| stress.walk(0, read_plain)),
-            scope.spawn(|| stress.walk(1, read_mapped)),
-            scope.spawn(|| stress.walk(2, read_by_sendfile)),
+            scope.spawn(|| stress.read_all(0, read_plain)),
+            scope.spawn(|| stress.read_all(1, read_mapped)),
+            scope.spawn(|| stress.read_all(2, read_by_sendfile)),
         ];
         let readers = readers.map(|reader| reader.join());
         stress.done.store(true, Ordering::Relaxed);
@@ -339,15 +343,14 @@ fn round(database: &Path, place: Place, contents: &mut Vec<Vec<u8>>, rng: &mut R
 }
 
 /// Returns the committed content of each file, by name.
-fn stored(snapshot: &Snapshot, place: Place) -> HashMap<Vec<u8>, Vec<u8>> {
+fn stored_files(snapshot: &Snapshot, place: Place) -> HashMap<Vec<u8>, Vec<u8>> {
     let name: &[u8] = match place {
         Place::Bucket => b"bucket",
         Place::Tree => b"key",
     };
     let bucket = snapshot.root().get(name).unwrap();
     let bucket = snapshot.root().sub_bucket(&bucket.unwrap());
-    let elements = bucket.unwrap().iter();
-    let elements = elements.map(|element| element.unwrap());
+    let elements = bucket.unwrap().iter().map(|element| element.unwrap());
     // The last record of a key is its current value.
     let values = elements.map(|element| match place {
         Place::Bucket => (element.key.to_vec(), element.value.to_vec()),
@@ -359,22 +362,22 @@ fn stored(snapshot: &Snapshot, place: Place) -> HashMap<Vec<u8>, Vec<u8>> {
     values.collect()
 }
 
-fn stress(place: Place) {
+fn run_stress_test(place: Place) {
     crate::common::rng::seeded(1, |_, rng| {
         let directory = TempDir::new("prefetch");
         let path = directory.join("db");
-        let mut contents = database(&path, place, rng);
+        let mut contents = create_database(&path, place, rng);
         let seconds = std::env::var("BOLTFS_STRESS_SECONDS");
         let seconds = seconds.ok().and_then(|s| s.parse().ok()).unwrap_or(10);
         let started = Instant::now();
         let mut compared = 0;
         while compared == 0 || started.elapsed() < Duration::from_secs(seconds) {
-            compared += round(&path, place, &mut contents, rng);
+            compared += run_round(&path, place, &mut contents, rng);
         }
         let file = File::open(&path).unwrap();
         let map = boltfs::bolt::Map::of(&file).unwrap();
         let snapshot = Snapshot::open(map, Default::default()).unwrap();
-        let stored = stored(&snapshot, place);
+        let stored = stored_files(&snapshot, place);
         assert_eq!(stored.len(), FILES);
         for (file, content) in contents.iter().enumerate() {
             assert_same(file, &stored[key(file).as_bytes()], content);
@@ -385,10 +388,10 @@ fn stress(place: Place) {
 
 #[test]
 fn no_stale_read_or_lost_write_in_a_bucket() {
-    stress(Place::Bucket);
+    run_stress_test(Place::Bucket);
 }
 
 #[test]
 fn no_stale_read_or_lost_write_in_the_etcd_tree() {
-    stress(Place::Tree);
+    run_stress_test(Place::Tree);
 }

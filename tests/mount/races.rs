@@ -7,7 +7,7 @@ use crate::common::fs::{bucket, tree, value};
 use crate::common::process::needs_root;
 use crate::common::{Node, Options, Oracle, Tree};
 
-fn one_file() -> Case {
+fn small_case() -> Case {
     Case::with(|db| {
         let content = tree([
             ("b", bucket([("k", value("value"))])),
@@ -21,7 +21,7 @@ fn one_file() -> Case {
 }
 
 /// Creates a bucket `b` with `count` keys, each of which holds its own name.
-fn with_keys(count: usize) -> (Case, Tree) {
+fn case_with_keys(count: usize) -> (Case, Tree) {
     let mut keys = Tree::default();
     for number in 0..count {
         let key = format!("key{number:04}");
@@ -40,7 +40,7 @@ fn with_keys(count: usize) -> (Case, Tree) {
 // Proves C15.
 #[test]
 fn an_open_file_whose_content_is_discarded_is_stale() {
-    let case = one_file();
+    let case = small_case();
     // Open the file for appending, and for reading and writing.
     case.sh(
         "boltfs db mnt; exec 3>> mnt/b/k 4<> mnt/b/k; head -c 50 /dev/zero | tr '\\0' x >&3
@@ -56,7 +56,7 @@ fn an_open_file_whose_content_is_discarded_is_stale() {
 // Proves C17.
 #[test]
 fn an_open_file_that_was_not_edited_survives_a_discard() {
-    let case = one_file();
+    let case = small_case();
     case.sh(
         "boltfs db mnt; exec 3>> mnt/b/k 4< mnt/b/k; echo edited > mnt/c/k
          echo discard > mnt/.boltfs/control; [ \"$(cat <&4)\" = value ]
@@ -70,8 +70,8 @@ fn an_open_file_that_was_not_edited_survives_a_discard() {
 // Proves C16.
 #[test]
 fn reads_and_appends_during_discards_see_no_zeros() {
-    let case = one_file();
-    fs::write(case.join("append.py"), APPEND_BESIDE_DISCARDS).unwrap();
+    let case = small_case();
+    fs::write(case.join("append.py"), APPEND_DURING_DISCARDS).unwrap();
     case.sh("boltfs db mnt; python3 append.py mnt; printf end >> mnt/b/k; boltfs umount mnt")
         .expect_success();
     let stored = case.value("b", "k").unwrap();
@@ -85,7 +85,7 @@ fn reads_and_appends_during_discards_see_no_zeros() {
 ///
 /// Discards race with both reads and writes. A read never overlaps a write: the kernel's page cache
 /// can then return zeros without any discard (F7).
-const APPEND_BESIDE_DISCARDS: &str = r"
+const APPEND_DURING_DISCARDS: &str = r"
 import errno, os, sys, threading, time
 path, done, faults, read_well = sys.argv[1] + '/b/k', False, [], [0, 0]
 one_at_a_time = threading.Lock()
@@ -140,8 +140,8 @@ assert not faults, faults
 #[test]
 fn a_discard_during_unlinks_keeps_the_committed_values() {
     const KEYS: usize = 1000;
-    let (case, mut content) = with_keys(KEYS);
-    fs::write(case.join("unlink.py"), UNLINK_BESIDE_DISCARDS).unwrap();
+    let (case, mut content) = case_with_keys(KEYS);
+    fs::write(case.join("unlink.py"), UNLINK_DURING_DISCARDS).unwrap();
     case.sh(&format!(
         "boltfs db mnt; python3 unlink.py mnt {KEYS} 12; echo x > mnt/b/edit; rm mnt/b/edit; \
          boltfs umount mnt"
@@ -157,7 +157,7 @@ fn a_discard_during_unlinks_keeps_the_committed_values() {
 
 /// Four processes unlink keys, with a discard at a random time. Every remaining key must have its
 /// committed value.
-const UNLINK_BESIDE_DISCARDS: &str = r"
+const UNLINK_DURING_DISCARDS: &str = r"
 import os, random, sys, time
 mnt, keys, rounds = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
 names = ['%s/b/key%04d' % (mnt, number) for number in range(keys)]
@@ -203,7 +203,7 @@ for round in range(rounds):
 #[test]
 fn an_open_unlinked_file_survives_memory_pressure_as_root() {
     needs_root!();
-    let (case, _) = with_keys(3000);
+    let (case, _) = case_with_keys(3000);
     fs::write(case.join("open.py"), OPEN_AND_UNLINK).unwrap();
     case.sh(
         "boltfs db mnt; ls -l mnt/b > /dev/null
@@ -293,7 +293,7 @@ fn of_two_simultaneous_mounts_on_one_directory_one_succeeds() {
 /// so that the exit nearly always meets such a write.
 #[test]
 fn a_mount_that_ends_during_a_refused_write_releases_the_writer_as_root() {
-    let case = one_file();
+    let case = small_case();
     let lines = r#"boltfs db mnt
         pid=$(jq .pid mnt/.boltfs/info)
         exec 3>mnt/b/new; printf first >&3

@@ -54,12 +54,12 @@ fn path_in(mount: &Mount, path: &[Vec<u8>]) -> PathBuf {
         .collect()
 }
 
-fn child(path: &[Vec<u8>], key: &[u8]) -> Path {
+fn child_path(path: &[Vec<u8>], key: &[u8]) -> Path {
     path.iter().cloned().chain([key.to_vec()]).collect()
 }
 
 /// Picks a bucket and a key, which is either an existing or a random one.
-fn choose(rng: &mut Rng, tree: &Tree, buckets: &[Path]) -> (Path, Vec<u8>) {
+fn choose_entry(rng: &mut Rng, tree: &Tree, buckets: &[Path]) -> (Path, Vec<u8>) {
     let bucket = if buckets.is_empty() {
         vec![]
     } else {
@@ -81,16 +81,16 @@ fn choose(rng: &mut Rng, tree: &Tree, buckets: &[Path]) -> (Path, Vec<u8>) {
 }
 
 /// Makes one random edit, both in the mount and in the model.
-fn edit(rng: &mut Rng, mount: &Mount, tree: &mut Tree) {
+fn make_random_edit(rng: &mut Rng, mount: &Mount, tree: &mut Tree) {
     let buckets = tree.bucket_paths();
-    let (bucket, key) = choose(rng, tree, &buckets);
-    let target = path_in(mount, &child(&bucket, &key));
+    let (bucket, key) = choose_entry(rng, tree, &buckets);
+    let target = path_in(mount, &child_path(&bucket, &key));
     let existing = tree.bucket(&bucket).unwrap().nodes.get(&key).cloned();
     match (rng.below(12), existing) {
         // Create a bucket, possibly in the root.
         (0, _) => {
             let parent = if rng.one_in(3) { vec![] } else { bucket };
-            let path = child(&parent, &key);
+            let path = child_path(&parent, &key);
             let created = fs::create_dir(path_in(mount, &path));
             let expected = tree.apply(&Edit::CreateBucket { path: path.clone() });
             assert_eq!(
@@ -102,13 +102,13 @@ fn edit(rng: &mut Rng, mount: &Mount, tree: &mut Tree) {
         (1, Some(Node::Bucket(_))) if rng.one_in(3) => {
             fs::remove_dir_all(&target).unwrap();
             tree.apply(&Edit::DeleteBucket {
-                path: child(&bucket, &key),
+                path: child_path(&bucket, &key),
             })
             .unwrap();
         }
         // Move a bucket with its content.
         (2 | 3, Some(Node::Bucket(_))) => {
-            let from = child(&bucket, &key);
+            let from = child_path(&bucket, &key);
             let outside = buckets.iter().filter(|path| !path.starts_with(&from));
             let parents: Vec<Path> = outside.cloned().collect();
             let is_to_root = parents.is_empty() || rng.one_in(4);
@@ -117,8 +117,8 @@ fn edit(rng: &mut Rng, mount: &Mount, tree: &mut Tree) {
             } else {
                 rng.pick(&parents).clone()
             };
-            let to = child(&parent, &random_key(rng));
-            if node(tree, &to).is_none() {
+            let to = child_path(&parent, &random_key(rng));
+            if node_at(tree, &to).is_none() {
                 move_node(mount, tree, &from, &to);
             }
         }
@@ -134,9 +134,9 @@ fn edit(rng: &mut Rng, mount: &Mount, tree: &mut Tree) {
         }
         // Move a key, possibly over another one.
         (4 | 5, Some(Node::Value(_))) => {
-            let to = child(&rng.pick(&buckets).clone(), &random_key(rng));
-            if !matches!(node(tree, &to), Some(Node::Bucket(_))) {
-                move_node(mount, tree, &child(&bucket, &key), &to);
+            let to = child_path(&rng.pick(&buckets).clone(), &random_key(rng));
+            if !matches!(node_at(tree, &to), Some(Node::Bucket(_))) {
+                move_node(mount, tree, &child_path(&bucket, &key), &to);
             }
         }
         (_, existing) => {
@@ -144,14 +144,14 @@ fn edit(rng: &mut Rng, mount: &Mount, tree: &mut Tree) {
                 Some(Node::Value(value)) => value,
                 _ => vec![],
             };
-            let value = write(rng, &target, value);
+            let value = make_random_write(rng, &target, value);
             let path = bucket;
             tree.apply(&Edit::Put { path, key, value }).unwrap();
         }
     }
 }
 
-fn node<'a>(tree: &'a Tree, path: &[Vec<u8>]) -> Option<&'a Node> {
+fn node_at<'a>(tree: &'a Tree, path: &[Vec<u8>]) -> Option<&'a Node> {
     let (key, bucket) = path.split_last()?;
     tree.bucket(bucket)?.nodes.get(key)
 }
@@ -166,7 +166,7 @@ fn move_node(mount: &Mount, tree: &mut Tree, from: &[Vec<u8>], to: &[Vec<u8>]) {
 }
 
 /// Makes one random kind of write to `target`, whose content is `value`. Returns the new content.
-fn write(rng: &mut Rng, target: &std::path::Path, mut value: Vec<u8>) -> Vec<u8> {
+fn make_random_write(rng: &mut Rng, target: &std::path::Path, mut value: Vec<u8>) -> Vec<u8> {
     let open = || {
         OpenOptions::new()
             .write(true)
@@ -280,15 +280,15 @@ fn bbolt_finds_what_was_edited_in_a_mount() {
         let mut tree = random_tree(rng);
         oracle.create(&file, &tree, options).unwrap();
         for round in 0..3 {
-            let what = format!("seed {seed}, round {round}");
+            let context = format!("seed {seed}, round {round}");
             let before = tree.clone();
             let mount = Mount::new(&file, &["--raw"]);
             for _ in 0..rng.range(1, 80) {
-                edit(rng, &mount, &mut tree);
+                make_random_edit(rng, &mount, &mut tree);
             }
             without_sequences(&tree).assert_same(
                 &read_tree(mount.path()),
-                &format!("{what}: what the mount shows"),
+                &format!("{context}: what the mount shows"),
             );
             if rng.one_in(5) {
                 let report = mount.umount_with(&["--discard"]).expect_success();
@@ -299,14 +299,14 @@ fn bbolt_finds_what_was_edited_in_a_mount() {
             }
             tree.assert_same(
                 &oracle.dump(&file).unwrap(),
-                &format!("{what}: what bbolt finds"),
+                &format!("{context}: what bbolt finds"),
             );
             oracle.assert_sound(&file);
             let probe = oracle.probe(&file, options).unwrap();
             assert_eq!(
                 (probe.before, probe.write, probe.after),
                 (vec![], Ok(()), vec![]),
-                "{what}"
+                "{context}"
             );
             // bbolt then edits the database that boltfs wrote.
             if let Some(path) = tree.bucket_paths().first() {

@@ -87,17 +87,22 @@ fn missing_proc_and_dev_are_reported_as_root() {
     needs_root!();
     let case = Case::new();
     // Simulate a chroot that has only the program and a database.
-    let bare = |line: &str| {
+    let run_in_bare_root = |line: &str| {
         let hide = "mount -t tmpfs none /dev && mount -t tmpfs none /proc";
         let line = format!("unshare -m --propagation private sh -c '{hide} && {line}'");
         case.sh(&line)
     };
     for options in ["", "-f "] {
         let printed = "no /proc and no /dev/null";
-        assert_failed(&bare(&format!("boltfs {options}db mnt")), 1, printed);
+        assert_failed(
+            &run_in_bare_root(&format!("boltfs {options}db mnt")),
+            1,
+            printed,
+        );
     }
     // Creating new files works without /proc too.
-    bare("boltfs compact db small && echo new > f && boltfs put db b/k f").expect_success();
+    run_in_bare_root("boltfs compact db small && echo new > f && boltfs put db b/k f")
+        .expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
     case.sh("boltfs check small").expect_success();
 }

@@ -93,6 +93,6 @@ fn salvage_refuses_options_for_editing() {
     }
     let both = case.boltfs(&["-o", "salvage", "-r", "--snapshot", "db", "mnt"]);
     assert_failed(&both, 2, "give one of them");
-    let full = case.sh("TMPDIR=/nonexistent boltfs -o salvage db mnt");
-    assert_failed(&full, 1, "TMPDIR=DIRECTORY");
+    let without_tmpdir = case.sh("TMPDIR=/nonexistent boltfs -o salvage db mnt");
+    assert_failed(&without_tmpdir, 1, "TMPDIR=DIRECTORY");
 }

@@ -25,21 +25,22 @@ fn sh(case: &Case, lines: &str) -> Output {
     case.sh_in_namespace(&format!("{prelude}{lines}"))
 }
 
-/// A case with a syslog socket, which is not read until the script has ended.
-struct Logged {
+/// A case with a syslog socket, which is not read until the script has ended. Each case runs one
+/// script.
+struct SyslogCase {
     case: Case,
     socket: UnixDatagram,
 }
 
-impl Logged {
-    fn new() -> Logged {
+impl SyslogCase {
+    fn new() -> SyslogCase {
         let case = Case::new();
         let socket = UnixDatagram::bind(case.join("log")).unwrap();
         fs::set_permissions(case.join("log"), fs::Permissions::from_mode(0o666)).unwrap();
         socket
             .set_read_timeout(Some(Duration::from_millis(300)))
             .unwrap();
-        Logged { case, socket }
+        SyslogCase { case, socket }
     }
 
     /// Runs a script, and returns the logged messages with `PID` in place of the process ID.
@@ -75,16 +76,16 @@ fn without_pid(line: &str) -> String {
 #[test]
 fn the_report_of_a_plain_unmount_is_in_syslog_as_root() {
     needs_root!();
-    let logged = Logged::new();
-    let db = logged.case.db();
+    let syslog = SyslogCase::new();
+    let db = syslog.case.db();
     let db = db.display();
-    let log = logged.log_of(
+    let log = syslog.log_of(
         "boltfs db mnt 2> /dev/null; echo new > mnt/b/k; echo x > mnt/b/4913; umount -i mnt; \
          await_free",
     );
     let mounted = format!(
         "<30>boltfs[PID]: {db} is mounted on {}",
-        logged.case.join("mnt").display()
+        syslog.case.join("mnt").display()
     );
     let committed =
         format!("<29>boltfs[PID]: committed transaction 3 to {db}: 1 key added, 1 changed");
@@ -97,8 +98,8 @@ fn the_report_of_a_plain_unmount_is_in_syslog_as_root() {
 #[test]
 fn a_line_feed_in_a_path_stays_in_one_line_as_root() {
     needs_root!();
-    let logged = Logged::new();
-    let log = logged.log_of(
+    let syslog = SyslogCase::new();
+    let log = syslog.log_of(
         "name=$'db\\nboltfs: forged'; mv db \"$name\"; boltfs \"$name\" mnt; \
          printf new > mnt/b/k; boltfs umount mnt",
     );
@@ -118,20 +119,26 @@ fn a_line_feed_in_a_path_stays_in_one_line_as_root() {
 
 // Proves T72.
 #[test]
-fn a_failed_commit_and_warnings_are_in_syslog_as_root() {
+fn a_failed_commit_is_in_syslog_as_root() {
     needs_root!();
-    let logged = Logged::new();
-    let log = logged.log_of(&until_daemon_exits(
+    let syslog = SyslogCase::new();
+    let log = syslog.log_of(&until_daemon_exits(
         "echo new > mnt/b/k; cp db other; mv other db; umount -i mnt",
     ));
     let failed = log
         .iter()
         .any(|line| line.starts_with("<27>boltfs[PID]: NOT COMMITTED: another file was put"));
     assert!(failed, "{log:?}");
+}
 
-    let logged = Logged::new();
+// Proves T72.
+#[test]
+fn a_warning_is_in_syslog_as_root() {
+    needs_root!();
+
+    let syslog = SyslogCase::new();
     let log =
-        logged.log_of("boltfs db mnt; echo nonsense > mnt/.boltfs/control || boltfs umount mnt");
+        syslog.log_of("boltfs db mnt; echo nonsense > mnt/.boltfs/control || boltfs umount mnt");
     let warned = log
         .iter()
         .any(|line| line.starts_with("<28>boltfs[PID]: warning: control: unknown command"));
@@ -141,12 +148,12 @@ fn a_failed_commit_and_warnings_are_in_syslog_as_root() {
 #[test]
 fn a_commit_through_control_is_in_syslog_once_as_root() {
     needs_root!();
-    let logged = Logged::new();
     for verbose in ["", "-v"] {
-        let log = logged.log_of(&format!(
+        let syslog = SyslogCase::new();
+        let log = syslog.log_of(&format!(
             "boltfs {verbose} db mnt; echo '{verbose}new' > mnt/b/k; \
              echo commit > mnt/.boltfs/control
-             boltfs umount mnt; umount -R devices; rmdir devices"
+             boltfs umount mnt"
         ));
         let commits = log
             .iter()
@@ -158,26 +165,34 @@ fn a_commit_through_control_is_in_syslog_once_as_root() {
 #[test]
 fn a_full_syslog_socket_does_not_block_as_root() {
     needs_root!();
-    let logged = Logged::new();
-    let log = logged.log_of(
+    let syslog = SyslogCase::new();
+    // With `-vv` each FUSE request is logged. These edits overflow the socket's queue, which holds
+    // 10 messages by default, so a blocking send would hang the script.
+    let log = syslog.log_of(
         "boltfs -vv db mnt 2> msgs
-         for n in $(seq 50); do echo $n > mnt/b/$n; done; boltfs umount mnt; umount -R devices; \
-         rmdir devices",
+         for n in $(seq 50); do echo $n > mnt/b/$n; done; boltfs umount mnt",
     );
     assert!(
         log.iter()
             .any(|line| line.starts_with("<31>boltfs[PID]: debug: ")),
         "{log:?}"
     );
-    let log = logged.log_of("RUST_LOG=off boltfs -v db mnt; printf x > mnt/b/k; boltfs umount mnt");
+}
+
+#[test]
+fn rust_log_overrides_the_verbose_option_as_root() {
+    needs_root!();
+    let syslog = SyslogCase::new();
+    let log = syslog.log_of("RUST_LOG=off boltfs -v db mnt; printf x > mnt/b/k; boltfs umount mnt");
+    // Only the mount and the commit are logged.
     assert_eq!(log.len(), 2, "{log:?}");
 }
 
 #[test]
 fn foreground_mounts_do_not_use_syslog_as_root() {
     needs_root!();
-    let logged = Logged::new();
-    let log = logged.log_of("boltfs db mnt -- sh -c 'echo x > mnt/b/k'; boltfs umount mnt || true");
+    let syslog = SyslogCase::new();
+    let log = syslog.log_of("boltfs db mnt -- sh -c 'echo x > mnt/b/k'; boltfs umount mnt || true");
     assert!(log.is_empty(), "{log:?}");
 }
 
@@ -186,8 +201,7 @@ fn foreground_mounts_do_not_use_syslog_as_root() {
 fn the_report_goes_to_the_starting_terminal() {
     let case = Case::new();
     let line = until_daemon_exits("echo new > mnt/b/k; fusermount3 -u mnt");
-    let output = run(case.command("script").args(["-qec", &line, "msgs"]));
-    let output = output.expect_success();
+    let output = run(case.command("script").args(["-qec", &line, "msgs"])).expect_success();
     let printed = fs::read_to_string(case.join("msgs")).unwrap();
     assert!(
         printed.contains("boltfs: committed transaction 3"),

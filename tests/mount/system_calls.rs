@@ -32,7 +32,7 @@ fn sample() -> Tree {
 }
 
 /// Creates a database with this content in a new temporary directory.
-fn file(content: &Tree) -> (TempDir, PathBuf) {
+fn create_database(content: &Tree) -> (TempDir, PathBuf) {
     let directory = TempDir::new("mounted");
     let file = directory.join("db");
     fs::write(&file, database(content, 4096)).unwrap();
@@ -49,7 +49,7 @@ fn dump(file: &Path) -> Tree {
 // Proves C7, C12.
 #[test]
 fn commands_to_the_control_file() {
-    let (_directory, file) = file(&sample());
+    let (_directory, file) = create_database(&sample());
     let mount = Mount::new(&file, &[]);
     mount.sh("printf edited > b/k; rm b/l; mkdir d; cat b/k > d/k; echo commit > .boltfs/control");
     let committed = tree([
@@ -93,7 +93,7 @@ fn commands_to_the_control_file() {
 // Proves C1.
 #[test]
 fn the_control_directory_exists_but_is_not_listed() {
-    let (_directory, file) = file(&sample());
+    let (_directory, file) = create_database(&sample());
     let mount = Mount::new(&file, &[]);
     assert_eq!(
         mount.sh("ls -A; find . -name '.boltfs*'; echo .b*"),
@@ -110,13 +110,13 @@ fn the_control_directory_exists_but_is_not_listed() {
 // Proves A11.
 #[test]
 fn the_mount_is_nosuid_and_nodev() {
-    let (_directory, file) = file(&sample());
+    let (_directory, file) = create_database(&sample());
     let mount = Mount::new(&file, &[]);
     let table = crate::common::mount::mount_table();
-    let point = mount.path().to_str().unwrap();
+    let mount_point = mount.path().to_str().unwrap();
     let line = table
         .lines()
-        .find(|line| line.split(' ').nth(4) == Some(point))
+        .find(|line| line.split(' ').nth(4) == Some(mount_point))
         .unwrap();
     let options = line.split(' ').nth(5).unwrap();
     for option in ["nosuid", "nodev"] {
@@ -128,7 +128,7 @@ fn the_mount_is_nosuid_and_nodev() {
 // Proves B7.
 #[test]
 fn rename_with_noreplace_and_exchange() {
-    let (_directory, file) = file(&sample());
+    let (_directory, file) = create_database(&sample());
     let mount = Mount::new(&file, &[]);
     let rename = |from: &str, to: &str, flags| {
         let here = File::open(mount.path()).unwrap();
@@ -168,7 +168,7 @@ fn rename_with_noreplace_and_exchange() {
 // Proves A7, A8.
 #[test]
 fn inode_numbers_and_link_counts() {
-    let (_directory, file) = file(&sample());
+    let (_directory, file) = create_database(&sample());
     let mount = Mount::new(&file, &[]);
     let inode = |path: &str| fs::metadata(mount.join(path)).unwrap().ino();
     let before = (inode("b"), inode("b/k"));
@@ -311,7 +311,7 @@ impl Drop for SmallDisk {
 // Proves B1, F3, F4, X1.
 #[test]
 fn errors_of_system_calls() {
-    let (_directory, file) = file(&sample());
+    let (_directory, file) = create_database(&sample());
     let mount = Mount::new(&file, &[]);
     let k = File::options()
         .read(true)

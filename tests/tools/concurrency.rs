@@ -2,7 +2,7 @@
 //! while they are open.
 
 use crate::common::Node;
-use crate::harness::{A, B, MEMBER_A, MEMBER_B, TestMount};
+use crate::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount};
 
 as_everybody! {
     // Proves F6.
@@ -68,18 +68,18 @@ as_everybody! {
         );
         mount.sh(&format!(
             "for n in one two; do (for i in $(seq 50); \
-             do jq -c --arg n $n '.name = $n | .id = 1' {B} \
-             >members/$n && mv members/$n {B}; done) & done; wait"
+             do jq -c --arg n $n '.name = $n | .id = 1' {PATH_B} \
+             >members/$n && mv members/$n {PATH_B}; done) & done; wait"
         ));
         mount.sh(
             "for p in 1 2 3 4; do (for i in $(seq 50); do rm -rf config/dir; \
              mkdir -p config/dir/sub && echo x >config/dir/sub/x || true; \
              done) 2>/dev/null & done; wait; rm -rf config/dir",
         );
-        let name = mount.sh(&format!("jq -r .name {B}"));
+        let name = mount.sh(&format!("jq -r .name {PATH_B}"));
         assert!(["one\n", "two\n"].contains(&&name[..]), "{name}");
         mount.expect_value(
-            B,
+            PATH_B,
             MEMBER_B
                 .replace("14897328164050071356", "1")
                 .replace("control-plane-1", name.trim_end()),
@@ -129,12 +129,12 @@ as_everybody! {
     fn unlinked_open_files_stay_usable(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!(
-            "exec 3<>{A} 4<config/lines 5>>config/new; rm {A} \
+            "exec 3<>{PATH_A} 4<config/lines 5>>config/new; rm {PATH_A} \
              config/lines config/new; echo lost >&5\n\
              grep -q 10.0.0.12 <&3; printf gone >&3; test \"$(cat <&4)\" = $'one\\ntwo\\nthree'; \
-             echo again >{A}; cat <&4; exec 3>&- 4<&- 5>&-"
+             echo again >{PATH_A}; cat <&4; exec 3>&- 4<&- 5>&-"
         ));
-        assert_eq!(mount.sh(&format!("cat {A}")), "again\n");
+        assert_eq!(mount.sh(&format!("cat {PATH_A}")), "again\n");
         // The same holds across a rename, and in a deleted bucket.
         mount.sh(
             "exec 3>>config/python; mv config/python config/with-newline; echo ' ' >&3; exec 3>&-",
@@ -143,7 +143,7 @@ as_everybody! {
             "exec 3>rows/row-000; cd rows; rm -r ../rows; echo x >&3; exec 3>&-; ls; \
              not touch z 2>/dev/null",
         );
-        mount.expect_value(A, "again\n");
+        mount.expect_value(PATH_A, "again\n");
         mount.expect_deleted("config/lines");
         mount.expect_deleted("config/python");
         // An edited value takes the JSON style of the key that it was renamed to.
@@ -159,18 +159,15 @@ as_everybody! {
     fn flock_and_lockf(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!(
-            "flock {A} sed -i s/10.0.0.12/10.0.0.99/ {A}; flock -s rows true"
+            "flock {PATH_A} sed -i s/10.0.0.12/10.0.0.99/ {PATH_A}; flock -s rows true"
         ));
-        mount.assert_fails(
-            "exec 3<config/lines; flock -n 3; flock -n config/lines echo got-it",
-            "",
-        );
+        mount.sh("exec 3<config/lines; flock -n 3; not flock -n config/lines true");
         mount.sh(
             "python3 - <<'end'\nimport fcntl\nwith open('config/lines', 'r+') as f:\n    \
              fcntl.lockf(f, fcntl.LOCK_EX); f.write('ONE'); \
              fcntl.lockf(f, fcntl.LOCK_UN)\nend",
         );
-        mount.expect_value(A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
+        mount.expect_value(PATH_A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
         mount.expect_value("config/lines", "ONE\ntwo\nthree\n");
         mount.commit();
     }

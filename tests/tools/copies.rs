@@ -1,14 +1,14 @@
 //! Copying with cp, install, tar and busybox.
 
 use crate::common::tree::Node;
-use crate::harness::{A, B, MEMBER_A, MEMBER_B, TestMount, sample};
+use crate::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount, sample};
 
 as_everybody! {
     // Proves V9.
     fn cp_of_a_key(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!(
-            "cp {A} members/copy; cp config/lines cluster/; \
+            "cp {PATH_A} members/copy; cp config/lines cluster/; \
              cp config/empty config/empty-too; cp large/blob config/blob"
         ));
         mount.sh("cp 'key/0x0000000000001300' 'key/0x0000000000009900'; \
@@ -16,11 +16,11 @@ as_everybody! {
         // Copy over an existing key, which keeps its style, from outside the mount, and from
         // /dev/null.
         mount.sh(&format!(
-            "cp {B} {A}; echo 3.4.27 >\"$OUT\"/v; \
+            "cp {PATH_B} {PATH_A}; echo 3.4.27 >\"$OUT\"/v; \
              cp \"$OUT\"/v cluster/clusterVersion; cp /dev/null config/two\\ words"
         ));
         mount.expect_value("members/copy", MEMBER_A);
-        mount.expect_value(A, MEMBER_B);
+        mount.expect_value(PATH_A, MEMBER_B);
         mount.expect_value("cluster/lines", "one\ntwo\nthree\n");
         mount.expect_value("cluster/clusterVersion", "3.4.27");
         mount.expect_value("config/empty-too", "");
@@ -60,7 +60,7 @@ as_everybody! {
         if let Some(Node::Bucket(nested)) = config.nodes.get_mut(&b"nested"[..]) {
             nested.seq = 0;
         }
-        compact_json(&mut config.nodes);
+        compact_json_values(&mut config.nodes);
         *mount.expected("copy") = config;
         let rows = mount.expected("rows").clone();
         let key = mount.expected("key").clone();
@@ -84,7 +84,7 @@ as_everybody! {
         assert_eq!(mount.sh("stat -c '%a %Y' copy/lines"), "600 1000000000\n");
         assert_eq!(mount.sh("diff -r config copy"), "");
         let mut config = mount.expected("config").clone();
-        compact_json(&mut config.nodes);
+        compact_json_values(&mut config.nodes);
         mount.expect_bucket("copy");
         *mount.expected("copy") = config;
         mount.commit();
@@ -184,7 +184,7 @@ as_everybody! {
 }
 
 /// Replaces the JSON values of `config` by the compact form in which their copies are stored.
-fn compact_json(nodes: &mut std::collections::BTreeMap<Vec<u8>, Node>) {
+fn compact_json_values(nodes: &mut std::collections::BTreeMap<Vec<u8>, Node>) {
     nodes.insert(
         b"python".to_vec(),
         Node::Value(br#"{"log":"debug","ports":[80,443]}"#.to_vec()),

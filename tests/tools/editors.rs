@@ -2,7 +2,7 @@
 
 use crate::common::Rng;
 use crate::common::tree::{Node, Tree};
-use crate::harness::{A, B, MEMBER_A, TestMount, sample};
+use crate::harness::{MEMBER_A, PATH_A, PATH_B, TestMount, sample};
 use crate::terminal::Terminal;
 
 /// Binary values that are typical of Go programs.
@@ -31,25 +31,25 @@ as_everybody! {
     // Proves V5.
     fn vim_on_json(user) {
         let mut mount = TestMount::new(user);
-        let mut vim = Terminal::start(&mount, &format!("vim {A}"));
+        let mut vim = Terminal::start(&mount, &format!("vim {PATH_A}"));
         vim.wait_for("6L, 82B")
-            .keys("/0.12\rfc")
-            .keys(":s/0\\.12/0.99/\r")
-            .keys("oX\x1b")
-            .keys("u");
-        vim.keys(":w\r").wait_for("written");
+            .send_keys("/0.12\rfc")
+            .send_keys(":s/0\\.12/0.99/\r")
+            .send_keys("oX\x1b")
+            .send_keys("u");
+        vim.send_keys(":w\r").wait_for("written");
         assert_eq!(
             mount.sh("ls -A members"),
             ".80020537c70f3495.swp\n80020537c70f3495\ncebdf10928a06f3c\n"
         );
-        vim.keys(":q\r");
+        vim.send_keys(":q\r");
         vim.expect_exit();
         assert_eq!(
             mount.sh("ls -A members"),
             "80020537c70f3495\ncebdf10928a06f3c\n"
         );
-        mount.assert_pending(&[&format!("changed {A} 64 64")]);
-        mount.expect_value(A, fixed_member());
+        mount.assert_pending(&[&format!("changed {PATH_A} 64 64")]);
+        mount.expect_value(PATH_A, fixed_member());
         mount.commit();
     }
 
@@ -58,14 +58,14 @@ as_everybody! {
     fn vim_on_text_without_a_newline(user) {
         let mut mount = TestMount::new(user);
         let mut vim = Terminal::start(&mount, "vim cluster/clusterVersion");
-        vim.wait_for("[noeol]").keys("cw3.4.27\x1b").keys(":wq\r");
+        vim.wait_for("[noeol]").send_keys("cw3.4.27\x1b").send_keys(":wq\r");
         vim.expect_exit();
         assert_eq!(
             mount.sh("od -An -c cluster/clusterVersion | tr -s ' '"),
             " 3 . 4 . 2 7 . 5 . 0 \\n\n"
         );
         let mut vim = Terminal::start(&mount, "vim cluster/clusterVersion");
-        vim.wait_for("1L, 11B").keys("cc3.4.27\x1b:x\r");
+        vim.wait_for("1L, 11B").send_keys("cc3.4.27\x1b:x\r");
         vim.expect_exit();
         mount.assert_pending(&["changed cluster/clusterVersion 5 6 final newline left off"]);
         mount.expect_value("cluster/clusterVersion", "3.4.27");
@@ -87,15 +87,15 @@ as_everybody! {
         );
         let mut mount = TestMount::of(user, content);
         let mut vim = Terminal::start(&mount, "vim numbers/vim");
-        vim.wait_for("[noeol]").keys("cc9\x1b:wq\r");
+        vim.wait_for("[noeol]").send_keys("cc9\x1b:wq\r");
         vim.expect_exit();
         let mut nano = Terminal::start(&mount, "nano numbers/nano");
         nano.wait_for("Exit")
-            .keys("\x0b9\x0f")
+            .send_keys("\x0b9\x0f")
             .wait_for("Write")
-            .keys("\r")
+            .send_keys("\r")
             .wait_for("Wrote")
-            .keys("\x18");
+            .send_keys("\x18");
         nano.expect_exit();
         mount.sh("cd numbers; sed -i s/10/9/ sed; echo 9 >echo; printf 9 >printf");
         mount.assert_pending(&[
@@ -116,7 +116,7 @@ as_everybody! {
     fn vim_saving_without_changes_stages_nothing(user) {
         let mount = TestMount::new(user);
         for key in [
-            A,
+            PATH_A,
             "config/python",
             "config/with-newline",
             "config/lines",
@@ -173,11 +173,11 @@ as_everybody! {
         for (key, _) in BINARY {
             let mut nano = Terminal::start(&mount, &format!("nano bytes/{key}"));
             nano.wait_for("Exit")
-                .keys("\x0f")
+                .send_keys("\x0f")
                 .wait_for("Write")
-                .keys("\r")
+                .send_keys("\r")
                 .wait_for("Wrote")
-                .keys("\x18");
+                .send_keys("\x18");
             nano.expect_exit();
         }
         mount.assert_pending(&[]);
@@ -222,10 +222,10 @@ as_everybody! {
     fn vim_with_backupcopy_no(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!(
-            "vim -es -c 'set writebackup backupcopy=no' -c '%s/0\\.12/0.99/' -c wq {A}"
+            "vim -es -c 'set writebackup backupcopy=no' -c '%s/0\\.12/0.99/' -c wq {PATH_A}"
         ));
-        mount.assert_pending(&[&format!("changed {A} 64 64")]);
-        mount.expect_value(A, fixed_member());
+        mount.assert_pending(&[&format!("changed {PATH_A} 64 64")]);
+        mount.expect_value(PATH_A, fixed_member());
         mount.commit();
     }
 
@@ -233,9 +233,9 @@ as_everybody! {
     // Proves C8.
     fn swap_file_of_a_killed_vim_is_reported(user) {
         let mut mount = TestMount::new(user);
-        let mut vim = Terminal::start(&mount, &format!("echo $$ >\"$OUT\"/pid; exec vim {A}"));
+        let mut vim = Terminal::start(&mount, &format!("echo $$ >\"$OUT\"/pid; exec vim {PATH_A}"));
         vim.wait_for("6L, 82B")
-            .keys("x:pre\r")
+            .send_keys("x:pre\r")
             .wait_for("preserved");
         mount.sh("kill -9 $(cat \"$OUT\"/pid)");
         drop(vim);
@@ -261,8 +261,8 @@ as_everybody! {
         let mut mount = TestMount::new(user);
         let mut vim = Terminal::start(&mount, "vim config/fresh");
         vim.wait_for("[New]")
-            .keys("ifirst\rsecond\x1b")
-            .keys(":wq\r");
+            .send_keys("ifirst\rsecond\x1b")
+            .send_keys(":wq\r");
         vim.expect_exit();
         mount.assert_pending(&["added config/fresh 13"]);
         mount.expect_value("config/fresh", "first\nsecond\n");
@@ -273,21 +273,21 @@ as_everybody! {
         let mut mount = TestMount::new(user);
         let mut nano = Terminal::start(&mount, "nano cluster/clusterVersion");
         nano.wait_for("Exit")
-            .keys("\x0b3.4.27\x0f")
+            .send_keys("\x0b3.4.27\x0f")
             .wait_for("Write")
-            .keys("\r")
+            .send_keys("\r")
             .wait_for("Wrote")
-            .keys("\x18");
+            .send_keys("\x18");
         nano.expect_exit();
         mount.assert_pending(&["changed cluster/clusterVersion 5 6 final newline left off"]);
         // Cut and paste the first line of the JSON, which changes only whitespace.
-        let mut nano = Terminal::start(&mount, &format!("nano {B}"));
+        let mut nano = Terminal::start(&mount, &format!("nano {PATH_B}"));
         nano.wait_for("Exit")
-            .keys("\x0b\x15 \x0f")
+            .send_keys("\x0b\x15 \x0f")
             .wait_for("Write")
-            .keys("\r")
+            .send_keys("\r")
             .wait_for("Wrote")
-            .keys("\x18");
+            .send_keys("\x18");
         nano.expect_exit();
         mount.assert_pending(&["changed cluster/clusterVersion 5 6 final newline left off"]);
         assert_eq!(
@@ -307,11 +307,11 @@ as_everybody! {
             mount.sh("ls -A cluster"),
             ".clusterVersion.swp\nclusterVersion\n"
         );
-        nano.keys("\x0b3.4.27\x0f")
+        nano.send_keys("\x0b3.4.27\x0f")
             .wait_for("Write")
-            .keys("\r")
+            .send_keys("\r")
             .wait_for("Wrote")
-            .keys("\x18");
+            .send_keys("\x18");
         nano.expect_exit();
         mount.assert_pending(&[
             "changed cluster/clusterVersion 5 6 final newline left off",
@@ -335,9 +335,9 @@ as_everybody! {
         );
         emacs
             .wait_for("3.5.0")
-            .keys("\x0b3.4.27\x18\x13")
+            .send_keys("\x0b3.4.27\x18\x13")
             .wait_for("Wrote")
-            .keys("\x18\x03");
+            .send_keys("\x18\x03");
         emacs.expect_exit();
         // emacs may have started a background process that compiles Lisp.
         mount.wait_until_unused();
@@ -353,7 +353,7 @@ as_everybody! {
     fn busybox_vi(user) {
         let mut mount = TestMount::new(user);
         let mut vi = Terminal::start(&mount, "busybox vi cluster/clusterVersion");
-        vi.wait_for("3.5.0").keys("rX:wq\r");
+        vi.wait_for("3.5.0").send_keys("rX:wq\r");
         vi.expect_exit();
         mount.assert_pending(&["changed cluster/clusterVersion 5 5"]);
         mount.expect_value("cluster/clusterVersion", "X.5.0");

@@ -29,8 +29,8 @@ pub enum User {
 const NOBODY: u32 = 65_534;
 
 /// The paths of [`MEMBER_A`] and [`MEMBER_B`].
-pub const A: &str = "members/80020537c70f3495";
-pub const B: &str = "members/cebdf10928a06f3c";
+pub const PATH_A: &str = "members/80020537c70f3495";
+pub const PATH_B: &str = "members/cebdf10928a06f3c";
 
 /// A mounted database, and the content that is expected after the commit.
 pub struct TestMount {
@@ -121,7 +121,7 @@ impl TestMount {
         self.directory.join("db")
     }
 
-    pub fn point(&self) -> PathBuf {
+    pub fn mount_point(&self) -> PathBuf {
         self.directory.join("mnt")
     }
 
@@ -144,7 +144,7 @@ impl TestMount {
             Command::new(program)
         };
         command
-            .env("MNT", self.point())
+            .env("MNT", self.mount_point())
             .env("OUT", self.out())
             .env("HOME", self.directory.join("home"));
         command.envs([
@@ -173,9 +173,9 @@ impl TestMount {
             .command(self.boltfs())
             .args(options)
             .arg(self.database())
-            .arg(self.point()))
+            .arg(self.mount_point()))
         .expect_success();
-        assert!(is_mounted(&self.point()));
+        assert!(is_mounted(&self.mount_point()));
     }
 
     /// Runs a bash script in the mount, without checking the result.
@@ -227,7 +227,8 @@ impl TestMount {
     #[track_caller]
     pub fn wait_until_unused(&self) {
         let is_inside = |pid: &str| {
-            fs::read_link(format!("/proc/{pid}/cwd")).is_ok_and(|at| at.starts_with(self.point()))
+            fs::read_link(format!("/proc/{pid}/cwd"))
+                .is_ok_and(|at| at.starts_with(self.mount_point()))
         };
         wait_until("no process uses the mount", WAIT_LIMIT, || {
             let processes = fs::read_dir("/proc").unwrap().flatten();
@@ -261,12 +262,16 @@ impl TestMount {
 
     /// Expects a new, empty bucket at `path`.
     pub fn expect_bucket(&mut self, path: &str) {
-        self.apply(Edit::CreateBucket { path: keys(path) });
+        self.apply(Edit::CreateBucket {
+            path: path_keys(path),
+        });
     }
 
     /// Expects the bucket at `path` to be deleted.
     pub fn expect_bucket_deleted(&mut self, path: &str) {
-        self.apply(Edit::DeleteBucket { path: keys(path) });
+        self.apply(Edit::DeleteBucket {
+            path: path_keys(path),
+        });
     }
 
     /// Expects the key or bucket at `from` to be moved to `to`.
@@ -282,7 +287,7 @@ impl TestMount {
     /// Returns the expected content of the bucket at `path`.
     pub fn expected(&mut self, path: &str) -> &mut Tree {
         self.expected
-            .bucket_mut(&keys(path))
+            .bucket_mut(&path_keys(path))
             .expect("no such bucket")
     }
 
@@ -303,9 +308,12 @@ impl TestMount {
     fn unmount_and_verify(&mut self) -> String {
         let pending = self.pending();
         let old = self.file_state();
-        let output =
-            run(self.command(self.boltfs()).arg("umount").arg(self.point())).expect_success();
-        assert!(!is_mounted(&self.point()), "{output}\nstill mounted");
+        let output = run(self
+            .command(self.boltfs())
+            .arg("umount")
+            .arg(self.mount_point()))
+        .expect_success();
+        assert!(!is_mounted(&self.mount_point()), "{output}\nstill mounted");
         let found = Oracle::shared()
             .dump(&self.database())
             .unwrap_or_else(|e| panic!("{output}\n{e}"));
@@ -354,7 +362,7 @@ impl TestMount {
 
 impl Drop for TestMount {
     fn drop(&mut self) {
-        let point = self.point();
+        let point = self.mount_point();
         let processes = || processes_with(&[point.as_os_str()]);
         if is_mounted(&point) {
             // Kill the daemon before unmounting, so that a failed test does not commit.
@@ -420,7 +428,7 @@ fn boltfs_for_nobody() -> &'static str {
 }
 
 /// Splits a path into keys. An empty path is the root.
-fn keys(path: &str) -> Vec<Vec<u8>> {
+fn path_keys(path: &str) -> Vec<Vec<u8>> {
     path.split('/')
         .filter(|key| !key.is_empty())
         .map(|key| key.as_bytes().to_vec())
@@ -428,7 +436,7 @@ fn keys(path: &str) -> Vec<Vec<u8>> {
 }
 
 fn split(path: &str) -> (Vec<Vec<u8>>, Vec<u8>) {
-    let mut path = keys(path);
+    let mut path = path_keys(path);
     let key = path.pop().expect("a path is not empty");
     (path, key)
 }

@@ -1,6 +1,6 @@
 //! Editing values in place: stream editors, redirections, and writes at an offset.
 
-use crate::harness::{A, B, MEMBER_A, MEMBER_B, TestMount, sample};
+use crate::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount, sample};
 
 /// Pending changes, each with its warning.
 const WARNINGS: [(&str, &str); 8] = [
@@ -20,12 +20,12 @@ const WARNINGS: [(&str, &str); 8] = [
 as_everybody! {
     fn sed_in_place(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(&format!("sed -i s/10.0.0.12/10.0.0.99/ {A}"));
+        mount.sh(&format!("sed -i s/10.0.0.12/10.0.0.99/ {PATH_A}"));
         mount.sh("sed -i s/debug/info/ config/python config/with-newline");
         mount.sh("sed -i 2d config/lines");
         mount.sh("sed -i s/5/6/ cluster/clusterVersion");
         assert_eq!(mount.sh("ls -A members cluster | grep sed || true"), "");
-        mount.expect_value(A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
+        mount.expect_value(PATH_A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
         mount.expect_value("config/python", br#"{"log": "info", "ports": [80, 443]}"#);
         mount.expect_value("config/with-newline", "{\"log\":\"info\"}\n");
         mount.expect_value("config/lines", "one\nthree\n");
@@ -35,7 +35,7 @@ as_everybody! {
             "changed config/lines 14 10",
             "changed config/python 36 35",
             "changed config/with-newline 16 15",
-            &format!("changed {A} 64 64"),
+            &format!("changed {PATH_A} 64 64"),
         ]);
         mount.commit();
     }
@@ -61,11 +61,11 @@ as_everybody! {
         let mut mount = TestMount::new(user);
         mount.sh("perl -pi -e 's/10\\.0\\.0\\.12/10.0.0.99/' members/*");
         mount.sh("perl -i.bak -pe 's/5/6/' cluster/clusterVersion; rm cluster/clusterVersion.bak");
-        mount.expect_value(A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
+        mount.expect_value(PATH_A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
         mount.expect_value("cluster/clusterVersion", "3.6.0");
         mount.assert_pending(&[
             "changed cluster/clusterVersion 5 5",
-            &format!("changed {A} 64 64"),
+            &format!("changed {PATH_A} 64 64"),
         ]);
         mount.commit();
     }
@@ -75,7 +75,7 @@ as_everybody! {
         let mut mount = TestMount::new(user);
         // Use a temporary file in the mount, one outside, and a shell variable.
         mount.sh(&format!(
-            "jq '.name = \"two\"' {B} >members/tmp && mv members/tmp {B}"
+            "jq '.name = \"two\"' {PATH_B} >members/tmp && mv members/tmp {PATH_B}"
         ));
         mount.sh(
             "jq '.ports += [8080]' config/python >\"$OUT\"/tmp && mv \"$OUT\"/tmp config/python",
@@ -89,7 +89,7 @@ as_everybody! {
         // jq 1.6 reads numbers as doubles.
         let id = mount.sh("jq -n 14897328164050071356").trim_end().to_owned();
         mount.expect_value(
-            B,
+            PATH_B,
             MEMBER_B
                 .replace("control-plane-1", "two")
                 .replace("14897328164050071356", &id),
@@ -112,13 +112,13 @@ as_everybody! {
     fn a_rounded_number_is_reported(user) {
         let mut mount = TestMount::new(user);
         let rounded = MEMBER_A.replace("9223940723929199765", "9223940723929200000");
-        mount.sh(&format!("echo '{rounded}' >{A}"));
+        mount.sh(&format!("echo '{rounded}' >{PATH_A}"));
         mount.assert_pending(&[&format!(
-            "changed {A} 64 64 number 9223940723929199765 was rounded"
+            "changed {PATH_A} 64 64 number 9223940723929199765 was rounded"
         )]);
-        mount.expect_value(A, rounded);
+        mount.expect_value(PATH_A, rounded);
         let report = mount.commit();
-        assert!(report.contains(A) && report.contains("rounded"), "{report}");
+        assert!(report.contains(PATH_A) && report.contains("rounded"), "{report}");
     }
 
     // Proves F2.
@@ -317,17 +317,17 @@ as_everybody! {
     // Proves V6.
     fn broken_json(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(&format!("sed -i '$d' {A}"));
+        mount.sh(&format!("sed -i '$d' {PATH_A}"));
         let why = "line 6: a bracket or quote is not closed";
-        mount.assert_pending(&[&format!("changed {A} 64 80 no longer JSON: {why}")]);
+        mount.assert_pending(&[&format!("changed {PATH_A} 64 80 no longer JSON: {why}")]);
         mount.expect_value(
-            A,
+            PATH_A,
             "{\n  \"id\": 9223940723929199765,\n  \"peerURLs\": \
              [\n    \"https://10.0.0.12:2380\"\n  ]\n",
         );
         let report = mount.commit();
         assert!(
-            report.contains(A) && report.contains("was JSON and is not any more"),
+            report.contains(PATH_A) && report.contains("was JSON and is not any more"),
             "{report}"
         );
     }
@@ -337,13 +337,14 @@ as_everybody! {
         let mut mount = TestMount::new(user);
         mount.sh(&format!(
             "python3 - <<'end'\nimport json\n\
-             with open('{B}', 'r+') as f:\n    m = json.load(f); m['name'] = 'two'\n    f.seek(0); \
+             with open('{PATH_B}', 'r+') as f:\n    m = json.load(f); \
+             m['name'] = 'two'\n    f.seek(0); \
              json.dump(m, f); f.truncate()\n\
              with open('config/python') as f: c = json.load(f)\n\
              c['log'] = 'info'\n\
              with open('config/python', 'w') as f: json.dump(c, f, indent=4)\nend"
         ));
-        mount.expect_value(B, MEMBER_B.replace("control-plane-1", "two"));
+        mount.expect_value(PATH_B, MEMBER_B.replace("control-plane-1", "two"));
         mount.expect_value("config/python", br#"{"log": "info", "ports": [80, 443]}"#);
         mount.commit();
     }

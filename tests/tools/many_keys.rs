@@ -68,8 +68,10 @@ fn listing_and_deleting_among_100_000_keys() {
 
 /// Returns the output of `sed s/^/x/` for `value`.
 fn with_x_before_each_line(value: &[u8]) -> Vec<u8> {
-    let lines = value.split_inclusive(|&byte| byte == b'\n');
-    lines.flat_map(|line| [b"x", line].concat()).collect()
+    value
+        .split_inclusive(|&byte| byte == b'\n')
+        .flat_map(|line| [b"x", line].concat())
+        .collect()
 }
 
 /// Each copied key is a separate create request.

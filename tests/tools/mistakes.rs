@@ -1,7 +1,7 @@
 //! Mistaken and unusual commands: each either works or fails with a clear error, and loses nothing.
 
 use crate::common::Node;
-use crate::harness::{A, MEMBER_A, TestMount};
+use crate::harness::{MEMBER_A, PATH_A, TestMount};
 use crate::terminal::Terminal;
 
 as_everybody! {
@@ -114,7 +114,7 @@ as_everybody! {
             &mount,
             "trap 'exit 0' INT; for i in $(seq 1000000); do echo $i >config/$i; echo made $i; done",
         );
-        shell.wait_for("made 20").keys("\x03");
+        shell.wait_for("made 20").send_keys("\x03");
         shell.expect_exit();
         let created = mount.sh("ls config | grep -x '[0-9]*' | sort -n");
         for number in created.lines() {
@@ -139,7 +139,8 @@ as_everybody! {
     fn restoring_a_backup_copy_changes_nothing(user) {
         let mount = TestMount::new(user);
         mount.sh(&format!(
-            "cp {A} {A}.bak; sed -i s/2380/9999/ {A}; diff {A} {A}.bak >/dev/null || mv {A}.bak {A}"
+            "cp {PATH_A} {PATH_A}.bak; sed -i s/2380/9999/ {PATH_A}; \
+             diff {PATH_A} {PATH_A}.bak >/dev/null || mv {PATH_A}.bak {PATH_A}"
         ));
         mount.commit_nothing();
     }
@@ -152,9 +153,9 @@ as_everybody! {
         );
         mount.assert_pending(&[]);
         mount.sh(&format!(
-            "shred -u {A}; shred -n 1 config/two\\ words; cp config/lines config/'two words'"
+            "shred -u {PATH_A}; shred -n 1 config/two\\ words; cp config/lines config/'two words'"
         ));
-        mount.expect_deleted(A);
+        mount.expect_deleted(PATH_A);
         mount.expect_value("config/two words", "one\ntwo\nthree\n");
         mount.commit();
     }
@@ -162,8 +163,8 @@ as_everybody! {
     fn patch_sort_split_and_python(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!(
-            "diff -u {A} <(sed s/10.0.0.12/10.0.0.99/ {A}) >\"$OUT\"/p || true; \
-             patch -s {A} <\"$OUT\"/p"
+            "diff -u {PATH_A} <(sed s/10.0.0.12/10.0.0.99/ {PATH_A}) >\"$OUT\"/p || true; \
+             patch -s {PATH_A} <\"$OUT\"/p"
         ));
         mount.sh(
             "sort -o config/lines config/lines; cd config; split -l 1 lines part-; \
@@ -177,7 +178,7 @@ as_everybody! {
                   f = tempfile.NamedTemporaryFile(\"w\", dir=\"cluster\", delete=False); \
                   f.write(\"3.4.27\\n\"); f.close(); \
                   os.replace(f.name, \"cluster/clusterVersion\")'");
-        mount.expect_value(A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
+        mount.expect_value(PATH_A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
         mount.expect_value("config/lines", "one\nthree\ntwo\n");
         for (name, line) in [("aa", "one\n"), ("ab", "three\n"), ("ac", "two\n")] {
             mount.expect_value(&format!("config/part-{name}"), line);

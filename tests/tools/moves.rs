@@ -1,6 +1,6 @@
 //! Moving and deleting keys and buckets with mv and rm.
 
-use crate::harness::{A, B, MEMBER_A, MEMBER_B, TestMount};
+use crate::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount};
 
 as_everybody! {
     /// A move keeps the stored bytes, however they are displayed.
@@ -26,12 +26,12 @@ as_everybody! {
     fn mv_over_a_key(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!(
-            "mv {A} {B}; mv config/python config/with-newline; \
+            "mv {PATH_A} {PATH_B}; mv config/python config/with-newline; \
              mv -n config/lines config/empty || true; \
              mv -f config/lines cluster/clusterVersion"
         ));
-        mount.expect_deleted(A);
-        mount.expect_value(B, MEMBER_A);
+        mount.expect_deleted(PATH_A);
+        mount.expect_value(PATH_B, MEMBER_A);
         mount.expect_moved("config/python", "config/with-newline");
         mount.expect_moved("config/lines", "cluster/clusterVersion");
         mount.commit();
@@ -41,17 +41,17 @@ as_everybody! {
     // Proves C4.
     fn mv_in_a_circle(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(&format!("mv {A} members/t; mv {B} {A}; mv members/t {B}"));
+        mount.sh(&format!("mv {PATH_A} members/t; mv {PATH_B} {PATH_A}; mv members/t {PATH_B}"));
         mount.sh(
             "mv config/python config/t; mv config/t config/python; mv rows t; mv t rows; \
              mv config/nested t; mv t config/nested",
         );
         mount.assert_pending(&[
-            &format!("changed {A} 64 130"),
-            &format!("changed {B} 130 64"),
+            &format!("changed {PATH_A} 64 130"),
+            &format!("changed {PATH_B} 130 64"),
         ]);
-        mount.expect_value(A, MEMBER_B);
-        mount.expect_value(B, MEMBER_A);
+        mount.expect_value(PATH_A, MEMBER_B);
+        mount.expect_value(PATH_B, MEMBER_A);
         mount.commit();
     }
 
@@ -167,10 +167,10 @@ as_everybody! {
         mount.assert_fails("rm config/absent", "No such file or directory");
         mount.assert_fails("rmdir config/lines", "Not a directory");
         mount.sh(&format!(
-            "rm {A} config/'two words' config/a%2Fb config/schlüssel; rm -f absent; \
+            "rm {PATH_A} config/'two words' config/a%2Fb config/schlüssel; rm -f absent; \
              rmdir hollow; rm -r config/nested key"
         ));
-        mount.expect_deleted(A);
+        mount.expect_deleted(PATH_A);
         mount.expect_deleted("config/two words");
         mount.expect_deleted("config/schlüssel");
         mount.expected("config").nodes.remove(&b"a/b"[..]).unwrap();
@@ -184,7 +184,7 @@ as_everybody! {
             "deleted config/two words 6",
             "deleted hollow/",
             "deleted key/",
-            &format!("deleted {A} 64"),
+            &format!("deleted {PATH_A} 64"),
         ]);
         mount.commit();
     }
@@ -282,7 +282,7 @@ as_everybody! {
     fn rm_is_undone_by_copying_from_the_base(user) {
         let mount = TestMount::new(user);
         mount.sh(&format!(
-            "rm {A}; cp .boltfs/base/{A} members/; rm -r rows; cp -r .boltfs/base/rows ."
+            "rm {PATH_A}; cp .boltfs/base/{PATH_A} members/; rm -r rows; cp -r .boltfs/base/rows ."
         ));
         mount.sh("echo x >config/python; cat .boltfs/base/config/python >config/python");
         mount.commit();

@@ -2,7 +2,7 @@
 
 use crate::common::Tree;
 use crate::common::tree::{Edit, Node};
-use crate::harness::{A, MEMBER_A, TestMount, sample};
+use crate::harness::{MEMBER_A, PATH_A, TestMount, sample};
 
 const BUCKET: &str = "long";
 
@@ -87,13 +87,13 @@ as_everybody! {
     fn raw(user) {
         let mut mount = TestMount::new(user);
         mount.commit_and_mount(&["--raw"]);
-        assert_eq!(mount.sh(&format!("cat {A}")), MEMBER_A);
+        assert_eq!(mount.sh(&format!("cat {PATH_A}")), MEMBER_A);
         mount.sh(&format!(
-            "sed -i s/10.0.0.12/10.0.0.99/ {A}; \
+            "sed -i s/10.0.0.12/10.0.0.99/ {PATH_A}; \
              echo 3.4.27 >cluster/clusterVersion; jq -c . \
              config/python >\"$OUT\"/t; cp \"$OUT\"/t config/python"
         ));
-        mount.expect_value(A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
+        mount.expect_value(PATH_A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
         mount.expect_value("cluster/clusterVersion", "3.4.27\n");
         mount.expect_value("config/python", "{\"log\":\"debug\",\"ports\":[80,443]}\n");
         mount.commit();

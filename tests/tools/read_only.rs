@@ -1,12 +1,12 @@
 //! Tools that read or compare. They must leave the database file unchanged.
 
-use crate::harness::{A, TestMount};
+use crate::harness::{PATH_A, TestMount};
 use crate::terminal::Terminal;
 
 as_everybody! {
     fn find_and_grep(user) {
         let mount = TestMount::new(user);
-        assert_eq!(mount.sh("grep -rl 10.0.0.12 ."), format!("./{A}\n"));
+        assert_eq!(mount.sh("grep -rl 10.0.0.12 ."), format!("./{PATH_A}\n"));
         assert_eq!(mount.sh("grep -rc two config/lines"), "1\n");
         assert_eq!(
             mount.sh("grep -rhoE '\"name\": \"[^\"]*\"' members"),
@@ -65,7 +65,7 @@ as_everybody! {
         let df = mount.sh("df --output=source,size,avail,target . | tail -1");
         assert!(
             df.contains(mount.database().to_str().unwrap())
-                && df.trim_end().ends_with(mount.point().to_str().unwrap()),
+                && df.trim_end().ends_with(mount.mount_point().to_str().unwrap()),
             "{df}"
         );
         mount.sh(
@@ -85,7 +85,7 @@ as_everybody! {
             ""
         );
         mount.sh(&format!(
-            "sed -i s/10.0.0.12/10.0.0.99/ {A}; rm rows/row-000"
+            "sed -i s/10.0.0.12/10.0.0.99/ {PATH_A}; rm rows/row-000"
         ));
         let diff = mount
             .try_sh("diff -r .boltfs/base/members members; diff -r .boltfs/base/rows rows")
@@ -114,7 +114,7 @@ as_everybody! {
             "{git}"
         );
         mount.sh(&format!(
-            "cp .boltfs/base/{A} {A}; cp .boltfs/base/rows/row-000 rows"
+            "cp .boltfs/base/{PATH_A} {PATH_A}; cp .boltfs/base/rows/row-000 rows"
         ));
         mount.assert_pending(&[]);
         // A repository inside the mount works too.
@@ -157,15 +157,15 @@ as_everybody! {
         let mount = TestMount::new(user);
         let mut less = Terminal::start(&mount, "less rows/row-000");
         less.wait_for("this is row 0")
-            .keys("G")
+            .send_keys("G")
             .wait_for("END")
-            .keys("q");
+            .send_keys("q");
         less.expect_exit();
-        let mut less = Terminal::start(&mount, &format!("less {A} config/lines"));
+        let mut less = Terminal::start(&mount, &format!("less {PATH_A} config/lines"));
         less.wait_for("10.0.0.12")
-            .keys(":n")
+            .send_keys(":n")
             .wait_for("three")
-            .keys("q");
+            .send_keys("q");
         less.expect_exit();
         mount.commit_nothing();
     }
@@ -176,11 +176,11 @@ as_everybody! {
         let mut tail = Terminal::start(&mount, "tail -f config/lines");
         tail.wait_for("three");
         mount.sh("echo four >>config/lines");
-        tail.wait_for("four").keys("\x03");
+        tail.wait_for("four").send_keys("\x03");
         let mut watch = Terminal::start(&mount, "watch -n 0.1 cat .boltfs/pending");
         watch.wait_for("config/lines");
         mount.sh("echo x >config/later; echo 5 >cluster/clusterVersion");
-        watch.wait_for("config/later").keys("\x03");
+        watch.wait_for("config/later").send_keys("\x03");
         mount.expect_value("config/lines", "one\ntwo\nthree\nfour\n");
         mount.expect_value("config/later", "x\n");
         mount.expect_value("cluster/clusterVersion", "5");

@@ -1,6 +1,6 @@
 //! rsync, in both directions.
 
-use crate::harness::{A, MEMBER_A, TestMount};
+use crate::harness::{MEMBER_A, PATH_A, TestMount};
 
 /// The rsync command, which prints one line for each change.
 const RSYNC: &str = "rsync -a --delete --itemize-changes";
@@ -43,7 +43,7 @@ as_everybody! {
              rm -r rows config/lines; mkdir new; echo v >new/k"
         ));
         mount.sh(&format!(
-            "cd \"$OUT\"/all; sed -i s/10.0.0.12/10.0.0.99/ {A}; \
+            "cd \"$OUT\"/all; sed -i s/10.0.0.12/10.0.0.99/ {PATH_A}; \
              echo 3.4.27 >cluster/clusterVersion"
         ));
         mount.sh(&format!("{RSYNC} \"$OUT\"/all/ ./ >/dev/null"));
@@ -57,7 +57,7 @@ as_everybody! {
         mount.expect_deleted("config/lines");
         mount.expect_bucket("new");
         mount.expect_value("new/k", "v\n");
-        mount.expect_value(A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
+        mount.expect_value(PATH_A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
         mount.expect_value("cluster/clusterVersion", "3.4.27");
         // Times do not outlast a mount, so rsync transfers the files again. Nothing changes.
         mount.commit_and_mount(&[]);

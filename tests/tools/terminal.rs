@@ -93,7 +93,7 @@ impl Terminal {
 
     /// Sends `keys` to the program.
     #[track_caller]
-    pub fn keys(&mut self, keys: &str) -> &mut Terminal {
+    pub fn send_keys(&mut self, keys: &str) -> &mut Terminal {
         self.keys
             .write_all(keys.as_bytes())
             .expect("failed to write to the terminal");

@@ -5,15 +5,15 @@ use std::time::{Duration, SystemTime};
 use boltfs::overlay::{Attrs, Ino};
 use boltfs::vfs::{Error, FreeSpace, SetAttr, SetIdBits, SetTime, SetXattr, VfsOptions};
 
+use crate::assert_refused;
 use crate::common::fs::{Fs, GID, UID, bucket, options, tree, value};
 use crate::common::tree::{Node, Tree};
-use crate::refused;
 
-fn small() -> Tree {
+fn sample() -> Tree {
     tree([("b", bucket([("k", value("v")), ("sub", bucket([]))]))])
 }
 
-fn set(fs: &Fs, path: &str, set: SetAttr) -> Attrs {
+fn set_attrs(fs: &Fs, path: &str, set: SetAttr) -> Attrs {
     fs.vfs.setattr(fs.at(path).unwrap(), set).unwrap().attrs
 }
 
@@ -29,7 +29,7 @@ fn owner_mode_and_times_start_as_those_of_the_database_file() {
         (0o100440, 0o440, 0o550),
         (0o664, 0o664, 0o775),
     ] {
-        let fs = Fs::with(&small(), VfsOptions::of_file(7, 8, file, time));
+        let fs = Fs::with(&sample(), VfsOptions::of_file(7, 8, file, time));
         for (path, mode) in [("", dir), ("b", dir), ("b/sub", dir), ("b/k", key)] {
             let attrs = fs.stat(path).unwrap().attrs;
             assert_eq!((attrs.uid, attrs.gid, attrs.mode), (7, 8, mode), "{path}");
@@ -45,7 +45,7 @@ fn owner_mode_and_times_start_as_those_of_the_database_file() {
 // Proves A2.
 #[test]
 fn new_nodes_belong_to_their_creator() {
-    let fs = Fs::new(&small());
+    let fs = Fs::new(&sample());
     fs.create("b/file").unwrap();
     fs.mkdir("dir").unwrap();
     let (file, dir) = (
@@ -59,7 +59,7 @@ fn new_nodes_belong_to_their_creator() {
 // Proves A3.
 #[test]
 fn attributes_last_as_long_as_the_mount() {
-    let mut fs = Fs::new(&small());
+    let mut fs = Fs::new(&sample());
     let time = SystemTime::UNIX_EPOCH + Duration::new(1_000, 5);
     let all = SetAttr {
         mode: Some(0o4751),
@@ -70,7 +70,7 @@ fn attributes_last_as_long_as_the_mount() {
         ..SetAttr::default()
     };
     for path in ["", "b", "b/k", "b/sub"] {
-        set(&fs, path, all);
+        set_attrs(&fs, path, all);
         let attrs = fs.stat(path).unwrap().attrs;
         // A change of owner clears the set-user-ID bit of a file.
         let mode = if path == "b/k" { 0o751 } else { 0o4751 };
@@ -78,14 +78,14 @@ fn attributes_last_as_long_as_the_mount() {
         assert_eq!((attrs.atime, attrs.mtime), (time, time), "{path}");
     }
     assert!(fs.pending().is_empty());
-    small().assert_same(&fs.commit(), "committed");
+    sample().assert_same(&fs.commit(), "committed");
     assert_eq!(fs.stat("b/k").unwrap().attrs.uid, 3, "after a commit too");
     assert_eq!(fs.stat(".boltfs/base/b/k").unwrap().attrs.uid, 0);
-    refused!(
+    assert_refused!(
         fs.vfs.setattr(fs.at(".boltfs/base/b/k").unwrap(), all),
         Error::ReadOnly
     );
-    refused!(
+    assert_refused!(
         fs.vfs.setattr(fs.at(".boltfs/pending").unwrap(), all),
         Error::NotPermitted
     );
@@ -94,7 +94,7 @@ fn attributes_last_as_long_as_the_mount() {
 // Proves A4.
 #[test]
 fn writes_and_renames_change_the_times() {
-    let fs = Fs::new(&small());
+    let fs = Fs::new(&sample());
     let times = |path: &str| {
         let attrs = fs.stat(path).unwrap().attrs;
         (attrs.mtime, attrs.ctime)
@@ -126,7 +126,10 @@ fn writes_and_renames_change_the_times() {
         mode: Some(0o600),
         ..SetAttr::default()
     };
-    assert_eq!(advanced("b/k", &|| _ = set(&fs, "b/k", mode)), ["ctime"]);
+    assert_eq!(
+        advanced("b/k", &|| _ = set_attrs(&fs, "b/k", mode)),
+        ["ctime"]
+    );
     for (what, edit) in [
         ("create", &(|| drop(fs.create("b/n"))) as &dyn Fn()),
         ("mkdir", &|| drop(fs.mkdir("b/d"))),
@@ -176,7 +179,7 @@ fn the_link_count_is_one_and_zero_after_unlink() {
 // Proves A8.
 #[test]
 fn a_node_keeps_its_inode_number() {
-    let mut fs = Fs::new(&small());
+    let mut fs = Fs::new(&sample());
     let (k, b, sub) = (
         fs.at("b/k").unwrap(),
         fs.at("b").unwrap(),
@@ -236,13 +239,13 @@ fn new_nodes_inherit_the_group_of_a_set_group_id_directory() {
 // Proves A6.
 #[test]
 fn set_id_bits_are_cleared_by_chown_and_writes() {
-    let fs = Fs::new(&small());
+    let fs = Fs::new(&sample());
     let k = fs.at("b/k").unwrap();
     let mode = |mode| SetAttr {
         mode: Some(mode),
         ..SetAttr::default()
     };
-    let now = || fs.stat("b/k").unwrap().attrs.mode;
+    let current_mode = || fs.stat("b/k").unwrap().attrs.mode;
     let ways: [(&str, &dyn Fn(bool)); 2] = [
         ("write", &|drop_ids| {
             let set_ids = if drop_ids {
@@ -262,14 +265,14 @@ fn set_id_bits_are_cleared_by_chown_and_writes() {
         }),
     ];
     for (what, way) in ways {
-        set(&fs, "b/k", mode(0o6755));
+        set_attrs(&fs, "b/k", mode(0o6755));
         way(false);
-        assert_eq!(now(), 0o6755, "{what} by a superuser");
+        assert_eq!(current_mode(), 0o6755, "{what} by a superuser");
         way(true);
-        assert_eq!(now(), 0o755, "{what} by an ordinary user");
+        assert_eq!(current_mode(), 0o755, "{what} by an ordinary user");
     }
-    set(&fs, "b/k", mode(0o6745));
-    set(
+    set_attrs(&fs, "b/k", mode(0o6745));
+    set_attrs(
         &fs,
         "b/k",
         SetAttr {
@@ -278,7 +281,7 @@ fn set_id_bits_are_cleared_by_chown_and_writes() {
         },
     );
     assert_eq!(
-        now(),
+        current_mode(),
         0o2745,
         "set-group-ID is kept without group execute permission"
     );
@@ -287,7 +290,7 @@ fn set_id_bits_are_cleared_by_chown_and_writes() {
 // Proves N6, X6.
 #[test]
 fn the_key_of_a_name_can_be_read_as_an_attribute() {
-    let mut content = small();
+    let mut content = sample();
     let key = vec![0, 0xff];
     content
         .nodes
@@ -303,7 +306,7 @@ fn the_key_of_a_name_can_be_read_as_an_attribute() {
     );
     fs.mv("b/k", "b/m").unwrap();
     assert_eq!(attribute("b/m", "user.bbolt.key").unwrap(), b"6d");
-    refused!(attribute("", "user.bbolt.key"), Error::NoAttribute);
+    assert_refused!(attribute("", "user.bbolt.key"), Error::NoAttribute);
     assert_eq!(
         fs.vfs.listxattr(fs.at("b/m").unwrap()).unwrap(),
         b"user.bbolt.key\0"
@@ -318,7 +321,7 @@ fn the_key_of_a_name_can_be_read_as_an_attribute() {
         fs.vfs
             .setxattr(fs.at(path).unwrap(), b"user.bbolt.key", text, SetXattr::Any)
     };
-    refused!(set("b/m", b"6e"), Error::NotPermitted);
+    assert_refused!(set("b/m", b"6e"), Error::NotPermitted);
     set("b/m", b"6d").unwrap();
     fs.create("b/new").unwrap();
     set("b/new", b"whatever a tool copies").unwrap();
@@ -328,34 +331,34 @@ fn the_key_of_a_name_can_be_read_as_an_attribute() {
 // Proves X3.
 #[test]
 fn the_sequence_of_a_bucket_is_an_attribute() {
-    let mut content = small();
+    let mut content = sample();
     if let Some(Node::Bucket(b)) = content.nodes.get_mut(&b"b"[..]) {
         b.seq = 41;
     }
     let mut fs = Fs::new(&content);
     let name = b"user.bbolt.sequence";
-    let get = |fs: &Fs, path: &str| fs.vfs.getxattr(fs.at(path).unwrap(), name);
-    let set = |fs: &Fs, path: &str, text: &str| {
+    let get_sequence = |fs: &Fs, path: &str| fs.vfs.getxattr(fs.at(path).unwrap(), name);
+    let set_sequence = |fs: &Fs, path: &str, text: &str| {
         fs.vfs
             .setxattr(fs.at(path).unwrap(), name, text.as_bytes(), SetXattr::Any)
     };
-    assert_eq!(get(&fs, "b").unwrap(), b"41");
-    assert_eq!(get(&fs, "b/sub").unwrap(), b"0");
-    refused!(get(&fs, "b/k"), Error::NoAttribute);
-    refused!(get(&fs, ""), Error::NoAttribute);
+    assert_eq!(get_sequence(&fs, "b").unwrap(), b"41");
+    assert_eq!(get_sequence(&fs, "b/sub").unwrap(), b"0");
+    assert_refused!(get_sequence(&fs, "b/k"), Error::NoAttribute);
+    assert_refused!(get_sequence(&fs, ""), Error::NoAttribute);
     for bad in ["", "x", "-1", "+1", " 1", "18446744073709551616"] {
-        refused!(set(&fs, "b", bad), Error::Invalid);
+        assert_refused!(set_sequence(&fs, "b", bad), Error::Invalid);
     }
-    refused!(set(&fs, "b/k", "1"), Error::NotSupported);
+    assert_refused!(set_sequence(&fs, "b/k", "1"), Error::NotSupported);
     fs.vfs.removexattr(fs.at("b").unwrap(), name).unwrap();
-    assert_eq!(get(&fs, "b").unwrap(), b"41");
-    refused!(set(&fs, ".boltfs/base/b", "1"), Error::ReadOnly);
-    set(&fs, "b", "18446744073709551615").unwrap();
+    assert_eq!(get_sequence(&fs, "b").unwrap(), b"41");
+    assert_refused!(set_sequence(&fs, ".boltfs/base/b", "1"), Error::ReadOnly);
+    set_sequence(&fs, "b", "18446744073709551615").unwrap();
     let warning = "sequence 18446744073709551615 (was 41)";
     assert_eq!(fs.pending(), [format!("changed\tb/\t-\t-\t{warning}")]);
-    set(&fs, "b", "41").unwrap();
+    set_sequence(&fs, "b", "41").unwrap();
     assert!(fs.pending().is_empty(), "as before");
-    set(&fs, "b/sub", "7").unwrap();
+    set_sequence(&fs, "b/sub", "7").unwrap();
     let committed = fs.commit();
     assert_eq!(committed.bucket(&[b"b".to_vec()]).unwrap().seq, 41);
     assert_eq!(
@@ -370,7 +373,7 @@ fn the_sequence_of_a_bucket_is_an_attribute() {
 // Proves X2.
 #[test]
 fn there_are_no_other_extended_attributes() {
-    let fs = Fs::new(&small());
+    let fs = Fs::new(&sample());
     let k = fs.at("b/k").unwrap();
     for name in [
         "user.comment",
@@ -378,7 +381,7 @@ fn there_are_no_other_extended_attributes() {
         "trusted.x",
         "system.posix_acl_access",
     ] {
-        refused!(
+        assert_refused!(
             fs.vfs.setxattr(k, name.as_bytes(), b"x", SetXattr::Any),
             Error::NotSupported
         );
@@ -397,10 +400,15 @@ fn statfs_reports_the_free_space_of_the_database_disk() {
             available: 4_096,
         })
     }));
-    let s = Fs::with(&small(), with_space).vfs.statfs();
+    let stats = Fs::with(&sample(), with_space).vfs.statfs();
     assert_eq!(
-        (s.block_size, s.free, s.available, s.name_max),
+        (
+            stats.block_size,
+            stats.free,
+            stats.available,
+            stats.name_max
+        ),
         (4096, 10, 1, 255)
     );
-    assert!(s.blocks >= s.free + 3, "{s:?}");
+    assert!(stats.blocks >= stats.free + 3, "{stats:?}");
 }

@@ -3,9 +3,9 @@
 use boltfs::overlay::Ino;
 use boltfs::vfs::{Error, RenameMode};
 
+use crate::assert_refused;
 use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::tree::{Node, Tree};
-use crate::refused;
 
 fn sample() -> Tree {
     let mut content = tree([
@@ -26,10 +26,10 @@ fn sample() -> Tree {
 #[test]
 fn the_root_holds_only_buckets() {
     let mut fs = Fs::new(&sample());
-    refused!(fs.create("file"), Error::NotPermitted);
-    refused!(fs.mv("a/k", "k"), Error::NotPermitted);
-    refused!(fs.mv("a/k", "b"), Error::NotPermitted);
-    refused!(
+    assert_refused!(fs.create("file"), Error::NotPermitted);
+    assert_refused!(fs.mv("a/k", "k"), Error::NotPermitted);
+    assert_refused!(fs.mv("a/k", "b"), Error::NotPermitted);
+    assert_refused!(
         fs.rename("a/k", "b", RenameMode::Exchange),
         Error::NotPermitted
     );
@@ -54,9 +54,9 @@ fn mkdir_creates_an_empty_bucket_at_any_depth() {
         assert!(fs.ls(&path).is_empty());
     }
     fs.save(&format!("{path}/key"), "at the bottom").unwrap();
-    refused!(fs.mkdir("a/sub/d"), Error::Exists);
-    refused!(fs.mkdir("a/k"), Error::Exists);
-    refused!(fs.create("a/sub"), Error::Exists);
+    assert_refused!(fs.mkdir("a/sub/d"), Error::Exists);
+    assert_refused!(fs.mkdir("a/k"), Error::Exists);
+    assert_refused!(fs.create("a/sub"), Error::Exists);
     assert_eq!(fs.commit().count(), (4, 4 + 60));
 }
 
@@ -64,16 +64,16 @@ fn mkdir_creates_an_empty_bucket_at_any_depth() {
 #[test]
 fn rmdir_removes_only_empty_buckets() {
     let mut fs = Fs::new(&sample());
-    refused!(fs.rmdir("a"), Error::NotEmpty);
-    refused!(fs.rmdir("a/k"), Error::NotDirectory);
-    refused!(fs.rmdir("a/none"), Error::NotFound);
-    refused!(fs.rm("a/sub"), Error::IsDirectory);
+    assert_refused!(fs.rmdir("a"), Error::NotEmpty);
+    assert_refused!(fs.rmdir("a/k"), Error::NotDirectory);
+    assert_refused!(fs.rmdir("a/none"), Error::NotFound);
+    assert_refused!(fs.rm("a/sub"), Error::IsDirectory);
     fs.rmdir("empty").unwrap();
     fs.rm("a/sub/deep").unwrap();
     fs.rmdir("a/sub").unwrap();
     fs.create("b/new").unwrap();
     fs.rm("b/k").unwrap();
-    refused!(fs.rmdir("b"), Error::NotEmpty);
+    assert_refused!(fs.rmdir("b"), Error::NotEmpty);
     fs.rm("b/new").unwrap();
     fs.rmdir("b").unwrap();
     let mut left = tree([("a", bucket([("k", value("1"))]))]);
@@ -123,18 +123,18 @@ fn a_bucket_moves_as_a_whole() {
 #[test]
 fn a_bucket_cannot_be_moved_into_itself() {
     let fs = Fs::new(&sample());
-    refused!(fs.mv("a", "a/a"), Error::Invalid);
-    refused!(fs.mv("a", "a/sub/a"), Error::Invalid);
-    refused!(
+    assert_refused!(fs.mv("a", "a/a"), Error::Invalid);
+    assert_refused!(fs.mv("a", "a/sub/a"), Error::Invalid);
+    assert_refused!(
         fs.rename("a/sub", "a", RenameMode::Exchange),
         Error::Invalid
     );
-    refused!(
+    assert_refused!(
         fs.rename("a", "a/sub", RenameMode::Exchange),
         Error::Invalid
     );
     fs.mv("a", "b/a").unwrap();
-    refused!(fs.mv("b", "b/a/sub/b"), Error::Invalid);
+    assert_refused!(fs.mv("b", "b/a/sub/b"), Error::Invalid);
     fs.mv("b/a/sub", "b/sub").unwrap();
     fs.mv("b/a", "b/sub/a").unwrap();
     assert_eq!(fs.text("b/sub/a/k"), "1");
@@ -144,10 +144,10 @@ fn a_bucket_cannot_be_moved_into_itself() {
 #[test]
 fn a_rename_replaces_only_keys_and_empty_buckets() {
     let fs = Fs::new(&sample());
-    refused!(fs.mv("empty", "a"), Error::NotEmpty);
-    refused!(fs.mv("a/k", "a/sub"), Error::IsDirectory);
-    refused!(fs.mv("empty", "a/k"), Error::NotDirectory);
-    refused!(fs.mv("a/none", "a/k"), Error::NotFound);
+    assert_refused!(fs.mv("empty", "a"), Error::NotEmpty);
+    assert_refused!(fs.mv("a/k", "a/sub"), Error::IsDirectory);
+    assert_refused!(fs.mv("empty", "a/k"), Error::NotDirectory);
+    assert_refused!(fs.mv("a/none", "a/k"), Error::NotFound);
     fs.mv("a", "empty").unwrap();
     fs.mv("empty/k", "b/k").unwrap();
     assert_eq!(
@@ -162,12 +162,12 @@ fn a_rename_replaces_only_keys_and_empty_buckets() {
 #[test]
 fn the_flags_of_renameat2_work() {
     let mut fs = Fs::new(&sample());
-    refused!(
+    assert_refused!(
         fs.rename("a/k", "b/k", RenameMode::NoReplace),
         Error::Exists
     );
     fs.rename("a/k", "b/free", RenameMode::NoReplace).unwrap();
-    refused!(
+    assert_refused!(
         fs.rename("b/free", "b/none", RenameMode::Exchange),
         Error::NotFound
     );
@@ -223,15 +223,15 @@ fn a_removed_directory_is_empty() {
     fs.rmdir("b/new").unwrap();
     for gone in [a, new] {
         assert!(fs.list(gone, 10).0.is_empty());
-        refused!(fs.vfs.lookup(gone, b"k"), Error::NotFound);
-        refused!(fs.vfs.create(gone, b"x", 0o644, 0, 0), Error::NotFound);
-        refused!(fs.vfs.mkdir(gone, b"x", 0o755, 0, 0), Error::NotFound);
+        assert_refused!(fs.vfs.lookup(gone, b"k"), Error::NotFound);
+        assert_refused!(fs.vfs.create(gone, b"x", 0o644, 0, 0), Error::NotFound);
+        assert_refused!(fs.vfs.mkdir(gone, b"x", 0o755, 0, 0), Error::NotFound);
         let (b, root) = (fs.at("b").unwrap(), fs.at("").unwrap());
-        refused!(
+        assert_refused!(
             fs.vfs.rename(b, b"k", gone, b"k", RenameMode::Replace),
             Error::NotFound
         );
-        refused!(
+        assert_refused!(
             fs.vfs
                 .rename(root, b"empty", gone, b"e", RenameMode::Replace),
             Error::NotFound
@@ -275,7 +275,7 @@ fn a_listing_has_each_entry_once() {
     sorted.dedup();
     assert_eq!(sorted.len(), 300);
     let (_, end) = fs.list(fs.at("b/new-00").unwrap(), 10);
-    refused!(end, Error::NotDirectory);
+    assert_refused!(end, Error::NotDirectory);
 }
 
 // Proves B10, B12.

@@ -7,11 +7,11 @@ use boltfs::journal::Reader;
 use boltfs::vfs::Error;
 use rustix::io::Errno;
 
+use crate::assert_refused;
 use crate::common::disk::Fail;
 use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::journal::MemJournal;
 use crate::common::tree::Tree;
-use crate::refused;
 
 fn sample() -> Tree {
     tree([
@@ -161,8 +161,8 @@ fn edits_are_refused_after_stop_edits() {
     let mut fs = Fs::new(&sample());
     fs.save("b/k", "edited").unwrap();
     fs.vfs.stop_edits();
-    refused!(fs.save("b/k", "too late"), Error::EditsStopped);
-    refused!(fs.mkdir("d"), Error::EditsStopped);
+    assert_refused!(fs.save("b/k", "too late"), Error::EditsStopped);
+    assert_refused!(fs.mkdir("d"), Error::EditsStopped);
     assert_eq!(fs.text("b/k"), "edited");
     assert_eq!(
         fs.commit().value(&[b"b".to_vec()], b"k"),
@@ -279,7 +279,7 @@ fn without_open_files_for_a_journal_edits_are_refused() {
 }
 
 /// Replays the journal in `storage` in a new file system over the same database.
-fn recovered(fs: &Fs, storage: &MemJournal) -> Fs {
+fn recover_from(fs: &Fs, storage: &MemJournal) -> Fs {
     let again = Fs::over(fs.disk.bytes(), fs.vfs.options().clone());
     let bytes = storage.disk().unwrap().bytes();
     let mut reader = Reader::new(&bytes).unwrap();
@@ -305,7 +305,7 @@ fn a_late_journal_has_all_edits() {
     fs.save("b/second", "two\n").unwrap();
     assert!(fs.vfs.has_journal());
     fs.vfs.sync().unwrap();
-    let again = recovered(&fs, &storage);
+    let again = recover_from(&fs, &storage);
     assert_eq!(again.text("b/first"), "one\n");
     assert_eq!(again.text("b/second"), "two\n");
 }
@@ -333,7 +333,7 @@ fn after_a_failed_sync_there_is_a_new_journal() {
     fs.vfs.sync().unwrap();
     assert!(fs.vfs.has_safe_journal());
     assert_eq!(fs.text("b/first"), long);
-    let again = recovered(&fs, &storage);
+    let again = recover_from(&fs, &storage);
     assert_eq!(again.text("b/first"), long);
     assert_eq!(again.text("b/second"), "two");
 

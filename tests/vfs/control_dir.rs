@@ -3,9 +3,9 @@
 use boltfs::overlay::Kind;
 use boltfs::vfs::Error;
 
+use crate::assert_refused;
 use crate::common::fs::{Fs, bucket, options, tree, value};
 use crate::common::tree::Tree;
-use crate::refused;
 
 fn sample() -> Tree {
     tree([
@@ -31,9 +31,9 @@ fn the_control_directory_exists_and_is_not_listed() {
         ["base", "control", "damage", "decoded", "info", "pending"]
     );
     assert_eq!(fs.ls(".boltfs/base"), ["b", "c"]);
-    refused!(fs.at(".boltfs/none"), Error::NotFound);
-    refused!(fs.at(".boltfs/base/.boltfs"), Error::NotFound);
-    refused!(fs.at("b/.boltfs"), Error::NotFound);
+    assert_refused!(fs.at(".boltfs/none"), Error::NotFound);
+    assert_refused!(fs.at(".boltfs/base/.boltfs"), Error::NotFound);
+    assert_refused!(fs.at("b/.boltfs"), Error::NotFound);
     for (path, kind) in [
         ("", Kind::Directory),
         ("/base", Kind::Directory),
@@ -50,11 +50,11 @@ fn the_control_directory_exists_and_is_not_listed() {
 #[test]
 fn control_files_cannot_be_created_or_removed() {
     let fs = Fs::new(&sample());
-    refused!(fs.create(".boltfs/x"), Error::ReadOnly);
-    refused!(fs.mkdir(".boltfs/x"), Error::ReadOnly);
-    refused!(fs.rm(".boltfs/pending"), Error::NotPermitted);
-    refused!(fs.mv("b/k", ".boltfs/k"), Error::ReadOnly);
-    refused!(fs.mv(".boltfs/info", "b/info"), Error::NotPermitted);
+    assert_refused!(fs.create(".boltfs/x"), Error::ReadOnly);
+    assert_refused!(fs.mkdir(".boltfs/x"), Error::ReadOnly);
+    assert_refused!(fs.rm(".boltfs/pending"), Error::NotPermitted);
+    assert_refused!(fs.mv("b/k", ".boltfs/k"), Error::ReadOnly);
+    assert_refused!(fs.mv(".boltfs/info", "b/info"), Error::NotPermitted);
     assert!(fs.save(".boltfs/pending", "x").is_err());
     assert!(fs.save(".boltfs/info", "x").is_err());
     assert!(fs.save(".boltfs/damage", "x").is_err());
@@ -119,14 +119,14 @@ fn base_is_the_mounted_tree_and_read_only() {
     assert_eq!(fs.text(".boltfs/base/b/k"), "v");
     assert_eq!(fs.text(".boltfs/base/b/json"), "{\n  \"a\": 1\n}\n");
     let old = fs.at(".boltfs/base/b/old").unwrap();
-    refused!(fs.vfs.write(old, 0, b"x"), Error::ReadOnly);
-    refused!(fs.truncate(old, 0), Error::ReadOnly);
-    refused!(fs.rm(".boltfs/base/b/old"), Error::ReadOnly);
-    refused!(fs.rmdir(".boltfs/base/c"), Error::ReadOnly);
-    refused!(fs.mv(".boltfs/base/b/old", "b/old"), Error::ReadOnly);
-    refused!(fs.mv("b/moved", ".boltfs/base/b/new"), Error::ReadOnly);
-    refused!(fs.create(".boltfs/base/b/new"), Error::ReadOnly);
-    refused!(fs.mkdir(".boltfs/base/new"), Error::ReadOnly);
+    assert_refused!(fs.vfs.write(old, 0, b"x"), Error::ReadOnly);
+    assert_refused!(fs.truncate(old, 0), Error::ReadOnly);
+    assert_refused!(fs.rm(".boltfs/base/b/old"), Error::ReadOnly);
+    assert_refused!(fs.rmdir(".boltfs/base/c"), Error::ReadOnly);
+    assert_refused!(fs.mv(".boltfs/base/b/old", "b/old"), Error::ReadOnly);
+    assert_refused!(fs.mv("b/moved", ".boltfs/base/b/new"), Error::ReadOnly);
+    assert_refused!(fs.create(".boltfs/base/b/new"), Error::ReadOnly);
+    assert_refused!(fs.mkdir(".boltfs/base/new"), Error::ReadOnly);
     // A copy undoes the deletion, and the change.
     let copy = fs.read(".boltfs/base/b/old").unwrap();
     fs.save("b/old", copy).unwrap();

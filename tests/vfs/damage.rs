@@ -8,10 +8,10 @@ use boltfs::overlay::Selection;
 use boltfs::vfs::Error;
 use boltfs::view::name::{self, Parent};
 
+use crate::assert_refused;
 use crate::common::Fixture;
 use crate::common::build::{Build, paged, plain};
 use crate::common::fs::{Fs, options};
-use crate::refused;
 
 /// Returns a sound bucket `good`, and a bucket `bad` whose second of three leaves is zeroed.
 fn with_zeroed_leaf() -> Fs {
@@ -37,7 +37,7 @@ fn a_damaged_listing_ends_in_an_error() {
     for batch_size in [1, 2, 100] {
         let (names, end) = fs.list(bad, batch_size);
         assert_eq!(names, [b"a", b"b", b"y", b"z"].map(|name| name.to_vec()));
-        refused!(end, Error::Incomplete);
+        assert_refused!(end, Error::Incomplete);
     }
     assert_eq!(fs.ls("good"), ["k", "l"]);
     assert_eq!(fs.ls(""), ["bad", "good"]);
@@ -63,9 +63,9 @@ fn the_rest_of_a_damaged_bucket_can_be_edited() {
     fs.rm("bad/z").unwrap();
     fs.save("good/new", "x").unwrap();
     // An edit that could not be committed is refused at once.
-    refused!(fs.create("bad/mm"), Error::Damaged(_));
-    refused!(fs.mv("good/k", "bad/mm"), Error::Damaged(_));
-    refused!(fs.mv("bad/a", "bad/nn"), Error::Damaged(_));
+    assert_refused!(fs.create("bad/mm"), Error::Damaged(_));
+    assert_refused!(fs.mv("good/k", "bad/mm"), Error::Damaged(_));
+    assert_refused!(fs.mv("bad/a", "bad/nn"), Error::Damaged(_));
     let after = fs.commit_unchecked();
     let after = Fs::over(after, options());
     assert_eq!(after.text("bad/a"), "edited");
@@ -80,12 +80,12 @@ fn the_rest_of_a_damaged_bucket_can_be_edited() {
 #[test]
 fn a_damaged_bucket_can_be_removed() {
     let mut fs = with_zeroed_leaf();
-    refused!(fs.rmdir("bad"), Error::NotEmpty);
+    assert_refused!(fs.rmdir("bad"), Error::NotEmpty);
     for name in ["a", "b", "y", "z"] {
         fs.rm(&format!("bad/{name}")).unwrap();
     }
     let (_, end) = fs.list(fs.at("bad").unwrap(), 9);
-    refused!(end, Error::Incomplete);
+    assert_refused!(end, Error::Incomplete);
     fs.rmdir("bad").unwrap();
     assert_eq!(fs.ls(""), ["good"]);
     let after = fs.commit_unchecked();
@@ -116,15 +116,15 @@ fn a_long_name_next_to_a_zeroed_page_is_found() {
     build.root = build.leaf(&[paged(b"bad", branch)]);
     build.at(leaves[1])[..512].fill(0);
     let fs = Fs::over(build.file(), options());
-    let shown = |key: &[u8]| {
+    let path_of = |key: &[u8]| {
         format!(
             "bad/{}",
             String::from_utf8(name::encode(key, Parent::Other)).unwrap()
         )
     };
-    assert_eq!(fs.text(&shown(&long)), "long");
+    assert_eq!(fs.text(&path_of(&long)), "long");
     // Another long name could belong to a key on the unreadable page.
-    refused!(fs.at(&shown(&[b'n'; 300])), Error::Damaged(_));
+    assert_refused!(fs.at(&path_of(&[b'n'; 300])), Error::Damaged(_));
 }
 
 // Proves D4.
@@ -209,11 +209,12 @@ fn misplaced_keys_cannot_be_edited() {
     let mut fs = Fs::over(file.clone(), options());
     let bucket = fs.at("bucket").unwrap();
     let mut listed = HashMap::new();
-    let end = fs.vfs.readdir(bucket, 0, &mut |entry| {
-        listed.entry(entry.name.to_vec()).or_insert(entry.attr.ino);
-        true
-    });
-    end.unwrap();
+    fs.vfs
+        .readdir(bucket, 0, &mut |entry| {
+            listed.entry(entry.name.to_vec()).or_insert(entry.attr.ino);
+            true
+        })
+        .unwrap();
     let ino = |name: &[u8]| listed[name];
     // A misplaced key can be read by its inode number. Of two duplicates, the listing has the one
     // that a lookup finds.
@@ -221,17 +222,17 @@ fn misplaced_keys_cannot_be_edited() {
     assert_eq!(fs.read_node(ino(b"n")).unwrap(), b"new");
     assert_eq!(fs.at("bucket/n").unwrap(), ino(b"n"));
     // An edit would go to another page, and the listing would keep showing the old value.
-    refused!(fs.vfs.write(ino(b"q"), 0, b"edited"), Error::Damaged(_));
-    refused!(fs.truncate(ino(b"q"), 0), Error::Damaged(_));
-    refused!(
+    assert_refused!(fs.vfs.write(ino(b"q"), 0, b"edited"), Error::Damaged(_));
+    assert_refused!(fs.truncate(ino(b"q"), 0), Error::Damaged(_));
+    assert_refused!(
         fs.vfs.create(ino(b"r"), b"new", 0o600, 0, 0),
         Error::Damaged(_)
     );
-    refused!(fs.vfs.unlink(ino(b"r"), b"k"), Error::Damaged(_));
-    refused!(fs.rm("bucket/q"), Error::Damaged(_));
-    refused!(fs.mv("bucket/q", "bucket/z"), Error::Damaged(_));
-    refused!(fs.mv("bucket/m", "bucket/q"), Error::Damaged(_));
-    refused!(
+    assert_refused!(fs.vfs.unlink(ino(b"r"), b"k"), Error::Damaged(_));
+    assert_refused!(fs.rm("bucket/q"), Error::Damaged(_));
+    assert_refused!(fs.mv("bucket/q", "bucket/z"), Error::Damaged(_));
+    assert_refused!(fs.mv("bucket/m", "bucket/q"), Error::Damaged(_));
+    assert_refused!(
         fs.vfs.unlink(fs.at("bucket").unwrap(), b"q"),
         Error::Damaged(_)
     );
@@ -256,20 +257,20 @@ fn misplaced_keys_cannot_be_edited() {
 fn a_misplaced_key_is_never_duplicated() {
     let (_directory, path) = Fixture::named("page-stale.db").copy();
     let file = std::fs::read(path).unwrap();
-    let listed = |fs: &Fs| fs.ls("bad").iter().filter(|name| *name == "aaaa").count();
-    assert_eq!(listed(&Fs::over(file.clone(), options())), 1);
-    let known = Fs::over(file.clone(), options());
-    known.vfs.note_disordered(&[b"bad".to_vec()]);
-    assert!(known.read("bad/aaaa").is_ok());
-    let bad = known.at("bad").unwrap();
-    refused!(
-        known.vfs.create(bad, b"aaaa", 0o600, 0, 0),
+    let times_listed = |fs: &Fs| fs.ls("bad").iter().filter(|name| *name == "aaaa").count();
+    assert_eq!(times_listed(&Fs::over(file.clone(), options())), 1);
+    let checked = Fs::over(file.clone(), options());
+    checked.vfs.note_disordered(&[b"bad".to_vec()]);
+    assert!(checked.read("bad/aaaa").is_ok());
+    let bad = checked.at("bad").unwrap();
+    assert_refused!(
+        checked.vfs.create(bad, b"aaaa", 0o600, 0, 0),
         Error::Damaged(_)
     );
-    refused!(known.mkdir("bad/aaaa"), Error::Damaged(_));
-    refused!(known.rm("bad/aaaa"), Error::Damaged(_));
-    refused!(known.mv("bad/key-000", "bad/aaaa"), Error::Damaged(_));
-    known.save("bad/aaab", "new").unwrap();
+    assert_refused!(checked.mkdir("bad/aaaa"), Error::Damaged(_));
+    assert_refused!(checked.rm("bad/aaaa"), Error::Damaged(_));
+    assert_refused!(checked.mv("bad/key-000", "bad/aaaa"), Error::Damaged(_));
+    checked.save("bad/aaab", "new").unwrap();
 
     let mut late = Fs::over(file.clone(), options());
     let bad = late.at("bad").unwrap();
@@ -285,7 +286,7 @@ fn a_misplaced_key_is_never_duplicated() {
     assert_eq!(late.pending(), [""; 0]);
     late.save("good/new", "new").unwrap();
     late.try_commit().unwrap();
-    assert_eq!(listed(&Fs::over(late.disk.bytes(), options())), 1);
+    assert_eq!(times_listed(&Fs::over(late.disk.bytes(), options())), 1);
 }
 
 /// No operation on a corrupted fixture panics or hangs.
@@ -342,15 +343,15 @@ fn each_place_is_noted_once_with_its_bucket() {
     }
     fs.vfs.note(root, &Error::NotFound);
     let (_, end) = fs.list(bad, 100);
-    refused!(end, Error::Incomplete);
+    assert_refused!(end, Error::Incomplete);
     let line = "bucket bad: page 3 is all zeros (a write that never reached the disk)";
     assert_eq!(fs.vfs.damage(), [line]);
     // A place is named by its current path, which can also be that of a key.
-    let page = |pgid| Error::Damaged(boltfs::bolt::Error::page(pgid, Damage::NoChild));
+    let damage_at = |pgid| Error::Damaged(boltfs::bolt::Error::page(pgid, Damage::NoChild));
     fs.mv("bad", "good/moved").unwrap();
-    fs.vfs.note(bad, &page(7));
-    fs.vfs.note(fs.at("good/k").unwrap(), &page(8));
-    fs.vfs.note(root, &page(9));
+    fs.vfs.note(bad, &damage_at(7));
+    fs.vfs.note(fs.at("good/k").unwrap(), &damage_at(8));
+    fs.vfs.note(root, &damage_at(9));
     let what = "is a branch page without a child";
     let lines = [
         line.to_owned(),
@@ -360,13 +361,13 @@ fn each_place_is_noted_once_with_its_bucket() {
     ];
     assert_eq!(fs.vfs.damage(), lines);
     // The result of a check is accepted only once.
-    let found = || [(Some(9), "known".to_owned()), (None, "new".to_owned())].into_iter();
+    let check_findings = || [(Some(9), "known".to_owned()), (None, "new".to_owned())].into_iter();
     assert!(
         fs.text(".boltfs/damage")
             .contains("\nNot all of the database was looked at yet.")
     );
-    assert!(fs.vfs.note_check(found(), 2));
-    assert!(!fs.vfs.note_check(found(), 2));
+    assert!(fs.vfs.note_check(check_findings(), 2));
+    assert!(!fs.vfs.note_check(check_findings(), 2));
     // A finding of the check replaces the earlier note about the same page.
     assert_eq!(fs.vfs.damage()[3..], ["known", "new"]);
     let text = format!(
@@ -375,6 +376,6 @@ fn each_place_is_noted_once_with_its_bucket() {
     );
     assert_eq!(fs.text(".boltfs/damage"), text);
     // The list is bounded.
-    (10..10_000).for_each(|pgid| fs.vfs.note(root, &page(pgid)));
+    (10..10_000).for_each(|pgid| fs.vfs.note(root, &damage_at(pgid)));
     assert!(fs.vfs.damage().len() <= 105, "{}", fs.vfs.damage().len());
 }

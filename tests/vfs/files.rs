@@ -6,10 +6,10 @@ use boltfs::vfs::{Error, SetXattr};
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
+use crate::assert_refused;
 use crate::common::disk::Fail;
 use crate::common::fs::{Fs, bucket, options, tree, value};
 use crate::common::tree::Tree;
-use crate::refused;
 
 const KEEP_SIZE: i32 = FallocateFlags::KEEP_SIZE.bits().cast_signed();
 
@@ -29,10 +29,10 @@ fn a_new_file_is_a_key_with_an_empty_value() {
         (fs.text("b/new"), fs.stat("b/new").unwrap().size),
         (String::new(), 0)
     );
-    refused!(fs.create("b/new"), Error::Exists);
-    refused!(fs.create("b/k"), Error::Exists);
-    refused!(fs.create("b/k/x"), Error::NotDirectory);
-    refused!(fs.create("none/x"), Error::NotFound);
+    assert_refused!(fs.create("b/new"), Error::Exists);
+    assert_refused!(fs.create("b/k"), Error::Exists);
+    assert_refused!(fs.create("b/k/x"), Error::NotDirectory);
+    assert_refused!(fs.create("none/x"), Error::NotFound);
     assert_eq!(fs.pending(), ["added\tb/new\t-\t0\t"]);
     assert_eq!(fs.commit().value(&[b"b".to_vec()], b"new"), Some(&b""[..]));
 }
@@ -70,11 +70,11 @@ fn a_value_has_less_than_two_gibibytes() {
     let k = fs.at("b/k").unwrap();
     // The limit in README.md: bbolt's largest element, less its header and the longest key.
     const { assert!(MAX_VALUE == 2_147_450_863 && MAX_VALUE == (1 << 31) - 1 - 16 - 32_768) };
-    refused!(fs.vfs.write(k, MAX_VALUE, b"x"), Error::TooBig);
-    refused!(fs.vfs.write(k, u64::MAX, b"x"), Error::TooBig);
-    refused!(fs.truncate(k, MAX_VALUE + 1), Error::TooBig);
-    refused!(fs.vfs.fallocate(k, MAX_VALUE, 1, 0), Error::TooBig);
-    refused!(fs.vfs.fallocate(k, u64::MAX, 1, KEEP_SIZE), Error::TooBig);
+    assert_refused!(fs.vfs.write(k, MAX_VALUE, b"x"), Error::TooBig);
+    assert_refused!(fs.vfs.write(k, u64::MAX, b"x"), Error::TooBig);
+    assert_refused!(fs.truncate(k, MAX_VALUE + 1), Error::TooBig);
+    assert_refused!(fs.vfs.fallocate(k, MAX_VALUE, 1, 0), Error::TooBig);
+    assert_refused!(fs.vfs.fallocate(k, u64::MAX, 1, KEEP_SIZE), Error::TooBig);
     assert_eq!(fs.text("b/k"), "0123456789");
     assert!(fs.pending().is_empty());
 }
@@ -95,7 +95,7 @@ fn fallocate_can_only_extend_a_file() {
         FallocateFlags::COLLAPSE_RANGE,
     ] {
         let mode = mode.bits().cast_signed();
-        refused!(fs.vfs.fallocate(k, 0, 4, mode), Error::NotSupported);
+        assert_refused!(fs.vfs.fallocate(k, 0, 4, mode), Error::NotSupported);
     }
 }
 
@@ -104,11 +104,11 @@ fn a_directory_has_no_content() {
     let fs = Fs::new(&sample());
     for dir in ["", "b", "b/sub", ".boltfs", ".boltfs/base"] {
         let dir = fs.at(dir).unwrap();
-        refused!(fs.vfs.read(dir, 0, 10, <[u8]>::len), Error::IsDirectory);
+        assert_refused!(fs.vfs.read(dir, 0, 10, <[u8]>::len), Error::IsDirectory);
         assert!(fs.vfs.write(dir, 0, b"x").is_err());
         assert!(fs.truncate(dir, 0).is_err());
     }
-    refused!(
+    assert_refused!(
         fs.vfs.write(fs.at("b").unwrap(), 0, b"x"),
         Error::IsDirectory
     );
@@ -121,7 +121,7 @@ fn an_open_unlinked_file_works_and_is_not_stored() {
     let k = fs.at("b/k").unwrap();
     fs.vfs.write(k, 0, b"open").unwrap();
     fs.rm("b/k").unwrap();
-    refused!(fs.at("b/k"), Error::NotFound);
+    assert_refused!(fs.at("b/k"), Error::NotFound);
     fs.vfs.write(k, 4, b"!").unwrap();
     assert_eq!(fs.read_node(k).unwrap(), b"open!56789");
     let other = fs.save("b/k", "another").unwrap();
@@ -172,7 +172,7 @@ fn an_unknown_inode_number_is_refused() {
     let fs = Fs::new(&sample());
     let k = fs.at("b/k").unwrap();
     for number in [0, 15, 1000, 1024, 4096, u64::MAX, 1 << 63] {
-        refused!(
+        assert_refused!(
             fs.vfs.getattr(Ino(number)),
             Error::Stale | Error::Damaged(_)
         );
@@ -214,7 +214,7 @@ fn a_full_disk_refuses_an_edit_and_changes_nothing() {
         fs.at("b/new").unwrap(),
         fs.at("b/sub").unwrap(),
     );
-    let sequence = |text: &[u8]| {
+    let set_sequence = |text: &[u8]| {
         let name = b"user.bbolt.sequence";
         fs.vfs.setxattr(sub, name, text, SetXattr::Any)
     };
@@ -229,7 +229,7 @@ fn a_full_disk_refuses_an_edit_and_changes_nothing() {
         &|| fs.mv("b/sub", "b/moved"),
         &|| fs.rm("b/k"),
         &|| fs.rmdir("b/sub"),
-        &|| sequence(b"7"),
+        &|| set_sequence(b"7"),
     ];
     let journal = fs.journal().unwrap();
     let pending = fs.pending();
@@ -254,7 +254,7 @@ fn a_full_disk_refuses_an_edit_and_changes_nothing() {
         assert_eq!(fs.stat("b/k").unwrap().nlink, 1);
         assert_eq!(fs.recover().pending(), pending, "edit {number}");
     }
-    sequence(b"8").unwrap();
+    set_sequence(b"8").unwrap();
     assert_eq!(fs.recover().pending().len(), 2);
 }
 
@@ -265,13 +265,13 @@ fn nothing_can_be_edited_in_a_read_only_mount() {
     std::sync::Arc::make_mut(&mut read_only.view).read_only = true;
     let fs = Fs::with(&sample(), read_only);
     let k = fs.at("b/k").unwrap();
-    refused!(fs.vfs.write(k, 0, b"x"), Error::ReadOnly);
-    refused!(fs.truncate(k, 0), Error::ReadOnly);
-    refused!(fs.create("b/new"), Error::ReadOnly);
-    refused!(fs.mkdir("new"), Error::ReadOnly);
-    refused!(fs.rm("b/k"), Error::ReadOnly);
-    refused!(fs.rmdir("b/sub"), Error::ReadOnly);
-    refused!(fs.mv("b/k", "b/l"), Error::ReadOnly);
-    refused!(fs.vfs.setattr(k, Default::default()), Error::ReadOnly);
+    assert_refused!(fs.vfs.write(k, 0, b"x"), Error::ReadOnly);
+    assert_refused!(fs.truncate(k, 0), Error::ReadOnly);
+    assert_refused!(fs.create("b/new"), Error::ReadOnly);
+    assert_refused!(fs.mkdir("new"), Error::ReadOnly);
+    assert_refused!(fs.rm("b/k"), Error::ReadOnly);
+    assert_refused!(fs.rmdir("b/sub"), Error::ReadOnly);
+    assert_refused!(fs.mv("b/k", "b/l"), Error::ReadOnly);
+    assert_refused!(fs.vfs.setattr(k, Default::default()), Error::ReadOnly);
     assert_eq!(fs.text("b/k"), "0123456789");
 }

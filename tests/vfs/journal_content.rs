@@ -7,14 +7,14 @@ use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::rng::{Rng, seeded_from};
 use crate::common::tree::Tree;
 
-fn fs() -> Fs {
+fn journaled_fs() -> Fs {
     let fs = Fs::new(&tree([("b", bucket([("k", value("value"))]))]));
     fs.keep_journal();
     fs
 }
 
 /// Returns random bytes without a newline, which a commit could strip from the end of a text.
-fn bytes(rng: &mut Rng, len: usize) -> Vec<u8> {
+fn random_bytes(rng: &mut Rng, len: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(len + 8);
     while bytes.len() < len {
         let eight = rng.next().to_le_bytes();
@@ -28,7 +28,7 @@ fn bytes(rng: &mut Rng, len: usize) -> Vec<u8> {
 #[test]
 fn a_file_has_what_was_written_after_any_operations() {
     seeded_from(0x9eb3_fe10_4308, 300, |_, rng| {
-        let mut fs = fs();
+        let mut fs = journaled_fs();
         let mut model: Vec<u8> = b"value".to_vec();
         let ino = fs.at("b/k").unwrap();
         for _ in 0..rng.range(1, 30) {
@@ -46,7 +46,7 @@ fn a_file_has_what_was_written_after_any_operations() {
                 2 => {
                     let offset = rng.below(model.len() + 1);
                     let len = len.min(1000);
-                    let new = bytes(rng, len);
+                    let new = random_bytes(rng, len);
                     fs.vfs.write(ino, offset as u64, &new).unwrap();
                     model.resize(model.len().max(offset + len), 0);
                     model[offset..offset + len].copy_from_slice(&new);
@@ -61,7 +61,7 @@ fn a_file_has_what_was_written_after_any_operations() {
                     assert!(recovered == model, "the recovered content");
                 }
                 _ => {
-                    let new = bytes(rng, len);
+                    let new = random_bytes(rng, len);
                     let offset = model.len() as u64;
                     fs.vfs.write(ino, offset, &new).unwrap();
                     model.extend(new);
@@ -71,8 +71,8 @@ fn a_file_has_what_was_written_after_any_operations() {
             let (offset, size) = (rng.below(model.len() + 2), rng.below(400_000));
             let read = fs.vfs.read(ino, offset as u64, size, <[u8]>::to_vec);
             let end = model.len().min(offset + size);
-            let want = model.get(offset..end).unwrap_or_default();
-            assert!(read.unwrap() == want, "{size} bytes at {offset}");
+            let expected = model.get(offset..end).unwrap_or_default();
+            assert!(read.unwrap() == expected, "{size} bytes at {offset}");
         }
         assert!(fs.read("b/k").unwrap() == model);
     });
@@ -94,16 +94,16 @@ const DAMAGES: [(&str, Damage); 3] = [
 fn lost_content_is_an_error_and_not_committed() {
     for (what, damage) in DAMAGES {
         // With few edits the journal is read in pieces, and with many it is mapped.
-        for many in [0, 100] {
-            let mut fs = fs();
+        for extra_edits in [0, 100] {
+            let mut fs = journaled_fs();
             fs.save("b/short", "short").unwrap();
-            for n in 0..many {
+            for n in 0..extra_edits {
                 fs.save(&format!("b/{n}"), [n as u8; 10]).unwrap();
             }
 
             fs.save("b/long", vec![7; 300_000]).unwrap();
             let inside = fs.journal().unwrap().size().unwrap() - 100_000;
-            for n in 0..many {
+            for n in 0..extra_edits {
                 fs.save(&format!("b/behind{n}"), [n as u8; 200]).unwrap();
             }
             let before = *fs.disk.snapshot().meta();
@@ -136,14 +136,14 @@ fn lost_content_is_an_error_and_not_committed() {
 
             // An edit that needs the lost content is refused, and changes nothing.
             let ino = fs.at("b/long").unwrap();
-            let refused = fs.vfs.write(ino, 9, b"x");
-            assert!(matches!(refused, Err(Error::LostEdit(_))), "{what}");
+            let result = fs.vfs.write(ino, 9, b"x");
+            assert!(matches!(result, Err(Error::LostEdit(_))), "{what}");
             assert!(fs.truncate(ino, 250_000).is_err(), "{what}");
             assert_eq!(fs.vfs.getattr(ino).unwrap().size, 300_000, "{what}");
 
             // Rewriting the file makes the commit possible.
             fs.save("b/long", vec![8; 300_000]).unwrap();
-            for n in 0..many {
+            for n in 0..extra_edits {
                 fs.rm(&format!("b/behind{n}")).unwrap();
             }
             assert!(
@@ -158,13 +158,13 @@ fn lost_content_is_an_error_and_not_committed() {
 }
 
 /// Changes a byte at the end of the journal.
-fn damage(fs: &Fs) {
+fn damage_journal_end(fs: &Fs) {
     let journal = fs.journal().unwrap();
     let last = journal.size().unwrap() - 1;
     journal.write_all_at(&[0xff], last).unwrap();
 }
 
-fn at<'t>(tree: &'t Tree, bucket: &str, key: &str) -> Option<&'t [u8]> {
+fn value_at<'t>(tree: &'t Tree, bucket: &str, key: &str) -> Option<&'t [u8]> {
     tree.value(&[bucket.as_bytes().to_vec()], key.as_bytes())
 }
 
@@ -191,59 +191,62 @@ fn lost_content_is_left_out_of_a_rescued_file() {
     fs.save("b/before", "before").unwrap();
     for path in ["b/k", "b/new", "b/gone", "b/moved"] {
         fs.save(path, &long).unwrap();
-        damage(&fs);
+        damage_journal_end(&fs);
     }
     fs.mv("b/moved", "b/to").unwrap();
     fs.rm_r("b/dir").unwrap();
     fs.save("b/dir", &long).unwrap();
-    damage(&fs);
+    damage_journal_end(&fs);
     fs.save_by_rename("b/saved", &long).unwrap();
     fs.save("b/behind", &long).unwrap();
 
     assert!(fs.try_commit().is_err());
-    let (tree, without) = fs.salvage();
-    assert_eq!(without, ["b/dir", "b/gone", "b/k", "b/new", "b/to"]);
-    assert_eq!(at(&tree, "b", "before"), Some(&b"before"[..]));
-    assert_eq!(at(&tree, "b", "behind"), Some(&long[..]));
-    assert_eq!(at(&tree, "b", "saved"), Some(&long[..]));
-    assert_eq!(at(&tree, "b", "k"), Some(&b"committed"[..]));
-    assert_eq!(at(&tree, "b", "to"), Some(&b"moved"[..]));
+    let (tree, left_out) = fs.salvage();
+    assert_eq!(left_out, ["b/dir", "b/gone", "b/k", "b/new", "b/to"]);
+    assert_eq!(value_at(&tree, "b", "before"), Some(&b"before"[..]));
+    assert_eq!(value_at(&tree, "b", "behind"), Some(&long[..]));
+    assert_eq!(value_at(&tree, "b", "saved"), Some(&long[..]));
+    assert_eq!(value_at(&tree, "b", "k"), Some(&b"committed"[..]));
+    assert_eq!(value_at(&tree, "b", "to"), Some(&b"moved"[..]));
     for gone in ["dir", "gone", "moved", "new"] {
-        assert_eq!(at(&tree, "b", gone), None, "{gone}");
+        assert_eq!(value_at(&tree, "b", gone), None, "{gone}");
     }
-    assert_eq!(at(&tree, "b/dir", "k"), None);
+    assert_eq!(value_at(&tree, "b/dir", "k"), None);
 }
 
 /// Returns JSON, indented by `indent` spaces, that is long enough to be kept only in the journal.
-fn json(member: &str, indent: usize) -> String {
+fn indented_json(member: &str, indent: usize) -> String {
     let indent = " ".repeat(indent);
     let text = "x".repeat(200);
     format!("{{\n{indent}\"{member}\": 1,\n{indent}\"text\": \"{text}\"\n}}\n")
 }
 
-/// Returns the compact form of [`json`].
-fn compact(member: &str) -> Vec<u8> {
+/// Returns the compact form of [`indented_json`].
+fn compact_json(member: &str) -> Vec<u8> {
     format!("{{\"{member}\":1,\"text\":\"{}\"}}", "x".repeat(200)).into()
 }
 
 /// Returns a file system that has committed `b/json`, `b/moved` and `b/text` in the first of
 /// `commits` commits. The journal with their content was then emptied.
 fn committed_and_lost(commits: usize) -> Fs {
-    let old = value(compact("old"));
+    let old = value(compact_json("old"));
     let mut fs = Fs::new(&tree([(
         "b",
         bucket([("json", old.clone()), ("moved", old), ("text", value("t"))]),
     )]));
     fs.keep_journal();
-    fs.save("b/json", json("first", 2)).unwrap();
-    fs.save("b/moved", json("moved", 2)).unwrap();
+    fs.save("b/json", indented_json("first", 2)).unwrap();
+    fs.save("b/moved", indented_json("moved", 2)).unwrap();
     fs.save("b/text", [&[b't'; 300][..], b"\n"].concat())
         .unwrap();
     let journal = fs.journal().unwrap();
     journal.refuse_maps();
     let tree = fs.commit();
-    assert_eq!(at(&tree, "b", "json"), Some(&compact("first")[..]));
-    assert_eq!(at(&tree, "b", "text"), Some(&[b't'; 300][..]));
+    assert_eq!(
+        value_at(&tree, "b", "json"),
+        Some(&compact_json("first")[..])
+    );
+    assert_eq!(value_at(&tree, "b", "text"), Some(&[b't'; 300][..]));
     for number in 1..commits {
         fs.save("b/second", format!("{number}")).unwrap();
         fs.commit();
@@ -273,13 +276,19 @@ fn lost_content_is_taken_from_the_last_commit() {
             ]
         );
         let tree = fs.commit();
-        assert_eq!(at(&tree, "b", "json"), Some(&compact("first")[..]));
-        assert_eq!(at(&tree, "b", "moved"), Some(&compact("moved")[..]));
-        assert_eq!(at(&tree, "b", "to"), Some(&[b't'; 300][..]));
-        assert_eq!(at(&tree, "b", "text"), None);
+        assert_eq!(
+            value_at(&tree, "b", "json"),
+            Some(&compact_json("first")[..])
+        );
+        assert_eq!(
+            value_at(&tree, "b", "moved"),
+            Some(&compact_json("moved")[..])
+        );
+        assert_eq!(value_at(&tree, "b", "to"), Some(&[b't'; 300][..]));
+        assert_eq!(value_at(&tree, "b", "text"), None);
 
         // A new save follows the style of the committed value.
-        fs.save("b/json", json("again", 4)).unwrap();
+        fs.save("b/json", indented_json("again", 4)).unwrap();
         assert_eq!(fs.vfs.lost(), Vec::<String>::new());
         fs.rm("b/moved").unwrap();
         fs.save("b/to", [&[b'u'; 400][..], b"\n"].concat()).unwrap();
@@ -293,9 +302,12 @@ fn lost_content_is_taken_from_the_last_commit() {
         );
         for _ in 0..3 {
             let tree = fs.commit();
-            assert_eq!(at(&tree, "b", "json"), Some(&compact("again")[..]));
-            assert_eq!(at(&tree, "b", "moved"), None);
-            assert_eq!(at(&tree, "b", "to"), Some(&[b'u'; 400][..]));
+            assert_eq!(
+                value_at(&tree, "b", "json"),
+                Some(&compact_json("again")[..])
+            );
+            assert_eq!(value_at(&tree, "b", "moved"), None);
+            assert_eq!(value_at(&tree, "b", "to"), Some(&[b'u'; 400][..]));
             assert_eq!(fs.pending(), Vec::<String>::new());
             fs.save("b/other", fs.text("b/other") + "more").unwrap();
         }
@@ -319,31 +331,40 @@ fn lost_committed_content_can_be_discarded() {
 // Proves T100.
 #[test]
 fn stored_values_do_not_depend_on_the_old_journal() {
-    let old = value(compact("old"));
+    let old = value(compact_json("old"));
     let mut fs = Fs::new(&tree([("b", bucket([("json", old)]))]));
     fs.keep_journal();
-    fs.save("b/json", json("first", 2)).unwrap();
+    fs.save("b/json", indented_json("first", 2)).unwrap();
     let journal = fs.journal().unwrap();
     journal.refuse_maps();
     fs.commit();
     let whole = journal.bytes();
 
     journal.set_len(0).unwrap();
-    fs.save("b/json", json("again", 4)).unwrap();
-    assert_eq!(at(&fs.commit(), "b", "json"), Some(&compact("again")[..]));
+    fs.save("b/json", indented_json("again", 4)).unwrap();
+    assert_eq!(
+        value_at(&fs.commit(), "b", "json"),
+        Some(&compact_json("again")[..])
+    );
     journal.write_all_at(&whole, 0).unwrap();
     fs.save("b/other", "other").unwrap();
     assert_eq!(fs.pending(), ["added\tb/other\t-\t5\t"]);
-    assert_eq!(at(&fs.commit(), "b", "json"), Some(&compact("again")[..]));
-    fs.save("b/json", json("last", 4)).unwrap();
-    assert_eq!(at(&fs.commit(), "b", "json"), Some(&compact("last")[..]));
+    assert_eq!(
+        value_at(&fs.commit(), "b", "json"),
+        Some(&compact_json("again")[..])
+    );
+    fs.save("b/json", indented_json("last", 4)).unwrap();
+    assert_eq!(
+        value_at(&fs.commit(), "b", "json"),
+        Some(&compact_json("last")[..])
+    );
 }
 
 /// A discard must not wait to read the content that it drops.
 // Proves T66.
 #[test]
 fn the_quick_count_gives_up_on_large_content() {
-    let mut fs = fs();
+    let mut fs = journaled_fs();
     fs.save("b/short", vec![b'x'; 1 << 20]).unwrap();
     assert_eq!(fs.vfs.quick_pending_count(), Some(1));
     fs.save("b/long", vec![b'x'; 64 << 20]).unwrap();
@@ -359,7 +380,7 @@ fn the_quick_count_gives_up_on_large_content() {
 // Proves T96.
 #[test]
 fn committed_content_is_read_from_the_old_journal() {
-    let mut fs = fs();
+    let mut fs = journaled_fs();
     let first = vec![b'1'; 200_000];
     fs.save("b/k", &first).unwrap();
     fs.commit();

@@ -22,7 +22,7 @@ struct Recorder {
     states: Vec<(usize, View)>,
 }
 
-fn view(fs: &Fs, top: &str) -> View {
+fn view_of(fs: &Fs, top: &str) -> View {
     let mut view = View::new();
     let mut dirs = vec![top.to_owned()];
     while let Some(dir) = dirs.pop() {
@@ -52,19 +52,19 @@ fn view(fs: &Fs, top: &str) -> View {
 impl Recorder {
     fn new(fs: Fs, top: &'static str) -> Recorder {
         fs.keep_journal();
-        let states = vec![(0, view(&fs, top))];
+        let states = vec![(0, view_of(&fs, top))];
         Recorder { fs, top, states }
     }
 
     /// Records the state after an operation, whether it succeeded or not.
     fn record(&mut self) {
         let len = self.fs.journal().map_or(0, |disk| disk.bytes().len());
-        self.states.push((len, view(&self.fs, self.top)));
+        self.states.push((len, view_of(&self.fs, self.top)));
     }
 
     /// Forgets the recorded states, because the journal was removed.
     fn reset(&mut self) {
-        self.states = vec![(0, view(&self.fs, self.top))];
+        self.states = vec![(0, view_of(&self.fs, self.top))];
     }
 
     /// Replays each prefix of the journal, and compares the result with the recorded state.
@@ -73,68 +73,68 @@ impl Recorder {
             return;
         };
         let (journal, database) = (journal.bytes(), self.fs.disk.bytes());
-        let mut found: BTreeMap<u64, View> = BTreeMap::new();
+        let mut views_by_len: BTreeMap<u64, View> = BTreeMap::new();
         for end in 0..=journal.len() {
             let Some(mut reader) = Reader::new(&journal[..end]) else {
                 continue;
             };
-            let mut all = reader.again();
-            all.by_ref().for_each(drop);
-            assert!(!all.is_damaged(), "cut at {end}");
-            let view = found.entry(all.valid_len()).or_insert_with(|| {
+            let mut scanner = reader.again();
+            scanner.by_ref().for_each(drop);
+            assert!(!scanner.is_damaged(), "cut at {end}");
+            let view = views_by_len.entry(scanner.valid_len()).or_insert_with(|| {
                 let fs = Fs::over(database.clone(), self.fs.vfs.options().clone());
-                let made = fs.vfs.replay(&mut reader);
-                made.unwrap_or_else(|(number, e)| {
-                    let all: Vec<_> = reader.again().collect();
-                    panic!("cut at {end}, operation {number}: {e}: {all:#?}")
+                let replayed = fs.vfs.replay(&mut reader);
+                replayed.unwrap_or_else(|(number, e)| {
+                    let ops: Vec<_> = reader.again().collect();
+                    panic!("cut at {end}, operation {number}: {e}: {ops:#?}")
                 });
-                view(&fs, self.top)
+                view_of(&fs, self.top)
             });
-            let seen = self.states.iter().rev().find(|(len, _)| *len <= end);
-            let (_, seen) = seen.expect("the first state has no journal");
+            let acknowledged = self.states.iter().rev().find(|(len, _)| *len <= end);
+            let (_, acknowledged) = acknowledged.expect("the first state has no journal");
             assert!(
-                view == seen,
+                view == acknowledged,
                 "cut at {end} of {}: {:?}",
                 journal.len(),
-                difference(view, seen)
+                difference(view, acknowledged)
             );
         }
     }
 }
 
 /// Returns the paths at which two views differ, with the length of the content in each.
-fn difference(found: &View, seen: &View) -> Vec<(String, Option<usize>, Option<usize>)> {
-    let paths = found.keys().chain(seen.keys());
+fn difference(found: &View, expected: &View) -> Vec<(String, Option<usize>, Option<usize>)> {
+    let paths = found.keys().chain(expected.keys());
     let len = |view: &View, path| view.get(path).map(Vec::len);
-    let other = paths.filter(|path| found.get(*path) != seen.get(*path));
-    other
-        .map(|path| (path.clone(), len(found, path), len(seen, path)))
+    paths
+        .filter(|path| found.get(*path) != expected.get(*path))
+        .map(|path| (path.clone(), len(found, path), len(expected, path)))
         .collect()
 }
 
 /// Makes one random system call. `open` has the files that a program holds open.
-fn operate(fs: &Fs, rng: &mut Rng, dirs: &[&str], open: &mut Vec<Ino>) {
+fn run_random_operation(fs: &Fs, rng: &mut Rng, dirs: &[&str], open: &mut Vec<Ino>) {
     let names = ["a", "b", "c", "d"];
     let mut path = || format!("{}/{}", rng.pick(dirs), rng.pick(&names));
-    let (one, other) = (path(), path());
+    let (source, target) = (path(), path());
     let size = rng.below(40) as u64;
     let content = vec![b'a' + rng.below(26) as u8; rng.range(1, 30)];
-    let there = fs.at(&one);
+    let lookup = fs.at(&source);
     let len = |ino| fs.vfs.getattr(ino).map_or(0, |attr| attr.size);
     // Many operations are refused, and must then change nothing.
-    let _ = match (rng.below(14), there) {
-        (0 | 1, _) => fs.create(&one).map(drop),
+    let _ = match (rng.below(14), lookup) {
+        (0 | 1, _) => fs.create(&source).map(drop),
         (2..=4, Ok(ino)) => fs.vfs.write(ino, len(ino), &content),
         (5, Ok(ino)) => fs.vfs.write(ino, size, &content),
         (6, Ok(ino)) => {
             let size = if rng.one_in(3) { 0 } else { size };
             fs.truncate(ino, size).map(drop)
         }
-        (7, _) => fs.rm(&one),
-        (8, _) => fs.mv(&one, &other),
-        (9, _) => fs.rename(&one, &other, RenameMode::Exchange),
-        (10, _) => fs.mkdir(&one).map(drop),
-        (11, _) => fs.rmdir(&one),
+        (7, _) => fs.rm(&source),
+        (8, _) => fs.mv(&source, &target),
+        (9, _) => fs.rename(&source, &target, RenameMode::Exchange),
+        (10, _) => fs.mkdir(&source).map(drop),
+        (11, _) => fs.rmdir(&source),
         (12, Ok(ino)) => {
             open.push(ino);
             fs.vfs
@@ -147,13 +147,13 @@ fn operate(fs: &Fs, rng: &mut Rng, dirs: &[&str], open: &mut Vec<Ino>) {
     };
 }
 
-fn raw() -> VfsOptions {
+fn raw_options() -> VfsOptions {
     let mut options = options();
     std::sync::Arc::make_mut(&mut options.view).raw = true;
     options
 }
 
-fn buckets() -> Vec<u8> {
+fn sample_database() -> Vec<u8> {
     let entries = || [("a", value("one")), ("b", value("{\"x\": 1}"))];
     let content = tree([
         ("p", bucket(entries())),
@@ -166,11 +166,11 @@ fn buckets() -> Vec<u8> {
 #[test]
 fn any_prefix_of_a_journal_gives_the_acknowledged_state() {
     seeded_from(0x4117_a5f4_7985, 30, |_, rng| {
-        let mut recorder = Recorder::new(Fs::over(buckets(), raw()), "");
+        let mut recorder = Recorder::new(Fs::over(sample_database(), raw_options()), "");
         let mut open = Vec::new();
         for _ in 0..3 {
             for _ in 0..rng.range(1, 12) {
-                operate(&recorder.fs, rng, &["p", "q", "q/d", "p/c"], &mut open);
+                run_random_operation(&recorder.fs, rng, &["p", "q", "q/d", "p/c"], &mut open);
                 recorder.record();
             }
             recorder.verify();
@@ -209,7 +209,7 @@ fn any_prefix_of_a_journal_gives_the_acknowledged_etcd_keys() {
         for _ in 0..2 {
             for _ in 0..rng.range(1, 10) {
                 let dirs = [TOP, ".etcd/cut/p", ".etcd/cut/q"];
-                operate(&recorder.fs, rng, &dirs, &mut open);
+                run_random_operation(&recorder.fs, rng, &dirs, &mut open);
                 recorder.record();
             }
             recorder.verify();

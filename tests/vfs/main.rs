@@ -18,7 +18,7 @@ mod random;
 mod values;
 
 /// Asserts that `$call` fails with an error that matches `$error`.
-macro_rules! refused {
+macro_rules! assert_refused {
     ($call:expr, $error:pat) => {
         match $call {
             Err($error) => {}
@@ -27,4 +27,4 @@ macro_rules! refused {
         }
     };
 }
-use refused;
+use assert_refused;

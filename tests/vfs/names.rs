@@ -3,11 +3,11 @@
 use boltfs::vfs::Error;
 use boltfs::view::name::{self, Parent};
 
+use crate::assert_refused;
 use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::tree::{Node, Tree};
-use crate::refused;
 
-fn with(keys: &[&[u8]]) -> Tree {
+fn tree_with_keys(keys: &[&[u8]]) -> Tree {
     let nodes = keys.iter().map(|key| (key.to_vec(), value("v")));
     let sub = Tree {
         seq: 0,
@@ -35,7 +35,7 @@ fn every_key_is_found_by_the_name_it_is_listed_with() {
         b".boltfs",
         b"\xff",
     ];
-    let mut fs = Fs::new(&with(&keys));
+    let mut fs = Fs::new(&tree_with_keys(&keys));
     let names = fs.list(fs.at("b").unwrap(), 3).0;
     assert_eq!(names.len(), keys.len());
     for key in keys {
@@ -54,7 +54,7 @@ fn every_key_is_found_by_the_name_it_is_listed_with() {
 // Proves N4, N5.
 #[test]
 fn names_without_a_key_are_refused() {
-    let fs = Fs::new(&with(&[b"A", b"k"]));
+    let fs = Fs::new(&tree_with_keys(&[b"A", b"k"]));
     for bad in [
         "%41",
         "a%2fb",
@@ -68,17 +68,17 @@ fn names_without_a_key_are_refused() {
         "x%~0000000000000000",
     ] {
         let path = format!("b/{bad}");
-        refused!(fs.at(&path), Error::NotFound);
-        refused!(fs.create(&path), Error::Invalid);
-        refused!(fs.mkdir(&path), Error::Invalid);
-        refused!(fs.mv("b/k", &path), Error::Invalid);
-        refused!(fs.mv(&path, "b/l"), Error::NotFound);
-        refused!(fs.rm(&path), Error::NotFound);
+        assert_refused!(fs.at(&path), Error::NotFound);
+        assert_refused!(fs.create(&path), Error::Invalid);
+        assert_refused!(fs.mkdir(&path), Error::Invalid);
+        assert_refused!(fs.mv("b/k", &path), Error::Invalid);
+        assert_refused!(fs.mv(&path, "b/l"), Error::NotFound);
+        assert_refused!(fs.rm(&path), Error::NotFound);
     }
     let long = format!("b/{}", "x".repeat(256));
-    refused!(fs.at(&long), Error::NameTooLong);
-    refused!(fs.create(&long), Error::NameTooLong);
-    refused!(fs.mv("b/k", &long), Error::NameTooLong);
+    assert_refused!(fs.at(&long), Error::NameTooLong);
+    assert_refused!(fs.create(&long), Error::NameTooLong);
+    assert_refused!(fs.mv("b/k", &long), Error::NameTooLong);
     fs.create(&format!("b/{}", "x".repeat(255))).unwrap();
     assert_eq!(fs.ls("b").len(), 3);
 }
@@ -88,7 +88,7 @@ fn names_without_a_key_are_refused() {
 fn a_hashed_name_works_for_an_existing_key() {
     let key = "long ".repeat(100).into_bytes();
     let binary = vec![1; 500];
-    let mut fs = Fs::new(&with(&[&key, &binary, b"k"]));
+    let mut fs = Fs::new(&tree_with_keys(&[&key, &binary, b"k"]));
     let path = |key: &[u8]| {
         format!(
             "b/{}",
@@ -105,7 +105,7 @@ fn a_hashed_name_works_for_an_existing_key() {
     }
     // A deleted key can be recreated by its hashed name, as a copy from `.boltfs/base` does.
     fs.rm(&path(&binary)).unwrap();
-    refused!(fs.at(&path(&binary)), Error::NotFound);
+    assert_refused!(fs.at(&path(&binary)), Error::NotFound);
     fs.save(&path(&binary), "back").unwrap();
     fs.mv(&path(&key), "b/short").unwrap();
     let committed = fs.commit();
@@ -118,9 +118,9 @@ fn a_hashed_name_works_for_an_existing_key() {
     // A hashed name cannot be created in another bucket, or for an unknown key.
     fs.mkdir("c").unwrap();
     let elsewhere = path(&binary).replacen('b', "c", 1);
-    refused!(fs.create(&elsewhere), Error::NameTooLong);
-    refused!(fs.mv("b/k", &elsewhere), Error::NameTooLong);
-    refused!(fs.create(&path(&[2; 500])), Error::NameTooLong);
+    assert_refused!(fs.create(&elsewhere), Error::NameTooLong);
+    assert_refused!(fs.mv("b/k", &elsewhere), Error::NameTooLong);
+    assert_refused!(fs.create(&path(&[2; 500])), Error::NameTooLong);
 }
 
 /// A hashed name has exactly one valid prefix length.
@@ -128,43 +128,43 @@ fn a_hashed_name_works_for_an_existing_key() {
 #[test]
 fn a_hashed_name_with_another_prefix_is_not_found() {
     let key = [b'x'; 300];
-    let fs = Fs::new(&with(&[&key]));
+    let fs = Fs::new(&tree_with_keys(&[&key]));
     let shown = String::from_utf8(name::encode(&key, Parent::Other)).unwrap();
     fs.at(&format!("b/{shown}")).unwrap();
-    refused!(fs.at(&format!("b/{}", &shown[1..])), Error::NotFound);
-    refused!(fs.create(&format!("b/{}", &shown[1..])), Error::NameTooLong);
+    assert_refused!(fs.at(&format!("b/{}", &shown[1..])), Error::NotFound);
+    assert_refused!(fs.create(&format!("b/{}", &shown[1..])), Error::NameTooLong);
 }
 
 /// Only the bucket that held a key can resolve its hashed name. Unhashed names work anywhere.
 // Proves N11.
 #[test]
 fn a_hashed_name_cannot_be_created_in_a_new_bucket() {
-    let (long, binary, most) = ([b'x'; 300], [0xff; 127], [0xff; 126]);
-    let fs = Fs::new(&with(&[&long, &binary, &most]));
+    let (long, binary, longest_unhashed) = ([b'x'; 300], [0xff; 127], [0xff; 126]);
+    let fs = Fs::new(&tree_with_keys(&[&long, &binary, &longest_unhashed]));
     let names = fs.ls("b");
     let longest = names.iter().map(String::len).max();
     assert_eq!(longest, Some(255));
     fs.rm_r("b").unwrap();
     fs.mkdir("b").unwrap();
-    let mut made = Vec::new();
+    let mut created = Vec::new();
     for name in &names {
         match fs.save(&format!("b/{name}"), "again") {
-            Ok(_) => made.push(name.as_str()),
+            Ok(_) => created.push(name.as_str()),
             Err(Error::NameTooLong) => {}
             Err(e) => panic!("{name}: {e}"),
         }
     }
-    assert_eq!(made, [format!("0x{}", "ff".repeat(126))]);
+    assert_eq!(created, [format!("0x{}", "ff".repeat(126))]);
 }
 
 // Proves C1.
 #[test]
 fn the_name_of_the_control_directory_is_reserved_only_in_the_root() {
-    let mut fs = Fs::new(&with(&[b"k"]));
-    refused!(fs.mkdir(".boltfs"), Error::Exists);
-    refused!(fs.rmdir(".boltfs"), Error::NotPermitted);
-    refused!(fs.mv("b", ".boltfs"), Error::NotPermitted);
-    refused!(fs.mv(".boltfs", "c"), Error::NotPermitted);
+    let mut fs = Fs::new(&tree_with_keys(&[b"k"]));
+    assert_refused!(fs.mkdir(".boltfs"), Error::Exists);
+    assert_refused!(fs.rmdir(".boltfs"), Error::NotPermitted);
+    assert_refused!(fs.mv("b", ".boltfs"), Error::NotPermitted);
+    assert_refused!(fs.mv(".boltfs", "c"), Error::NotPermitted);
     fs.mkdir("%2Eboltfs").unwrap();
     fs.save("b/.boltfs", "a key").unwrap();
     assert_eq!(fs.ls(""), ["%2Eboltfs", "b"]);

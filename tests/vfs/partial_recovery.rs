@@ -30,8 +30,9 @@ pub fn merge_into(fs: &Fs, killed: &Fs) -> Vec<Skipped> {
         .vfs
         .merge_journal(&Reader::new(&journal).unwrap(), JournalBase::Changed);
     assert!(again.skipped.is_empty(), "{:?}", again.skipped);
-    let replayed = fs.vfs.replay(&mut Reader::new(&journal).unwrap());
-    replayed.expect("the merged journal fits");
+    fs.vfs
+        .replay(&mut Reader::new(&journal).unwrap())
+        .expect("the merged journal fits");
     merged.skipped
 }
 
@@ -43,7 +44,7 @@ fn recover_over(killed: &Fs, content: &Tree) -> (Fs, usize) {
     (fs, skipped.len())
 }
 
-fn with_keys(keys: &BTreeMap<String, String>) -> Tree {
+fn tree_with_keys(keys: &BTreeMap<String, String>) -> Tree {
     let nodes = keys.iter().map(|(k, v)| (k.clone().into_bytes(), value(v)));
     let (seq, nodes) = (0, nodes.collect());
     tree([("b", Node::Bucket(Tree { seq, nodes }))])
@@ -74,9 +75,12 @@ fn edit(fs: &Fs, path: &str, content: Option<&str>, rng: &mut Rng) {
 fn the_application_wins_each_conflict() {
     seeded_from(0x78e3_c9a8_3bf8, 200, |_, rng| {
         let names: Vec<_> = (0..8).map(|n| format!("k{n}")).collect();
-        let old = names.iter().filter(|_| !rng.one_in(4));
-        let old: BTreeMap<_, _> = old.map(|key| (key.clone(), "old".to_owned())).collect();
-        let killed = Fs::new(&with_keys(&old));
+        let old: BTreeMap<_, _> = names
+            .iter()
+            .filter(|_| !rng.one_in(4))
+            .map(|key| (key.clone(), "old".to_owned()))
+            .collect();
+        let killed = Fs::new(&tree_with_keys(&old));
         killed.keep_journal();
         killed.mkdir("new").unwrap();
         let (mut now, mut expected, mut conflicts) = (old.clone(), old.clone(), 0);
@@ -103,8 +107,8 @@ fn the_application_wins_each_conflict() {
                 conflicts += usize::from(by_user.is_some_and(|ours| ours != content));
             }
         }
-        let (recovered, skipped) = recover_over(&killed, &with_keys(&now));
-        let mut expected = with_keys(&expected);
+        let (recovered, skipped) = recover_over(&killed, &tree_with_keys(&now));
+        let mut expected = tree_with_keys(&expected);
         expected.nodes.insert(b"new".to_vec(), bucket([]));
         expected.assert_same(&recovered.would_commit(), "the database");
         assert_eq!(skipped, conflicts);
@@ -114,30 +118,36 @@ fn the_application_wins_each_conflict() {
 // Proves T101.
 #[test]
 fn edits_of_buckets_do_not_reach_what_the_application_has_added() {
-    let one = || bucket([("k", value("v"))]);
-    let killed = Fs::new(&tree([("gone", one()), ("ids", one()), ("old", one())]));
+    let one_key_bucket = || bucket([("k", value("v"))]);
+    let killed = Fs::new(&tree([
+        ("gone", one_key_bucket()),
+        ("ids", one_key_bucket()),
+        ("old", one_key_bucket()),
+    ]));
     killed.keep_journal();
     killed.rm_r("gone").unwrap();
     killed.mv("old", "taken").unwrap();
     killed.save("taken/mine", "user").unwrap();
     let (ids, sequence) = (killed.at("ids").unwrap(), b"user.bbolt.sequence");
-    let set = killed.vfs.setxattr(ids, sequence, b"5", SetXattr::Any);
-    set.unwrap();
+    killed
+        .vfs
+        .setxattr(ids, sequence, b"5", SetXattr::Any)
+        .unwrap();
     killed.save("ids/5", "user").unwrap();
 
     let ids = |keys| Node::Bucket(Tree { seq: 9, ..keys });
     let now = tree([
         ("gone", bucket([("added", value("a")), ("k", value("v"))])),
         ("ids", ids(tree([("k", value("v"))]))),
-        ("old", one()),
-        ("taken", one()),
+        ("old", one_key_bucket()),
+        ("taken", one_key_bucket()),
     ]);
     let (mut recovered, skipped) = recover_over(&killed, &now);
     let expected = tree([
         ("gone", bucket([("added", value("a"))])),
         ("ids", ids(tree([("5", value("user")), ("k", value("v"))]))),
-        ("old", one()),
-        ("taken", one()),
+        ("old", one_key_bucket()),
+        ("taken", one_key_bucket()),
     ]);
     expected.assert_same(&recovered.commit(), "the database");
     assert_eq!(skipped, 4);
@@ -148,7 +158,7 @@ fn edits_of_buckets_do_not_reach_what_the_application_has_added() {
 fn a_bucket_that_was_replaced_by_an_edited_copy_is_merged_key_by_key() {
     let users = |keys: &[(&str, &str)]| {
         let keys = keys.iter().map(|(k, v)| (k.to_string(), v.to_string()));
-        with_keys(&keys.collect())
+        tree_with_keys(&keys.collect())
     };
     let (old, theirs) = ("{\"n\":1}", "{\"n\":2}");
     let killed = Fs::new(&users(&[("1", old), ("2", old), ("3", old), ("4", old)]));

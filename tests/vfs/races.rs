@@ -12,7 +12,7 @@ use crate::common::Node;
 use crate::common::fs::{Fs, bucket, options, tree, value};
 
 /// Returns a bucket `b` with `count` keys, each of which holds its own name.
-fn many(count: usize) -> Fs {
+fn fs_with_keys(count: usize) -> Fs {
     let mut keys = crate::common::Tree::default();
     for number in 0..count {
         let key = format!("key{number:04}");
@@ -27,7 +27,7 @@ fn many(count: usize) -> Fs {
 fn a_discard_racing_with_forget_keeps_committed_content() {
     const KEYS: usize = 200;
     for _ in 0..60 {
-        let mut fs = many(KEYS);
+        let mut fs = fs_with_keys(KEYS);
         for number in 0..KEYS {
             let path = format!("b/key{number:04}");
             fs.save(&path, format!("committed {number}")).unwrap();
@@ -77,7 +77,7 @@ fn a_discard_racing_with_forget_keeps_committed_content() {
 // Proves C16.
 #[test]
 fn a_late_forget_keeps_discarded_nodes() {
-    let mut fs = many(1);
+    let mut fs = fs_with_keys(1);
     let ino = fs.save("b/key0000", "committed").unwrap();
     fs.commit();
     fs.rm("b/key0000").unwrap();
@@ -176,7 +176,7 @@ fn fallocate_does_not_truncate_a_growing_file() {
 #[test]
 fn a_slow_reader_blocks_no_other_operation() {
     const TIMEOUT: Duration = Duration::from_secs(60);
-    let mut fs = many(3);
+    let mut fs = fs_with_keys(3);
     fs.save("b/new", "new").unwrap();
     let (vfs, b) = (&fs.vfs, fs.at("b").unwrap());
     let mut names = Vec::new();
@@ -222,11 +222,11 @@ fn readers_do_not_wait_for_a_commit() {
     let c = fs.at("c").unwrap();
     // The commit stays in progress while this closure runs.
     fs.commit_while(|vfs| {
-        let root = vfs.lookup(Ino::ROOT, b"b").unwrap().ino;
-        let k = vfs.lookup(root, b"k").unwrap();
+        let b = vfs.lookup(Ino::ROOT, b"b").unwrap().ino;
+        let k = vfs.lookup(b, b"k").unwrap();
         assert_eq!(vfs.read(k.ino, 0, 100, <[u8]>::to_vec).unwrap(), b"value");
         let mut names = 0;
-        vfs.readdir(root, 0, &mut |_| {
+        vfs.readdir(b, 0, &mut |_| {
             names += 1;
             true
         })
@@ -235,8 +235,8 @@ fn readers_do_not_wait_for_a_commit() {
         assert_eq!(vfs.pending_count().unwrap(), 1);
         vfs.sync().unwrap();
         // An edit must wait for the commit, which a FUSE thread never does.
-        let made = boltfs::vfs::answering(|| vfs.create(c, b"later", 0o644, 0, 0));
-        assert!(matches!(made, Err(Error::Busy)), "{made:?}");
+        let created = boltfs::vfs::answering(|| vfs.create(c, b"later", 0o644, 0, 0));
+        assert!(matches!(created, Err(Error::Busy)), "{created:?}");
     });
     fs.create("c/later").unwrap();
     assert_eq!(fs.pending(), ["added\tc/later\t-\t0\t"]);

@@ -11,7 +11,7 @@ use crate::common::tree::{Node, Tree};
 use model::{Driver, PAGE_SIZES, View};
 
 /// Returns a random value. For [`View::Formatted`] most values are JSON or text.
-fn value(rng: &mut Rng, view: View) -> Vec<u8> {
+fn random_value(rng: &mut Rng, view: View) -> Vec<u8> {
     let kind = match view {
         View::Formatted => rng.below(5),
         View::Raw => 9,
@@ -29,7 +29,7 @@ fn value(rng: &mut Rng, view: View) -> Vec<u8> {
     }
 }
 
-fn content(rng: &mut Rng, view: View, depth: usize) -> Tree {
+fn random_tree(rng: &mut Rng, view: View, depth: usize) -> Tree {
     let mut tree = Tree::default();
     if depth < 3 {
         tree.seq = [0, 0, 7, u64::MAX][rng.below(4)];
@@ -41,22 +41,22 @@ fn content(rng: &mut Rng, view: View, depth: usize) -> Tree {
         _ => rng.below(12),
     };
     for _ in 0..keys {
-        let key = model::key(rng);
-        tree.nodes.insert(key, Node::Value(value(rng, view)));
+        let key = model::random_key(rng);
+        tree.nodes.insert(key, Node::Value(random_value(rng, view)));
     }
     let buckets = if depth == 0 { 0 } else { rng.below(4) };
     for _ in 0..buckets {
-        let sub = content(rng, view, depth - 1);
-        tree.nodes.insert(model::key(rng), Node::Bucket(sub));
+        let sub = random_tree(rng, view, depth - 1);
+        tree.nodes.insert(model::random_key(rng), Node::Bucket(sub));
     }
     tree
 }
 
-fn run(first_seed: u64, view: View) {
+fn compare_with_model(first_seed: u64, view: View) {
     let mut options = options();
     std::sync::Arc::make_mut(&mut options.view).raw = view == View::Raw;
     seeded_from(first_seed, 150, |_, rng| {
-        let base = content(rng, view, 3);
+        let base = random_tree(rng, view, 3);
         let page_size = *rng.pick(&PAGE_SIZES);
         let fs = Fs::over(database(&base, page_size), options.clone());
         let mut driver = Driver::new(fs, base, view);
@@ -70,11 +70,11 @@ fn run(first_seed: u64, view: View) {
 // Proves B10, C2, F10, T6, V13.
 #[test]
 fn raw_operations_match_the_model() {
-    run(0xd84a_b56b_5b3d, View::Raw);
+    compare_with_model(0xd84a_b56b_5b3d, View::Raw);
 }
 
 // Proves V12, V28.
 #[test]
 fn formatted_operations_match_the_model() {
-    run(0x23c6_7263_e07b, View::Formatted);
+    compare_with_model(0x23c6_7263_e07b, View::Formatted);
 }

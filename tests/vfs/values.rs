@@ -23,11 +23,11 @@ fn sample() -> Tree {
 }
 
 /// Runs `edit` and commits. Returns the value of `key`, and its warning if it was pending.
-fn after(key: &str, edit: impl Fn(&Fs)) -> (String, Option<String>) {
+fn commit_edit(key: &str, edit: impl Fn(&Fs)) -> (String, Option<String>) {
     let mut fs = Fs::new(&sample());
     edit(&fs);
-    let of_key = |line: &String| line.split('\t').nth(1) == Some(&format!("b/{key}"));
-    let line = fs.pending().into_iter().find(of_key);
+    let is_about_key = |line: &String| line.split('\t').nth(1) == Some(&format!("b/{key}"));
+    let line = fs.pending().into_iter().find(is_about_key);
     let warning = line.map(|line| line.rsplit('\t').next().unwrap_or_default().to_owned());
     let committed = fs.commit();
     let stored = committed
@@ -62,7 +62,7 @@ fn assert_saves(key: &str, content: &str, stored: &str, warning: Option<&str>) {
         },
     ];
     for (way, edit) in edits.iter().enumerate() {
-        let found = after(key, edit);
+        let found = commit_edit(key, edit);
         assert_eq!(
             found,
             (stored.to_owned(), warning.map(str::to_owned)),
@@ -101,7 +101,7 @@ fn saving_what_was_read_changes_nothing() {
         "binary", "bytes", "compact", "line", "odd", "python", "text",
     ] {
         let path = format!("b/{key}");
-        let (_, warning) = after(key, |fs| {
+        let (_, warning) = commit_edit(key, |fs| {
             let content = fs.read(&path).unwrap();
             fs.save_by_rename(&path, &content).unwrap();
             fs.save(&path, &content).unwrap();
@@ -202,17 +202,17 @@ fn a_newline_from_echo_has_a_warning() {
 #[test]
 fn json_with_rewritten_escapes_has_a_warning() {
     let go = r#"{"url":"a\u003cb","n":1}"#;
-    let change = |content: &str| {
+    let pending_after = |content: &str| {
         let fs = Fs::new(&tree([("b", bucket([("k", value(go))]))]));
         fs.save("b/k", content).unwrap();
         fs.pending()
     };
     assert_eq!(
-        change("{\n  \"url\": \"a<b\",\n  \"n\": 1\n}\n"),
+        pending_after("{\n  \"url\": \"a<b\",\n  \"n\": 1\n}\n"),
         ["changed\tb/k\t24\t19\tonly escapes differ"]
     );
     assert_eq!(
-        change("{\n  \"url\": \"a<b\",\n  \"n\": 2\n}\n"),
+        pending_after("{\n  \"url\": \"a<b\",\n  \"n\": 2\n}\n"),
         ["changed\tb/k\t24\t19\t"]
     );
 }
@@ -259,32 +259,32 @@ fn broken_json_is_stored_as_written() {
 // Proves V15, V26.
 #[test]
 fn windows_encodings_and_line_ends_are_converted_back() {
-    let marked = |text: &str| format!("\u{feff}{text}");
+    let with_bom = |text: &str| format!("\u{feff}{text}");
     let kept = Some("stored as plain UTF-8");
-    assert_saves("text", &marked("3.5.0\r\n"), "3.5.0", None);
-    assert_saves("text", &marked("3.6.0\r\n"), "3.6.0", kept);
+    assert_saves("text", &with_bom("3.5.0\r\n"), "3.5.0", None);
+    assert_saves("text", &with_bom("3.6.0\r\n"), "3.6.0", kept);
     assert_saves("line", "a line\r\n", "a line\n", None);
     assert_saves("line", "other\r\n", "other\n", Some("line ends as before"));
     assert_saves(
         "compact",
-        &marked(&SHOWN.replace('\n', "\r\n")),
+        &with_bom(&SHOWN.replace('\n', "\r\n")),
         STORED,
         None,
     );
-    let edited = marked(&SHOWN.replace("\"a\"", "\"b\""));
+    let edited = with_bom(&SHOWN.replace("\"a\"", "\"b\""));
     assert_saves("compact", &edited, &STORED.replace("\"a\"", "\"b\""), kept);
-    let new = marked("new");
+    let new = with_bom("new");
     assert_saves("new", &new, &new, Some("not plain UTF-8"));
 
     let utf16 = |text: &str| {
-        let units = marked(text).encode_utf16().collect::<Vec<_>>();
+        let units = with_bom(text).encode_utf16().collect::<Vec<_>>();
         units
             .into_iter()
             .flat_map(u16::to_le_bytes)
             .collect::<Vec<_>>()
     };
     let save_utf16 = |key: &str, content: &str| {
-        after(key, |fs| {
+        commit_edit(key, |fs| {
             fs.save(&format!("b/{key}"), utf16(content)).unwrap();
         })
     };
@@ -356,11 +356,11 @@ fn a_moved_value_keeps_its_bytes() {
             .value(&[b"b".to_vec()], key.as_bytes())
             .unwrap()
             .to_vec();
-        let (stored, _) = after("moved", |fs| fs.mv(&format!("b/{key}"), "b/moved").unwrap());
+        let (stored, _) = commit_edit("moved", |fs| fs.mv(&format!("b/{key}"), "b/moved").unwrap());
         assert_eq!(stored, String::from_utf8_lossy(&before), "{key}");
-        // Over another, of any other style.
+        // The same holds for a move over a key with another style.
         for other in ["compact", "python", "text"] {
-            let (stored, _) = after(other, |fs| {
+            let (stored, _) = commit_edit(other, |fs| {
                 fs.mv(&format!("b/{key}"), &format!("b/{other}")).unwrap()
             });
             assert_eq!(
@@ -371,7 +371,7 @@ fn a_moved_value_keeps_its_bytes() {
         }
     }
     // A moved value that is then edited keeps its style.
-    let (stored, _) = after("moved", |fs| {
+    let (stored, _) = commit_edit("moved", |fs| {
         fs.mv("b/text", "b/moved").unwrap();
         fs.save("b/moved", "3.6.0\n").unwrap();
     });
@@ -421,7 +421,7 @@ fn a_value_that_is_brought_back_keeps_its_bytes() {
 // Proves V11.
 #[test]
 fn a_bucket_that_is_replaced_by_its_copy_keeps_the_styles() {
-    let (stored, _) = after("text", |fs| {
+    let (stored, _) = commit_edit("text", |fs| {
         fs.mkdir("copy").unwrap();
         for key in fs.ls("b") {
             let content = fs.read(&format!("b/{key}")).unwrap();
@@ -475,8 +475,9 @@ fn raw_shows_and_stores_the_bytes() {
         fs.save(&format!("b/{key}"), content).unwrap();
     }
     // Raw content is not converted, but still gets warnings.
-    let warnings = fs.pending().into_iter();
-    let warnings: Vec<_> = warnings
+    let warnings: Vec<_> = fs
+        .pending()
+        .into_iter()
         .map(|line| line.rsplit('\t').next().unwrap_or_default().to_owned())
         .collect();
     assert_eq!(

@@ -31,9 +31,10 @@ fn corruption_in_new_pages_is_found() {
         staged.mutate(rng, PAGE);
         let changes = staged.changes(&base, &db.tree);
         let options = CommitOptions::proven_by(&report);
-        let done = commit(&disk, &base, None, changes, &options).unwrap();
-        let (sound, new) = (disk.bytes(), done.pages());
-        let pages: Vec<u64> = new.iter().collect();
+        let committed = commit(&disk, &base, None, changes, &options).unwrap();
+        let sound = disk.bytes();
+        let new_pages = committed.pages();
+        let pages: Vec<u64> = new_pages.iter().collect();
         if pages.is_empty() {
             return;
         }
@@ -45,10 +46,10 @@ fn corruption_in_new_pages_is_found() {
                 1 => bytes[at] ^ 1 << rng.below(8),
                 _ => rng.bytes(1)[0],
             };
-            let now = MemDisk::new(bytes).snapshot();
-            let (full, texts) = findings(&now);
-            let changed = check_changed(&now, &base, &report.reachable, new.len());
-            let since = check_changed_since(&now, &base, &report, new.len());
+            let corrupted = MemDisk::new(bytes).snapshot();
+            let (full, texts) = findings(&corrupted);
+            let changed = check_changed(&corrupted, &base, &report.reachable, new_pages.len());
+            let since = check_changed_since(&corrupted, &base, &report, new_pages.len());
             assert!(since == changed, "byte {at}: {since:?}, {changed:?}");
             if full.findings.count(Severity::Error) > 0 {
                 assert!(changed.is_err(), "byte {at}: {texts:#?}");

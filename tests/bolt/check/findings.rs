@@ -5,13 +5,13 @@ mod file;
 use boltfs::bolt::check::{Finding, Kind, Report, Severity};
 use boltfs::bolt::page::BUCKET_FLAG;
 
-use super::{all_text, open, run};
+use super::{check_consistently, findings_text, open};
 use crate::common::build::{Build, Item, inline, leaf_image, paged, plain};
 
-pub const PS: usize = 1024;
+pub const PAGE_SIZE: usize = 1024;
 
 fn check_bytes(file: Vec<u8>) -> Report {
-    run(&open(file).unwrap())
+    check_consistently(&open(file).unwrap())
 }
 
 pub fn check(build: &Build) -> Report {
@@ -21,13 +21,13 @@ pub fn check(build: &Build) -> Report {
 /// Asserts that `report` has exactly one warning or error, of this kind and at this place.
 #[track_caller]
 fn assert_only(report: &Report, kind: Kind, path: &[&str], pgid: u64) {
-    let above_note = report
+    let found: Vec<&Finding> = report
         .findings
         .iter()
-        .filter(|f| f.severity() > Severity::Note);
-    let found: Vec<&Finding> = above_note.collect();
+        .filter(|f| f.severity() > Severity::Note)
+        .collect();
     let [finding] = found[..] else {
-        panic!("{}", all_text(report));
+        panic!("{}", findings_text(report));
     };
     let at = (finding.kind, finding.pgid);
     assert_eq!(at, (kind, Some(pgid)), "{finding}");
@@ -38,9 +38,9 @@ fn assert_only(report: &Report, kind: Kind, path: &[&str], pgid: u64) {
 #[track_caller]
 fn assert_has(report: &Report, kind: Kind, path: &[&str], pgid: u64) {
     let path: Vec<Vec<u8>> = path.iter().map(|name| name.as_bytes().to_vec()).collect();
-    let found = |f: &&Finding| (f.kind, f.path(), f.pgid) == (kind, &path[..], Some(pgid));
-    let text = all_text(report);
-    assert!(report.findings.iter().any(|f| found(&f)), "{text}");
+    let is_expected = |f: &Finding| (f.kind, f.path(), f.pgid) == (kind, &path[..], Some(pgid));
+    let text = findings_text(report);
+    assert!(report.findings.iter().any(is_expected), "{text}");
 }
 
 /// A bucket `b` with the keys `a` to `j`, stored in one branch page and two leaves.
@@ -59,7 +59,7 @@ fn items(keys: &str) -> Vec<Item> {
 }
 
 fn sample() -> Sample {
-    let mut build = Build::new(PS);
+    let mut build = Build::new(PAGE_SIZE);
     let low = build.leaf(&items("abcde"));
     let high = build.leaf(&items("fghij"));
     let branch = build.branch(&[(b"a", low), (b"f", high)]);
@@ -79,7 +79,7 @@ fn the_sample_is_sound() {
     let mut s = sample();
     s.build.list(&[]);
     let report = check(&s.build);
-    assert_eq!(all_text(&report), "");
+    assert_eq!(findings_text(&report), "");
     assert!(report.freelist_ok);
     let counts = report.counts;
     assert_eq!((counts.keys, counts.buckets, counts.height), (10, 1, 2));
@@ -120,7 +120,7 @@ fn a_free_page_that_is_in_use() {
     assert!(report.free.is_some_and(|free| free.is_empty()));
 
     // An overflow page, which bbolt's check ignores.
-    let mut build = Build::new(PS);
+    let mut build = Build::new(PAGE_SIZE);
     let big = build.leaf(&[plain(b"k", &[b'v'; 2000])]);
     build.root = build.leaf(&[paged(b"b", big)]);
     build.list(&[big + 1]);
@@ -167,21 +167,21 @@ fn leaked_and_free_pages() {
 
     s.build.freelist = u64::MAX;
     let report = check(&s.build);
-    assert!(report.is_sound(), "{}", all_text(&report));
+    assert!(report.is_sound(), "{}", findings_text(&report));
     assert_eq!(report.counts.free, 3);
     assert!(report.freelist_ok);
 }
 
 /// Returns the offset of the element header with this index in a page.
-fn element(index: usize) -> usize {
+fn element_offset(index: usize) -> usize {
     16 + 16 * index
 }
 
 #[test]
 fn elements_that_leave_their_page_or_share_bytes() {
-    let with_field = |field: usize, number: u64| {
+    let check_with_field = |field: usize, number: u64| {
         let mut s = sample();
-        s.build.put(s.low, element(2) + field, 4, number);
+        s.build.put(s.low, element_offset(2) + field, 4, number);
         (check(&s.build), s.low)
     };
     for (field, number) in [
@@ -194,18 +194,18 @@ fn elements_that_leave_their_page_or_share_bytes() {
         (12, 2000), // vsize
         (12, 0xFFFF_FFFF),
     ] {
-        let (report, low) = with_field(field, number);
+        let (report, low) = check_with_field(field, number);
         assert_has(&report, Kind::Unreadable, &["b"], low);
         assert!(report.free.is_none());
     }
     // The value stays inside the page, but overlaps the next element or leaves a gap.
-    let (report, low) = with_field(12, 101);
+    let (report, low) = check_with_field(12, 101);
     assert_only(&report, Kind::Overlap, &["b"], low);
-    let (report, low) = with_field(12, 99);
+    let (report, low) = check_with_field(12, 99);
     assert_only(&report, Kind::Gaps, &["b"], low);
     // The last element is followed only by zeros.
     let mut s = sample();
-    s.build.put(s.low, element(4) + 12, 4, 99);
+    s.build.put(s.low, element_offset(4) + 12, 4, 99);
     assert_only(&check(&s.build), Kind::Gaps, &["b"], s.low);
 }
 
@@ -213,21 +213,21 @@ fn elements_that_leave_their_page_or_share_bytes() {
 fn keys_out_of_order() {
     let mut s = sample();
     let low = s.build.leaf(&items("acbde"));
-    s.build.put(s.branch, element(0) + 8, 8, low);
+    s.build.put(s.branch, element_offset(0) + 8, 8, low);
     let report = check(&s.build);
     assert_only(&report, Kind::KeyOrder, &["b"], low);
-    assert!(all_text(&report).contains("element 2 is \"b\" after \"c\""));
+    assert!(findings_text(&report).contains("element 2 is \"b\" after \"c\""));
     assert!(report.free.is_none());
 
     // A key is below the branch key, or not below the key of the next child.
     for keys in ["Abcde", "abcdf", "abcdx"] {
         let mut s = sample();
         let low = s.build.leaf(&items(keys));
-        s.build.put(s.branch, element(0) + 8, 8, low);
+        s.build.put(s.branch, element_offset(0) + 8, 8, low);
         assert_only(&check(&s.build), Kind::KeyOrder, &["b"], low);
     }
     // Bounds apply across levels: the last leaf of a branch is compared with the next branch.
-    let mut build = Build::new(PS);
+    let mut build = Build::new(PAGE_SIZE);
     let leaves = ["ab", "cx", "ef", "gh"].map(|keys| build.leaf(&items(keys)));
     let left = build.branch(&[(b"a", leaves[0]), (b"c", leaves[1])]);
     let right = build.branch(&[(b"e", leaves[2]), (b"g", leaves[3])]);
@@ -238,45 +238,45 @@ fn keys_out_of_order() {
 
 #[test]
 fn tree_shapes_that_crash_bbolt() {
-    // P3: the branch says "b", the leaf starts with "c".
+    // The branch key is "a", but the leaf starts with "c".
     let mut s = sample();
     let low = s.build.leaf(&items("cde"));
-    s.build.put(s.branch, element(0) + 8, 8, low);
+    s.build.put(s.branch, element_offset(0) + 8, 8, low);
     let report = check(&s.build);
     assert_only(&report, Kind::BranchKey, &["b"], low);
     assert_eq!(report.worst(), Some(Severity::Warning));
     assert!(!report.is_sound());
     assert!(report.free.is_some());
 
-    // P4, P5.
+    // A branch with a single child, which also puts the leaves at different depths.
     let mut s = sample();
     let lone = s.build.branch(&[(b"a", s.low)]);
-    s.build.put(s.branch, element(0) + 8, 8, lone);
+    s.build.put(s.branch, element_offset(0) + 8, 8, lone);
     let report = check(&s.build);
     assert_has(&report, Kind::LoneChild, &["b"], lone);
-    assert_has(&report, Kind::UnevenDepth, &["b"], s.high); // P6
+    assert_has(&report, Kind::UnevenDepth, &["b"], s.high); // An empty leaf below a branch.
     let mut s = sample();
-    let none = s.build.leaf(&[]);
-    s.build.put(s.branch, element(0) + 8, 8, none);
-    assert_only(&check(&s.build), Kind::EmptyLeaf, &["b"], none);
+    let empty_leaf = s.build.leaf(&[]);
+    s.build.put(s.branch, element_offset(0) + 8, 8, empty_leaf);
+    assert_only(&check(&s.build), Kind::EmptyLeaf, &["b"], empty_leaf);
 
-    // P7 in a branch, and a branch without children.
+    // An empty key in a branch, and a branch without children.
     let mut s = sample();
-    s.build.put(s.branch, element(0) + 4, 4, 0);
+    s.build.put(s.branch, element_offset(0) + 4, 4, 0);
     assert_has(&check(&s.build), Kind::EmptyKey, &["b"], s.branch);
     let mut s = sample();
     s.build.put(s.branch, 10, 2, 0);
     assert_only(&check(&s.build), Kind::Unreadable, &["b"], s.branch);
 
-    // P8.
-    let mut build = Build::new(PS);
+    // A leaf with too many elements, and a key that is too long.
+    let mut build = Build::new(PAGE_SIZE);
     let many: Vec<Item> = (0..65535u32)
         .map(|n| plain(&n.to_be_bytes(), b""))
         .collect();
     let leaf = build.leaf(&many);
     build.root = build.leaf(&[paged(b"b", leaf)]);
     assert_only(&check(&build), Kind::Oversize, &["b"], leaf);
-    let mut build = Build::new(PS);
+    let mut build = Build::new(PAGE_SIZE);
     let leaf = build.leaf(&[plain(&[b'k'; 32769], b"")]);
     build.root = build.leaf(&[paged(b"b", leaf)]);
     assert_only(&check(&build), Kind::Oversize, &["b"], leaf);
@@ -290,7 +290,9 @@ fn overflow_counts_that_are_too_large() {
     assert_has(&report, Kind::Shared, &["b"], s.high);
     assert_has(&report, Kind::Surplus, &["b"], s.low);
     assert!(report.free.is_none());
-    assert!(all_text(&report).contains("page 3 is used in two places; the other one is in this"));
+    assert!(
+        findings_text(&report).contains("page 3 is used in two places; the other one is in this")
+    );
 
     let mut s = sample();
     s.build.empty();
@@ -310,7 +312,7 @@ fn pages_in_two_buckets() {
         .leaf(&[paged(b"b", s.branch), paged(b"c", s.branch)]);
     let report = check(&s.build);
     assert_only(&report, Kind::Shared, &["c"], s.branch);
-    let text = all_text(&report);
+    let text = findings_text(&report);
     assert!(
         text.contains("used in two places; the other one is in bucket b"),
         "{text}"
@@ -320,10 +322,10 @@ fn pages_in_two_buckets() {
 #[test]
 fn cycles() {
     let mut s = sample();
-    s.build.put(s.branch, element(1) + 8, 8, s.branch);
+    s.build.put(s.branch, element_offset(1) + 8, 8, s.branch);
     assert_has(&check(&s.build), Kind::Cycle, &["b"], s.branch);
     // A bucket that contains itself, and one that is its own root page.
-    let mut build = Build::new(PS);
+    let mut build = Build::new(PAGE_SIZE);
     let inside = build.next();
     build.leaf(&[paged(b"c", inside + 1)]);
     build.leaf(&[paged(b"d", inside)]);
@@ -333,51 +335,51 @@ fn cycles() {
 
 #[test]
 fn corrupted_inline_buckets() {
-    let with = |item: Item| {
+    let check_with_item = |item: Item| {
         let mut build = Build::new(4096);
         let below = build.leaf(&[paged(b"a", 3), item]);
         build.leaf(&items("ab"));
         build.root = build.leaf(&[paged(b"b", below)]);
         (check(&build), below)
     };
-    let (report, _) = with(inline(b"x", &items("ab")));
-    assert!(report.is_sound(), "{}", all_text(&report));
+    let (report, _) = check_with_item(inline(b"x", &items("ab")));
+    assert!(report.is_sound(), "{}", findings_text(&report));
     assert_eq!((report.counts.inline_buckets, report.counts.keys), (1, 4));
 
-    let (report, page) = with(inline(b"x", &items("ba")));
+    let (report, page) = check_with_item(inline(b"x", &items("ba")));
     assert_only(&report, Kind::KeyOrder, &["b", "x"], page);
-    let (report, page) = with(inline(b"x", &[inline(b"y", &[])]));
+    let (report, page) = check_with_item(inline(b"x", &[inline(b"y", &[])]));
     assert_only(&report, Kind::Inline, &["b", "x", "y"], page);
-    let (report, page) = with(inline(b"x", &[paged(b"y", 3)]));
+    let (report, page) = check_with_item(inline(b"x", &[paged(b"y", 3)]));
     assert_has(&report, Kind::Hidden, &["b", "x", "y"], page);
     assert_has(&report, Kind::Shared, &["b", "x", "y"], 3);
-    let (report, page) = with(inline(b"x", &[plain(b"k", &[b'v'; 1000])]));
+    let (report, page) = check_with_item(inline(b"x", &[plain(b"k", &[b'v'; 1000])]));
     assert_only(&report, Kind::Inline, &["b", "x"], page);
 
-    let with_byte = |offset: usize, byte: u8| {
+    let check_with_byte = |offset: usize, byte: u8| {
         let mut item = inline(b"x", &items("ab"));
         item.value[offset] = byte;
-        with(item)
+        check_with_item(item)
     };
-    let (report, page) = with_byte(16, 1); // number
+    let (report, page) = check_with_byte(16, 1); // page ID
     assert_only(&report, Kind::Inline, &["b", "x"], page);
-    let (report, page) = with_byte(28, 1); // overflow
+    let (report, page) = check_with_byte(28, 1); // overflow
     assert_only(&report, Kind::Inline, &["b", "x"], page);
-    let (report, page) = with_byte(24, 1); // a branch
+    let (report, page) = check_with_byte(24, 1); // a branch
     assert_only(&report, Kind::Unreadable, &["b", "x"], page);
-    let (report, page) = with_byte(26, 50); // count
+    let (report, page) = check_with_byte(26, 50); // count
     assert_only(&report, Kind::Unreadable, &["b", "x"], page);
-    let (report, page) = with_byte(48 + 12, 101); // the last vsize: out of the value
+    let (report, page) = check_with_byte(48 + 12, 101); // the last vsize: out of the value
     assert_only(&report, Kind::Unreadable, &["b", "x"], page);
-    let (report, page) = with_byte(48 + 12, 99);
+    let (report, page) = check_with_byte(48 + 12, 99);
     assert_only(&report, Kind::BucketValue, &["b", "x"], page);
-    let (report, page) = with_byte(32 + 12, 101);
+    let (report, page) = check_with_byte(32 + 12, 101);
     assert_only(&report, Kind::Overlap, &["b", "x"], page);
 }
 
 #[test]
 fn bucket_values_of_the_wrong_length() {
-    let with = |value: Vec<u8>| {
+    let check_with_value = |value: Vec<u8>| {
         let mut s = sample();
         let item = Item {
             flags: BUCKET_FLAG,
@@ -388,22 +390,22 @@ fn bucket_values_of_the_wrong_length() {
         (check(&s.build), s.build.root)
     };
     let header = |root: u64| [root.to_le_bytes(), [0; 8]].concat();
-    let (report, root) = with(header(4)[..15].to_vec());
+    let (report, root) = check_with_value(header(4)[..15].to_vec());
     assert_only(&report, Kind::Unreadable, &["b"], root);
-    let (report, root) = with(vec![]);
+    let (report, root) = check_with_value(vec![]);
     assert_only(&report, Kind::Unreadable, &["b"], root);
-    let (report, root) = with([header(4), vec![0]].concat());
+    let (report, root) = check_with_value([header(4), vec![0]].concat());
     assert_only(&report, Kind::BucketValue, &["b"], root);
-    let (report, root) = with(header(0));
+    let (report, root) = check_with_value(header(0));
     assert_only(&report, Kind::Unreadable, &["b"], root);
     let short = [header(0), leaf_image(0, 0, &[])[..15].to_vec()].concat();
-    let (report, root) = with(short);
+    let (report, root) = check_with_value(short);
     assert_only(&report, Kind::Unreadable, &["b"], root);
     let longer = [header(0), leaf_image(0, 0, &[]), vec![0]].concat();
-    let (report, root) = with(longer);
+    let (report, root) = check_with_value(longer);
     assert_only(&report, Kind::BucketValue, &["b"], root);
     for root in [1, 7, u64::MAX, 1 << 63] {
-        let (report, _) = with(header(root));
+        let (report, _) = check_with_value(header(root));
         assert_only(&report, Kind::Unreadable, &["b"], root);
     }
 }
@@ -420,18 +422,18 @@ fn pages_with_wrong_flags_or_ids() {
     s.build.put(s.low, 0, 8, s.high);
     let report = check(&s.build);
     assert_only(&report, Kind::Unreadable, &["b"], s.low);
-    let text = all_text(&report);
+    let text = findings_text(&report);
     assert!(
         text.contains("page 2 carries the number of page 3; the keys from \"a\" to before \"f\"")
     );
     let mut s = sample();
-    s.build.at(s.high)[..PS].fill(0);
+    s.build.at(s.high)[..PAGE_SIZE].fill(0);
     let report = check(&s.build);
     assert_only(&report, Kind::Unreadable, &["b"], s.high);
     assert!(
-        all_text(&report).contains("all zeros"),
+        findings_text(&report).contains("all zeros"),
         "{}",
-        all_text(&report)
+        findings_text(&report)
     );
 }
 
@@ -441,6 +443,6 @@ fn plain_keys_in_the_root_and_unknown_flags() {
     s.build.root = s.build.leaf(&[plain(b"a", b"v"), paged(b"b", s.branch)]);
     assert_only(&check(&s.build), Kind::RootKey, &[], s.build.root);
     let mut s = sample();
-    s.build.put(s.low, element(1), 4, 0x8000_0002);
+    s.build.put(s.low, element_offset(1), 4, 0x8000_0002);
     assert_only(&check(&s.build), Kind::ElementFlags, &["b"], s.low);
 }

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use boltfs::bolt::check::Severity;
 use boltfs::bolt::{Bucket, Cursor, Snapshot};
 
-use super::{all_text, open, read, run};
+use super::{check_consistently, findings_text, open, read};
 use crate::common::rng::seeded_from;
 use crate::common::{Fixture, Oracle, Rng, TempDir};
 
@@ -34,11 +34,11 @@ const BOUNDARY_VALUES: [u32; 10] = [
 /// Corrupts `file`, and returns a description of the change.
 fn mutate(rng: &mut Rng, file: &mut Vec<u8>, page_size: usize) -> String {
     let pages = file.len() / page_size;
-    let page = |rng: &mut Rng| rng.below(pages) * page_size;
+    let random_page_offset = |rng: &mut Rng| rng.below(pages) * page_size;
     match rng.below(12) {
         0..=2 => {
             // Flip a bit in the page header or in the first element headers.
-            let at = page(rng) + rng.below(160.min(page_size));
+            let at = random_page_offset(rng) + rng.below(160.min(page_size));
             let bit = rng.below(8);
             file[at] ^= 1 << bit;
             format!("bit {bit} of byte {at}")
@@ -50,20 +50,20 @@ fn mutate(rng: &mut Rng, file: &mut Vec<u8>, page_size: usize) -> String {
             format!("bit {bit} of byte {at}")
         }
         5 => {
-            let (a, b) = (page(rng), page(rng));
+            let (a, b) = (random_page_offset(rng), random_page_offset(rng));
             for i in 0..page_size {
                 file.swap(a + i, b + i);
             }
             format!("pages at {a} and {b} swapped")
         }
         6 => {
-            let at = page(rng);
+            let at = random_page_offset(rng);
             file[at..at + page_size].fill(0);
             format!("page at {at} zeroed")
         }
         7 => {
             // Another page's content with this page's number: a stale or misdirected write.
-            let (from, to) = (page(rng), page(rng));
+            let (from, to) = (random_page_offset(rng), random_page_offset(rng));
             let id = (to / page_size) as u64;
             file.copy_within(from..from + page_size, to);
             file[to..to + 8].copy_from_slice(&id.to_le_bytes());
@@ -71,7 +71,7 @@ fn mutate(rng: &mut Rng, file: &mut Vec<u8>, page_size: usize) -> String {
         }
         8 => {
             // A torn write: only one sector is replaced.
-            let (from, to) = (page(rng), page(rng));
+            let (from, to) = (random_page_offset(rng), random_page_offset(rng));
             let sector = rng.below(page_size / 512) * 512;
             file.copy_within(from + sector..from + sector + 512, to + sector);
             format!("sector {sector} of page at {to} torn")
@@ -82,13 +82,13 @@ fn mutate(rng: &mut Rng, file: &mut Vec<u8>, page_size: usize) -> String {
             format!("cut to {} bytes", file.len())
         }
         10 => {
-            let at = page(rng) + 16 * rng.below(8) + 4 * rng.below(4);
+            let at = random_page_offset(rng) + 16 * rng.below(8) + 4 * rng.below(4);
             let n = *rng.pick(&BOUNDARY_VALUES);
             file[at..at + 4].copy_from_slice(&n.to_le_bytes());
             format!("{n:#x} at {at}")
         }
         _ => {
-            let at = page(rng) + 16 + 16 * rng.below(6) + 8;
+            let at = random_page_offset(rng) + 16 + 16 * rng.below(6) + 8;
             let n = rng.below(pages + 2) as u64;
             file[at..at + 8].copy_from_slice(&n.to_le_bytes());
             format!("number {n} at {at}")
@@ -97,7 +97,7 @@ fn mutate(rng: &mut Rng, file: &mut Vec<u8>, page_size: usize) -> String {
 }
 
 /// Reads all buckets, and returns the first error.
-fn read_all(snapshot: &Snapshot) -> Option<String> {
+fn first_read_error(snapshot: &Snapshot) -> Option<String> {
     let mut buckets: Vec<(Cursor<'_>, usize)> = vec![(snapshot.root().iter(), 0)];
     let mut budget = 200_000;
     while let Some((cursor, depth)) = buckets.last_mut() {
@@ -139,9 +139,9 @@ fn the_check_finds_every_error_that_bbolt_finds() {
     seeded_from(0xc3e3_8d42_a287, ROUNDS, |_, rng| {
         let (name, page_size, bytes) = rng.pick(&originals);
         let mut file = bytes.clone();
-        let mut what = format!("{name}: {}", mutate(rng, &mut file, *page_size));
+        let mut description = format!("{name}: {}", mutate(rng, &mut file, *page_size));
         while rng.one_in(4) && file.len() == bytes.len() {
-            what = format!("{what}; {}", mutate(rng, &mut file, *page_size));
+            description = format!("{description}; {}", mutate(rng, &mut file, *page_size));
         }
         if file == *bytes {
             return;
@@ -150,12 +150,12 @@ fn the_check_finds_every_error_that_bbolt_finds() {
             *verdicts.entry("refused").or_insert(0) += 1;
             return;
         };
-        let report = run(&snapshot);
+        let report = check_consistently(&snapshot);
         let errors = report.findings.count(Severity::Error);
-        if let Some(e) = read_all(&snapshot) {
+        if let Some(e) = first_read_error(&snapshot) {
             assert!(
                 errors > 0,
-                "{what}: reading fails ({e}), the check does not"
+                "{description}: reading fails ({e}), the check does not"
             );
         }
         let verdict = match report.worst() {
@@ -169,8 +169,8 @@ fn the_check_finds_every_error_that_bbolt_finds() {
             let path = directory.path().join("db");
             std::fs::write(&path, &file).unwrap();
             match oracle.check(&path) {
-                Ok(errors) => assert!(errors.is_empty(), "{what}: bbolt says {errors:#?}"),
-                Err(e) => panic!("{what}: {e}; we say: {}", all_text(&report)),
+                Ok(errors) => assert!(errors.is_empty(), "{description}: bbolt says {errors:#?}"),
+                Err(e) => panic!("{description}: {e}; we say: {}", findings_text(&report)),
             }
         }
     });

@@ -5,13 +5,13 @@ use std::time::Instant;
 use boltfs::bolt::check::{KEPT, Kind, Severity};
 use boltfs::bolt::page::{BUCKET_FLAG, LEAF};
 
-use super::all_text;
-use super::findings::{PS, check};
+use super::findings::{PAGE_SIZE, check};
+use super::findings_text;
 use crate::common::build::{Build, Item, inline, leaf_image, paged, plain};
 use crate::common::process::WAIT_LIMIT;
 
 /// Runs `work`, and asserts that it finishes within [`WAIT_LIMIT`].
-fn in_time<T>(work: impl FnOnce() -> T) -> T {
+fn run_within_limit<T>(work: impl FnOnce() -> T) -> T {
     let started = Instant::now();
     let result = work();
     let took = started.elapsed();
@@ -28,13 +28,16 @@ fn buckets_20_000_deep() {
         below = build.leaf(&[paged(b"b", below)]);
     }
     build.root = below;
-    let report = in_time(|| check(&build));
+    let report = run_within_limit(|| check(&build));
     assert_eq!(
         (report.counts.buckets, report.counts.depth),
         (20_000, 20_000)
     );
-    let finding = report.findings.iter().find(|f| f.kind == Kind::KeyOrder);
-    let finding = finding.expect("the bottom is out of order");
+    let finding = report
+        .findings
+        .iter()
+        .find(|f| f.kind == Kind::KeyOrder)
+        .expect("the bottom is out of order");
     assert_eq!((finding.path().len(), finding.pgid), (20_000, Some(bottom)));
 }
 
@@ -44,17 +47,17 @@ fn inline_buckets_2000_deep() {
     for _ in 0..2000 {
         item = inline(b"b", &[item]);
     }
-    let mut build = Build::new(PS);
+    let mut build = Build::new(PAGE_SIZE);
     build.root = build.leaf(&[item]);
-    let report = in_time(|| check(&build));
+    let report = run_within_limit(|| check(&build));
     assert!(report.findings.iter().any(|f| f.kind == Kind::Unreadable));
 }
 
 #[test]
 fn elements_that_share_an_inline_bucket_are_not_all_followed() {
     for broken in [false, true] {
-        let report = in_time(|| check(&shared_inline_buckets(broken)));
-        let text = all_text(&report);
+        let report = run_within_limit(|| check(&shared_inline_buckets(broken)));
+        let text = findings_text(&report);
         assert!(
             report.findings.iter().any(|f| f.kind == Kind::Overlap),
             "{text}"
@@ -90,7 +93,7 @@ fn shared_inline_buckets(broken: bool) -> Build {
         image = outer;
     }
     assert_eq!(image[8], LEAF as u8);
-    let mut build = Build::new(PS);
+    let mut build = Build::new(PAGE_SIZE);
     let item = Item {
         flags: BUCKET_FLAG,
         key: b"b".to_vec(),
@@ -114,7 +117,7 @@ fn many_runs_that_claim_the_rest_of_the_file() {
     let children: Vec<(&[u8], u64)> = keys.iter().map(|k| &k[..]).zip(leaves).collect();
     let branch = build.branch(&children);
     build.root = build.leaf(&[paged(b"b", branch)]);
-    let report = in_time(|| check(&build));
+    let report = run_within_limit(|| check(&build));
     let errors = report.findings.count(Severity::Error);
     assert!(errors >= pages - 1, "{errors}");
     assert!(report.findings.iter().count() <= 3 * KEPT);
@@ -124,15 +127,15 @@ fn many_runs_that_claim_the_rest_of_the_file() {
 #[test]
 fn a_deep_branch_with_60_000_links_to_an_ancestor() {
     let mut build = Build::new(512);
-    let deep = 10_000u64;
+    let depth = 10_000u64;
     let first = build.next();
-    for n in 0..deep {
+    for n in 0..depth {
         build.leaf(&[paged(b"b", first + n + 1)]);
     }
     let keys: Vec<[u8; 8]> = (0..60_000u64).map(u64::to_be_bytes).collect();
-    let back: Vec<(&[u8], u64)> = keys.iter().map(|k| (&k[..], first)).collect();
-    build.branch(&back);
+    let back_links: Vec<(&[u8], u64)> = keys.iter().map(|k| (&k[..], first)).collect();
+    build.branch(&back_links);
     build.root = build.leaf(&[paged(b"b", first)]);
-    let report = in_time(|| check(&build));
+    let report = run_within_limit(|| check(&build));
     assert!(report.findings.count(Severity::Error) >= 60_000);
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use boltfs::bolt::Meta;
 
-use super::{Database, PAGE, assert_output, bucket, names, put, users};
+use super::{Database, PAGE, assert_output, bucket, put, split_path, users};
 use crate::common::Edit;
 
 // Proves D21.
@@ -147,7 +147,7 @@ fn an_old_leak_is_only_a_warning() {
     let db = Database::new();
     db.commit(users());
     db.commit(vec![Edit::DeleteBucket {
-        path: names("users"),
+        path: split_path("users"),
     }]);
     // The freelist forgets its last ten pages.
     db.change_page(db.state().meta().freelist, |page| page[10] -= 10);
@@ -163,7 +163,7 @@ fn an_old_leak_is_only_a_warning() {
 fn a_mass_deletion_is_at_most_a_warning() {
     let db = Database::without_freelist();
     db.commit(users());
-    let path = names("users");
+    let path = split_path("users");
     db.commit(vec![Edit::DeleteBucket { path }, bucket("users")]);
     assert_output(&db.boltfs("check db"), 0, "has just deleted the others");
     let bytes = db.bytes();

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use super::{Database, assert_output, bucket, names, put, users};
+use super::{Database, assert_output, bucket, put, split_path, users};
 use crate::common::Edit;
 
 // Proves R12, R15.
@@ -103,7 +103,7 @@ fn the_root_is_found_above_a_bucket_with_plain_keys() {
 fn a_hole_in_consecutive_ids_is_reported() {
     let db = Database::new();
     let entries = (1..=200u64).map(|id| Edit::Put {
-        path: names("logs"),
+        path: split_path("logs"),
         key: id.to_be_bytes().into(),
         value: vec![b'e'; 60],
     });

@@ -14,7 +14,7 @@ use crate::common::{Options, Oracle, Rng, TempDir, Tree};
 const COMMITS: usize = 130;
 
 /// Records each workload with and without a stored freelist.
-fn histories(rng: &mut Rng) -> Vec<Vec<Commit>> {
+fn record_histories(rng: &mut Rng) -> Vec<Vec<Commit>> {
     let mut histories = Vec::new();
     for workload in [Workload::Objects, Workload::RaftLog, Workload::Documents] {
         for no_freelist_sync in [false, true] {
@@ -82,27 +82,30 @@ impl Tally {
 
         let mut content = Oracle::shared().dump(&result).unwrap();
         content.nodes.remove(&b"lost+found"[..]);
-        let is_true = history.iter().any(|commit| commit.content == content);
+        let is_true_state = history.iter().any(|commit| commit.content == content);
         if let Some(advised) = advised {
-            assert!(is_true || advised.code() == Some(1), "{checked}\n{advised}");
+            assert!(
+                is_true_state || advised.code() == Some(1),
+                "{checked}\n{advised}"
+            );
             let probe = Oracle::shared().probe(&result, Options::default()).unwrap();
             assert_eq!((probe.write, probe.after), (Ok(()), vec![]), "{advised}");
         }
-        if checked.is_success() && is_true {
+        if checked.is_success() && is_true_state {
             return;
         }
         let is_recoverable = history.iter().rev().take(40).any(|old| survives(old, disk));
         self.damaged += 1;
         self.missed += usize::from(checked.is_success());
         self.recoverable += usize::from(is_recoverable);
-        self.recovered += usize::from(is_recoverable && is_true);
+        self.recovered += usize::from(is_recoverable && is_true_state);
         if is_salvaged {
-            let wrong = |commit: &Commit| {
+            let percent_wrong = |commit: &Commit| {
                 100 * distance(&commit.content, &content)
                     / distance(&commit.content, &Tree::default())
             };
             self.mixtures
-                .extend(history.iter().rev().take(12).map(wrong).min());
+                .extend(history.iter().rev().take(12).map(percent_wrong).min());
         }
     }
 }
@@ -112,12 +115,14 @@ impl Tally {
 fn no_advice_vouches_for_a_state_that_never_existed() {
     seeded_from(0xa7ea_debe_38f1, 1, |_, rng| {
         let mut tally = Tally::default();
-        for history in histories(rng) {
+        for history in record_histories(rng) {
             for _ in 0..60 {
                 let end = rng.range(COMMITS / 2, COMMITS);
                 let window = *rng.pick(&[1, 1, 2, 3, 10]);
-                let lost = *rng.pick(&[2, 5, 20]);
-                let disk = replay(&history[end - window - 1..end], |_| !rng.one_in(lost));
+                let one_lost_in = *rng.pick(&[2, 5, 20]);
+                let disk = replay(&history[end - window - 1..end], |_| {
+                    !rng.one_in(one_lost_in)
+                });
                 tally.add(&history[..end], &disk);
             }
         }
@@ -136,10 +141,10 @@ fn no_advice_vouches_for_a_state_that_never_existed() {
 fn healthy_files_and_interrupted_commits_are_sound() {
     seeded_from(0x27db_8590_6950, 1, |_, rng| {
         let directory = TempDir::new("honest");
-        for history in histories(rng) {
+        for history in record_histories(rng) {
             for (number, pair) in history.windows(2).enumerate() {
-                let arrived = *rng.pick(&[0, 50, 100]);
-                let disk = replay(pair, |pgid| pgid >= 2 && rng.below(100) < arrived);
+                let percent_arrived = *rng.pick(&[0, 50, 100]);
+                let disk = replay(pair, |pgid| pgid >= 2 && rng.below(100) < percent_arrived);
                 fs::write(directory.join(&format!("{number}.db")), disk).unwrap();
             }
             let checked = boltfs(&directory, &["check", "."]).expect_success();

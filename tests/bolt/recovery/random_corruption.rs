@@ -27,12 +27,12 @@ fn scramble(file: &mut [u8], rng: &mut Rng) {
 #[test]
 fn every_scrambled_file_gives_a_database_that_bbolt_can_check() {
     seeded_from(0x01ce_eead_0130, 3, |seed, rng| {
-        let all = [Workload::Objects, Workload::RaftLog, Workload::Documents];
+        let workloads = [Workload::Objects, Workload::RaftLog, Workload::Documents];
         let options = Options {
             no_freelist_sync: rng.one_in(2),
             ..Options::default()
         };
-        let history = record(all[(seed % 3) as usize], options, 50, rng);
+        let history = record(workloads[(seed % 3) as usize], options, 50, rng);
         for _ in 0..50 {
             let directory = TempDir::new("scrambled");
             let mut file = history[rng.range(30, 49)].file.clone();

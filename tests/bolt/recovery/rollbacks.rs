@@ -57,8 +57,8 @@ fn a_state_that_no_meta_page_names_is_found() {
             page.copy_from_slice(&later.to_page(slot as u8))
         });
     }
-    let found = format!("rolled back to the state of root page {}", meta.root);
-    assert_output(&db.boltfs("repair db"), 1, &found);
+    let message = format!("rolled back to the state of root page {}", meta.root);
+    assert_output(&db.boltfs("repair db"), 1, &message);
     before.assert_same(&db.content("db"), "after the rollback");
 }
 

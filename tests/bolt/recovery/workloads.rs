@@ -38,9 +38,9 @@ pub fn record(workload: Workload, options: Options, count: usize, rng: &mut Rng)
     let mut content = Tree::default();
     let commit = |number| {
         let edits = match workload {
-            Workload::Objects => objects(&content, number, rng),
-            Workload::RaftLog => raft_log(&content, rng),
-            Workload::Documents => documents(&content, number, rng),
+            Workload::Objects => object_edits(&content, number, rng),
+            Workload::RaftLog => raft_log_edits(&content, rng),
+            Workload::Documents => document_edits(&content, number, rng),
         };
         for edit in &edits {
             content.apply(edit).unwrap();
@@ -54,7 +54,7 @@ pub fn record(workload: Workload, options: Options, count: usize, rng: &mut Rng)
     (0..count).map(commit).collect()
 }
 
-fn text(len: usize, rng: &mut Rng) -> Vec<u8> {
+fn random_text(len: usize, rng: &mut Rng) -> Vec<u8> {
     (0..len).map(|_| b'a' + rng.below(26) as u8).collect()
 }
 
@@ -71,7 +71,7 @@ fn put(path: &[Vec<u8>], key: &[u8], value: Vec<u8>) -> Edit {
 }
 
 /// Returns the edits that create the missing buckets on `path`, and the names in the last one.
-fn open(content: &Tree, path: &[Vec<u8>]) -> (Vec<Edit>, Vec<Vec<u8>>) {
+fn ensure_bucket(content: &Tree, path: &[Vec<u8>]) -> (Vec<Edit>, Vec<Vec<u8>>) {
     let missing = (1..=path.len()).filter(|&len| content.bucket(&path[..len]).is_none());
     let edits = missing.map(|len| Edit::CreateBucket {
         path: path[..len].to_vec(),
@@ -83,14 +83,14 @@ fn open(content: &Tree, path: &[Vec<u8>]) -> (Vec<Edit>, Vec<Vec<u8>>) {
     (edits.collect(), names.cloned().collect())
 }
 
-fn objects(content: &Tree, number: usize, rng: &mut Rng) -> Vec<Edit> {
+fn object_edits(content: &Tree, number: usize, rng: &mut Rng) -> Vec<Edit> {
     let namespace = *rng.pick(&["moby", "k8s.io"]);
     let kind = *rng.pick(&["containers", "images", "snapshots"]);
     let parent = path(&["v1", namespace, kind]);
-    let (mut edits, ids) = open(content, &parent);
+    let (mut edits, ids) = ensure_bucket(content, &parent);
     let is_new = ids.len() < 2 || rng.one_in(2);
     let id = if is_new {
-        text(24, rng)
+        random_text(24, rng)
     } else {
         rng.pick(&ids).clone()
     };
@@ -102,15 +102,19 @@ fn objects(content: &Tree, number: usize, rng: &mut Rng) -> Vec<Edit> {
         edits.push(Edit::CreateBucket {
             path: object.clone(),
         });
-        edits.push(put(&object, b"spec", text(rng.range(100, 1800), rng)));
+        edits.push(put(
+            &object,
+            b"spec",
+            random_text(rng.range(100, 1800), rng),
+        ));
     }
     edits.push(put(&object, b"updatedat", number.to_string().into()));
     edits
 }
 
-fn raft_log(content: &Tree, rng: &mut Rng) -> Vec<Edit> {
+fn raft_log_edits(content: &Tree, rng: &mut Rng) -> Vec<Edit> {
     let logs = path(&["logs"]);
-    let (mut edits, ids) = open(content, &logs);
+    let (mut edits, ids) = ensure_bucket(content, &logs);
     if ids.len() > 150 && rng.one_in(15) {
         let old = ids.into_iter().take(40);
         let delete = |key| Edit::Delete {
@@ -122,20 +126,24 @@ fn raft_log(content: &Tree, rng: &mut Rng) -> Vec<Edit> {
     let last = ids.last().map(|id| id[..].try_into().unwrap());
     let last = last.map_or(0, u64::from_be_bytes);
     for id in last + 1..=last + rng.range(1, 5) as u64 {
-        edits.push(put(&logs, &id.to_be_bytes(), text(rng.range(30, 150), rng)));
+        edits.push(put(
+            &logs,
+            &id.to_be_bytes(),
+            random_text(rng.range(30, 150), rng),
+        ));
     }
     edits
 }
 
-fn documents(content: &Tree, number: usize, rng: &mut Rng) -> Vec<Edit> {
+fn document_edits(content: &Tree, number: usize, rng: &mut Rng) -> Vec<Edit> {
     let bucket = path(&["documents"]);
-    let (mut edits, names) = open(content, &bucket);
+    let (mut edits, names) = ensure_bucket(content, &bucket);
     let name = if names.is_empty() || rng.one_in(2) {
-        text(12, rng)
+        random_text(12, rng)
     } else {
         rng.pick(&names).clone()
     };
-    let body = text(rng.range(100, 3500), rng);
+    let body = random_text(rng.range(100, 3500), rng);
     edits.push(put(
         &bucket,
         &name,
@@ -150,11 +158,11 @@ pub fn distance(a: &Tree, b: &Tree) -> usize {
         Node::Value(_) => 1,
         Node::Bucket(tree) => 1 + distance(tree, &Tree::default()),
     };
-    let only_b = b
+    let only_in_b = b
         .nodes
         .iter()
         .filter(|(name, _)| !a.nodes.contains_key(*name));
-    let of_a = a
+    let differences_in_a = a
         .nodes
         .iter()
         .map(|(name, node)| match (node, b.nodes.get(name)) {
@@ -162,5 +170,7 @@ pub fn distance(a: &Tree, b: &Tree) -> usize {
             (node, other) if other == Some(node) => 0,
             (node, _) => size(node),
         });
-    of_a.chain(only_b.map(|(_, node)| size(node))).sum()
+    differences_in_a
+        .chain(only_in_b.map(|(_, node)| size(node)))
+        .sum()
 }

@@ -68,7 +68,7 @@ impl Layout {
         let role = if is_plain { Role::Leaf } else { role };
         self.add(role, pgid, u64::from(page.overflow()) + 1);
         if page.is_leaf() {
-            return self.leaf(snapshot, &page, path);
+            return self.walk_leaf(snapshot, &page, path);
         }
         for index in 0..page.count() {
             let child = page.child(index).unwrap().pgid;
@@ -76,7 +76,7 @@ impl Layout {
         }
     }
 
-    fn leaf(&mut self, snapshot: &Snapshot, page: &Page<'_>, path: &[Vec<u8>]) {
+    fn walk_leaf(&mut self, snapshot: &Snapshot, page: &Page<'_>, path: &[Vec<u8>]) {
         for index in 0..page.count() {
             let element = page.leaf(index).unwrap();
             let path = [path, &[element.key.to_vec()]].concat();
@@ -85,7 +85,7 @@ impl Layout {
                 let at = snapshot.bucket_ref(&element).unwrap();
                 if at.is_inline() {
                     let inside = snapshot.bucket(at).root_page().unwrap();
-                    self.leaf(snapshot, &inside, &path);
+                    self.walk_leaf(snapshot, &inside, &path);
                 } else {
                     self.walk(snapshot, at.root, &path, Role::BucketRoot);
                 }
@@ -106,7 +106,7 @@ fn key(style: usize, path: &[Vec<u8>], number: usize) -> Vec<u8> {
 }
 
 /// Returns the transactions that create a random database.
-fn script(rng: &mut Rng) -> Vec<Vec<Edit>> {
+fn random_script(rng: &mut Rng) -> Vec<Vec<Edit>> {
     let style = rng.below(5);
     let (mut paths, mut first) = (Vec::new(), Vec::new());
     for number in 0..*rng.pick(&[1, 2, 5]) {
@@ -115,8 +115,8 @@ fn script(rng: &mut Rng) -> Vec<Vec<Edit>> {
             *rng.pick(&[3, 40, 400]),
         ));
     }
-    let mut at = 0;
-    while let Some((path, keys)) = paths.get(at).cloned() {
+    let mut next_bucket = 0;
+    while let Some((path, keys)) = paths.get(next_bucket).cloned() {
         first.push(Edit::CreateBucket { path: path.clone() });
         if rng.one_in(2) {
             let seq = rng.next();
@@ -144,7 +144,7 @@ fn script(rng: &mut Rng) -> Vec<Vec<Edit>> {
                 paths.push(([&path[..], &[name]].concat(), *rng.pick(&[0, 2, 10, 200])));
             }
         }
-        at += 1;
+        next_bucket += 1;
     }
     let mut script = vec![first];
     for _ in 0..*rng.pick(&[0, 1, 3]) {
@@ -193,13 +193,14 @@ fn salvage(file: &[u8]) -> Salvaged {
 }
 
 /// Returns all keys with their values, regardless of their buckets.
-fn pairs(tree: &Tree) -> BTreeSet<(Vec<u8>, Vec<u8>)> {
-    let elements = elements(tree).into_iter();
-    let keys = elements.filter_map(|(path, content)| match content {
-        Content::Value(value) => Some((path.last()?.clone(), value)),
-        Content::Bucket(_) => None,
-    });
-    keys.collect()
+fn key_value_pairs(tree: &Tree) -> BTreeSet<(Vec<u8>, Vec<u8>)> {
+    elements(tree)
+        .into_iter()
+        .filter_map(|(path, content)| match content {
+            Content::Value(value) => Some((path.last()?.clone(), value)),
+            Content::Bucket(_) => None,
+        })
+        .collect()
 }
 
 /// Returns the range from the first to the last key below `page`.
@@ -218,8 +219,11 @@ fn key_range(snapshot: &Snapshot, page: Page<'_>) -> RangeInclusive<Vec<u8>> {
 /// Returns the length of the prefix that all keys below the page `pgid` share.
 fn common_prefix_len(snapshot: &Snapshot, pgid: u64) -> usize {
     let keys = key_range(snapshot, snapshot.page(pgid).unwrap());
-    let bytes = keys.start().iter().zip(keys.end());
-    bytes.take_while(|(first, last)| first == last).count()
+    keys.start()
+        .iter()
+        .zip(keys.end())
+        .take_while(|(first, last)| first == last)
+        .count()
 }
 
 /// Returns true if the keys of each child of the branch `pgid` have a prefix of their own. Without
@@ -270,29 +274,30 @@ fn assert_salvaged(
     let Original { script, layout, .. } = original;
     let Salvaged { in_place, orphans } = salvage(file);
     let (now, before) = (elements(&original.current), elements(&original.previous));
-    let there = elements(&in_place);
-    let elsewhere = pairs(&orphans);
+    let salvaged = elements(&in_place);
+    let orphan_pairs = key_value_pairs(&orphans);
     // If the current state is lost, an earlier one is salvaged.
-    let goes_back = [Role::Meta, Role::Root].contains(&role);
-    for (path, content) in &there {
-        let is_known = now.get(path) == Some(content);
-        let was = || before.get(path) == Some(content) || was_ever_stored(script, path, content);
-        let is_known = is_known || (goes_back && was());
+    let is_rolled_back = [Role::Meta, Role::Root].contains(&role);
+    for (path, content) in &salvaged {
+        let is_current = now.get(path) == Some(content);
+        let existed_earlier =
+            || before.get(path) == Some(content) || was_ever_stored(script, path, content);
+        let is_known = is_current || (is_rolled_back && existed_earlier());
         assert!(is_known, "invented: {}", crate::common::read::show(path));
     }
-    let everywhere = pairs(&in_place);
+    let in_place_pairs = key_value_pairs(&in_place);
     for (path, content) in now
         .iter()
         .filter(|(path, _)| !lost.contains(&layout.page_of[*path]))
     {
-        if there.get(path) == Some(content) {
+        if salvaged.get(path) == Some(content) {
             continue;
         }
         let shown = crate::common::read::show(path);
         assert!(allows_orphans, "{shown} is not in its place");
         if let Content::Value(value) = content {
             let pair = (path.last().unwrap().clone(), value.clone());
-            let is_saved = elsewhere.contains(&pair) || everywhere.contains(&pair);
+            let is_saved = orphan_pairs.contains(&pair) || in_place_pairs.contains(&pair);
             assert!(is_saved, "{shown} is lost");
         }
     }
@@ -312,7 +317,7 @@ fn one_lost_page_loses_only_its_own_keys() {
             no_freelist_sync: rng.one_in(4),
             ..Options::default()
         };
-        let script = script(rng);
+        let script = random_script(rng);
         Oracle::shared().edit(&path, &script, options).unwrap();
         let sound = std::fs::read(&path).unwrap();
         std::fs::remove_file(&path).unwrap();

@@ -12,7 +12,7 @@ use boltfs::bolt::empty_database;
 
 const PAGE_SIZES: [usize; 10] = [512, 512, 1024, 1024, 1024, 2048, 4096, 4096, 16384, 65536];
 
-fn options(rng: &mut Rng) -> Options {
+fn random_options(rng: &mut Rng) -> Options {
     Options {
         hashmap: rng.one_in(2),
         no_freelist_sync: rng.one_in(4),
@@ -38,9 +38,9 @@ fn our_writer_and_bbolt_commit_in_turn() {
             root_keys: false,
         };
         for round in 0..rng.range(3, 16) {
-            let ours = round == 0 || !rng.one_in(3);
+            let is_our_turn = round == 0 || !rng.one_in(3);
             let before = db.tree.clone();
-            if ours {
+            if is_our_turn {
                 db.mount(rng);
                 fs::write(&file, db.disk.bytes()).unwrap();
                 oracle.assert_sound(&file);
@@ -57,7 +57,7 @@ fn our_writer_and_bbolt_commit_in_turn() {
                 let target = staged.tree();
                 let script = [before.edits_to(&target)];
                 oracle
-                    .edit(&file, &script, options(rng))
+                    .edit(&file, &script, random_options(rng))
                     .unwrap_or_else(|e| panic!("{}: {e}", file.display()));
                 db.tree = target;
                 db.disk = MemDisk::new(fs::read(&file).unwrap());

@@ -33,9 +33,9 @@ enum Origin {
 
 type KeyEdit = (Vec<u8>, OwnedEdit);
 
-fn edits<'a>(base: &'a Snapshot, list: &'a [KeyEdit]) -> Edits<'a> {
-    Box::new(list.iter().map(move |(key, what)| {
-        let edit = match what {
+fn borrow_edits<'a>(base: &'a Snapshot, list: &'a [KeyEdit]) -> Edits<'a> {
+    Box::new(list.iter().map(move |(key, owned)| {
+        let edit = match owned {
             OwnedEdit::Put(value) => Edit::Put(Cow::Borrowed(value)),
             OwnedEdit::Delete => Edit::Delete,
             OwnedEdit::Bucket(from, sequence, list) => Edit::Bucket(BucketEdit {
@@ -45,7 +45,7 @@ fn edits<'a>(base: &'a Snapshot, list: &'a [KeyEdit]) -> Edits<'a> {
                     Origin::Moved(offset) => Source::Moved(base.element_at(offset)?),
                 },
                 sequence: *sequence,
-                edits: edits(base, list),
+                edits: borrow_edits(base, list),
             }),
         };
         Ok((Cow::Borrowed(&key[..]), edit))
@@ -76,7 +76,7 @@ fn try_commit(
         ..CommitOptions::default()
     };
     let changes = Changes {
-        edits: edits(&base, &list),
+        edits: borrow_edits(&base, &list),
         moved,
     };
     disk.reset();
@@ -104,18 +104,18 @@ fn empty_disk(page_size: usize) -> MemDisk {
 }
 
 /// Returns a value that makes its element `size` bytes long, including header and key.
-fn filling(size: usize, key: &[u8]) -> Vec<u8> {
+fn value_for_element_size(size: usize, key: &[u8]) -> Vec<u8> {
     vec![b'v'; size - 16 - key.len()]
 }
 
 #[test]
 fn a_bucket_is_inline_up_to_a_quarter_of_a_page() {
     for page_size in [512, 1024, 4096, 16384, 65536] {
-        for (size, is_inline) in [(-1, true), (0, true), (1, false)] {
-            let limit = (page_size as isize / 4 + size) as usize;
+        for (excess, is_inline) in [(-1, true), (0, true), (1, false)] {
+            let limit = (page_size as isize / 4 + excess) as usize;
             let disk = empty_disk(page_size);
             // One bucket is created at this size, and another one grows to it.
-            let value = filling(limit - 16, b"key");
+            let value = value_for_element_size(limit - 16, b"key");
             commit_all(
                 &disk,
                 vec![bucket("b", Origin::New, vec![put("key", value.clone())])],
@@ -134,7 +134,7 @@ fn a_bucket_is_inline_up_to_a_quarter_of_a_page() {
                 assert_eq!(
                     now.bucket_ref(&element).unwrap().is_inline(),
                     is_inline,
-                    "{page_size} {size}"
+                    "{page_size} {excess}"
                 );
             }
         }
@@ -170,10 +170,10 @@ fn a_bucket_is_inline_only_without_sub_buckets() {
 #[test]
 fn a_page_is_filled_to_the_last_byte() {
     for page_size in [512, 1024, 4096] {
-        for (more, leaves) in [(-1, 1), (0, 1), (1, 2)] {
+        for (excess, leaves) in [(-1, 1), (0, 1), (1, 2)] {
             let disk = empty_disk(page_size);
-            let first = filling(page_size / 2 - 16, b"a");
-            let second = filling((page_size as isize / 2 + more) as usize, b"b");
+            let first = value_for_element_size(page_size / 2 - 16, b"a");
+            let second = value_for_element_size((page_size as isize / 2 + excess) as usize, b"b");
             commit_all(
                 &disk,
                 vec![bucket(
@@ -187,7 +187,7 @@ fn a_page_is_filled_to_the_last_byte() {
             assert_eq!(
                 (report.counts.leaves, report.counts.overflow),
                 (1 + leaves, 0),
-                "{page_size} {more}"
+                "{page_size} {excess}"
             );
         }
     }
@@ -282,7 +282,7 @@ fn keys_of_every_length() {
     }
     assert_eq!(verified_content(&disk).count(), (6 * lengths.len(), 1));
     let before = disk.bytes();
-    let refused = |list| {
+    let refusal_of = |list| {
         let done = try_commit(&disk, list, HashSet::new());
         let Err(CommitError::NotCommitted(Error::Edit { why, .. })) = done else {
             panic!("{done:?}");
@@ -290,19 +290,19 @@ fn keys_of_every_length() {
         assert!(disk.bytes() == before, "the file was changed");
         why
     };
-    let long = refused(vec![bucket(
+    let long = refusal_of(vec![bucket(
         "b",
         Origin::Existing,
         vec![put(vec![b'x'; 32769], "")],
     )]);
     let (len, most) = (32769, 32768);
     assert_eq!(long, EditError::KeyTooLong { len, most });
-    let empty = refused(vec![bucket("b", Origin::Existing, vec![put("", "")])]);
+    let empty = refusal_of(vec![bucket("b", Origin::Existing, vec![put("", "")])]);
     assert_eq!(empty, EditError::EmptyKey);
     // The zeros are never read, so they take no memory.
     let len = (1 << 31) - 17;
     let huge = put("k", vec![0; len]);
-    let huge = refused(vec![bucket("b", Origin::Existing, vec![huge])]);
+    let huge = refusal_of(vec![bucket("b", Origin::Existing, vec![huge])]);
     assert_eq!(huge, EditError::ValueTooLong { len });
 }
 
@@ -347,8 +347,8 @@ fn a_small_change_writes_few_pages() {
     all.extend(small);
     commit_all(&disk, all);
     let height = 6;
-    let one = |list| commit_all(&disk, list).stats;
-    let stats = one(vec![bucket(
+    let commit_stats = |list| commit_all(&disk, list).stats;
+    let stats = commit_stats(vec![bucket(
         "large",
         Origin::Existing,
         vec![put("010000", "new")],
@@ -358,27 +358,30 @@ fn a_small_change_writes_few_pages() {
         (stats.keys_changed, stats.keys_added, stats.keys_deleted),
         (1, 0, 0)
     );
-    let stats = one(vec![bucket(
+    let stats = commit_stats(vec![bucket(
         "small 0500",
         Origin::Existing,
         vec![put("k", "w")],
     )]);
     assert!(stats.pages_written <= height + 2, "{stats:?}");
     // The sequence is in the bucket's element, not in its tree.
-    let stats = one(vec![(
+    let stats = commit_stats(vec![(
         b"large".to_vec(),
         OwnedEdit::Bucket(Origin::Existing, Some(7), vec![]),
     )]);
     assert!(stats.pages_written <= height + 2, "{stats:?}");
-    let stats = one(vec![delete(b"large".to_vec())]);
+    let stats = commit_stats(vec![delete(b"large".to_vec())]);
     assert_eq!((stats.keys_deleted, stats.buckets_deleted), (20_000, 1));
-    let list = stats.pages_freed * 8 / 512;
-    assert!(stats.pages_written <= height + list + 3, "{stats:?}");
+    let freelist_pages = stats.pages_freed * 8 / 512;
+    assert!(
+        stats.pages_written <= height + freelist_pages + 3,
+        "{stats:?}"
+    );
 }
 
 /// Returns edits of `depth` nested buckets, with one key in the innermost. The edits are produced
 /// lazily, as in a mount.
-fn nested<'a>(depth: usize, origin: Origin) -> Edits<'a> {
+fn nested_edits<'a>(depth: usize, origin: Origin) -> Edits<'a> {
     Box::new(std::iter::once_with(move || {
         let key = Cow::Borrowed(&b"b"[..]);
         let is_new = matches!(origin, Origin::New);
@@ -392,7 +395,7 @@ fn nested<'a>(depth: usize, origin: Origin) -> Edits<'a> {
             _ => Edit::Bucket(BucketEdit {
                 source,
                 sequence: None,
-                edits: nested(depth - 1, origin),
+                edits: nested_edits(depth - 1, origin),
             }),
         };
         Ok((key, edit))
@@ -407,7 +410,7 @@ fn twenty_thousand_nested_buckets() {
         let base = disk.snapshot();
         let options = CommitOptions::default();
         let changes = Changes {
-            edits: nested(DEPTH, origin),
+            edits: nested_edits(DEPTH, origin),
             moved: HashSet::new(),
         };
         let done = commit(&disk, &base, None, changes, &options).unwrap();
@@ -418,11 +421,13 @@ fn twenty_thousand_nested_buckets() {
     assert_eq!(commit_nested(Origin::New).buckets_added, DEPTH as u64);
     assert_eq!(commit_nested(Origin::Existing).keys_changed, 1);
     let now = disk.snapshot();
-    let mut at = now.root();
+    let mut innermost = now.root();
     for _ in 0..DEPTH {
-        at = at.sub_bucket(&at.get(b"b").unwrap().unwrap()).unwrap();
+        innermost = innermost
+            .sub_bucket(&innermost.get(b"b").unwrap().unwrap())
+            .unwrap();
     }
-    assert_eq!(at.get(b"b").unwrap().unwrap().value, b"w");
+    assert_eq!(innermost.get(b"b").unwrap().unwrap().value, b"w");
     let done = commit_all(&disk, vec![delete("b")]).stats;
     assert_eq!((done.buckets_deleted, done.keys_deleted), (DEPTH as u64, 1));
     assert_eq!(verified_content(&disk).count(), (0, 0));
@@ -432,15 +437,15 @@ fn twenty_thousand_nested_buckets() {
 fn twenty_thousand_sibling_buckets() {
     let disk = empty_disk(1024);
     let name = |n: usize| format!("bucket {n:05}");
-    let each = |source: fn() -> Origin, step: usize| {
+    let edit_every_nth = |source: fn() -> Origin, step: usize| {
         (0..20_000)
             .step_by(step)
             .map(|n| bucket(name(n), source(), vec![put("k", vec![b'v'; n % 400])]))
             .collect()
     };
-    let stats = commit_all(&disk, each(|| Origin::New, 1)).stats;
+    let stats = commit_all(&disk, edit_every_nth(|| Origin::New, 1)).stats;
     assert_eq!((stats.buckets_added, stats.keys_added), (20_000, 20_000));
-    let stats = commit_all(&disk, each(|| Origin::Existing, 3)).stats;
+    let stats = commit_all(&disk, edit_every_nth(|| Origin::Existing, 3)).stats;
     assert_eq!(stats.keys_changed, 20_000_u64.div_ceil(3));
     let deletions = (0..20_000)
         .filter(|n| n % 50 != 0)

@@ -42,7 +42,7 @@ fn build_tree(build: &mut Build, rng: &mut Rng, elements: &[Element]) -> u64 {
     root
 }
 
-fn database(rng: &mut Rng) -> (Vec<u8>, Tree) {
+fn random_database(rng: &mut Rng) -> (Vec<u8>, Tree) {
     let page_size = *rng.pick(&[512, 512, 1024, 4096]);
     let mut build = Build::new(page_size);
     let mut bucket = Tree::default();
@@ -73,7 +73,7 @@ fn database(rng: &mut Rng) -> (Vec<u8>, Tree) {
 #[test]
 fn any_sound_tree_can_be_edited() {
     seeded_from(0xf885_b589_6e21, 200, |_, rng| {
-        let (file, tree) = database(rng);
+        let (file, tree) = random_database(rng);
         let base = MemDisk::new(file.clone()).snapshot();
         assert_content(&base, &tree, Leaks::Forbidden);
         let free = findings(&base).0.free;
@@ -87,8 +87,8 @@ fn any_sound_tree_can_be_edited() {
             let bucket = staged.bucket_mut(&[b"b".to_vec()]);
             for _ in 0..rng.range(1, 4) {
                 let from = rng.below(keys.len());
-                let many = if rng.one_in(2) { 3 } else { keys.len() };
-                let to = (from + rng.below(many + 1)).min(keys.len());
+                let max_count = if rng.one_in(2) { 3 } else { keys.len() };
+                let to = (from + rng.below(max_count + 1)).min(keys.len());
                 for key in &keys[from..to] {
                     match rng.below(8) {
                         0 => {}

@@ -23,7 +23,7 @@ struct View {
 }
 
 /// A depth limit for cyclic buckets. No intact fixture is this deep.
-const DEEPEST: usize = 40;
+const MAX_DEPTH: usize = 40;
 
 fn view_of(fs: &Fs) -> View {
     let mut view = View::default();
@@ -43,7 +43,7 @@ fn view_of(fs: &Fs) -> View {
             match fs.stat(&path) {
                 Ok(attr) if attr.kind == NodeKind::Directory => {
                     view.nodes.insert(path.clone(), None);
-                    if depth < DEEPEST {
+                    if depth < MAX_DEPTH {
                         directories.push((path, depth + 1));
                     }
                 }
@@ -65,7 +65,7 @@ fn view_of(fs: &Fs) -> View {
 }
 
 /// Returns the paths of the keys in each bucket that has at least two.
-fn buckets(view: &View) -> BTreeMap<String, Vec<String>> {
+fn keys_by_bucket(view: &View) -> BTreeMap<String, Vec<String>> {
     let mut keys: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (path, node) in &view.nodes {
         let (bucket, _) = path.rsplit_once('/').expect("a path starts with a slash");
@@ -82,10 +82,14 @@ fn buckets(view: &View) -> BTreeMap<String, Vec<String>> {
 /// In each of `buckets`, adds, changes and deletes a key and creates a bucket. Also creates a
 /// top-level bucket. Applies the accepted edits to `view`, and returns the numbers of accepted and
 /// of refused edits.
-fn edit(fs: &Fs, view: &mut View, buckets: &BTreeMap<String, Vec<String>>) -> (usize, usize) {
+fn edit_buckets(
+    fs: &Fs,
+    view: &mut View,
+    buckets: &BTreeMap<String, Vec<String>>,
+) -> (usize, usize) {
     let nodes = &mut view.nodes;
     let (mut accepted, mut refused) = (0, 0);
-    let mut is_accepted = |done: Result<(), Error>| match done {
+    let mut count_and_accept = |done: Result<(), Error>| match done {
         Ok(()) => {
             accepted += 1;
             true
@@ -100,33 +104,36 @@ fn edit(fs: &Fs, view: &mut View, buckets: &BTreeMap<String, Vec<String>>) -> (u
         let [first, .., last] = &keys[..] else {
             continue;
         };
-        let (new, below) = (format!("{bucket}/zz-new"), format!("{bucket}/a-bucket"));
-        if is_accepted(fs.save(&new, "new").map(drop)) {
+        let (new, sub_bucket) = (format!("{bucket}/zz-new"), format!("{bucket}/a-bucket"));
+        if count_and_accept(fs.save(&new, "new").map(drop)) {
             nodes.insert(new, Some(b"new".to_vec()));
         }
-        if is_accepted(fs.save(first, "changed").map(drop)) {
+        if count_and_accept(fs.save(first, "changed").map(drop)) {
             nodes.insert(first.clone(), Some(b"changed".to_vec()));
         }
-        if is_accepted(fs.rm(last)) {
+        if count_and_accept(fs.rm(last)) {
             nodes.remove(last);
         }
-        if is_accepted(fs.mkdir(&below).map(drop)) {
-            nodes.insert(below, None);
+        if count_and_accept(fs.mkdir(&sub_bucket).map(drop)) {
+            nodes.insert(sub_bucket, None);
         }
     }
-    if is_accepted(fs.mkdir("/a-bucket").map(drop)) {
+    if count_and_accept(fs.mkdir("/a-bucket").map(drop)) {
         nodes.insert("/a-bucket".to_owned(), None);
     }
     (accepted, refused)
 }
 
-fn kinds(report: &Report) -> BTreeSet<String> {
-    let errors = report.findings.iter();
-    let errors = errors.filter(|found| found.severity() == Severity::Error);
-    errors.map(|found| format!("{:?}", found.kind)).collect()
+fn error_kinds(report: &Report) -> BTreeSet<String> {
+    report
+        .findings
+        .iter()
+        .filter(|found| found.severity() == Severity::Error)
+        .map(|found| format!("{:?}", found.kind))
+        .collect()
 }
 
-fn raw() -> boltfs::vfs::VfsOptions {
+fn raw_options() -> boltfs::vfs::VfsOptions {
     let mut raw = options();
     std::sync::Arc::make_mut(&mut raw.view).raw = true;
     raw
@@ -134,7 +141,7 @@ fn raw() -> boltfs::vfs::VfsOptions {
 
 /// Asserts that only the pages in `free` and the older meta page were overwritten.
 #[track_caller]
-fn assert_kept(old: &[u8], new: &[u8], base: &Snapshot, free: Option<&FreePages>) {
+fn assert_live_pages_kept(old: &[u8], new: &[u8], base: &Snapshot, free: Option<&FreePages>) {
     let pages = base.meta().hwm as usize;
     for (page, old) in old.chunks(base.page_size()).enumerate().take(pages) {
         let now = &new[page * base.page_size()..][..old.len()];
@@ -156,14 +163,14 @@ fn edit_and_commit(
     proven: bool,
     name: &str,
 ) -> (usize, Option<String>) {
-    let mut fs = Fs::over(bytes.to_vec(), raw());
+    let mut fs = Fs::over(bytes.to_vec(), raw_options());
     fs.keep_journal();
     let base = fs.vfs.snapshot().clone();
     let (report, _) = findings(&base);
     let mut expected = view_of(&fs);
-    let mut edited = buckets(&expected);
+    let mut edited = keys_by_bucket(&expected);
     edited.retain(|bucket, _| only.is_none_or(|only| only == bucket));
-    let (accepted, refused) = edit(&fs, &mut expected, &edited);
+    let (accepted, refused) = edit_buckets(&fs, &mut expected, &edited);
     assert_eq!(accepted + refused, edited.len() * 4 + 1);
     assert_eq!(view_of(&fs).nodes, expected.nodes, "{name}: staged");
     let done = if proven {
@@ -173,7 +180,7 @@ fn edit_and_commit(
         fs.try_commit_with(&CommitOptions::default())
     };
     let after = fs.disk.bytes();
-    assert_kept(
+    assert_live_pages_kept(
         bytes,
         &after,
         &base,
@@ -191,14 +198,14 @@ fn edit_and_commit(
         }
         other => other.unwrap_or_else(|e| panic!("{name}: {e}")),
     }
-    let after = Fs::over(after, raw());
+    let after = Fs::over(after, raw_options());
     let found = view_of(&after);
     if proven {
         assert_eq!(found.nodes, expected.nodes, "{name}: committed");
         let (old, new) = (&expected.errors, &found.errors);
         assert!(new.is_subset(old), "{name}: {old:?} {new:?}");
         let now = findings(after.vfs.snapshot()).0;
-        let (old, new) = (kinds(&report), kinds(&now));
+        let (old, new) = (error_kinds(&report), error_kinds(&now));
         assert!(new.is_subset(&old), "{name}: {old:?} {new:?}");
     } else {
         // Without a check, a dangling link may now lead to a new page.
@@ -220,16 +227,14 @@ enum Advice {
 
 /// Follows `advice` for the bucket `bad`, and updates `expected`.
 fn follow_advice(fs: &Fs, original: &View, expected: &mut View, advice: Advice) {
-    let below = |view: &View| -> Vec<(String, Option<Vec<u8>>)> {
-        let nodes = view
-            .nodes
+    let nodes_of_bad = |view: &View| -> Vec<(String, Option<Vec<u8>>)> {
+        view.nodes
             .iter()
-            .filter(|(path, _)| path.starts_with("/bad"));
-        nodes
+            .filter(|(path, _)| path.starts_with("/bad"))
             .map(|(path, node)| (path.clone(), node.clone()))
             .collect()
     };
-    let staged = below(expected);
+    let staged = nodes_of_bad(expected);
     expected.nodes.retain(|path, _| !path.starts_with("/bad"));
     let put = |path: &str, node: &Option<Vec<u8>>| {
         match node {
@@ -258,7 +263,7 @@ fn follow_advice(fs: &Fs, original: &View, expected: &mut View, advice: Advice) 
                 Some(_) => {}
             }
         }
-        for (path, node) in below(original) {
+        for (path, node) in nodes_of_bad(original) {
             if fs.at(&path).is_err() || node.is_some() && fs.read(&path).ok() != node {
                 put(&path, &node);
             }
@@ -280,11 +285,11 @@ fn a_refused_commit_succeeds_after_following_the_advice() {
                 continue; // A misplaced key cannot be removed, so the bucket is never empty.
             }
             let (_directory, file) = Fixture::named(name).copy();
-            let mut fs = Fs::over(fs::read(file).unwrap(), raw());
+            let mut fs = Fs::over(fs::read(file).unwrap(), raw_options());
             let original = view_of(&fs);
             let mut expected = view_of(&fs);
-            let all = buckets(&expected);
-            edit(&fs, &mut expected, &all);
+            let all = keys_by_bucket(&expected);
+            edit_buckets(&fs, &mut expected, &all);
             assert!(fs.try_commit().is_err(), "{name}");
             follow_advice(&fs, &original, &mut expected, advice);
             assert_eq!(
@@ -294,7 +299,7 @@ fn a_refused_commit_succeeds_after_following_the_advice() {
             );
             fs.try_commit()
                 .unwrap_or_else(|e| panic!("{name} {advice:?}: {e}"));
-            let after = Fs::over(fs.disk.bytes(), raw());
+            let after = Fs::over(fs.disk.bytes(), raw_options());
             assert_eq!(
                 view_of(&after).nodes,
                 expected.nodes,
@@ -316,7 +321,7 @@ fn edits_of_any_corrupted_fixture_lose_nothing() {
             continue; // The file cannot be mounted.
         }
         count += 1;
-        let all = buckets(&view_of(&Fs::over(bytes.clone(), raw())));
+        let all = keys_by_bucket(&view_of(&Fs::over(bytes.clone(), raw_options())));
         assert!(all.contains_key("/good"), "{name}");
         for proven in [true, false] {
             // All together, and each alone.
@@ -378,7 +383,7 @@ fn edits_next_to_corruption_in_a_mount() {
         let base = crate::common::read::open(&file).unwrap();
         let (report, _) = findings(&base);
         let mount = Mount::new(&file, &["--raw"]);
-        let (mut expected, failed) = crate::corruption::read(mount.path());
+        let (mut expected, failed) = crate::corruption::read_files(mount.path());
         mount.sh(
             "echo new > good/zz; echo changed > good/g-000; rm good/g-010; mkdir bucket; \
              echo x > bucket/k",
@@ -396,7 +401,7 @@ fn edits_next_to_corruption_in_a_mount() {
         ] {
             expected.insert(path.to_owned(), value.into());
         }
-        assert_kept(
+        assert_live_pages_kept(
             &bytes,
             &fs::read(&file).unwrap(),
             &base,
@@ -404,12 +409,12 @@ fn edits_next_to_corruption_in_a_mount() {
         );
         let now = findings(&crate::common::read::open(&file).unwrap()).0;
         assert!(
-            kinds(&now).is_subset(&kinds(&report)),
+            error_kinds(&now).is_subset(&error_kinds(&report)),
             "{name}: {:?}",
-            kinds(&now)
+            error_kinds(&now)
         );
         let mount = Mount::new(&file, &["--raw", "-r"]);
-        let (found, still_failed) = crate::corruption::read(mount.path());
+        let (found, still_failed) = crate::corruption::read_files(mount.path());
         // The other bucket keeps the page that was shared.
         if name == "shared-bucket-root.db" {
             expected.retain(|path, _| !path.starts_with("bad/"));
@@ -447,15 +452,15 @@ fn a_commit_refused_for_corruption_gives_the_next_step() {
         "Copy its readable keys to a new bucket (cp -r BUCKET/* NEW/)",
     );
     assert_failed(&output, 1, "db.boltfs-journal: mount again with --recover.");
-    assert_kept(
+    assert_live_pages_kept(
         &before,
         &fs::read(case.db()).unwrap(),
         &crate::common::read::open(&case.db()).unwrap(),
         None,
     );
     let recovered = case
-        .sh("boltfs --recover db mnt; cat mnt/good/x mnt/bad/zz; rm mnt/bad/zz; boltfs umount mnt");
-    let recovered = recovered.expect_success();
+        .sh("boltfs --recover db mnt; cat mnt/good/x mnt/bad/zz; rm mnt/bad/zz; boltfs umount mnt")
+        .expect_success();
     assert_eq!(recovered.text(), "x\nx\n");
     assert!(
         recovered.stderr.contains("committed transaction"),

@@ -62,7 +62,7 @@ impl FailingDisk {
     }
 
     /// Returns the number of failed reads.
-    pub fn failed(&self) -> u64 {
+    pub fn failed_reads(&self) -> u64 {
         lock(&self.state).failed
     }
 }

@@ -9,10 +9,10 @@ use crate::common::process::WAIT_LIMIT;
 use crate::common::process::wait_until;
 use crate::common::{Bulk, Fixture, Mount, Options, Oracle};
 use crate::corruption::failing_disk::FailingDisk;
-use crate::corruption::{daemon_stderr, mount, read, values};
+use crate::corruption::{daemon_stderr, mount, read_files, values_by_path};
 
 /// Returns a case whose only corruption is a zeroed page in the bucket `bad`.
-fn zeroed() -> Case {
+fn case_with_zeroed_page() -> Case {
     let (_directory, path) = Fixture::named("page-zeroed.db").copy();
     Case::with(|db| fs::rename(&path, db).unwrap())
 }
@@ -20,13 +20,13 @@ fn zeroed() -> Case {
 // Proves D7, D26, D27.
 #[test]
 fn a_small_database_is_checked_before_the_mount() {
-    let case = zeroed();
+    let case = case_with_zeroed_page();
     mount(&case, "");
     let first = daemon_stderr(&case);
     assert!(first.contains("bucket bad: page 9 "), "{first}");
     // Neither reads nor commits repeat the warning.
     for _ in 0..3 {
-        let _ = read(&case.join("mnt"));
+        let _ = read_files(&case.join("mnt"));
         case.sh("echo $RANDOM > mnt/good/new; echo commit > mnt/.boltfs/control")
             .expect_success();
     }
@@ -46,7 +46,7 @@ fn a_small_database_is_checked_before_the_mount() {
 }
 
 /// Creates a bucket of `keys` 1 kB values, and zeroes a leaf in the middle. Also returns its ID.
-fn large(keys: u32) -> (Case, u64) {
+fn large_case_with_zeroed_leaf(keys: u32) -> (Case, u64) {
     let bulk = Bulk {
         keys,
         value: 1000,
@@ -59,12 +59,16 @@ fn large(keys: u32) -> (Case, u64) {
             .create_bulk(db, &bulk, Options::default())
             .unwrap();
         let mut bytes = fs::read(db).unwrap();
-        let leaves = bytes.chunks(4096).enumerate().filter(|(_, page)| {
-            Header::read(page).is_some_and(|header| {
-                header.flags == LEAF && header.overflow == 0 && header.count > 1
+        let leaves: Vec<usize> = bytes
+            .chunks(4096)
+            .enumerate()
+            .filter(|(_, page)| {
+                Header::read(page).is_some_and(|header| {
+                    header.flags == LEAF && header.overflow == 0 && header.count > 1
+                })
             })
-        });
-        let leaves: Vec<usize> = leaves.map(|(number, _)| number).collect();
+            .map(|(number, _)| number)
+            .collect();
         let page = leaves[leaves.len() / 2];
         bytes[page * 4096..][..4096].fill(0);
         fs::write(db, bytes).unwrap();
@@ -76,7 +80,7 @@ fn large(keys: u32) -> (Case, u64) {
 // Proves D7, D26.
 #[test]
 fn a_large_database_is_checked_in_the_background() {
-    let (case, page) = large(20_000);
+    let (case, page) = large_case_with_zeroed_leaf(20_000);
     assert!(fs::metadata(case.db()).unwrap().len() > 20 << 20);
     mount(&case, "");
     let status = || case.boltfs(&["status", "mnt"]).expect_success().text();
@@ -117,7 +121,7 @@ fn a_large_database_is_checked_in_the_background() {
 #[test]
 fn each_damaged_place_is_reported_once() {
     // Only the size decides whether the check is skipped, so a sparse file is sufficient.
-    let case = zeroed();
+    let case = case_with_zeroed_page();
     let mut bytes = fs::read(case.db()).unwrap();
     let mut metas = boltfs::bolt::Metas::find(&bytes).unwrap();
     for (slot, meta) in metas.slots.iter_mut().enumerate() {
@@ -133,16 +137,16 @@ fn each_damaged_place_is_reported_once() {
     assert_eq!(daemon_stderr(&case), "");
     for _ in 0..3 {
         assert_failed(&case.sh("ls mnt/bad"), 2, "Input/output error");
-        let _ = read(&case.join("mnt"));
+        let _ = read_files(&case.join("mnt"));
     }
-    let shown = case.db().display().to_string();
+    let db = case.db().display().to_string();
     let stderr = daemon_stderr(&case);
     assert_eq!(stderr.lines().count(), 1, "{stderr}");
     let place = "boltfs: warning: damage in bucket bad: page 9 is all zeros";
     assert!(stderr.starts_with(place), "{stderr}");
     assert!(stderr.contains("input/output error"), "{stderr}");
     assert!(
-        stderr.ends_with(&format!("boltfs check {shown}\n")),
+        stderr.ends_with(&format!("boltfs check {db}\n")),
         "{stderr}"
     );
     let status = case.boltfs(&["status", "mnt"]).expect_success().text();
@@ -151,7 +155,7 @@ fn each_damaged_place_is_reported_once() {
         "{status}"
     );
     let known = fs::read_to_string(case.join("mnt/.boltfs/damage")).unwrap();
-    let next_step = format!("boltfs check {shown}, after the unmount\n");
+    let next_step = format!("boltfs check {db}, after the unmount\n");
     assert!(
         known.starts_with("bucket bad: page 9 is all zeros"),
         "{known}"
@@ -178,7 +182,7 @@ fn an_unreadable_page_affects_only_its_keys() {
             .create_bulk(db, &bulk, Options::default())
             .unwrap();
     });
-    let content = values(&case.content());
+    let content = values_by_path(&case.content());
     let pages = Oracle::shared().pages(&case.db()).unwrap();
     let leaves: Vec<u64> = pages
         .iter()
@@ -198,8 +202,8 @@ fn an_unreadable_page_affects_only_its_keys() {
         "{}",
         mount.stderr
     );
-    let (found, failed) = read(mount.path());
-    assert!(failed > 0 && disk.failed() > 0);
+    let (found, failed) = read_files(mount.path());
+    assert!(failed > 0 && disk.failed_reads() > 0);
     assert!(found.len() < 800 && found.len() > 780, "{}", found.len());
     assert!(
         found
@@ -226,7 +230,7 @@ fn an_unreadable_page_affects_only_its_keys() {
     expected.insert(other.clone(), b"edited".to_vec());
     expected.insert("new/key".to_owned(), b"value".to_vec());
     let now = Oracle::shared().dump(&case.db()).unwrap();
-    assert!(values(&now) == expected);
+    assert!(values_by_path(&now) == expected);
 
     assert_copy_fails_and_keeps_edits(&case, bad);
 }
@@ -253,7 +257,7 @@ fn assert_copy_fails_and_keeps_edits(case: &Case, bad: u64) {
 // Proves T113.
 #[test]
 fn an_unreadable_journal_is_neither_recovered_nor_discarded() {
-    let case = zeroed();
+    let case = case_with_zeroed_page();
     case.sh("boltfs db mnt; for n in $(seq 200); do echo value $n > mnt/good/n$n; done")
         .expect_success();
     case.kill();

@@ -6,7 +6,7 @@ use crate::common::Fixture;
 use crate::common::case::{Case, assert_failed};
 
 /// Returns a case in which a later page of the bucket `bad` starts with the key `aaaa`.
-fn stale() -> Case {
+fn case_with_stale_page() -> Case {
     let (_directory, path) = Fixture::named("page-stale.db").copy();
     Case::with(|db| fs::rename(&path, db).unwrap())
 }
@@ -15,7 +15,7 @@ fn stale() -> Case {
 #[test]
 fn a_misplaced_key_can_only_be_read() {
     for first in ["true", "ls mnt/bad > /dev/null"] {
-        let case = stale();
+        let case = case_with_stale_page();
         case.sh(&format!(
             "boltfs db mnt; {first}; test -n \"$(cat mnt/bad/aaaa)\""
         ))
@@ -39,7 +39,7 @@ fn a_misplaced_key_can_only_be_read() {
 // Proves D3.
 #[test]
 fn a_bucket_with_a_misplaced_key_can_be_copied_and_removed() {
-    let case = stale();
+    let case = case_with_stale_page();
     case.sh("boltfs db mnt").expect_success();
     // `rmdir` is refused until the readable keys are removed.
     assert_failed(&case.sh("rmdir mnt/bad"), 1, "not empty");
@@ -50,8 +50,8 @@ fn a_bucket_with_a_misplaced_key_can_be_copied_and_removed() {
         1,
         "cannot remove 'mnt/bad/aaaa': Input/output error",
     );
-    let undone = case.sh("rmdir mnt/bad; mv mnt/new mnt/bad; ls mnt/bad; boltfs umount mnt");
-    let listed = undone.expect_success().text();
+    let replaced = case.sh("rmdir mnt/bad; mv mnt/new mnt/bad; ls mnt/bad; boltfs umount mnt");
+    let listed = replaced.expect_success().text();
     assert!(listed.starts_with("aaaa\n"), "{listed}");
     let now = case.sh(
         "boltfs db mnt; ls mnt/bad; echo NEW > mnt/bad/aaaa; boltfs umount mnt; \
@@ -65,7 +65,7 @@ fn a_bucket_with_a_misplaced_key_can_be_copied_and_removed() {
 // Proves D3.
 #[test]
 fn the_removal_of_such_a_bucket_is_recovered() {
-    let case = stale();
+    let case = case_with_stale_page();
     case.sh(
         "boltfs db mnt; rm -r mnt/bad 2> /dev/null || rmdir mnt/bad; mkdir mnt/bad; \
          echo x > mnt/bad/x",

@@ -33,7 +33,7 @@ fn set_count(bytes: &mut [u8], start: usize, count: u16) -> u16 {
 }
 
 /// Returns the fixture with its original count.
-fn sound() -> Vec<u8> {
+fn sound_fixture() -> Vec<u8> {
     let mut bytes = fixture();
     assert_eq!(set_count(&mut bytes, LEAF * PAGE_SIZE, 11), 0);
     let (report, texts) = findings(Fs::over(bytes.clone(), options()).vfs.snapshot());
@@ -42,7 +42,7 @@ fn sound() -> Vec<u8> {
 }
 
 /// Returns the offsets of the branch page of `bad`, and of the inline page of `bad/tiny`.
-fn branch_and_inline(snapshot: &Snapshot) -> (usize, usize) {
+fn branch_and_inline_offsets(snapshot: &Snapshot) -> (usize, usize) {
     let bucket = |of: boltfs::bolt::Bucket<'_>, key: &[u8]| {
         snapshot.bucket_ref(&of.get(key).unwrap().unwrap()).unwrap()
     };
@@ -63,7 +63,7 @@ fn a_page_that_hides_all_its_keys_is_kept() {
     let words = "bucket bad: page 6 says it is empty but holds data";
     let keys = "; the keys from \"key-010\" to before \"key-021\" of this bucket cannot be read";
     let check = case.boltfs(&["check", "db"]);
-    assert_failed(&check, 1, "");
+    assert_eq!(check.code(), Some(1), "{check}");
     assert!(
         check.text().starts_with(&format!("error: {words}{keys}\n")),
         "{check}"
@@ -112,10 +112,10 @@ fn a_page_that_hides_all_its_keys_is_kept() {
 // Proves D13.
 #[test]
 fn a_page_that_hides_some_of_its_keys_is_kept() {
-    let sound = sound();
-    let whole = Fs::over(sound.clone(), options());
-    let (branch, inline) = branch_and_inline(whole.vfs.snapshot());
-    for case in hiding_counts(&sound, &whole, branch, inline) {
+    let sound = sound_fixture();
+    let sound_fs = Fs::over(sound.clone(), options());
+    let (branch, inline) = branch_and_inline_offsets(sound_fs.vfs.snapshot());
+    for case in hiding_counts(&sound, &sound_fs, branch, inline) {
         let (start, count) = (case.start, case.count);
         let name = format!("count {count} of the page at {start}");
         let mut bytes = sound.clone();
@@ -134,7 +134,7 @@ fn a_page_that_hides_some_of_its_keys_is_kept() {
         assert_eq!(errors[0].kind, Kind::Unreadable, "{name}: {texts:?}");
         assert!(report.free.is_none(), "{name}");
 
-        assert_page_gives_errors(&fs, &whole, &case, &name);
+        assert_page_gives_errors(&fs, &sound_fs, &case, &name);
         let (bucket, _) = case.hidden.rsplit_once('/').unwrap();
         // Edits elsewhere are committed with or without a check, and the page is kept.
         for proven in [true, false] {
@@ -158,12 +158,12 @@ fn a_page_that_hides_some_of_its_keys_is_kept() {
                 assert!(is_reported, "{name}: {texts:?}");
             }
         }
-        assert_kept_in_a_move(&mut fs, start, &sound, &whole, &name);
+        assert_kept_in_a_move(&mut fs, start, &sound, &sound_fs, &name);
     }
 }
 
 /// Asserts that visible keys can be read, and that hidden keys and all edits of the page fail.
-fn assert_page_gives_errors(fs: &Fs, whole: &Fs, case: &HidingCount, name: &str) {
+fn assert_page_gives_errors(fs: &Fs, sound_fs: &Fs, case: &HidingCount, name: &str) {
     let (bucket, key) = case.hidden.rsplit_once('/').unwrap();
     let (names, end) = fs.list(fs.at(bucket).unwrap(), 3);
     assert!(end.is_err(), "{name}");
@@ -176,7 +176,7 @@ fn assert_page_gives_errors(fs: &Fs, whole: &Fs, case: &HidingCount, name: &str)
     assert_damaged(fs.at(&case.hidden).map(drop));
     assert_damaged(fs.save(&case.hidden, "new").map(drop));
     if let Some(visible) = &case.visible {
-        let expected = whole.read(visible).unwrap();
+        let expected = sound_fs.read(visible).unwrap();
         assert_eq!(fs.read(visible).unwrap(), expected, "{name}");
         assert_damaged(fs.save(visible, "new").map(drop));
         assert_damaged(fs.rm(visible));
@@ -194,16 +194,16 @@ struct HidingCount {
     hidden: String,
 }
 
-fn hiding_counts(sound: &[u8], whole: &Fs, branch: usize, inline: usize) -> Vec<HidingCount> {
-    let leaf = |index: usize| format!("/bad/key-{:03}", KEYS.start + index);
+fn hiding_counts(sound: &[u8], sound_fs: &Fs, branch: usize, inline: usize) -> Vec<HidingCount> {
+    let leaf_key = |index: usize| format!("/bad/key-{:03}", KEYS.start + index);
     let mut cases = Vec::new();
     for count in 0..11_usize {
-        let visible = count.checked_sub(1).map(leaf);
+        let visible = count.checked_sub(1).map(leaf_key);
         cases.push(HidingCount {
             start: LEAF * PAGE_SIZE,
             count,
             visible,
-            hidden: leaf(count),
+            hidden: leaf_key(count),
         });
     }
     let children = usize::from(sound[branch + 10]);
@@ -216,15 +216,17 @@ fn hiding_counts(sound: &[u8], whole: &Fs, branch: usize, inline: usize) -> Vec<
             hidden: "/bad/key-059".to_owned(),
         });
     }
-    let in_tiny = whole.ls("/bad/tiny");
+    let in_tiny = sound_fs.ls("/bad/tiny");
     for (count, hidden) in in_tiny.iter().enumerate() {
-        let at = |name: &String| format!("/bad/tiny/{name}");
-        let visible = count.checked_sub(1).map(|last| at(&in_tiny[last]));
+        let path_in_tiny = |name: &String| format!("/bad/tiny/{name}");
+        let visible = count
+            .checked_sub(1)
+            .map(|last| path_in_tiny(&in_tiny[last]));
         cases.push(HidingCount {
             start: inline,
             count,
             visible,
-            hidden: at(hidden),
+            hidden: path_in_tiny(hidden),
         });
     }
     assert!(!in_tiny.is_empty());
@@ -232,7 +234,7 @@ fn hiding_counts(sound: &[u8], whole: &Fs, branch: usize, inline: usize) -> Vec<
 }
 
 /// Asserts that a rename of the bucket keeps the hidden elements.
-fn assert_kept_in_a_move(fs: &mut Fs, start: usize, sound: &[u8], whole: &Fs, name: &str) {
+fn assert_kept_in_a_move(fs: &mut Fs, start: usize, sound: &[u8], sound_fs: &Fs, name: &str) {
     fs.mv("/bad", "/moved").unwrap();
     fs.try_commit().unwrap_or_else(|e| panic!("{name}: {e}"));
     let mut after = fs.disk.bytes();
@@ -245,7 +247,7 @@ fn assert_kept_in_a_move(fs: &mut Fs, start: usize, sound: &[u8], whole: &Fs, na
         );
         let restored = Fs::over(after, options());
         let now: BTreeSet<String> = restored.ls("/moved").into_iter().collect();
-        let all: BTreeSet<String> = whole.ls("/bad").into_iter().collect();
+        let all: BTreeSet<String> = sound_fs.ls("/bad").into_iter().collect();
         assert_eq!(now, all, "{name}");
     }
 }

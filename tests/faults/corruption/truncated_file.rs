@@ -4,10 +4,10 @@ use std::fs::{self, File};
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::{Edit, Fixture, Options, Oracle};
-use crate::corruption::{daemon_stderr, mount, read, values};
+use crate::corruption::{daemon_stderr, mount, read_files, values_by_path};
 
 /// Creates four buckets of 300 values, with their root pages near the start of the file.
-fn large() -> Case {
+fn large_case() -> Case {
     let bucket = |name: &str| Edit::CreateBucket {
         path: vec![name.into()],
     };
@@ -48,13 +48,13 @@ fn truncate(case: &Case, len: u64) {
 // Proves D8.
 #[test]
 fn the_rest_of_the_file_can_be_read() {
-    let case = large();
+    let case = large_case();
     let whole = fs::read(case.db()).unwrap();
-    let content = values(&case.content());
+    let content = values_by_path(&case.content());
     let in_use = Oracle::shared().stats(&case.db()).unwrap()["size"]
         .as_u64()
         .unwrap();
-    let mut numbers = Vec::new();
+    let mut readable_counts = Vec::new();
     for percent in [95, 70, 40] {
         fs::write(case.db(), &whole).unwrap();
         let len = in_use * percent / 100 + 7;
@@ -68,12 +68,12 @@ fn the_rest_of_the_file_can_be_read() {
             assert!(case.mount_entry().is_none() && !case.join("out").exists());
         }
         mount(&case, "-r");
-        let (found, failed) = read(&case.join("mnt"));
+        let (found, failed) = read_files(&case.join("mnt"));
         for (path, value) in &found {
             assert!(content.get(path) == Some(value), "{path}");
         }
         assert!(failed > 0);
-        let again = read(&case.join("mnt"));
+        let again = read_files(&case.join("mnt"));
         assert!(again == (found.clone(), failed));
         let _ = case.sh("grep -r nothing mnt mnt/.boltfs/base");
         let stderr = daemon_stderr(&case);
@@ -90,13 +90,16 @@ fn the_rest_of_the_file_can_be_read() {
         case.boltfs(&["umount", "mnt"]).expect_success();
         case.await_end();
         assert!(fs::read(case.db()).unwrap() == before);
-        numbers.push(found.len());
+        readable_counts.push(found.len());
     }
     println!(
-        "values that could be read: {numbers:?} of {}",
+        "values that could be read: {readable_counts:?} of {}",
         content.len()
     );
-    assert!(numbers.iter().all(|&n| n >= 100), "{numbers:?}");
+    assert!(
+        readable_counts.iter().all(|&n| n >= 100),
+        "{readable_counts:?}"
+    );
 }
 
 #[test]
@@ -148,9 +151,9 @@ fn the_message_names_a_complete_older_state() {
         case.db().display()
     );
     assert!(output.stderr.contains(&advice), "{output}");
-    let output =
-        case.sh("boltfs umount mnt; boltfs --meta 0 db mnt; echo x > mnt/b/x; boltfs umount mnt");
-    let output = output.expect_success();
+    let output = case
+        .sh("boltfs umount mnt; boltfs --meta 0 db mnt; echo x > mnt/b/x; boltfs umount mnt")
+        .expect_success();
     assert!(
         output.stderr.contains("and gives up transaction 3"),
         "{output}"

@@ -5,11 +5,11 @@ use std::fs;
 use std::ops::Range;
 
 use crate::common::case::{Case, assert_failed};
-use crate::database;
+use crate::create_database;
 
 /// Kills a mount after creating the keys `n1` to `n10`. Returns the case and its journal.
-fn killed() -> (Case, Vec<u8>) {
-    let case = Case::with(database);
+fn case_with_journal() -> (Case, Vec<u8>) {
+    let case = Case::with(create_database);
     case.sh("boltfs db mnt; for n in $(seq 10); do echo value $n > mnt/b/n$n; done")
         .expect_success();
     case.kill();
@@ -18,7 +18,7 @@ fn killed() -> (Case, Vec<u8>) {
 }
 
 /// Returns the byte ranges of the records in `journal`.
-fn records(journal: &[u8]) -> Vec<Range<usize>> {
+fn record_ranges(journal: &[u8]) -> Vec<Range<usize>> {
     let (mut at, mut records) = (48, Vec::new());
     while let Some(len) = journal.get(at..at + 4) {
         let end = at + 8 + u32::from_le_bytes(len.try_into().unwrap()) as usize;
@@ -29,12 +29,13 @@ fn records(journal: &[u8]) -> Vec<Range<usize>> {
 }
 
 /// Returns the index of the record that contains `text`.
-fn record_with(journal: &[u8], text: &str) -> usize {
-    let has = |range: &Range<usize>| {
-        let mut windows = journal[range.clone()].windows(text.len());
-        windows.any(|window| window == text.as_bytes())
+fn index_of_record_with(journal: &[u8], text: &str) -> usize {
+    let has_text = |range: &Range<usize>| {
+        journal[range.clone()]
+            .windows(text.len())
+            .any(|window| window == text.as_bytes())
     };
-    records(journal).iter().position(has).unwrap()
+    record_ranges(journal).iter().position(has_text).unwrap()
 }
 
 fn write_journal(case: &Case, journal: &[u8]) {
@@ -51,7 +52,7 @@ fn assert_file(case: &Case, file: &str, content: &[u8]) {
 // Proves T24, T110, T111.
 #[test]
 fn a_journal_whose_first_record_is_damaged_is_kept() {
-    let (case, mut journal) = killed();
+    let (case, mut journal) = case_with_journal();
     let before = fs::read(case.db()).unwrap();
     journal[57] ^= 0x20;
     write_journal(&case, &journal);
@@ -82,11 +83,12 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
 
     for kept in ["damaged", "damaged-2"] {
         write_journal(&case, &journal);
-        let output = case.sh(
-            "boltfs --recover db mnt; cat mnt/.boltfs/pending; boltfs umount mnt; \
+        let output = case
+            .sh(
+                "boltfs --recover db mnt; cat mnt/.boltfs/pending; boltfs umount mnt; \
              stat -c %a db.boltfs-journal.*",
-        );
-        let output = output.expect_success();
+            )
+            .expect_success();
         assert!(output.text().starts_with("600\n"), "{output}");
         let kept = format!("db.boltfs-journal.{kept}");
         let path = case.join(&kept);
@@ -102,12 +104,12 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
 // Proves T110, T111.
 #[test]
 fn edits_before_the_damage_are_recovered() {
-    let (_, journal) = killed();
-    let number = record_with(&journal, "value 5");
-    let record = records(&journal)[number].clone();
+    let (_, journal) = case_with_journal();
+    let number = index_of_record_with(&journal, "value 5");
+    let record = record_ranges(&journal)[number].clone();
     // Flip a bit in the length, in the checksum, and in the payload.
     for at in [record.start, record.start + 4, record.end - 2] {
-        let (case, _) = killed();
+        let (case, _) = case_with_journal();
         let mut journal = journal.clone();
         journal[at] ^= 1;
         write_journal(&case, &journal);
@@ -121,12 +123,16 @@ fn edits_before_the_damage_are_recovered() {
         );
         assert!(output.stderr.contains(&expected), "{output}");
         for n in 1..=10 {
-            let wanted = match n {
+            let expected_value = match n {
                 1..=4 => Some(format!("value {n}\n")),
                 5 => Some(String::new()),
                 _ => None,
             };
-            assert_eq!(case.value("b", &format!("n{n}")), wanted, "{n}, {at}");
+            assert_eq!(
+                case.value("b", &format!("n{n}")),
+                expected_value,
+                "{n}, {at}"
+            );
         }
         assert_file(&case, "db.boltfs-journal.damaged", &journal);
         let shown = case.boltfs(&["journal", "db.boltfs-journal.damaged"]);
@@ -141,18 +147,18 @@ fn edits_before_the_damage_are_recovered() {
 // Proves T109.
 #[test]
 fn an_incomplete_end_is_not_damage() {
-    let (_, journal) = killed();
-    let number = record_with(&journal, "value 10");
-    let last = records(&journal)[number].clone();
+    let (_, journal) = case_with_journal();
+    let number = index_of_record_with(&journal, "value 10");
+    let last = record_ranges(&journal)[number].clone();
     assert_eq!(last.end, journal.len());
-    let zeros = |from: usize| [&journal[..from], &vec![0; journal.len() - from][..]].concat();
+    let zeroed_from = |from: usize| [&journal[..from], &vec![0; journal.len() - from][..]].concat();
     for torn in [
         journal[..last.end - 3].to_vec(),
         journal[..last.start + 5].to_vec(),
-        zeros(last.start),
-        zeros(last.end - 3),
+        zeroed_from(last.start),
+        zeroed_from(last.end - 3),
     ] {
-        let (case, _) = killed();
+        let (case, _) = case_with_journal();
         write_journal(&case, &torn);
         let shown = case.boltfs(&["journal", "db.boltfs-journal"]);
         let text = shown.expect_success().text();
@@ -174,7 +180,7 @@ fn an_incomplete_end_is_not_damage() {
 // Proves T112.
 #[test]
 fn a_commit_after_the_damage_is_found() {
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     case.sh(
         "boltfs db mnt; echo first > mnt/b/n1; echo second > mnt/b/n2; \
          ln db.boltfs-journal noted; boltfs umount mnt; mv noted db.boltfs-journal",
@@ -198,7 +204,7 @@ fn a_commit_after_the_damage_is_found() {
 
 #[test]
 fn a_damaged_journal_can_be_discarded() {
-    let (case, mut journal) = killed();
+    let (case, mut journal) = case_with_journal();
     journal[57] ^= 0x20;
     write_journal(&case, &journal);
     let output = case
@@ -212,7 +218,7 @@ fn a_damaged_journal_can_be_discarded() {
 // Proves T111, T113.
 #[test]
 fn a_journal_with_a_damaged_header_is_left_alone() {
-    let (case, mut journal) = killed();
+    let (case, mut journal) = case_with_journal();
     journal[30] ^= 1;
     write_journal(&case, &journal);
     for option in ["--recover", "--discard"] {
@@ -232,20 +238,21 @@ fn a_journal_with_a_damaged_header_is_left_alone() {
 // Proves T110.
 #[test]
 fn without_disk_space_for_a_copy_nothing_changes_as_root() {
-    let (case, mut journal) = killed();
-    let at = records(&journal)[3].start + 9;
+    let (case, mut journal) = case_with_journal();
+    let at = record_ranges(&journal)[3].start + 9;
     journal[at] ^= 1;
     // Make the journal longer than a page, so that its copy does not fit.
     journal.resize(20_000, 0);
     write_journal(&case, &journal);
-    let output = case.sh(
-        "mkdir full; $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full; cp db full; \
+    let output = case
+        .sh(
+            "mkdir full; $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full; cp db full; \
          mv db.boltfs-journal full
          dd if=/dev/zero bs=4K of=full/filler 2> /dev/null || true
          boltfs --recover full/db mnt && exit 9; ls -A full; cp full/db.boltfs-journal .; \
          $as_root umount -l full",
-    );
-    let output = output.expect_success();
+        )
+        .expect_success();
     assert_eq!(output.text(), "db\ndb.boltfs-journal\nfiller\n");
     let expected = "is damaged, and no copy of it can be kept next to it: No space left on device";
     assert!(output.stderr.contains(expected), "{output}");

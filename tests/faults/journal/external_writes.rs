@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::common::case::{Case, assert_failed};
-use crate::database;
+use crate::create_database;
 
 /// Commands that damage the journal, each with the reason that boltfs must then give.
 const DAMAGES: [(&str, &str); 2] = [
@@ -24,16 +24,17 @@ const DROP_CACHES: &str = "$as_root sh -c 'echo 1 > /proc/sys/vm/drop_caches'";
 #[test]
 fn lost_content_stops_the_commit_as_root() {
     for (damage, cause) in DAMAGES {
-        let case = Case::with(database);
+        let case = Case::with(create_database);
         let before = fs::read(case.db()).unwrap();
-        let output = case.sh(&format!(
-            "boltfs db mnt; echo short > mnt/b/k; head -c 10000 /dev/zero | tr '\\0' x > \
+        let output = case
+            .sh(&format!(
+                "boltfs db mnt; echo short > mnt/b/k; head -c 10000 /dev/zero | tr '\\0' x > \
              mnt/b/long; {damage}; {DROP_CACHES}
              if cat mnt/b/long > read 2> error; then exit 9; fi; cat error; cat mnt/b/k
              if cat mnt/.boltfs/pending 2> /dev/null; then exit 9; fi
              if echo commit > mnt/.boltfs/control; then exit 9; fi; cat mnt/.boltfs/control"
-        ));
-        let output = output.expect_success();
+            ))
+            .expect_success();
         let text = output.text();
         let lines: Vec<_> = text.lines().collect();
         let [read_error, short, refusal] = lines[..] else {
@@ -73,7 +74,7 @@ fn lost_content_stops_the_commit_as_root() {
 #[test]
 fn a_journal_damaged_at_the_end_is_kept() {
     for (damage, _) in DAMAGES {
-        let case = Case::with(database);
+        let case = Case::with(create_database);
         let before = fs::read(case.db()).unwrap();
         case.sh(&format!(
             "boltfs db mnt; echo first > mnt/b/first; \
@@ -131,7 +132,7 @@ fn a_journal_damaged_at_the_end_is_kept() {
 #[test]
 fn edits_after_lost_content_are_not_safe() {
     let (damage, _) = DAMAGES[1];
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     case.sh(&format!(
         "boltfs db mnt; head -c 10000 /dev/zero | tr '\\0' x > mnt/b/long; {damage}
          head -c 20000 /dev/zero | tr '\\0' y > mnt/b/long; echo behind > mnt/b/k; touch db"
@@ -153,7 +154,7 @@ fn edits_after_lost_content_are_not_safe() {
 #[test]
 fn each_lost_key_is_named_once_as_root() {
     for (damage, cause) in DAMAGES {
-        let case = Case::with(database);
+        let case = Case::with(create_database);
         let output = case.sh(&format!(
             "boltfs -f db mnt 2> log & for n in $(seq 600); do mountpoint -q mnt && break; \
              sleep 0.1; done
@@ -186,12 +187,13 @@ fn each_lost_key_is_named_once_as_root() {
 #[test]
 fn lost_content_can_be_discarded() {
     for (damage, _) in DAMAGES {
-        let case = Case::with(database);
-        let output = case.sh(&format!(
+        let case = Case::with(create_database);
+        let output = case
+            .sh(&format!(
             "boltfs db mnt; head -c 10000 /dev/zero | tr '\\0' x > mnt/b/k; {damage}
              echo discard > mnt/.boltfs/control; cat mnt/.boltfs/control mnt/b/k; boltfs umount mnt"
-        ));
-        let output = output.expect_success();
+        ))
+            .expect_success();
         assert_eq!(output.text(), "discarded all changes\nvalue", "{damage}");
         assert_eq!(case.value("b", "k").as_deref(), Some("value"), "{damage}");
     }

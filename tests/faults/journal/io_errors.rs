@@ -11,13 +11,14 @@ use crate::common::build::{Build, paged, plain};
 use crate::common::case::{Case, assert_failed};
 use crate::common::journal::MemJournal;
 use crate::common::process::{Output, needs_root};
-use crate::database;
+use crate::create_database;
 use crate::syscall_errors::inject;
 
 /// The system calls that create or write a file.
-const WRITES: &str = "?open,openat,pwrite64,fdatasync,fsync";
+const WRITE_CALLS: &str = "?open,openat,pwrite64,fdatasync,fsync";
 /// The system calls that create, write or read a file.
-const ALL: &str = "?open,openat,pwrite64,fdatasync,fsync,pread64,copy_file_range,sendfile,ioctl";
+const READ_AND_WRITE_CALLS: &str =
+    "?open,openat,pwrite64,fdatasync,fsync,pread64,copy_file_range,sendfile,ioctl";
 
 /// Mounts `disk/db`, makes an edit that fsync acknowledges, and lets `calls` fail on that disk.
 /// Returns the output of the unmount.
@@ -37,8 +38,8 @@ fn unmount_on_failing_disk(case: &Case, calls: &str) -> Output {
 #[test]
 fn edits_in_a_journal_that_cannot_be_read_are_not_called_lost_as_root() {
     needs_root!();
-    let case = Case::with(database);
-    let output = unmount_on_failing_disk(&case, ALL);
+    let case = Case::with(create_database);
+    let output = unmount_on_failing_disk(&case, READ_AND_WRITE_CALLS);
     assert_failed(&output, 1, "NOT COMMITTED: ");
     let kept = "The edits that fsync has acknowledged are in ";
     assert_failed(&output, 1, kept);
@@ -54,8 +55,8 @@ fn edits_in_a_journal_that_cannot_be_read_are_not_called_lost_as_root() {
 #[test]
 fn edits_are_rescued_to_another_disk_if_their_own_fails_as_root() {
     needs_root!();
-    let case = Case::with(database);
-    let output = unmount_on_failing_disk(&case, WRITES);
+    let case = Case::with(create_database);
+    let output = unmount_on_failing_disk(&case, WRITE_CALLS);
     assert_failed(&output, 1, "NOT COMMITTED: ");
     let rescued = format!("Your edits are safe: {}/db", case.join("spare").display());
     assert_failed(&output, 1, &rescued);
@@ -68,7 +69,7 @@ fn edits_are_rescued_to_another_disk_if_their_own_fails_as_root() {
 #[test]
 fn a_journal_that_could_not_be_locked_is_recreated_as_root() {
     needs_root!();
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     case.sh("boltfs db mnt").expect_success();
     let strace = inject(&case, "flock", "error=ENOLCK:when=1");
     case.sh("echo one > mnt/b/one; echo two > mnt/b/two; sync mnt/b/two; grep -q INJECTED trace")
@@ -86,11 +87,15 @@ fn a_journal_that_could_not_be_locked_is_recreated_as_root() {
 #[test]
 fn edits_after_two_failed_syncs_are_in_the_journal_as_root() {
     needs_root!();
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     case.sh("boltfs db mnt; echo one > mnt/b/one")
         .expect_success();
-    let name = "-e trace=fdatasync,fsync -e inject=fsync:error=EIO:when=2";
-    let strace = inject(&case, "fdatasync", &format!("error=EIO:when=1 {name}"));
+    let fsync_fault = "-e trace=fdatasync,fsync -e inject=fsync:error=EIO:when=2";
+    let strace = inject(
+        &case,
+        "fdatasync",
+        &format!("error=EIO:when=1 {fsync_fault}"),
+    );
     let output = case.sh("not sync mnt/b/one; echo two > mnt/b/two; grep -c INJECTED trace");
     assert_eq!(output.expect_success().text(), "2\n");
     case.kill();

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::common::case::{Case, assert_failed};
-use crate::database;
+use crate::create_database;
 
 /// A shell function that writes a key, and prints the result of fsync(2).
 const SYNCED: &str = r#"synced() { python3 -c "
@@ -18,7 +18,7 @@ with open(sys.argv[1], 'w') as f:
 // Proves T89, T90.
 #[test]
 fn fsync_fails_as_long_as_no_journal_can_be_written_as_root() {
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     // Make the directory immutable after the mount, so that no journal can be created.
     let output = case.sh(&format!(
         "{SYNCED}
@@ -61,11 +61,11 @@ fn the_journal_of_another_name_is_found() {
     // From another directory the journal is found through an extended attribute, which some file
     // systems do not support.
     let by_xattr = ["ln db there/other", "mv db there/other"];
-    let xattr_probe = Case::with(database)
+    let xattr_probe = Case::with(create_database)
         .sh("python3 -c \"import os; os.setxattr('db', 'user.boltfs.test', b'')\"");
     let by_xattr = by_xattr.iter().filter(|_| xattr_probe.is_success());
     for other in ways.iter().chain(by_xattr) {
-        let case = Case::with(database);
+        let case = Case::with(create_database);
         case.sh("mkdir there; boltfs db mnt; echo edit > mnt/b/new")
             .expect_success();
         case.kill();
@@ -101,7 +101,7 @@ fn the_journal_of_another_name_is_found() {
 // Proves T107.
 #[test]
 fn the_edits_of_a_killed_mount_can_be_put_into_a_copy() {
-    let case = Case::with(database);
+    let case = Case::with(create_database);
     let before = fs::read(case.db()).unwrap();
     case.sh("boltfs db mnt; echo edit > mnt/b/new; rm mnt/b/k; mkdir elsewhere")
         .expect_success();

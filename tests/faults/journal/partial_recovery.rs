@@ -7,7 +7,7 @@ use crate::common::{Node, Options, Oracle, Tree};
 
 /// Returns a case whose mount was killed after these edits.
 fn killed_after(edits: &str) -> Case {
-    let case = Case::with(crate::database);
+    let case = Case::with(crate::create_database);
     case.sh(&format!("boltfs db mnt; {edits}")).expect_success();
     case.kill();
     case
@@ -25,8 +25,9 @@ fn the_edits_that_fit_are_recovered_and_the_journal_is_kept() {
     let refused = case.sh(&format!("{APPLICATION}; boltfs --recover db mnt"));
     assert_failed(&refused, 1, "--recover-partial");
 
-    let output = case.sh("boltfs --recover-partial db mnt; cut -f 1,2 mnt/.boltfs/pending");
-    let output = output.expect_success();
+    let output = case
+        .sh("boltfs --recover-partial db mnt; cut -f 1,2 mnt/.boltfs/pending")
+        .expect_success();
     assert_eq!(output.text(), "deleted\tb/key001\nadded\tb/n\n");
     assert_eq!(output.stderr.matches("not recovered").count(), 1);
     assert!(output.stderr.contains(" to b/k "), "{output}");
@@ -67,7 +68,7 @@ fn a_journal_that_fits_is_recovered_whole_and_not_kept() {
 
 #[test]
 fn a_recovery_after_a_change_explains_its_choices() {
-    let case = Case::with(crate::database);
+    let case = Case::with(crate::create_database);
     case.sh("printf 1 | boltfs put -p db config/old; boltfs db mnt; rm -r mnt/config")
         .expect_success();
     case.kill();
@@ -81,16 +82,18 @@ fn a_recovery_after_a_change_explains_its_choices() {
         "{refused}"
     );
 
-    let output = case.sh("boltfs --recover-partial db -- true; boltfs ls db config");
-    let output = output.expect_success();
+    let output = case
+        .sh("boltfs --recover-partial db -- true; boltfs ls db config")
+        .expect_success();
     assert_eq!(output.text(), "config/new\n");
     assert!(output.stderr.contains("is still recovered"), "{output}");
 
-    let output = case.sh(
-        "printf 3 | boltfs put before b/other; cp away before.boltfs-journal
+    let output = case
+        .sh(
+            "printf 3 | boltfs put before b/other; cp away before.boltfs-journal
          boltfs --recover-partial before -- true",
-    );
-    let output = output.expect_success();
+        )
+        .expect_success();
     assert!(output.stderr.contains("the edits still fit"), "{output}");
 }
 
@@ -98,11 +101,12 @@ fn a_recovery_after_a_change_explains_its_choices() {
 #[test]
 fn a_long_list_of_skipped_edits_is_complete_in_a_file() {
     let case = killed_after("mv mnt/b mnt/c; for n in $(seq 60); do echo $n > mnt/c/new$n; done");
-    let output = case.sh(
-        "mv db.boltfs-journal away; printf x | boltfs put -p db c/k; mv away db.boltfs-journal
+    let output = case
+        .sh(
+            "mv db.boltfs-journal away; printf x | boltfs put -p db c/k; mv away db.boltfs-journal
          boltfs --recover-partial db -- true; cat db.boltfs-journal.kept.txt",
-    );
-    let output = output.expect_success();
+        )
+        .expect_success();
     let list = output.text();
     assert_eq!(list.lines().count(), 61);
     assert!(list.starts_with("the move of b to c ("), "{list}");
@@ -120,11 +124,12 @@ fn a_journal_of_format_1_adds_keys_to_a_changed_database_and_changes_none() {
     let case = Case::with(|db| {
         fs::copy(released, db).unwrap();
     });
-    let output = case.sh(&format!(
-        "printf theirs | boltfs put db b/kept; cp '{released}.boltfs-journal' db.boltfs-journal
+    let output = case
+        .sh(&format!(
+            "printf theirs | boltfs put db b/kept; cp '{released}.boltfs-journal' db.boltfs-journal
          boltfs --recover-partial db -- true; boltfs ls -R db | sort | xargs"
-    ));
-    let output = output.expect_success();
+        ))
+        .expect_success();
     let expected = "b/ b/appended b/from b/json b/kept b/removed b/sub/ b/sub/new\n";
     assert_eq!(output.text(), expected);
     assert_eq!(case.value("b", "kept").as_deref(), Some("theirs"));
@@ -135,7 +140,7 @@ fn a_journal_of_format_1_adds_keys_to_a_changed_database_and_changes_none() {
 
 #[test]
 fn recovering_edits_for_a_copy_into_the_original_warns() {
-    let case = Case::with(crate::database);
+    let case = Case::with(crate::create_database);
     case.sh("boltfs --output out db mnt; printf mine > mnt/b/k")
         .expect_success();
     case.kill();
@@ -161,11 +166,12 @@ fn saved_files_have_their_last_path_and_content() {
         "cd mnt; mkdir d; printf 12345 > d/a; truncate -s 3 d/a; mv d e; printf x > e/gone
          rm e/gone; printf up > e/%2E%2E; printf '!' >> b/k",
     );
-    let output = case.sh(
-        "boltfs journal db.boltfs-journal --save saved; stat -c %a saved
+    let output = case
+        .sh(
+            "boltfs journal db.boltfs-journal --save saved; stat -c %a saved
          cd saved; grep -ra '' . | tr '\\0' 0 | sort",
-    );
-    let output = output.expect_success();
+        )
+        .expect_success();
     let expected = "700\n./.boltfs/partial/b/k:00000!\n./e/%2E%2E:up\n./e/a:123\n";
     assert_eq!(output.text(), expected);
     let again = case.sh("boltfs journal db.boltfs-journal --save saved");
@@ -192,8 +198,9 @@ fn commands_find_the_journal_of_another_name() {
             }
             let mut tree = Tree::default();
             tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
-            let made = Oracle::shared().create(db, &tree, Options::default());
-            made.unwrap();
+            Oracle::shared()
+                .create(db, &tree, Options::default())
+                .unwrap();
         });
         case.sh("boltfs rm db b/x; boltfs db mnt; printf precious > mnt/b/k")
             .expect_success();

@@ -38,12 +38,15 @@ fn a_recreated_key_with_a_long_name_is_recovered() {
     assert_eq!(pending.lines().count(), 7, "{pending}");
     case.kill();
     let output = case.sh("boltfs --recover db mnt; cat mnt/.boltfs/pending; boltfs umount mnt");
-    let mut recovered: Vec<_> = pending.lines().collect();
+    let mut before_kill: Vec<_> = pending.lines().collect();
     let text = output.expect_success().text();
-    let mut found: Vec<_> = text.lines().collect();
-    recovered.sort_unstable();
-    found.sort_unstable();
-    assert!(found == recovered, "{found:#?}\n{recovered:#?}");
+    let mut after_recovery: Vec<_> = text.lines().collect();
+    before_kill.sort_unstable();
+    after_recovery.sort_unstable();
+    assert!(
+        after_recovery == before_kill,
+        "{after_recovery:#?}\n{before_kill:#?}"
+    );
     let content = case.content();
     let b = [b"b".to_vec()];
     assert_eq!(content.value(&b, long.as_bytes()), Some(&b"anew\n"[..]));
@@ -113,11 +116,13 @@ fn a_save_is_compared_with_the_last_commit() {
                 .unwrap();
         });
         let key = then.rsplit('/').next().expect("a path ends in a key");
-        let pending = case.sh(&format!(
-            "boltfs db mnt; {first}; echo commit > mnt/.boltfs/control; \
+        let pending = case
+            .sh(&format!(
+                "boltfs db mnt; {first}; echo commit > mnt/.boltfs/control; \
              [ -z \"$(cat mnt/.boltfs/pending)\" ]; {then}; cat mnt/.boltfs/pending; cp db before"
-        ));
-        let pending = pending.expect_success().text();
+            ))
+            .expect_success()
+            .text();
         assert!(!pending.is_empty(), "{first}; {then}");
         let journal = fs::read(case.join("db.boltfs-journal")).unwrap();
         case.boltfs(&["umount", "mnt"]).expect_success();
@@ -145,7 +150,7 @@ fn a_save_is_compared_with_the_last_commit() {
 // Proves V29.
 #[test]
 fn a_second_commit_leaves_other_keys_alone() {
-    let case = Case::with(crate::database);
+    let case = Case::with(crate::create_database);
     let output = case.sh(
         "boltfs db mnt; printf 'three\\n\\n' > mnt/b/k; echo commit > mnt/.boltfs/control; \
          echo x > mnt/b/l; cat mnt/.boltfs/pending

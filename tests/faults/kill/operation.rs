@@ -19,14 +19,15 @@ pub enum Op {
     Truncate(PathBuf, u64),
 }
 
-fn keys(path: &Path) -> Vec<Vec<u8>> {
-    let names = path.iter().map(|name| name.as_encoded_bytes().to_vec());
-    names.collect()
+fn path_keys(path: &Path) -> Vec<Vec<u8>> {
+    path.iter()
+        .map(|name| name.as_encoded_bytes().to_vec())
+        .collect()
 }
 
 /// Splits a path into its bucket and its key.
 fn split(path: &Path) -> (Vec<Vec<u8>>, Vec<u8>) {
-    let mut keys = keys(path);
+    let mut keys = path_keys(path);
     let key = keys.pop().expect("a path has a name");
     (keys, key)
 }
@@ -43,7 +44,7 @@ fn put(tree: &mut Tree, path: &Path, node: Node) {
     bucket.nodes.insert(key, node);
 }
 
-fn value<'a>(tree: &'a mut Tree, path: &Path) -> &'a mut Vec<u8> {
+fn value_mut<'a>(tree: &'a mut Tree, path: &Path) -> &'a mut Vec<u8> {
     let (bucket, key) = split(path);
     let bucket = tree.bucket_mut(&bucket).unwrap();
     match bucket.nodes.get_mut(&key) {
@@ -66,11 +67,11 @@ impl Op {
                 put(tree, to, node);
             }
             Op::Write(path, offset, data) => {
-                let (value, start) = (value(tree, path), *offset as usize);
+                let (value, start) = (value_mut(tree, path), *offset as usize);
                 value.resize(value.len().max(start + data.len()), 0);
                 value[start..start + data.len()].copy_from_slice(data);
             }
-            Op::Truncate(path, size) => value(tree, path).resize(*size as usize, 0),
+            Op::Truncate(path, size) => value_mut(tree, path).resize(*size as usize, 0),
         }
     }
 
@@ -101,7 +102,7 @@ impl Op {
 }
 
 /// Returns the paths of all buckets, and of all keys.
-fn paths(tree: &Tree) -> (Vec<PathBuf>, Vec<PathBuf>) {
+fn bucket_and_key_paths(tree: &Tree) -> (Vec<PathBuf>, Vec<PathBuf>) {
     let (mut buckets, mut keys) = (Vec::new(), Vec::new());
     let mut rest = vec![(PathBuf::new(), tree)];
     while let Some((path, tree)) = rest.pop() {
@@ -120,29 +121,29 @@ fn paths(tree: &Tree) -> (Vec<PathBuf>, Vec<PathBuf>) {
 }
 
 /// Returns a random operation that is valid on `tree`.
-pub fn choose(rng: &mut Rng, tree: &Tree, serial: &mut u32) -> Op {
-    let (buckets, keys) = paths(tree);
+pub fn random_op(rng: &mut Rng, tree: &Tree, serial: &mut u32) -> Op {
+    let (buckets, keys) = bucket_and_key_paths(tree);
     *serial += 1;
-    let new = |bucket: &Path| bucket.join(format!("n{serial}"));
+    let new_path_in = |bucket: &Path| bucket.join(format!("n{serial}"));
     loop {
         let bucket = (!buckets.is_empty()).then(|| rng.pick(&buckets).clone());
         let key = (!keys.is_empty()).then(|| rng.pick(&keys).clone());
         return match (rng.below(12), bucket, key) {
-            (0..=2, Some(bucket), _) => Op::Create(new(&bucket)),
-            (3, Some(bucket), _) if bucket.iter().count() < 4 => Op::Mkdir(new(&bucket)),
-            (3, None, _) => Op::Mkdir(new(Path::new(""))),
+            (0..=2, Some(bucket), _) => Op::Create(new_path_in(&bucket)),
+            (3, Some(bucket), _) if bucket.iter().count() < 4 => Op::Mkdir(new_path_in(&bucket)),
+            (3, None, _) => Op::Mkdir(new_path_in(Path::new(""))),
             (4, _, Some(key)) => Op::Unlink(key),
-            (5, Some(bucket), _) => match tree.bucket(&self::keys(&bucket)) {
+            (5, Some(bucket), _) => match tree.bucket(&self::path_keys(&bucket)) {
                 Some(content) if content.nodes.is_empty() => Op::Rmdir(bucket),
                 _ => continue,
             },
-            (6, Some(bucket), Some(key)) => Op::Rename(key, new(&bucket)),
+            (6, Some(bucket), Some(key)) => Op::Rename(key, new_path_in(&bucket)),
             (7, Some(bucket), _) => {
                 let target = rng.pick(&buckets).clone();
                 if target.starts_with(&bucket) {
                     continue;
                 }
-                Op::Rename(bucket, new(&target))
+                Op::Rename(bucket, new_path_in(&target))
             }
             (8, _, Some(key)) => Op::Rename(key, rng.pick(&keys).clone()),
             (9, _, Some(key)) => Op::Truncate(key, rng.below(6000) as u64),

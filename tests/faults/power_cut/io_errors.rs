@@ -37,17 +37,17 @@ fn failing_writes_and_syncs_leave_the_old_content() {
         let (before, free_pages) = (case.disk.bytes(), case.free_pages());
         let mut staged = Staged::new(&case.tree, vec![]);
         staged.mutate(rng, case.page_size.min(1024));
-        case.only_buckets_in_root(&mut staged);
+        case.remove_root_keys(&mut staged);
         let (old, new) = (&case.tree, &staged.tree());
         let options = CommitOptions {
             free: free_pages.as_ref().filter(|_| rng.one_in(2)),
             ..CommitOptions::default()
         };
-        let run = |disk: &MemDisk| {
+        let try_commit = |disk: &MemDisk| {
             let base = disk.snapshot();
             commit(disk, &base, None, staged.changes(&base, old), &options)
         };
-        run(&case.disk).expect("the in-memory disk does not fail");
+        try_commit(&case.disk).expect("the in-memory disk does not fail");
         let calls = case.disk.ops();
         for (at, call) in calls.iter().enumerate() {
             let (disk, errno) = (MemDisk::new(before.clone()), *rng.pick(&[EIO, ENOSPC]));
@@ -58,7 +58,7 @@ fn failing_writes_and_syncs_leave_the_old_content() {
             let fail = Fail { at, through, errno };
             disk.fail(fail);
             let what = format!("{fail:?} of {call:?}");
-            let error = run(&disk)
+            let error = try_commit(&disk)
                 .err()
                 .unwrap_or_else(|| panic!("{what}: no error"));
             counters.failures += 1;
@@ -81,7 +81,7 @@ fn failing_writes_and_syncs_leave_the_old_content() {
             cuts.verify(rng, &mut bbolt, &mut counters);
             if allowed == Allowed::Old {
                 disk.reset();
-                run(&disk).unwrap_or_else(|e| panic!("{what}, and again: {e}"));
+                try_commit(&disk).unwrap_or_else(|e| panic!("{what}, and again: {e}"));
                 verify_content(&disk.bytes(), new, new, Allowed::New)
                     .unwrap_or_else(|e| panic!("{what}, and again: {e}"));
             }

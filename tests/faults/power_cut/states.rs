@@ -31,7 +31,7 @@ struct Piece<'a> {
 
 /// Calls `each` with the states that a power failure can leave after the first `done` of `ops`, or
 /// with a sample of them. `seen` has the hashes of earlier states, which are skipped.
-pub fn after(
+pub fn for_each_after(
     rng: &mut Rng,
     before: &[u8],
     ops: &[Op],
@@ -43,8 +43,8 @@ pub fn after(
     let (durable_ops, unsynced) = ops[..done].split_at(synced.map_or(0, |sync| sync + 1));
     let mut durable = before.to_vec();
     durable_ops.iter().for_each(|op| apply(&mut durable, op));
-    let pieces = pieces(unsynced);
-    let lengths = lengths(durable.len(), unsynced);
+    let pieces = split_into_pieces(unsynced);
+    let lengths = possible_lengths(durable.len(), unsynced);
     let mut emit = |bytes: Vec<u8>, how: String, torn_within_sector| {
         let mut hash = DefaultHasher::new();
         bytes.hash(&mut hash);
@@ -92,7 +92,7 @@ pub fn after(
     if let [Op::Write { offset, bytes }] = unsynced {
         for _ in 0..6 {
             let part = rng.range(1, bytes.len().min(90));
-            let [head, tail] = torn(&durable, *offset as usize, bytes, part);
+            let [head, tail] = torn_files(&durable, *offset as usize, bytes, part);
             emit(head, format!("the first {part} bytes of call {done}"), true);
             let how = format!("call {done} without its first {part} bytes");
             emit(tail, how, true);
@@ -110,25 +110,25 @@ fn with_pieces(
     garbage: bool,
 ) -> (Vec<u8>, String) {
     let mut file = durable.to_vec();
-    let most = pieces.iter().map(|piece| piece.start + piece.bytes.len());
-    file.resize(most.max().unwrap_or(0).max(len).max(file.len()), 0);
+    let piece_ends = pieces.iter().map(|piece| piece.start + piece.bytes.len());
+    file.resize(piece_ends.max().unwrap_or(0).max(len).max(file.len()), 0);
     if garbage {
         // The file system may have allocated blocks that were never written.
         file[durable.len()..].fill(0xa5);
     }
-    let mut shown = String::new();
+    let mut pattern = String::new();
     for (n, piece) in pieces.iter().enumerate() {
-        shown.push(if kept(n) { '#' } else { '.' });
+        pattern.push(if kept(n) { '#' } else { '.' });
         if kept(n) {
             file[piece.start..piece.start + piece.bytes.len()].copy_from_slice(piece.bytes);
         }
     }
     file.truncate(len);
-    (file, shown)
+    (file, pattern)
 }
 
 /// Returns the file with only the first `part` bytes of a write at `at`, and with only the rest.
-fn torn(durable: &[u8], at: usize, bytes: &[u8], part: usize) -> [Vec<u8>; 2] {
+fn torn_files(durable: &[u8], at: usize, bytes: &[u8], part: usize) -> [Vec<u8>; 2] {
     let mut file = durable.to_vec();
     file.resize(file.len().max(at + bytes.len()), 0);
     let (mut head, mut tail) = (file.clone(), file);
@@ -137,7 +137,7 @@ fn torn(durable: &[u8], at: usize, bytes: &[u8], part: usize) -> [Vec<u8>; 2] {
     [head, tail]
 }
 
-fn pieces(unsynced: &[Op]) -> Vec<Piece<'_>> {
+fn split_into_pieces(unsynced: &[Op]) -> Vec<Piece<'_>> {
     let mut pieces = Vec::new();
     for op in unsynced {
         let Op::Write { offset, bytes } = op else {
@@ -157,7 +157,7 @@ fn pieces(unsynced: &[Op]) -> Vec<Piece<'_>> {
 }
 
 /// Returns the possible lengths of the file: the synced one, and that after each later call.
-fn lengths(durable: usize, unsynced: &[Op]) -> Vec<usize> {
+fn possible_lengths(durable: usize, unsynced: &[Op]) -> Vec<usize> {
     let mut lengths = vec![durable];
     let mut now = durable;
     for op in unsynced {

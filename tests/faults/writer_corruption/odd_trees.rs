@@ -71,7 +71,12 @@ fn odd_fixtures_are_normalized() {
 /// Builds a tree that violates what bbolt assumes but does not check: branch keys differ from first
 /// keys, branches have one child, and leaves are empty or at any depth. Returns the key for the
 /// parent, and the root page.
-fn odd_tree(rng: &mut Rng, build: &mut Build, keys: &[Vec<u8>], height: usize) -> (Vec<u8>, u64) {
+fn build_odd_tree(
+    rng: &mut Rng,
+    build: &mut Build,
+    keys: &[Vec<u8>],
+    height: usize,
+) -> (Vec<u8>, u64) {
     let first = keys[0].clone();
     if height == 0 || rng.one_in(10) || keys.len() < 2 {
         let items = keys.iter().map(|key| plain(key, &[b'v'; 9]));
@@ -85,7 +90,7 @@ fn odd_tree(rng: &mut Rng, build: &mut Build, keys: &[Vec<u8>], height: usize) -
     let size = keys.len().div_ceil(parts);
     let mut children: Vec<(Vec<u8>, u64)> = Vec::new();
     for part in keys.chunks(size) {
-        let (mut key, pgid) = odd_tree(rng, build, part, height - 1);
+        let (mut key, pgid) = build_odd_tree(rng, build, part, height - 1);
         // Sometimes make the branch key lower or higher than the first key.
         match rng.below(12) {
             0 => key.truncate(key.len() - 1),
@@ -116,7 +121,7 @@ fn random_odd_trees_are_normalized() {
             .map(|n| format!("{n:04}{}", "k".repeat(rng.below(30))).into_bytes())
             .collect();
         let height = rng.range(0, 7);
-        let (_, root) = odd_tree(rng, &mut build, &keys, height);
+        let (_, root) = build_odd_tree(rng, &mut build, &keys, height);
         build.root = build.leaf(&[paged(b"b", root)]);
         if rng.one_in(2) {
             build.list(&[]);
@@ -131,15 +136,15 @@ fn random_odd_trees_are_normalized() {
             let mut staged = Staged::new(&before.tree, vec![]);
             let bucket = staged.bucket_mut(&[b"b".to_vec()]);
             // Change all values or a few, delete some keys, and add some.
-            let all = rng.one_in(3);
+            let changes_all = rng.one_in(3);
             let (from, to) = (rng.below(keys.len()), rng.below(keys.len() + 1));
             for (n, key) in keys.iter().enumerate() {
-                if all || rng.one_in(40) {
+                if changes_all || rng.one_in(40) {
                     bucket
                         .nodes
                         .insert(key.clone(), Item::Value(vec![b'w'; rng.below(60)]));
                 }
-                if rng.one_in(60) || (!all && (from..to).contains(&n)) {
+                if rng.one_in(60) || (!changes_all && (from..to).contains(&n)) {
                     bucket.nodes.remove(key);
                 }
                 if rng.one_in(60) {
@@ -159,15 +164,15 @@ fn random_odd_trees_are_normalized() {
             staged.tree().assert_same(&now.tree, "content");
             assert!(now.errors.is_empty() && now.lost.len() <= before.lost.len());
             let (_, remaining) = findings(&after);
-            let defects = remaining
+            let defects: Vec<_> = remaining
                 .iter()
-                .filter(|text| !text.starts_with("Leak") && !text.starts_with("NoFreelist"));
-            let defects: Vec<_> = defects.collect();
+                .filter(|text| !text.starts_with("Leak") && !text.starts_with("NoFreelist"))
+                .collect();
             assert!(
                 defects.len() <= found.len(),
                 "{found:#?}, then {defects:#?}"
             );
-            assert!(!all || defects.is_empty(), "{defects:#?}");
+            assert!(!changes_all || defects.is_empty(), "{defects:#?}");
         }
     });
 }
@@ -176,32 +181,32 @@ fn random_odd_trees_are_normalized() {
 /// test thread.
 #[test]
 fn deep_branch_chains_are_collapsed_or_refused() {
-    let names = |n: usize| format!("{n:05}").into_bytes();
+    let key_of = |n: usize| format!("{n:05}").into_bytes();
     for depth in [1, 20, 60, 70, 200, 300, 5000] {
-        for siblings in [false, true] {
+        for has_siblings in [false, true] {
             let mut build = Build::new(512);
-            let mut at = build.leaf(&[plain(&names(50_000), b"last")]);
+            let mut subtree = build.leaf(&[plain(&key_of(50_000), b"last")]);
             for n in (0..depth).rev() {
                 // The first child is a leaf, so the leftmost path is short. Its branch key is too
                 // high.
-                let leaf = build.leaf(&[plain(&names(n), b"v")]);
-                let claimed = [&names(n)[..], b"+"].concat();
-                at = if siblings {
-                    build.branch(&[(&claimed, leaf), (&names(n + 1), at)])
+                let leaf = build.leaf(&[plain(&key_of(n), b"v")]);
+                let claimed = [&key_of(n)[..], b"+"].concat();
+                subtree = if has_siblings {
+                    build.branch(&[(&claimed, leaf), (&key_of(n + 1), subtree)])
                 } else {
-                    build.branch(&[(&names(50_000), at)])
+                    build.branch(&[(&key_of(50_000), subtree)])
                 };
             }
             let front = build.leaf(&[plain(b"0", b"v")]);
-            let root = build.branch(&[(b"0", front), (&names(0), at)]);
+            let root = build.branch(&[(b"0", front), (&key_of(0), subtree)]);
             build.root = build.leaf(&[paged(b"b", root)]);
             let bytes = build.file();
             let base = open(&bytes).unwrap();
             for key in [
                 &b"0"[..],
-                &names(0),
-                &names(depth / 2),
-                &names(50_000),
+                &key_of(0),
+                &key_of(depth / 2),
+                &key_of(50_000),
                 b"z",
             ] {
                 for value in [Some(b"new".to_vec()), None] {

@@ -17,14 +17,14 @@ use super::input::Input;
 use super::mutant;
 
 /// The largest number of entries in a database that is edited.
-const ENTRIES: usize = 4000;
+const MAX_ENTRIES: usize = 4000;
 
 /// The outcome of one case.
 #[derive(Debug, Default)]
 pub struct Outcome {
     /// The error, if the file cannot be opened.
     pub unopened: Option<String>,
-    /// The file has more than [`ENTRIES`] entries, and was skipped.
+    /// The file has more than [`MAX_ENTRIES`] entries, and was skipped.
     pub too_large: bool,
     /// The number of successful commits.
     pub committed: usize,
@@ -35,11 +35,11 @@ pub struct Outcome {
 pub fn run(input: &[u8]) {
     let mut input = Input::new(input);
     let file = mutant::database(&mut input);
-    mounted(file, &mut input);
+    mount_and_edit(file, &mut input);
 }
 
 /// Mounts a file, edits it as `input` says, and commits.
-pub fn mounted(file: Vec<u8>, input: &mut Input<'_>) -> Outcome {
+pub fn mount_and_edit(file: Vec<u8>, input: &mut Input<'_>) -> Outcome {
     let mut outcome = Outcome::default();
     let base = match Snapshot::open(Map::from(file.clone()), OpenOptions::default()) {
         Ok(base) => base,
@@ -48,12 +48,12 @@ pub fn mounted(file: Vec<u8>, input: &mut Input<'_>) -> Outcome {
             return outcome;
         }
     };
-    let Some(before) = read_at_most(&base, ENTRIES) else {
+    let Some(before) = read_at_most(&base, MAX_ENTRIES) else {
         outcome.too_large = true;
         return outcome;
     };
     let flags = input.byte();
-    let report = checked(&base);
+    let report = run_check(&base);
     let case = Case {
         base,
         before,
@@ -85,7 +85,7 @@ pub fn mounted(file: Vec<u8>, input: &mut Input<'_>) -> Outcome {
     outcome
 }
 
-fn checked(snapshot: &Snapshot) -> Report {
+fn run_check(snapshot: &Snapshot) -> Report {
     check(
         snapshot,
         CheckOptions {
@@ -146,13 +146,13 @@ impl Case {
         assert!(same, "a commit that was refused ({why}) has written");
     }
 
-    fn finds(&self, kinds: &[Kind]) -> bool {
+    fn has_finding(&self, kinds: &[Kind]) -> bool {
         self.report.findings.iter().any(|f| kinds.contains(&f.kind))
     }
 
     /// Returns true if the corruption allows keys to appear or to move after a commit.
     fn is_disordered(&self) -> bool {
-        self.finds(&[Kind::KeyOrder])
+        self.has_finding(&[Kind::KeyOrder])
             || !self.report.dangling.is_empty()
             || !self.before.lost.is_empty()
             || !self.before.doubled.is_empty()
@@ -162,8 +162,7 @@ impl Case {
     /// Returns true if a page's overflow count reaches past the end of the file. Once the file has
     /// grown, that page becomes readable and overlaps others.
     fn is_too_long(&self) -> bool {
-        let mut errors = self.before.errors.iter();
-        errors.any(|(_, e)| {
+        self.before.errors.iter().any(|(_, e)| {
             matches!(
                 e,
                 Error::Page {
@@ -190,7 +189,7 @@ impl Case {
 
     fn verify(&self, mounted: &Mounted, after: &Snapshot, done: &Committed) {
         let found =
-            read_at_most(after, 4 * ENTRIES).expect("edits add a bounded number of entries");
+            read_at_most(after, 4 * MAX_ENTRIES).expect("edits add a bounded number of entries");
         let disordered = self.is_disordered();
         self.assert_contains(
             mounted,
@@ -213,36 +212,45 @@ impl Case {
             );
         }
         let errors = |report: &Report| {
-            let findings = report.findings.iter().cloned();
-            let errors = findings.filter(|f| f.severity() == Severity::Error);
-            errors.collect::<Vec<_>>()
+            report
+                .findings
+                .iter()
+                .cloned()
+                .filter(|f| f.severity() == Severity::Error)
+                .collect::<Vec<_>>()
         };
         let old_kinds: HashSet<Kind> = errors(&self.report).iter().map(|f| f.kind).collect();
-        let report_after = checked(after);
+        let report_after = run_check(after);
         let is_too_long = self.is_too_long();
         let is_exposed = self.exposes_dangling_pages(after, done);
         // A finding may be old if its bucket or an ancestor was unreadable, or may have been moved.
-        let damaged = |finding: &Finding| {
+        let is_in_damaged_bucket = |finding: &Finding| {
             let mut names = finding.path().iter();
-            let mut errors = self.before.errors.iter();
-            errors.any(|(path, _)| finding.path().starts_with(path))
+            self.before
+                .errors
+                .iter()
+                .any(|(path, _)| finding.path().starts_with(path))
                 || names.any(|name| mounted.touched.contains(name))
         };
         // The check reports only the first defect of a page, so another one may now appear.
         let had_errors = !self.before.errors.is_empty();
-        let known = |finding: &Finding| {
+        let is_known = |finding: &Finding| {
             old_kinds.contains(&finding.kind)
                 || is_too_long
-                || (is_exposed && damaged(finding))
+                || (is_exposed && is_in_damaged_bucket(finding))
                 || (finding.kind == Kind::Unreadable && had_errors)
                 || self.was_listed(finding)
         };
         let new = errors(&report_after)
             .into_iter()
-            .find(|finding| !known(finding));
+            .find(|finding| !is_known(finding));
         let describe = |report: &Report| {
-            let lines = report.findings.iter().map(ToString::to_string);
-            lines.collect::<Vec<_>>().join("\n  ")
+            report
+                .findings
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>()
+                .join("\n  ")
         };
         assert!(
             new.is_none(),
@@ -255,7 +263,7 @@ impl Case {
     /// Returns true if the base's freelist already had the page of `finding`. The check of the base
     /// missed that, because it stops at the first shared page of an overflow run.
     fn was_listed(&self, finding: &Finding) -> bool {
-        let hidden = finding.kind == Kind::FreelistLive && self.finds(&[Kind::Shared]);
+        let hidden = finding.kind == Kind::FreelistLive && self.has_finding(&[Kind::Shared]);
         let mut listed = self.base.freelist().ok().flatten().into_iter().flatten();
         hidden && listed.any(|pgid| Some(pgid) == finding.pgid)
     }
@@ -272,7 +280,7 @@ impl Case {
         // If a lookup finds another element than the walk did, the edit has changed that other
         // element.
         let displaced = path.iter().any(|name| mounted.displaced.contains(name));
-        let is_open = |name: &Vec<u8>| {
+        let may_differ = |name: &Vec<u8>| {
             let displaced = displaced || mounted.displaced.contains(name);
             mounted.touched.contains(name) && (!mounted.is_raw() || displaced)
         };
@@ -291,7 +299,7 @@ impl Case {
                     );
                     self.assert_contains(mounted, expected, found, path, disordered);
                 }
-                (Node::Value(_), Some(Node::Value(_))) if is_open(name) => {}
+                (Node::Value(_), Some(Node::Value(_))) if may_differ(name) => {}
                 _ if is_lost(name) => {}
                 (expected, found) => assert_eq!(Some(expected), found, "{}", show(path)),
             }

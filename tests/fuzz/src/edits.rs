@@ -54,7 +54,7 @@ impl Mounted {
     /// Decodes one edit from `input`, and applies it if the file system accepts it.
     pub fn edit(&mut self, input: &mut Input<'_>) {
         let op = input.byte();
-        let path = self.bucket(input);
+        let path = self.pick_bucket(input);
         let Ok(dir) = self.resolve(&path) else { return };
         // A refused operation changes nothing, so the error can be ignored.
         let _ = match op % 13 {
@@ -62,12 +62,12 @@ impl Mounted {
             2 => self.patch(input, &path, dir),
             3 => self.resize(input, &path, dir),
             4 => self
-                .key(input, &path)
+                .pick_key(input, &path)
                 .map_or(Ok(()), |key| self.unlink(&path, dir, &key)),
             5 => self.mkdir(input, &path, dir),
             6 => self.remove_all(&path),
             7 | 8 => self.rename(input, &path, dir),
-            9 => self.sequence(input, &path, dir),
+            9 => self.set_sequence(input, &path, dir),
             10 => self.insert_range(input, &path, dir),
             11 => self.delete_range(input, &path, dir),
             _ => self
@@ -78,21 +78,21 @@ impl Mounted {
     }
 
     /// Picks the path of a bucket.
-    fn bucket(&self, input: &mut Input<'_>) -> Path {
-        fn below(tree: &Tree, path: &mut Path, paths: &mut Vec<Path>) {
+    fn pick_bucket(&self, input: &mut Input<'_>) -> Path {
+        fn collect_paths(tree: &Tree, path: &mut Path, paths: &mut Vec<Path>) {
             if paths.len() < 250 {
                 paths.push(path.clone());
                 for (name, node) in &tree.nodes {
                     if let Node::Bucket(sub) = node {
                         path.push(name.clone());
-                        below(sub, path, paths);
+                        collect_paths(sub, path, paths);
                         path.pop();
                     }
                 }
             }
         }
         let mut paths = Vec::new();
-        below(&self.tree, &mut Vec::new(), &mut paths);
+        collect_paths(&self.tree, &mut Vec::new(), &mut paths);
         input.pick(&paths).cloned().unwrap_or_default()
     }
 
@@ -105,7 +105,7 @@ impl Mounted {
     }
 
     /// Picks an existing key of the bucket at `path`, or a new one.
-    fn key(&self, input: &mut Input<'_>, path: &Path) -> Option<Vec<u8>> {
+    fn pick_key(&self, input: &mut Input<'_>, path: &Path) -> Option<Vec<u8>> {
         let n = input.byte();
         let keys: Vec<_> = self.tree.bucket(path)?.nodes.keys().collect();
         match n {
@@ -119,7 +119,7 @@ impl Mounted {
         }
     }
 
-    fn content(input: &mut Input<'_>) -> Vec<u8> {
+    fn take_content(input: &mut Input<'_>) -> Vec<u8> {
         match input.byte() {
             n @ 0xc0.. => vec![n; usize::from(n - 0xbf) * 37],
             n => input.take(usize::from(n)).to_vec(),
@@ -201,15 +201,15 @@ impl Mounted {
     }
 
     fn save(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
-        let Some(key) = self.key(input, path) else {
+        let Some(key) = self.pick_key(input, path) else {
             return Ok(());
         };
-        self.put(path, dir, &key, &Self::content(input))
+        self.put(path, dir, &key, &Self::take_content(input))
     }
 
     fn patch(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
-        let (key, offset) = (self.key(input, path), input.u16() % 5000);
-        let data = Self::content(input);
+        let (key, offset) = (self.pick_key(input, path), input.u16() % 5000);
+        let data = Self::take_content(input);
         let Some(key) = key.filter(|_| self.raw) else {
             return Ok(());
         };
@@ -231,7 +231,7 @@ impl Mounted {
     }
 
     fn resize(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
-        let (key, size) = (self.key(input, path), input.u16());
+        let (key, size) = (self.pick_key(input, path), input.u16());
         let Some(key) = key.filter(|_| self.raw) else {
             return Ok(());
         };
@@ -262,7 +262,7 @@ impl Mounted {
     }
 
     fn mkdir(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
-        let Some(key) = self.key(input, path) else {
+        let Some(key) = self.pick_key(input, path) else {
             return Ok(());
         };
         self.vfs.mkdir(dir, &file_name(path, &key), 0o700, 0, 0)?;
@@ -312,8 +312,12 @@ impl Mounted {
     }
 
     fn rename(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
-        let (key, to, mode) = (self.key(input, path), self.bucket(input), input.byte());
-        let new_key = self.key(input, &to);
+        let (key, to, mode) = (
+            self.pick_key(input, path),
+            self.pick_bucket(input),
+            input.byte(),
+        );
+        let new_key = self.pick_key(input, &to);
         let (Some(key), Some(new_key)) = (key, new_key) else {
             return Ok(());
         };
@@ -334,24 +338,24 @@ impl Mounted {
         if self.is_displaced(path, &key) || self.is_displaced(&to, &new_key) {
             self.displaced.extend([key.clone(), new_key.clone()]);
         }
-        let (one, other) = (
+        let (source, target) = (
             self.get(path, &key).cloned(),
             self.get(&to, &new_key).cloned(),
         );
         match mode {
             RenameMode::Exchange => {
-                self.set(&to, &new_key, one);
-                self.set(path, &key, other);
+                self.set(&to, &new_key, source);
+                self.set(path, &key, target);
             }
             _ => {
                 self.set(path, &key, None);
-                self.set(&to, &new_key, one);
+                self.set(&to, &new_key, source);
             }
         }
         Ok(())
     }
 
-    fn sequence(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
+    fn set_sequence(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
         let sequence = u64::from(input.u32());
         let text = sequence.to_string();
         self.vfs
@@ -376,11 +380,10 @@ impl Mounted {
         let Some(bucket) = self.tree.bucket(path) else {
             return Ok(());
         };
-        let values = bucket
+        let keys: Vec<_> = bucket
             .nodes
             .iter()
-            .filter(|(_, node)| matches!(node, Node::Value(_)));
-        let keys: Vec<_> = values
+            .filter(|(_, node)| matches!(node, Node::Value(_)))
             .map(|(key, _)| key.clone())
             .skip(from)
             .take(count)

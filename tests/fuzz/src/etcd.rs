@@ -16,15 +16,15 @@ pub fn run(input: &[u8]) {
         return;
     };
     match mode % 4 {
-        _ if *mode == b'c' => stored(&[cbor::MAGIC, rest].concat()),
-        0 => record(rest),
-        1 => stored(&[MAGIC, rest].concat()),
-        2 => written(rest),
-        _ => path(rest),
+        _ if *mode == b'c' => verify_stored(&[cbor::MAGIC, rest].concat()),
+        0 => verify_record(rest),
+        1 => verify_stored(&[MAGIC, rest].concat()),
+        2 => verify_written(rest),
+        _ => verify_path(rest),
     }
 }
 
-fn record(bytes: &[u8]) {
+fn verify_record(bytes: &[u8]) {
     if let Ok(key) = RecordKey::from_bytes(bytes) {
         assert_eq!(key.to_bytes(), bytes);
     }
@@ -34,7 +34,7 @@ fn record(bytes: &[u8]) {
 }
 
 /// Asserts that a stored object can be restored from its YAML and JSON forms.
-fn stored(value: &[u8]) {
+fn verify_stored(value: &[u8]) {
     let Some(before) = object::read(value) else {
         assert_eq!(Shown::of(value, Form::Yaml), Shown::AsStored);
         return;
@@ -67,13 +67,13 @@ fn canonical(mut object: Node) -> String {
 }
 
 /// Saves `text`, and verifies the round trip if it is accepted as an object.
-fn written(text: &[u8]) {
+fn verify_written(text: &[u8]) {
     if let Ok(Saved::Changed(value)) = save(text, None) {
-        stored(&value);
+        verify_stored(&value);
     }
 }
 
-fn path(bytes: &[u8]) {
+fn verify_path(bytes: &[u8]) {
     if let Ok(key) = names::key(bytes) {
         let paths = [
             names::path(&key, KeyKind::Leaf),

@@ -26,9 +26,9 @@ pub fn run(input: &[u8]) {
         0 => {
             replay(&mount(1), input.rest());
         }
-        1 => records(&mut input),
-        2 => operations(&mut input),
-        _ => killed(&mut input),
+        1 => replay_raw_records(&mut input),
+        2 => damage_and_replay(&mut input),
+        _ => kill_and_replay(&mut input),
     }
 }
 
@@ -66,14 +66,14 @@ fn replay(vfs: &Vfs, journal: &[u8]) -> Option<Vec<String>> {
         return None;
     }
     let mut reader = Reader::new(journal)?;
-    let made = vfs.replay(&mut reader);
-    let pending = pending(vfs);
+    let replayed = vfs.replay(&mut reader);
+    let pending = pending_lines(vfs);
     vfs.discard().unwrap();
-    assert_eq!(self::pending(vfs), Some(Vec::new()));
-    made.ok().and(pending)
+    assert_eq!(pending_lines(vfs), Some(Vec::new()));
+    replayed.ok().and(pending)
 }
 
-fn pending(vfs: &Vfs) -> Option<Vec<String>> {
+fn pending_lines(vfs: &Vfs) -> Option<Vec<String>> {
     let mut lines = Vec::new();
     let listed = vfs.pending(Selection::All, &mut |change| {
         lines.push(format!("{} {:?}", change.pending, change.new))
@@ -81,7 +81,7 @@ fn pending(vfs: &Vfs) -> Option<Vec<String>> {
     listed.ok().map(|()| lines)
 }
 
-fn start(vfs: &Vfs) -> (Arc<MemDisk>, Journal) {
+fn start_journal(vfs: &Vfs) -> (Arc<MemDisk>, Journal) {
     let disk = Arc::<MemDisk>::default();
     let origin = Origin::of(vfs.snapshot().meta(), vfs.options().view.raw);
     let journal = Journal::start(Box::new(Shared::from(disk.clone())), origin)
@@ -90,9 +90,9 @@ fn start(vfs: &Vfs) -> (Arc<MemDisk>, Journal) {
 }
 
 /// Replays records with arbitrary payloads and valid checksums.
-fn records(input: &mut Input<'_>) {
+fn replay_raw_records(input: &mut Input<'_>) {
     let vfs = mount(input.byte());
-    let (disk, _) = start(&vfs);
+    let (disk, _) = start_journal(&vfs);
     let mut journal = disk.bytes();
     while !input.is_empty() && journal.len() < 100_000 {
         let len = usize::from(input.byte());
@@ -114,13 +114,13 @@ fn checksum(bytes: &[u8]) -> u32 {
 
 /// Writes operations and reads them back. Then truncates, extends or corrupts the journal, which
 /// must keep all earlier operations.
-fn operations(input: &mut Input<'_>) {
+fn damage_and_replay(input: &mut Input<'_>) {
     let vfs = mount(input.byte());
     let (damage, at) = (input.byte(), input.u16());
-    let (disk, mut journal) = start(&vfs);
+    let (disk, mut journal) = start_journal(&vfs);
     let (mut ops, mut ends) = (Vec::new(), Vec::new());
     while !input.is_empty() && ops.len() < 64 {
-        let op = operation(input);
+        let op = decode_operation(input);
         journal
             .append(std::slice::from_ref(&op))
             .expect("the in-memory disk does not fail");
@@ -140,15 +140,15 @@ fn operations(input: &mut Input<'_>) {
         },
         _ => {}
     }
-    let sound = match damage % 4 {
+    let intact = match damage % 4 {
         0 | 2 => ends.iter().take_while(|&&end| end <= at as u64).count(),
         _ => ops.len(),
     };
     let (found, _) = read(&bytes);
-    assert!(found.len() >= sound && found[..sound] == ops[..sound]);
+    assert!(found.len() >= intact && found[..intact] == ops[..intact]);
     assert!(
-        damage % 4 == 2 || found.len() == sound,
-        "{} operations of {sound}",
+        damage % 4 == 2 || found.len() == intact,
+        "{} operations of {intact}",
         found.len()
     );
     verify_rest(&bytes, damage, at, &ops, &ends);
@@ -179,7 +179,7 @@ fn verify_rest(bytes: &[u8], damage: u8, at: usize, ops: &[Op<'_>], ends: &[u64]
     }
 }
 
-fn operation(input: &mut Input<'_>) -> Op<'static> {
+fn decode_operation(input: &mut Input<'_>) -> Op<'static> {
     let code = input.byte();
     let place = |input: &mut Input<'_>| {
         let dir = u64::from(input.byte() % 8);
@@ -233,7 +233,7 @@ fn operation(input: &mut Input<'_>) -> Op<'static> {
 }
 
 /// Asserts that the edits of a killed mount are pending again after a replay.
-fn killed(input: &mut Input<'_>) {
+fn kill_and_replay(input: &mut Input<'_>) {
     let file = mutant::database(input);
     let Ok(base) = Snapshot::open(Map::from(file), OpenOptions::default()) else {
         return;
@@ -258,5 +258,5 @@ fn killed(input: &mut Input<'_>) {
         panic!("operation {number} of the journal: {e}");
     }
     assert_eq!(reader.rest(), 0, "all of the journal was read");
-    assert_eq!(pending(&mounted.vfs), pending(&again));
+    assert_eq!(pending_lines(&mounted.vfs), pending_lines(&again));
 }

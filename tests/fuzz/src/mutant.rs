@@ -50,7 +50,7 @@ pub fn database(input: &mut Input<'_>) -> Vec<u8> {
     let mut file = FIXTURES[usize::from(which) % FIXTURES.len()].bytes.to_vec();
     let flags = input.byte();
     for _ in 0..flags & 15 {
-        change(&mut file, input);
+        apply_mutation(&mut file, input);
     }
     if flags & 0x80 == 0 {
         fix_checksums(&mut file);
@@ -60,14 +60,14 @@ pub fn database(input: &mut Input<'_>) -> Vec<u8> {
 
 /// Returns the page size in the first meta page, or 1024 if no fixture has that size.
 fn page_size(file: &[u8]) -> usize {
-    let size = |at| number(file, at, 4) as usize;
+    let size = |at| read_number(file, at, 4) as usize;
     match size(HEADER + 8) {
         n @ (512 | 1024 | 4096) => n,
         _ => 1024,
     }
 }
 
-fn number(file: &[u8], at: usize, bytes: usize) -> u64 {
+fn read_number(file: &[u8], at: usize, bytes: usize) -> u64 {
     let mut all = [0; 8];
     if let Some(found) = file.get(at..at + bytes) {
         all[..bytes].copy_from_slice(found);
@@ -75,14 +75,14 @@ fn number(file: &[u8], at: usize, bytes: usize) -> u64 {
     u64::from_le_bytes(all)
 }
 
-fn put(file: &mut [u8], at: usize, bytes: usize, number: u64) {
+fn write_number(file: &mut [u8], at: usize, bytes: usize, number: u64) {
     if let Some(place) = file.get_mut(at..at + bytes) {
         place.copy_from_slice(&number.to_le_bytes()[..bytes]);
     }
 }
 
 /// Applies one kind of damage to `file`.
-pub fn change(file: &mut Vec<u8>, input: &mut Input<'_>) {
+pub fn apply_mutation(file: &mut Vec<u8>, input: &mut Input<'_>) {
     let (kind, page, at, value) = (input.byte(), input.u16(), input.u16(), input.u16());
     let page_len = page_size(file);
     let pages = (file.len() / page_len).max(1);
@@ -101,7 +101,7 @@ pub fn change(file: &mut Vec<u8>, input: &mut Input<'_>) {
         3 => (0..page_len).for_each(|i| file.swap(start + i, from + i)),
         4 => {
             file.copy_within(from..from + page_len, start);
-            put(file, start, 8, page as u64);
+            write_number(file, start, 8, page as u64);
         }
         5 => file.copy_within(from..from + page_len, start),
         6 => {
@@ -111,22 +111,22 @@ pub fn change(file: &mut Vec<u8>, input: &mut Input<'_>) {
         7 => file.truncate((start + at).max(80)),
         8 => {
             let (at, bytes) = [(0, 8), (8, 2), (10, 2), (12, 4)][at % 4];
-            put(file, start + at, bytes, wide);
+            write_number(file, start + at, bytes, wide);
         }
-        9 => put(
+        9 => write_number(
             file,
             start + HEADER + at / 4 * 4 % (page_len - HEADER),
             4,
             wide,
         ),
-        10 => put(
+        10 => write_number(
             file,
             start + HEADER + at / 8 * 8 % (page_len - HEADER),
             8,
             wide,
         ),
         // The header of a bucket may lie anywhere.
-        11 => put(file, start + at, 8, wide),
+        11 => write_number(file, start + at, 8, wide),
         12 => {
             let end = (start + at + value % 64).min(start + page_len);
             file[start + at..end].fill(if value & 0x8000 == 0 { 0 } else { 0xff });
@@ -134,7 +134,7 @@ pub fn change(file: &mut Vec<u8>, input: &mut Input<'_>) {
         13 => {
             let field = HEADER + [8, 12, 16, 24, 32, 40, 48][at % 7];
             let bytes = if at % 7 < 2 { 4 } else { 8 };
-            put(file, page % 2 * page_len + field, bytes, wide);
+            write_number(file, page % 2 * page_len + field, bytes, wide);
         }
         14 => {
             let end = start + page_len;

@@ -19,8 +19,8 @@ pub fn run(input: &[u8]) {
     let bytes = input.rest();
     let mut key = bytes.repeat(repeat.min(MAX_KEY / bytes.len().max(1)).max(1));
     key.truncate(MAX_KEY);
-    as_key(&key, parent);
-    as_name(bytes, parent);
+    verify_as_key(&key, parent);
+    verify_as_name(bytes, parent);
     // Different keys have different names, unless their hashes collide.
     let (one, other) = key.split_at(key.len() / 2);
     let same = encode(one, parent) == encode(other, parent);
@@ -32,7 +32,7 @@ pub fn run(input: &[u8]) {
     }
 }
 
-fn as_key(key: &[u8], parent: Parent) {
+fn verify_as_key(key: &[u8], parent: Parent) {
     let name = encode(key, parent);
     assert_file_name(&name);
     assert_eq!(
@@ -55,7 +55,7 @@ fn as_key(key: &[u8], parent: Parent) {
 }
 
 /// Asserts that a name that decodes to a key is the canonical name of that key.
-fn as_name(name: &[u8], parent: Parent) {
+fn verify_as_name(name: &[u8], parent: Parent) {
     match decode(name, parent) {
         Ok(Decoded::Key(key)) => {
             assert!(!key.is_empty());

@@ -13,14 +13,14 @@ use super::input::Input;
 use super::mutant;
 
 /// The limit on the entries that are read. Corruption can make a database endless.
-const ENTRIES: usize = 4000;
+const MAX_ENTRIES: usize = 4000;
 
 pub fn run(input: &[u8]) {
-    database(mutant::database(&mut Input::new(input)));
+    read_database(mutant::database(&mut Input::new(input)));
 }
 
 /// Runs all read-only operations on `file`.
-pub fn database(file: Vec<u8>) {
+pub fn read_database(file: Vec<u8>) {
     let map = Map::from(file);
     let mut seen = None;
     for (meta, allow_truncated) in [
@@ -36,7 +36,7 @@ pub fn database(file: Vec<u8>) {
         match Snapshot::open(map.clone(), options) {
             Ok(snapshot) if seen != Some(snapshot.slot()) => {
                 seen = Some(snapshot.slot());
-                state(&snapshot);
+                read_state(&snapshot);
             }
             Ok(_) => {}
             Err(e) => assert_printable(&e.to_string()),
@@ -55,7 +55,7 @@ pub fn database(file: Vec<u8>) {
     );
 }
 
-fn state(snapshot: &Snapshot) {
+fn read_state(snapshot: &Snapshot) {
     let report = check(
         snapshot,
         CheckOptions {
@@ -79,7 +79,7 @@ fn state(snapshot: &Snapshot) {
     let errors = report.findings.count(Severity::Error);
     let _ = snapshot.freelist().map(|ids| ids.map(|ids| ids.count()));
 
-    if let Some(reading) = read_at_most(snapshot, ENTRIES) {
+    if let Some(reading) = read_at_most(snapshot, MAX_ENTRIES) {
         for (path, error) in &reading.errors {
             assert_printable(&error.to_string());
             assert!(
@@ -99,9 +99,9 @@ fn state(snapshot: &Snapshot) {
             snapshot.clone(),
             VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH),
         ),
-        left: ENTRIES,
+        left: MAX_ENTRIES,
     }
-    .all();
+    .visit_all();
 }
 
 /// Asserts that a message has no control characters, since it is printed to a terminal.
@@ -117,12 +117,12 @@ struct Walk {
 }
 
 impl Walk {
-    fn all(&mut self) {
+    fn visit_all(&mut self) {
         let mut dirs = vec![(Ino::ROOT, 0)];
         while let Some((dir, depth)) = dirs.pop() {
             let batch_size = [1000, 7, 1][depth % 3];
             for (name, ino) in self.list(dir, batch_size) {
-                self.node(dir, &name, ino);
+                self.visit_node(dir, &name, ino);
                 if self
                     .vfs
                     .getattr(ino)
@@ -168,7 +168,7 @@ impl Walk {
         entries
     }
 
-    fn node(&mut self, dir: Ino, name: &[u8], ino: Ino) {
+    fn visit_node(&mut self, dir: Ino, name: &[u8], ino: Ino) {
         let vfs = &self.vfs;
         match vfs.lookup(dir, name) {
             Ok(attr) => {

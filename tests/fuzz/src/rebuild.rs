@@ -21,7 +21,7 @@ pub fn run(input: &[u8]) {
     let mut input = Input::new(input);
     let mut file = SAMPLE.to_vec();
     for _ in 0..input.byte() % 8 {
-        mutant::change(&mut file, &mut input);
+        mutant::apply_mutation(&mut file, &mut input);
     }
     let (map, bytes) = (Map::from(file), &segment(&mut input)[..]);
     let wal = Wal::read(vec![Segment { name: "", bytes }]);
@@ -42,11 +42,14 @@ pub fn run(input: &[u8]) {
 
 /// Returns a WAL with requests that wrote the records of the sample, and with arbitrary ones.
 fn segment(input: &mut Input<'_>) -> Vec<u8> {
-    let sample = Snapshot::open(Map::from(SAMPLE.to_vec()), OpenOptions::default());
-    let sample = sample.expect("the sample opens");
+    let sample = Snapshot::open(Map::from(SAMPLE.to_vec()), OpenOptions::default())
+        .expect("the sample opens");
     let bucket = sample.root().bucket(b"key").ok().flatten();
-    let elements = bucket.expect("the sample is etcd's").iter().flatten();
-    let mut records = elements.filter_map(|element| Record::read(&element).ok());
+    let mut records = bucket
+        .expect("the sample is etcd's")
+        .iter()
+        .flatten()
+        .filter_map(|element| Record::read(&element).ok());
     let mut writer = WalWriter::after(0);
     let first = u64::from(input.byte()) + 1;
     for index in first..first + MAX_ENTRIES {

@@ -85,19 +85,19 @@ pub fn write<'a>(disk: &'a MemDisk, base: &'a Snapshot, edits: boltfs::bolt::Edi
 pub fn request(input: &mut Input<'_>) -> Vec<u8> {
     let kind = input.byte() % 8;
     let (field, body) = match kind {
-        0 | 1 => (4, put(input)),
-        2 => (5, key_range(input)),
-        3 | 4 => (6, transaction(input, 0)),
-        5 => (7, numbers(&[input.byte().into()])),
-        6 => (8, numbers(&[1000, u64::from(input.byte() % 4)])),
-        _ => (9, numbers(&[u64::from(input.byte() % 4)])),
+        0 | 1 => (4, encode_put(input)),
+        2 => (5, encode_key_range(input)),
+        3 | 4 => (6, encode_transaction(input, 0)),
+        5 => (7, encode_numbers(&[input.byte().into()])),
+        6 => (8, encode_numbers(&[1000, u64::from(input.byte() % 4)])),
+        _ => (9, encode_numbers(&[u64::from(input.byte() % 4)])),
     };
     let mut request = Vec::new();
     put_bytes(&mut request, field, &body);
     request
 }
 
-fn numbers(numbers: &[u64]) -> Vec<u8> {
+fn encode_numbers(numbers: &[u64]) -> Vec<u8> {
     let mut message = Vec::new();
     for (field, &number) in (1..).zip(numbers) {
         put_number(&mut message, field, number);
@@ -105,13 +105,13 @@ fn numbers(numbers: &[u64]) -> Vec<u8> {
     message
 }
 
-fn key(input: &mut Input<'_>) -> [u8; 1] {
+fn take_key(input: &mut Input<'_>) -> [u8; 1] {
     [b'a' + input.byte() % 8]
 }
 
-fn put(input: &mut Input<'_>) -> Vec<u8> {
+fn encode_put(input: &mut Input<'_>) -> Vec<u8> {
     let (mut put, flags) = (Vec::new(), input.byte());
-    put_bytes(&mut put, 1, &key(input));
+    put_bytes(&mut put, 1, &take_key(input));
     put_bytes(&mut put, 2, &[flags]);
     put_number(&mut put, 3, u64::from(flags % 4 * (flags >> 2 & 1)));
     put_number(&mut put, 5, u64::from(flags >> 3 & flags >> 4 & 1));
@@ -119,23 +119,23 @@ fn put(input: &mut Input<'_>) -> Vec<u8> {
     put
 }
 
-fn key_range(input: &mut Input<'_>) -> Vec<u8> {
+fn encode_key_range(input: &mut Input<'_>) -> Vec<u8> {
     let (mut key_range, flags) = (Vec::new(), input.byte());
-    put_bytes(&mut key_range, 1, &key(input));
+    put_bytes(&mut key_range, 1, &take_key(input));
     match flags % 8 {
-        0 | 1 => put_bytes(&mut key_range, 2, &key(input)),
+        0 | 1 => put_bytes(&mut key_range, 2, &take_key(input)),
         2 => put_bytes(&mut key_range, 2, &[0]),
         _ => {}
     }
     key_range
 }
 
-fn transaction(input: &mut Input<'_>, depth: u8) -> Vec<u8> {
+fn encode_transaction(input: &mut Input<'_>, depth: u8) -> Vec<u8> {
     let (mut transaction, counts) = (Vec::new(), input.byte());
     for _ in 0..counts % 3 {
         let flags = input.byte();
-        let mut comparison = numbers(&[u64::from(flags % 4), u64::from(flags >> 2 & 3)]);
-        put_bytes(&mut comparison, 3, &key(input));
+        let mut comparison = encode_numbers(&[u64::from(flags % 4), u64::from(flags >> 2 & 3)]);
+        put_bytes(&mut comparison, 3, &take_key(input));
         put_number(
             &mut comparison,
             4 + u32::from(flags >> 2 & 3),
@@ -146,10 +146,10 @@ fn transaction(input: &mut Input<'_>, depth: u8) -> Vec<u8> {
     for field in [2, 3] {
         for _ in 0..counts >> (2 * field) & 3 {
             let (kind, operation) = match input.byte() % 8 {
-                0..4 => (2, put(input)),
-                4 | 5 => (3, key_range(input)),
-                6 if depth < 3 => (4, self::transaction(input, depth + 1)),
-                _ => (1, numbers(&[0, 0, 0, input.byte().into()])),
+                0..4 => (2, encode_put(input)),
+                4 | 5 => (3, encode_key_range(input)),
+                6 if depth < 3 => (4, encode_transaction(input, depth + 1)),
+                _ => (1, encode_numbers(&[0, 0, 0, input.byte().into()])),
             };
             let mut wrapped = Vec::new();
             put_bytes(&mut wrapped, kind, &operation);

@@ -70,7 +70,8 @@ pub fn run(input: &[u8]) {
     let segments = damaged.iter().map(|bytes| Segment { name: "wal", bytes });
     let wal = Wal::read(segments.collect());
     let is_intact = |record: &Record| {
-        let [before, after] = [&written, &damaged].map(|files| &files[record.segment]);
+        let before = &written[record.segment];
+        let after = &damaged[record.segment];
         after.get(record.bytes.clone()) == before.get(record.bytes.clone())
     };
     let intact: Vec<bool> = history.records.iter().map(is_intact).collect();
@@ -85,7 +86,7 @@ pub fn run(input: &[u8]) {
     }
 }
 
-fn message(numbers: &[u64]) -> Vec<u8> {
+fn encode_numbers(numbers: &[u64]) -> Vec<u8> {
     let mut message = Vec::new();
     for (field, &number) in (1..).zip(numbers) {
         put_number(&mut message, field, number);
@@ -93,8 +94,8 @@ fn message(numbers: &[u64]) -> Vec<u8> {
     message
 }
 
-fn entry(index: u64, term: u64, value: &[u8]) -> Vec<u8> {
-    let mut entry = message(&[0, term, index]);
+fn encode_entry(index: u64, term: u64, value: &[u8]) -> Vec<u8> {
+    let mut entry = encode_numbers(&[0, term, index]);
     put_bytes(&mut entry, 4, value);
     entry
 }
@@ -102,12 +103,12 @@ fn entry(index: u64, term: u64, value: &[u8]) -> Vec<u8> {
 /// Returns a piece of another cluster's WAL, with entries from `first` on.
 fn foreign_wal(first: u64, term: u64) -> Vec<u8> {
     let mut writer = WalWriter::after(0);
-    writer.record(RecordType::Metadata, &message(&[70, 90]));
+    writer.record(RecordType::Metadata, &encode_numbers(&[70, 90]));
     for index in first..first + 4 {
-        writer.record(RecordType::Entry, &entry(index, term, b"foreign"));
-        writer.record(RecordType::HardState, &message(&[term, 70, index]));
+        writer.record(RecordType::Entry, &encode_entry(index, term, b"foreign"));
+        writer.record(RecordType::HardState, &encode_numbers(&[term, 70, index]));
     }
-    writer.record(RecordType::Snapshot, &message(&[first + 3, term]));
+    writer.record(RecordType::Snapshot, &encode_numbers(&[first + 3, term]));
     writer.into_bytes()
 }
 
@@ -133,20 +134,20 @@ impl History {
 
     fn start_segment(&mut self) {
         self.push(RecordType::Checksum, Vec::new());
-        self.push(RecordType::Metadata, message(&[7, 9]));
+        self.push(RecordType::Metadata, encode_numbers(&[7, 9]));
         self.save_state();
     }
 
     fn save_state(&mut self) {
         let HardState { term, vote, commit } = self.state;
-        self.push(RecordType::HardState, message(&[term, vote, commit]));
+        self.push(RecordType::HardState, encode_numbers(&[term, vote, commit]));
         self.states.push(self.state);
     }
 
     fn append(&mut self, value: Vec<u8>) {
         self.last += 1;
         let (index, term, record) = (self.last, self.state.term, self.records.len());
-        self.push(RecordType::Entry, entry(index, term, &value));
+        self.push(RecordType::Entry, encode_entry(index, term, &value));
         self.entries.push(Entry {
             index,
             term,
@@ -177,7 +178,7 @@ impl History {
                 let commit = self.state.commit;
                 let entry = self.entries.iter().rfind(|entry| entry.index == commit);
                 let term = entry.map_or(2, |entry| entry.term);
-                self.push(RecordType::Snapshot, message(&[commit, term]));
+                self.push(RecordType::Snapshot, encode_numbers(&[commit, term]));
                 self.snapshots.push(commit);
             }
             _ if number % 4 == 0 => {
@@ -200,11 +201,12 @@ impl History {
                 own[..own.len().min(usize::from(number) * 8)].to_vec()
             }
         };
-        let shifts = (0..8).map(|shift| [&[b'x'; 8][..shift], &piece].concat());
-        let mut shifts: Vec<Vec<u8>> = shifts.collect();
+        let mut shifts: Vec<Vec<u8>> = (0..8)
+            .map(|shift| [&[b'x'; 8][..shift], &piece].concat())
+            .collect();
         // The length field, the type, a CRC that usually takes 5 bytes, and the length of the data.
         let is_aligned = |value: &Vec<u8>| {
-            let data = entry(self.last + 1, term, value);
+            let data = encode_entry(self.last + 1, term, value);
             let mut field = Vec::new();
             put_bytes(&mut field, 3, &data);
             (8 + field.len() - piece.len()) % 8 == 0
@@ -328,7 +330,9 @@ impl History {
     fn verify_intact_entries_are_found(&self, wal: &Wal<'_>, intact: &[bool]) {
         for entry in self.final_entries().into_values() {
             // The reader drops entries that a new leader may have replaced inside the damage.
-            let next_damage = intact[entry.record..].iter().position(|is| !is);
+            let next_damage = intact[entry.record..]
+                .iter()
+                .position(|is_intact| !is_intact);
             let may_be_replaced = next_damage.is_some() && entry.term != self.state.term;
             if intact[entry.record - 1] && intact[entry.record] && !may_be_replaced {
                 let found = wal.entry(entry.index).map(|found| found.term);
@@ -340,8 +344,9 @@ impl History {
     fn verify_losses_are_reported(&self, wal: &Wal<'_>) {
         let last = wal.last_entry().map_or(0, |entry| entry.index);
         let last_read = wal.last_entry().and_then(|found| {
-            let mut entries = self.entries.iter();
-            entries.find(|entry| (entry.index, entry.term) == (last, found.term))
+            self.entries
+                .iter()
+                .find(|entry| (entry.index, entry.term) == (last, found.term))
         });
         let last_read = last_read.map_or(0, |entry| entry.record);
         for entry in self.final_entries().into_values() {

@@ -29,12 +29,12 @@ fn is_refused(size: usize) -> bool {
     LIMIT.try_with(|limit| size > limit.get()).unwrap_or(false)
 }
 
-fn count(more: isize) {
-    let _ = ALLOCATIONS.try_with(|count| count.set(count.get() + usize::from(more > 0)));
+fn record_allocation(growth: isize) {
+    let _ = ALLOCATIONS.try_with(|count| count.set(count.get() + usize::from(growth > 0)));
     // An exiting thread frees memory after its thread-locals are destroyed.
     let _ = HELD.try_with(|held| {
         let (now, peak) = held.get();
-        held.set((now + more, peak.max(now + more)));
+        held.set((now + growth, peak.max(now + growth)));
     });
 }
 
@@ -46,7 +46,7 @@ unsafe impl GlobalAlloc for Counting {
         if is_refused(layout.size()) {
             return ptr::null_mut();
         }
-        count(layout.size() as isize);
+        record_allocation(layout.size() as isize);
         // SAFETY: the caller upholds the same contract.
         unsafe { System.alloc(layout) }
     }
@@ -55,7 +55,7 @@ unsafe impl GlobalAlloc for Counting {
         if is_refused(layout.size()) {
             return ptr::null_mut();
         }
-        count(layout.size() as isize);
+        record_allocation(layout.size() as isize);
         // SAFETY: the caller upholds the same contract.
         unsafe { System.alloc_zeroed(layout) }
     }
@@ -64,13 +64,13 @@ unsafe impl GlobalAlloc for Counting {
         if is_refused(size) {
             return ptr::null_mut();
         }
-        count(size as isize - layout.size() as isize);
+        record_allocation(size as isize - layout.size() as isize);
         // SAFETY: the caller upholds the same contract.
         unsafe { System.realloc(pointer, layout, size) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        count(-(layout.size() as isize));
+        record_allocation(-(layout.size() as isize));
         // SAFETY: the caller upholds the same contract.
         unsafe { System.dealloc(pointer, layout) }
     }
@@ -92,7 +92,7 @@ pub fn allocations_in<T>(work: impl FnOnce() -> T) -> (T, usize) {
 }
 
 /// Runs `work` while allocations of more than `limit` bytes fail.
-pub fn with_at_most<T>(limit: usize, work: impl FnOnce() -> T) -> T {
+pub fn with_allocation_limit<T>(limit: usize, work: impl FnOnce() -> T) -> T {
     LIMIT.set(limit);
     let done = work();
     LIMIT.set(usize::MAX);

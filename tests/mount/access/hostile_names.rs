@@ -75,7 +75,7 @@ fn is_terminal_control(c: char) -> bool {
 
 /// Returns the keys at each of the `depth` levels below `dir`. Asserts that every file name is a
 /// single, harmless path component.
-fn keys(dir: &Path, depth: usize) -> Vec<BTreeSet<String>> {
+fn keys_by_level(dir: &Path, depth: usize) -> Vec<BTreeSet<String>> {
     let mut found = vec![BTreeSet::new(); depth];
     for entry in fs::read_dir(dir).unwrap() {
         let entry = entry.unwrap();
@@ -93,7 +93,7 @@ fn keys(dir: &Path, depth: usize) -> Vec<BTreeSet<String>> {
         let found_by_name = fs::symlink_metadata(dir.join(&name)).unwrap();
         assert_eq!(found_by_name.file_type(), entry.file_type().unwrap());
         if found_by_name.is_dir() {
-            let below = keys(&path, depth - 1);
+            let below = keys_by_level(&path, depth - 1);
             for (all, new) in found[1..].iter_mut().zip(below) {
                 assert!(
                     all.is_empty() || *all == new,
@@ -112,7 +112,7 @@ fn no_name_leads_out_of_the_mount() {
     let case = case();
     case.sh("echo mine > passwd; mkdir etc; echo mine > etc/passwd; mkdir out; boltfs db mnt")
         .expect_success();
-    let found = keys(&case.join("mnt"), 2);
+    let found = keys_by_level(&case.join("mnt"), 2);
     let hex = |key: &[u8]| key.iter().map(|b| format!("{b:02x}")).collect::<String>();
     assert_eq!(found[0], KEYS.map(hex).into());
     let all: BTreeSet<String> = match &hostile_content().nodes[KEYS[0]] {
@@ -137,12 +137,12 @@ fn no_name_leads_out_of_the_mount() {
 
 /// Asserts that the output has no control characters, and contains `seen`.
 #[track_caller]
-fn assert_harmless(output: &Output, seen: &str) {
+fn assert_harmless(output: &Output, expected: &str) {
     for text in [&output.text(), &output.stderr] {
         assert!(!text.contains(is_terminal_control), "{text:?}");
     }
     let printed = format!("{}{}", output.text(), output.stderr);
-    assert!(printed.contains(seen), "{seen}: {output}");
+    assert!(printed.contains(expected), "{expected}: {output}");
 }
 
 /// The file name of the key that would clear the screen.
@@ -241,15 +241,16 @@ fn names_of_processes_do_not_control_the_terminal() {
     );
     assert_harmless(&case.boltfs(&["db", "mnt"]), shown);
     drop(holder);
-    let output = case.sh(
-        "d=$(echo d[!b]*) m=$(echo m[!n]*); boltfs \"$d\" \"$m\"; boltfs status || true; \
+    let output = case
+        .sh(
+            "d=$(echo d[!b]*) m=$(echo m[!n]*); boltfs \"$d\" \"$m\"; boltfs status || true; \
          boltfs \"$d\" mnt 2>&1 || true
          cd \"$m\"; ../s* 600 > /dev/null 2>&1 & sleeper=$!; cd ..
          until [ \"$(head -c 2 /proc/$sleeper/comm)\" = $'s\\e' ]; do sleep 0.05; done
          boltfs umount \"$m\" 2>&1 || kill $sleeper; wait $sleeper || true; boltfs umount \"$m\"; \
          boltfs check \"$d\"",
-    );
-    let output = output.expect_success();
+        )
+        .expect_success();
     assert_harmless(&output, r"/d\x1B[2J\xC2\x9B'$'2J' is mounted on ");
     assert_harmless(&output, r"/m\x1B[2J' is in use: s^[[2J<U+009B>2J (pid ");
     let bytes = std::ffi::OsStr::from_bytes(b"no\x1b[2J");

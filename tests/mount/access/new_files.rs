@@ -1,6 +1,6 @@
 //! The owner and mode of the files that boltfs creates next to a database.
 
-use crate::access::{case, script};
+use crate::access::{case, run_script};
 use crate::common::process::needs_root;
 
 /// Defines `run`, which creates every kind of file, and prints its mode and owner.
@@ -41,7 +41,7 @@ fn new_files_get_the_owner_and_mode_as_root() {
     for from in ["orig", snapshot] {
         for umask in ["000", "022", "077"] {
             for mode in [0o600, 0o640, 0o644, 0o604, 0o440] {
-                let output = script(
+                let output = run_script(
                     &case,
                     &format!(
                         "{EVERY_FILE} rm -rf db* bak* out*; cp {from} db; chown 65534:12 db; \
@@ -73,7 +73,7 @@ fn files_of_a_user_are_not_more_readable_as_root() {
         (12, 0o604, "--clear-groups", "600 65534:65534"),
         (65534, 0o660, "--clear-groups", "660 65534:65534"),
     ] {
-        let output = script(
+        let output = run_script(
             &case,
             &format!(
                 "rm -rf dir; mkdir dir dir/mnt; cp orig dir/db; cd dir; chown 65534:{group} . \
@@ -99,7 +99,7 @@ fn files_of_a_user_are_not_more_readable_as_root() {
 fn new_files_are_beside_the_database_not_its_link_as_root() {
     needs_root!();
     let case = case();
-    let output = script(
+    let output = run_script(
         &case,
         r#"
         mkdir -m 1777 open; mkdir -m 700 own; mv db own; nobody ln -s ../own/db open/link

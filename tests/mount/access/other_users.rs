@@ -1,6 +1,6 @@
 //! The access of other users to a mount with `allow_other`.
 
-use crate::access::{case, script};
+use crate::access::{case, run_script};
 use crate::common::process::needs_root;
 
 /// Tries every operation on a mount, and prints each result.
@@ -61,7 +61,7 @@ fn a_user_who_cannot_read_the_file_sees_nothing_as_root() {
     let case = case();
     std::fs::write(case.join("intruder"), INTRUDER).unwrap();
     // Root reads everything first, so that the kernel could answer from its caches.
-    let output = script(
+    let output = run_script(
         &case,
         r#"
         boltfs -o allow_other db mnt
@@ -152,7 +152,7 @@ fn only_readers_of_the_file_read_the_mount_as_root() {
         0o600, 0o640, 0o644, 0o604, 0o660, 0o666, 0o400, 0o444, 0o440, 0o700, 0o755, 0o4755,
     ];
     for mode in modes {
-        let output = script(
+        let output = run_script(
             &case,
             &format!(
                 "{PRINT_ACCESS} fresh; chown 1:2 db; chmod {mode:o} db; file=$(may db); \
@@ -163,9 +163,9 @@ fn only_readers_of_the_file_read_the_mount_as_root() {
             ),
         );
         let text = output.expect_success().text();
-        let (may, modes) = text.split_once('\n').unwrap();
-        let (file, mount) = may[1..may.len() - 1].split_once("][").unwrap();
-        assert_eq!(file, mount, "{mode:o}: {text}");
+        let (access, modes) = text.split_once('\n').unwrap();
+        let (file_access, mount_access) = access[1..access.len() - 1].split_once("][").unwrap();
+        assert_eq!(file_access, mount_access, "{mode:o}: {text}");
         let file = mode & 0o666;
         let dir = file | (file & 0o444) >> 2;
         let expected =
@@ -208,7 +208,7 @@ fn a_mount_grants_no_more_than_the_acl_as_root() {
         let list = list
             .map(|(tag, permissions, id)| format!("({tag}, {permissions}, {id})"))
             .join(", ");
-        let output = script(
+        let output = run_script(
             &case,
             &format!(
                 "{PRINT_ACCESS} mkdir -p disk; mount -t tmpfs none disk; \

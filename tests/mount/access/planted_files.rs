@@ -1,7 +1,7 @@
 //! Another user plants files and links under predictable names in a world-writable directory.
 //! boltfs must neither write to them nor trust them.
 
-use crate::access::{case, script};
+use crate::access::{case, run_script};
 use crate::common::process::{Output, needs_root};
 
 /// Defines `plant KIND NAME`, which plants a file, and `untouched`, which fails if the target of a
@@ -40,8 +40,8 @@ const KINDS: [&str; 7] = [
 
 /// Runs a bash script after [`PLANT`] in a new directory, with `$kind` set to `kind`.
 #[track_caller]
-fn planted(kind: &str, lines: &str) -> Output {
-    script(&case(), &format!("kind={kind}\n{PLANT}{lines}"))
+fn run_with_plant(kind: &str, lines: &str) -> Output {
+    run_script(&case(), &format!("kind={kind}\n{PLANT}{lines}"))
 }
 
 const SNAPSHOT: &str = concat!(
@@ -54,7 +54,7 @@ const SNAPSHOT: &str = concat!(
 fn a_planted_journal_is_left_alone_as_root() {
     needs_root!();
     for kind in KINDS {
-        let output = planted(
+        let output = run_with_plant(
             kind,
             r#"
             fresh; plant $kind open/db.boltfs-journal; ls -lR open > listed
@@ -88,7 +88,7 @@ fn a_planted_journal_is_left_alone_as_root() {
 fn a_journal_of_another_user_is_refused_as_root() {
     needs_root!();
     let case = case();
-    let output = script(
+    let output = run_script(
         &case,
         r#"
         mkdir -m 1777 open; cp orig open/db; boltfs open/db mnt; echo planted > mnt/b/k
@@ -125,7 +125,7 @@ fn backup_and_output_follow_no_link_as_root() {
                 ls -ld open/new | cmp - listed; untouched; cmp open/db orig
                 rm -rf open/new; boltfs umount mnt 2>&1; [ -f open/new ]; untouched
             "#;
-            let output = planted(kind, &format!("option={option}{lines}"));
+            let output = run_with_plant(kind, &format!("option={option}{lines}"));
             let text = output.expect_success().text();
             assert!(text.starts_with("boltfs: the "), "{kind}: {text}");
             assert!(text.contains("exists already"), "{kind}: {text}");
@@ -156,8 +156,8 @@ fn a_planted_temporary_name_is_not_followed_as_root() {
                 }
                 untouched; ls -A open; stat -c %a open/db; boltfs check open/db > /dev/null
             "#;
-            let output = planted(kind, &format!("fresh {SNAPSHOT}; {first}; {then}{lines}"));
-            let output = output.expect_success();
+            let output = run_with_plant(kind, &format!("fresh {SNAPSHOT}; {first}; {then}{lines}"))
+                .expect_success();
             let text = output.text();
             assert!(text.ends_with("\ndb\n600\n"), "{kind}: {output}");
             if kind == "directory" {
@@ -182,7 +182,7 @@ fn a_planted_temporary_name_is_not_followed_as_root() {
 fn a_rescue_file_avoids_a_planted_name_as_root() {
     needs_root!();
     for kind in KINDS {
-        let output = planted(
+        let output = run_with_plant(
             kind,
             r#"
             fresh; mkdir -m 700 tmp; export TMPDIR=$PWD/tmp; boltfs open/db mnt; echo new > mnt/b/k
@@ -190,8 +190,8 @@ fn a_rescue_file_avoids_a_planted_name_as_root() {
             plant $kind open/db.rescued-$pid
             mv open/db open/old; not boltfs umount mnt 2>&1; untouched; stat -c '%a %n' tmp/*
             "#,
-        );
-        let output = output.expect_success();
+        )
+        .expect_success();
         let text = output.text();
         assert!(text.contains("/tmp/db.rescued-"), "{kind}: {output}");
         assert!(text.contains("\n600 tmp/db.rescued-"), "{kind}: {output}");
@@ -203,7 +203,7 @@ fn a_rescue_file_avoids_a_planted_name_as_root() {
 fn a_new_database_follows_no_link_as_root() {
     needs_root!();
     for kind in KINDS {
-        let output = planted(
+        let output = run_with_plant(
             kind,
             r#"
             plant $kind open/new; ls -ld open/* > listed

@@ -9,7 +9,7 @@ const OLD: &[u8] = b"\x08\x01\x12\x15\x12\x03one\x1a\x0e127.0.0.1:8201";
 const NEW: &[u8] = b"\x08\x01\x12\x19\x12\x07vault-1\x1a\x0e127.0.0.1:8201";
 
 /// Returns the value that bbolt reads at `key` of the bucket `config`.
-fn config(case: &Case, key: &str) -> Option<Vec<u8>> {
+fn config_value(case: &Case, key: &str) -> Option<Vec<u8>> {
     let content = case.content();
     let value = content.value(&[b"config".to_vec()], key.as_bytes());
     value.map(<[u8]>::to_vec)
@@ -34,7 +34,7 @@ fn every_way_to_edit_stores_protobuf() {
         let case = Case::of_program("vault");
         let lines = format!("k=config/latest_config\n{way}");
         case.sh(&lines).expect_success();
-        assert_eq!(config(&case, "latest_config").unwrap(), NEW, "{way}");
+        assert_eq!(config_value(&case, "latest_config").unwrap(), NEW, "{way}");
     }
 }
 
@@ -90,7 +90,7 @@ fn a_copied_or_moved_file_stays_binary() {
             let lines =
                 format!("k=config/latest_config new=config/new; {start}; {way}; cd ..; {end}");
             case.sh(&lines).expect_success();
-            assert_eq!(config(&case, "new").unwrap(), expected, "{lines}");
+            assert_eq!(config_value(&case, "new").unwrap(), expected, "{lines}");
         }
     }
     // A copy over another value keeps its own encoding, and plain JSON stays plain.
@@ -100,9 +100,9 @@ fn a_copied_or_moved_file_stays_binary() {
          boltfs --values json db mnt; cd mnt/config; cp latest_config packed; cp plain copy
          printf '{\"b\":2}' >new; cd ../..; boltfs umount mnt")
         .expect_success();
-    assert_eq!(config(&case, "packed").unwrap(), OLD);
-    assert_eq!(config(&case, "copy").unwrap(), b"{\"a\":1}");
-    assert_eq!(config(&case, "new").unwrap(), b"{\"b\":2}");
+    assert_eq!(config_value(&case, "packed").unwrap(), OLD);
+    assert_eq!(config_value(&case, "copy").unwrap(), b"{\"a\":1}");
+    assert_eq!(config_value(&case, "new").unwrap(), b"{\"b\":2}");
 }
 
 // Proves V20, V36.
@@ -126,13 +126,13 @@ fn json_that_cannot_be_encoded_is_not_committed() {
     for (edit, message) in edits {
         let case = Case::of_program("vault");
         let before = fs::read(case.db()).unwrap();
-        let output = case.sh(&format!(
+        case.sh(&format!(
             "k=config/latest_config; boltfs --values json db mnt; (cd mnt; {edit})
              not boltfs umount mnt 2>msgs; grep -F '{message}' msgs; boltfs umount --discard mnt
              boltfs export --values json db files; (cd files; {edit})
              not boltfs apply files 2>msgs; grep -F '{message}' msgs"
-        ));
-        output.expect_success();
+        ))
+        .expect_success();
         assert!(fs::read(case.db()).unwrap() == before, "{edit}");
     }
     let case = Case::of_program("vault");
@@ -140,7 +140,10 @@ fn json_that_cannot_be_encoded_is_not_committed() {
          not boltfs put --values json db config/latest_config json
          boltfs put --values json --force db config/latest_config json")
         .expect_success();
-    assert_eq!(config(&case, "latest_config").unwrap(), b"{\"1\":[[]]}");
+    assert_eq!(
+        config_value(&case, "latest_config").unwrap(),
+        b"{\"1\":[[]]}"
+    );
 }
 
 // Proves V7.
@@ -167,7 +170,7 @@ fn recovery_needs_the_same_values_option() {
              boltfs {recover} --values json db mnt; boltfs umount mnt"
         ))
         .expect_success();
-        assert_eq!(config(&case, "latest_config").unwrap(), NEW);
+        assert_eq!(config_value(&case, "latest_config").unwrap(), NEW);
     }
 }
 

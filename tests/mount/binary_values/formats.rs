@@ -6,22 +6,23 @@ const MEMBER: &[u8] = b"\x08\x01\x12\x0c\x12\x03one\x1a\x05a:820";
 const NOON: &[u8] = b"\x01\0\0\0\x0e\xe1\x0f\xe5\xc0\0\0\0\0\xff\xff";
 
 /// Returns the JSON of `value` without indentation.
-fn compact(value: &[u8]) -> String {
+fn compact_json(value: &[u8]) -> String {
     let text = String::from_utf8(shown(value).expect("the value is shown as JSON")).unwrap();
-    let lines = text.lines().map(|line| line.trim().replace("\": ", "\":"));
-    lines.collect()
+    text.lines()
+        .map(|line| line.trim().replace("\": ", "\":"))
+        .collect()
 }
 
-fn saved(content: impl AsRef<[u8]>, stored: &[u8]) -> Outcome {
+fn save_over(content: impl AsRef<[u8]>, stored: &[u8]) -> Outcome {
     save(content.as_ref(), Some(stored), &|_| Lookup::Unknown)
 }
 
 /// Asserts that replacing `from` by `to` in the JSON of `stored` results in `expected`.
 #[track_caller]
 fn assert_edit(stored: &[u8], from: &str, to: &str, expected: &[u8]) {
-    let text = compact(stored);
+    let text = compact_json(stored);
     assert!(text.contains(from), "{text}");
-    let outcome = saved(text.replace(from, to), stored);
+    let outcome = save_over(text.replace(from, to), stored);
     assert_eq!(outcome, Outcome::Encoded(expected.to_vec()), "{text}");
 }
 
@@ -52,7 +53,7 @@ fn each_format_has_its_json() {
         (NOON, r#""2026-01-31T12:00:00Z""#),
     ];
     for (value, json) in rows {
-        assert_eq!(compact(value), json);
+        assert_eq!(compact_json(value), json);
     }
 }
 
@@ -95,7 +96,7 @@ fn unchanged_fields_keep_their_bytes_and_changed_ones_their_type() {
         b"\x82\xa1a\xd1\0\xc8\xa1b\xca\x3f\x80\0\0",
     );
     assert_eq!(
-        saved(r#"{"b":1,"a":5}"#, wide),
+        save_over(r#"{"b":1,"a":5}"#, wide),
         Outcome::Encoded(wide.to_vec())
     );
 
@@ -126,13 +127,16 @@ fn unchanged_fields_keep_their_bytes_and_changed_ones_their_type() {
     let json = b"\x01{\"a\": \"<\\u00e9\", \"b\": [1.0, 2]}\n";
     let expected = b"\x01{\"a\": \"<\\u00e9\", \"b\": [1.0, 3]}\n";
     assert_eq!(
-        saved(r#"{"a":"<é","b":[1,3]}"#, json),
+        save_over(r#"{"a":"<é","b":[1,3]}"#, json),
         Outcome::Encoded(expected.to_vec())
     );
 
     let in_zone = b"\x01\0\0\0\x0e\xe1\x0f\xe5\xc0\0\0\0\x05\0\x78";
     assert_edit(NOON, "12:00:00Z", "14:00:00.000000005+02:00", in_zone);
-    assert_eq!(compact(in_zone), r#""2026-01-31T14:00:00.000000005+02:00""#);
+    assert_eq!(
+        compact_json(in_zone),
+        r#""2026-01-31T14:00:00.000000005+02:00""#
+    );
 }
 
 // Proves V33.
@@ -142,10 +146,10 @@ fn protobuf_fields_can_be_added_and_repeated() {
     assert_edit(MEMBER, "820\"", "820\",\"1\":true", voter);
     let two = [MEMBER, b"\x12\x05\x12\x03two"].concat();
     let json = r#"{"1":1,"2":[{"2":"one","3":"a:820"},{"2":"two"}]}"#;
-    assert_eq!(saved(json, MEMBER), Outcome::Encoded(two));
+    assert_eq!(save_over(json, MEMBER), Outcome::Encoded(two));
     // A message that has lost its only text can still be edited.
     assert_eq!(
-        saved(r#"{"1":2}"#, b"\x08\x01"),
+        save_over(r#"{"1":2}"#, b"\x08\x01"),
         Outcome::Encoded(b"\x08\x02".to_vec())
     );
 }
@@ -165,9 +169,12 @@ fn line_endings_and_text_encodings_do_not_change_the_bytes() {
     ];
     let expected = b"\x08\x01\x12\x0c\x12\x03two\x1a\x05a:820";
     for content in contents {
-        assert_eq!(saved(content, MEMBER), Outcome::Encoded(expected.to_vec()));
+        assert_eq!(
+            save_over(content, MEMBER),
+            Outcome::Encoded(expected.to_vec())
+        );
     }
-    assert_eq!(saved(expected, MEMBER), Outcome::Other);
+    assert_eq!(save_over(expected, MEMBER), Outcome::Other);
 }
 
 // Proves V20.
@@ -214,7 +221,7 @@ fn an_edit_that_cannot_be_encoded_is_refused_with_the_field() {
         (NOON, br#""2026-02-31T12:00:00Z""#, "expected a time"),
     ];
     for (stored, content, expected) in rows {
-        let outcome = saved(content, stored);
+        let outcome = save_over(content, stored);
         let is_refused = matches!(&outcome, Outcome::Refused(why) if why.contains(expected));
         assert!(is_refused, "{expected}: {outcome:?}");
     }

@@ -27,14 +27,14 @@ enum Model {
     Map(Vec<(u64, Model)>),
 }
 
-fn text(rng: &mut Rng) -> Model {
+fn random_text(rng: &mut Rng) -> Model {
     let len = *rng.pick(&[3, 5, 31, 32, 127, 128, 300]);
     let letters = ['a', 'Z', ' ', '"', '\\', '<', 'é', '😀'];
     Model::Text((0..len).map(|_| *rng.pick(&letters)).collect())
 }
 
 fn random_map(rng: &mut Rng, depth: usize) -> Model {
-    let mut fields = vec![(1, text(rng))];
+    let mut fields = vec![(1, random_text(rng))];
     for index in 1..rng.range(1, 6) as u64 {
         let prototype = match rng.below(if depth < 3 { 7 } else { 5 }) {
             0 => Model::Unsigned(0),
@@ -75,7 +75,7 @@ impl Model {
         match self {
             Model::Unsigned(_) => Model::Unsigned(magnitude),
             Model::Negative(_) => Model::Negative(-1 - magnitude),
-            Model::Text(_) => text(rng),
+            Model::Text(_) => random_text(rng),
             Model::Bytes(_) => {
                 let len = rng.below(40);
                 Model::Bytes([vec![0xff; 4], rng.bytes(len)].concat())
@@ -114,7 +114,7 @@ impl Model {
                 match rng.below(6) {
                     0 => {
                         let (last_number, _) = fields[fields.len() - 1];
-                        fields.push((last_number + 1, text(rng)));
+                        fields.push((last_number + 1, random_text(rng)));
                     }
                     1 if at > 0 => {
                         fields.remove(at);
@@ -129,7 +129,7 @@ impl Model {
         }
     }
 
-    fn json(&self, format: Format) -> Value {
+    fn to_json(&self, format: Format) -> Value {
         match self {
             Model::Unsigned(n) | Model::Negative(n) if n.unsigned_abs() > 1 << 53 => {
                 json!(n.to_string())
@@ -138,16 +138,16 @@ impl Model {
             Model::Text(text) => json!(text),
             Model::Bytes(bytes) => json!(format!("0x{}", to_hex(bytes))),
             Model::Time(time) => json!(time.to_string()),
-            Model::List(items) => items.iter().map(|item| item.json(format)).collect(),
+            Model::List(items) => items.iter().map(|item| item.to_json(format)).collect(),
             Model::Map(fields) => fields
                 .iter()
-                .map(|(number, field)| (name(*number, format), field.json(format)))
+                .map(|(number, field)| (field_name(*number, format), field.to_json(format)))
                 .collect(),
         }
     }
 
     /// Returns the bytes of a whole value, or the content of a string.
-    fn bytes(&self, format: Format) -> Vec<u8> {
+    fn to_bytes(&self, format: Format) -> Vec<u8> {
         let mut out = Vec::new();
         match self {
             Model::Text(text) => out.extend(text.as_bytes()),
@@ -161,28 +161,30 @@ impl Model {
             }
             Model::Map(fields) if format == Format::Protobuf => {
                 for (number, field) in fields {
-                    field.protobuf(*number, &mut out);
+                    field.write_protobuf(*number, &mut out);
                 }
             }
-            _ => self.msgpack(&mut out),
+            _ => self.write_msgpack(&mut out),
         }
         out
     }
 
-    fn protobuf(&self, number: u64, out: &mut Vec<u8>) {
+    fn write_protobuf(&self, number: u64, out: &mut Vec<u8>) {
         match self {
             Model::Unsigned(n) | Model::Negative(n) => {
                 out.extend([varint(number << 3), varint(*n as u64)].concat());
             }
-            Model::List(items) => items.iter().for_each(|item| item.protobuf(number, out)),
+            Model::List(items) => items
+                .iter()
+                .for_each(|item| item.write_protobuf(number, out)),
             _ => {
-                let bytes = self.bytes(Format::Protobuf);
+                let bytes = self.to_bytes(Format::Protobuf);
                 out.extend([varint(number << 3 | 2), varint(bytes.len() as u64), bytes].concat());
             }
         }
     }
 
-    fn msgpack(&self, out: &mut Vec<u8>) {
+    fn write_msgpack(&self, out: &mut Vec<u8>) {
         let format = Format::OldMessagePack;
         match self {
             Model::Unsigned(n) | Model::Negative(n) => {
@@ -190,17 +192,17 @@ impl Model {
             }
             Model::List(items) => {
                 rmp::encode::write_array_len(out, items.len() as u32).unwrap();
-                items.iter().for_each(|item| item.msgpack(out));
+                items.iter().for_each(|item| item.write_msgpack(out));
             }
             Model::Map(fields) => {
                 rmp::encode::write_map_len(out, fields.len() as u32).unwrap();
                 for (number, field) in fields {
-                    Model::Text(name(*number, format)).msgpack(out);
-                    field.msgpack(out);
+                    Model::Text(field_name(*number, format)).write_msgpack(out);
+                    field.write_msgpack(out);
                 }
             }
             _ => {
-                let bytes = self.bytes(format);
+                let bytes = self.to_bytes(format);
                 match bytes.len() as u16 {
                     len @ ..32 => out.push(0xa0 | len as u8),
                     len => out.extend([0xda, (len >> 8) as u8, len as u8]),
@@ -211,7 +213,7 @@ impl Model {
     }
 }
 
-fn name(number: u64, format: Format) -> String {
+fn field_name(number: u64, format: Format) -> String {
     match format {
         Format::Protobuf => number.to_string(),
         Format::OldMessagePack => format!("Field{number}"),
@@ -225,14 +227,14 @@ fn an_edit_gives_the_bytes_that_an_encoder_writes_for_the_edited_value() {
         let format = *rng.pick(&[Format::Protobuf, Format::OldMessagePack]);
         let mut model = random_map(rng, 0);
         for _ in 0..3 {
-            let stored = model.bytes(format);
+            let stored = model.to_bytes(format);
             let text = shown(&stored).expect("the value is shown as JSON");
             let read: Value = serde_json::from_slice(&text).unwrap();
-            assert_eq!(read, model.json(format));
+            assert_eq!(read, model.to_json(format));
             model.edit(rng);
-            let edited = model.json(format).to_string();
+            let edited = model.to_json(format).to_string();
             let saved = save(edited.as_bytes(), Some(&stored), &|_| Lookup::Unknown);
-            assert_eq!(saved, Outcome::Encoded(model.bytes(format)), "{edited}");
+            assert_eq!(saved, Outcome::Encoded(model.to_bytes(format)), "{edited}");
         }
     });
 }

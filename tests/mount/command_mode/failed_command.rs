@@ -4,7 +4,7 @@ use crate::common::case::Case;
 use crate::common::process::{Output, run};
 
 /// Runs a failing command on a terminal, and types `answer` at the prompt.
-fn at_a_terminal(case: &Case, answer: &str) -> Output {
+fn fail_at_a_terminal(case: &Case, answer: &str) -> Output {
     let line = format!(
         "{{ for n in $(seq 300); do grep -q 'later .k..' msgs && break; sleep 0.1; done; \
          echo {answer}; sleep 1; }} |
@@ -17,7 +17,7 @@ fn at_a_terminal(case: &Case, answer: &str) -> Output {
 #[test]
 fn a_terminal_gets_a_prompt_to_commit_discard_or_keep() {
     let case = Case::new();
-    let output = at_a_terminal(&case, "c");
+    let output = fail_at_a_terminal(&case, "c");
     // tests/messages has no terminal, so the question and its outcomes are checked here.
     for message in [
         "the command ended with exit status 3, and 2 changes to ",
@@ -31,14 +31,14 @@ fn a_terminal_gets_a_prompt_to_commit_discard_or_keep() {
     assert_eq!(case.value("b", "k"), None);
 
     let case = Case::new();
-    let output = at_a_terminal(&case, "d");
+    let output = fail_at_a_terminal(&case, "d");
     assert!(output.text().contains("discarded 2 changes"), "{output}");
     assert_eq!(output.code(), Some(3), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
     assert!(!case.join("db.boltfs-journal").exists());
 
     let case = Case::new();
-    let output = at_a_terminal(&case, "k");
+    let output = fail_at_a_terminal(&case, "k");
     assert!(output.text().contains("nothing was committed"), "{output}");
     assert_eq!(output.code(), Some(125), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));

@@ -6,7 +6,7 @@ use crate::common::case::{Case, assert_failed};
 use crate::common::process::Output;
 
 /// Creates a case whose killed mount has left the key `b/kept` in the journal.
-fn killed() -> Case {
+fn case_with_journal() -> Case {
     let case = Case::rich();
     case.sh("boltfs db mnt; echo kept > mnt/b/kept")
         .expect_success();
@@ -14,7 +14,7 @@ fn killed() -> Case {
     case
 }
 
-fn journal(case: &Case) -> String {
+fn journal_listing(case: &Case) -> String {
     case.boltfs(&["journal", "db.boltfs-journal"])
         .expect_success()
         .text()
@@ -23,9 +23,9 @@ fn journal(case: &Case) -> String {
 // Proves T25.
 #[test]
 fn a_failed_command_keeps_the_recovered_edits() {
-    let case = killed();
+    let case = case_with_journal();
     let before = fs::read(case.db()).unwrap();
-    let edits = journal(&case);
+    let edits = journal_listing(&case);
     let kept = format!("still in {}", case.join("db.boltfs-journal").display());
     // A command that cannot be run, one that fails, and one that is killed.
     for (command, status) in [
@@ -40,13 +40,13 @@ fn a_failed_command_keeps_the_recovered_edits() {
         let output = case.sh(&format!("boltfs --recover db mnt -- {command}"));
         assert_failed(&output, status, "discarded the command's edits");
         assert_failed(&output, status, &kept);
-        assert_eq!(journal(&case), edits, "{command}");
+        assert_eq!(journal_listing(&case), edits, "{command}");
         assert!(fs::read(case.db()).unwrap() == before);
     }
     // A mount without `--recover` is still refused.
     assert_failed(&case.boltfs(&["db", "mnt"]), 1, "Mount with --recover");
-    let output = case.sh("boltfs --recover db mnt -- sh -c 'rm mnt/b/text'");
-    output.expect_success();
+    case.sh("boltfs --recover db mnt -- sh -c 'rm mnt/b/text'")
+        .expect_success();
     assert_eq!(case.value("b", "kept").as_deref(), Some("kept\n"));
     assert_eq!(case.value("b", "text"), None);
     assert!(!case.join("db.boltfs-journal").exists());
@@ -55,7 +55,7 @@ fn a_failed_command_keeps_the_recovered_edits() {
 // Proves T25.
 #[test]
 fn a_commit_or_discard_by_the_command_settles_the_recovered_edits() {
-    let case = killed();
+    let case = case_with_journal();
     let output = case.sh(
         "boltfs --recover db mnt -- sh -c 'echo commit > mnt/.boltfs/control; \
          echo more > mnt/b/more; exit 3'",
@@ -65,7 +65,7 @@ fn a_commit_or_discard_by_the_command_settles_the_recovered_edits() {
     assert_eq!(case.value("b", "more"), None);
     assert!(!case.join("db.boltfs-journal").exists());
 
-    let case = killed();
+    let case = case_with_journal();
     let output = case.sh(
         "boltfs --recover db mnt -- sh -c 'echo discard > mnt/.boltfs/control; \
          echo more > mnt/b/more; exit 3'",
@@ -89,7 +89,7 @@ fn assert_warns(output: Output, parts: &[&str]) {
 // Proves T62.
 #[test]
 fn commands_report_an_existing_journal() {
-    let case = killed();
+    let case = case_with_journal();
     let refused = case.boltfs(&["db", "mnt"]);
     for part in [
         &format!("{} holds 2 edits", case.join("db.boltfs-journal").display()),

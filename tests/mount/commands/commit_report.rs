@@ -26,8 +26,8 @@ const STEPS: &[&str] = &[
 /// Removes the parts of a report that may differ: the database's path, progress messages, and
 /// advice that depends on whether the database is mounted.
 fn normalized(case: &Case, message: &str) -> String {
-    let lines = message.split_inclusive('\n');
-    let message: String = lines
+    let message: String = message
+        .split_inclusive('\n')
         .filter(|line| !line.contains(": still at work on "))
         .filter(|line| !line.contains("to undo this") && !line.contains("raise the sequence"))
         .collect();

@@ -13,8 +13,10 @@ fn du_in_a_mount_agrees() {
     let stats: Value = serde_json::from_slice(&stats.stdout).unwrap();
     // Without `--raw`, JSON would be indented and so longer.
     case.boltfs(&["-r", "--raw", "db", "mnt"]).expect_success();
-    let du = case.sh("cd mnt; du -s --apparent-size -B1 -- *; du -s --apparent-size -B1 .");
-    let du = du.expect_success().text();
+    let du = case
+        .sh("cd mnt; du -s --apparent-size -B1 -- *; du -s --apparent-size -B1 .")
+        .expect_success()
+        .text();
     let mut lines = 0;
     for line in du.lines() {
         let (bytes, name) = line.split_once('\t').unwrap();

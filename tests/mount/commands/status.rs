@@ -9,7 +9,7 @@ use crate::common::process::is_root;
 #[test]
 fn status_warns_of_edits_without_a_journal() {
     if !is_root() {
-        return warns_in_a_read_only_directory();
+        return assert_warning_in_a_read_only_directory();
     }
     let case = Case::new();
     // Only root can write to the directory, and another user owns the database.
@@ -27,7 +27,7 @@ fn status_warns_of_edits_without_a_journal() {
 }
 
 /// The variant for an ordinary user, who removes the write permission of the directory.
-fn warns_in_a_read_only_directory() {
+fn assert_warning_in_a_read_only_directory() {
     let case = Case::new();
     case.sh(
         "mkdir dir; mv db dir/db; chmod 500 dir; boltfs dir/db mnt; echo x > mnt/b/k

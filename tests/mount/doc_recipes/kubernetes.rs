@@ -1,6 +1,6 @@
 //! Runs the tables of docs/kubernetes.md.
 
-use super::{SAMPLE, rows, sample};
+use super::{SAMPLE, sample, table_rows};
 
 /// The way to run one row of a table.
 struct Row {
@@ -172,9 +172,9 @@ const ROWS: &[Row] = &[
 #[test]
 fn each_row_of_the_tables_works() {
     let rows = [
-        rows("docs/kubernetes.md", "Read without etcd"),
-        rows("docs/kubernetes.md", "Edit"),
-        rows("docs/kubernetes.md", "Bring back what was deleted"),
+        table_rows("docs/kubernetes.md", "Read without etcd"),
+        table_rows("docs/kubernetes.md", "Edit"),
+        table_rows("docs/kubernetes.md", "Bring back what was deleted"),
     ]
     .concat();
     assert_eq!(rows.len(), ROWS.len(), "{rows:#?}");

@@ -1,6 +1,6 @@
 //! Runs the table "Names and values" of docs/use.md.
 
-use super::rows;
+use super::table_rows;
 use crate::common::case::Case;
 use crate::common::tree::{Node, Tree};
 use crate::common::{Options, Oracle};
@@ -102,7 +102,7 @@ fn each_row_of_names_and_values_works() {
             .create(db, &Tree { seq: 0, nodes }, Options::default())
             .unwrap();
     });
-    let rows = rows("docs/use.md", "Names and values");
+    let rows = table_rows("docs/use.md", "Names and values");
     assert_eq!(rows.len(), NAMES.len(), "{rows:#?}");
     for ((task, commands), row) in rows.iter().zip(NAMES) {
         assert_eq!(task, row.task);

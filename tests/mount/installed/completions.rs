@@ -4,15 +4,19 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use super::printed;
+use super::stdout_of;
 use crate::common::TempDir;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{run, sh};
 
 /// Returns a directory with the completions of `shell`, a database and a mount point.
-fn place(shell: &str, file: &str) -> TempDir {
+fn prepare_home(shell: &str, file: &str) -> TempDir {
     let dir = TempDir::new(shell);
-    fs::write(dir.join(file), printed(&["generate", "completions", shell])).unwrap();
+    fs::write(
+        dir.join(file),
+        stdout_of(&["generate", "completions", shell]),
+    )
+    .unwrap();
     fs::create_dir_all(dir.join("files/my-mnt")).unwrap();
     fs::write(dir.join("files/my-db"), "").unwrap();
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-sample.db");
@@ -32,7 +36,7 @@ fn place(shell: &str, file: &str) -> TempDir {
     dir
 }
 
-/// Ways to type a database that has the bucket `lease`. The home is the [`place`].
+/// Ways to type a database that has the bucket `lease`. `~` is from [`prepare_home`].
 const DATABASES: [&str; 4] = [
     "~/files/real.db",
     "with\\ space.db",
@@ -41,18 +45,18 @@ const DATABASES: [&str; 4] = [
 ];
 
 /// Returns a `PATH` with `boltfs`, which the shell runs to list the paths in a database.
-fn path() -> String {
+fn path_with_boltfs() -> String {
     let directory = Path::new(BOLTFS).parent().expect("it lies in a directory");
     format!("{}:{}", directory.display(), std::env::var("PATH").unwrap())
 }
 
 /// Returns the completions that bash offers for the last of the words.
-fn bash(dir: &Path, words: &[&str]) -> Vec<String> {
+fn bash_completions(dir: &Path, words: &[&str]) -> Vec<String> {
     let last = words.len() - 1;
     let script = format!(
         "PATH={}; HOME=$PWD/..; source ../boltfs; COMP_WORDS=({}); COMP_CWORD={last}
          _boltfs_paths boltfs '{}' '{}'; printf '%s\\n' \"${{COMPREPLY[@]}}\"; complete -p boltfs",
-        path(),
+        path_with_boltfs(),
         Vec::from_iter(words.iter().map(|word| format!("'{word}'"))).join(" "),
         words[last],
         words[last - 1],
@@ -65,14 +69,14 @@ fn bash(dir: &Path, words: &[&str]) -> Vec<String> {
 
 #[test]
 fn bash_completes() {
-    let dir = place("bash", "boltfs");
-    let offers = |words: &[&str]| bash(dir.path(), words);
+    let dir = prepare_home("bash", "boltfs");
+    let offers = |words: &[&str]| bash_completions(dir.path(), words);
     assert!(offers(&["boltfs", "um"]).contains(&"umount".to_owned()));
     assert!(offers(&["boltfs", "--rea"]).contains(&"--read-only".to_owned()));
     assert!(offers(&["boltfs", "umount", "--d"]).contains(&"--discard".to_owned()));
     let all = offers(&["boltfs", "-"]).join(" ");
     assert!(!all.contains("serving"), "{all}");
-    // Paths inside of a database.
+    // Paths inside a database.
     let paths = offers(&["boltfs", "cat", "--raw", "real.db", "members/8"]);
     assert_eq!(paths[0], "members/80020537c70f3495");
     assert!(offers(&["boltfs", "rm", "real.db", "mem"]).contains(&"members/".to_owned()));
@@ -80,7 +84,7 @@ fn bash_completes() {
         let paths = offers(&["boltfs", "cat", database, "lea"]);
         assert_eq!(paths[0], "lease/", "{database}");
     }
-    // A database is as good as a command, and no command comes after it.
+    // The first word can be a database instead of a command. No command follows a database.
     assert!(offers(&["boltfs", "my"]).contains(&"my-db".to_owned()));
     assert!(!offers(&["boltfs", "my-db", "m"]).contains(&"mv".to_owned()));
     let keys = offers(&["boltfs", "etcd", "get", "cluster.db", "/registry/conf"]);
@@ -89,13 +93,13 @@ fn bash_completes() {
 
 #[test]
 fn fish_completes() {
-    let dir = place("fish", "boltfs.fish");
+    let dir = prepare_home("fish", "boltfs.fish");
     let offers = |line: &str| {
         let script = format!("source ../boltfs.fish; complete -C '{line}'");
         let output = run(Command::new("fish")
             .args(["--no-config", "-c", &script])
             .env("HOME", dir.path())
-            .env("PATH", path())
+            .env("PATH", path_with_boltfs())
             .current_dir(dir.join("files")));
         output.expect_success().text()
     };
@@ -115,12 +119,12 @@ fn fish_completes() {
     assert!(keys.contains("/registry/configmaps/"), "{keys}");
 }
 
-/// zsh completes only on a terminal: a line is typed there, with tabs, and what the shell makes of
-/// it comes out as the arguments of a function.
+/// zsh completes only on a terminal. The test types a line with tabs, and a shell function named
+/// `boltfs` records the completed arguments.
 #[test]
 fn zsh_completes() {
-    let dir = place("zsh", "_boltfs");
-    let typed = |line: &str, wait: u32| {
+    let dir = prepare_home("zsh", "_boltfs");
+    let type_line = |line: &str, wait: u32| {
         let rc = "PS1= RPS1= PROMPT_EOL_MARK=; unset zle_bracketed_paste
             fpath=(.. $fpath); autoload -U compinit; compinit -D -u; \
                   boltfs() { print -r -- \"<$*>\" > ../out }";
@@ -134,44 +138,44 @@ fn zsh_completes() {
             .env("ZDOTDIR", dir.path())
             .env("HOME", dir.path())
             .env("TERM", "dumb")
-            .env("PATH", path())
+            .env("PATH", path_with_boltfs())
             .current_dir(dir.join("files")));
         fs::read_to_string(dir.join("out")).unwrap_or_else(|e| panic!("{e}: {output}"))
     };
     // zsh does not signal the end of a completion, so a busy machine gets longer delays.
-    let completes = |line: &str, wanted: &str| {
-        let mut told = String::new();
+    let assert_completes = |line: &str, expected: &str| {
+        let mut arguments = String::new();
         for wait in [1, 4, 12] {
-            told = typed(line, wait);
-            if told.trim() == wanted {
+            arguments = type_line(line, wait);
+            if arguments.trim() == expected {
                 return;
             }
         }
-        assert_eq!(told.trim(), wanted, "{line}");
+        assert_eq!(arguments.trim(), expected, "{line}");
     };
-    completes("boltfs um\\t my-m\\t", "<umount my-mnt>");
-    completes("boltfs my-d\\t my-m\\t", "<my-db my-mnt>");
-    completes(
+    assert_completes("boltfs um\\t my-m\\t", "<umount my-mnt>");
+    assert_completes("boltfs my-d\\t my-m\\t", "<my-db my-mnt>");
+    assert_completes(
         "boltfs --read\\t my-d\\t my-m\\t",
         "<--read-only my-db my-mnt>",
     );
-    completes(
+    assert_completes(
         "boltfs umount --dis\\t my-m\\t",
         "<umount --discard my-mnt>",
     );
-    completes(
+    assert_completes(
         "boltfs cat real.db members/8\\t",
         "<cat real.db members/80020537c70f3495>",
     );
     let home = format!("{}/files/real.db", dir.path().display());
     let expanded = [&home, "with space.db", "with space.db", "../data"];
     for (typed, database) in DATABASES.iter().zip(expanded) {
-        completes(
+        assert_completes(
             &format!("boltfs cat {} lea\\t", typed.replace('\\', "\\\\")),
             &format!("<cat {database} lease/>"),
         );
     }
-    completes(
+    assert_completes(
         "boltfs etcd get cluster.db /registry/configmaps/sh\\t",
         "<etcd get cluster.db /registry/configmaps/shop/>",
     );

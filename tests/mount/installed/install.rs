@@ -24,7 +24,7 @@ fn install(destdir: Option<&Path>, args: &[&str]) -> Output {
 }
 
 /// Returns the files and links below a directory, sorted.
-fn files(dir: &Path) -> Vec<String> {
+fn list_files(dir: &Path) -> Vec<String> {
     fn walk(dir: &Path, found: &mut Vec<PathBuf>) {
         for entry in fs::read_dir(dir).unwrap().flatten() {
             if entry.file_type().unwrap().is_dir() {
@@ -74,32 +74,35 @@ fn a_system_installation_has_the_mount_helpers() {
     for prefix in ["/usr/local", "/usr"] {
         let args = if prefix == "/usr" { &["/usr"][..] } else { &[] };
         let output = install(Some(dir.path()), args).expect_success();
-        let below = |path: &str| format!("{}/{path}", &prefix[1..]);
-        let mut expected: Vec<_> = installed_files().iter().map(|file| below(file)).collect();
+        let in_prefix = |path: &str| format!("{}/{path}", &prefix[1..]);
+        let mut expected: Vec<_> = installed_files()
+            .iter()
+            .map(|file| in_prefix(file))
+            .collect();
         for helper in ["mount.fuse.boltfs", "umount.fuse.boltfs"] {
-            expected.push(below(&format!("share/man/man8/{helper}.8")));
+            expected.push(in_prefix(&format!("share/man/man8/{helper}.8")));
             expected.push(sbin.join(helper).display().to_string());
             let link = fs::read_link(dir.path().join(sbin).join(helper)).unwrap();
             assert_eq!(link, Path::new(prefix).join("bin/boltfs"));
         }
         expected.sort();
-        assert_eq!(files(dir.path()), expected, "{output}");
+        assert_eq!(list_files(dir.path()), expected, "{output}");
         // The script prints the path of each file.
         assert_eq!(output.text().lines().count(), expected.len(), "{output}");
-        let binary = fs::metadata(dir.join(&below("bin/boltfs"))).unwrap();
+        let binary = fs::metadata(dir.join(&in_prefix("bin/boltfs"))).unwrap();
         assert_eq!(binary.permissions().mode() & 0o7777, 0o755);
         let again = install(Some(dir.path()), args).expect_success();
         assert_eq!(again.text(), output.text());
         let man = run(Command::new("man")
             .args(["-M"])
-            .arg(dir.join(&below("share/man")))
+            .arg(dir.join(&in_prefix("share/man")))
             .args(["8", "umount.fuse.boltfs"]));
         assert!(man.expect_success().text().contains("EXIT STATUS"));
 
         let mut args = args.to_vec();
         args.insert(0, "--uninstall");
         install(Some(dir.path()), &args).expect_success();
-        assert_eq!(files(dir.path()), Vec::<String>::new());
+        assert_eq!(list_files(dir.path()), Vec::<String>::new());
     }
 }
 
@@ -109,7 +112,7 @@ fn a_user_installation_has_no_mount_helpers() {
     let prefix = dir.join("home/.local");
     let prefix = prefix.to_str().unwrap();
     let output = install(None, &[prefix]).expect_success();
-    assert_eq!(files(Path::new(prefix)), installed_files());
+    assert_eq!(list_files(Path::new(prefix)), installed_files());
     for note in ["Without helpers in /sbin", "bin is not in your PATH"] {
         assert!(output.text().contains(note), "{output}");
     }
@@ -118,7 +121,7 @@ fn a_user_installation_has_no_mount_helpers() {
     assert!(version.text().starts_with("boltfs "));
     // A second uninstall succeeds, too.
     install(None, &["--uninstall", prefix]).expect_success();
-    assert_eq!(files(Path::new(prefix)), Vec::<String>::new());
+    assert_eq!(list_files(Path::new(prefix)), Vec::<String>::new());
     install(None, &["--uninstall", prefix]).expect_success();
 }
 
@@ -128,7 +131,7 @@ fn an_uninstall_keeps_the_helpers_of_another_prefix() {
     install(Some(dir.path()), &["/opt/boltfs"]).expect_success();
     install(Some(dir.path()), &["/usr/local"]).expect_success();
     install(Some(dir.path()), &["--uninstall", "/opt/boltfs"]).expect_success();
-    let left = files(dir.path());
+    let left = list_files(dir.path());
     assert!(
         left.iter()
             .any(|file| file.ends_with("sbin/umount.fuse.boltfs")),

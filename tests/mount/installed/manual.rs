@@ -6,14 +6,14 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use super::{commands, printed};
+use super::{commands, stdout_of};
 use crate::common::TempDir;
 use crate::common::process::run;
 
 /// The rendered text of each page that `boltfs generate man --dir` writes, by file name.
 static PAGES: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
     let dir = TempDir::new("man");
-    printed(&["generate", "man", "--dir", dir.path().to_str().unwrap()]);
+    stdout_of(&["generate", "man", "--dir", dir.path().to_str().unwrap()]);
     let mut pages = BTreeMap::new();
     for section in ["man1", "man7"] {
         for entry in fs::read_dir(dir.join(section)).unwrap() {
@@ -70,7 +70,7 @@ fn every_page_fits_the_terminal_and_names_the_version() {
 fn the_printed_pages_are_the_written_ones() {
     let dir = TempDir::new("man");
     for (kind, name) in [("man", "boltfs.1"), ("semantics", "boltfs-semantics.7")] {
-        fs::write(dir.join(name), printed(&["generate", kind])).unwrap();
+        fs::write(dir.join(name), stdout_of(&["generate", kind])).unwrap();
         assert_eq!(render(&dir.join(name)), PAGES[name]);
     }
 }
@@ -103,7 +103,7 @@ fn every_command_has_a_page_that_the_overview_names() {
 #[test]
 fn the_man_page_has_its_sections_and_examples() {
     let text = &PAGES["boltfs.1"];
-    let at = |heading: &str| {
+    let position_of = |heading: &str| {
         let line = format!("\n{heading}\n");
         text.find(&line)
             .unwrap_or_else(|| panic!("no {heading} in {text}"))
@@ -121,8 +121,11 @@ fn the_man_page_has_its_sections_and_examples() {
         "EXIT STATUS",
         "SEE ALSO",
     ];
-    let places: Vec<_> = sections.iter().map(|section| at(section)).collect();
-    assert!(places.is_sorted(), "{text}");
+    let positions: Vec<_> = sections
+        .iter()
+        .map(|section| position_of(section))
+        .collect();
+    assert!(positions.is_sorted(), "{text}");
     for line in [
         "boltfs db mnt/",
         "grep -r example.org mnt/",
@@ -186,7 +189,7 @@ fn the_semantics_page_has_every_statement() {
 }
 
 /// Returns the long options that `text` mentions.
-fn options(text: &str) -> BTreeSet<String> {
+fn long_options(text: &str) -> BTreeSet<String> {
     text.split(|c: char| c.is_whitespace() || ",();`/[]=".contains(c))
         .filter(|word| word.len() > 2 && word.starts_with("--"))
         .map(|word| word.trim_end_matches(['.', ':']).to_owned())
@@ -199,15 +202,15 @@ fn the_man_pages_have_every_option() {
     let mut known = BTreeSet::new();
     for command in commands().into_iter().chain([String::new()]) {
         let words: Vec<_> = command.split_whitespace().collect();
-        let in_help = options(&printed(&[&words[..], &["--help"]].concat()));
+        let in_help = long_options(&stdout_of(&[&words[..], &["--help"]].concat()));
         let page = format!("{}.1", [&["boltfs"], &words[..]].concat().join("-"));
-        let in_page = options(&PAGES[&page]);
+        let in_page = long_options(&PAGES[&page]);
         let missing: Vec<_> = in_help.difference(&in_page).collect();
         assert!(missing.is_empty(), "{page} lacks {missing:?}");
         known.extend(in_help);
     }
     for (name, text) in PAGES.iter().filter(|(name, _)| name.ends_with(".1")) {
-        let in_page = options(text);
+        let in_page = long_options(text);
         let unknown: Vec<_> = in_page.difference(&known).collect();
         assert!(unknown.is_empty(), "{name} has {unknown:?}");
     }
@@ -219,7 +222,7 @@ fn the_man_page_has_every_mount_option() {
     let refusal = case.boltfs(&["-o", "unknown", "db", "mnt"]).stderr;
     let (_, options) = refusal.split_once("there are ").unwrap();
     let (options, _) = options.split_once(", and those").unwrap();
-    let page = printed(&["generate", "man"]).replace("\\-", "-");
+    let page = stdout_of(&["generate", "man"]).replace("\\-", "-");
     let (_, section) = page.split_once(".SH \"MOUNT OPTIONS\"").unwrap();
     let (section, _) = section.split_once("\n.SH").unwrap();
     for option in options.split(", ") {

@@ -91,7 +91,7 @@ impl Sample {
     }
 
     /// Runs the prepared form on a terminal, with `typed` as its input.
-    fn at_a_terminal(&self, typed: &str) -> Output {
+    fn run_at_a_terminal(&self, typed: &str) -> Output {
         let line = format!("printf '{typed}' | script -qec 'bash form' /dev/null");
         self.case.sh(&line)
     }
@@ -99,7 +99,8 @@ impl Sample {
     #[track_caller]
     fn assert_refused(&self, form: &str, output: &Output) {
         assert!(matches!(output.code(), Some(1 | 125)), "{form}: {output}");
-        let [now, start] = ["db", "start"].map(|name| fs::read(self.case.join(name)).unwrap());
+        let now = fs::read(self.case.join("db")).unwrap();
+        let start = fs::read(self.case.join("start")).unwrap();
         assert!(now == start, "{form}: {output}");
     }
 
@@ -116,13 +117,17 @@ impl Sample {
     #[track_caller]
     fn assert_undone_by(&self, form: &str, output: &Output) {
         assert!(output.is_success(), "{form}: {output}");
-        let mut lines = output.stderr.lines();
-        let last = lines.rfind(|line| !line.contains("the sequence of ids is"));
+        let last = output
+            .stderr
+            .lines()
+            .rfind(|line| !line.contains("the sequence of ids is"));
         let undo = last.and_then(|line| line.split_once("anything else is committed: "));
         let (_, undo) = undo.unwrap_or_else(|| panic!("{form}: {output}"));
-        let differs = "not cmp -s db start";
-        let is_same = "boltfs diff db start";
-        let undone = self.case.sh(&format!("{differs}\n{undo}\n{is_same}"));
+        let assert_differs = "not cmp -s db start";
+        let assert_same = "boltfs diff db start";
+        let undone = self
+            .case
+            .sh(&format!("{assert_differs}\n{undo}\n{assert_same}"));
         assert!(undone.is_success(), "{form}: {undone}");
         assert_eq!(self.case.value("app", "json").as_deref(), Some(EXACT));
     }
@@ -238,18 +243,18 @@ fn a_terminal_gets_a_prompt_only_for_damage() {
             (r"y\n", r"n\n")
         };
         sample.prepare(form, "", "app/json", ROUNDED);
-        let output = sample.at_a_terminal(no);
+        let output = sample.run_at_a_terminal(no);
         sample.assert_refused(form, &output);
         assert!(output.text().contains("1 change would damage"), "{output}");
         assert!(output.text().contains("was rounded"), "{output}");
 
         sample.prepare(form, "", "app/json", ROUNDED);
-        sample.assert_stored(form, &sample.at_a_terminal(yes), "app/json", ROUNDED);
+        sample.assert_stored(form, &sample.run_at_a_terminal(yes), "app/json", ROUNDED);
         // An unanswered prompt would commit nothing.
         sample.prepare(form, "--force", "app/json", ROUNDED);
-        sample.assert_stored(form, &sample.at_a_terminal(""), "app/json", ROUNDED);
+        sample.assert_stored(form, &sample.run_at_a_terminal(""), "app/json", ROUNDED);
         sample.prepare(form, "", "app/text", "new\n");
-        sample.assert_stored(form, &sample.at_a_terminal(""), "app/text", "new");
+        sample.assert_stored(form, &sample.run_at_a_terminal(""), "app/text", "new");
     }
 }
 
@@ -262,20 +267,24 @@ fn the_tables_have_every_command_that_commits_edits() {
         output.expect_success().text()
     };
     let commands = listed_commands();
-    let commits = |command: &&str| {
+    let can_commit = |command: &&str| {
         let help = help(command);
-        let [force, strict] = ["Commit even if", "--strict"].map(|text| help.contains(text));
-        assert_eq!(force, strict, "{command}");
-        strict
+        let has_force = help.contains("Commit even if");
+        let has_strict = help.contains("--strict");
+        assert_eq!(has_force, has_strict, "{command}");
+        has_strict
     };
-    let found: BTreeSet<_> = commands
+    let committing: BTreeSet<_> = commands
         .iter()
         .map(String::as_str)
-        .filter(commits)
+        .filter(can_commit)
         .collect();
-    assert!(found.contains("etcd put") && found.contains("commit"));
+    assert!(committing.contains("etcd put") && committing.contains("commit"));
     // `etcd undelete` only restores stored values, through the same commit as `apply`.
-    for command in found.into_iter().filter(|name| *name != "etcd undelete") {
+    for command in committing
+        .into_iter()
+        .filter(|name| *name != "etcd undelete")
+    {
         let call = format!("boltfs {command} $OPTIONS");
         let mut forms = FORMS.iter().chain(FORCED);
         assert!(forms.any(|form| form.contains(&call)), "{command}");

@@ -11,7 +11,7 @@ use crate::common::{Options, Oracle, Tree};
 
 /// Creates a database with transaction 3 in meta page 1, and transaction 2, the content of
 /// [`Case::rich`], in meta page 0.
-fn two_states() -> Case {
+fn case_with_two_states() -> Case {
     let case = Case::rich();
     let put = |key: &str, value: &str| Edit::Put {
         path: vec![b"b".to_vec()],
@@ -32,13 +32,13 @@ fn two_states() -> Case {
 }
 
 /// Returns the content of transaction 2.
-fn older() -> Tree {
+fn older_content() -> Tree {
     Case::rich().content()
 }
 
 /// Returns the content of transaction 2 after [`EDITS`].
-fn edited() -> Tree {
-    let mut tree = older();
+fn edited_content() -> Tree {
+    let mut tree = older_content();
     let path = || vec![b"b".to_vec()];
     for edit in [
         Edit::Put {
@@ -63,7 +63,7 @@ const EDITS: &str = "echo edited > mnt/b/line; rm mnt/b/binary; mkdir mnt/new";
 
 /// Asserts that no page of the two earlier states was overwritten, except the meta page `slot`.
 #[track_caller]
-fn assert_kept(case: &Case, before: &[u8], slot: usize) {
+fn assert_old_pages_kept(case: &Case, before: &[u8], slot: usize) {
     let after = fs::read(case.db()).unwrap();
     let metas = Metas::find(before).unwrap().slots;
     let pages = metas.iter().map(|meta| meta.unwrap().hwm).max().unwrap();
@@ -79,14 +79,15 @@ fn assert_kept(case: &Case, before: &[u8], slot: usize) {
 // Proves T19.
 #[test]
 fn the_older_state_is_shown_and_nothing_is_touched() {
-    let case = two_states();
+    let case = case_with_two_states();
     let before = fs::read(case.db()).unwrap();
     for option in ["--meta 0 -r", "-o ro,meta=0", "-r -o meta=0 --meta=0"] {
-        let output = case.sh(&format!(
-            "boltfs {option} db mnt; cat mnt/b/text; ls mnt mnt/b; boltfs status mnt; \
+        let output = case
+            .sh(&format!(
+                "boltfs {option} db mnt; cat mnt/b/text; ls mnt mnt/b; boltfs status mnt; \
              cat mnt/.boltfs/info >&2; boltfs umount mnt"
-        ));
-        let output = output.expect_success();
+            ))
+            .expect_success();
         let text = output.text();
         let listing = "mnt:\nb\nc\nd\n\nmnt/b:\nbinary\nempty\njson\nline\ntext\n";
         assert!(text.starts_with(&format!("some text{listing}")), "{output}");
@@ -94,9 +95,9 @@ fn the_older_state_is_shown_and_nothing_is_touched() {
         assert!(output.stderr.contains("\"newer\": 3,"), "{output}");
     }
     // Selecting the current state causes no warning.
-    let output =
-        case.sh("boltfs --meta 1 db mnt; cat mnt/b/text; boltfs status mnt; boltfs umount mnt");
-    let output = output.expect_success();
+    let output = case
+        .sh("boltfs --meta 1 db mnt; cat mnt/b/text; boltfs status mnt; boltfs umount mnt")
+        .expect_success();
     assert!(output.text().starts_with("newer"), "{output}");
     assert!(!output.text().contains("older"), "{output}");
     let command = case.boltfs(&[
@@ -127,18 +128,20 @@ fn the_older_state_is_shown_and_nothing_is_touched() {
 // Proves T51.
 #[test]
 fn a_commit_keeps_the_older_state_and_the_edits() {
-    let case = two_states();
+    let case = case_with_two_states();
     let newer = case.content();
     let before = fs::read(case.db()).unwrap();
     case.boltfs(&["--meta", "0", "db", "mnt"]).expect_success();
-    let pending = case.sh(&format!("{EDITS}; cut -f1,2 mnt/.boltfs/pending"));
-    let pending = pending.expect_success().text();
+    let pending = case
+        .sh(&format!("{EDITS}; cut -f1,2 mnt/.boltfs/pending"))
+        .expect_success()
+        .text();
     assert_eq!(pending, "deleted\tb/binary\nchanged\tb/line\nadded\tnew/\n");
     // The older state's meta page is kept, so the new txid has the parity of the other one.
     let output = case.boltfs(&["umount", "mnt"]).expect_success();
     assert!(output.stderr.contains("transaction 5 "), "{output}");
-    edited().assert_same(&case.content(), "the database");
-    assert_kept(&case, &before, 1);
+    edited_content().assert_same(&case.content(), "the database");
+    assert_old_pages_kept(&case, &before, 1);
     case.boltfs(&["check", "db"]).expect_success();
     let probe = Oracle::shared()
         .probe(&case.db(), Options::default())
@@ -150,19 +153,21 @@ fn a_commit_keeps_the_older_state_and_the_edits() {
 
     // Repeat with `--dry-run`, `--output` and `--backup`.
     fs::write(case.db(), &before).unwrap();
-    let dry = case.sh(&format!(
-        "boltfs --dry-run --meta 0 db mnt; {EDITS}; boltfs umount mnt"
-    ));
-    let dry = dry.expect_success().stderr;
+    let dry = case
+        .sh(&format!(
+            "boltfs --dry-run --meta 0 db mnt; {EDITS}; boltfs umount mnt"
+        ))
+        .expect_success()
+        .stderr;
     assert!(dry.contains("transaction 5 "), "{dry}");
     assert!(fs::read(case.db()).unwrap() == before);
-    let output = case.sh(&format!(
+    case.sh(&format!(
         "boltfs --output out --meta 0 db mnt; {EDITS}; boltfs umount mnt"
-    ));
-    output.expect_success();
+    ))
+    .expect_success();
     assert!(fs::read(case.db()).unwrap() == before);
     Oracle::shared().assert_sound(&case.join("out"));
-    edited().assert_same(
+    edited_content().assert_same(
         &Oracle::shared().dump(&case.join("out")).unwrap(),
         "the copy",
     );
@@ -170,7 +175,7 @@ fn a_commit_keeps_the_older_state_and_the_edits() {
         "boltfs --backup bak --meta 0 db mnt; {EDITS}; boltfs umount mnt"
     ))
     .expect_success();
-    edited().assert_same(&case.content(), "with a backup");
+    edited_content().assert_same(&case.content(), "with a backup");
     newer.assert_same(
         &Oracle::shared().dump(&case.join("bak")).unwrap(),
         "the backup",
@@ -182,7 +187,7 @@ fn a_commit_keeps_the_older_state_and_the_edits() {
 // Proves T51.
 #[test]
 fn later_commits_build_on_the_first_one() {
-    let case = two_states();
+    let case = case_with_two_states();
     case.boltfs(&["--meta", "0", "db", "mnt"]).expect_success();
     let committed =
         case.sh("echo 1 > mnt/b/one; echo commit > mnt/.boltfs/control; cat mnt/.boltfs/control");
@@ -206,7 +211,7 @@ fn later_commits_build_on_the_first_one() {
     assert!(report.contains("committed transaction 6 "), "{report}");
     assert!(!report.contains("gives up"), "{report}");
     let older_with = |key: &str, value: &str| {
-        let mut tree = older();
+        let mut tree = older_content();
         let edit = Edit::Put {
             path: vec![b"b".to_vec()],
             key: key.into(),
@@ -226,14 +231,14 @@ fn later_commits_build_on_the_first_one() {
 // Proves T52.
 #[test]
 fn a_killed_mount_is_recovered_with_the_same_meta_page() {
-    let case = two_states();
-    let kill = |options: &str, edits: &str| {
+    let case = case_with_two_states();
+    let edit_and_kill = |options: &str, edits: &str| {
         case.sh(&format!("boltfs {options} db mnt; {edits}"))
             .expect_success();
         case.kill();
     };
     let before = fs::read(case.db()).unwrap();
-    let refuse = |options: &str, parts: &[&str]| {
+    let assert_refused = |options: &str, parts: &[&str]| {
         for decision in ["", "--recover"] {
             let output = case.sh(&format!("boltfs {options} {decision} db mnt"));
             for part in parts {
@@ -242,8 +247,8 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
         }
         assert!(case.mount_entry().is_none() && case.join("db.boltfs-journal").exists());
     };
-    kill("--meta 0", EDITS);
-    refuse(
+    edit_and_kill("--meta 0", EDITS);
+    assert_refused(
         "",
         &[
             "from transaction 2, its older state",
@@ -255,13 +260,13 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
     assert!(fs::read(case.db()).unwrap() == before);
     case.sh("boltfs --meta 0 --recover db mnt; boltfs umount mnt")
         .expect_success();
-    edited().assert_same(&case.content(), "recovered");
-    assert_kept(&case, &before, 1);
+    edited_content().assert_same(&case.content(), "recovered");
+    assert_old_pages_kept(&case, &before, 1);
 
     // Now the journal belongs to the current state.
     fs::write(case.db(), &before).unwrap();
-    kill("", "echo x > mnt/b/x");
-    refuse(
+    edit_and_kill("", "echo x > mnt/b/x");
+    assert_refused(
         "--meta 0",
         &[
             "start from transaction 3, its current state; this is",
@@ -273,11 +278,11 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
     assert!(fs::read(case.db()).unwrap() == before);
 
     // After a commit, the journal starts from the committed state.
-    kill(
+    edit_and_kill(
         "--meta 0",
         "rm mnt/b/text; echo commit > mnt/.boltfs/control; echo x > mnt/b/x",
     );
-    refuse(
+    assert_refused(
         "--meta 0",
         &["start from transaction 5, its current state; this is"],
     );
@@ -288,7 +293,7 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
 
 #[test]
 fn a_failed_commit_advises_recovery_with_the_same_meta_page() {
-    let case = two_states();
+    let case = case_with_two_states();
     case.sh("boltfs --meta 0 db mnt; echo x > mnt/b/x; sleep 0.02; \
              printf '\\1' | dd of=db bs=1 seek=9000 conv=notrunc status=none")
         .expect_success();
@@ -316,7 +321,7 @@ fn the_older_state_is_suggested_if_the_newer_one_is_corrupted() {
     Oracle::shared().assert_sound(&case.db());
 
     // The newer meta page has an invalid root.
-    let case = two_states();
+    let case = case_with_two_states();
     let mut bytes = fs::read(case.db()).unwrap();
     let mut newer = Metas::find(&bytes).unwrap().get(1).unwrap();
     newer.root = 1 << 30;

@@ -12,7 +12,7 @@ const KEYS: [&[u8]; 4] = [
     &[0, 0, 0, 0, 0, 0, 0, 14],
 ];
 
-fn names(case: &Case, option: &str) -> String {
+fn list_names(case: &Case, option: &str) -> String {
     let output = case.sh(&format!(
         "boltfs -r {option} db mnt; ls mnt/b; boltfs umount mnt"
     ));
@@ -31,21 +31,22 @@ fn keys_that_are_mostly_text_can_be_typed() {
         }
         let mut tree = Tree::default();
         tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
-        let created = Oracle::shared().create(db, &tree, Options::default());
-        created.unwrap();
+        Oracle::shared()
+            .create(db, &tree, Options::default())
+            .unwrap();
     });
     assert_eq!(
-        names(&case, ""),
+        list_names(&case, ""),
         "%1B[2Jx\n0x000000000000000e\ncaf%E9%2Fmenu\nfake%2F6be8:17a%00%01%02chunk\n"
     );
     assert_eq!(
-        names(&case, "-o names=hex"),
+        list_names(&case, "-o names=hex"),
         "0x000000000000000e\n0x1b5b324a78\n0x636166e92f6d656e75\n\
          0x66616b652f366265383a31376100010263 68756e6b\n"
             .replace(' ', "")
     );
     assert_eq!(
-        names(&case, "-o names=text"),
+        list_names(&case, "-o names=text"),
         "%00%00%00%00%00%00%00%0E\n%1B[2Jx\ncaf%E9%2Fmenu\nfake%2F6be8:17a%00%01%02chunk\n"
     );
     // In each mode, a typed name selects the right key, and reports use the same name.

@@ -32,16 +32,16 @@ fn a_backup_has_the_state_before_the_first_commit() {
         ))
         .expect_success();
         assert!(!bak.exists(), "nothing is committed yet");
-        let now = fs::read(case.db()).unwrap();
+        let before_commit = fs::read(case.db()).unwrap();
         case.sh("echo commit > mnt/.boltfs/control")
             .expect_success();
-        assert!(fs::read(&bak).unwrap() == now);
+        assert!(fs::read(&bak).unwrap() == before_commit);
         case.sh("echo two > mnt/b/new").expect_success();
         let output = case.boltfs(&["umount", "mnt"]).expect_success();
         // Only the commit that made the backup reports it.
         assert!(!output.stderr.contains("is kept in"), "{output}");
         assert!(
-            fs::read(&bak).unwrap() == now,
+            fs::read(&bak).unwrap() == before_commit,
             "only the first commit makes one"
         );
         let metadata = fs::metadata(&bak).unwrap();
@@ -95,13 +95,14 @@ fn an_existing_file_is_never_replaced() {
             assert_eq!(output.code(), Some(2), "{output}");
         }
         // The file appears while the database is mounted.
-        let output = case.sh(&format!(
-            "boltfs {option} new db mnt; echo x > mnt/b/text; ln -s there new
+        let output = case
+            .sh(&format!(
+                "boltfs {option} new db mnt; echo x > mnt/b/text; ln -s there new
              not sh -c 'echo commit > mnt/.boltfs/control'; cat mnt/.boltfs/control; \
              cat mnt/.boltfs/pending; rm new
              boltfs umount mnt; [ -f new ]; rm new"
-        ));
-        let output = output.expect_success();
+            ))
+            .expect_success();
         let text = output.text();
         assert!(text.starts_with("NOT COMMITTED: "), "{output}");
         assert!(text.contains("still pending, and kept in "), "{output}");
@@ -173,25 +174,26 @@ fn output_leaves_the_database_unchanged() {
 #[test]
 fn an_output_is_made_without_changes() {
     let case = Case::rich();
-    let output = case.sh("boltfs --output one db -- true; cmp one db
+    let output = case
+        .sh("boltfs --output one db -- true; cmp one db
          boltfs --output two db mnt; boltfs umount mnt; cmp two db; [ -w two ]
          boltfs --output three db mnt; fusermount3 -u mnt; until cmp three db; do sleep 0.05; done
          not boltfs --output none db -- false; not [ -e none ]
-         boltfs --dry-run db -- true; ls -A");
-    let output = output.expect_success();
+         boltfs --dry-run db -- true; ls -A")
+        .expect_success();
     assert_eq!(output.text(), "db\nmnt\none\nthree\ntwo\n", "{output}");
     // With `--meta`, the output has the selected state.
     case.sh("boltfs db mnt; rm mnt/b/text; boltfs umount mnt")
         .expect_success();
-    let meta = [0, 1].map(|meta| {
+    let values = [0, 1].map(|meta| {
         let out = format!("old{meta}");
         case.sh(&format!("boltfs --meta {meta} --output {out} db -- true"))
             .expect_success();
         value(&case.join(&out), "text")
     });
     assert!(
-        meta.contains(&None) && meta.contains(&Some("some text".to_owned())),
-        "{meta:?}"
+        values.contains(&None) && values.contains(&Some("some text".to_owned())),
+        "{values:?}"
     );
 }
 
@@ -352,9 +354,9 @@ fn a_commit_on_a_full_disk_can_be_retried_as_root() {
     );
     assert_eq!(output.expect_success().text(), "db\n");
     assert_eq!(case.value("b", "text").as_deref(), Some("new"));
-    let large = case.content();
+    let content = case.content();
     assert_eq!(
-        large.value(&[b"b".to_vec()], b"large").map(<[u8]>::len),
+        content.value(&[b"b".to_vec()], b"large").map(<[u8]>::len),
         Some(600 << 10)
     );
 }

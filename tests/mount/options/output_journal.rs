@@ -68,11 +68,12 @@ fn a_missing_journal_is_reported_with_output() {
     for option in ["", "--output out"] {
         let case = Case::rich();
         let name = if option.is_empty() { "db" } else { "out" };
-        let status = case.sh(&format!(
-            "boltfs {option} db mnt; mkdir {name}.boltfs-journal; echo x > mnt/b/text; \
+        let status = case
+            .sh(&format!(
+                "boltfs {option} db mnt; mkdir {name}.boltfs-journal; echo x > mnt/b/text; \
              boltfs status mnt; boltfs umount mnt"
-        ));
-        let status = status.expect_success();
+            ))
+            .expect_success();
         assert!(status.text().contains("No journal "), "{status}");
     }
 }
@@ -90,7 +91,7 @@ fn journals_of_other_databases_are_left_alone() {
     )
     .expect_success();
     let live_daemon = case.daemon();
-    let kill = |mount: &str| {
+    let mount_kill_and_umount = |mount: &str| {
         case.sh(mount).expect_success();
         let daemon = case.daemons().into_iter().find(|&pid| pid != live_daemon);
         signal("KILL", &daemon.unwrap().to_string());
@@ -99,9 +100,9 @@ fn journals_of_other_databases_are_left_alone() {
         case.boltfs(&["umount", "mnt"])
     };
     // Leave journals of a later state, next to an output and next to their own database.
-    let _ = kill("boltfs --output foreign other mnt; echo 2 > mnt/b/new");
-    let _ = kill("boltfs third mnt; echo 2 > mnt/b/new");
-    let output = kill("boltfs --output far/out db mnt; echo 2 > mnt/b/new");
+    let _ = mount_kill_and_umount("boltfs --output foreign other mnt; echo 2 > mnt/b/new");
+    let _ = mount_kill_and_umount("boltfs third mnt; echo 2 > mnt/b/new");
+    let output = mount_kill_and_umount("boltfs --output far/out db mnt; echo 2 > mnt/b/new");
     assert_failed(&output, 1, "FILE.boltfs-journal");
     assert!(case.join("far/out.boltfs-journal").exists());
     case.sh("boltfs --recover --output far/out db mnt; boltfs umount mnt; boltfs umount two")
@@ -143,16 +144,16 @@ fn the_journal_of_a_live_mount_is_not_reported_as_abandoned() {
     let case = Case::rich();
     case.sh("boltfs --output out db mnt; echo 1 > mnt/b/new")
         .expect_success();
-    let is_output = "out is the output of a mount";
-    assert_failed(&case.boltfs(&["compact", "db", "out"]), 1, is_output);
+    let output_refusal = "out is the output of a mount";
+    assert_failed(&case.boltfs(&["compact", "db", "out"]), 1, output_refusal);
     let repair = case.boltfs(&["repair", "db", "--output", "out"]);
-    assert_failed(&repair, 1, is_output);
+    assert_failed(&repair, 1, output_refusal);
     case.sh("boltfs commit mnt; echo 2 > mnt/b/new")
         .expect_success();
-    let exists = "A mount commits to it now";
-    assert_failed(&case.boltfs(&["compact", "db", "out"]), 1, exists);
+    let commit_refusal = "A mount commits to it now";
+    assert_failed(&case.boltfs(&["compact", "db", "out"]), 1, commit_refusal);
     let second = case.sh("mkdir two; boltfs --output out db two");
-    assert_failed(&second, 1, exists);
+    assert_failed(&second, 1, commit_refusal);
     case.boltfs(&["umount", "mnt"]).expect_success();
     assert_eq!(value(&case.join("out"), "new").as_deref(), Some("2\n"));
 }

@@ -50,9 +50,8 @@ fn a_plain_unmount_keeps_the_edits_in_the_journal() {
     case.sh("fusermount3 -u mnt").expect_success();
     case.await_end();
     assert!(fs::read(case.db()).unwrap() == before);
-    let output =
-        case.sh("boltfs --recover --strict db mnt; not boltfs umount mnt; fusermount3 -u mnt");
-    output.expect_success();
+    case.sh("boltfs --recover --strict db mnt; not boltfs umount mnt; fusermount3 -u mnt")
+        .expect_success();
     case.await_end();
     case.sh("boltfs --recover db mnt; boltfs umount mnt")
         .expect_success();

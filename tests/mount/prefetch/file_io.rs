@@ -16,7 +16,7 @@ pub fn random_write(path: &Path, file: usize, write: u64, old: Vec<u8>, rng: &mu
         let mut options = OpenOptions::new();
         options.read(true).write(true).open(path).unwrap()
     };
-    let put = |mut all: Vec<u8>, at: usize, bytes: &[u8]| {
+    let patched = |mut all: Vec<u8>, at: usize, bytes: &[u8]| {
         all.resize(all.len().max(at + bytes.len()), 0);
         all[at..at + bytes.len()].copy_from_slice(bytes);
         all
@@ -32,12 +32,12 @@ pub fn random_write(path: &Path, file: usize, write: u64, old: Vec<u8>, rng: &mu
             let at = rng.below(records + 1) * RECORD;
             let bytes = content(file, write, RECORD);
             open().write_all_at(&bytes, at as u64).unwrap();
-            put(old, at, &bytes)
+            patched(old, at, &bytes)
         }
         2 | 3 => {
             let bytes = content(file, write, PAGE);
             open().write_all_at(&bytes, 0).unwrap();
-            put(old, 0, &bytes)
+            patched(old, 0, &bytes)
         }
         4 => {
             let len = rng.below(records + 1) * RECORD;
@@ -55,7 +55,7 @@ pub fn random_write(path: &Path, file: usize, write: u64, old: Vec<u8>, rng: &mu
             let mut end = options.append(true).open(path).unwrap();
             end.write_all(&bytes).unwrap();
             let at = old.len();
-            put(old, at, &bytes)
+            patched(old, at, &bytes)
         }
         _ => {
             if old.is_empty() {

@@ -3,7 +3,7 @@
 use crate::common::Rng;
 use crate::common::tree::{Edit, Tree};
 
-use super::keys;
+use super::path_keys;
 
 /// A member as etcd stores it. Its ID does not fit in a double.
 pub const MEMBER_A: &str = r#"{"id":9223940723929199765,"peerURLs":["https://10.0.0.12:2380"]}"#;
@@ -72,6 +72,6 @@ pub fn sample() -> Tree {
             format!("this is row {number}\n").repeat(8).as_bytes(),
         );
     }
-    tree.bucket_mut(&keys("config/nested")).unwrap().seq = 7;
+    tree.bucket_mut(&path_keys("config/nested")).unwrap().seq = 7;
     tree
 }

@@ -33,11 +33,21 @@ fn entries(tree: &Tree) -> Entries {
 }
 
 /// Returns the paths whose value starts with `value`: the user may have appended to it.
-fn holders<'e>(entries: &'e Entries, value: &str) -> Vec<&'e String> {
+fn paths_holding<'e>(entries: &'e Entries, value: &str) -> Vec<&'e String> {
     let holds = |held: &Option<String>| held.as_ref().is_some_and(|held| held.starts_with(value));
-    let found = entries.iter().filter(|(_, held)| holds(held));
-    found.map(|(path, _)| path).collect()
+    entries
+        .iter()
+        .filter(|(_, held)| holds(held))
+        .map(|(path, _)| path)
+        .collect()
 }
+
+/// The first kinds of edit in [`Editor::edit`], which only create keys and buckets.
+const CREATING_KINDS: usize = 6;
+/// The first kinds of edit, which a program can make through bbolt.
+const BBOLT_KINDS: usize = 8;
+/// All kinds of edit, including moves and copies.
+const ALL_KINDS: usize = 15;
 
 /// One of the parties that edit the database.
 struct Editor<'a> {
@@ -47,13 +57,16 @@ struct Editor<'a> {
 }
 
 impl Editor<'_> {
-    fn value(&mut self) -> String {
+    fn unique_value(&mut self) -> String {
         format!("<{} {:x}>", self.name, self.rng.next())
     }
 
     fn paths(&self, below: &str) -> Vec<String> {
-        let names = self.fs.ls(below).into_iter();
-        let names = names.filter(|name| name != ".boltfs");
+        let names = self
+            .fs
+            .ls(below)
+            .into_iter()
+            .filter(|name| name != ".boltfs");
         let subtree = |name| {
             let path = format!("{below}/{name}");
             let mut paths = vec![path.clone()];
@@ -72,7 +85,7 @@ impl Editor<'_> {
     }
 
     /// Returns a path in an existing bucket. With few names, the parties often collide.
-    fn any_path(&mut self, existing: &[String]) -> String {
+    fn random_path(&mut self, existing: &[String]) -> String {
         let mut buckets = existing.to_vec();
         buckets.retain(|path| self.is_bucket(path) && path.matches('/').count() < 3);
         buckets.push(String::new());
@@ -90,11 +103,11 @@ impl Editor<'_> {
         names.iter().try_for_each(copy)
     }
 
-    /// Makes one of the first `kinds` kinds of edit. The first 8 are those that bbolt has.
+    /// Makes one of the first `kinds` kinds of edit.
     fn edit(&mut self, kinds: usize) {
-        let (fs, value) = (self.fs, self.value());
+        let (fs, value) = (self.fs, self.unique_value());
         let existing = self.paths("");
-        let (path, other) = (self.any_path(&existing), self.any_path(&existing));
+        let (path, other) = (self.random_path(&existing), self.random_path(&existing));
         let old = existing.get(self.rng.below(existing.len().max(1)));
         let old = old.unwrap_or(&path);
         let is_outside = !format!("{other}/").starts_with(&format!("{old}/"));
@@ -129,7 +142,7 @@ impl Editor<'_> {
 }
 
 /// Makes `count` random edits of the first `kinds` kinds. Returns the resulting content.
-fn edited(mut editor: Editor<'_>, count: usize, kinds: usize) -> Tree {
+fn edit_randomly(mut editor: Editor<'_>, count: usize, kinds: usize) -> Tree {
     (0..count).for_each(|_| editor.edit(kinds));
     editor.fs.would_commit()
 }
@@ -146,20 +159,22 @@ struct Merge {
 impl Merge {
     fn skipped_paths(&self) -> Vec<String> {
         let path = |keys: &[Vec<u8>]| String::from_utf8(keys.join(&b'/')).unwrap();
-        let paths = self.skipped.iter().filter_map(|skipped| {
-            let is_sequence = matches!(skipped.edit, SkippedEdit::Sequence(_));
-            (!is_sequence).then(|| path(&skipped.path))
-        });
-        paths.collect()
+        self.skipped
+            .iter()
+            .filter_map(|skipped| {
+                let is_sequence = matches!(skipped.edit, SkippedEdit::Sequence(_));
+                (!is_sequence).then(|| path(&skipped.path))
+            })
+            .collect()
     }
 
     /// A value of the database disappears only if the user has destroyed that very value.
     fn assert_nothing_disappears(&self) {
         for value in self.theirs.values().flatten() {
             let is_kept_by_user = self.ours.values().flatten().any(|ours| ours == value);
-            let may_go = !holders(&self.base, value).is_empty() && !is_kept_by_user;
+            let may_go = !paths_holding(&self.base, value).is_empty() && !is_kept_by_user;
             assert!(
-                may_go || !holders(&self.result, value).is_empty(),
+                may_go || !paths_holding(&self.result, value).is_empty(),
                 "{value} is lost"
             );
         }
@@ -178,9 +193,9 @@ impl Merge {
             }
             let is_below = |listed: &String| path.starts_with(&format!("{listed}/"));
             let is_explained = match value {
-                Some(value) if holders(&self.base, value).is_empty() => false,
+                Some(value) if paths_holding(&self.base, value).is_empty() => false,
                 _ if listed.iter().any(is_below) => true,
-                Some(value) => holders(&self.theirs, value).is_empty(),
+                Some(value) => paths_holding(&self.theirs, value).is_empty(),
                 None => has_lost_bucket,
             };
             assert!(is_explained, "{path} is neither recovered nor listed");
@@ -198,8 +213,8 @@ impl Merge {
             })
         };
         for value in self.base.values().flatten() {
-            if holders(&self.ours, value).is_empty() {
-                let left = holders(&self.result, value);
+            if paths_holding(&self.ours, value).is_empty() {
+                let left = paths_holding(&self.result, value);
                 assert!(
                     left.iter().all(is_listed),
                     "{left:?} stays but is not listed"
@@ -213,14 +228,30 @@ impl Merge {
 #[test]
 fn nothing_disappears_and_all_that_is_skipped_is_listed() {
     seeded(150, |_, rng| {
-        let (fs, name) = (&Fs::new(&Tree::default()), "base");
-        let base = edited(Editor { fs, rng, name }, 25, 6);
-        let (killed, name, count) = (Fs::new(&base), "user", rng.range(1, 20));
+        let creator = Editor {
+            fs: &Fs::new(&Tree::default()),
+            rng,
+            name: "base",
+        };
+        let base = edit_randomly(creator, 25, CREATING_KINDS);
+
+        let killed = Fs::new(&base);
         killed.keep_journal();
-        let fs = &killed;
-        let ours = edited(Editor { fs, rng, name }, count, 15);
-        let (fs, name, count) = (&Fs::new(&base), "application", rng.below(10));
-        let theirs = edited(Editor { fs, rng, name }, count, 8);
+        let count = rng.range(1, 20);
+        let user = Editor {
+            fs: &killed,
+            rng,
+            name: "user",
+        };
+        let ours = edit_randomly(user, count, ALL_KINDS);
+
+        let count = rng.below(10);
+        let application = Editor {
+            fs: &Fs::new(&base),
+            rng,
+            name: "application",
+        };
+        let theirs = edit_randomly(application, count, BBOLT_KINDS);
 
         let recovered = Fs::new(&theirs);
         let skipped = merge_into(&recovered, &killed);

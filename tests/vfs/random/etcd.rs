@@ -19,7 +19,7 @@ const LEASES: [i64; 2] = [0x11, 0x22];
 const OBJECTS: &str = "/registry/example.com/things/shop";
 
 /// Returns one segment of a key. The longest leaves no room for the `%` beside a directory.
-fn segment(rng: &mut Rng) -> String {
+fn random_segment(rng: &mut Rng) -> String {
     match rng.below(8) {
         0 => "l".repeat(255),
         n => ["p", "q", "r"][n % 3].to_owned(),
@@ -35,23 +35,23 @@ fn object(name: &str) -> String {
     )
 }
 
-fn database(rng: &mut Rng) -> Tree {
+fn random_database(rng: &mut Rng) -> Tree {
     let mut keys = BTreeMap::new();
     for _ in 0..rng.range(1, 12) {
-        let path: Vec<_> = (0..rng.range(1, 3)).map(|_| segment(rng)).collect();
+        let path: Vec<_> = (0..rng.range(1, 3)).map(|_| random_segment(rng)).collect();
         keys.insert(
             format!("/{}", path.join("/")),
-            super::value(rng, View::Formatted),
+            super::random_value(rng, View::Formatted),
         );
     }
     for name in ["one", "two"] {
         keys.insert(format!("{OBJECTS}/{name}"), object(name).into_bytes());
     }
-    with_keys(&keys, || [0, 0, LEASES[0], LEASES[1]][rng.below(4)])
+    etcd_with_keys(&keys, || [0, 0, LEASES[0], LEASES[1]][rng.below(4)])
 }
 
 /// Returns the buckets of an etcd that has these keys.
-fn with_keys(keys: &BTreeMap<String, Vec<u8>>, mut lease: impl FnMut() -> i64) -> Tree {
+fn etcd_with_keys(keys: &BTreeMap<String, Vec<u8>>, mut lease: impl FnMut() -> i64) -> Tree {
     let mut records = Tree::default();
     for (main, (key, value)) in (2..).zip(keys) {
         let record = RecordKey {
@@ -99,7 +99,7 @@ fn walk(fs: &Fs) -> (Vec<String>, Vec<String>) {
 }
 
 /// Returns each key that has a file, with its lease.
-fn keys(fs: &Fs) -> BTreeMap<String, Option<String>> {
+fn leases_by_key(fs: &Fs) -> BTreeMap<String, Option<String>> {
     let attribute = |path: &str, name: &[u8]| {
         let found = fs.vfs.getxattr(fs.at(path).unwrap(), name);
         found.ok().map(|text| String::from_utf8(text).unwrap())
@@ -113,30 +113,37 @@ fn keys(fs: &Fs) -> BTreeMap<String, Option<String>> {
 }
 
 /// Makes one random edit. Many are refused, as they are for a user.
-fn edit(fs: &Fs, rng: &mut Rng) {
+fn make_random_edit(fs: &Fs, rng: &mut Rng) {
     let (dirs, files) = walk(fs);
     let plain: Vec<_> = dirs.iter().filter(|d| !d.contains("registry")).collect();
-    let new = |rng: &mut Rng| {
+    let new_path = |rng: &mut Rng| {
         let name = match rng.below(6) {
             0 => "%key".to_owned(),
-            1 | 2 => format!("{}%", segment(rng)),
-            _ => segment(rng),
+            1 | 2 => format!("{}%", random_segment(rng)),
+            _ => random_segment(rng),
         };
         format!("{}/{name}", rng.pick(&plain))
     };
-    let old = |rng: &mut Rng| {
+    let existing_path = |rng: &mut Rng| {
         if files.is_empty() {
-            new(rng)
+            new_path(rng)
         } else {
             rng.pick(&files).clone()
         }
     };
-    let (path, other) = (old(rng), if rng.one_in(2) { old(rng) } else { new(rng) });
+    let (path, other) = (
+        existing_path(rng),
+        if rng.one_in(2) {
+            existing_path(rng)
+        } else {
+            new_path(rng)
+        },
+    );
     let choice = rng.below(16);
     eprintln!("edit {choice}: {path} {other}");
-    let done = match choice {
+    let result = match choice {
         0..=2 => fs
-            .save(&other, super::value(rng, View::Formatted))
+            .save(&other, super::random_value(rng, View::Formatted))
             .map(drop),
         3 => fs.stat(&path).and_then(|file| {
             let offset = rng.below(file.size as usize + 1) as u64;
@@ -146,7 +153,7 @@ fn edit(fs: &Fs, rng: &mut Rng) {
         6 | 7 => fs.mv(&path, &other),
         8 | 9 => fs.rename(&path, &other, RenameMode::Exchange),
         10 => fs.mv(&path, &format!("{path}%")),
-        11 => fs.mkdir(&new(rng)).map(drop),
+        11 => fs.mkdir(&new_path(rng)).map(drop),
         12 => fs.rmdir(rng.pick(&dirs).as_str()),
         13 => fs.at(&path).and_then(|ino| {
             let lease = format!("{:016x}", [0x11, 0x22, 0x33][rng.below(3)]);
@@ -154,16 +161,17 @@ fn edit(fs: &Fs, rng: &mut Rng) {
                 .setxattr(ino, b"user.etcd.lease", lease.as_bytes(), SetXattr::Any)
         }),
         14 => remove_finalizer(fs, ["one", "two"][rng.below(2)]),
-        _ => undo_move_by_copies(fs, &path, &old(rng)),
+        _ => undo_move_by_copies(fs, &path, &existing_path(rng)),
     };
-    assert!(!matches!(done, Err(Error::Damaged(_))), "{done:?}");
+    assert!(!matches!(result, Err(Error::Damaged(_))), "{result:?}");
 }
 
 fn remove_finalizer(fs: &Fs, name: &str) -> Result<(), Error> {
     let path = format!(".etcd{OBJECTS}/{name}");
     let text = String::from_utf8_lossy(&fs.read(&path)?).into_owned();
-    let lines = text.split_inclusive('\n');
-    let kept = lines.filter(|line| !line.contains("finalizers") && !line.contains("a.example/b"));
+    let kept = text
+        .split_inclusive('\n')
+        .filter(|line| !line.contains("finalizers") && !line.contains("a.example/b"));
     fs.save_by_rename(&path, kept.collect::<String>()).map(drop)
 }
 
@@ -182,14 +190,20 @@ fn commit(fs: &mut Fs) {
         fs.try_commit().unwrap();
     }
     assert_eq!(fs.vfs.pending_count().unwrap(), 0);
-    assert_eq!(keys(fs), keys(&fs.recover()), "the mount and the database");
+    assert_eq!(
+        leases_by_key(fs),
+        leases_by_key(&fs.recover()),
+        "the mount and the database"
+    );
 }
 
 fn kill_and_compare(fs: &Fs) {
     let recovered = fs.recover();
-    assert_eq!(keys(&recovered), keys(fs));
-    let counts = [&recovered, fs].map(|fs| fs.vfs.pending_count().unwrap());
-    assert_eq!(counts[0], counts[1]);
+    assert_eq!(leases_by_key(&recovered), leases_by_key(fs));
+    assert_eq!(
+        recovered.vfs.pending_count().unwrap(),
+        fs.vfs.pending_count().unwrap()
+    );
     let what = "the commit of the recovered mount";
     fs.would_commit()
         .assert_same(&recovered.would_commit(), what);
@@ -209,7 +223,7 @@ fn a_key_stays_if_its_copy_is_not_recovered() {
         let keys = keys
             .iter()
             .map(|key| (key.to_string(), key.as_bytes().to_vec()));
-        Fs::new(&with_keys(&keys.collect(), || 0))
+        Fs::new(&etcd_with_keys(&keys.collect(), || 0))
     };
     let old = ["/a/after", "/a/before", "/a/free", "/a/plain"];
     let killed = etcd(&old);
@@ -233,9 +247,9 @@ fn a_key_stays_if_its_copy_is_not_recovered() {
 // Proves T6, V30, K143.
 #[test]
 fn a_recovered_mount_matches_the_live_one() {
-    let mut released = 0;
+    let mut removed_objects = 0;
     seeded_from(0x52a7_e919_722d, 40, |_, rng| {
-        let mut fs = Fs::new(&database(rng));
+        let mut fs = Fs::new(&random_database(rng));
         fs.keep_journal();
         for _ in 0..rng.range(1, 100) {
             let choice = rng.below(24);
@@ -245,37 +259,40 @@ fn a_recovered_mount_matches_the_live_one() {
             match choice {
                 0..=3 => {
                     commit(&mut fs);
-                    released += fs.vfs.take_removed_by_commit().names.len();
+                    removed_objects += fs.vfs.take_removed_by_commit().names.len();
                 }
                 4 => {
                     eprintln!("discard");
                     fs.vfs.discard().unwrap();
                 }
-                _ => edit(&fs, rng),
+                _ => make_random_edit(&fs, rng),
             }
         }
         kill_and_compare(&fs);
         fs.recover().commit();
     });
     let is_one_case = std::env::var_os("BOLTFS_SEED").is_some();
-    assert!(released > 0 || is_one_case, "no commit removed an object");
+    assert!(
+        removed_objects > 0 || is_one_case,
+        "no commit removed an object"
+    );
 }
 
 /// The first key after a missing prefix can have the same segment at the same offset.
 #[test]
 fn a_directory_is_not_found_below_another_prefix() {
     let keys = ["/a/file", "/a/one", "/b/shop/key"].map(|key| (key.to_owned(), b"v".to_vec()));
-    let fs = Fs::new(&with_keys(&keys.into(), || 0));
+    let fs = Fs::new(&etcd_with_keys(&keys.into(), || 0));
     assert!(matches!(fs.at(".etcd/a/shop"), Err(Error::NotFound)));
     assert_eq!(fs.ls(".etcd/b/shop"), ["key"]);
 }
 
 #[test]
 fn a_directory_takes_no_lease() {
-    let fs = Fs::new(&with_keys(&[("/a".to_owned(), vec![])].into(), || 0));
+    let fs = Fs::new(&etcd_with_keys(&[("/a".to_owned(), vec![])].into(), || 0));
     let dir = fs.mkdir(".etcd/new").unwrap();
-    let set = fs
+    let result = fs
         .vfs
         .setxattr(dir, b"user.etcd.lease", b"11", SetXattr::Any);
-    assert!(matches!(set, Err(Error::NotSupported)));
+    assert!(matches!(result, Err(Error::NotSupported)));
 }

@@ -19,7 +19,7 @@ type Id = usize;
 const ROOT: Id = 0;
 
 /// Returns a key from a small set, so that operations often collide.
-pub fn key(rng: &mut Rng) -> Vec<u8> {
+pub fn random_key(rng: &mut Rng) -> Vec<u8> {
     match rng.below(12) {
         0 => vec![0, rng.below(5) as u8],
         1 => format!("a/{}", rng.below(3)).into_bytes(),
@@ -223,7 +223,7 @@ impl Model {
     }
 
     /// Returns the content of a file.
-    fn shown(&self, id: Id) -> Vec<u8> {
+    fn file_content(&self, id: Id) -> Vec<u8> {
         match &self.nodes[id] {
             Body::File {
                 content: Some(content),
@@ -235,7 +235,7 @@ impl Model {
     }
 
     fn content_mut(&mut self, id: Id) -> &mut Vec<u8> {
-        let shown = self.shown(id);
+        let shown = self.file_content(id);
         if let Some(last) = &mut self.last {
             last.touched.insert(id);
         }
@@ -246,7 +246,7 @@ impl Model {
     }
 
     /// For a new directory `dir`, returns the value that the database has at the path of `key`.
-    fn reference(&self, base: &Tree, dir: Id, key: &[u8]) -> Option<Vec<u8>> {
+    fn replaced_value(&self, base: &Tree, dir: Id, key: &[u8]) -> Option<Vec<u8>> {
         let is_new = matches!(&self.nodes[dir], Body::Dir { origin: None, .. });
         let was_committed = |last: &LastCommit| last.dirs.contains_key(&dir);
         if !is_new || self.last.as_ref().is_some_and(was_committed) || !self.is_linked(dir) {
@@ -257,14 +257,14 @@ impl Model {
     }
 
     /// Returns the value that a commit stores for the file `id`, at `key` in `dir`.
-    fn stored(&self, base: &Tree, dir: Id, key: &[u8], id: Id) -> Vec<u8> {
+    fn stored_value(&self, base: &Tree, dir: Id, key: &[u8], id: Id) -> Vec<u8> {
         let Body::File { content, own } = &self.nodes[id] else {
             panic!("a directory has no value")
         };
         let Some(content) = content else {
             return own.clone().unwrap_or_default();
         };
-        let below = match &self.nodes[dir] {
+        let in_base = match &self.nodes[dir] {
             Body::Dir {
                 origin: Some(origin),
                 ..
@@ -281,17 +281,17 @@ impl Model {
         {
             return value.clone();
         }
-        let there = match last.and_then(|last| last.dirs.get(&dir)) {
+        let at_key = match last.and_then(|last| last.dirs.get(&dir)) {
             Some(keys) => {
-                let there = keys.get(key);
-                if let Some((file, value)) = there
+                let at_key = keys.get(key);
+                if let Some((file, value)) = at_key
                     && last.is_some_and(|last| last.files[file].0.as_ref() == Some(content))
                 {
                     return value.clone();
                 }
-                there.map(|(_, value)| value.clone())
+                at_key.map(|(_, value)| value.clone())
             }
-            None => below,
+            None => in_base,
         };
         // Content that equals the originally mounted content restores the original bytes.
         let at_mounting = match last {
@@ -306,8 +306,8 @@ impl Model {
         let own = last
             .and_then(|last| last.files.get(&id).map(|(_, value)| value))
             .or(own.as_ref());
-        let previous = there
-            .or_else(|| self.reference(base, dir, key))
+        let previous = at_key
+            .or_else(|| self.replaced_value(base, dir, key))
             .or_else(|| own.cloned());
         if self.view == View::Raw {
             return content.to_vec();
@@ -327,7 +327,7 @@ impl Model {
     }
 
     /// Records a commit.
-    fn committed(&mut self, base: &Tree) {
+    fn record_commit(&mut self, base: &Tree) {
         let mut last = LastCommit {
             dirs: HashMap::new(),
             files: HashMap::new(),
@@ -341,7 +341,7 @@ impl Model {
             let mut values = BTreeMap::new();
             for (key, id) in entries {
                 if let Body::File { content, .. } = &self.nodes[*id] {
-                    let value = self.stored(base, dir, key, *id);
+                    let value = self.stored_value(base, dir, key, *id);
                     last.files.insert(*id, (content.clone(), value.clone()));
                     values.insert(key.clone(), (*id, value));
                 }
@@ -358,7 +358,7 @@ impl Model {
         };
         let node = |key: &Vec<u8>, id: Id| match &self.nodes[id] {
             Body::Dir { .. } => Node::Bucket(self.tree(base, id)),
-            Body::File { .. } => Node::Value(self.stored(base, dir, key, id)),
+            Body::File { .. } => Node::Value(self.stored_value(base, dir, key, id)),
         };
         let nodes = entries.iter();
         Tree {
@@ -370,7 +370,7 @@ impl Model {
     }
 
     /// Returns true if the base's bucket at `path` is still linked anywhere.
-    fn alive(&self, path: &[Vec<u8>]) -> bool {
+    fn is_still_linked(&self, path: &[Vec<u8>]) -> bool {
         self.linked(Kind::Directory)
             .into_iter()
             .any(|id| match &self.nodes[id] {
@@ -385,7 +385,7 @@ impl Model {
     /// Returns the changes that must be reported as pending.
     fn pending(&self, base: &Tree) -> Vec<Change> {
         let mut changes = Vec::new();
-        self.pending_in(base, ROOT, &mut Vec::new(), &mut changes);
+        self.collect_pending(base, ROOT, &mut Vec::new(), &mut changes);
         changes
     }
 
@@ -399,7 +399,7 @@ impl Model {
     ) -> Option<PendingKind> {
         match now.map(|id| &self.nodes[id]) {
             Some(Body::Dir { seq, .. }) => (*seq != sub.seq).then_some(PendingKind::Changed),
-            _ => (!self.alive(path.unwrap_or(&[]))).then_some(PendingKind::Deleted),
+            _ => (!self.is_still_linked(path.unwrap_or(&[]))).then_some(PendingKind::Deleted),
         }
     }
 
@@ -413,15 +413,23 @@ impl Model {
         }
     }
 
-    fn pending_in(&self, base: &Tree, dir: Id, path: &mut Vec<Vec<u8>>, changes: &mut Vec<Change>) {
+    fn collect_pending(
+        &self,
+        base: &Tree,
+        dir: Id,
+        path: &mut Vec<Vec<u8>>,
+        changes: &mut Vec<Change>,
+    ) {
         let Body::Dir {
             entries, origin, ..
         } = &self.nodes[dir]
         else {
             return;
         };
-        let was = origin.as_ref().map(|origin| &origin.tree.nodes);
-        let keys = entries.keys().chain(was.iter().flat_map(|was| was.keys()));
+        let in_base = origin.as_ref().map(|origin| &origin.tree.nodes);
+        let keys = entries
+            .keys()
+            .chain(in_base.iter().flat_map(|in_base| in_base.keys()));
         for key in keys.collect::<BTreeSet<_>>() {
             path.push(key.clone());
             let bucket_change = |kind| Change {
@@ -432,18 +440,19 @@ impl Model {
                 new_len: None,
                 from: None,
             };
-            let was = was.and_then(|was| was.get(key));
-            let is = entries.get(key).copied();
+            let in_base = in_base.and_then(|in_base| in_base.get(key));
+            let current_id = entries.get(key).copied();
             let base_path = origin
                 .as_ref()
                 .map(|o| [&o.path[..], std::slice::from_ref(key)].concat());
-            let same = is.is_some_and(|id| self.is_from(id, base_path.as_deref()));
-            if let Some(Node::Bucket(sub)) = was {
-                let now = is.filter(|_| same);
+            let is_same_bucket =
+                current_id.is_some_and(|id| self.is_from(id, base_path.as_deref()));
+            if let Some(Node::Bucket(sub)) = in_base {
+                let now = current_id.filter(|_| is_same_bucket);
                 let kind = self.pending_bucket(sub, base_path.as_deref(), now);
                 changes.extend(kind.map(bucket_change));
             }
-            let old = match was {
+            let old = match in_base {
                 Some(Node::Value(value)) => Some(value),
                 _ => None,
             };
@@ -453,9 +462,9 @@ impl Model {
                 bucket: false,
                 ..bucket_change(kind)
             };
-            match is.map(|id| (id, &self.nodes[id])) {
+            match current_id.map(|id| (id, &self.nodes[id])) {
                 Some((id, Body::File { .. })) => {
-                    let new = self.stored(base, dir, key, id);
+                    let new = self.stored_value(base, dir, key, id);
                     let kind = old.map_or(PendingKind::Added, |_| PendingKind::Changed);
                     if old != Some(&new) {
                         changes.push(value(kind, Some(new.len() as u64)));
@@ -466,14 +475,14 @@ impl Model {
                         changes.push(value(PendingKind::Deleted, None));
                     }
                     match origin {
-                        _ if same => {}
+                        _ if is_same_bucket => {}
                         Some(origin) => changes.push(Change {
                             from: Some(origin.path.clone()),
                             ..bucket_change(PendingKind::Moved)
                         }),
                         None => changes.push(bucket_change(PendingKind::Added)),
                     }
-                    self.pending_in(base, id, path, changes);
+                    self.collect_pending(base, id, path, changes);
                 }
                 None if old.is_some() => changes.push(value(PendingKind::Deleted, None)),
                 None => {}

@@ -3,8 +3,8 @@
 use boltfs::bolt::check as bolt_check;
 use boltfs::bolt::check::{Finding, Kind, OtherState, Report, Severity, other_meta};
 
-use super::super::{all_text, open};
-use super::{PS, assert_has, assert_only, check, check_bytes, items, sample};
+use super::super::{findings_text, open};
+use super::{PAGE_SIZE, assert_has, assert_only, check, check_bytes, items, sample};
 use crate::common::build::{Build, paged, plain};
 
 #[test]
@@ -13,12 +13,12 @@ fn an_invalid_other_meta_page() {
     s.build.list(&[]);
     // A wrong checksum.
     let mut file = s.build.file();
-    file[PS + 16 + 50] ^= 1;
+    file[PAGE_SIZE + 16 + 50] ^= 1;
     let report = check_bytes(file.clone());
     assert_only(&report, Kind::Meta, &[], 1);
     // A wrong page ID in the header.
     let mut file = s.build.file();
-    file[PS] = 9;
+    file[PAGE_SIZE] = 9;
     assert_only(&check_bytes(file), Kind::Meta, &[], 1);
     // A valid checksum, but an impossible root page.
     let mut second = s.build.meta(1);
@@ -61,7 +61,7 @@ fn the_other_state_is_walked_when_this_one_is_damaged() {
         "{other:?}"
     );
     let mut file = s.build.file_with(s.build.meta(8), old);
-    file[PS + 16] = 0;
+    file[PAGE_SIZE + 16] = 0;
     let other = other_meta(&open(file).unwrap(), &mut |_| {});
     assert!(matches!(other.state, OtherState::Invalid(_)), "{other:?}");
 }
@@ -71,8 +71,8 @@ fn a_truncated_file() {
     let mut s = sample();
     s.build.root = s.root;
     let mut file = s.build.file();
-    let whole = file.len();
-    file.truncate(s.high as usize * PS + 100);
+    let sample_len = file.len();
+    file.truncate(s.high as usize * PAGE_SIZE + 100);
     let report = check_bytes(file);
     assert!(report.findings.iter().any(|f| f.kind == Kind::Truncated));
     assert_has(&report, Kind::Unreadable, &[], s.root);
@@ -81,7 +81,7 @@ fn a_truncated_file() {
     let mut s = sample();
     s.build.empty();
     let mut file = s.build.file();
-    file.truncate(whole);
+    file.truncate(sample_len);
     let report = check_bytes(file);
     assert!(report.findings.iter().any(|f| f.kind == Kind::Truncated));
     assert_eq!(report.findings.count(Severity::Error), 1);
@@ -98,10 +98,10 @@ fn bytes_after_the_high_water_mark() {
     let mut s = sample();
     s.build.list(&[]);
     let file = s.build.file();
-    let with = |tail: &[u8]| check_bytes([&file[..], tail].concat());
-    let report = with(&[0; 5000]);
-    assert!(report.findings.is_empty(), "{}", all_text(&report));
-    let report = with(b"interrupted");
+    let check_with_tail = |tail: &[u8]| check_bytes([&file[..], tail].concat());
+    let report = check_with_tail(&[0; 5000]);
+    assert!(report.findings.is_empty(), "{}", findings_text(&report));
+    let report = check_with_tail(b"interrupted");
     assert_eq!(report.worst(), Some(Severity::Note));
 
     // The caller's `trailing` callback can identify the bytes.
@@ -112,23 +112,27 @@ fn bytes_after_the_high_water_mark() {
     };
     let report = bolt_check::check(&snapshot, options, &mut |_| ());
     assert_eq!(report.worst(), Some(Severity::Warning));
-    assert!(all_text(&report).contains("warning: file: ends in a word"));
+    assert!(findings_text(&report).contains("warning: file: ends in a word"));
 }
 
 #[test]
 fn control_characters_in_names_are_escaped() {
     let name = b"\x1b[2J\n/..";
-    let mut build = Build::new(PS);
+    let mut build = Build::new(PAGE_SIZE);
     let leaf = build.leaf(&[plain(b"\x1b]0;x\x07", b""), plain(b"\x1b", b"")]);
     build.root = build.leaf(&[paged(name, leaf)]);
     let report = check(&build);
     assert_has_path(&report, &[name]);
-    let text = all_text(&report);
-    let clean = |c: char| c == '\n' || !c.is_control();
-    assert!(text.chars().all(clean), "{text:?}");
+    let text = findings_text(&report);
+    let is_harmless = |c: char| c == '\n' || !c.is_control();
+    assert!(text.chars().all(is_harmless), "{text:?}");
 }
 
 fn assert_has_path(report: &Report, path: &[&[u8]]) {
     let has_path = |f: &Finding| f.path().iter().map(Vec::as_slice).eq(path.iter().copied());
-    assert!(report.findings.iter().any(has_path), "{}", all_text(report));
+    assert!(
+        report.findings.iter().any(has_path),
+        "{}",
+        findings_text(report)
+    );
 }

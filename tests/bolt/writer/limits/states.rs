@@ -65,7 +65,7 @@ fn the_current_meta_is_never_overwritten() {
     }
     let now = built.snapshot();
     let meta = *now.meta();
-    let with = |slots: [u64; 2]| {
+    let disk_with_txids = |slots: [u64; 2]| {
         let mut bytes = built.bytes();
         for (slot, txid) in slots.into_iter().enumerate() {
             let page = boltfs::bolt::Meta { txid, ..meta }.to_page(slot as u8);
@@ -83,14 +83,14 @@ fn the_current_meta_is_never_overwritten() {
         ([0, 0], 1),
         ([u64::MAX - 1, 3], u64::MAX),
     ] {
-        let disk = with(slots);
+        let disk = disk_with_txids(slots);
         let base = disk.snapshot();
         let mut live = pages(&base, &findings(&base).0);
         live.insert(u64::from(base.slot()));
         disk.guard(&live, 1024);
         let list = [put("new", "v")];
         let changes = Changes {
-            edits: edits(&base, &list),
+            edits: borrow_edits(&base, &list),
             moved: HashSet::new(),
         };
         let done = commit(&disk, &base, None, changes, &CommitOptions::default()).unwrap();
@@ -98,7 +98,7 @@ fn the_current_meta_is_never_overwritten() {
         assert_eq!(u64::from(done.slot), expected % 2);
         assert_eq!(verified_content(&disk).count(), (4, 3));
     }
-    let disk = with([3, u64::MAX]);
+    let disk = disk_with_txids([3, u64::MAX]);
     let before = disk.bytes();
     assert!(matches!(
         try_commit(&disk, vec![put("new", "v")], HashSet::new()),
@@ -270,14 +270,14 @@ fn contradictions_are_refused() {
             HashSet::from([key.offset]),
         ),
     ];
-    for (what, list, moved) in cases {
+    for (case, list, moved) in cases {
         let done = try_commit(&disk, list, moved);
         let is_refused = matches!(
             done,
             Err(CommitError::NotCommitted(Error::Contradiction(_)))
         );
-        assert!(is_refused, "{what}");
-        assert!(disk.bytes() == before, "{what}: the file was changed");
+        assert!(is_refused, "{case}");
+        assert!(disk.bytes() == before, "{case}: the file was changed");
     }
 }
 
@@ -291,7 +291,7 @@ fn the_free_pages_of_another_state_are_refused() {
     let list = [put("key", "v")];
     let commit_with = |free| {
         let changes = Changes {
-            edits: edits(&base, &list),
+            edits: borrow_edits(&base, &list),
             moved: HashSet::new(),
         };
         let options = CommitOptions {
@@ -330,7 +330,7 @@ fn an_externally_modified_file_is_not_written() {
         let disk = MemDisk::new(now.clone());
         let list = [put("mine", "v")];
         let changes = Changes {
-            edits: edits(&base, &list),
+            edits: borrow_edits(&base, &list),
             moved: HashSet::new(),
         };
         let done = commit(&disk, &base, None, changes, &CommitOptions::default());

@@ -9,7 +9,7 @@ use boltfs::overlay::{Ino, Kind};
 use boltfs::vfs::{Error, RenameMode};
 use boltfs::view::name::{self, Parent};
 
-use super::{Body, Id, Model, ROOT, Refusal, View, key, refusal_of};
+use super::{Body, Id, Model, ROOT, Refusal, View, random_key, refusal_of};
 use crate::common::fs::Fs;
 use crate::common::rng::Rng;
 use crate::common::tree::Tree;
@@ -63,16 +63,16 @@ impl Driver {
         at
     }
 
-    fn dir(&mut self, rng: &mut Rng) -> Id {
+    fn pick_dir(&mut self, rng: &mut Rng) -> Id {
         let dirs = self.model.linked(Kind::Directory);
         *rng.pick(&dirs)
     }
 
     /// Returns a key for an operation in `dir`, usually an existing one.
-    fn key(&self, rng: &mut Rng, dir: Id) -> Vec<u8> {
+    fn pick_key(&self, rng: &mut Rng, dir: Id) -> Vec<u8> {
         let keys: Vec<_> = self.model.entries(dir).keys().collect();
         if keys.is_empty() || rng.one_in(3) {
-            key(rng)
+            random_key(rng)
         } else {
             rng.pick(&keys).to_vec()
         }
@@ -90,10 +90,10 @@ impl Driver {
             22..=27 => self.rename(rng),
             28..=29 => self.read_while_changing(rng),
             30 => self.clear(rng),
-            31 => self.sequence(rng),
+            31 => self.set_sequence(rng),
             32..=33 => self.write_to_unlinked(rng),
             34..=35 => self.forget(rng),
-            36 => self.not_a_name(rng),
+            36 => self.use_invalid_name(rng),
             37 if rng.one_in(4) => self.check(),
             37 if rng.one_in(2) => self.kill(),
             38 if rng.one_in(6) => self.commit(),
@@ -133,20 +133,20 @@ impl Driver {
     }
 
     fn create(&mut self, rng: &mut Rng, kind: Kind) {
-        let dir = self.dir(rng);
-        let key = self.key(rng, dir);
+        let dir = self.pick_dir(rng);
+        let key = self.pick_key(rng, dir);
         self.create_at(dir, key, kind);
     }
 
     fn create_at(&mut self, dir: Id, key: Vec<u8>, kind: Kind) {
         let is_dir = kind == Kind::Directory;
         let at = self.ino(dir);
-        let (name, possible) = self.name(dir, &key);
+        let (name, can_be_named) = self.name(dir, &key);
         let expected = if dir == ROOT && !is_dir {
             Err("not permitted")
         } else if self.model.entries(dir).contains_key(&key) {
             Err("exists")
-        } else if !possible {
+        } else if !can_be_named {
             Err("name too long")
         } else {
             Ok(())
@@ -179,7 +179,7 @@ impl Driver {
         }
     }
 
-    fn file(&mut self, rng: &mut Rng) -> Option<(Id, Ino)> {
+    fn pick_file(&mut self, rng: &mut Rng) -> Option<(Id, Ino)> {
         let files = self.model.linked(Kind::File);
         if files.is_empty() {
             return None;
@@ -189,15 +189,15 @@ impl Driver {
     }
 
     fn write(&mut self, rng: &mut Rng) {
-        let Some((id, ino)) = self.file(rng) else {
+        let Some((id, ino)) = self.pick_file(rng) else {
             return;
         };
         self.write_at(rng, id, ino);
     }
 
     fn write_at(&mut self, rng: &mut Rng, id: Id, ino: Ino) {
-        let len = self.model.shown(id).len();
-        let data = super::super::value(rng, self.model.view);
+        let len = self.model.file_content(id).len();
+        let data = super::super::random_value(rng, self.model.view);
         let offset = match rng.below(3) {
             0 => 0,
             1 => len,
@@ -226,17 +226,17 @@ impl Driver {
     }
 
     fn truncate(&mut self, rng: &mut Rng) {
-        let Some((id, ino)) = self.file(rng) else {
+        let Some((id, ino)) = self.pick_file(rng) else {
             return;
         };
-        let len = self.model.shown(id).len();
+        let len = self.model.file_content(id).len();
         let size = [0, len, rng.below(len + 10)][rng.below(3)];
         self.resize(id, ino, size);
     }
 
     fn remove(&mut self, rng: &mut Rng, kind: Kind) {
-        let dir = self.dir(rng);
-        let key = self.key(rng, dir);
+        let dir = self.pick_dir(rng);
+        let key = self.pick_key(rng, dir);
         self.remove_at(dir, &key, kind);
     }
 
@@ -269,8 +269,8 @@ impl Driver {
     }
 
     fn rename(&mut self, rng: &mut Rng) {
-        let (dir, new_dir) = (self.dir(rng), self.dir(rng));
-        let (key, new_key) = (self.key(rng, dir), self.key(rng, new_dir));
+        let (dir, new_dir) = (self.pick_dir(rng), self.pick_dir(rng));
+        let (key, new_key) = (self.pick_key(rng, dir), self.pick_key(rng, new_dir));
         let mode = [
             RenameMode::Replace,
             RenameMode::Replace,
@@ -287,7 +287,7 @@ impl Driver {
         for id in source.into_iter().chain(target) {
             self.ino(id);
         }
-        let (new_name, possible) = self.name(new_dir, new_key);
+        let (new_name, can_be_named) = self.name(new_dir, new_key);
         let model = &self.model;
         let may_move = |id: Id, to: Id| {
             if to == ROOT && !model.is_dir(id) {
@@ -300,7 +300,7 @@ impl Driver {
         };
         let expected = || {
             let source = source.ok_or("not found")?;
-            if !possible {
+            if !can_be_named {
                 return Err("name too long");
             }
             if target == Some(source) {

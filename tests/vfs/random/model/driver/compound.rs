@@ -13,9 +13,9 @@ use crate::common::rng::Rng;
 impl Driver {
     /// Lists a directory in small batches, while entries are added and removed.
     pub(super) fn read_while_changing(&mut self, rng: &mut Rng) {
-        let dir = self.dir(rng);
+        let dir = self.pick_dir(rng);
         let at = self.ino(dir);
-        let mut steady: BTreeSet<Vec<u8>> = self.model.entries(dir).keys().cloned().collect();
+        let mut untouched: BTreeSet<Vec<u8>> = self.model.entries(dir).keys().cloned().collect();
         let mut seen = BTreeMap::new();
         let mut cookie = 0;
         let in_base = match &self.model.nodes[dir] {
@@ -25,20 +25,22 @@ impl Driver {
             } => origin.tree.nodes.len(),
             _ => 0,
         };
-        let (mut calls, most) = (0, steady.len() + in_base + 3);
+        let (mut calls, max_calls) = (0, untouched.len() + in_base + 3);
         loop {
             let mut left = rng.range(1, 6);
             let mut batch = Vec::new();
-            let listed = self.fs.vfs.readdir(at, cookie, &mut |entry| {
-                if left == 0 {
-                    return false;
-                }
-                left -= 1;
-                cookie = entry.cookie;
-                batch.push((entry.name.to_vec(), entry.attr));
-                true
-            });
-            listed.unwrap();
+            self.fs
+                .vfs
+                .readdir(at, cookie, &mut |entry| {
+                    if left == 0 {
+                        return false;
+                    }
+                    left -= 1;
+                    cookie = entry.cookie;
+                    batch.push((entry.name.to_vec(), entry.attr));
+                    true
+                })
+                .unwrap();
             if batch.is_empty() {
                 break;
             }
@@ -55,28 +57,28 @@ impl Driver {
                 assert_eq!((known, attr.nlink), (attr.ino, 1));
                 assert_eq!(attr.kind == Kind::Directory, self.model.is_dir(id));
                 if attr.kind == Kind::File {
-                    assert_eq!(attr.size, self.model.shown(id).len() as u64);
+                    assert_eq!(attr.size, self.model.file_content(id).len() as u64);
                 }
                 *seen.entry(key.clone()).or_insert(0) += 1;
             }
             calls += 1;
-            assert!(calls <= most, "the listing does not end");
+            assert!(calls <= max_calls, "the listing does not end");
             if rng.one_in(2) {
-                let key = self.key(rng, dir);
-                steady.remove(&key);
+                let key = self.pick_key(rng, dir);
+                untouched.remove(&key);
                 match rng.below(4) {
                     0 => self.remove_at(dir, &key, Kind::File),
                     1 => self.remove_at(dir, &key, Kind::Directory),
                     2 => {
-                        let new = self.key(rng, dir);
-                        steady.remove(&new);
+                        let new = self.pick_key(rng, dir);
+                        untouched.remove(&new);
                         self.rename_at(dir, &key, dir, &new, RenameMode::Replace);
                     }
                     _ => self.create(rng, Kind::File),
                 }
             }
         }
-        for key in steady {
+        for key in untouched {
             let times = seen.get(&key).copied().unwrap_or(0);
             assert_eq!(times, 1, "{} was there all the time", key.escape_ascii());
         }
@@ -84,7 +86,7 @@ impl Driver {
 
     /// Empties a random directory, and sometimes removes and recreates it.
     pub(super) fn clear(&mut self, rng: &mut Rng) {
-        let dir = self.dir(rng);
+        let dir = self.pick_dir(rng);
         if dir == ROOT {
             return;
         }
@@ -125,34 +127,34 @@ impl Driver {
     /// Moves a file over another one, copies both contents back, and commits. That commit has
     /// nothing to write, although the inodes have changed.
     pub(super) fn undo_move_by_copies(&mut self, rng: &mut Rng) {
-        let (Some((one, _)), Some((other, _))) = (self.file(rng), self.file(rng)) else {
+        let (Some((from, _)), Some((to, _))) = (self.pick_file(rng), self.pick_file(rng)) else {
             return;
         };
-        let (from_dir, from_key) = self.model.parent[&one].clone();
-        let (to_dir, to_key) = self.model.parent[&other].clone();
-        if one == other || from_key.len() > 255 {
+        let (from_dir, from_key) = self.model.parent[&from].clone();
+        let (to_dir, to_key) = self.model.parent[&to].clone();
+        if from == to || from_key.len() > 255 {
             return;
         }
         if self.fs.vfs.pending_count().unwrap() > 0 {
             self.commit();
         }
-        let contents = [one, other].map(|id| self.model.shown(id));
+        let contents = [from, to].map(|id| self.model.file_content(id));
         self.rename_at(from_dir, &from_key, to_dir, &to_key, RenameMode::Replace);
         self.create_at(from_dir, from_key.clone(), Kind::File);
         let copy = self.model.entries(from_dir)[&from_key];
-        for (id, content) in [copy, one].into_iter().zip(contents) {
+        for (id, content) in [copy, from].into_iter().zip(contents) {
             let ino = self.ino(id);
             self.resize(id, ino, 0);
             self.put(id, ino, 0, &content);
         }
         self.commit();
-        let ino = self.ino(one);
-        self.write_at(rng, one, ino);
+        let ino = self.ino(from);
+        self.write_at(rng, from, ino);
         self.kill();
     }
 
-    pub(super) fn sequence(&mut self, rng: &mut Rng) {
-        let dir = self.dir(rng);
+    pub(super) fn set_sequence(&mut self, rng: &mut Rng) {
+        let dir = self.pick_dir(rng);
         if dir == ROOT {
             return;
         }
@@ -182,7 +184,7 @@ impl Driver {
         if rng.one_in(3) {
             self.write_at(rng, id, ino);
         }
-        assert_eq!(self.fs.read_node(ino).unwrap(), self.model.shown(id));
+        assert_eq!(self.fs.read_node(ino).unwrap(), self.model.file_content(id));
         assert_eq!(self.fs.vfs.getattr(ino).unwrap().nlink, 0);
     }
 
@@ -205,8 +207,8 @@ impl Driver {
         }
     }
 
-    pub(super) fn not_a_name(&mut self, rng: &mut Rng) {
-        let dir = self.dir(rng);
+    pub(super) fn use_invalid_name(&mut self, rng: &mut Rng) {
+        let dir = self.pick_dir(rng);
         let at = self.ino(dir);
         let names: [&[u8]; 6] = [b"%41", b"0x41", b"0xAB", b"0x", b"a%2fb", b"\x01"];
         let bad = *rng.pick(&names);

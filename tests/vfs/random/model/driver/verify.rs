@@ -28,7 +28,7 @@ impl Driver {
                 let attr = self.fs.vfs.getattr(ino).unwrap();
                 assert_eq!(attr.nlink, 1);
                 if !self.model.is_dir(id) {
-                    let shown = self.model.shown(id);
+                    let shown = self.model.file_content(id);
                     assert_eq!(attr.size, shown.len() as u64);
                     assert_eq!(self.fs.read_node(ino).unwrap(), shown);
                 }
@@ -73,7 +73,7 @@ impl Driver {
         expected.assert_same(&found, "the database after the commit");
         // Until a commit has written, there is no earlier state to copy values back from.
         self.model.is_recovered = self.fs.vfs.committed_txid().is_none();
-        self.model.committed(&self.base);
+        self.model.record_commit(&self.base);
         self.committed = self.model.clone();
         self.ever_committed = true;
         assert_eq!(self.fs.vfs.pending_count().unwrap(), 0);
@@ -98,10 +98,11 @@ impl Driver {
         let mut recovered = self.fs.recover();
         let pending_lines = |fs: &Fs| {
             let mut changes = Vec::new();
-            let pending = fs.vfs.pending(Selection::All, &mut |change| {
-                changes.push(change.pending.to_string())
-            });
-            pending.unwrap();
+            fs.vfs
+                .pending(Selection::All, &mut |change| {
+                    changes.push(change.pending.to_string())
+                })
+                .unwrap();
             changes
         };
         let model = Model {
