@@ -46,7 +46,11 @@ fn a_panic_fails_one_request_and_commits_nothing() {
             refusal.starts_with("NOT COMMITTED: internal error"),
             "{refusal}"
         );
-        for part in ["Nothing was written", &journal, "unmount"] {
+        for part in [
+            "Nothing was written",
+            &journal,
+            "No more edits are accepted: unmount",
+        ] {
             assert!(refusal.contains(part), "{refusal}");
         }
         assert_eq!(

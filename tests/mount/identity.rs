@@ -2,7 +2,6 @@
 //! They report an unresponsive daemon, and giving up on it has no effect.
 
 use std::fs;
-use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
@@ -184,6 +183,7 @@ fn a_stopped_daemon_is_named_and_giving_up_changes_nothing() {
             format!("waiting for boltfs (pid {daemon})"),
             format!("{} and is stopped", case.join("mnt").display()),
             format!("kill -CONT {daemon}"),
+            "nothing has been done yet".to_owned(),
         ] {
             assert!(output.stderr.contains(&part), "{output}");
         }
@@ -369,13 +369,8 @@ fn the_mount_of_another_user_is_listed_without_an_error_as_root() {
     );
     assert!(output.text().contains(&listed), "{output}");
     // Run as root of a user namespace that maps only the caller.
-    let outside = Command::new("unshare")
-        .args(["--user", "--map-root-user", "./program", "status", "mnt"])
-        .current_dir(case.dir())
-        .output()
-        .expect("unshare runs");
-    let printed = String::from_utf8_lossy(&outside.stderr).into_owned();
-    assert!(outside.status.success(), "{printed}");
+    case.sh("unshare --user --map-root-user ./program status mnt")
+        .expect_success();
     let outside = case.sh(&format!(
         "{user} unshare --user --map-root-user ./program status mnt 2>&1 || true"
     ));

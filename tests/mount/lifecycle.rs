@@ -294,7 +294,8 @@ fn umount_fails_without_a_report_as_root() {
     let stderr = read_stderr();
     case.sh("kill $(cat ns)").expect_success();
     assert_eq!(status, 1, "{stderr}");
-    assert!(stderr.contains("ended without saying"), "{stderr}");
+    let expected = "ended without saying whether the edits were committed";
+    assert!(stderr.contains(expected), "{stderr}");
 }
 
 #[test]

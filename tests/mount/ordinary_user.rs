@@ -121,7 +121,8 @@ fn an_ordinary_user_mounts_through_fusermount3_as_root() {
     for expected in [
         "`user_allow_other` into /etc/fuse.conf",
         "chmod 666 /dev/fuse",
-        "cannot be written: Permission denied",
+        "cannot be written: Permission denied. To browse it, mount it with -r. To edit it, run \
+         boltfs as a user with write access, or commit to a copy: --output FILE",
         "cannot be opened: permission denied",
     ] {
         assert!(

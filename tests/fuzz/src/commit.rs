@@ -211,12 +211,17 @@ impl Case {
                 self.before.errors
             );
         }
+        self.assert_no_new_errors(mounted, after, done);
+    }
+
+    /// Asserts that the check of `after` finds only errors that the base explains.
+    fn assert_no_new_errors(&self, mounted: &Mounted, after: &Snapshot, done: &Committed) {
         let errors = |report: &Report| {
             report
                 .findings
                 .iter()
-                .cloned()
                 .filter(|f| f.severity() == Severity::Error)
+                .cloned()
                 .collect::<Vec<_>>()
         };
         let old_kinds: HashSet<Kind> = errors(&self.report).iter().map(|f| f.kind).collect();
@@ -225,12 +230,12 @@ impl Case {
         let is_exposed = self.exposes_dangling_pages(after, done);
         // A finding may be old if its bucket or an ancestor was unreadable, or may have been moved.
         let is_in_damaged_bucket = |finding: &Finding| {
-            let mut names = finding.path().iter();
+            let path = finding.path();
             self.before
                 .errors
                 .iter()
-                .any(|(path, _)| finding.path().starts_with(path))
-                || names.any(|name| mounted.touched.contains(name))
+                .any(|(unreadable, _)| path.starts_with(unreadable))
+                || path.iter().any(|name| mounted.touched.contains(name))
         };
         // The check reports only the first defect of a page, so another one may now appear.
         let had_errors = !self.before.errors.is_empty();

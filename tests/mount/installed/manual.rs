@@ -98,6 +98,10 @@ fn every_command_has_a_page_that_the_overview_names() {
         PAGES["boltfs-wipe.1"].contains("Btrfs"),
         "the notes are missing"
     );
+    assert!(
+        PAGES["boltfs-diff.1"].contains("SHA-256"),
+        "the details of the help are missing"
+    );
 }
 
 #[test]
@@ -173,8 +177,7 @@ fn the_semantics_page_has_every_statement() {
     assert!(labels.len() > 50, "{labels:?}");
     for label in labels {
         assert!(
-            text.lines()
-                .any(|line| line.split_whitespace().next() == Some(label)),
+            text.contains(&format!("\n       {label} ")),
             "no {label} in {text}"
         );
     }

@@ -385,7 +385,7 @@ impl Model {
     /// Returns the changes that must be reported as pending.
     fn pending(&self, base: &Tree) -> Vec<Change> {
         let mut changes = Vec::new();
-        self.collect_pending(base, ROOT, &mut Vec::new(), &mut changes);
+        self.diff_dir(base, ROOT, &mut Vec::new(), &mut changes);
         changes
     }
 
@@ -413,24 +413,17 @@ impl Model {
         }
     }
 
-    fn collect_pending(
-        &self,
-        base: &Tree,
-        dir: Id,
-        path: &mut Vec<Vec<u8>>,
-        changes: &mut Vec<Change>,
-    ) {
+    /// Appends the pending changes below `dir`, which is at `path`, to `changes`.
+    fn diff_dir(&self, base: &Tree, dir: Id, path: &mut Vec<Vec<u8>>, changes: &mut Vec<Change>) {
         let Body::Dir {
             entries, origin, ..
         } = &self.nodes[dir]
         else {
             return;
         };
-        let in_base = origin.as_ref().map(|origin| &origin.tree.nodes);
-        let keys = entries
-            .keys()
-            .chain(in_base.iter().flat_map(|in_base| in_base.keys()));
-        for key in keys.collect::<BTreeSet<_>>() {
+        let old_nodes = origin.as_ref().map(|origin| &origin.tree.nodes);
+        let old_keys = old_nodes.into_iter().flat_map(BTreeMap::keys);
+        for key in entries.keys().chain(old_keys).collect::<BTreeSet<_>>() {
             path.push(key.clone());
             let bucket_change = |kind| Change {
                 kind,
@@ -440,15 +433,14 @@ impl Model {
                 new_len: None,
                 from: None,
             };
-            let in_base = in_base.and_then(|in_base| in_base.get(key));
+            let in_base = old_nodes.and_then(|nodes| nodes.get(key));
             let current_id = entries.get(key).copied();
             let base_path = origin
                 .as_ref()
                 .map(|o| [&o.path[..], std::slice::from_ref(key)].concat());
-            let is_same_bucket =
-                current_id.is_some_and(|id| self.is_from(id, base_path.as_deref()));
+            let is_unmoved = current_id.is_some_and(|id| self.is_from(id, base_path.as_deref()));
             if let Some(Node::Bucket(sub)) = in_base {
-                let now = current_id.filter(|_| is_same_bucket);
+                let now = current_id.filter(|_| is_unmoved);
                 let kind = self.pending_bucket(sub, base_path.as_deref(), now);
                 changes.extend(kind.map(bucket_change));
             }
@@ -475,14 +467,14 @@ impl Model {
                         changes.push(value(PendingKind::Deleted, None));
                     }
                     match origin {
-                        _ if is_same_bucket => {}
+                        _ if is_unmoved => {}
                         Some(origin) => changes.push(Change {
                             from: Some(origin.path.clone()),
                             ..bucket_change(PendingKind::Moved)
                         }),
                         None => changes.push(bucket_change(PendingKind::Added)),
                     }
-                    self.collect_pending(base, id, path, changes);
+                    self.diff_dir(base, id, path, changes);
                 }
                 None if old.is_some() => changes.push(value(PendingKind::Deleted, None)),
                 None => {}

@@ -64,23 +64,28 @@ impl Driver {
             calls += 1;
             assert!(calls <= max_calls, "the listing does not end");
             if rng.one_in(2) {
-                let key = self.pick_key(rng, dir);
-                untouched.remove(&key);
-                match rng.below(4) {
-                    0 => self.remove_at(dir, &key, Kind::File),
-                    1 => self.remove_at(dir, &key, Kind::Directory),
-                    2 => {
-                        let new = self.pick_key(rng, dir);
-                        untouched.remove(&new);
-                        self.rename_at(dir, &key, dir, &new, RenameMode::Replace);
-                    }
-                    _ => self.create(rng, Kind::File),
-                }
+                self.change_entry(rng, dir, &mut untouched);
             }
         }
         for key in untouched {
             let times = seen.get(&key).copied().unwrap_or(0);
             assert_eq!(times, 1, "{} was there all the time", key.escape_ascii());
+        }
+    }
+
+    /// Removes, renames or creates an entry, and drops the keys that it picks from `untouched`.
+    fn change_entry(&mut self, rng: &mut Rng, dir: Id, untouched: &mut BTreeSet<Vec<u8>>) {
+        let key = self.pick_key(rng, dir);
+        untouched.remove(&key);
+        match rng.below(4) {
+            0 => self.remove_at(dir, &key, Kind::File),
+            1 => self.remove_at(dir, &key, Kind::Directory),
+            2 => {
+                let new = self.pick_key(rng, dir);
+                untouched.remove(&new);
+                self.rename_at(dir, &key, dir, &new, RenameMode::Replace);
+            }
+            _ => self.create(rng, Kind::File),
         }
     }
 
