@@ -74,7 +74,7 @@ fn values_parser() -> impl TypedValueParser<Value = Values> {
 #[derive(Debug, Default, Args)]
 pub struct NameStyleArgs {
     /// As for a mount: names=text names all keys as text, names=hex all binary keys in hex
-    #[arg(short = 'o', value_name = "names=STYLE", value_parser = name_style)]
+    #[arg(short = 'o', value_name = "names=STYLE", value_parser = parse_name_style)]
     name_style: Option<Style>,
 }
 
@@ -91,10 +91,12 @@ impl NameStyleArgs {
     }
 }
 
-fn name_style(option: &str) -> Result<Style, &'static str> {
-    let word = option.strip_prefix("names=").map(str::as_bytes);
-    let style = word.and_then(Style::of_option);
-    style.ok_or("give names=text or names=hex; the other options of -o are for mounts")
+fn parse_name_style(option: &str) -> Result<Style, &'static str> {
+    option
+        .strip_prefix("names=")
+        .map(str::as_bytes)
+        .and_then(Style::of_option)
+        .ok_or("give names=text or names=hex; the other options of -o are for mounts")
 }
 
 // The keys for encrypted Kubernetes objects.
@@ -142,7 +144,7 @@ impl WalArgs {
     }
 
     /// Returns the options to open the current state of a database, with the timeout of `lock`.
-    pub fn opening(&self, lock: &LockArgs) -> open::Options {
+    pub fn open_options(&self, lock: &LockArgs) -> open::Options {
         open::Options {
             wait: lock.wait,
             wal: self.options(),
@@ -214,7 +216,7 @@ pub struct LockArgs {
         value_name = "SECONDS",
         default_value = "0",
         hide_default_value = true,
-        value_parser = seconds
+        value_parser = parse_seconds
     )]
     pub wait: Duration,
 }
@@ -231,6 +233,6 @@ pub fn destination(output: Option<PathBuf>, backup: Option<PathBuf>, dry_run: bo
 }
 
 /// Parses a number of seconds.
-pub fn seconds(text: &str) -> Result<Duration, ParseIntError> {
+pub fn parse_seconds(text: &str) -> Result<Duration, ParseIntError> {
     text.parse().map(Duration::from_secs)
 }

@@ -17,7 +17,7 @@ use crate::host::terminal::stdout::printed;
 use crate::keyspace::keyring::Undecryptable;
 use crate::ops::direct::path::{PathEntry, find_each};
 use crate::ops::direct::refused;
-use crate::ops::direct::value::{PIECE, content, each_piece};
+use crate::ops::direct::value::{PIECE_LEN, for_each_piece, read_value};
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
 use crate::view::name::{Decoded, Parent};
@@ -62,8 +62,11 @@ impl CatArgs {
     /// # Errors
     /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
-        let store = self.snapshot.source(&self.source).open_to_look();
-        let store = store.map_err(|failure| self.snapshot.advise(failure))?;
+        let store = self
+            .snapshot
+            .source(&self.source)
+            .open_to_read()
+            .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
         let mut cat = Cat {
             store: &store,
             vfs: &store.vfs(),
@@ -80,7 +83,7 @@ impl CatArgs {
             if self.decoded {
                 path = Path::new(DECODED).join(path).into();
             }
-            cat.all(&path);
+            cat.print_matches(&path);
         }
         printed(cat.written.and_then(|()| cat.out.flush()))?;
         Ok(if cat.has_failed { FAILURE } else { SUCCESS })
@@ -107,13 +110,13 @@ struct Cat<'a> {
 impl Cat<'_> {
     /// Prints the values of the keys that `path` matches. Like cat(1), reports each failure and
     /// continues.
-    fn all(&mut self, path: &OsStr) {
+    fn print_matches(&mut self, path: &OsStr) {
         let (mut batch, mut bytes) = (Vec::new(), 0);
         let found = find_each(self.store, path, &mut |entry| {
-            // A full batch waits for the next match, so a second key is known in time.
+            // A batch is printed only at the next match, so `has_several` is set before any output.
             self.has_several |= !batch.is_empty();
             if bytes >= OUTPUT_BUFFER as u64 || batch.len() == BATCH {
-                self.values(&batch, bytes);
+                self.print_values(&batch, bytes);
                 batch.clear();
                 bytes = 0;
             }
@@ -121,11 +124,11 @@ impl Cat<'_> {
             batch.push(entry);
             self.written.is_ok()
         });
-        self.values(&batch, bytes);
-        self.report(found);
+        self.print_values(&batch, bytes);
+        self.report_failure(found);
     }
 
-    fn report(&mut self, result: Result<()>) {
+    fn report_failure(&mut self, result: Result<()>) {
         if let Err(failure) = result {
             self.say(&failure);
             self.has_failed = true;
@@ -134,11 +137,11 @@ impl Cat<'_> {
 
     /// Prints the values of `entries`, whose total size is `bytes`. Short values that need no
     /// message are read in one batch.
-    fn values(&mut self, entries: &[PathEntry], bytes: u64) {
+    fn print_values(&mut self, entries: &[PathEntry], bytes: u64) {
         let Some(values) = self.read_batch(entries, bytes) else {
             for entry in entries {
-                let printed = self.value(entry);
-                self.report(printed);
+                let printed = self.print_value(entry);
+                self.report_failure(printed);
             }
             return;
         };
@@ -149,7 +152,7 @@ impl Cat<'_> {
 
     /// Returns the values of `entries`, joined; `None` if they must be printed one by one.
     fn read_batch(&self, entries: &[PathEntry], bytes: u64) -> Option<Vec<u8>> {
-        if self.is_terminal || self.decoded || bytes > PIECE as u64 {
+        if self.is_terminal || self.decoded || bytes > PIECE_LEN as u64 {
             return None;
         }
         let inos: Vec<_> = entries.iter().map(|entry| entry.attr.ino).collect();
@@ -172,12 +175,12 @@ impl Cat<'_> {
         say(message);
     }
 
-    fn value(&mut self, entry: &PathEntry) -> Result<()> {
+    fn print_value(&mut self, entry: &PathEntry) -> Result<()> {
         let store = self.store;
         let database = store.path().maybe_quote();
-        let unreadable = |e| refused(store, &entry.shown(), &e);
+        let unreadable = |e| refused(store, &entry.display_path(), &e);
         if entry.is_bucket() {
-            let path = entry.shown();
+            let path = entry.display_path();
             let path = path.maybe_quote();
             return Err(Failure::new(
                 format!("{path} is a bucket"),
@@ -191,8 +194,9 @@ impl Cat<'_> {
         }
         let path = entry.path.maybe_quote();
         let vfs = self.vfs;
-        if let Ok(Some(why)) = vfs.read(entry.attr.ino, 0, PIECE, |piece| undecryptable(vfs, piece))
-        {
+        if let Ok(Some(why)) = vfs.read(entry.attr.ino, 0, PIECE_LEN, |piece| {
+            undecryptable(vfs, piece)
+        }) {
             let next = why.advice.clone().unwrap_or_default();
             let failure = Failure::new(format!("{path} is {why}"), next);
             if self.is_terminal {
@@ -210,26 +214,29 @@ impl Cat<'_> {
             ));
         }
         if self.written.is_ok() {
-            self.written = self.print(entry).map_err(unreadable)?;
+            self.written = self.write_value(entry).map_err(unreadable)?;
         }
         Ok(())
     }
 
     /// Prints one value. On a terminal, one of several gets a heading as from head(1), and ends
     /// with a newline. A pipe gets the bytes alone.
-    fn print(&mut self, entry: &PathEntry) -> vfs::Result<io::Result<()>> {
+    fn write_value(&mut self, entry: &PathEntry) -> vfs::Result<io::Result<()>> {
         if !(self.is_terminal && self.has_several) {
-            return each_piece(self.vfs, entry, &mut |piece| self.out.write_all(piece));
+            return for_each_piece(self.vfs, entry, &mut |piece| self.out.write_all(piece));
         }
         let gap = if self.has_heading { "\n" } else { "" };
         self.has_heading = true;
-        let in_decoded = entry.path.strip_prefix(DECODED).filter(|_| self.decoded);
-        let path = in_decoded.map_or(&*entry.path, |path| path.trim_start_matches('/'));
+        let path = entry
+            .path
+            .strip_prefix(DECODED)
+            .filter(|_| self.decoded)
+            .map_or(&*entry.path, |path| path.trim_start_matches('/'));
         if let Err(e) = writeln!(self.out, "{gap}==> {} <==", line(path)) {
             return Ok(Err(e));
         }
         let mut last = b'\n';
-        let written = each_piece(self.vfs, entry, &mut |piece| {
+        let written = for_each_piece(self.vfs, entry, &mut |piece| {
             last = piece.last().copied().unwrap_or(last);
             self.out.write_all(piece)
         })?;
@@ -245,7 +252,7 @@ fn note_on_key(vfs: &Vfs, entry: &PathEntry) -> Option<String> {
         return None;
     };
     let line = key_line(&key)?;
-    let text = content(vfs, entry).ok()??;
+    let text = read_value(vfs, entry).ok()??;
     let name = String::from_utf8_lossy(&entry.name);
     (!text.ends_with(line.as_bytes())).then(|| format!("{name}: {}", line.trim_end()))
 }
@@ -265,12 +272,12 @@ fn is_all_text(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<bool> {
     loop {
         let text_len = |piece: &[u8]| {
             let text = match piece.len() {
-                PIECE => whole_characters(piece),
+                PIECE_LEN => whole_characters(piece),
                 _ => piece,
             };
             is_text(text).then_some(text.len() as u64)
         };
-        match vfs.read(entry.attr.ino, offset, PIECE, text_len)? {
+        match vfs.read(entry.attr.ino, offset, PIECE_LEN, text_len)? {
             None => return Ok(false),
             Some(0) => return Ok(true),
             Some(len) => offset += len,

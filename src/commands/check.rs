@@ -81,7 +81,7 @@ impl CheckArgs {
     /// A single file cannot be opened or locked, or was truncated during the check.
     pub fn run(self) -> Result<u8> {
         let paths = [std::slice::from_ref(&self.database), &self.others].concat();
-        let mut options = self.wal.opening(&self.lock);
+        let mut options = self.wal.open_options(&self.lock);
         let kinds: Vec<_> = paths.iter().map(|path| programs::classify(path)).collect();
         let is_etcd =
             |kind: &PathKind| !matches!(kind, PathKind::Directory | PathKind::NoDirectory);
@@ -109,8 +109,8 @@ impl CheckArgs {
                     "No bbolt file was found in it. Give a database file.",
                 ));
             }
-            // A single directory without a bbolt file of its own gets the refusal that names
-            // etcd's.
+            // A single directory that holds only etcd data directories falls through, and is
+            // refused below with a message that names them.
             if paths.len() > 1 || !found.iter().all(|f| matches!(f, Found::DataDirectory(_))) {
                 return several::run(&found, &options, &keys, self.json);
             }
@@ -129,7 +129,7 @@ impl CheckArgs {
             }
         }
         if self.json {
-            let mut result = json::file(path, &check);
+            let mut result = json::file_json(path, &check);
             directory.inspect(|verdict| verdict.add_to(path, &mut result));
             print(&format!("{result:#}\n"))?;
         } else {

@@ -31,6 +31,6 @@ impl CommitArgs {
     /// No database is mounted there, or the mount daemon cannot be reached.
     pub fn run(self) -> Result<u8> {
         let request = ControlRequest::Commit(self.policy.policy());
-        mounted::run_order(&self.point, request).map(reported)
+        mounted::send_request(&self.point, request).map(reported)
     }
 }

@@ -6,7 +6,7 @@ use clap::Args;
 use os_display::Quotable;
 
 use crate::commands::args::{ForceArgs, LockArgs, WalArgs};
-use crate::commands::exit::copied;
+use crate::commands::exit::finish_copy;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
@@ -69,7 +69,7 @@ impl CompactArgs {
             options: open::Options {
                 overwrite_lost_commit: self.overwrite.force,
                 force: self.overwrite.force,
-                ..self.wal.opening(&self.lock)
+                ..self.wal.open_options(&self.lock)
             },
         };
         let compacted = compaction.run()?;
@@ -77,7 +77,7 @@ impl CompactArgs {
             text: summary(&compacted),
             notes: compacted.notes,
         });
-        Ok(copied(compacted.is_inexact))
+        Ok(finish_copy(compacted.is_inexact))
     }
 }
 

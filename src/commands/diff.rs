@@ -65,7 +65,8 @@ impl DiffArgs {
                     wait: self.lock.wait,
                     snapshot: self.snapshot.snapshot,
                 };
-                diff.run().map_err(|failure| self.snapshot.advise(failure))
+                diff.run()
+                    .map_err(|failure| self.snapshot.add_snapshot_hint(failure))
             }
             None if status::is_exported(old) => status::run_diff(old, self.view.values, stat),
             None => mounted::run_diff(old, self.view.values, stat),

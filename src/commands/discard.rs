@@ -24,6 +24,6 @@ impl DiscardArgs {
     /// # Errors
     /// No database is mounted there, or the mount daemon cannot be reached.
     pub fn run(self) -> Result<u8> {
-        mounted::run_order(&self.point, ControlRequest::Discard).map(reported)
+        mounted::send_request(&self.point, ControlRequest::Discard).map(reported)
     }
 }

@@ -12,7 +12,7 @@ use super::source_args::SnapshotArgs;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
 use crate::open::{self, Access, WalMode};
-use crate::ops::dump::{Doubt, DumpError, damaged, dump, examine};
+use crate::ops::dump::{Doubt, DumpError, damage_failure, dump, examine};
 use crate::store::recovery::warn_of_edits;
 
 /// Size of the output buffer in bytes: the capacity of a pipe.
@@ -46,7 +46,7 @@ impl DumpArgs {
     /// # Errors
     /// The database is damaged or cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
-        let mut options = self.wal.opening(&self.lock);
+        let mut options = self.wal.open_options(&self.lock);
         options.state.allow_truncated = true;
         let path = open::find(&self.database, &options.wal)?;
         let opened = self
@@ -58,12 +58,12 @@ impl DumpArgs {
         match dump(&opened.snapshot, &mut out) {
             Ok(()) => {}
             Err(DumpError::Write(e)) => printed(Err(e))?,
-            Err(DumpError::Read(e)) => return Err(damaged(&self.database, &e.to_string())),
+            Err(DumpError::Read(e)) => return Err(damage_failure(&self.database, &e.to_string())),
         }
-        doubt.map_or(Ok(SUCCESS), |doubt| Err(self.doubtful(doubt)))
+        doubt.map_or(Ok(SUCCESS), |doubt| Err(self.doubt_failure(doubt)))
     }
 
-    fn doubtful(&self, doubt: Doubt) -> Failure {
+    fn doubt_failure(&self, doubt: Doubt) -> Failure {
         let why = match doubt {
             Doubt::DataDirectory => "the data directory is damaged",
             Doubt::LostCommit => "the meta page of the last commit is damaged",

@@ -43,7 +43,7 @@ pub fn usage(mut e: clap::Error) -> u8 {
 }
 
 /// Returns the exit status of a command that has made a copy, and says why it is not 0.
-pub fn copied(is_inexact: bool) -> u8 {
+pub fn finish_copy(is_inexact: bool) -> u8 {
     if !is_inexact {
         return SUCCESS;
     }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use os_display::Quotable;
 
-use super::exit::copied;
+use super::exit::finish_copy;
 use super::source_args::{SnapshotArgs, SourceArgs};
 use crate::host::failure::Result;
 use crate::host::terminal::logging::say;
@@ -48,8 +48,8 @@ impl ExportArgs {
     pub fn run(self) -> Result<u8> {
         let mut source = self.snapshot.source(&self.source);
         source.view.keys_only = self.etcd;
-        let exported = export_to(&source, &self.directory, &self.buckets);
-        let exported = exported.map_err(|failure| self.snapshot.advise(failure))?;
+        let exported = export_to(&source, &self.directory, &self.buckets)
+            .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
         let shown = self.directory.maybe_quote();
         let what = if self.buckets.is_empty() {
             "all"
@@ -63,6 +63,6 @@ impl ExportArgs {
             plural::count(exported.buckets, "bucket"),
             plural::count(exported.keys, "key"),
         ));
-        Ok(copied(exported.is_inexact))
+        Ok(finish_copy(exported.is_inexact))
     }
 }

@@ -67,7 +67,7 @@ impl JournalArgs {
         };
         let status = match &self.save {
             Some(to) => self.save(&map, to)?,
-            None => match printer.journal(&map) {
+            None => match printer.print_journal(&map) {
                 Ok(status) => status,
                 Err(e) => return printed(Err(e)).map(|()| SUCCESS),
             },
@@ -82,7 +82,7 @@ impl JournalArgs {
         status.ok_or_else(|| {
             Failure::new(
                 format!("{shown} is not a journal of boltfs"),
-                journal_of(path),
+                journal_advice(path),
             )
         })
     }
@@ -121,6 +121,7 @@ impl JournalArgs {
                 to.join(PARTIAL).maybe_quote()
             );
         }
+        // The reader finds damage only when it reaches it.
         reader.by_ref().for_each(drop);
         if reader.is_damaged() {
             let at = reader.valid_len();
@@ -131,7 +132,7 @@ impl JournalArgs {
 }
 
 /// Names the journal of `path`, for a user who passed the database instead.
-fn journal_of(path: &Path) -> String {
+fn journal_advice(path: &Path) -> String {
     if let Some(found) = uncommitted::find(path) {
         return format!("Its journal is {}.", found.journal.maybe_quote());
     }
@@ -158,7 +159,7 @@ struct Printer<'a> {
 
 impl Printer<'_> {
     /// Prints a whole journal. Returns the exit status; `None` if it is not a journal.
-    fn journal(&mut self, bytes: &[u8]) -> io::Result<Option<u8>> {
+    fn print_journal(&mut self, bytes: &[u8]) -> io::Result<Option<u8>> {
         let Some(mut reader) = Reader::new(bytes) else {
             let Some(found) = journal::without_header(bytes) else {
                 return Ok(None);
@@ -167,7 +168,7 @@ impl Printer<'_> {
                 self.out,
                 "DAMAGED at its start: the transaction that these edits are based on is unknown"
             )?;
-            self.after_damage(found)?;
+            self.print_after_damage(found)?;
             return Ok(Some(FAILURE));
         };
         let origin = reader.origin();
@@ -188,7 +189,7 @@ impl Printer<'_> {
             origin.txid
         )?;
         for op in reader.by_ref() {
-            self.op("", &op)?;
+            self.print_op("", &op)?;
         }
         let (at, rest) = (reader.valid_len(), reader.rest());
         if reader.is_damaged() {
@@ -196,7 +197,7 @@ impl Printer<'_> {
                 self.out,
                 "DAMAGED at byte {at}: the {rest} bytes from there on are not recovered"
             )?;
-            self.after_damage(reader.search_rest())?;
+            self.print_after_damage(reader.search_rest())?;
             return Ok(Some(FAILURE));
         }
         if rest > 0 {
@@ -205,13 +206,13 @@ impl Printer<'_> {
         Ok(Some(SUCCESS))
     }
 
-    fn after_damage(&mut self, mut found: Search<'_>) -> io::Result<()> {
+    fn print_after_damage(&mut self, mut found: Search<'_>) -> io::Result<()> {
         writeln!(
             self.out,
             "Edits found after the damage (some may be missing, and paths may be wrong):"
         )?;
         for op in found.by_ref() {
-            self.op("? ", &op)?;
+            self.print_op("? ", &op)?;
         }
         if found.gave_up() {
             writeln!(self.out, "? …")?;
@@ -219,15 +220,15 @@ impl Printer<'_> {
         Ok(())
     }
 
-    fn op(&mut self, mark: &str, op: &Op<'_>) -> io::Result<()> {
+    fn print_op(&mut self, mark: &str, op: &Op<'_>) -> io::Result<()> {
         /// Number of bytes that are shown of each write.
-        const START: usize = 200;
+        const PREVIEW_LEN: usize = 200;
         if let Some(line) = self.operations.describe(op) {
             writeln!(self.out, "{mark}{}", visible(&line))?;
         }
         if let Op::Write { data, .. } = op {
-            let start = &data[..data.len().min(START)];
-            let more = if data.len() > START { " …" } else { "" };
+            let start = &data[..data.len().min(PREVIEW_LEN)];
+            let more = if data.len() > PREVIEW_LEN { " …" } else { "" };
             writeln!(self.out, "{mark}    {}{more}", start.escape_ascii())?;
         }
         Ok(())

@@ -15,9 +15,9 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::{printed, wants_colours};
 use crate::ops::direct::compare::sequence;
-use crate::ops::direct::path::{PathEntry, each_inside, find, root};
+use crate::ops::direct::path::{PathEntry, find, for_each_child, root};
 use crate::ops::direct::refused;
-use crate::ops::direct::value::content;
+use crate::ops::direct::value::read_value;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
 use crate::view::size::size;
@@ -80,8 +80,9 @@ impl LsArgs {
         let mut source = self.snapshot.source(&self.source);
         // JSON output always has the stored bytes.
         source.view.raw |= self.json;
-        let store = source.open_to_look();
-        let store = store.map_err(|failure| self.snapshot.advise(failure))?;
+        let store = source
+            .open_to_read()
+            .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
         let vfs = store.vfs();
         let mut list = List {
             request: &self,
@@ -106,7 +107,7 @@ impl LsArgs {
             found.push(root(&store)?);
         }
         for entry in found {
-            list.all_of(&store, entry, &mut report);
+            list.print_tree(&store, entry, &mut report);
         }
         let List {
             written, mut out, ..
@@ -127,9 +128,9 @@ struct List<'a> {
 
 impl List<'_> {
     /// Prints a key, or the contents of a bucket.
-    fn all_of(&mut self, store: &Store, entry: PathEntry, report: &mut dyn FnMut(Failure)) {
+    fn print_tree(&mut self, store: &Store, entry: PathEntry, report: &mut dyn FnMut(Failure)) {
         if !entry.is_bucket() || self.request.directory {
-            self.entry(&entry);
+            self.print_entry(&entry);
             return;
         }
         let mut buckets = vec![entry];
@@ -137,8 +138,8 @@ impl List<'_> {
             && self.written.is_ok()
         {
             let first = buckets.len();
-            let listed = each_inside(self.vfs, &bucket, &mut |entry| {
-                self.entry(&entry);
+            let listed = for_each_child(self.vfs, &bucket, &mut |entry| {
+                self.print_entry(&entry);
                 if entry.is_bucket() && self.request.recursive {
                     buckets.push(entry);
                 }
@@ -149,13 +150,13 @@ impl List<'_> {
                 inside.reverse();
             }
             if let Err(e) = listed {
-                report(refused(store, &bucket.shown(), &e));
+                report(refused(store, &bucket.display_path(), &e));
             }
         }
     }
 
-    fn entry(&mut self, entry: &PathEntry) {
-        let path = entry.shown();
+    fn print_entry(&mut self, entry: &PathEntry) {
+        let path = entry.display_path();
         // Escape for a terminal only: another command needs the exact path.
         let shown = if !self.out.get_ref().is_terminal() {
             Cow::Borrowed(&*path)
@@ -191,7 +192,7 @@ impl List<'_> {
 
 /// Returns an entry as JSON. A value that is not UTF-8 is encoded in base64.
 fn as_json(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Value> {
-    let Some(value) = content(vfs, entry)? else {
+    let Some(value) = read_value(vfs, entry)? else {
         // A directory of etcd's keys has no sequence.
         return Ok(match sequence(vfs, entry)? {
             Some(sequence) => json!({ "path": entry.path, "bucket": true, "sequence": sequence }),

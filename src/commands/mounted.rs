@@ -10,7 +10,7 @@ pub mod umount;
 
 use std::path::Path;
 
-pub use commit_discard::run_order;
+pub use commit_discard::send_request;
 pub use diff::run_diff;
 pub use status::run_status;
 

@@ -94,7 +94,7 @@ impl FormArgs {
 }
 
 /// Returns the arguments, or the lines of standard input if there are none.
-fn inputs(words: &[OsString]) -> Result<Vec<Vec<u8>>> {
+fn read_inputs(words: &[OsString]) -> Result<Vec<Vec<u8>>> {
     if !words.is_empty() {
         return Ok(words.iter().map(|word| word.clone().into_vec()).collect());
     }
@@ -113,18 +113,18 @@ fn inputs(words: &[OsString]) -> Result<Vec<Vec<u8>>> {
 
 /// Returns the last component of `path`. A file name never contains a slash.
 fn file_name(path: &[u8]) -> &[u8] {
-    let mut components = path.rsplit(|&byte| byte == b'/');
-    components.find(|name| !name.is_empty()).unwrap_or(path)
+    path.rsplit(|&byte| byte == b'/')
+        .find(|name| !name.is_empty())
+        .unwrap_or(path)
 }
 
 fn print_lines(lines: &[Vec<u8>]) -> Result<()> {
     let mut out = io::stdout().lock();
-    let mut written = lines.iter().try_for_each(|line| {
+    let written = lines.iter().try_for_each(|line| {
         out.write_all(line)?;
         out.write_all(b"\n")
     });
-    written = written.and_then(|()| out.flush());
-    printed(written)
+    printed(written.and_then(|()| out.flush()))
 }
 
 /// Print the file name that a key has in a mount
@@ -150,7 +150,7 @@ impl NameArgs {
     /// # Errors
     /// A key is empty, or not in the selected notation.
     pub fn run(self) -> Result<u8> {
-        let names = inputs(&self.keys)?.into_iter().map(|typed| {
+        let names = read_inputs(&self.keys)?.into_iter().map(|typed| {
             let key = self.form.form().parse(&typed)?;
             if key.is_empty() {
                 return Err(Failure::new("a key has at least one byte", "Give a key."));
@@ -185,7 +185,7 @@ pub struct KeyArgs {
 
 impl KeyArgs {
     /// Returns the line to print for `key`, which has the file name `name`.
-    fn shown(&self, name: &str, key: Vec<u8>) -> Result<Vec<u8>> {
+    fn format_line(&self, name: &str, key: Vec<u8>) -> Result<Vec<u8>> {
         if self.decoded {
             let reading = decoded_key(&key).map(|reading| format!("\t{reading}"));
             return Ok(format!("{name}{}", reading.unwrap_or_default()).into_bytes());
@@ -208,10 +208,10 @@ impl KeyArgs {
     /// # Errors
     /// A name is invalid, or is the abbreviated name of a long key.
     pub fn run(self) -> Result<u8> {
-        let keys = inputs(&self.names)?.into_iter().map(|name| {
+        let keys = read_inputs(&self.names)?.into_iter().map(|name| {
             let shown = visible::key(&name);
             match self.style.style().decode(file_name(&name), Parent::Other) {
-                Ok(Decoded::Key(key)) => self.shown(&shown, key),
+                Ok(Decoded::Key(key)) => self.format_line(&shown, key),
                 Ok(Decoded::Hashed { .. }) if self.decoded => Ok(name),
                 Ok(Decoded::Hashed { .. }) => Err(Failure::new(
                     format!("{shown} is the abbreviated name of a long key"),

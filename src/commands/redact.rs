@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use os_display::Quotable;
 
-use super::exit::copied;
+use super::exit::finish_copy;
 use crate::commands::args::{KeyFileArgs, LockArgs, WalArgs};
 use crate::etcd::cluster::redact::{Remaining, Sensitive};
 use crate::host::failure::Result;
@@ -78,7 +78,7 @@ impl RedactArgs {
             paths: self.paths,
             all: self.all,
             key_files: self.encryption.key_files,
-            options: self.wal.opening(&self.lock),
+            options: self.wal.open_options(&self.lock),
         };
         let done = request.run()?;
         for (why, count) in &done.undecoded.values {
@@ -96,14 +96,14 @@ impl RedactArgs {
             plural::subject(done.replaced, "value"),
         ));
         if !self.all {
-            say(&still_readable(&done.remaining));
+            say(&describe_unredacted(&done.remaining));
         }
-        Ok(copied(done.is_inexact))
+        Ok(finish_copy(done.is_inexact))
     }
 }
 
 /// Describes the content that was not redacted, and how to redact it.
-fn still_readable(remaining: &Remaining) -> String {
+fn describe_unredacted(remaining: &Remaining) -> String {
     if remaining.0.is_empty() {
         return "all other values are still readable. To redact more, remove the copy, and repeat \
                 the command with more paths or with --all"

@@ -83,10 +83,9 @@ impl RepairArgs {
     /// Repairs the database, and prints what was done.
     ///
     /// # Errors
-    /// The repair was refused or failed. Nothing was written, unless the message says that the
-    /// outcome is unknown.
+    /// As [`Repair::run`]. Also if a plan was stopped, or standard output cannot be written.
     pub fn run(self) -> Result<u8> {
-        let mut options = self.wal.opening(&self.lock);
+        let mut options = self.wal.open_options(&self.lock);
         options.state.meta = self.meta;
         signals::survive_limits();
         let repair = Repair {

@@ -81,7 +81,7 @@ impl SalvageArgs {
                 root: self.root,
                 likely: self.likely,
             },
-            options: self.wal.opening(&self.lock),
+            options: self.wal.open_options(&self.lock),
         };
         let outcome = request.run()?;
         print(&match &outcome {
@@ -122,7 +122,7 @@ fn describe_file(salvaged: &SalvagedFile) -> String {
     add_capped(&mut lines, &lost.strays, |stray| {
         format!("{folder}/{stray}")
     });
-    lines.extend(candidates(&salvaged.start));
+    lines.extend(describe_candidates(&salvaged.start));
     lines.push(format!(
         "{}: {} of {}, transaction {}: {}",
         salvaged.output.maybe_quote(),
@@ -150,7 +150,7 @@ fn describe_file(salvaged: &SalvagedFile) -> String {
 }
 
 /// Lists the candidate root pages, for a file without a usable meta page.
-fn candidates(start: &Start) -> Vec<String> {
+fn describe_candidates(start: &Start) -> Vec<String> {
     let lost = match start.doubt {
         Some(Doubt::NoMeta) => "both meta pages are lost",
         _ => "the last root page is lost",

@@ -49,7 +49,7 @@ impl SequenceArgs {
     /// The bucket does not exist, or the new sequence is refused. Nothing was changed.
     pub fn run(self) -> Result<u8> {
         let Some(number) = self.number else {
-            let store = self.source.source().open_to_look()?;
+            let store = self.source.source().open_to_read()?;
             let current = sequence::get(&store, &find_one(&store, &self.bucket)?)?;
             print(&format!("{current}\n"))?;
             return Ok(SUCCESS);

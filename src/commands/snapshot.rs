@@ -7,8 +7,8 @@ use std::time::Duration;
 use clap::Args;
 use os_display::Quotable;
 
-use crate::commands::args::{WalArgs, seconds};
-use crate::commands::exit::copied;
+use crate::commands::args::{WalArgs, parse_seconds};
+use crate::commands::exit::finish_copy;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
@@ -33,7 +33,7 @@ pub struct SnapshotArgs {
     output: PathBuf,
 
     /// Keep trying for up to SECONDS to copy between two commits
-    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
+    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_seconds)]
     wait: Duration,
 
     /// Pause the application that has DB open during the copy
@@ -75,6 +75,6 @@ impl SnapshotArgs {
                 }
             }
         }
-        Ok(copied(saved.is_inexact))
+        Ok(finish_copy(saved.is_inexact))
     }
 }

@@ -76,11 +76,11 @@ impl SnapshotArgs {
         if self.snapshot {
             return open::in_use(path, access, wal, options);
         }
-        open::open(path, access, wal, options).map_err(|failure| self.advise(failure))
+        open::open(path, access, wal, options).map_err(|failure| self.add_snapshot_hint(failure))
     }
 
     /// Names the option in the failure for a held lock.
-    pub fn advise(&self, failure: Failure) -> Failure {
+    pub fn add_snapshot_hint(&self, failure: Failure) -> Failure {
         if self.snapshot || failure.kind() != FailureKind::InUse {
             return failure;
         }

@@ -71,7 +71,7 @@ impl StatsArgs {
     pub fn run(self) -> Result<u8> {
         open::require_database(&self.database, &self.wal.options())?;
         let path = database::find(&self.database)?;
-        let mut options = self.wal.opening(&self.lock);
+        let mut options = self.wal.open_options(&self.lock);
         options.state.allow_truncated = true;
         let opened = self
             .snapshot
@@ -79,7 +79,7 @@ impl StatsArgs {
         let snapshot = opened.snapshot;
         warn_of_edits(&path);
         let (names, bucket) = match &self.bucket {
-            Some(bucket) => find(&path, &snapshot, bucket)?,
+            Some(bucket) => find_bucket(&path, &snapshot, bucket)?,
             None => (Vec::new(), snapshot.root()),
         };
         let progress = Progress::shown(&path);
@@ -109,43 +109,43 @@ impl StatsArgs {
 }
 
 /// Finds a bucket by its path in a mount. Also returns the keys along that path.
-fn find<'a>(
+fn find_bucket<'a>(
     database: &Path,
     snapshot: &'a Snapshot,
     given: &Path,
 ) -> Result<(Vec<Vec<u8>>, Bucket<'a>)> {
     let shown = given.maybe_quote();
-    let see = format!("See its buckets: boltfs stats {}", database.maybe_quote());
+    let advice = format!("See its buckets: boltfs stats {}", database.maybe_quote());
     let failure =
-        |what: &str| Failure::new(format!("{} {what}", database.maybe_quote()), see.clone());
+        |what: &str| Failure::new(format!("{} {what}", database.maybe_quote()), advice.clone());
     let damaged = |e| failure(&format!("is damaged on the way to {shown}: {e}"));
-    let (mut names, mut at) = (Vec::new(), snapshot.root());
+    let (mut names, mut current) = (Vec::new(), snapshot.root());
     let given = given.as_os_str().as_encoded_bytes();
     for name in given.split(|&b| b == b'/').filter(|name| !name.is_empty()) {
         let missing = || failure(&format!("has no bucket {shown}"));
-        let key = key_of(at, name, Parent::root_if(names.is_empty())).ok_or_else(missing)?;
-        let element = at.get(&key).map_err(damaged)?.ok_or_else(missing)?;
+        let key = key_of(current, name, Parent::root_if(names.is_empty())).ok_or_else(missing)?;
+        let element = current.get(&key).map_err(damaged)?.ok_or_else(missing)?;
         if !element.is_bucket() {
             return Err(failure(&format!(
                 "has a key {shown}, which is not a bucket"
             )));
         }
-        at = at.sub_bucket(&element).map_err(damaged)?;
+        current = current.sub_bucket(&element).map_err(damaged)?;
         names.push(key);
     }
-    Ok((names, at))
+    Ok((names, current))
 }
 
 /// Returns the key in `bucket` whose file name is `name`.
 fn key_of(bucket: Bucket<'_>, name: &[u8], parent: Parent) -> Option<Vec<u8>> {
     match name::decode(name, parent).ok()? {
         Decoded::Key(key) => Some(key),
-        Decoded::Hashed { prefix, .. } => {
-            let elements = bucket.iter_from(&prefix).flatten();
-            let mut elements = elements.take_while(|element| element.key.starts_with(&prefix));
-            let found = elements.find(|element| name::encode(element.key, parent) == name);
-            found.map(|element| element.key.to_vec())
-        }
+        Decoded::Hashed { prefix, .. } => bucket
+            .iter_from(&prefix)
+            .flatten()
+            .take_while(|element| element.key.starts_with(&prefix))
+            .find(|element| name::encode(element.key, parent) == name)
+            .map(|element| element.key.to_vec()),
     }
 }
 
@@ -172,19 +172,22 @@ impl StatsReport<'_> {
     }
 
     /// Returns the keys from the root to `below`, which is relative to the selected bucket.
-    fn keys<'k>(&'k self, below: &[&'k [u8]]) -> Vec<&'k [u8]> {
-        let above = self.names.iter().map(|name| &name[..]);
-        above.chain(below.iter().copied()).collect()
+    fn full_keys<'k>(&'k self, below: &[&'k [u8]]) -> Vec<&'k [u8]> {
+        self.names
+            .iter()
+            .map(|name| &name[..])
+            .chain(below.iter().copied())
+            .collect()
     }
 
     /// Returns the path of `below` in a mount.
-    fn name(&self, below: &[&[u8]]) -> String {
-        name::path(self.keys(below).into_iter())
+    fn mount_path(&self, below: &[&[u8]]) -> String {
+        name::path(self.full_keys(below).into_iter())
     }
 
     /// Returns the etcd key and revision of `below`, if that element is an MVCC record.
     fn etcd_key(&self, below: &[&[u8]]) -> Option<(String, Revision)> {
-        let [KEY_BUCKET, record] = self.keys(below)[..] else {
+        let [KEY_BUCKET, record] = self.full_keys(below)[..] else {
             return None;
         };
         let records = bucket(self.snapshot, KEY_BUCKET).ok()??;
@@ -196,17 +199,20 @@ impl StatsReport<'_> {
         Some((key, record.key.revision))
     }
 
-    fn unused(&self) -> Unused {
+    fn unused_pages(&self) -> Unused {
         let meta = self.snapshot.meta();
-        let list = self.snapshot.run(meta.freelist);
-        let list = list.map_or(0, |(header, _)| u64::from(header.overflow) + 1);
+        let list = self
+            .snapshot
+            .run(meta.freelist)
+            .map_or(0, |(header, _)| u64::from(header.overflow) + 1);
         let in_use = self.stats.reached.len().saturating_add(list);
+        // The first two pages are the meta pages.
         let free = meta.hwm.saturating_sub(2).saturating_sub(in_use);
         Unused { free, list }
     }
 
     /// Returns the length that the file would have after compaction, in bytes.
-    fn compacted(&self) -> Option<u64> {
+    fn compacted_len(&self) -> Option<u64> {
         let len = self.stats.compacted(self.snapshot.page_size())?;
         let trailer = if snapshot_hash::is_snapshot(self.snapshot) {
             snapshot_hash::LEN as u64
@@ -230,7 +236,7 @@ impl StatsReport<'_> {
         let head = ["keys", "in keys", "in values", "pages", "overflow", "full"];
         let mut table = vec![(head.map(str::to_owned), "bucket".to_owned())];
         for row in shown {
-            let name = self.name(&[row.name]);
+            let name = self.mount_path(&[row.name]);
             let pages = if row.is_inline {
                 "inline".to_owned()
             } else {
@@ -248,7 +254,7 @@ impl StatsReport<'_> {
         let all = if self.is_whole_file() {
             "(all)".to_owned()
         } else {
-            format!("(all of {})", self.name(&[]))
+            format!("(all of {})", self.mount_path(&[]))
         };
         table.push((self.cells(total, total.pages().to_string()), all));
         let mut text = right_aligned(&table);
@@ -262,14 +268,14 @@ impl StatsReport<'_> {
         for Large { path, len } in &self.stats.largest {
             let name = match self.etcd_key(path) {
                 Some((key, revision)) => format!("{} at revision {revision}", line(&key)),
-                None => self.name(path),
+                None => self.mount_path(path),
             };
             text.push_str(&format!("{:>10}  {name}\n", size(*len as u64)));
         }
         if self.is_whole_file() {
-            text.push_str(&format!("\n{}\n", self.file()));
+            text.push_str(&format!("\n{}\n", self.describe_file()));
         }
-        text.push_str(&self.damage());
+        text.push_str(&self.describe_damage());
         text
     }
 
@@ -288,9 +294,9 @@ impl StatsReport<'_> {
     }
 
     /// Summarizes the pages of the whole file, and the space that compaction would save.
-    fn file(&self) -> String {
+    fn describe_file(&self) -> String {
         let (path, len) = (self.path.maybe_quote(), self.snapshot.file_len());
-        let Unused { free, list } = self.unused();
+        let Unused { free, list } = self.unused_pages();
         let page_size = self.snapshot.page_size();
         let at_most = match self.stats.damaged {
             0 => "",
@@ -303,7 +309,7 @@ impl StatsReport<'_> {
             self.snapshot.meta().hwm,
             size(free.saturating_mul(page_size as u64)),
         );
-        match self.compacted() {
+        match self.compacted_len() {
             Some(after) if after < len => text.push_str(&format!(
                 " A compaction saves {}: boltfs compact {path} OUT",
                 size(len - after)
@@ -314,7 +320,7 @@ impl StatsReport<'_> {
         text
     }
 
-    fn damage(&self) -> String {
+    fn describe_damage(&self) -> String {
         let stats = self.stats;
         if stats.damaged == 0 {
             return String::new();
@@ -334,11 +340,11 @@ impl StatsReport<'_> {
     fn json(&self) -> Value {
         let stats = self.stats;
         let rows = self.rows().into_iter().map(|row| {
-            let name = self.name(&[row.name]);
+            let name = self.mount_path(&[row.name]);
             json!({"name": name, "inline": row.is_inline, "total": totals_json(&row.totals)})
         });
         let largest = stats.largest.iter().map(|large| {
-            let name = self.name(&large.path);
+            let name = self.mount_path(&large.path);
             let mut value = json!({"name": name, "bytes": large.len});
             if let Some((key, revision)) = self.etcd_key(&large.path) {
                 value["etcd_key"] = key.into();
@@ -350,7 +356,7 @@ impl StatsReport<'_> {
             "database": self.path.display().to_string(),
             "txid": self.snapshot.meta().txid,
             "page_size": self.snapshot.page_size(),
-            "bucket": self.name(&[]),
+            "bucket": self.mount_path(&[]),
             "total": totals_json(&stats.total),
             "own": totals_json(&stats.own),
             "buckets": rows.collect::<Vec<_>>(),
@@ -360,13 +366,13 @@ impl StatsReport<'_> {
             "damage": stats.damage.iter().map(ToString::to_string).collect::<Vec<_>>(),
         });
         if self.is_whole_file() {
-            let Unused { free, list } = self.unused();
+            let Unused { free, list } = self.unused_pages();
             value["file"] = json!({
                 "bytes": self.snapshot.file_len(),
                 "pages": self.snapshot.meta().hwm,
                 "free_pages": free,
                 "freelist_pages": list,
-                "compacted_bytes": self.compacted(),
+                "compacted_bytes": self.compacted_len(),
             });
         }
         value

@@ -59,13 +59,13 @@ impl WipeArgs {
             wal: self.wal.options(),
         };
         let wiped = wipe.run()?;
-        report(&wiped);
+        print_report(&wiped);
         fail_on_slack(&wiped.database, wiped.pages_with_slack)?;
         Ok(SUCCESS)
     }
 }
 
-fn report(wiped: &Wiped) {
+fn print_report(wiped: &Wiped) {
     let path = wiped.database.maybe_quote();
     match wiped.effect {
         Effect::NothingToDo => say(&format!("nothing to wipe in {path}")),

@@ -24,7 +24,7 @@ pub fn umount(point: &Path, _discard: bool, _policy: CommitPolicy) -> Result<Rep
 ///
 /// # Errors
 /// Always.
-pub fn run_order(point: &Path, _order: ControlRequest) -> Result<Report> {
+pub fn send_request(point: &Path, _request: ControlRequest) -> Result<Report> {
     Err(no_mount_at(point))
 }
 
@@ -58,7 +58,7 @@ pub fn cannot_mount() -> Failure {
 }
 
 fn no_mount_at(given: &Path) -> Failure {
-    match status::instead_of_mount(given) {
+    match status::export_advice(given) {
         Some(next) => Failure::new(
             format!("nothing is mounted on {}", given.maybe_quote()),
             next,

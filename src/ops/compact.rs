@@ -82,7 +82,7 @@ impl Compaction {
         if in_place {
             // Remove the temporary file of a killed process. The lock proves that it is not in use.
             new_file::remove_stale(target)
-                .map_err(|e| failed(target, &Error::io("begin", e).into()))?;
+                .map_err(|e| write_failure(target, &Error::io("begin", e).into()))?;
         }
         let progress = Progress::shown(&path);
         let report = self.check(&path, base, &progress)?;
@@ -122,10 +122,10 @@ impl Compaction {
     fn check(&self, path: &Path, base: &Snapshot, progress: &Progress) -> Result<Report> {
         let report = snapshot_hash::check(base, progress);
         if base.map().has_lost_since(0) {
-            return Err(failed(path, &Error::lost().into()));
+            return Err(write_failure(path, &Error::lost().into()));
         }
         if report.free.is_none() {
-            return Err(refused(path, &report));
+            return Err(damage_refusal(path, &report));
         }
         if !self.options.force {
             lost_writes::refuse_stale(path, base, &report)?;
@@ -135,17 +135,20 @@ impl Compaction {
 }
 
 /// Returns the refusal for a database with unreadable content, which the result would lack.
-fn refused(path: &Path, report: &Report) -> Failure {
+fn damage_refusal(path: &Path, report: &Report) -> Failure {
     let shown = path.maybe_quote();
-    let first = report.findings.iter().next();
-    let first = first.map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
+    let first = report
+        .findings
+        .iter()
+        .next()
+        .map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
     Failure::new(
         format!("content of {shown} is damaged, and a compacted file would lack it{first}"),
         format!("Nothing was written. Save what can be read instead: boltfs salvage {shown} OUT"),
     )
 }
 
-fn failed(path: &Path, e: &CommitError) -> Failure {
+fn write_failure(path: &Path, e: &CommitError) -> Failure {
     let source = match e {
         CommitError::NotCommitted(Error::Io { source, .. }) => Some(source),
         _ => None,
@@ -186,7 +189,7 @@ impl Job<'_> {
         } else {
             self.write_new(trailer, progress)
         };
-        let len = written.map_err(|e| failed(self.target, &e))?;
+        let len = written.map_err(|e| write_failure(self.target, &e))?;
         if trailer == SnapshotHash::Wrong {
             notes.push(format!(
                 "{WRONG_HASH}, and is left out: restore needs --skip-hash-check"
@@ -199,11 +202,11 @@ impl Job<'_> {
     fn rewrite(&self, progress: &Progress) -> std::result::Result<u64, CommitError> {
         let verify = |_: &Snapshot, now: &Report| self.verify_same(now);
         let disk = VerifyingDisk::over(self.file, self.base, self.report, &verify, progress);
-        let each = progress.each(Phase::Compacting, 2 * self.elements());
-        let meta = compact_in_place(&disk, self.base, self.fill, &mut || each());
+        let tick = progress.each(Phase::Compacting, 2 * self.element_count());
+        let meta = compact_in_place(&disk, self.base, self.fill, &mut || tick());
         disk.explain_refusal(meta)?;
-        let len = disk.size();
-        len.map_err(|e| Error::io("read the length of the file", e).into())
+        disk.size()
+            .map_err(|e| Error::io("read the length of the file", e).into())
     }
 
     /// Writes a new file. In a compaction in place, the new file replaces the database.
@@ -215,8 +218,8 @@ impl Job<'_> {
         let new = copy::start_empty(self.target)?;
         let verify = |_: &Snapshot, now: &Report| self.verify_same(now);
         let disk = VerifyingDisk::empty(&new.file, &verify, progress);
-        let each = progress.each(Phase::Compacting, self.elements());
-        let meta = compact(self.base, &disk, self.fill, &mut || each());
+        let tick = progress.each(Phase::Compacting, self.element_count());
+        let meta = compact(self.base, &disk, self.fill, &mut || tick());
         let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
         if self.base.map().has_lost_since(0) {
             return Err(Error::lost().into());
@@ -233,7 +236,7 @@ impl Job<'_> {
     }
 
     /// Returns the number of keys and buckets.
-    fn elements(&self) -> u64 {
+    fn element_count(&self) -> u64 {
         let counts = &self.report.counts;
         counts.keys + counts.buckets + counts.inline_buckets
     }

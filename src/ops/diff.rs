@@ -31,7 +31,7 @@ pub struct Printer {
     stat: Option<Stat>,
     is_different: bool,
     /// The first write error. A reader such as `head` closes the pipe when it has enough.
-    failed: Option<io::Error>,
+    write_error: Option<io::Error>,
 }
 
 impl Printer {
@@ -45,43 +45,47 @@ impl Printer {
             },
             stat: stat.then(Stat::default),
             is_different: false,
-            failed: None,
+            write_error: None,
         }
     }
 
     /// Prints a staged change.
-    pub fn change(&mut self, change: &Change<'_>) {
+    pub fn print_staged(&mut self, change: &Change<'_>) {
         let shown = ShownChange::from(&change.pending);
         let values = change.values();
         let [old, new] = values
             .each_ref()
             .map(|value| value.as_deref().map(ChangeValue::of));
-        self.show(&shown, [old, new]);
+        self.print_change(&shown, [old, new]);
     }
 
     /// Prints a change with its old and its new value. Returns false after a write error.
-    pub fn show(&mut self, change: &ShownChange, sides: [Option<ChangeValue<'_>>; 2]) -> bool {
+    pub fn print_change(
+        &mut self,
+        change: &ShownChange,
+        sides: [Option<ChangeValue<'_>>; 2],
+    ) -> bool {
         self.is_different = true;
         if let Some(stat) = &mut self.stat {
             stat.add(change, &sides, self.diff.form);
-        } else if self.failed.is_none() {
-            self.failed = self.diff.show(change, sides).err();
+        } else if self.write_error.is_none() {
+            self.write_error = self.diff.write_change(change, sides).err();
         }
-        self.failed.is_none()
+        self.write_error.is_none()
     }
 
     /// Returns true after a write error.
     pub fn has_failed(&self) -> bool {
-        self.failed.is_some()
+        self.write_error.is_some()
     }
 
     /// Prints the summary, if any, and flushes. Returns the exit status.
     ///
     /// # Errors
     /// A write to standard output has failed.
-    pub fn end(mut self) -> Result<u8> {
+    pub fn finish(mut self) -> Result<u8> {
         let out = &mut self.diff.out;
-        let written = match (self.failed, self.stat) {
+        let written = match (self.write_error, self.stat) {
             (Some(e), _) => Err(e),
             (None, Some(stat)) => out.write_all(stat.to_string().as_bytes()),
             (None, None) => Ok(()),

@@ -48,7 +48,7 @@ pub struct Source {
 #[derive(Clone, Copy)]
 enum Intent<'a> {
     /// Only reading, which a truncated file allows too.
-    Look,
+    Read,
     /// Edits that go to this destination.
     Edit(&'a Destination),
 }
@@ -58,17 +58,17 @@ impl Source {
     ///
     /// # Errors
     /// The database cannot be opened, locked or read.
-    pub fn open_to_look(&self) -> Result<Store> {
+    pub fn open_to_read(&self) -> Result<Store> {
         self.open_to_copy().map(|(store, _)| store)
     }
 
-    /// Like [`Source::open_to_look`]. Also returns true if the state is that of a damaged data
+    /// Like [`Source::open_to_read`]. Also returns true if the state is that of a damaged data
     /// directory, and may lack writes.
     ///
     /// # Errors
-    /// As [`Source::open_to_look`].
+    /// As [`Source::open_to_read`].
     pub fn open_to_copy(&self) -> Result<(Store, bool)> {
-        let (opened, view) = self.lock(Intent::Look)?;
+        let (opened, view) = self.lock(Intent::Read)?;
         let is_inexact = opened.is_inexact();
         let store = opened.into_store(view, Destination::DryRun, Path::new(""))?;
         // Warns if a journal has uncommitted edits, which are not shown.
@@ -79,21 +79,21 @@ impl Source {
     /// Opens the database for edits that go to `destination`.
     ///
     /// # Errors
-    /// As [`Source::open_to_look`]. Also if a killed mount has left uncommitted edits, which would
+    /// As [`Source::open_to_read`]. Also if a killed mount has left uncommitted edits, which would
     /// no longer apply after a commit.
     pub fn open_to_edit(&self, destination: &Destination) -> Result<Store> {
         self.open_state_to_edit(destination, &|| None)
     }
 
-    /// Like [`Source::open_to_edit`], but at the transaction that `wanted` returns, if one of the
-    /// meta pages has it. `wanted` is called while the database is locked.
+    /// Like [`Source::open_to_edit`], but at the transaction that `select_txid` returns, if one of
+    /// the meta pages has it. `select_txid` is called while the database is locked.
     pub fn open_state_to_edit(
         &self,
         destination: &Destination,
-        wanted: &Wanted<'_>,
+        select_txid: &SelectTxid<'_>,
     ) -> Result<Store> {
         let destination = destination.resolve(&self.find()?, None)?;
-        let store = self.open(destination, wanted)?;
+        let store = self.open(destination, select_txid)?;
         recovery::refuse_if_journal_exists(store.path())?;
         Ok(store)
     }
@@ -125,17 +125,17 @@ impl Source {
         open::find(&self.database, &self.view.wal)
     }
 
-    fn open(&self, destination: Destination, wanted: &Wanted<'_>) -> Result<Store> {
+    fn open(&self, destination: Destination, select_txid: &SelectTxid<'_>) -> Result<Store> {
         let (mut opened, view) = self.lock(Intent::Edit(&destination))?;
-        opened.snapshot = at_transaction(opened.snapshot, wanted());
+        opened.snapshot = select_transaction(opened.snapshot, select_txid());
         opened.into_store(view, destination, Path::new(""))
     }
 
     /// Opens and locks the database. Also returns the view for its file system.
     fn lock(&self, intent: Intent<'_>) -> Result<(Opened, ViewOptions)> {
-        let read_only = matches!(intent, Intent::Look);
+        let read_only = matches!(intent, Intent::Read);
         let destination = match intent {
-            Intent::Look => &Destination::DryRun,
+            Intent::Read => &Destination::DryRun,
             Intent::Edit(destination) => destination,
         };
         let view = ViewOptions {
@@ -164,13 +164,13 @@ impl Source {
 }
 
 /// A callback that selects the transaction to open; `None` selects the last one.
-pub type Wanted<'f> = dyn Fn() -> Option<u64> + 'f;
+pub type SelectTxid<'f> = dyn Fn() -> Option<u64> + 'f;
 
 /// Returns the snapshot of the other meta page if that has transaction `txid`, else `snapshot`.
-fn at_transaction(snapshot: Snapshot, txid: Option<u64>) -> Snapshot {
+fn select_transaction(snapshot: Snapshot, txid: Option<u64>) -> Snapshot {
     let other = 1 - snapshot.slot().min(1);
-    let has_it = snapshot.metas().get(other).map(|meta| meta.txid) == txid;
-    if txid.is_none() || txid == Some(snapshot.meta().txid) || !has_it {
+    let other_matches = snapshot.metas().get(other).map(|meta| meta.txid) == txid;
+    if txid.is_none() || txid == Some(snapshot.meta().txid) || !other_matches {
         return snapshot;
     }
     let options = OpenOptions {

@@ -45,14 +45,14 @@ pub enum DumpError {
 /// # Errors
 /// Content is damaged.
 pub fn examine(path: &Path, opened: &Opened) -> Result<Option<Doubt>> {
-    let found = lost_writes::examine(&opened.snapshot, &Progress::shown(path));
-    if found.is_tree_damaged() {
-        let first = found.report.findings.iter().next();
+    let examination = lost_writes::examine(&opened.snapshot, &Progress::shown(path));
+    if examination.is_tree_damaged() {
+        let first = examination.report.findings.iter().next();
         let first = first.map(|first| format!("{}: {}", first.place, first.text));
-        return Err(damaged(path, &first.unwrap_or_default()));
+        return Err(damage_failure(path, &first.unwrap_or_default()));
     }
-    // A single hint may be the application's doing, and `boltfs check` only warns of it as well.
-    if let Some(hint) = found.hints.first() {
+    // The application itself may have caused a hint, so it is only a warning, as in `boltfs check`.
+    if let Some(hint) = examination.hints.first() {
         let (shown, place, text) = (path.maybe_quote(), &hint.place, &hint.text);
         log::warn!("{place}: {text}. Details: boltfs check {shown}");
     }
@@ -60,9 +60,11 @@ pub fn examine(path: &Path, opened: &Opened) -> Result<Option<Doubt>> {
         Some(Doubt::DataDirectory)
     } else if damaged_newer_meta(&opened.snapshot).is_some() {
         Some(Doubt::LostCommit)
-    } else if found.has(Kind::SnapshotHash) {
+    } else if examination.has(Kind::SnapshotHash) {
         Some(Doubt::SnapshotHash)
-    } else if found.is_freelist_lost() || (found.hints.is_empty() && !found.is_verified()) {
+    } else if examination.is_freelist_lost()
+        || (examination.hints.is_empty() && !examination.is_verified())
+    {
         Some(Doubt::LostWrite)
     } else {
         None
@@ -70,7 +72,7 @@ pub fn examine(path: &Path, opened: &Opened) -> Result<Option<Doubt>> {
 }
 
 /// Returns the failure for a database whose content cannot be read in full.
-pub fn damaged(path: &Path, why: &str) -> Failure {
+pub fn damage_failure(path: &Path, why: &str) -> Failure {
     let shown = path.maybe_quote();
     Failure::new(
         format!("{shown} is damaged, so a dump would be incomplete: {why}"),
@@ -86,10 +88,10 @@ pub fn dump(state: &Snapshot, out: &mut impl Write) -> std::result::Result<(), D
     write::start(out)?;
     let mut path = Vec::new();
     // The buckets from the root down, each with its cursor and the length of its path.
-    let mut open = vec![(state.root().iter(), 0)];
-    while let Some((cursor, len)) = open.last_mut() {
+    let mut stack = vec![(state.root().iter(), 0)];
+    while let Some((cursor, len)) = stack.last_mut() {
         let Some(element) = cursor.next().transpose()? else {
-            open.pop();
+            stack.pop();
             continue;
         };
         path.truncate(*len);
@@ -101,7 +103,7 @@ pub fn dump(state: &Snapshot, out: &mut impl Write) -> std::result::Result<(), D
         if element.is_bucket() {
             let bucket = state.bucket(state.bucket_ref(&element)?);
             write::bucket(out, &path, bucket.sequence())?;
-            open.push((bucket.iter(), path.len()));
+            stack.push((bucket.iter(), path.len()));
         } else {
             write::key(out, &path, element.value)?;
         }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 
 use self::defragment::Defragmentation;
-use super::key_index::no_index;
+use super::key_index::index_failure;
 use super::remaining_values;
 use crate::bolt::check::Severity;
 use crate::bolt::{CommitError, Error, Snapshot};
@@ -103,7 +103,7 @@ impl EtcdCompaction {
         let progress = Progress::shown(&path);
         refuse_damaged(&path, base, &progress)?;
         verify_etcd(&path, base)?;
-        let plan = plan(base, self.revision).map_err(|e| refused(&e))?;
+        let plan = plan(base, self.revision).map_err(|e| plan_failure(&e))?;
         let alarms = Cluster::read(base).alarms;
         let has_alarm = alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace);
         let job = Defragmentation {
@@ -120,7 +120,7 @@ impl EtcdCompaction {
         } else if destination == Destination::DryRun {
             Effect::DryRun { size: job.size() }
         } else {
-            let size = write(&job, &destination, &progress, &mut notes)?;
+            let size = write_result(&job, &destination, &progress, &mut notes)?;
             match output {
                 Some(output) => Effect::Copied {
                     output: output.to_owned(),
@@ -131,7 +131,7 @@ impl EtcdCompaction {
         };
         notes.extend(match output {
             Some(_) => opened.note_on_copy(),
-            None => remaining_values::in_data_dir(&path, &self.options.wal),
+            None => remaining_values::data_dir_note(&path, &self.options.wal),
         });
         Ok(EtcdCompacted {
             database: path,
@@ -225,7 +225,7 @@ fn refuse_damaged(path: &Path, base: &Snapshot, progress: &Progress) -> Result<(
 }
 
 /// Writes the backup and the result. Returns the size of the result in bytes.
-fn write(
+fn write_result(
     job: &Defragmentation<'_>,
     destination: &Destination,
     progress: &Progress,
@@ -289,9 +289,9 @@ fn alarm_notes(job: &Defragmentation<'_>) -> Vec<String> {
     notes
 }
 
-fn refused(e: &CompactError) -> Failure {
+fn plan_failure(e: &CompactError) -> Failure {
     let next = match e {
-        CompactError::Index(e) => return no_index(e),
+        CompactError::Index(e) => return index_failure(e),
         CompactError::Done { .. } => "Give a later revision, or none for the latest.",
         CompactError::Edit(_) | CompactError::Damaged(_) => "Look for damage: boltfs check DB",
     };

@@ -8,16 +8,16 @@ use crate::host::failure::{Failure, Result};
 ///
 /// # Errors
 /// The revision is compacted or in the future, or the records are damaged.
-pub fn index(snapshot: &Snapshot, revision: Option<i64>) -> Result<Index> {
+pub fn build_index(snapshot: &Snapshot, revision: Option<i64>) -> Result<Index> {
     let index = match revision {
         Some(revision) => Index::at(snapshot, revision),
         None => Index::latest(snapshot),
     };
-    index.map_err(|e| no_index(&e))
+    index.map_err(|e| index_failure(&e))
 }
 
 /// Adds advice to an error from building the index.
-pub fn no_index(e: &IndexError) -> Failure {
+pub fn index_failure(e: &IndexError) -> Failure {
     let next = match e {
         IndexError::Compacted { .. } | IndexError::Future { .. } => "Give another revision.",
         IndexError::NotEtcd | IndexError::Damaged(_) => "Look for damage: boltfs check DB",

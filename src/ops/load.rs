@@ -93,7 +93,7 @@ impl Load {
             ));
         }
         if let Some(low) = &spool.summary.low_sequence {
-            let damage = low_sequence(low);
+            let damage = low_sequence_failure(low);
             if self.policy.strict {
                 say(&"--strict: nothing was written");
                 return Err(damage);
@@ -110,7 +110,7 @@ impl Load {
     }
 }
 
-fn low_sequence(low: &LowSequence) -> Failure {
+fn low_sequence_failure(low: &LowSequence) -> Failure {
     let sequence = low.sequence.map(|number| format!("the sequence {number}"));
     Failure::new(
         format!(

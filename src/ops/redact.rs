@@ -133,10 +133,10 @@ fn write_copy(
         txid: base.meta().txid,
         fill: 100,
     };
-    let each = progress.each(Phase::Copying, 0);
-    let content = redaction.content(base.root(), Place::root(redaction.paths));
+    let tick = progress.each(Phase::Copying, 0);
+    let content = redaction.redact_content(base.root(), Place::root(redaction.paths));
     let disk = VerifyingDisk::empty(&new.file, &accept_all, &progress);
-    let meta = write_whole(&disk, shape, content, &mut || each());
+    let meta = write_whole(&disk, shape, content, &mut || tick());
     let meta = disk
         .explain_refusal(meta.map_err(CommitError::from))
         .map_err(failed)?;
@@ -182,7 +182,7 @@ impl<'a> Place<'a> {
     }
 
     /// Returns the place of `key` in this bucket.
-    fn below(&self, key: &'a [u8]) -> Place<'a> {
+    fn child(&self, key: &'a [u8]) -> Place<'a> {
         let is_root = self.depth == 0;
         let name = LazyCell::new(|| name::encode(key, Parent::root_if(is_root)));
         let follow = |&(index, rest): &(usize, Option<&'a str>)| {
@@ -200,9 +200,11 @@ impl<'a> Place<'a> {
     }
 
     /// Returns the indexes of the given paths that name this place, or a bucket around it.
-    fn named(&self) -> impl Iterator<Item = usize> {
-        let ended = self.paths.iter().filter(|(_, rest)| rest.is_none());
-        ended.map(|&(index, _)| index)
+    fn matched_paths(&self) -> impl Iterator<Item = usize> {
+        self.paths
+            .iter()
+            .filter(|(_, rest)| rest.is_none())
+            .map(|&(index, _)| index)
     }
 }
 
@@ -222,19 +224,19 @@ struct Redaction<'p> {
 
 impl Redaction<'_> {
     /// Returns the edits that rebuild the content of `bucket`, which is at `place`.
-    fn content<'a>(&'a self, bucket: Bucket<'a>, place: Place<'a>) -> Edits<'a> {
+    fn redact_content<'a>(&'a self, bucket: Bucket<'a>, place: Place<'a>) -> Edits<'a> {
         Box::new(bucket.iter().map(move |element| {
             let element = element?;
             let edit = if element.is_bucket() {
-                self.bucket(bucket, &element, &place)?
+                self.redact_bucket(bucket, &element, &place)?
             } else {
-                Edit::Put(self.value(&element, &place))
+                Edit::Put(self.redact_value(&element, &place))
             };
             Ok((Cow::Borrowed(element.key), edit))
         }))
     }
 
-    fn bucket<'a>(
+    fn redact_bucket<'a>(
         &'a self,
         bucket: Bucket<'a>,
         element: &Element<'a>,
@@ -249,27 +251,27 @@ impl Redaction<'_> {
         Ok(Edit::Bucket(BucketEdit {
             source: Source::New,
             sequence: Some(below.sequence()),
-            edits: self.content(below, place.below(element.key)),
+            edits: self.redact_content(below, place.child(element.key)),
         }))
     }
 
     /// Returns the value that the copy gets for `element` of the bucket at `place`.
-    fn value<'a>(&self, element: &Element<'a>, place: &Place<'a>) -> Cow<'a, [u8]> {
+    fn redact_value<'a>(&self, element: &Element<'a>, place: &Place<'a>) -> Cow<'a, [u8]> {
         let value = match place.top_level {
-            Some(bucket) if self.is_etcd && bucket == KEY_BUCKET => self.record(element),
+            Some(bucket) if self.is_etcd && bucket == KEY_BUCKET => self.redact_record(element),
             Some(USERS_BUCKET) if self.is_etcd => Some(redact::user(element.value)),
             // etcd could not start without its other buckets.
-            _ if self.is_etcd && self.all => self.stray(element),
+            _ if self.is_etcd && self.all => self.redact_stray(element),
             _ => {
                 let mut is_named = self.all;
-                for index in place.below(element.key).named() {
+                for index in place.child(element.key).matched_paths() {
                     self.found[index].set(true);
                     is_named = true;
                 }
                 if is_named {
                     Some(redact::all(element.value))
                 } else {
-                    self.stray(element)
+                    self.redact_stray(element)
                 }
             }
         };
@@ -284,21 +286,21 @@ impl Redaction<'_> {
 
     /// Redacts an MVCC record or an etcd user outside of its bucket, such as in the `lost+found` of
     /// a salvaged database. Returns `None` for any other value.
-    fn stray(&self, element: &Element<'_>) -> Option<Vec<u8>> {
+    fn redact_stray(&self, element: &Element<'_>) -> Option<Vec<u8>> {
         if Record::read(element).is_ok() {
-            return self.record(element);
+            return self.redact_record(element);
         }
         redact::is_user(element.key, element.value).then(|| redact::user(element.value))
     }
 
     /// Returns the redacted form of an MVCC record; `None` if it has no secret.
-    fn record(&self, element: &Element<'_>) -> Option<Vec<u8>> {
+    fn redact_record(&self, element: &Element<'_>) -> Option<Vec<u8>> {
         let Ok(Record { kv, .. }) = Record::read(element) else {
             // The key is unknown, so the value may be a secret.
             return Some(redact::all(element.value));
         };
-        let wanted = self.is_named(&String::from_utf8_lossy(kv.key));
-        if !wanted && !redact::is_sensitive(kv.key, kv.value) {
+        let is_selected = self.mark_matching_paths(&String::from_utf8_lossy(kv.key));
+        if !is_selected && !redact::is_sensitive(kv.key, kv.value) {
             self.remaining.borrow_mut().add(kv.key, kv.value);
             return None;
         }
@@ -323,8 +325,9 @@ impl Redaction<'_> {
         Some(kv.to_bytes())
     }
 
-    /// Returns true if the etcd key `key` begins with one of the given paths.
-    fn is_named(&self, key: &str) -> bool {
+    /// Marks the given paths that the etcd key `key` begins with as found. Returns true if there is
+    /// one, or if all values are redacted.
+    fn mark_matching_paths(&self, key: &str) -> bool {
         let mut is_named = self.all;
         for (given, found) in self.paths.iter().zip(&self.found) {
             if key.starts_with(given.trim_end_matches('/')) {

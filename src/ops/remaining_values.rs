@@ -26,12 +26,12 @@ pub fn notes(path: &Path, snapshot: &Snapshot, wal: Option<&WalOptions>) -> Vec<
             plural::count(plan.dropped, "old record")
         ));
     }
-    notes.extend(wal.and_then(|wal| in_data_dir(path, wal)));
+    notes.extend(wal.and_then(|wal| data_dir_note(path, wal)));
     notes
 }
 
 /// Reports where the data directory of the database at `path` still has deleted values.
-pub fn in_data_dir(path: &Path, wal: &WalOptions) -> Option<String> {
+pub fn data_dir_note(path: &Path, wal: &WalOptions) -> Option<String> {
     let directory = DataDir::of_database(&path.with_file_name("db"))?;
     let directory = directory.with_wal_dir(wal.dir.as_deref());
     Some(deleted_values_remain(&directory))

@@ -125,8 +125,9 @@ impl Repair {
     /// Repairs the database.
     ///
     /// # Errors
-    /// The repair was refused or failed. Nothing was written, unless the message says that the
-    /// outcome is unknown. A failure after a plan was made is [`Repaired::Stopped`] instead.
+    /// The repair was refused or failed. The content of the database is unchanged, unless the
+    /// message says otherwise. Owners and modes in a data directory may have been corrected, and a
+    /// backup may remain. A failure after a plan was made is [`Repaired::Stopped`] instead.
     pub fn run(&self) -> Result<Repaired> {
         let corrected_access = match open::whole_directory(&self.database, &self.options) {
             // The directory is unlocked again before its database is opened as a file.
@@ -190,10 +191,10 @@ impl Repair {
             keep_later: self.options.wal.keep_later,
             place: (!self.dry_run).then_some(place),
         };
-        let recovered = recover(&files, &diagnosis, options, &progress);
-        let recovered = recovered.map_err(|e| self.explain(e, &files, &inputs))?;
+        let recovered = recover(&files, &diagnosis, options, &progress)
+            .map_err(|e| self.explain_full_disk(e, &files, &inputs))?;
         let plan = Box::new(recovered.plan.clone());
-        let repaired = match self.write(&files, &inputs, recovered, &progress) {
+        let repaired = match self.run_plan(&files, &inputs, recovered, &progress) {
             Ok(report) => Repaired::Done { plan, report },
             Err(failure) => Repaired::Stopped { plan, failure },
         };
@@ -201,7 +202,7 @@ impl Repair {
     }
 
     /// Runs the plan, unless one of its refusals stands.
-    fn write(
+    fn run_plan(
         &self,
         files: &DirectoryFiles,
         inputs: &[Input],
@@ -209,12 +210,16 @@ impl Repair {
         progress: &Progress,
     ) -> Result<RepairReport> {
         let (plan, given) = (&recovered.plan, self.invocation(inputs));
-        let mut refusals = plan.refusals.iter();
+
         let overrides = Overrides {
             force: self.force,
             force_new_cluster: self.force_new_cluster,
         };
-        if let Some(refusal) = refusals.find(|one| one.stands(overrides)) {
+        if let Some(refusal) = plan
+            .refusals
+            .iter()
+            .find(|refusal| refusal.stands(overrides))
+        {
             return Err(plan.failure(refusal, &given));
         }
         if !self.dry_run
@@ -227,10 +232,10 @@ impl Repair {
         } else {
             Bump::Automatic
         };
-        let installed = self
-            .restore(bump)
-            .run_recovered(files, &recovered, Purpose::Repair);
-        // The file of the state takes space until it is closed.
+        let installed =
+            self.restore_request(bump)
+                .run_recovered(files, &recovered, Purpose::Repair);
+        // The temporary file with the recovered state uses disk space until it is closed.
         let Recovered {
             plan,
             file,
@@ -240,18 +245,18 @@ impl Repair {
         drop((file, snapshot));
         let reporter = Reporter {
             plan: &plan,
-            installed: &installed.map_err(|e| self.explain(e, files, inputs))?,
+            installed: &installed.map_err(|e| self.explain_full_disk(e, files, inputs))?,
             given: &given,
             output: self.output.as_deref(),
         };
         Ok(if self.dry_run {
-            reporter.of_dry_run()
+            reporter.dry_run_report()
         } else {
             reporter.save()
         })
     }
 
-    /// Returns the options that decide on the state, as they are typed.
+    /// Returns the command-line options that affect the plan.
     fn options_of_plan(&self) -> Vec<String> {
         let mut options: Vec<_> = self
             .from
@@ -268,15 +273,18 @@ impl Repair {
     }
 
     fn invocation(&self, inputs: &[Input]) -> Invocation<'_> {
-        let files = [("--output", &self.output), ("--backup", &self.backup)].into_iter();
-        let files = files.filter_map(|(option, path)| {
-            Some(format!("{option} {}", path.as_ref()?.maybe_quote()))
-        });
-        let snapshots = inputs.iter().filter(|input| input.member.is_none());
-        let backups = snapshots.map(|input| Backup {
-            path: input.path.clone(),
-            revision: last_revision(&input.state).unwrap_or(0),
-        });
+        let files = [("--output", &self.output), ("--backup", &self.backup)]
+            .into_iter()
+            .filter_map(|(option, path)| {
+                Some(format!("{option} {}", path.as_ref()?.maybe_quote()))
+            });
+        let backups = inputs
+            .iter()
+            .filter(|input| input.member.is_none())
+            .map(|input| Backup {
+                path: input.path.clone(),
+                revision: last_revision(&input.state).unwrap_or(0),
+            });
         Invocation {
             options: self.options_of_plan(),
             files: files.collect(),
@@ -286,18 +294,23 @@ impl Repair {
     }
 
     /// Replaces the failure to write on a full disk by one that says what to do.
-    fn explain(&self, failure: Failure, files: &DirectoryFiles, inputs: &[Input]) -> Failure {
+    fn explain_full_disk(
+        &self,
+        failure: Failure,
+        files: &DirectoryFiles,
+        inputs: &[Input],
+    ) -> Failure {
         if failure.kind() != FailureKind::DiskFull {
             return failure;
         }
         let mut words = vec![self.options.wal.command("repair", &self.database)];
         words.extend(self.options_of_plan());
-        full_disk::failure(files, inputs, self.output.as_deref(), &words.join(" "))
+        full_disk::explain(files, inputs, self.output.as_deref(), &words.join(" "))
             .unwrap_or(failure)
     }
 
-    /// Warns if etcd does not serve from the undamaged directory, so that "nothing to repair" does
-    /// not pass for "all is well".
+    /// Warns if etcd cannot serve from the undamaged directory, so that the user does not mistake
+    /// "nothing to repair" for a healthy member.
     fn warn_of_obstacle(&self, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Result<()> {
         let Some(OpenDatabase {
             snapshot: database, ..
@@ -345,9 +358,11 @@ impl Repair {
             first.maybe_quote()
         );
         if let Some(old) = backups_of(files.directory.member()).pop() {
-            let from = self.from.iter();
-            let from =
-                String::from_iter(from.map(|path| format!("--from {} ", path.maybe_quote())));
+            let from: String = self
+                .from
+                .iter()
+                .map(|path| format!("--from {} ", path.maybe_quote()))
+                .collect();
             let next = format!(
                 "To repeat an earlier repair with it: boltfs repair {} {from}--output NEWDIR",
                 old.maybe_quote()
@@ -374,12 +389,18 @@ impl Repair {
             Source::Input(path) | Source::Backup(path) => path,
             _ => first,
         };
-        Err(self.contradicted(&plan_with(&[])?, &plan, other, &files.directory))
+        Err(self.explain_contradiction(&plan_with(&[])?, &plan, other, &files.directory))
     }
 
     /// Explains that the input `other` contradicts an undamaged directory. `alone` is the plan
     /// without the inputs.
-    fn contradicted(&self, alone: &Plan, plan: &Plan, other: &Path, own: &DataDir) -> Failure {
+    fn explain_contradiction(
+        &self,
+        alone: &Plan,
+        plan: &Plan,
+        other: &Path,
+        own: &DataDir,
+    ) -> Failure {
         let (shown, other) = (self.database.maybe_quote(), other.maybe_quote());
         let restore = format!("boltfs etcd restore {other} {}", own.arguments());
         let keep = format!("--force keeps {shown} as it is.");
@@ -413,17 +434,17 @@ impl Repair {
     fn open_inputs(&self, own: &DataDir) -> Result<Vec<Input>> {
         let mut paths = self.from.clone();
         // The directory is an input anyway, and is locked.
-        paths.retain(|path| DataDir::find(path).is_none_or(|one| one.member() != own.member()));
+        paths.retain(|path| DataDir::find(path).is_none_or(|dir| dir.member() != own.member()));
         let inputs = open::inputs(&paths, &self.options)?;
         for input in inputs.iter().filter(|input| input.member.is_none()) {
             let progress = Progress::shown(&input.path);
-            let restore = self.restore(Bump::Keep);
+            let restore = self.restore_request(Bump::Keep);
             restore.check(&input.path, &input.state, &progress)?;
         }
         Ok(inputs)
     }
 
-    fn restore(&self, bump: Bump) -> Restore {
+    fn restore_request(&self, bump: Bump) -> Restore {
         let mut wal = self.options.wal.clone();
         if self.output.is_some() {
             // The output gets a WAL of its own.

@@ -35,7 +35,7 @@ use crate::store::{damage, database};
 use crate::vfs::{self, RenameMode, SetXattr, Vfs};
 use crate::view::{plural, visible};
 
-/// The most `member.old-DATE` directories that are read. Each commit leaves one.
+/// Maximum number of `member.old-DATE` directories that are read. Each commit leaves one.
 const MAX_OLD_MEMBERS: usize = 8;
 
 /// The arguments of `boltfs etcd undelete`.
@@ -109,15 +109,14 @@ impl Rebuilt {
     fn verify(&self, revision: i64) -> Result<()> {
         let next = "Give another revision.";
         Index::at(&self.snapshot, revision).map_err(|e| Failure::new(e.to_string(), next))?;
-        let refusal = self
-            .range
+        self.range
             .as_ref()
-            .and_then(|range| range.refusal(revision));
-        refusal.map_or(Ok(()), Err)
+            .and_then(|range| range.refusal(revision))
+            .map_or(Ok(()), Err)
     }
 }
 
-/// Another source than the database, which stays locked while it is read.
+/// A backup or an old member. Its file stays locked while it is read.
 struct Older {
     rebuilt: Rebuilt,
     opened: Opened,
@@ -151,8 +150,7 @@ impl Undelete<'_> {
         damage::check_before_mount(&store);
         vfs.set_history_source(Arc::new(Planned(Arc::clone(&plan))));
         for (key, put) in &plan.puts {
-            let staged = stage_key(&vfs, key, put);
-            staged.map_err(|e| refused(&store, &visible::key(key), &e))?;
+            stage_key(&vfs, key, put).map_err(|e| refused(&store, &visible::key(key), &e))?;
         }
         let found = Found {
             result: plan,
@@ -213,10 +211,13 @@ impl Undelete<'_> {
             old_members: members.iter().map(|old| old.past()).collect(),
             backup: backup.map(Rebuilt::past),
         };
-        let maps = older().chain([&own]).map(|source| source.snapshot.map());
-        let maps: Vec<_> = maps.map(|map| (map, map.losses())).collect();
+        let maps: Vec<_> = older()
+            .chain([&own])
+            .map(|source| source.snapshot.map())
+            .map(|map| (map, map.losses()))
+            .collect();
         let history = History::read(databases, &sources);
-        let older_sources = self.older_sources(history.as_ref().ok());
+        let older_sources = self.advice_on_older_sources(history.as_ref().ok());
         let result = history.and_then(|history| read(&history, databases));
         if maps.iter().any(|(map, losses)| map.has_lost_since(*losses)) {
             let what = "a file with the history was truncated while it was read";
@@ -257,15 +258,15 @@ impl Undelete<'_> {
     /// leaves the previous one there. After a gap, an old member only counts if it is newer than
     /// the backup. One that cannot be read ends the history, as a purged WAL segment does.
     fn open_old_members(&self, own: &Rebuilt, backup: Option<&Rebuilt>) -> Vec<Older> {
-        let mut found: Vec<Older> = Vec::new();
+        let mut members: Vec<Older> = Vec::new();
         let paths = old_members(&self.source.database).into_iter().rev();
         for path in paths.take(MAX_OLD_MEMBERS) {
-            let newer = found.last().map_or(own, |newer| &newer.rebuilt).past();
+            let newer = members.last().map_or(own, |newer| &newer.rebuilt).past();
             if newer.oldest() == 0 || self.source.view.wal.ignore {
                 break;
             }
-            let old = database::find(&path);
-            let old = old.and_then(|path| self.open_older(&path, Access::ReadHistory));
+            let old =
+                database::find(&path).and_then(|path| self.open_older(&path, Access::ReadHistory));
             let Some(old) = old.ok().filter(|old| !old.opened.is_inexact()) else {
                 break;
             };
@@ -274,13 +275,13 @@ impl Undelete<'_> {
             if !newer.continues(&past) && !beats_backup {
                 break;
             }
-            found.push(old);
+            members.push(old);
         }
-        found
+        members
     }
 
     /// Returns the advice on where values that are older than the history may be.
-    fn older_sources(&self, history: Option<&History<'_>>) -> String {
+    fn advice_on_older_sources(&self, history: Option<&History<'_>>) -> String {
         let is_unread = self.from.is_none() && !history.is_some_and(History::has_old_member);
         match old_member(&self.source.database) {
             Some(old) if is_unread => format!(
@@ -304,14 +305,22 @@ impl Undelete<'_> {
     }
 
     fn key_options(&self) -> String {
-        let files = self.source.view.key_files.iter();
-        let options = files.map(|file| format!(" --encryption-config {}", file.maybe_quote()));
-        options.collect()
+        self.source
+            .view
+            .key_files
+            .iter()
+            .map(|file| format!(" --encryption-config {}", file.maybe_quote()))
+            .collect()
     }
 
     /// Returns the command line that shows the earlier value of `key`, once the commit is over.
     /// Returns `None` if no command line can name the key or its source.
-    pub fn show<T>(&self, found: &Found<T>, key: &[u8], location: &Location) -> Option<String> {
+    pub fn command_to_show<T>(
+        &self,
+        found: &Found<T>,
+        key: &[u8],
+        location: &Location,
+    ) -> Option<String> {
         let (wal, database) = (&self.source.view.wal, &self.source.database);
         let is_plain = |key: &&str| !key.starts_with('-') && !key.contains(char::is_control);
         let key = std::str::from_utf8(key).ok().filter(is_plain)?;

@@ -92,7 +92,7 @@ impl Wipe {
         let (base, report) = (&transaction.base, &transaction.report);
         let path = transaction.path();
         if report.findings.count(Severity::Error) > 0 {
-            return Err(refused(path, report));
+            return Err(damage_refusal(path, report));
         }
         if !self.force {
             lost_writes::refuse_stale(path, base, report)?;
@@ -108,9 +108,9 @@ impl Wipe {
         let mut advance = transaction.progress.of(Phase::Reading);
         let mut tick = |done| advance(done, len);
         let unused = Unused::find(transaction.file(), base, report, len, &mut tick)
-            .map_err(|e| unreadable(path, &e))?;
+            .map_err(|e| read_failure(path, &e))?;
         if base.map().has_lost_since(0) {
-            return Err(unreadable(path, &Error::lost()));
+            return Err(read_failure(path, &Error::lost()));
         }
         let mut notes = Vec::new();
         let effect = if unused.free == 0 {
@@ -122,7 +122,7 @@ impl Wipe {
             if is_snapshot {
                 refuse_other_names(path, new_file::other_names(transaction.file().file()))?;
             }
-            commit(&transaction, &unused, &mut notes)?
+            commit_and_overwrite(&transaction, &unused, &mut notes)?
         };
         notes.extend(remaining_values::notes(path, base, Some(&self.wal)));
         Ok(Wiped {
@@ -135,7 +135,11 @@ impl Wipe {
 }
 
 /// Commits the content again, and then overwrites the space that the new state does not use.
-fn commit(transaction: &Transaction, unused: &Unused, notes: &mut Vec<String>) -> Result<Effect> {
+fn commit_and_overwrite(
+    transaction: &Transaction,
+    unused: &Unused,
+    notes: &mut Vec<String>,
+) -> Result<Effect> {
     let (base, report) = (&transaction.base, &transaction.report);
     // A failure to overwrite comes after the commit, so it must not be reported as a failed commit.
     let overwritten = RefCell::new(Ok(0));
@@ -156,7 +160,7 @@ fn commit(transaction: &Transaction, unused: &Unused, notes: &mut Vec<String>) -
     let result = transaction.commit(write, &has_all_keys)?;
     let bytes = overwritten
         .into_inner()
-        .map_err(|e| incomplete(transaction.path(), &e))?;
+        .map_err(|e| overwrite_failure(transaction.path(), &e))?;
     notes.extend(result.notes);
     Ok(Effect::Overwritten {
         bytes,
@@ -189,10 +193,13 @@ fn remove_leftover(path: &Path, dry_run: bool) -> Result<()> {
 }
 
 /// Returns the refusal for a damaged database, whose lost data may be on pages that look free.
-fn refused(path: &Path, report: &Report) -> Failure {
+fn damage_refusal(path: &Path, report: &Report) -> Failure {
     let shown = path.maybe_quote();
-    let first = report.findings.iter().next();
-    let first = first.map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
+    let first = report
+        .findings
+        .iter()
+        .next()
+        .map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
     Failure::new(
         format!("{shown} is damaged, and lost data may be on pages that look free{first}"),
         format!("Nothing was written. See what to do: boltfs check {shown}"),
@@ -216,12 +223,12 @@ fn refuse_other_names(path: &Path, others: u64) -> Result<()> {
     ))
 }
 
-fn unreadable(path: &Path, e: &Error) -> Failure {
+fn read_failure(path: &Path, e: &Error) -> Failure {
     let what = format!("not all of {} can be read: {e}", path.maybe_quote());
     Failure::new(what, "Nothing was written. Copy it to another disk first.")
 }
 
-fn incomplete(path: &Path, e: &Error) -> Failure {
+fn overwrite_failure(path: &Path, e: &Error) -> Failure {
     let shown = path.maybe_quote();
     let advice = match e {
         Error::Io { source, .. } => space_advice(source),

@@ -31,14 +31,14 @@ impl Situation<'_> {
             lines.push(format!("If this file is a copy, it is torn. {COPY_AGAIN}"));
         }
         match cure {
-            Cure::Keep => self.keep(&mut lines),
-            Cure::RollBack(rollback) => self.roll_back(rollback, &mut lines),
-            Cure::Salvage(excessive) => self.salvage(excessive.as_deref(), &mut lines),
+            Cure::Keep => self.advise_keeping(&mut lines),
+            Cure::RollBack(rollback) => self.advise_rollback(rollback, &mut lines),
+            Cure::Salvage(excessive) => self.advise_salvage(excessive.as_deref(), &mut lines),
         }
         lines
     }
 
-    fn keep(&self, lines: &mut Vec<String>) {
+    fn advise_keeping(&self, lines: &mut Vec<String>) {
         lines.extend(self.readability());
         let plan = Plan::of(self.state, &self.found.report);
         // bbolt works with leaked pages, and a repair would free them for reuse.
@@ -105,7 +105,7 @@ impl Situation<'_> {
         }
     }
 
-    fn roll_back(&self, rollback: &Rollback, lines: &mut Vec<String>) {
+    fn advise_rollback(&self, rollback: &Rollback, lines: &mut Vec<String>) {
         lines.push(format!(
             "Writes were lost, but {} {}.",
             lost_writes::name(rollback),
@@ -126,7 +126,7 @@ impl Situation<'_> {
         ));
     }
 
-    fn salvage(&self, excessive: Option<&Rollback>, lines: &mut Vec<String>) {
+    fn advise_salvage(&self, excessive: Option<&Rollback>, lines: &mut Vec<String>) {
         let keys = count(self.found.report.counts.keys, "key");
         lines.push(match excessive {
             Some(rollback) => format!(

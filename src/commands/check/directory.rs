@@ -111,7 +111,13 @@ impl Verdict {
         let mut result = match open::to_check(path, options) {
             Ok(opened) => {
                 let report = snapshot_hash::check(&opened.snapshot, &Progress::shown(path));
-                super::json::json(path, &opened.snapshot, &report, &EtcdReport::default(), &[])
+                super::json::report_json(
+                    path,
+                    &opened.snapshot,
+                    &report,
+                    &EtcdReport::default(),
+                    &[],
+                )
             }
             Err(_) => json!({"warnings": 0, "omitted": 0}),
         };

@@ -84,8 +84,12 @@ impl FileCheck {
         if findings.dropped() > 0 {
             lines.push(format!("… and {} more", findings.dropped()));
         }
-        let hints = self.found.hints.iter();
-        lines.extend(hints.map(|hint| format!("warning: {}: {}", hint.place, hint.text)));
+        lines.extend(
+            self.found
+                .hints
+                .iter()
+                .map(|hint| format!("warning: {}: {}", hint.place, hint.text)),
+        );
         lines.extend(etcd.findings.iter().map(ToString::to_string));
         if etcd.omitted() > 0 {
             lines.push(format!("… and {} more in etcd's records", etcd.omitted()));
@@ -104,14 +108,21 @@ impl FileCheck {
     /// Returns the text for a data directory that needs no new `member`: the first errors and
     /// warnings, the verdict and the advice. Notes on the file format do not concern etcd.
     fn text_for_directory(&self, path: &Path) -> String {
-        let of_file = self.found.report.findings.iter();
-        let of_file = of_file.map(|found| (found.kind.severity(), found.to_string()));
+        let of_file = self
+            .found
+            .report
+            .findings
+            .iter()
+            .map(|found| (found.kind.severity(), found.to_string()));
         let hints = self.found.hints.iter().map(|hint| {
             let text = format!("warning: {}: {}", hint.place, hint.text);
             (Severity::Warning, text)
         });
-        let of_etcd = self.etcd.findings.iter();
-        let of_etcd = of_etcd.map(|found| (found.severity, found.to_string()));
+        let of_etcd = self
+            .etcd
+            .findings
+            .iter()
+            .map(|found| (found.severity, found.to_string()));
         let mut findings = Vec::from_iter(of_file.chain(hints).chain(of_etcd));
         findings.retain(|(severity, _)| *severity != Severity::Note);
         findings.sort_by_key(|(severity, _)| *severity != Severity::Error);
@@ -126,8 +137,11 @@ impl FileCheck {
     /// Returns "sound", or the numbers of errors and warnings.
     pub fn verdict(&self) -> String {
         let counts = [(self.errors(), "error"), (self.warnings(), "warning")];
-        let counts = counts.into_iter().filter(|&(n, _)| n > 0);
-        let counts: Vec<String> = counts.map(|(n, noun)| count(n, noun)).collect();
+        let counts: Vec<String> = counts
+            .into_iter()
+            .filter(|&(n, _)| n > 0)
+            .map(|(n, noun)| count(n, noun))
+            .collect();
         if counts.is_empty() {
             "sound".into()
         } else {

@@ -12,9 +12,9 @@ use crate::commands::etcd::check::{EtcdFinding, EtcdReport};
 use crate::view::name;
 
 /// Returns the result of checking a file, with the same next steps as the text output.
-pub(super) fn file(path: &Path, check: &FileCheck) -> Value {
+pub(super) fn file_json(path: &Path, check: &FileCheck) -> Value {
     let found = &check.found;
-    let mut result = json(
+    let mut result = report_json(
         path,
         &check.state,
         &found.report,
@@ -22,8 +22,12 @@ pub(super) fn file(path: &Path, check: &FileCheck) -> Value {
         &check.advice,
     );
     if let Some(findings) = result["findings"].as_array_mut() {
-        let hints = found.hints.iter();
-        findings.extend(hints.map(|h| bbolt_finding(Severity::Warning, &h.place, h.pgid, &h.text)));
+        findings.extend(
+            found
+                .hints
+                .iter()
+                .map(|h| bbolt_finding(Severity::Warning, &h.place, h.pgid, &h.text)),
+        );
     }
     result["warnings"] = check.warnings().into();
     result["rollback"] = match &check.cure {
@@ -34,7 +38,7 @@ pub(super) fn file(path: &Path, check: &FileCheck) -> Value {
 }
 
 /// Returns the findings and counts of a check.
-pub(super) fn json(
+pub(super) fn report_json(
     path: &Path,
     state: &Snapshot,
     report: &Report,
@@ -42,9 +46,10 @@ pub(super) fn json(
     advice: &[String],
 ) -> Value {
     let (findings, counts) = (&report.findings, &report.counts);
-    let listed = findings.iter();
-    let listed = listed.map(|f| bbolt_finding(f.severity(), &f.place, f.pgid, &f.text));
-    let listed = listed.chain(etcd.findings.iter().map(etcd_finding));
+    let listed = findings
+        .iter()
+        .map(|f| bbolt_finding(f.severity(), &f.place, f.pgid, &f.text))
+        .chain(etcd.findings.iter().map(etcd_finding));
     json!({
         "database": path.to_string_lossy(),
         "txid": state.meta().txid,
@@ -70,8 +75,10 @@ pub(super) fn json(
 
 fn rollback_json(rollback: &Rollback) -> Value {
     let cost = &rollback.cost;
-    let buckets = cost.buckets.iter();
-    let buckets = buckets.map(|path| name::path(path.iter().map(Vec::as_slice)));
+    let buckets = cost
+        .buckets
+        .iter()
+        .map(|path| name::path(path.iter().map(Vec::as_slice)));
     json!({
         "txid": rollback.txid,
         "root": rollback.state.meta().root,

@@ -37,8 +37,10 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
             "Copy each member's WAL to member/wal in its directory, or link it there.",
         ));
     }
-    let found = paths.iter().map(|path| open::find_member(path));
-    let found = found.collect::<Result<Vec<_>>>()?;
+    let found = paths
+        .iter()
+        .map(|path| open::find_member(path))
+        .collect::<Result<Vec<_>>>()?;
     let open = |found: &DataDir| open::directory_files(found.clone(), OpenMode::Read, options);
     let files: Vec<_> = found.iter().map(open).collect();
     let databases = Vec::from_iter(files.iter().map(|_| OnceCell::new()));
@@ -50,12 +52,13 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     let mut plans = Vec::new();
     for ((path, files), database) in paths.iter().zip(&files).zip(&databases) {
         let files = files.as_ref().map_err(Failure::clone);
-        let examined = files.and_then(|files| examine(path, files, database, &options));
-        let examined = examined.unwrap_or_else(|failure| Examined {
-            state: MemberState::new(None, None, Health::Lossy),
-            verdict: Verdict::Unchecked(failure),
-            plan: None,
-        });
+        let examined = files
+            .and_then(|files| examine(path, files, database, &options))
+            .unwrap_or_else(|failure| Examined {
+                state: MemberState::new(None, None, Health::Lossy),
+                verdict: Verdict::Unchecked(failure),
+                plan: None,
+            });
         members.push(examined.state);
         verdicts.push(examined.verdict);
         plans.push(examined.plan);
@@ -73,7 +76,7 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
         files: checked.collect(),
         options: &options,
     };
-    let report = compare(&planner, members, verdicts, &plans)?;
+    let report = compare_members(&planner, members, verdicts, &plans)?;
     for wal in files.iter().flatten().flat_map(|files| &files.wal) {
         wal.verify()?;
     }
@@ -82,19 +85,24 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     } else {
         text::text(&report)
     })?;
-    let has = |test: fn(&Verdict) -> bool| report.directories.iter().any(|d| test(&d.verdict));
-    Ok(if has(|verdict| matches!(verdict, Verdict::Unchecked(_))) {
-        TROUBLE
-    } else if has(|verdict| *verdict != Verdict::Sound) || report.comparison.has_diverged() {
-        FAILURE
-    } else {
-        SUCCESS
-    })
+    let any_verdict =
+        |test: fn(&Verdict) -> bool| report.directories.iter().any(|d| test(&d.verdict));
+    Ok(
+        if any_verdict(|verdict| matches!(verdict, Verdict::Unchecked(_))) {
+            TROUBLE
+        } else if any_verdict(|verdict| *verdict != Verdict::Sound)
+            || report.comparison.has_diverged()
+        {
+            FAILURE
+        } else {
+            SUCCESS
+        },
+    )
 }
 
 /// Compares the members, and plans the repair of the best one. `plans` are those of the damaged
 /// members by themselves.
-fn compare<'a>(
+fn compare_members<'a>(
     planner: &Planner<'a>,
     mut members: Vec<MemberState<'_>>,
     verdicts: Vec<Verdict>,
@@ -102,16 +110,21 @@ fn compare<'a>(
 ) -> Result<MembersReport<'a>> {
     for (number, (member, plan)) in members.iter_mut().zip(plans).enumerate() {
         if let (Health::Lossy, Some(plan)) = (member.health, plan) {
-            member.recoverable = planner.recoverable(number, plan);
+            member.recoverable = planner.recoverable_index(number, plan);
             member.index_on_pages = Some(plan.index).filter(|&index| index > 0);
         }
     }
     let comparison = Comparison::of(&members);
-    let choice = comparison.choice.as_ref();
-    let repair = choice.map(|c| planner.repair(&comparison, c, plans));
-    let directories = planner.paths.iter().zip(verdicts).enumerate();
-    let directories =
-        directories.map(|(n, (path, verdict))| Directory::new(path, &members, n, verdict));
+    let repair = comparison
+        .choice
+        .as_ref()
+        .map(|c| planner.repair(&comparison, c, plans));
+    let directories = planner
+        .paths
+        .iter()
+        .zip(verdicts)
+        .enumerate()
+        .map(|(n, (path, verdict))| Directory::new(path, &members, n, verdict));
     Ok(MembersReport {
         cluster_id: members.iter().find_map(MemberState::cluster_id),
         directories: directories.collect(),
@@ -135,17 +148,21 @@ fn examine<'a>(
     database: &'a OnceCell<Option<Snapshot>>,
     options: &open::Options,
 ) -> Result<Examined<'a>> {
-    let found = directory::Verdict::of_files(path, files, options)?;
+    let diagnosis = directory::Verdict::of_files(path, files, options)?;
     let wal = files.read_wal()?.continuing(u64::MAX);
     let wal = files.wal.is_some().then_some(wal);
     let state = OpenOptions {
         meta: None,
         allow_truncated: true,
     };
-    let damaged = || Snapshot::open(files.map.clone(), state).ok();
-    let database = database.get_or_init(|| found.database.or_else(damaged).filter(is_etcd));
-    let causes = Vec::from_iter(found.faults.iter().map(|fault| fault.cause.clone()));
-    let is_complete = found.plan.as_ref().is_none_or(|plan| plan.is_complete());
+    let open_damaged = || Snapshot::open(files.map.clone(), state).ok();
+    let database =
+        database.get_or_init(|| diagnosis.database.or_else(open_damaged).filter(is_etcd));
+    let causes = Vec::from_iter(diagnosis.faults.iter().map(|fault| fault.cause.clone()));
+    let is_complete = diagnosis
+        .plan
+        .as_ref()
+        .is_none_or(|plan| plan.is_complete());
     let (health, verdict) = if causes.is_empty() {
         (Health::Intact, Verdict::Sound)
     } else if is_complete {
@@ -156,6 +173,6 @@ fn examine<'a>(
     Ok(Examined {
         state: MemberState::new(wal, database.as_ref(), health),
         verdict,
-        plan: found.plan,
+        plan: diagnosis.plan,
     })
 }

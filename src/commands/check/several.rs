@@ -64,9 +64,12 @@ pub(super) fn run(
         }
         rows.push(row);
     }
-    // `max_by_key` takes the last of equal ones.
-    let worst = rows.iter().rev().max_by_key(|row| row.health);
-    let worst = worst.filter(|row| row.health != Health::Sound);
+    // Reversed, because `max_by_key` returns the last of equal rows, and the first is wanted.
+    let worst = rows
+        .iter()
+        .rev()
+        .max_by_key(|row| row.health)
+        .filter(|row| row.health != Health::Sound);
     if as_json {
         let files: Vec<_> = rows.iter().map(|row| &row.json).collect();
         print(&format!("{:#}\n", json!({ "files": files })))?;
@@ -135,7 +138,7 @@ impl Row {
                 format!("{}; {}", check.verdict(), count(keys, "key")),
             )
         };
-        let mut json = json::file(path, check);
+        let mut json = json::file_json(path, check);
         json["status"] = health.word().into();
         Row {
             path: path.to_owned(),

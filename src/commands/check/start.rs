@@ -22,8 +22,14 @@ pub struct Start {
     outlook: Outlook,
 }
 
+/// The reason why etcd cannot serve from a directory, and the remedy.
+struct Obstacle {
+    prediction: String,
+    next_step: String,
+}
+
 impl Start {
-    /// `path` and `wal` are the arguments of `check`, which the printed commands repeat.
+    /// Wraps `outlook`. The printed commands repeat `path` and `wal`, the arguments of `check`.
     pub fn new(path: &Path, wal: &WalOptions, outlook: Outlook) -> Start {
         Start {
             path: path.to_owned(),
@@ -53,9 +59,9 @@ impl Start {
                 text,
             });
         }
-        if let Some(failure) = self.failure() {
+        if let Some(obstacle) = self.obstacle() {
             let mut advice = Vec::from_iter(on_records.filter(|_| has_bad_records));
-            advice.extend(failure);
+            advice.extend([obstacle.prediction, obstacle.next_step]);
             return advice;
         }
         let shown = self.path.maybe_quote();
@@ -63,7 +69,10 @@ impl Start {
         if let Some(version) = self.outlook.oldest_release {
             starts.push_str(&format!(" It needs release {version} or newer."));
         }
-        let conditions = self.quorum().into_iter().chain(self.alarms());
+        let conditions = self
+            .describe_quorum()
+            .into_iter()
+            .chain(self.describe_alarms());
         Vec::from_iter([starts].into_iter().chain(conditions))
     }
 
@@ -84,14 +93,18 @@ impl Start {
         directory["peers_needed"] = json!(peers.needed_for_quorum());
         let oldest = self.outlook.oldest_release;
         directory["oldest_release"] = json!(oldest.map(|version| version.to_string()));
-        directory["upgrade_blockers"] = self.upgrade().iter().map(UpgradeWarning::json).collect();
-        if let Some([prediction, _]) = self.failure() {
+        directory["upgrade_blockers"] = self
+            .upgrade_warnings()
+            .iter()
+            .map(UpgradeWarning::json)
+            .collect();
+        if let Some(obstacle) = self.obstacle() {
             directory["is_sound"] = json!(false);
-            directory["prediction"] = json!(prediction);
+            directory["prediction"] = json!(obstacle.prediction);
         }
     }
 
-    fn upgrade(&self) -> Vec<UpgradeWarning<'_>> {
+    fn upgrade_warnings(&self) -> Vec<UpgradeWarning<'_>> {
         UpgradeWarning::all(&self.outlook, &self.path, &self.wal)
     }
 
@@ -104,7 +117,7 @@ impl Start {
                     .to_owned(),
             );
         }
-        warnings.extend(self.upgrade().iter().map(UpgradeWarning::text));
+        warnings.extend(self.upgrade_warnings().iter().map(UpgradeWarning::text));
         warnings
     }
 
@@ -126,34 +139,35 @@ impl Start {
     }
 
     /// Returns the prediction and the next step, if etcd cannot serve from the directory.
-    fn failure(&self) -> Option<[String; 2]> {
+    fn obstacle(&self) -> Option<Obstacle> {
         let shown = self.path.maybe_quote();
         if self.outlook.is_removed {
-            return Some([
-                format!("etcd will not serve from {shown}: a removed member cannot rejoin."),
-                "To join again, move the data directory away, and run etcdctl member add on a \
+            return Some(Obstacle {
+                prediction: format!(
+                    "etcd will not serve from {shown}: a removed member cannot rejoin."
+                ),
+                next_step:
+                    "To join again, move the data directory away, and run etcdctl member add on a \
                  current member."
-                    .to_owned(),
-            ]);
+                        .to_owned(),
+            });
         }
-        self.outlook.inaccessible.as_ref().map(|_| {
-            [
-                format!(
-                    "etcd will not start from {shown}, unless it runs as root: \"permission \
+        self.outlook.inaccessible.as_ref().map(|_| Obstacle {
+            prediction: format!(
+                "etcd will not start from {shown}, unless it runs as root: \"permission \
                      denied\" or \"error listing data dir\"."
-                ),
-                format!(
-                    "No data is damaged. To correct owners and modes, run as root: {}",
-                    self.wal.command("repair", &self.path)
-                ),
-            ]
+            ),
+            next_step: format!(
+                "No data is damaged. To correct owners and modes, run as root: {}",
+                self.wal.command("repair", &self.path)
+            ),
         })
     }
 
-    fn quorum(&self) -> Option<String> {
+    fn describe_quorum(&self) -> Option<String> {
         let peers = &self.outlook.peers;
         let needed = peers.needed_for_quorum();
-        let voters = Vec::from_iter(peers.voters().map(described));
+        let voters = Vec::from_iter(peers.voters().map(describe_member));
         // A member that has just joined does not know the others yet.
         (needed > 0 && !voters.is_empty()).then(|| {
             format!(
@@ -165,7 +179,7 @@ impl Start {
     }
 
     /// Describes one alarm. CORRUPT comes first: `boltfs etcd compact` does not cure it.
-    fn alarms(&self) -> Vec<String> {
+    fn describe_alarms(&self) -> Vec<String> {
         let alarms = &self.outlook.alarms;
         let Some(first) = alarms.first() else {
             return Vec::new();
@@ -179,11 +193,11 @@ impl Start {
                 "It refuses writes, because an alarm is active: {}.",
                 kinds.join(", ")
             ),
-            self.cure(worst.unwrap_or(first)),
+            self.alarm_advice(worst.unwrap_or(first)),
         ]
     }
 
-    fn cure(&self, alarm: &Alarm) -> String {
+    fn alarm_advice(&self, alarm: &Alarm) -> String {
         const DISARM: &str = "etcdctl alarm disarm";
         let compact = self.wal.command("etcd compact", &self.path);
         let is_alone = self.outlook.peers.others.is_empty();
@@ -205,7 +219,7 @@ impl Start {
 }
 
 /// Returns the name and the peer URLs of a member; its ID if it has never started.
-fn described(member: &Member) -> String {
+fn describe_member(member: &Member) -> String {
     let urls = member.peer_urls.join(",");
     let text = match &member.name[..] {
         "" => format!("{:x} ({urls})", member.id),

@@ -27,7 +27,7 @@ pub struct UpgradeWarning<'a> {
 impl<'a> UpgradeWarning<'a> {
     /// Returns the warnings for `outlook`. `path` and `wal` are the arguments of `check`.
     pub fn all(outlook: &'a Outlook, path: &Path, wal: &WalOptions) -> Vec<UpgradeWarning<'a>> {
-        let has_keys = |one: &Blocker| matches!(one, Blocker::V2Content { keys: 1.. });
+        let has_keys = |blocker: &Blocker| matches!(blocker, Blocker::V2Content { keys: 1.. });
         let mut restore = format!(
             "boltfs etcd restore {0} {0} {1}--keep-revisions",
             path.maybe_quote(),
@@ -88,7 +88,7 @@ impl<'a> UpgradeWarning<'a> {
             Blocker::FormerMembers(members) => format!(
                 "can lose quorum: bucket `members` has {} ({})",
                 count(members.len() as u64, "former member"),
-                listed(members)
+                format_members(members)
             ),
         };
         format!("etcd {} {effect}", self.blocker.release())
@@ -123,9 +123,11 @@ impl<'a> UpgradeWarning<'a> {
 }
 
 /// Lists the IDs and names of the first members.
-fn listed(members: &[Member]) -> String {
-    let shown = members.iter().take(SHOWN_MEMBERS);
-    let shown = shown.map(|member| format!("{:x} {}", member.id, line(&member.name)));
+fn format_members(members: &[Member]) -> String {
+    let shown = members
+        .iter()
+        .take(SHOWN_MEMBERS)
+        .map(|member| format!("{:x} {}", member.id, line(&member.name)));
     let mut shown = Vec::from_iter(shown.map(|text| text.trim_end().to_owned()));
     if members.len() > SHOWN_MEMBERS {
         shown.push("…".to_owned());

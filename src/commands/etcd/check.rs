@@ -22,7 +22,7 @@ use crate::view::plural;
 use crate::view::visible;
 
 /// Maximum number of listed findings. Further ones are only counted.
-const SHOWN: u64 = 100;
+const MAX_LISTED: u64 = 100;
 
 /// One finding about etcd's records.
 #[derive(Debug)]
@@ -54,9 +54,9 @@ pub struct EtcdReport {
     /// Number of findings in data that etcd still serves.
     pub warnings: u64,
     /// Errors in the `members` bucket, which etcd before 3.5 does not read.
-    of_members: u64,
+    member_errors: u64,
     /// Errors that affect kube-apiserver but not etcd.
-    of_kubernetes: u64,
+    kubernetes_errors: u64,
     /// Errors about objects at the wrong key, with which kube-apiserver still starts.
     misplaced: u64,
 }
@@ -92,7 +92,7 @@ impl EtcdReport {
 
     /// Returns the number of errors and warnings that are counted, but not listed.
     pub fn omitted(&self) -> u64 {
-        (self.errors + self.warnings).saturating_sub(SHOWN)
+        (self.errors + self.warnings).saturating_sub(MAX_LISTED)
     }
 
     fn add(&mut self, finding: &Finding) {
@@ -103,12 +103,12 @@ impl EtcdReport {
         let severity = match finding.problem.severity() {
             Consequence::EndsEtcd => {
                 self.errors += 1;
-                self.of_members += u64::from(finding.bucket == b"members");
+                self.member_errors += u64::from(finding.bucket == b"members");
                 Severity::Error
             }
             Consequence::EndsKubernetes => {
                 self.errors += 1;
-                self.of_kubernetes += 1;
+                self.kubernetes_errors += 1;
                 Severity::Error
             }
             Consequence::ServedWrongly => {
@@ -116,10 +116,10 @@ impl EtcdReport {
                 Severity::Warning
             }
         };
-        if self.errors + self.warnings <= SHOWN {
+        if self.errors + self.warnings <= MAX_LISTED {
             self.findings.push(EtcdFinding {
                 severity,
-                place: Some(place(finding)),
+                place: Some(describe_place(finding)),
                 text: finding.problem.to_string(),
             });
         }
@@ -128,7 +128,7 @@ impl EtcdReport {
     /// Adds an error about the value of a live key.
     fn add_error(&mut self, key: &[u8], error: &dyn fmt::Display) {
         self.errors += 1;
-        if self.errors + self.warnings <= SHOWN {
+        if self.errors + self.warnings <= MAX_LISTED {
             self.findings.push(EtcdFinding {
                 severity: Severity::Error,
                 place: Some(visible::key(key)),
@@ -141,25 +141,25 @@ impl EtcdReport {
     /// ready.
     fn add_encrypted(&mut self, snapshot: &Snapshot, index: &Index) {
         let keys = index.keys();
-        let mut unknown = 0;
+        let mut unchecked = 0;
         for kv in index.iter(snapshot) {
             let error = match keys.decrypt(kv.key, kv.value) {
                 Ok(_) => continue,
                 Err(DecryptError::Plugin(_)) => {
-                    unknown += 1;
+                    unchecked += 1;
                     continue;
                 }
                 Err(DecryptError::NoKey { .. }) if keys.is_empty() => {
-                    unknown += 1;
+                    unchecked += 1;
                     continue;
                 }
                 Err(error) => error,
             };
-            self.of_kubernetes += 1;
+            self.kubernetes_errors += 1;
             self.add_error(kv.key, &error);
         }
-        if unknown > 0 {
-            let values = plural::subject(unknown, "value");
+        if unchecked > 0 {
+            let values = plural::subject(unchecked, "value");
             let text = format!(
                 "{values} encrypted and not checked: give the cluster's key file with \
                  --encryption-config FILE"
@@ -186,12 +186,12 @@ impl EtcdReport {
             (0, _) => Some(format!(
                 "etcd starts from {shown}, and serves the records listed above as they are."
             )),
-            (errors, _) if errors == self.of_kubernetes => Some(format!(
+            (errors, _) if errors == self.kubernetes_errors => Some(format!(
                 "etcd starts from {shown}, and kube-apiserver does not get ready: mount a copy, \
                  and remove the objects listed above, or restore them from an earlier revision \
                  (.etcd@REVISION/)."
             )),
-            (errors, _) if errors == self.of_members => Some(format!(
+            (errors, _) if errors == self.member_errors => Some(format!(
                 "etcd 3.5 and newer do not start from {shown}, earlier ones may: mount a copy, and \
                   remove or fix the elements listed above."
             )),
@@ -204,7 +204,7 @@ impl EtcdReport {
 }
 
 /// Returns the element's path in a mount, with its etcd key and revision.
-fn place(finding: &Finding) -> String {
+fn describe_place(finding: &Finding) -> String {
     let bucket = String::from_utf8_lossy(finding.bucket);
     if finding.element.is_empty() {
         return format!("bucket {bucket}");

@@ -8,7 +8,7 @@ use os_display::Quotable;
 
 use super::database_args::DatabaseArgs;
 use crate::commands::args::{ForceArgs, destination};
-use crate::commands::exit::copied;
+use crate::commands::exit::finish_copy;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
@@ -68,7 +68,7 @@ impl CompactArgs {
             text: summary(&compacted),
             notes: compacted.notes,
         });
-        Ok(copied(compacted.is_inexact))
+        Ok(finish_copy(compacted.is_inexact))
     }
 }
 

@@ -36,7 +36,7 @@ impl DatabaseArgs {
 
     /// Returns the options to open the database.
     pub(super) fn options(&self) -> Options {
-        self.wal.opening(&self.lock)
+        self.wal.open_options(&self.lock)
     }
 }
 

@@ -54,9 +54,9 @@ impl DecodeArgs {
     /// The input or a key file cannot be read, or the input has no value.
     pub fn run(self) -> Result<u8> {
         let keys = read_keys(&self.encryption.key_files)?;
-        let input = read(&self)?;
+        let input = read_input(&self)?;
         let given = self.key.as_deref().unwrap_or_default();
-        let pairs = pairs(&input, given.as_bytes());
+        let pairs = parse_pairs(&input, given.as_bytes());
         if pairs.is_empty() {
             return Err(Failure::new(
                 "there is no value: etcd has no such key, or etcdctl has failed",
@@ -68,7 +68,7 @@ impl DecodeArgs {
         let mut out = io::stdout().lock();
         let mut status = SUCCESS;
         for pair in &pairs {
-            match shown(&keys, pair, form) {
+            match render_value(&keys, pair, form) {
                 Ok(text) if out.is_terminal() && !text::is_text(&text) => {
                     let what = format!("{} is binary", pair.name());
                     say(&Failure::new(what, "Redirect the output, or add: | xxd"));
@@ -115,7 +115,7 @@ impl Pair {
     }
 }
 
-fn read(request: &DecodeArgs) -> Result<Vec<u8>> {
+fn read_input(request: &DecodeArgs) -> Result<Vec<u8>> {
     let mut input = Vec::new();
     let read = match &request.file {
         Some(path) => {
@@ -130,18 +130,20 @@ fn read(request: &DecodeArgs) -> Result<Vec<u8>> {
         None => io::stdin().lock().take(MAX_INPUT).read_to_end(&mut input),
     };
     read.map_err(|e| {
-        let from = request.file.as_ref();
-        let from = from.map_or("standard input".to_owned(), |path| {
-            path.maybe_quote().to_string()
-        });
+        let from = request
+            .file
+            .as_ref()
+            .map_or("standard input".to_owned(), |path| {
+                path.maybe_quote().to_string()
+            });
         Failure::new(format!("cannot read {from}: {e}"), "Check the path.")
     })?;
     Ok(input)
 }
 
 /// Parses the output of `etcdctl get` into keys and values.
-fn pairs(input: &[u8], key: &[u8]) -> Vec<Pair> {
-    if let Some(pairs) = from_json(input) {
+fn parse_pairs(input: &[u8], key: &[u8]) -> Vec<Pair> {
+    if let Some(pairs) = parse_json_pairs(input) {
         return pairs;
     }
     // etcdctl appends a newline to the value.
@@ -164,8 +166,9 @@ fn pairs(input: &[u8], key: &[u8]) -> Vec<Pair> {
 }
 
 /// Parses the output of `etcdctl get -w json`: a header, and base64-encoded keys and values.
-fn from_json(input: &[u8]) -> Option<Vec<Pair>> {
+fn parse_json_pairs(input: &[u8]) -> Option<Vec<Pair>> {
     let answer: Value = serde_json::from_slice(input).ok()?;
+    // A stored value may be JSON too: only a response has a header with a revision.
     answer.get("header")?.get("revision")?;
     let kvs = answer.get("kvs").and_then(Value::as_array);
     let bytes = |kv: &Value, name| {
@@ -182,7 +185,7 @@ fn from_json(input: &[u8]) -> Option<Vec<Pair>> {
 }
 
 /// Decrypts a value, and formats it as a mount would.
-fn shown(
+fn render_value(
     keys: &EncryptionKeys,
     pair: &Pair,
     form: Form,

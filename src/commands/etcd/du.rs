@@ -53,11 +53,11 @@ impl DuArgs {
             .prefix
             .as_ref()
             .map_or(&b""[..], |prefix| prefix.as_bytes());
-        let found = usage(&opened.snapshot, prefix, TOP_KEYS).map_err(|e| {
+        let report = usage(&opened.snapshot, prefix, TOP_KEYS).map_err(|e| {
             let next = format!("See what is damaged: {check}");
             Failure::new(format!("the keys cannot be read: {e}"), next)
         })?;
-        if found.total.records() == 0 && found.damaged == 0 {
+        if report.total.records() == 0 && report.damaged == 0 {
             let shown = visible::key(prefix);
             return Err(Failure::new(
                 format!("no key starts with {shown:?}"),
@@ -65,31 +65,31 @@ impl DuArgs {
             ));
         }
         let mut text = if self.json {
-            format!("{:#}\n", usage_json(&found))
+            format!("{:#}\n", usage_json(&report))
         } else {
-            usage_text(&found)
+            usage_text(&report)
         };
-        if !self.json && found.total.old > 0 {
-            let saved = size(found.total.old_bytes);
+        if !self.json && report.total.old > 0 {
+            let saved = size(report.total.old_bytes);
             text.push_str(&format!(
                 "\nCompacting the old revisions frees {saved}: {}\n",
                 self.file.command("etcd compact")
             ));
         }
-        if !self.json && found.damaged > 0 {
+        if !self.json && report.damaged > 0 {
             text.push_str(&format!(
                 "\nIncomplete: {} cannot be read. See what to do: {check}\n",
-                count(found.damaged, "place")
+                count(report.damaged, "place")
             ));
         }
         print(&text)?;
-        Ok(u8::from(found.damaged > 0 || opened.is_inexact_recovery()))
+        Ok(u8::from(report.damaged > 0 || opened.is_inexact_recovery()))
     }
 }
 
-fn usage_text(found: &Usage) -> String {
+fn usage_text(report: &Usage) -> String {
     let mut resources: BTreeMap<&str, Amount> = BTreeMap::new();
-    for group in &found.groups {
+    for group in &report.groups {
         resources
             .entry(&group.directory)
             .or_default()
@@ -99,35 +99,35 @@ fn usage_text(found: &Usage) -> String {
     resources.sort_by_key(|(_, amount)| std::cmp::Reverse(amount.bytes()));
     let rows = resources
         .iter()
-        .map(|(name, amount)| (*amount, shown(name)));
-    let mut text = table(rows.collect(), Some(found.total));
+        .map(|(name, amount)| (*amount, format_directory(name)));
+    let mut text = format_table(rows.collect(), Some(report.total));
     let is_of_namespace = |group: &&Group| group.namespace.is_some();
-    let namespaces = found.groups.iter().filter(is_of_namespace).map(|group| {
+    let namespaces = report.groups.iter().filter(is_of_namespace).map(|group| {
         let namespace = group.namespace.as_deref().unwrap_or_default();
         (
             group.amount,
-            shown(&format!("{}/{namespace}", group.directory)),
+            format_directory(&format!("{}/{namespace}", group.directory)),
         )
     });
     let namespaces: Vec<_> = namespaces.collect();
     if namespaces.len() > 1 {
         text.push_str("\nBy namespace\n");
-        text.push_str(&table(namespaces, None));
+        text.push_str(&format_table(namespaces, None));
     }
-    if !found.largest.is_empty() {
+    if !report.largest.is_empty() {
         text.push_str("\nLargest keys\n");
     }
-    for usage in &found.largest {
+    for usage in &report.largest {
         text.push_str(&format!(
             "{:>10}  {}\n",
             size(usage.amount.live_bytes),
             visible::key(&usage.key)
         ));
     }
-    if !found.most_written.is_empty() {
+    if !report.most_written.is_empty() {
         text.push_str("\nMost revisions\n");
     }
-    for usage in &found.most_written {
+    for usage in &report.most_written {
         let (records, bytes) = (usage.amount.records(), size(usage.amount.bytes()));
         text.push_str(&format!(
             "{records:>10}  {} ({bytes})\n",
@@ -138,14 +138,14 @@ fn usage_text(found: &Usage) -> String {
 }
 
 /// Formats a key prefix for display.
-fn shown(directory: &str) -> String {
+fn format_directory(directory: &str) -> String {
     match directory {
         "" => "(in no directory)".to_owned(),
         name => line(name).into_owned(),
     }
 }
 
-fn table(mut rows: Vec<(Amount, String)>, total: Option<Amount>) -> String {
+fn format_table(mut rows: Vec<(Amount, String)>, total: Option<Amount>) -> String {
     let others = rows.split_off(rows.len().min(ROWS)).len() as u64;
     rows.extend(total.map(|total| (total, "(all)".to_owned())));
     let head = ["live keys", "bytes", "old revisions", "bytes"].map(str::to_owned);
@@ -171,7 +171,7 @@ fn table(mut rows: Vec<(Amount, String)>, total: Option<Amount>) -> String {
     text
 }
 
-fn usage_json(found: &Usage) -> Value {
+fn usage_json(report: &Usage) -> Value {
     let with_amount = |mut value: Value, amount: &Amount| {
         value["live"] = amount.live.into();
         value["live_bytes"] = amount.live_bytes.into();
@@ -179,7 +179,7 @@ fn usage_json(found: &Usage) -> Value {
         value["old_bytes"] = amount.old_bytes.into();
         value
     };
-    let groups = found.groups.iter().map(|group| {
+    let groups = report.groups.iter().map(|group| {
         let names = json!({"directory": group.directory, "namespace": group.namespace});
         with_amount(names, &group.amount)
     });
@@ -191,10 +191,10 @@ fn usage_json(found: &Usage) -> Value {
         list.collect::<Vec<_>>()
     };
     json!({
-        "total": with_amount(json!({}), &found.total),
+        "total": with_amount(json!({}), &report.total),
         "groups": groups.collect::<Vec<_>>(),
-        "largest": keys(&found.largest),
-        "most_written": keys(&found.most_written),
-        "damaged": found.damaged,
+        "largest": keys(&report.largest),
+        "most_written": keys(&report.most_written),
+        "damaged": report.damaged,
     })
 }

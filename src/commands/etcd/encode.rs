@@ -69,7 +69,7 @@ impl EncodeArgs {
                 next,
             )
         };
-        let value = stored(&content).map_err(|e| refused(&e))?;
+        let value = encode_for_storage(&content).map_err(|e| refused(&e))?;
         let object = object::read(&value).ok_or_else(|| refused(&"it is not an object"))?;
         let is_given = self.key.is_some();
         let key = match self.key {
@@ -77,9 +77,9 @@ impl EncodeArgs {
             None => key_of(&object)
                 .ok_or_else(|| refused(&"it needs apiVersion, kind and metadata.name"))?,
         };
-        let value = completed(&key, value, &object);
+        let value = apply_server_defaults(&key, value, &object);
         if !self.force
-            && let Some(why) = problem(&key, &value, is_given)
+            && let Some(why) = find_problem(&key, &value, is_given)
         {
             return Err(Failure::new(
                 format!("{shown}: {}", line(&why)),
@@ -114,7 +114,7 @@ pub(super) fn read_manifest(path: &Path) -> Result<Vec<u8>> {
 }
 
 /// Encodes a YAML or JSON object as kube-apiserver would store it.
-fn stored(content: &[u8]) -> std::result::Result<Vec<u8>, ValidationError> {
+fn encode_for_storage(content: &[u8]) -> std::result::Result<Vec<u8>, ValidationError> {
     if let Saved::Changed(value) = display::save(content, None)? {
         return Ok(value);
     }
@@ -138,7 +138,7 @@ fn key_of(object: &Node) -> Option<String> {
 }
 
 /// Completes an object as a commit would. An object with a UID is an edit of a stored one.
-fn completed(key: &str, value: Vec<u8>, object: &Node) -> Vec<u8> {
+fn apply_server_defaults(key: &str, value: Vec<u8>, object: &Node) -> Vec<u8> {
     let is_edit = !object.text_at(&["metadata", "uid"]).is_empty();
     match finish(key.as_bytes(), &value, is_edit.then_some(&value), None) {
         Finished::Value(finished) => finished,
@@ -148,13 +148,16 @@ fn completed(key: &str, value: Vec<u8>, object: &Node) -> Vec<u8> {
 
 /// Returns the reason for which a commit would refuse `value` at `key`, as far as that is known
 /// without the database. `is_given` is true if the user has named the key.
-fn problem(key: &str, value: &[u8], is_given: bool) -> Option<String> {
+fn find_problem(key: &str, value: &[u8], is_given: bool) -> Option<String> {
     let object = object::read(value)?;
     let identity = Identity::of(&object);
     let parts = KeyParts::of(key.as_bytes(), &identity);
-    let [usual, ..] = ROOTS;
+    let [default_root, ..] = ROOTS;
     let known = ROOTS.into_iter().find(|root| key.starts_with(root));
-    let root = parts.map(|parts| parts.root).or(known).unwrap_or(usual);
+    let root = parts
+        .map(|parts| parts.root)
+        .or(known)
+        .unwrap_or(default_root);
     let location = Location::built_in(&identity);
     match placement::check(key, root, &identity, location.as_ref()) {
         Err(misplaced) if is_given => Some(misplaced.to_string()),

@@ -13,7 +13,7 @@ pub use self::args::GetArgs;
 use self::args::{Format, Output};
 use self::selection::Selection;
 use super::database_args::{DatabaseArgs, open_with_wal, state_for};
-use super::not_found::{Past, missing, no_namespace};
+use super::not_found::{Past, explain_empty_namespace, explain_missing_key};
 use crate::bolt::Snapshot;
 use crate::datadir::history::HistoryRange;
 use crate::datadir::key_files::read_keys_for;
@@ -24,7 +24,7 @@ use crate::etcd::mvcc::record::KeyValue;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::k8s::object_key::Roots;
-use crate::ops::key_index::index;
+use crate::ops::key_index::build_index;
 use crate::view::plural;
 use crate::view::visible::{self, line};
 
@@ -48,7 +48,7 @@ impl GetArgs {
         let opened = open_with_wal(&self.file)?;
         let is_inexact = opened.is_inexact_recovery();
         let (snapshot, rebuilt) = state_for(opened, self.revision)?;
-        let index = index(&snapshot, self.revision)?;
+        let index = build_index(&snapshot, self.revision)?;
         let index = match output {
             Output::Raw => index,
             _ => index.with_keys(
@@ -63,7 +63,7 @@ impl GetArgs {
         let is_unknown =
             rebuilt.is_some_and(|range| warn_of_unknown(&self, &range, index.revision()));
         if index.damaged() > 0 {
-            say(&incomplete(&self.file, index.damaged()));
+            say(&damage_warning(&self.file, index.damaged()));
         }
         report_unmatched(&self, &selection, &snapshot, &index);
         let is_text = matches!(output, Output::Yaml | Output::Json);
@@ -82,8 +82,9 @@ impl GetArgs {
                 found => self.print(found, &selection.roots, &index, output)?,
             }
         };
-        let is_all = is_printed && selection.is_complete() && index.damaged() == 0 && !is_unknown;
-        Ok(u8::from(!is_all || is_inexact))
+        let is_complete =
+            is_printed && selection.is_complete() && index.damaged() == 0 && !is_unknown;
+        Ok(u8::from(!is_complete || is_inexact))
     }
 
     /// Prints the keys `found` as they are stored. Returns false if the format can show none of
@@ -157,13 +158,15 @@ fn report_unmatched(get: &GetArgs, selection: &Selection, snapshot: &Snapshot, i
     let past = LazyCell::new(|| Past::open(&get.file, snapshot));
     if is_empty {
         say(&match namespace {
-            Some(namespace) => no_namespace(&past, index, &selection.roots, namespace),
+            Some(namespace) => explain_empty_namespace(&past, index, &selection.roots, namespace),
             None => format!("there is no key at revision {}", index.revision()),
         });
     }
     for key in &selection.missing {
         let of_kind = namespace.filter(|_| selection.has_kinds);
-        say(&missing(snapshot, &past, index, key, get.prefix, of_kind));
+        say(&explain_missing_key(
+            snapshot, &past, index, key, get.prefix, of_kind,
+        ));
         let kind = key.split(|&byte| byte == b'/').next().unwrap_or_default();
         let is_meant_as_kind = (namespace.is_some() || get.all_namespaces) && !kind.is_empty();
         if is_meant_as_kind && ResourceSelector::read(snapshot, index, kind, None).is_none() {
@@ -200,7 +203,7 @@ fn warn_of_unknown(get: &GetArgs, range: &HistoryRange, revision: i64) -> bool {
 }
 
 /// Returns the warning that damage may hide keys, or their latest values.
-fn incomplete(file: &DatabaseArgs, places: u64) -> String {
+fn damage_warning(file: &DatabaseArgs, places: u64) -> String {
     let (check, salvage) = (file.command("check"), file.command("salvage"));
     format!(
         "{} of etcd's records cannot be read: keys may be missing, or show an earlier value. See \

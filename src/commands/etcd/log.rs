@@ -25,7 +25,7 @@ use crate::etcd::wal::history::unapplied::RequestedWrite;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::k8s::encryption::EncryptionKeys;
-use crate::ops::key_index::index;
+use crate::ops::key_index::build_index;
 use crate::view::plural;
 
 /// List the changes of etcd's keys, newest first
@@ -57,11 +57,11 @@ pub struct LogArgs {
     patch: bool,
 
     /// List at most this many changes
-    #[arg(short = 'n', long, value_name = "NUMBER", value_parser = number)]
+    #[arg(short = 'n', long, value_name = "NUMBER", value_parser = parse_number)]
     number: Option<usize>,
 
     /// Omit changes known to be older than 2h, 30m, or a time such as 2026-12-31T23:59:59Z
-    #[arg(long, value_name = "TIME", value_parser = since)]
+    #[arg(long, value_name = "TIME", value_parser = parse_since)]
     since: Option<Timestamp>,
 
     /// Print a JSON object for each change
@@ -72,12 +72,12 @@ pub struct LogArgs {
     encryption: KeyFileArgs,
 }
 
-fn number(text: &str) -> std::result::Result<usize, &'static str> {
+fn parse_number(text: &str) -> std::result::Result<usize, &'static str> {
     text.parse()
         .map_err(|_| "give a number of changes; --namespace selects a namespace")
 }
 
-fn since(text: &str) -> std::result::Result<Timestamp, String> {
+fn parse_since(text: &str) -> std::result::Result<Timestamp, String> {
     if let Ok(ago) = text.parse::<SignedDuration>() {
         let then = Timestamp::now().checked_sub(ago.abs());
         return then.map_err(|e| e.to_string());
@@ -109,7 +109,7 @@ impl LogArgs {
         // Only a kind needs the live keys, for the CRDs among them.
         let may_be_kind = |key: &OsString| !key.as_encoded_bytes().starts_with(b"/");
         let index = if self.keys.iter().any(may_be_kind) {
-            Some(index(&snapshot, None)?.with_keys(&snapshot, &keys))
+            Some(build_index(&snapshot, None)?.with_keys(&snapshot, &keys))
         } else {
             None
         };
@@ -126,8 +126,11 @@ impl LogArgs {
             listed: 0,
             undated: 0,
         };
-        let requested = unapplied.as_ref().map(Unapplied::writes).transpose()?;
-        let requested = requested.unwrap_or_default();
+        let requested = unapplied
+            .as_ref()
+            .map(Unapplied::writes)
+            .transpose()?
+            .unwrap_or_default();
         let next = unapplied.as_ref().map_or(0, Unapplied::next_revision);
         let printed = listing.print_requested(&requested, next, &changes);
         match printed.and_then(|()| listing.print(&changes)) {
@@ -206,7 +209,7 @@ impl<W: Write> Listing<'_, W> {
     /// Prints the selected changes.
     fn print(&mut self, changes: &Changes<'_>) -> io::Result<()> {
         for (position, record) in changes.newest_first() {
-            let is_selected = self.selection.has(record.kv.key);
+            let is_selected = self.selection.contains(record.kv.key);
             if self.is_full() {
                 break;
             }
@@ -244,7 +247,12 @@ impl<W: Write> Listing<'_, W> {
         before: impl FnOnce() -> Option<&'v [u8]>,
     ) -> io::Result<()> {
         self.listed += 1;
-        self.undated += u64::from(change.author.time < self.args.since);
+        // A change without a timestamp may be older than `--since`, too.
+        if let Some(since) = self.args.since
+            && change.author.time.is_none_or(|time| time < since)
+        {
+            self.undated += 1;
+        }
         if self.args.json {
             return writeln!(self.out, "{}", change.as_json(self.args.patch));
         }

@@ -35,7 +35,7 @@ impl Past {
         }
     }
 
-    fn deleted(&self, matches_key: impl Fn(&[u8]) -> bool, index: &Index) -> Option<Deleted> {
+    fn find_deletion(&self, matches_key: impl Fn(&[u8]) -> bool, index: &Index) -> Option<Deleted> {
         let is_known = |key: &[u8], revision| {
             self.rebuilt.as_ref().is_none_or(|range| {
                 let mut unknown = range.uncertainty.unknown_keys(revision);
@@ -67,14 +67,14 @@ impl Past {
             None if deleted.has_value => {
                 format!("{what} {when}; `boltfs etcd log -p` prints the values that clients sent")
             }
-            None => self.or_older(format!(
+            None => self.append_old_member_hint(format!(
                 "{what} {when}, and what {pronoun} held has been compacted"
             )),
         }
     }
 
     /// Appends to `message` the place of the history that a commit or a restore has ended.
-    fn or_older(&self, message: String) -> String {
+    fn append_old_member_hint(&self, message: String) -> String {
         match &self.old_member {
             Some(old) => format!(
                 "{message}. Try the state from before the last edit: boltfs etcd get {} …",
@@ -86,7 +86,7 @@ impl Past {
 }
 
 /// Returns the prefix that `key` selects if it is not a key itself.
-pub(super) fn below(key: &[u8], by_prefix: bool) -> Vec<u8> {
+pub(super) fn selected_prefix(key: &[u8], by_prefix: bool) -> Vec<u8> {
     if by_prefix || key.ends_with(b"/") {
         key.to_vec()
     } else {
@@ -95,7 +95,7 @@ pub(super) fn below(key: &[u8], by_prefix: bool) -> Vec<u8> {
 }
 
 /// Explains a missing key: when it or the keys below it were deleted, or which key may be meant.
-pub(super) fn missing(
+pub(super) fn explain_missing_key(
     snapshot: &Snapshot,
     past: &Past,
     index: &Index,
@@ -110,7 +110,7 @@ pub(super) fn missing(
         let place = namespace.map(|name| format!(" in namespace {}", line(name)));
         let shown = format!("{shown}{}", place.unwrap_or_default());
         let is_one_object = key.contains(&b'/');
-        return match past.deleted(|other| asked.matches(other), index) {
+        return match past.find_deletion(|other| asked.matches(other), index) {
             Some(deleted) if is_one_object => {
                 past.describe(&deleted, &format!("{shown} was deleted"), "it")
             }
@@ -120,15 +120,17 @@ pub(super) fn missing(
             }
             None => {
                 let verb = if is_one_object { "is" } else { "are" };
-                past.or_older(format!("there {verb} no {shown} at revision {revision}"))
+                past.append_old_member_hint(format!(
+                    "there {verb} no {shown} at revision {revision}"
+                ))
             }
         };
     }
-    if let Some(deleted) = past.deleted(|other| other == key, index) {
+    if let Some(deleted) = past.find_deletion(|other| other == key, index) {
         return past.describe(&deleted, &format!("{shown} was deleted"), "it");
     }
-    let prefix = below(key, by_prefix);
-    if let Some(deleted) = past.deleted(|other| other.starts_with(&prefix), index) {
+    let prefix = selected_prefix(key, by_prefix);
+    if let Some(deleted) = past.find_deletion(|other| other.starts_with(&prefix), index) {
         let prefix = visible::key(&prefix);
         let what = format!("all keys that start with {prefix} were deleted, the last");
         return past.describe(&deleted, &what, "they");
@@ -137,11 +139,16 @@ pub(super) fn missing(
     if !index.range(snapshot, &with_slash).is_empty() {
         return format!("there is no key {shown}; did you mean /{shown}?");
     }
-    past.or_older(format!("there is no key {shown} at revision {revision}"))
+    past.append_old_member_hint(format!("there is no key {shown} at revision {revision}"))
 }
 
 /// Explains why a namespace has no objects.
-pub(super) fn no_namespace(past: &Past, index: &Index, roots: &Roots, namespace: &str) -> String {
+pub(super) fn explain_empty_namespace(
+    past: &Past,
+    index: &Index,
+    roots: &Roots,
+    namespace: &str,
+) -> String {
     let is_namespace = |key: &[u8]| {
         let place = roots.object(key);
         place.is_some_and(|place| {
@@ -149,8 +156,8 @@ pub(super) fn no_namespace(past: &Past, index: &Index, roots: &Roots, namespace:
         })
     };
     let name = line(namespace);
-    match past.deleted(is_namespace, index) {
+    match past.find_deletion(is_namespace, index) {
         Some(deleted) => past.describe(&deleted, &format!("namespace {name} was deleted"), "it"),
-        None => past.or_older(format!("there is no object of namespace {name}")),
+        None => past.append_old_member_hint(format!("there is no object of namespace {name}")),
     }
 }

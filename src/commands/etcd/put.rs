@@ -36,7 +36,7 @@ pub struct PutArgs {
     manifests: Vec<PathBuf>,
 
     /// The namespace of objects that name none
-    #[arg(short, long, value_name = "NAME", value_parser = namespace)]
+    #[arg(short, long, value_name = "NAME", value_parser = parse_namespace)]
     namespace: Option<String>,
 
     /// kube-apiserver's key prefix, if the database holds several clusters
@@ -89,7 +89,7 @@ impl PutArgs {
 }
 
 /// Accepts the name of a namespace. In `boltfs put`, -n is a dry run, so a file name may follow it.
-fn namespace(name: &str) -> std::result::Result<String, &'static str> {
+fn parse_namespace(name: &str) -> std::result::Result<String, &'static str> {
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if name.chars().all(is_allowed) && !name.starts_with('-') {
         Ok(name.to_owned())

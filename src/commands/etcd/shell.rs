@@ -16,12 +16,12 @@ use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::process::signals::{self, Interrupt};
 use crate::host::terminal::logging::say;
-use crate::ops::key_index::index;
+use crate::ops::key_index::build_index;
 use crate::ops::kube_api::handler::Api;
 use crate::ops::kube_api::http::Server;
 use crate::ops::kube_api::kubeconfig::{self, PrivateDirectory, Secret};
 use crate::ops::kube_api::launch::{Guard, Launch};
-use crate::ops::kube_api::objects::{Objects, roots};
+use crate::ops::kube_api::objects::{Objects, find_roots};
 
 /// Run kubectl, Helm or k9s on the database
 ///
@@ -82,8 +82,8 @@ impl ShellArgs {
         let opened = open_with_wal(&self.file)?;
         let is_inexact = opened.is_inexact_recovery();
         let (snapshot, rebuilt) = state_for(opened, self.revision)?;
-        let index = index(&snapshot, self.revision)?;
-        let roots = roots(&snapshot, &index, self.etcd_prefix.as_deref())?;
+        let index = build_index(&snapshot, self.revision)?;
+        let roots = find_roots(&snapshot, &index, self.etcd_prefix.as_deref())?;
         let unnamed = rebuilt
             .as_ref()
             .and_then(|range| range.unnamed(index.revision()));
@@ -118,17 +118,20 @@ impl ShellArgs {
         let interrupt = Interrupt::listen().map_err(no_process)?;
         let server = Server::bind().map_err(no_socket)?;
         let secret = Secret::new().map_err(failed("read /dev/urandom", "Mount /dev."))?;
-        let text = kubeconfig::text(server.address().map_err(no_socket)?, &secret);
-        let directory = PrivateDirectory::create(&std::env::temp_dir()).map_err(no_file)?;
-        directory.write("kubeconfig", &text).map_err(no_file)?;
-        let launch = Launch::prepare(&self.command, &directory).map_err(no_file)?;
+        let text = kubeconfig::render(server.address().map_err(no_socket)?, &secret);
+        let directory =
+            PrivateDirectory::create(&std::env::temp_dir()).map_err(kubeconfig_failure)?;
+        directory
+            .write("kubeconfig", &text)
+            .map_err(kubeconfig_failure)?;
+        let launch = Launch::prepare(&self.command, &directory).map_err(kubeconfig_failure)?;
         self.announce(&launch, objects.index.revision());
         let (exited, exit) = oneshot::channel();
         let ended = move |status| {
             let _ = exited.send(status);
         };
-        let running = Running::start_with(&launch.command, &launch.environment(), ended);
-        let running = running.map_err(no_process)?;
+        let running = Running::start_with(&launch.command, &launch.environment(), ended)
+            .map_err(no_process)?;
         interrupt.set_handler(move |signal| running.signal(signal));
         let exit = server.serve_until(Api::new(objects), secret, exit);
         Ok(exit.map_or(FAILURE_WITH_COMMAND, |exit| Exit::of(exit).status))
@@ -158,7 +161,7 @@ impl ShellArgs {
     }
 }
 
-fn no_file(e: io::Error) -> Failure {
+fn kubeconfig_failure(e: io::Error) -> Failure {
     let parent = std::env::temp_dir();
     Failure::new(
         format!(

@@ -14,7 +14,7 @@ use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::Revision;
 use crate::host::failure::Result;
 use crate::host::terminal::stdout::print;
-use crate::ops::key_index::index;
+use crate::ops::key_index::build_index;
 use crate::view::plural;
 use crate::view::size::size;
 
@@ -42,7 +42,7 @@ impl StatusArgs {
         let opened = open_with_wal(&self.file)?;
         let snapshot = &opened.snapshot;
         let cluster = Cluster::read(snapshot);
-        let index = index(snapshot, None)?;
+        let index = build_index(snapshot, None)?;
         let metadata = opened.file.file().metadata();
         let bytes = metadata.map_or(snapshot.file_len(), |metadata| metadata.len());
         let v2_keys = opened.member.as_ref().map(|member| member.v2_keys);
@@ -60,16 +60,21 @@ impl StatusArgs {
                 size(bytes),
                 size(QUOTA)
             );
-            fact(&mut text, "size", Some(sizes));
-            let v2_keys = v2_keys.filter(|&count| count > 0);
-            let v2_keys = v2_keys.map(|count| format!("{count}, not in the database"));
-            fact(&mut text, "v2 keys", v2_keys);
+            add_line(&mut text, "size", Some(sizes));
+            let v2_keys = v2_keys
+                .filter(|&count| count > 0)
+                .map(|count| format!("{count}, not in the database"));
+            add_line(&mut text, "v2 keys", v2_keys);
             if let Some(wal) = &opened.wal {
                 add_wal(&mut text, wal);
             }
-            let alone = "a new one-member cluster: the others are wiped, and join again";
+            let new_cluster_note = "a new one-member cluster: the others are wiped, and join again";
             let has_others = opened.member.is_some() && cluster.members.len() > 1;
-            fact(&mut text, "after an edit", has_others.then_some(alone));
+            add_line(
+                &mut text,
+                "after an edit",
+                has_others.then_some(new_cluster_note),
+            );
             text
         };
         print(&text)?;
@@ -113,7 +118,7 @@ fn status_json(cluster: &Cluster, index: &Index) -> Value {
 }
 
 /// Adds a line if `value` is present.
-fn fact(text: &mut String, name: &str, value: Option<impl Display>) {
+fn add_line(text: &mut String, name: &str, value: Option<impl Display>) {
     if let Some(value) = value {
         text.push_str(&format!("{name:17} {value}\n"));
     }
@@ -121,34 +126,34 @@ fn fact(text: &mut String, name: &str, value: Option<impl Display>) {
 
 fn status_text(cluster: &Cluster, index: &Index) -> String {
     let mut text = String::new();
-    fact(&mut text, "revision", Some(index.revision()));
-    fact(&mut text, "live keys", Some(index.len()));
-    fact(&mut text, "records", Some(index.records()));
+    add_line(&mut text, "revision", Some(index.revision()));
+    add_line(&mut text, "live keys", Some(index.len()));
+    add_line(&mut text, "records", Some(index.records()));
     let damaged = Some(index.damaged()).filter(|&damaged| damaged > 0);
-    fact(&mut text, "damaged places", damaged);
+    add_line(&mut text, "damaged places", damaged);
     let (finished, scheduled) = (cluster.compaction.finished, cluster.compaction.scheduled);
-    fact(&mut text, "compacted at", finished);
+    add_line(&mut text, "compacted at", finished);
     let begun = scheduled.filter(|_| scheduled != finished);
-    fact(&mut text, "to compact at", begun);
-    fact(&mut text, "consistent index", cluster.consistent_index);
-    fact(&mut text, "term", cluster.term);
-    fact(
+    add_line(&mut text, "to compact at", begun);
+    add_line(&mut text, "consistent index", cluster.consistent_index);
+    add_line(&mut text, "term", cluster.term);
+    add_line(
         &mut text,
         "storage version",
         cluster.storage_version.as_ref(),
     );
-    fact(
+    add_line(
         &mut text,
         "cluster version",
         cluster.cluster_version.as_ref(),
     );
-    fact(&mut text, "leases", Some(cluster.leases));
+    add_line(&mut text, "leases", Some(cluster.leases));
     let auth = if cluster.auth {
         "on: clients must authenticate"
     } else {
         "off"
     };
-    fact(&mut text, "auth", Some(auth));
+    add_line(&mut text, "auth", Some(auth));
     for member in &cluster.members {
         let name = match &*member.name {
             "" => "(never started)",
@@ -157,14 +162,14 @@ fn status_text(cluster: &Cluster, index: &Index) -> String {
         let learner = if member.is_learner { ", a learner" } else { "" };
         let (id, urls) = (member.id, member.peer_urls.join(","));
         let member = format!("{id:x} {name} {urls}{learner}");
-        fact(&mut text, "member", Some(member));
+        add_line(&mut text, "member", Some(member));
     }
     for id in &cluster.removed {
-        fact(&mut text, "removed member", Some(format!("{id:x}")));
+        add_line(&mut text, "removed member", Some(format!("{id:x}")));
     }
     for alarm in &cluster.alarms {
         let alarm = format!("{} of member {:x}", alarm.kind, alarm.member);
-        fact(&mut text, "alarm", Some(alarm));
+        add_line(&mut text, "alarm", Some(alarm));
     }
     text
 }
@@ -179,11 +184,11 @@ fn wal_json(wal: &WalSummary) -> Value {
         "entriesLeftOut": wal.left_out,
         "files": wal.segments,
         "bytes": wal.bytes,
-        "lastWritten": changed(wal).map(|time| time.timestamp().to_string()),
+        "lastWritten": last_written(wal).map(|time| time.timestamp().to_string()),
     })
 }
 
-fn changed(wal: &WalSummary) -> Option<ZonedDateTime> {
+fn last_written(wal: &WalSummary) -> Option<ZonedDateTime> {
     ZonedDateTime::try_from(wal.changed?).ok()
 }
 
@@ -193,24 +198,24 @@ fn add_wal(text: &mut String, wal: &WalSummary) {
     let files = plural::count(wal.segments as u64, "segment");
     let bytes = size(wal.bytes);
     let all = format!("entries {first} to {last}, {files}, {bytes}");
-    fact(text, "WAL", Some(all));
+    add_line(text, "WAL", Some(all));
     let unapplied = last.saturating_sub(wal.applied);
     let only = (unapplied > 0).then(|| only_in_wal(unapplied, wal));
-    fact(text, "only in the WAL", only);
+    add_line(text, "only in the WAL", only);
     if wal.left_out > 0 {
         let what = "at its end, not known to be committed (--include-uncommitted)";
-        fact(
+        add_line(
             text,
             "left out",
-            Some(format!("{} {what}", entries(wal.left_out))),
+            Some(format!("{} {what}", format_entry_count(wal.left_out))),
         );
     }
-    let time = changed(wal);
+    let time = last_written(wal);
     let time = time.map(|time| time.strftime("%Y-%m-%d %H:%M:%S %Z").to_string());
-    fact(text, "last written", time);
+    add_line(text, "last written", time);
 }
 
-fn entries(count: u64) -> String {
+fn format_entry_count(count: u64) -> String {
     let noun = if count == 1 { "entry" } else { "entries" };
     format!("{count} {noun}")
 }
@@ -218,7 +223,11 @@ fn entries(count: u64) -> String {
 /// Describes the `count` entries of `wal` that the database lacks.
 fn only_in_wal(count: u64, wal: &WalSummary) -> String {
     let (from, to) = (wal.revision_in_database, wal.revision_after_replay);
-    let counts = format!("{}, {}", entries(count), plural::count(wal.writes, "write"));
+    let counts = format!(
+        "{}, {}",
+        format_entry_count(count),
+        plural::count(wal.writes, "write")
+    );
     if from == to {
         counts
     } else {

@@ -22,8 +22,9 @@ use crate::store::commit::destination::Destination;
 use crate::view::plural;
 use crate::view::visible::{self, line};
 
-/// The most incidents that a command in a note undoes, and the most commands that show old values.
+/// Maximum number of incidents that the command in a note undoes.
 const MAX_NEIGHBOURS: usize = 20;
+/// Maximum number of printed commands that show old values.
 const MAX_SHOWN: usize = 5;
 
 /// Bring back a deleted namespace, object or key
@@ -135,7 +136,10 @@ impl UndeleteArgs {
         report_neighbours(plan, &undelete);
         say(&summary(plan));
         for (finding, keys) in &plan.findings {
-            let (text, keys) = (describe(finding, &found.older_sources), list(keys));
+            let (text, keys) = (
+                describe_finding(finding, &found.older_sources),
+                format_keys(keys),
+            );
             if finding.is_loss() || *finding == Finding::StorageMayBeDeleted {
                 log::warn!("{text}{keys}");
             } else {
@@ -145,8 +149,10 @@ impl UndeleteArgs {
         if reported(staged.commit(self.edit.policy())?) != SUCCESS {
             return Ok(TROUBLE);
         }
-        let locations = plan.locations.iter();
-        let commands = locations.filter_map(|(key, at)| undelete.show(found, key, at));
+        let commands = plan
+            .locations
+            .iter()
+            .filter_map(|(key, at)| undelete.command_to_show(found, key, at));
         for command in commands.take(MAX_SHOWN) {
             say(&format!("to see an old value: {command}"));
         }
@@ -165,7 +171,10 @@ impl UndeleteArgs {
         let mut opened = open_as_recorded(&self.file)?;
         let found = undelete.list(&mut opened)?;
         let listing = &found.result;
-        let entries = listing.incidents.iter().map(|one| entry(one, &command));
+        let entries = listing
+            .incidents
+            .iter()
+            .map(|incident| format_incident(incident, &command));
         print(&entries.collect::<Vec<_>>().join("\n"))?;
         if listing.omitted > 0 {
             say(&format!(
@@ -200,7 +209,7 @@ impl UndeleteArgs {
 }
 
 /// Returns the lines that describe an incident. `command` is the command line that listed it.
-fn entry(incident: &Summary, command: &str) -> String {
+fn format_incident(incident: &Summary, command: &str) -> String {
     let Summary { first, last, .. } = incident;
     let mut text = if first == last {
         format!("revision {first}")
@@ -220,9 +229,11 @@ fn entry(incident: &Summary, command: &str) -> String {
         plural::names(&incident.deleted)
     ));
     if !incident.dependents.is_empty() {
-        let counts = incident.dependents.iter();
-        let counts = counts.map(|(resource, count)| format!("{resource} ({count})"));
-        let counts: Vec<_> = counts.collect();
+        let counts: Vec<_> = incident
+            .dependents
+            .iter()
+            .map(|(resource, count)| format!("{resource} ({count})"))
+            .collect();
         text.push_str(&format!("  with:    {}\n", counts.join(", ")));
     }
     if incident.unknown > 0 {
@@ -263,7 +274,7 @@ fn report_target(target: &TargetOutcome, undelete: &Undelete<'_>) {
     }
 }
 
-/// Names the incidents that the command of an undone one may have made, too.
+/// Names the nearby incidents, which the same client command may have caused.
 fn report_neighbours(plan: &Plan, undelete: &Undelete<'_>) {
     let (neighbours, command) = (&plan.neighbours, undelete.command());
     if neighbours.is_empty() {
@@ -296,9 +307,10 @@ fn summary(plan: &Plan) -> String {
             *counts.entry(resource).or_default() += 1;
         }
     }
-    let counts = counts.iter();
-    let counts = counts.map(|(resource, count)| format!("{} ({count})", line(resource)));
-    let counts: Vec<_> = counts.collect();
+    let counts: Vec<_> = counts
+        .iter()
+        .map(|(resource, count)| format!("{} ({count})", line(resource)))
+        .collect();
     let total = plural::count(plan.puts.len() as u64, "key");
     match &counts[..] {
         [] => format!("{total} to bring back"),
@@ -307,11 +319,10 @@ fn summary(plan: &Plan) -> String {
 }
 
 /// Lists every key on a line of its own: the user needs all of them to restore the rest.
-fn list(keys: &BTreeSet<Vec<u8>>) -> String {
-    let lines = keys
-        .iter()
-        .map(|key| format!("\n    {}", visible::key(key)));
-    lines.collect()
+fn format_keys(keys: &BTreeSet<Vec<u8>>) -> String {
+    keys.iter()
+        .map(|key| format!("\n    {}", visible::key(key)))
+        .collect()
 }
 
 // The texts of the findings that have no variable part.
@@ -350,19 +361,19 @@ const MAY_BE_MARKED: &str = "if these encrypted objects had finalizers, they com
     deletion: --encryption-config FILE prevents that";
 
 /// Returns the text that introduces the keys of a finding.
-fn describe(finding: &Finding, older: &str) -> String {
+fn describe_finding(finding: &Finding, older_sources: &str) -> String {
     let text: &str = match finding {
         Finding::NoValue => &format!(
             "not found: the last values of these keys are older than the history, so they stay \
-             deleted. {older}"
+             deleted. {older_sources}"
         ),
         Finding::BeganBeforeHistory => &format!(
             "the deletion began before the oldest revision in the history, so keys may be missing \
-             that boltfs cannot name. {older}"
+             that boltfs cannot name. {older_sources}"
         ),
         Finding::Unnamed => &format!(
             "keys may be missing that boltfs cannot name, because records are damaged, or because \
-             a range deletion removed keys that are older than the WAL. {older}"
+             a range deletion removed keys that are older than the WAL. {older_sources}"
         ),
         Finding::Expired => EXPIRED,
         Finding::Nearby(revision) => &format!(
@@ -382,7 +393,7 @@ fn describe(finding: &Finding, older: &str) -> String {
         Finding::Uncertain => UNCERTAIN,
         Finding::NoVolume => &format!(
             "not found: these volumes. The restored claims will be Lost until their volumes exist. \
-             {older}"
+             {older_sources}"
         ),
         Finding::VolumeTaken => VOLUME_TAKEN,
         Finding::UnreadableClaim => UNREADABLE_CLAIM,

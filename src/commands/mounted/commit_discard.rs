@@ -13,26 +13,26 @@ use crate::host::failure::{Failure, Result};
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::store::commit::report::Report;
 
-/// Sends `order` to the daemon of the mount that contains `given`, and returns its report.
+/// Sends `request` to the daemon of the mount that contains `given`, and returns its report.
 ///
 /// # Errors
 /// No database is mounted there, or the mount daemon cannot be reached.
-pub fn run_order(given: &Path, order: ControlRequest) -> Result<Report> {
-    let mount = connect::mount_at(given, order.word())?;
-    if order == ControlRequest::Discard {
+pub fn send_request(given: &Path, request: ControlRequest) -> Result<Report> {
+    let mount = connect::mount_at(given, request.word())?;
+    if request == ControlRequest::Discard {
         connect::require_mount_point(given, &mount, "discard")?;
     }
     let point = mount.point.maybe_quote();
-    let otherwise = || {
+    let fallback_advice = || {
         let control = mount.point.join(".boltfs/control");
-        format!("Try: echo {order} > {}", control.maybe_quote())
+        format!("Try: echo {request} > {}", control.maybe_quote())
     };
-    let mut client = connect::connect(&mount, &otherwise)?;
-    if let ControlRequest::Commit(policy) = order {
-        confirm::damage(&mut client, &mount, policy)?;
+    let mut client = connect::connect(&mount, &fallback_advice)?;
+    if let ControlRequest::Commit(policy) = request {
+        confirm::ask_if_damage(&mut client, &mount, policy)?;
     }
     let waiting = SlowNotice::new();
-    if order != ControlRequest::Discard {
+    if request != ControlRequest::Discard {
         let source = mount.source.clone();
         waiting.wait_for(move || Some(timeout::at_work(&source)));
     }
@@ -42,7 +42,7 @@ pub fn run_order(given: &Path, order: ControlRequest) -> Result<Report> {
             listener(doing, percent);
         }
     };
-    let done = client.order(order, &mut each);
+    let done = client.order(request, &mut each);
     drop((listener, waiting));
     done.map_err(|e| match e.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => Failure::new(
@@ -54,7 +54,7 @@ pub fn run_order(given: &Path, order: ControlRequest) -> Result<Report> {
         _ => Failure::new(
             format!(
                 "the process that serves {point} did not {}: {}",
-                order.word(),
+                request.word(),
                 connect::describe_error(&e)
             ),
             "See what is pending: boltfs status",

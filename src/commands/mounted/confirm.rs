@@ -1,4 +1,4 @@
-//! Asks the user at a terminal before a mount commits damage.
+//! Asks the user at a terminal before a mount commits edits that would damage the data.
 
 use os_display::Quotable;
 
@@ -9,11 +9,11 @@ use crate::host::process::timeout::{SlowNotice, unanswered};
 use crate::host::terminal::prompt;
 use crate::store::commit::policy::CommitPolicy;
 
-/// Asks whether to commit, if the edits of `mount` are damage and a user can answer.
+/// Asks whether to commit, if the edits of `mount` would damage the data and a user can answer.
 ///
 /// # Errors
 /// The user has declined.
-pub fn damage(client: &mut Client, mount: &Mount, policy: CommitPolicy) -> Result<()> {
+pub fn ask_if_damage(client: &mut Client, mount: &Mount, policy: CommitPolicy) -> Result<()> {
     if !policy.asks() || !prompt::is_possible() {
         return Ok(());
     }

@@ -105,7 +105,7 @@ fn not_mounted(given: &Path, command: &str, point: &Path, table: &[Mount]) -> Fa
             format!("{source} is mounted on {point}: boltfs {command} {point}"),
         );
     }
-    if let Some(next) = status::instead_of_mount(given) {
+    if let Some(next) = status::export_advice(given) {
         return Failure::new(what, next);
     }
     if command == "diff" && given.is_file() {
@@ -137,7 +137,7 @@ pub struct DeadMount {
 }
 
 /// Describes a mount whose daemon has died, and how to recover its edits.
-pub fn dead(mount: &Mount) -> DeadMount {
+pub fn describe_dead_mount(mount: &Mount) -> DeadMount {
     let (point, source) = (mount.point.maybe_quote(), mount.source.maybe_quote());
     let what =
         format!("the process that served {point} has died; {source} is as its last commit left it");
@@ -171,7 +171,7 @@ pub fn output_of(mount: &Mount) -> Option<PathBuf> {
 
 /// Returns the failure for a mount that another process has just unmounted; `None` if it is still
 /// mounted.
-pub fn ended(mount: &Mount) -> Option<Failure> {
+pub fn failure_if_unmounted(mount: &Mount) -> Option<Failure> {
     let gone = mountinfo::table().is_ok_and(|table| !table.iter().any(|m| m.is_same(mount)));
     gone.then(|| {
         let what = format!(
@@ -184,7 +184,7 @@ pub fn ended(mount: &Mount) -> Option<Failure> {
 
 /// Returns the failure for a stale mount, whose daemon has died.
 fn stale_mount(mount: &Mount) -> Failure {
-    let DeadMount { what, next } = dead(mount);
+    let DeadMount { what, next } = describe_dead_mount(mount);
     let point = mount.point.maybe_quote();
     Failure::new(what, format!("Remove it: boltfs umount {point}. {next}"))
 }
@@ -207,7 +207,8 @@ fn foreign_owner(mount: &Mount) -> Option<ForeignMount> {
 
 /// Returns true if access was denied because this process is in a user namespace, where its UID
 /// differs from the one that the daemon sees.
-fn is_outside(e: &io::Error) -> bool {
+fn is_denied_by_user_namespace(e: &io::Error) -> bool {
+    // The initial user namespace maps all UIDs to themselves.
     let mapped = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
     e.kind() == io::ErrorKind::PermissionDenied
         && !mapped.split_whitespace().eq(["0", "0", "4294967295"])
@@ -240,7 +241,7 @@ pub enum NoAnswer {
     Other(Failure),
 }
 
-/// Connects to the daemon of `mount`. `otherwise` returns advice for the case that this fails.
+/// Connects to the daemon of `mount`. `fallback_advice` says what to do if that fails.
 ///
 /// Waits for an answer for at most `timeout`. Without one it waits indefinitely, and after a while
 /// prints which process it is waiting for.
@@ -251,7 +252,7 @@ pub enum NoAnswer {
 pub fn try_connect(
     mount: &Mount,
     timeout: Option<Duration>,
-    otherwise: &dyn Fn() -> String,
+    fallback_advice: &dyn Fn() -> String,
 ) -> std::result::Result<Client, NoAnswer> {
     let other = |what: String, next: String| NoAnswer::Other(Failure::new(what, next));
     let point = mount.point.maybe_quote();
@@ -269,30 +270,32 @@ pub fn try_connect(
     Client::connect(mount, timeout).map_err(|e| match e {
         Unreachable::Dead => NoAnswer::Dead,
         Unreachable::Silent => NoAnswer::Silent,
-        Unreachable::Covered(by) => match ended(mount) {
+        Unreachable::Covered(by) => match failure_if_unmounted(mount) {
             Some(failure) => NoAnswer::Other(failure),
             None => {
                 let (what, next) = own_mount::covered(&mount.point, by.as_deref());
                 other(what, next)
             }
         },
-        Unreachable::Nobody => NoAnswer::Other(ended(mount).unwrap_or_else(|| {
+        Unreachable::Nobody => NoAnswer::Other(failure_if_unmounted(mount).unwrap_or_else(|| {
             let what = format!("the process that serves {point} does not answer");
-            Failure::new(what, otherwise())
+            Failure::new(what, fallback_advice())
         })),
         Unreachable::Impostor => other(
             format!(
                 "a process answers for {point} but does not know its secret, and is not trusted"
             ),
-            otherwise(),
+            fallback_advice(),
         ),
-        Unreachable::Io(e) if is_outside(&e) => NoAnswer::Foreign(ForeignMount::Outside),
-        Unreachable::Io(e) => NoAnswer::Other(ended(mount).unwrap_or_else(|| {
+        Unreachable::Io(e) if is_denied_by_user_namespace(&e) => {
+            NoAnswer::Foreign(ForeignMount::Outside)
+        }
+        Unreachable::Io(e) => NoAnswer::Other(failure_if_unmounted(mount).unwrap_or_else(|| {
             let what = format!(
                 "cannot ask the process that serves {point}: {}",
                 describe_error(&e)
             );
-            Failure::new(what, otherwise())
+            Failure::new(what, fallback_advice())
         })),
     })
 }
@@ -301,8 +304,8 @@ pub fn try_connect(
 ///
 /// # Errors
 /// As [`try_connect`].
-pub fn connect(mount: &Mount, otherwise: &dyn Fn() -> String) -> Result<Client> {
-    try_connect(mount, None, otherwise).map_err(|e| e.into_failure(mount))
+pub fn connect(mount: &Mount, fallback_advice: &dyn Fn() -> String) -> Result<Client> {
+    try_connect(mount, None, fallback_advice).map_err(|e| e.into_failure(mount))
 }
 
 impl NoAnswer {
@@ -310,7 +313,7 @@ impl NoAnswer {
     pub fn into_failure(self, mount: &Mount) -> Failure {
         match self {
             NoAnswer::Dead => stale_mount(mount),
-            NoAnswer::Silent => silent(mount),
+            NoAnswer::Silent => no_answer_failure(mount),
             NoAnswer::Foreign(owner) => {
                 let point = mount.point.maybe_quote();
                 let what = format!("{point} {}", owner.describe());
@@ -323,7 +326,7 @@ impl NoAnswer {
 }
 
 /// Returns the failure for a daemon that is stopped or does not answer.
-pub fn silent(mount: &Mount) -> Failure {
+pub fn no_answer_failure(mount: &Mount) -> Failure {
     let point = mount.point.maybe_quote();
     match procfs::serving(mount) {
         Some(serving) if serving.stopped => Failure::new(

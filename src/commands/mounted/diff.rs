@@ -20,20 +20,21 @@ use crate::overlay::{Values, ViewOptions};
 pub fn run_diff(given: &Path, values: Option<Values>, stat: bool) -> Result<u8> {
     let mount = connect::mount_at(given, "diff")?;
     let point = mount.point.maybe_quote();
-    let otherwise = || {
-        let [old, new] = [".boltfs/base/BUCKET", "BUCKET"].map(|part| mount.point.join(part));
+    let fallback_advice = || {
+        let old = mount.point.join(".boltfs/base/BUCKET");
+        let new = mount.point.join("BUCKET");
         format!(
             "Compare the trees: diff -r {} {}",
             old.maybe_quote(),
             new.maybe_quote()
         )
     };
-    let mut client = connect::connect(&mount, &otherwise)?;
-    let cannot = |e: io::Error| {
+    let mut client = connect::connect(&mount, &fallback_advice)?;
+    let to_failure = |e: io::Error| {
         let what = format!("the process that serves {point} did not send all pending changes: {e}");
-        Failure::new(what, otherwise())
+        Failure::new(what, fallback_advice())
     };
-    let info = &client.status(0).map_err(cannot)?["info"];
+    let info = &client.status(0).map_err(to_failure)?["info"];
     let mounted = info["values"].as_str().and_then(Values::of_name);
     let view = ViewOptions {
         raw: info["raw"] == true,
@@ -43,14 +44,14 @@ pub fn run_diff(given: &Path, values: Option<Values>, stat: bool) -> Result<u8> 
     let mut printer = Printer::new(view.form_in_buckets(), stat);
     let received = client.changes(&mut |value, sides| {
         let change = shown_change::from_json(value).ok_or(io::ErrorKind::InvalidData)?;
-        if printer.show(&change, sides) {
+        if printer.print_change(&change, sides) {
             Ok(())
         } else {
             Err(io::ErrorKind::Interrupted.into())
         }
     });
     if !printer.has_failed() {
-        received.map_err(cannot)?;
+        received.map_err(to_failure)?;
     }
-    printer.end()
+    printer.finish()
 }

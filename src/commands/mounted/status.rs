@@ -43,7 +43,7 @@ fn free_space(point: &Path) -> Option<u64> {
 }
 
 /// Returns the mount at `given`, or all boltfs mounts.
-fn mounts(given: Option<&Path>) -> Result<Vec<Mount>> {
+fn select_mounts(given: Option<&Path>) -> Result<Vec<Mount>> {
     if let Some(given) = given {
         return Ok(vec![connect::mount_at(given, "status")?]);
     }
@@ -56,7 +56,7 @@ fn mounts(given: Option<&Path>) -> Result<Vec<Mount>> {
 /// status: 1 if a mount does not answer, which then has an `error`.
 fn run_json(mounts: &[Mount]) -> Result<u8> {
     let mut status = SUCCESS;
-    let states = mounts.iter().map(|mount| match ask_for_all_changes(mount) {
+    let states = mounts.iter().map(|mount| match request_all_changes(mount) {
         Ok(state) => state,
         Err(e) => {
             status = FAILURE;
@@ -78,7 +78,7 @@ fn run_json(mounts: &[Mount]) -> Result<u8> {
 /// # Errors
 /// No database is mounted at `given`, or its daemon cannot be reached.
 pub fn run_status(given: Option<&Path>, as_json: bool) -> Result<u8> {
-    let mounts = mounts(given)?;
+    let mounts = select_mounts(given)?;
     if as_json {
         return run_json(&mounts);
     }
@@ -92,9 +92,9 @@ pub fn run_status(given: Option<&Path>, as_json: bool) -> Result<u8> {
         if number > 0 {
             let _ = writeln!(out);
         }
-        match ask(mount, given.is_none().then_some(A_WHILE)) {
+        match request_status(mount, given.is_none().then_some(A_WHILE)) {
             Ok(answer) => {
-                let _ = print(&mut out, mount, &answer);
+                let _ = print_status(&mut out, mount, &answer);
             }
             Err(NoAnswer::Foreign(owner)) if given.is_none() => {
                 let _ = print_foreign(&mut out, mount, owner);
@@ -112,12 +112,15 @@ pub fn run_status(given: Option<&Path>, as_json: bool) -> Result<u8> {
     Ok(status)
 }
 
-fn ask(mount: &Mount, timeout: Option<Duration>) -> std::result::Result<Value, NoAnswer> {
+fn request_status(
+    mount: &Mount,
+    timeout: Option<Duration>,
+) -> std::result::Result<Value, NoAnswer> {
     request(mount, timeout, |client| client.status(MAX_LISTED))
 }
 
 /// Returns `.boltfs/info` with the additional key `changes`.
-fn ask_for_all_changes(mount: &Mount) -> std::result::Result<Value, NoAnswer> {
+fn request_all_changes(mount: &Mount) -> std::result::Result<Value, NoAnswer> {
     request(mount, Some(A_WHILE), |client| {
         let Some(Value::Object(mut state)) = client.status(0)?.get_mut("info").map(Value::take)
         else {
@@ -140,8 +143,8 @@ fn request(
     timeout: Option<Duration>,
     send: impl FnOnce(&mut Client) -> io::Result<Value>,
 ) -> std::result::Result<Value, NoAnswer> {
-    let otherwise = || format!("See {}.", mount.point.join(PENDING).maybe_quote());
-    let mut client = connect::try_connect(mount, timeout, &otherwise)?;
+    let fallback_advice = || format!("See {}.", mount.point.join(PENDING).maybe_quote());
+    let mut client = connect::try_connect(mount, timeout, &fallback_advice)?;
     client
         .give_up_after(timeout)
         .and_then(|()| send(&mut client))
@@ -153,20 +156,20 @@ fn request(
                     mount.point.maybe_quote(),
                     connect::describe_error(&e)
                 ),
-                otherwise(),
+                fallback_advice(),
             )),
         })
 }
 
 fn print_foreign(out: &mut dyn Write, mount: &Mount, owner: ForeignMount) -> io::Result<()> {
-    let [point, database] = [&mount.point, &mount.source].map(|path| path.maybe_quote());
+    let (point, database) = (mount.point.maybe_quote(), mount.source.maybe_quote());
     writeln!(out, "{database} is mounted on {point}")?;
     writeln!(out, "  It {}.", owner.describe())
 }
 
 /// Prints the status that the daemon of `mount` has sent.
-fn print(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Result<()> {
-    let [point, database] = [&mount.point, &mount.source].map(|path| path.maybe_quote());
+fn print_status(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Result<()> {
+    let (point, database) = (mount.point.maybe_quote(), mount.source.maybe_quote());
     writeln!(out, "{database} is mounted on {point}")?;
     print_mount(out, &status["info"])?;
     let writes = status["info"]["mode"] != "read-only";
@@ -185,7 +188,7 @@ fn print(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Result<()> {
             line(why)
         )?;
     }
-    let damage = texts(&status["damage"]);
+    let damage = escaped_strings(&status["damage"]);
     for place in &damage {
         writeln!(out, "  damage: {place}")?;
     }
@@ -193,7 +196,7 @@ fn print(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Result<()> {
         let all = mount.point.join(".boltfs/damage");
         writeln!(out, "  full list: {}", all.maybe_quote())?;
     }
-    let lost = texts(&status["lost"]);
+    let lost = escaped_strings(&status["lost"]);
     for key in &lost {
         writeln!(
             out,
@@ -210,7 +213,7 @@ fn print(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Result<()> {
 }
 
 /// Returns the first strings of a JSON array, escaped for a terminal.
-fn texts(array: &Value) -> Vec<Cow<'_, str>> {
+fn escaped_strings(array: &Value) -> Vec<Cow<'_, str>> {
     let texts = array.as_array().into_iter().flatten();
     texts
         .filter_map(Value::as_str)
@@ -222,18 +225,18 @@ fn texts(array: &Value) -> Vec<Cow<'_, str>> {
 /// Prints how the database is mounted, and what was committed.
 fn print_mount(out: &mut dyn Write, info: &Value) -> io::Result<()> {
     let text = |key: &str| info[key].as_str().map(line);
-    let mut how = vec![text("mode").unwrap_or_default().into_owned()];
+    let mut parts = vec![text("mode").unwrap_or_default().into_owned()];
     if info["raw"] == true {
-        how.push("raw".to_owned());
+        parts.push("raw".to_owned());
     }
     if let Some(txid) = info["txid"].as_u64() {
-        how.push(format!("transaction {txid}"));
+        parts.push(format!("transaction {txid}"));
     }
-    how.extend(info["started"].as_str().and_then(since));
+    parts.extend(info["started"].as_str().and_then(format_mount_time));
     if let Some(pid) = info["pid"].as_u64() {
-        how.push(format!("boltfs pid {pid}"));
+        parts.push(format!("boltfs pid {pid}"));
     }
-    writeln!(out, "  {}", how.join(", "))?;
+    writeln!(out, "  {}", parts.join(", "))?;
     if let (Some(newer), Some(meta)) = (info["newer"].as_u64(), info["meta"].as_u64()) {
         let commit = match info["mode"].as_str() {
             Some("read-only") => "",
@@ -244,7 +247,7 @@ fn print_mount(out: &mut dyn Write, info: &Value) -> io::Result<()> {
             "  the older state, of meta page {meta}; transaction {newer} is newer{commit}"
         )?;
     }
-    if let Some(etcd) = etcd(&info["etcd"]) {
+    if let Some(etcd) = summarize_etcd(&info["etcd"]) {
         let point = Path::new(info["mountpoint"].as_str().unwrap_or_default());
         let directory = info["etcd"]["directory"].as_str().unwrap_or_default();
         writeln!(
@@ -280,20 +283,20 @@ fn print_mount(out: &mut dyn Write, info: &Value) -> io::Result<()> {
 }
 
 /// Summarizes the etcd state of the database; `None` if it is not an etcd database.
-fn etcd(info: &Value) -> Option<String> {
-    let mut known = vec![format!("revision {}", info["revision"].as_i64()?)];
+fn summarize_etcd(info: &Value) -> Option<String> {
+    let mut parts = vec![format!("revision {}", info["revision"].as_i64()?)];
     if let Some(keys) = info["keys"].as_u64() {
-        known.push(format!("{keys} keys"));
+        parts.push(format!("{keys} keys"));
     }
     if let Some(oldest) = info["oldest_revision"].as_i64() {
-        known.push(format!("the oldest is .etcd@{oldest}/"));
+        parts.push(format!("the oldest is .etcd@{oldest}/"));
     }
     let alarms = info["alarms"].as_array().into_iter().flatten();
-    known.extend(alarms.filter_map(|alarm| Some(format!("alarm {}", alarm.as_str()?))));
+    parts.extend(alarms.filter_map(|alarm| Some(format!("alarm {}", alarm.as_str()?))));
     if info["auth"] == true {
-        known.push("authentication enabled".to_owned());
+        parts.push("authentication enabled".to_owned());
     }
-    Some(known.join(", "))
+    Some(parts.join(", "))
 }
 
 /// Prints the pending changes, and the commands that apply to them.
@@ -304,10 +307,14 @@ fn print_pending(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resu
     if pending == 0 {
         return writeln!(out, "Nothing is pending.");
     }
-    let changes = status["changes"].as_array().into_iter().flatten();
-    let changes: Vec<ShownChange> = changes.filter_map(shown_change::from_json).collect();
+    let changes: Vec<ShownChange> = status["changes"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(shown_change::from_json)
+        .collect();
     let more = mount.point.join(PENDING).maybe_quote().to_string();
-    out.write_all(list::pending(&changes, pending, &more).as_bytes())?;
+    out.write_all(list::format_pending(&changes, pending, &more).as_bytes())?;
     let writes = info["mode"] == "read-write" || info["mode"] == "output";
     if info["journal"].is_null() && writes {
         writeln!(
@@ -329,18 +336,18 @@ fn print_pending(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resu
 }
 
 /// Formats the mount time in the local time zone, with the time elapsed since.
-fn since(started: &str) -> Option<String> {
+fn format_mount_time(started: &str) -> Option<String> {
     let started: jiff::Timestamp = started.parse().ok()?;
     let local = started.to_zoned_datetime(jiff::tz::TimeZone::system());
     let ago = jiff::Timestamp::now().as_second() - started.as_second();
     Some(format!(
         "since {} ({})",
         local.strftime("%F %H:%M"),
-        duration(ago)
+        format_duration(ago)
     ))
 }
 
-fn duration(seconds: i64) -> String {
+fn format_duration(seconds: i64) -> String {
     let (n, unit) = match seconds {
         ..120 => (seconds.max(0), "second"),
         120..7200 => (seconds / 60, "minute"),
@@ -357,8 +364,8 @@ mod tests {
 
     #[test]
     fn durations_are_short() {
-        let shown = [-5, 1, 119, 120, 7199, 7200, 172_799, 172_800].map(duration);
-        let wanted = [
+        let shown = [-5, 1, 119, 120, 7199, 7200, 172_799, 172_800].map(format_duration);
+        let expected = [
             "0 seconds",
             "1 second",
             "119 seconds",
@@ -368,7 +375,7 @@ mod tests {
             "47 hours",
             "2 days",
         ];
-        assert_eq!(shown, wanted);
+        assert_eq!(shown, expected);
     }
 
     fn shown(status: &Value) -> String {
@@ -381,7 +388,7 @@ mod tests {
             super_options: String::new(),
         };
         let mut out = Vec::new();
-        print(&mut out, &mount, status).unwrap();
+        print_status(&mut out, &mount, status).unwrap();
         String::from_utf8(out).unwrap()
     }
 
@@ -409,7 +416,7 @@ mod tests {
         ]);
         let text = shown(&json!({ "info": info, "changes": changes }));
         let x = "x".repeat(50);
-        let wanted = format!(
+        let expected = format!(
             "/db is mounted on /mnt\n  read-write, raw, transaction 7, boltfs pid 42\n  committed \
              since: up to transaction 9\n12 changes are pending:\n  deleted  b/k       1 byte\n  \
              changed  b/longer  5 → 1 byte\n  added    {x}  0 bytes               looks like an \
@@ -417,28 +424,28 @@ mod tests {
              5\n  … and 8 more: see /mnt/.boltfs/pending\nLook closer: boltfs diff /mnt; commit: \
              boltfs umount /mnt; drop: boltfs umount --discard /mnt\n"
         );
-        assert_eq!(text, wanted);
+        assert_eq!(text, expected);
     }
 
     #[test]
     fn damage_and_an_older_state_are_reported() {
         let info = json!({ "mode": "output", "txid": 2, "meta": 0, "newer": 3, "pending": 0 });
         let text = shown(&json!({ "info": info, "damage": ["bucket b: page 9 is\u{1b} lost"] }));
-        let wanted = "/db is mounted on /mnt\n  output, transaction 2\n  the older state, of meta \
-                      page 0; transaction 3 is newer: a commit gives it up\n  damage: bucket b: \
-                      page 9 is^[ lost\n  full list: \
-                      /mnt/.boltfs/damage\nNothing is pending.\n";
-        assert_eq!(text, wanted);
+        let expected = "/db is mounted on /mnt\n  output, transaction 2\n  the older state, of \
+                        meta page 0; transaction 3 is newer: a commit gives it up\n  damage: \
+                        bucket b: page 9 is^[ lost\n  full list: \
+                        /mnt/.boltfs/damage\nNothing is pending.\n";
+        assert_eq!(text, expected);
     }
 
     #[test]
     fn lost_journal_content_is_reported_with_advice() {
         let info = json!({ "mode": "read-write", "txid": 2, "pending": 0, "journal": "/j" });
         let text = shown(&json!({ "info": info, "damage": [], "lost": ["b/long\u{1b}"] }));
-        let wanted = "/db is mounted on /mnt\n  read-write, transaction 2\n  lost: what was \
-                      written to b/long^[ cannot be read back from the journal\n  commits are \
-                      refused until that is written again or removed\nNothing is pending.\n";
-        assert_eq!(text, wanted);
+        let expected = "/db is mounted on /mnt\n  read-write, transaction 2\n  lost: what was \
+                        written to b/long^[ cannot be read back from the journal\n  commits are \
+                        refused until that is written again or removed\nNothing is pending.\n";
+        assert_eq!(text, expected);
     }
 
     #[test]

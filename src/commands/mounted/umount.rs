@@ -30,9 +30,10 @@ use crate::view::visible::visible;
 /// With `umount -f`: how long the daemon may take to answer before its FUSE connection is aborted.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// After the abort, blocked processes get an error and need a moment to release the mount. The
-/// unmount is retried this many times, at this interval.
+/// How often the unmount is retried after an abort. Blocked processes then get an error, and need
+/// a moment to release the mount.
 const ATTEMPTS: u32 = 50;
+/// The pause before each retry.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
 /// Unmounts the mount that contains `given`, and returns the daemon's report.
@@ -49,7 +50,7 @@ pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
         let what = format!("cannot change to /: {}", connect::describe_error(&e));
         Failure::new(what, "Unmount as a user with access to /.")
     })?;
-    let otherwise = || {
+    let fallback_advice = || {
         format!(
             "Unmount with `{}`, which commits as well; the commit is done when `flock {} true` \
              returns.",
@@ -58,17 +59,17 @@ pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
         )
     };
     let timeout = how.force.then_some(ANSWER_TIMEOUT);
-    let mut client = match connect::try_connect(&mount, timeout, &otherwise) {
+    let mut client = match connect::try_connect(&mount, timeout, &fallback_advice) {
         Ok(client) => client,
         Err(NoAnswer::Dead) => return remove_dead(&mount, how.discard),
-        Err(NoAnswer::Silent) if how.force => return Err(abort(&mount)),
+        Err(NoAnswer::Silent) if how.force => return Err(abort_connection(&mount)),
         Err(e) => return Err(e.into_failure(&mount)),
     };
     client
         .give_up_after(timeout)
         .map_err(|e| connection_lost(&mount, &e))?;
     if !how.discard && !how.force {
-        confirm::damage(&mut client, &mount, how.policy)?;
+        confirm::ask_if_damage(&mut client, &mount, how.policy)?;
     }
     let waiting = SlowNotice::new();
     let unmounting = mount.clone();
@@ -80,9 +81,12 @@ pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
     let point = mount.point.display().to_string();
     let answer = match client.unmount(&point, how) {
         Err(e) if how.force && e.kind() == io::ErrorKind::WouldBlock => {
-            return Err(abort(&mount));
+            return Err(abort_connection(&mount));
         }
-        Err(e) => return Err(connect::ended(&mount).unwrap_or_else(|| connection_lost(&mount, &e))),
+        Err(e) => {
+            return Err(connect::failure_if_unmounted(&mount)
+                .unwrap_or_else(|| connection_lost(&mount, &e)));
+        }
         Ok(answer) => answer,
     };
     waiting.wait_for(|| None);
@@ -95,17 +99,17 @@ pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
         Answer::Yours => {
             client.unmounted(unmount_copy(&mount)?);
         }
-        Answer::Detached(users) => return Ok(detached(&mount, &users)),
+        Answer::Detached(users) => return Ok(detached_report(&mount, &users)),
         Answer::WithCommand(pid) => return Err(ends_with_command(&mount, pid)),
-        Answer::Refused(refusal) => return Err(refused(&mount, refusal)),
+        Answer::Refused(refusal) => return Err(explain_refusal(&mount, refusal)),
     }
-    let report = report(&mut client, &mount, &waiting, how.discard)?;
+    let report = wait_for_report(&mut client, &mount, &waiting, how.discard)?;
     client.wait_for_end();
     Ok(report)
 }
 
 /// Waits for the daemon's report, and prints the current phase if that takes long.
-fn report(
+fn wait_for_report(
     client: &mut Client,
     mount: &Mount,
     waiting: &SlowNotice,
@@ -146,21 +150,21 @@ fn unmount_copy(mount: &Mount) -> Result<bool> {
     match syscall::unmount(&mount.point, UnmountMode::Plain) {
         Ok(()) => Ok(true),
         Err(Refused::NotMounted) => Ok(false),
-        Err(Refused::Busy) => Err(busy(mount, &[])),
-        Err(reason) => Err(stays(mount, &reason.to_string())),
+        Err(Refused::Busy) => Err(busy_failure(mount, &[])),
+        Err(reason) => Err(unmount_failure(mount, &reason.to_string())),
     }
 }
 
-fn stays(mount: &Mount, reason: &str) -> Failure {
+fn unmount_failure(mount: &Mount, reason: &str) -> Failure {
     Failure::new(
         format!("cannot unmount {}: {reason}", mount.point.maybe_quote()),
         "It stays mounted, and the edits are still pending.",
     )
 }
 
-fn refused(mount: &Mount, refusal: Refusal) -> Failure {
+fn explain_refusal(mount: &Mount, refusal: Refusal) -> Failure {
     match refusal {
-        Refusal::Busy(users) => busy(mount, &users),
+        Refusal::Busy(users) => busy_failure(mount, &users),
         Refusal::Covered(by) => {
             let (what, next) = own_mount::covered(&mount.point, by.as_deref().map(Path::new));
             Failure::new(what, next)
@@ -174,15 +178,15 @@ fn refused(mount: &Mount, refusal: Refusal) -> Failure {
                 format!("Unmount that first: umount {other}"),
             )
         }
-        Refusal::Strict(why) => strict(mount, &visible(&why)),
-        Refusal::Failed(reason) => stays(mount, &reason),
+        Refusal::Strict(why) => commit_refusal(mount, &visible(&why)),
+        Refusal::Failed(reason) => unmount_failure(mount, &reason),
     }
 }
 
 /// Returns the failure for a commit that the daemon refuses in advance, for example because of
 /// damage under `--strict`. A plain `umount` cannot be refused, and keeps the edits in the
 /// journal.
-fn strict(mount: &Mount, why: &str) -> Failure {
+fn commit_refusal(mount: &Mount, why: &str) -> Failure {
     let point = mount.point.maybe_quote();
     Failure::new(
         format!("NOT UNMOUNTED: {why}"),
@@ -208,13 +212,13 @@ fn ends_with_command(mount: &Mount, pid: Option<u64>) -> Failure {
     )
 }
 
-fn busy(mount: &Mount, seen: &[String]) -> Failure {
+fn busy_failure(mount: &Mount, seen: &[String]) -> Failure {
     let all = mountinfo::table().unwrap_or_default();
     let is_inside =
         |other: &&Mount| other.point != mount.point && other.point.starts_with(&mount.point);
     // Unmounting must start with the last one, which has no mounts inside it.
     if let Some(inner) = all.iter().rev().find(is_inside) {
-        let [point, inside] = [mount, inner].map(|mount| mount.point.maybe_quote());
+        let (point, inside) = (mount.point.maybe_quote(), inner.point.maybe_quote());
         let next = if inner.is_ours() {
             format!("boltfs umount {inside}")
         } else {
@@ -229,7 +233,7 @@ fn busy(mount: &Mount, seen: &[String]) -> Failure {
         format!(
             "{} is in use: {}",
             mount.point.maybe_quote(),
-            users(mount, seen)
+            describe_users(mount, seen)
         ),
         "Leave the directory or stop that process, and try again. It is still mounted, and nothing \
          is lost.",
@@ -238,13 +242,13 @@ fn busy(mount: &Mount, seen: &[String]) -> Failure {
 
 /// Lists the processes that use the mount: those visible from here, or else those that the daemon
 /// has `seen`.
-fn users(mount: &Mount, seen: &[String]) -> String {
+fn describe_users(mount: &Mount, seen: &[String]) -> String {
     let found = busy::users(mount);
     let found: Vec<_> = found.iter().map(ToString::to_string).collect();
-    listed(if found.is_empty() { seen } else { &found })
+    format_users(if found.is_empty() { seen } else { &found })
 }
 
-fn listed(users: &[String]) -> String {
+fn format_users(users: &[String]) -> String {
     if users.is_empty() {
         "by a process that cannot be seen from here".to_owned()
     } else {
@@ -253,8 +257,8 @@ fn listed(users: &[String]) -> String {
 }
 
 /// Returns the report of a lazy unmount of a busy mount.
-fn detached(mount: &Mount, users: &[String]) -> Report {
-    let users = listed(users);
+fn detached_report(mount: &Mount, users: &[String]) -> Report {
+    let users = format_users(users);
     Report::done(format!(
         "{} was taken out of the directory tree, and is still in use: {users}. The edits are \
          committed when that has ended; `flock {} true` waits for it",
@@ -264,7 +268,7 @@ fn detached(mount: &Mount, users: &[String]) -> Report {
 }
 
 /// Aborts the FUSE connection of a hung daemon and unmounts. Blocked processes get an error.
-fn abort(mount: &Mount) -> Failure {
+fn abort_connection(mount: &Mount) -> Failure {
     let (point, source) = (mount.point.maybe_quote(), mount.source.maybe_quote());
     let what = format!("the process that serves {point} does not answer");
     let mut unmounted = syscall::unmount(&mount.point, UnmountMode::Force);
@@ -292,7 +296,7 @@ fn abort(mount: &Mount) -> Failure {
 
 /// Removes a stale mount, whose daemon has died. With `discard`, also removes its journal.
 fn remove_dead(mount: &Mount, discard: bool) -> Result<Report> {
-    let DeadMount { what, next } = connect::dead(mount);
+    let DeadMount { what, next } = connect::describe_dead_mount(mount);
     let journal = discard.then(|| {
         let default = journal::path_of(&mount.source);
         match connect::output_of(mount) {

@@ -10,7 +10,7 @@ use crate::view::plural::{count, subject};
 /// Describes the repair of a database file.
 pub fn describe(repaired: &RepairedFile) -> Message {
     let Some(commit) = &repaired.commit else {
-        return nothing_to_do(repaired).into();
+        return describe_unchanged(repaired).into();
     };
     let path = repaired.database.maybe_quote();
     let what = match &repaired.output {
@@ -24,11 +24,11 @@ pub fn describe(repaired: &RepairedFile) -> Message {
             lost_writes::name(rollback),
             lost_writes::cost(rollback)
         ),
-        None => structure(commit, repaired.trust),
+        None => describe_structural_repair(commit, repaired.trust),
     };
     let mut notes = commit.notes.clone();
     if repaired.trust != Trust::Verified {
-        let doubt = doubt(commit, repaired.trust);
+        let doubt = describe_doubt(commit, repaired.trust);
         notes.push(format!("{doubt}. {COPY_DATA_DIRECTORY}"));
     }
     Message {
@@ -37,7 +37,7 @@ pub fn describe(repaired: &RepairedFile) -> Message {
     }
 }
 
-fn nothing_to_do(repaired: &RepairedFile) -> String {
+fn describe_unchanged(repaired: &RepairedFile) -> String {
     let path = repaired.database.maybe_quote();
     let mut text = format!("nothing to repair in {path}");
     if repaired.trust != Trust::Verified {
@@ -64,7 +64,7 @@ fn nothing_to_do(repaired: &RepairedFile) -> String {
 }
 
 /// Describes a repair that changes no content.
-fn structure(commit: &RepairCommit, trust: Trust) -> String {
+fn describe_structural_repair(commit: &RepairCommit, trust: Trust) -> String {
     let plan = &commit.plan;
     let mut steps = Vec::new();
     if plan.go_back {
@@ -94,7 +94,7 @@ fn structure(commit: &RepairCommit, trust: Trust) -> String {
 }
 
 /// Says why the content of the result is not proved.
-fn doubt(commit: &RepairCommit, trust: Trust) -> String {
+fn describe_doubt(commit: &RepairCommit, trust: Trust) -> String {
     match (&commit.rollback, trust) {
         (_, Trust::Stale) => "the result has stale content".to_owned(),
         (Some(rollback), _) => format!(

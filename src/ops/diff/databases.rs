@@ -13,9 +13,9 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{self, Phase, Progress};
 use crate::ops::diff::Printer;
 use crate::ops::direct::Source;
-use crate::ops::direct::compare::{differences_with_progress, is_same_entry, sequence};
-use crate::ops::direct::path::{PathEntry, each_inside, lookup, root};
-use crate::ops::direct::value::content;
+use crate::ops::direct::compare::{for_each_difference_with_progress, is_same_entry, sequence};
+use crate::ops::direct::path::{PathEntry, for_each_child, lookup, root};
+use crate::ops::direct::value::read_value;
 use crate::overlay::diff::change_value::ChangeValue;
 use crate::overlay::diff::shown_change::{ShownChange, ShownKind};
 use crate::overlay::{Values, ViewOptions};
@@ -56,8 +56,8 @@ impl DatabaseDiff<'_> {
 
     fn open(&self, database: &Path) -> Result<Store> {
         // `--wal-dir` is for the side that has no WAL of its own.
-        let directory = DataDir::of_database(&database::find(database)?);
-        let lacks_wal = directory.is_some_and(|found| !found.has_wal());
+        let lacks_wal =
+            DataDir::of_database(&database::find(database)?).is_some_and(|found| !found.has_wal());
         let mut wal = self.view.wal.clone();
         if !lacks_wal {
             wal.dir = None;
@@ -68,19 +68,20 @@ impl DatabaseDiff<'_> {
             view: ViewOptions {
                 wal,
                 key_files: with_backup_folders(&self.view.key_files, &[self.old, self.new]),
-                ..as_stored(self.view)
+                ..stored_view(self.view)
             },
             wait: self.wait,
             snapshot: self.snapshot,
         };
-        source.open_to_look()
+        source.open_to_read()
     }
 }
 
 /// Prints etcd's keys, if both stores have them, and then the other buckets.
 fn print_differences(stores: &[Store; 2], view: &ViewOptions, mut printer: Printer) -> Result<u8> {
     let damaged = |e: vfs::Error| {
-        let [old, new] = stores.each_ref().map(|store| store.path().maybe_quote());
+        let old = stores[0].path().maybe_quote();
+        let new = stores[1].path().maybe_quote();
         Failure::new(
             format!("the databases cannot be compared: {e}"),
             format!("See which one is damaged: boltfs check {old}; boltfs check {new}"),
@@ -89,27 +90,29 @@ fn print_differences(stores: &[Store; 2], view: &ViewOptions, mut printer: Print
     let [old, new] = stores.each_ref().map(Store::vfs);
 
     let progress = Progress::shown(stores[1].path());
-    let mut compared = counter(&progress, &new);
-    let trees = stores.each_ref().map(|store| as_objects(store, view));
+    let mut compared = progress_counter(&progress, &new);
+    let trees = stores.each_ref().map(|store| object_view(store, view));
     let trees = trees.each_ref();
     let names = programs::of(new.snapshot()).map(|program| program.names());
-    let [a, b] = trees.map(|vfs| names.map_or(Ok(None), |names| lookup(vfs, names.tree.as_ref())));
-    let keys = [a.map_err(damaged)?, b.map_err(damaged)?];
+    let find_key_tree = |vfs| names.map_or(Ok(None), |names| lookup(vfs, names.tree.as_ref()));
+    let [old_keys, new_keys] = trees.map(find_key_tree);
+    let keys = [old_keys.map_err(damaged)?, new_keys.map_err(damaged)?];
     let has_keys = keys.iter().all(Option::is_some);
     if has_keys {
         print_keys(trees, keys, &mut compared, &mut printer).map_err(damaged)?;
     }
+    // The MVCC records are not listed again as a bucket if they were compared as keys.
     let records = names
         .filter(|_| has_keys)
         .map(|names| names.records.as_bytes());
     let mut buckets: BTreeMap<Vec<u8>, [Option<PathEntry>; 2]> = BTreeMap::new();
     for (side, vfs) in [&old, &new].into_iter().enumerate() {
         let root = root(&stores[side])?;
-        let listed = each_inside(vfs, &root, &mut |entry| {
+        let listed = for_each_child(vfs, &root, &mut |entry| {
             if records != Some(&entry.name[..])
-                && let Some(there) = buckets.entry(entry.name.clone()).or_default().get_mut(side)
+                && let Some(slot) = buckets.entry(entry.name.clone()).or_default().get_mut(side)
             {
-                *there = Some(entry);
+                *slot = Some(entry);
             }
             true
         });
@@ -118,13 +121,14 @@ fn print_differences(stores: &[Store; 2], view: &ViewOptions, mut printer: Print
     for pair in buckets.into_values() {
         print_bucket([&old, &new], pair, &mut compared, &mut printer).map_err(damaged)?;
     }
+    // Clear the progress line before the rest of the output is flushed.
     drop(progress::erase());
-    printer.end()
+    printer.finish()
 }
 
 /// Returns the view in which values are compared. JSON does not show every byte, so only the
 /// printer renders the values that differ.
-fn as_stored(view: &ViewOptions) -> ViewOptions {
+fn stored_view(view: &ViewOptions) -> ViewOptions {
     ViewOptions {
         raw: true,
         values: Values::Binary,
@@ -134,7 +138,7 @@ fn as_stored(view: &ViewOptions) -> ViewOptions {
 
 /// Returns a function that adds up the compared bytes of `vfs`, and reports them to `progress`. The
 /// total is an estimate: it includes free pages and the unused parts of pages.
-fn counter<'p>(progress: &'p Progress, vfs: &Vfs) -> impl FnMut(u64) + use<'p> {
+fn progress_counter<'p>(progress: &'p Progress, vfs: &Vfs) -> impl FnMut(u64) + use<'p> {
     let total = vfs.snapshot().meta().bytes_in_use().unwrap_or(u64::MAX);
     let (mut done, mut report) = (0u64, progress.of(Phase::Comparing));
     move |bytes| {
@@ -144,7 +148,7 @@ fn counter<'p>(progress: &'p Progress, vfs: &Vfs) -> impl FnMut(u64) + use<'p> {
 }
 
 /// Returns a view of the same snapshot that decodes objects as a mount does.
-fn as_objects(store: &Store, view: &ViewOptions) -> Vfs {
+fn object_view(store: &Store, view: &ViewOptions) -> Vfs {
     let vfs = store.vfs();
     let mut options = vfs.options().clone();
     Arc::make_mut(&mut options.view).raw = view.raw;
@@ -158,17 +162,17 @@ fn print_keys(
     compared: &mut dyn FnMut(u64),
     printer: &mut Printer,
 ) -> vfs::Result<()> {
-    let mut left = vec![pair];
-    while let Some(pair) = left.pop()
+    let mut stack = vec![pair];
+    while let Some(pair) = stack.pop()
         && !printer.has_failed()
     {
-        differences_with_progress(trees, pair, compared, &mut |a, b| match (a, b) {
+        for_each_difference_with_progress(trees, pair, compared, &mut |a, b| match (a, b) {
             (Some(a), None) if a.is_bucket() => {
-                left.push([Some(a.clone()), None]);
+                stack.push([Some(a.clone()), None]);
                 Ok(true)
             }
             (None, Some(b)) if b.is_bucket() => Ok(true),
-            _ => show(trees, [a, b], printer),
+            _ => print_difference(trees, [a, b], printer),
         })?;
     }
     Ok(())
@@ -182,44 +186,51 @@ fn print_bucket(
     printer: &mut Printer,
 ) -> vfs::Result<()> {
     let [a, b] = pair.each_ref().map(Option::as_ref);
-    if !is_same_entry(trees, [a, b])? && !show(trees, [a, b], printer)? {
+    if !is_same_entry(trees, [a, b])? && !print_difference(trees, [a, b], printer)? {
         return Ok(());
     }
     // The content of a deleted bucket is not listed.
     if b.is_none() {
         return Ok(());
     }
-    differences_with_progress(trees, pair, compared, &mut |a, b| {
-        show(trees, [a, b], printer)
+    for_each_difference_with_progress(trees, pair, compared, &mut |a, b| {
+        print_difference(trees, [a, b], printer)
     })
 }
 
 /// Prints one difference. Returns false after a write error.
-fn show(
+fn print_difference(
     trees: [&Vfs; 2],
     [a, b]: [Option<&PathEntry>; 2],
     printer: &mut Printer,
 ) -> vfs::Result<bool> {
-    let change = change(trees, [a, b])?;
-    let values = [value(trees[0], a)?, value(trees[1], b)?];
+    let change = describe_change(trees, [a, b])?;
+    let values = [
+        read_entry_value(trees[0], a)?,
+        read_entry_value(trees[1], b)?,
+    ];
     let sides = values
         .each_ref()
         .map(|value| value.as_deref().map(ChangeValue::of));
     let _no_progress_line = progress::erase();
-    Ok(printer.show(&change, sides))
+    Ok(printer.print_change(&change, sides))
 }
 
-fn value(vfs: &Vfs, entry: Option<&PathEntry>) -> vfs::Result<Option<Vec<u8>>> {
-    entry.map_or(Ok(None), |entry| content(vfs, entry))
+fn read_entry_value(vfs: &Vfs, entry: Option<&PathEntry>) -> vfs::Result<Option<Vec<u8>>> {
+    entry.map_or(Ok(None), |entry| read_value(vfs, entry))
 }
 
-fn change([old, new]: [&Vfs; 2], [a, b]: [Option<&PathEntry>; 2]) -> vfs::Result<ShownChange> {
+fn describe_change(
+    [old, new]: [&Vfs; 2],
+    [a, b]: [Option<&PathEntry>; 2],
+) -> vfs::Result<ShownChange> {
     let entry = b.or(a);
-    let number = |vfs, entry: Option<&PathEntry>| match entry {
+    let sequence_of = |vfs, entry: Option<&PathEntry>| match entry {
         Some(entry) if entry.is_bucket() => sequence(vfs, entry),
         _ => Ok(None),
     };
-    let numbers = [number(old, a)?, number(new, b)?].map(|number| number.unwrap_or(0));
+    let sequences =
+        [sequence_of(old, a)?, sequence_of(new, b)?].map(|sequence_of| sequence_of.unwrap_or(0));
     let kind = match (a, b) {
         (None, _) => ShownKind::Added,
         (_, None) => ShownKind::Deleted,
@@ -227,12 +238,12 @@ fn change([old, new]: [&Vfs; 2], [a, b]: [Option<&PathEntry>; 2]) -> vfs::Result
     };
     Ok(ShownChange {
         kind,
-        path: line(&entry.map(PathEntry::shown).unwrap_or_default()).into_owned(),
+        path: line(&entry.map(PathEntry::display_path).unwrap_or_default()).into_owned(),
         bucket: entry.is_some_and(PathEntry::is_bucket),
         from: None,
         old_len: None,
         new_len: None,
-        sequence: (b.is_some() && numbers[0] != numbers[1]).then_some(numbers),
+        sequence: (b.is_some() && sequences[0] != sequences[1]).then_some(sequences),
         warnings: Vec::new(),
     })
 }

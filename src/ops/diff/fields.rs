@@ -17,11 +17,11 @@ type Decoder = fn(&[u8]) -> Option<Vec<FieldLine>>;
 
 /// Returns the fields that differ between the old and the new value, either of which may be
 /// missing. Returns `None` if a value cannot be decoded, or if no field shows the difference.
-pub fn changed(values: [Option<&[u8]>; 2]) -> Option<Vec<Changed>> {
+pub fn diff_fields(values: [Option<&[u8]>; 2]) -> Option<Vec<Changed>> {
     let decoders: [Decoder; 2] = [fields, decoded_lines];
     decoders.into_iter().find_map(|decode| {
         let [old, new] = values.map(|value| value.map_or(Some(Vec::new()), decode));
-        Some(differences(&old?, &new?)).filter(|changed| !changed.is_empty())
+        Some(diff_field_lines(&old?, &new?)).filter(|changed| !changed.is_empty())
     })
 }
 
@@ -34,10 +34,11 @@ fn decoded_lines(value: &[u8]) -> Option<Vec<FieldLine>> {
     Some(structure(value)?.lines().map(line).collect())
 }
 
-fn differences(old: &[FieldLine], new: &[FieldLine]) -> Vec<Changed> {
-    let [a, b] = [old, new].map(|lines| Vec::from_iter(lines.iter().map(|line| &*line.identity)));
+fn diff_field_lines(old: &[FieldLine], new: &[FieldLine]) -> Vec<Changed> {
+    let old_identities: Vec<&str> = old.iter().map(|line| &*line.identity).collect();
+    let new_identities: Vec<&str> = new.iter().map(|line| &*line.identity).collect();
     let text = |lines: &[FieldLine], index: Option<usize>| Some(lines.get(index?)?.text.clone());
-    let diff = compare(&a, &b);
+    let diff = compare(&old_identities, &new_identities);
     let changed = diff.iter_all_changes().filter_map(|line| match line.tag() {
         ChangeTag::Equal => None,
         ChangeTag::Delete => text(old, line.old_index()).map(Changed::Removed),

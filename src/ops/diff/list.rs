@@ -6,30 +6,37 @@ use crate::view::plural::{count, subject};
 /// Maximum number of changes that are listed.
 pub const MAX_LISTED: usize = 20;
 
-/// Lists the first of `all` pending changes, and refers to `where_more` for the rest.
-pub fn pending(changes: &[ShownChange], all: u64, where_more: &str) -> String {
+/// Lists the first of `total` pending changes, and refers to `full_list` for the rest.
+pub fn format_pending(changes: &[ShownChange], total: u64, full_list: &str) -> String {
     let first = changes.get(..MAX_LISTED).unwrap_or(changes);
-    let mut text = format!("{} pending:\n{}", subject(all, "change"), list(first));
-    let more = all.saturating_sub(first.len() as u64);
+    let mut text = format!(
+        "{} pending:\n{}",
+        subject(total, "change"),
+        format_rows(first)
+    );
+    let more = total.saturating_sub(first.len() as u64);
     if more > 0 {
-        text.push_str(&format!("  … and {more} more: see {where_more}\n"));
+        text.push_str(&format!("  … and {more} more: see {full_list}\n"));
     }
     text
 }
 
 /// Formats one line for each change, in columns.
-fn list(changes: &[ShownChange]) -> String {
+fn format_rows(changes: &[ShownChange]) -> String {
     /// The column of paths is at most this wide. A longer path shifts the rest of its line.
     const MAX_WIDTH: usize = 40;
-    let widths = changes.iter().map(|change| change.path.chars().count());
-    let path_width = widths.filter(|&width| width <= MAX_WIDTH).max();
-    let path_width = path_width.unwrap_or(MAX_WIDTH);
+    let path_width = changes
+        .iter()
+        .map(|change| change.path.chars().count())
+        .filter(|&width| width <= MAX_WIDTH)
+        .max()
+        .unwrap_or(MAX_WIDTH);
     let mut lines = String::new();
     for change in changes {
         let ShownChange { kind, path, .. } = change;
         let text = format!(
             "  {kind:<7}  {path:<path_width$}  {:<20}  {}",
-            sizes(change),
+            format_sizes(change),
             details(change).join(", ")
         );
         lines.push_str(text.trim_end());
@@ -38,7 +45,7 @@ fn list(changes: &[ShownChange]) -> String {
     lines
 }
 
-fn sizes(change: &ShownChange) -> String {
+fn format_sizes(change: &ShownChange) -> String {
     match (change.old_len, change.new_len) {
         (Some(old), Some(new)) => format!("{old} → {}", count(new, "byte")),
         (Some(len), None) | (None, Some(len)) => count(len, "byte"),

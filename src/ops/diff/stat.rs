@@ -26,19 +26,21 @@ pub struct Stat {
 impl Stat {
     /// Counts a change with its old and its new value.
     pub fn add(&mut self, change: &ShownChange, sides: &[Option<ChangeValue<'_>>; 2], form: Form) {
-        let words = match (&change.from, &change.sequence) {
-            _ if !change.bucket => self.lines(sides, form).unwrap_or_else(|| lengths(sides)),
+        let description = match (&change.from, &change.sequence) {
+            _ if !change.bucket => self
+                .count_lines(sides, form)
+                .unwrap_or_else(|| describe_lengths(sides)),
             (Some(from), _) => format!("moved from {from}"),
             (None, Some([old, new])) if change.kind == ShownKind::Changed => {
                 format!("sequence {old} → {new}")
             }
             _ => format!("bucket {}", change.kind),
         };
-        self.rows.push((change.path.clone(), words));
+        self.rows.push((change.path.clone(), description));
     }
 
     /// Counts and describes the added and removed lines, if both values are text.
-    fn lines(&mut self, sides: &[Option<ChangeValue<'_>>; 2], form: Form) -> Option<String> {
+    fn count_lines(&mut self, sides: &[Option<ChangeValue<'_>>; 2], form: Form) -> Option<String> {
         let [old, new] = sides.each_ref().map(|side| match side {
             Some(side) => text_of(side, form),
             None => Some(String::new()),
@@ -46,8 +48,11 @@ impl Stat {
         let (old, new) = (old?, new?);
         let (old, new) = (lines(&old), lines(&new));
         let diff = compare(&old, &new);
-        let of = |tag| diff.iter_all_changes().filter(|c| c.tag() == tag).count();
-        let (added, removed) = (of(ChangeTag::Insert), of(ChangeTag::Delete));
+        let count_tagged = |tag| diff.iter_all_changes().filter(|c| c.tag() == tag).count();
+        let (added, removed) = (
+            count_tagged(ChangeTag::Insert),
+            count_tagged(ChangeTag::Delete),
+        );
         self.added += added;
         self.removed += removed;
         Some(format!("+{added} -{removed}"))
@@ -55,7 +60,7 @@ impl Stat {
 }
 
 /// Describes a change of a binary value by its lengths.
-fn lengths(sides: &[Option<ChangeValue<'_>>; 2]) -> String {
+fn describe_lengths(sides: &[Option<ChangeValue<'_>>; 2]) -> String {
     let [old, new] = sides
         .each_ref()
         .map(|side| side.as_ref().map(ChangeValue::length));
@@ -122,8 +127,9 @@ mod tests {
             Form::Text,
         );
         stat.add(&change("added", "new/"), &[None, None], Form::Text);
-        let wanted = " b/k      | +2 -1\n b/json   | +1 -1\n b/binary | 1 byte deleted\n new/     \
-                      | bucket added\n 4 changes, 3 lines added, 2 lines removed\n";
-        assert_eq!(stat.to_string(), wanted);
+        let expected = " b/k      | +2 -1\n b/json   | +1 -1\n b/binary | 1 byte deleted\n \
+                        new/     | bucket added\n \
+                        4 changes, 3 lines added, 2 lines removed\n";
+        assert_eq!(stat.to_string(), expected);
     }
 }

@@ -29,6 +29,31 @@ enum Part {
     Plain,
 }
 
+/// The way in which one side of a change can be shown.
+enum Shown {
+    /// The key does not exist on this side.
+    Missing,
+    Text(String),
+    /// The value is not text, or is too long to be compared by lines.
+    Binary,
+}
+
+impl Shown {
+    fn of(side: &Option<ChangeValue<'_>>, form: Form) -> Shown {
+        match side {
+            Some(value) => text_of(value, form).map_or(Shown::Binary, Shown::Text),
+            None => Shown::Missing,
+        }
+    }
+
+    fn text(&self) -> Option<&str> {
+        match self {
+            Shown::Text(text) => Some(text),
+            Shown::Missing | Shown::Binary => None,
+        }
+    }
+}
+
 /// A writer of unified diffs.
 pub struct Diff<W> {
     pub out: W,
@@ -42,40 +67,42 @@ impl<W: Write> Diff<W> {
     ///
     /// # Errors
     /// A write to `out` fails.
-    pub fn show(
+    pub fn write_change(
         &mut self,
         change: &ShownChange,
         sides: [Option<ChangeValue<'_>>; 2],
     ) -> io::Result<()> {
         for warning in &change.warnings {
-            self.line(
+            self.write_line(
                 Part::Header,
                 &format!("Note on b/{}: {warning}", change.path),
             )?;
         }
         if change.bucket {
-            return self.bucket(change);
+            return self.write_bucket(change);
         }
         let [old, new] = sides;
-        let texts = [&old, &new].map(|side| side.as_ref().map(|side| text_of(side, self.form)));
-        match texts {
-            [None, None] => Ok(()),
-            [Some(None), _] | [_, Some(None)] => self.bytes(change, "differ", &old, &new),
-            [old_text, new_text] => {
-                let [a, b] = [old_text, new_text].map(Option::flatten);
-                let lines = [&a, &b].map(|text| lines(text.as_deref().unwrap_or_default()));
-                if lines[0] == lines[1] {
-                    let how = "are shown alike and stored differently";
-                    return self.bytes(change, how, &old, &new);
+        match (Shown::of(&old, self.form), Shown::of(&new, self.form)) {
+            (Shown::Missing, Shown::Missing) => Ok(()),
+            (Shown::Binary, _) | (_, Shown::Binary) => {
+                self.write_binary(change, "differ", &old, &new)
+            }
+            (old_shown, new_shown) => {
+                let (old_text, new_text) = (old_shown.text(), new_shown.text());
+                let old_lines = lines(old_text.unwrap_or_default());
+                let new_lines = lines(new_text.unwrap_or_default());
+                if old_lines == new_lines {
+                    let relation = "are shown alike and stored differently";
+                    return self.write_binary(change, relation, &old, &new);
                 }
                 let path = change.path.as_str();
-                self.header(a.as_ref().and(Some(path)), b.as_ref().and(Some(path)))?;
-                self.hunks(&lines)
+                self.write_header(old_text.map(|_| path), new_text.map(|_| path))?;
+                self.write_hunks(&old_lines, &new_lines)
             }
         }
     }
 
-    fn bucket(&mut self, change: &ShownChange) -> io::Result<()> {
+    fn write_bucket(&mut self, change: &ShownChange) -> io::Result<()> {
         let path = &change.path;
         let text = match (&change.kind, &change.from) {
             (ShownKind::Added, _) => Some(format!("Bucket b/{path} is new")),
@@ -86,42 +113,54 @@ impl<W: Write> Diff<W> {
             _ => None,
         };
         if let Some(text) = text {
-            self.line(Part::Header, &text)?;
+            self.write_line(Part::Header, &text)?;
         }
         if let Some([old, new]) = change.sequence {
             let text = format!("Sequence of bucket b/{path} is {new}, was {old}");
-            self.line(Part::Header, &text)?;
+            self.write_line(Part::Header, &text)?;
         }
         Ok(())
     }
 
-    /// Shows values that are not compared by lines.
-    fn bytes(
+    /// Writes values that are not compared by lines. `relation` completes "Values a and b …".
+    fn write_binary(
         &mut self,
         change: &ShownChange,
-        how: &str,
+        relation: &str,
         old: &Option<ChangeValue<'_>>,
         new: &Option<ChangeValue<'_>>,
     ) -> io::Result<()> {
         let path = &change.path;
-        let text = match (old.as_ref().map(summary), new.as_ref().map(summary)) {
+        let text = match (
+            old.as_ref().map(summarize_value),
+            new.as_ref().map(summarize_value),
+        ) {
             (Some(old), Some(new)) => {
-                format!("Values a/{path} and b/{path} {how}: {old}; {new}")
+                format!("Values a/{path} and b/{path} {relation}: {old}; {new}")
             }
             (Some(old), None) => format!("Key a/{path} is deleted: {old}"),
             (None, Some(new)) => format!("Key b/{path} is new: {new}"),
             (None, None) => return Ok(()),
         };
-        self.line(Part::Header, &text)?;
+        self.write_line(Part::Header, &text)?;
         if let Some(changed) = self.changed_fields([old, new]) {
             return changed.iter().try_for_each(|field| match field {
-                Changed::Removed(line) => self.line(Part::Removed, &format!("-{}", visible(line))),
-                Changed::Added(line) => self.line(Part::Added, &format!("+{}", visible(line))),
+                Changed::Removed(line) => {
+                    self.write_line(Part::Removed, &format!("-{}", visible(line)))
+                }
+                Changed::Added(line) => {
+                    self.write_line(Part::Added, &format!("+{}", visible(line)))
+                }
             });
         }
         for (side, sign, part) in [(old, '-', Part::Removed), (new, '+', Part::Added)] {
-            for line in side.as_ref().and_then(short).into_iter().flat_map(hex) {
-                self.line(part, &format!("{sign}{line}"))?;
+            for line in side
+                .as_ref()
+                .and_then(bytes_if_short)
+                .into_iter()
+                .flat_map(hex_lines)
+            {
+                self.write_line(part, &format!("{sign}{line}"))?;
             }
         }
         Ok(())
@@ -140,44 +179,43 @@ impl<W: Write> Diff<W> {
                 None => {}
             }
         }
-        fields::changed(values)
+        fields::diff_fields(values)
     }
 
     /// Writes the names of the old and the new file; `None` for one that does not exist.
-    fn header(&mut self, old: Option<&str>, new: Option<&str>) -> io::Result<()> {
+    fn write_header(&mut self, old: Option<&str>, new: Option<&str>) -> io::Result<()> {
         let name = |side, path: Option<&str>| match path {
             // As diff(1) does: a tab marks the end of a name with spaces.
             Some(path) if path.contains(' ') => format!("{side}/{path}\t"),
             Some(path) => format!("{side}/{path}"),
             None => "/dev/null".to_owned(),
         };
-        self.line(Part::Header, &format!("--- {}", name('a', old)))?;
-        self.line(Part::Header, &format!("+++ {}", name('b', new)))
+        self.write_line(Part::Header, &format!("--- {}", name('a', old)))?;
+        self.write_line(Part::Header, &format!("+++ {}", name('b', new)))
     }
 
-    fn hunks(&mut self, lines: &[Vec<&str>; 2]) -> io::Result<()> {
-        let [old, new] = lines;
+    fn write_hunks(&mut self, old: &[&str], new: &[&str]) -> io::Result<()> {
         let diff = compare(old, new);
         for hunk in diff.unified_diff().context_radius(3).iter_hunks() {
-            self.line(Part::Hunk, &hunk.header().to_string())?;
+            self.write_line(Part::Hunk, &hunk.header().to_string())?;
             for change in hunk.iter_changes() {
                 let (sign, part) = match change.tag() {
                     ChangeTag::Equal => (' ', Part::Plain),
                     ChangeTag::Delete => ('-', Part::Removed),
                     ChangeTag::Insert => ('+', Part::Added),
                 };
-                let whole = change.value().strip_suffix('\n');
-                let text = visible(whole.unwrap_or(change.value()));
-                self.line(part, &format!("{sign}{text}"))?;
-                if whole.is_none() {
-                    self.line(Part::Plain, "\\ No newline at end of file")?;
+                let without_newline = change.value().strip_suffix('\n');
+                let text = visible(without_newline.unwrap_or(change.value()));
+                self.write_line(part, &format!("{sign}{text}"))?;
+                if without_newline.is_none() {
+                    self.write_line(Part::Plain, "\\ No newline at end of file")?;
                 }
             }
         }
         Ok(())
     }
 
-    fn line(&mut self, part: Part, text: &str) -> io::Result<()> {
+    fn write_line(&mut self, part: Part, text: &str) -> io::Result<()> {
         let colour = match part {
             Part::Header => "\x1b[1m",
             Part::Hunk => "\x1b[36m",
@@ -199,14 +237,15 @@ pub fn text_of(side: &ChangeValue<'_>, form: Form) -> Option<String> {
         return None;
     };
     let text = String::from_utf8(form.shown(bytes).into_owned()).ok()?;
-    // Log files may contain colours and form feeds. Any other control character means that these
-    // bytes are text only by chance.
-    let odd = |c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r' | '\x0c' | '\x1b');
-    (!text.contains(odd)).then_some(text)
+    // Log files may contain colours and form feeds. Any other control character marks binary data
+    // that only happens to be valid UTF-8.
+    let is_binary_char =
+        |c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r' | '\x0c' | '\x1b');
+    (!text.contains(is_binary_char)).then_some(text)
 }
 
 /// Returns the bytes of a value that is short enough to be shown in hex.
-fn short<'a>(side: &'a ChangeValue<'_>) -> Option<&'a [u8]> {
+fn bytes_if_short<'a>(side: &'a ChangeValue<'_>) -> Option<&'a [u8]> {
     match side {
         ChangeValue::Whole(bytes) if bytes.len() <= MAX_HEX => Some(bytes),
         _ => None,
@@ -214,23 +253,24 @@ fn short<'a>(side: &'a ChangeValue<'_>) -> Option<&'a [u8]> {
 }
 
 /// Returns the length of a value, and its hash if its bytes are not shown.
-fn summary(side: &ChangeValue<'_>) -> String {
+fn summarize_value(side: &ChangeValue<'_>) -> String {
     let len = match side.length() {
         0 => return "empty".to_owned(),
         len => count(len, "byte"),
     };
-    match short(side) {
+    match bytes_if_short(side) {
         Some(_) => len,
         None => format!("{len}, sha256 {}", side.sha256()),
     }
 }
 
 /// Returns the lines that `xxd` prints for these bytes.
-fn hex(bytes: &[u8]) -> impl Iterator<Item = String> {
+fn hex_lines(bytes: &[u8]) -> impl Iterator<Item = String> {
     bytes.chunks(16).enumerate().map(|(index, line)| {
         let pairs = line.chunks(2).map(|pair| {
-            let digits = pair.iter().map(|byte| format!("{byte:02x}"));
-            digits.collect::<String>()
+            pair.iter()
+                .map(|byte| format!("{byte:02x}"))
+                .collect::<String>()
         });
         let pairs = pairs.collect::<Vec<_>>().join(" ");
         let text: String = line
@@ -285,19 +325,19 @@ mod tests {
         }
     }
 
-    fn shown_with(
+    fn render_with(
         change: &ShownChange,
         values: [Option<&[u8]>; 2],
         mut diff: Diff<Vec<u8>>,
     ) -> String {
-        diff.show(change, values.map(|value| value.map(ChangeValue::of)))
+        diff.write_change(change, values.map(|value| value.map(ChangeValue::of)))
             .unwrap();
         String::from_utf8(diff.out).unwrap()
     }
 
     fn shown(path: &str, old: Option<&str>, new: Option<&str>) -> String {
         let values = [old, new].map(|value| value.map(str::as_bytes));
-        shown_with(&change("", path), values, plain())
+        render_with(&change("", path), values, plain())
     }
 
     #[test]
@@ -329,28 +369,29 @@ mod tests {
     fn json_is_shown_indented_unless_raw() {
         let values = [Some(&br#"{"a":1,"b":2}"#[..]), Some(br#"{"a":1,"b":3}"#)];
         assert_eq!(
-            shown_with(&change("", "k"), values, plain()),
+            render_with(&change("", "k"), values, plain()),
             "--- a/k\n+++ b/k\n@@ -1,4 +1,4 @@\n {\n   \"a\": 1,\n-  \"b\": 2\n+  \"b\": 3\n }\n"
         );
         let no_end = "\n\\ No newline at end of file\n";
         assert_eq!(
-            shown_with(&change("", "k"), values, raw()),
+            render_with(&change("", "k"), values, raw()),
             format!(
                 "--- a/k\n+++ b/k\n@@ -1 +1 @@\n-{{\"a\":1,\"b\":2}}{no_end}\
                  +{{\"a\":1,\"b\":3}}{no_end}"
             )
         );
         let alike = shown("k", Some(r#"{"a":1}"#), Some("{\"a\": 1}\n"));
-        let wanted = "Values a/k and b/k are shown alike and stored differently: 7 bytes; 9 bytes\n\
-                      -00000000: 7b22 6122 3a31 7d                        {\"a\":1}\n\
-                      +00000000: 7b22 6122 3a20 317d 0a                   {\"a\": 1}.\n";
-        assert_eq!(alike, wanted);
+        let expected = "Values a/k and b/k are shown alike and stored differently: \
+                        7 bytes; 9 bytes\n\
+                        -00000000: 7b22 6122 3a31 7d                        {\"a\":1}\n\
+                        +00000000: 7b22 6122 3a20 317d 0a                   {\"a\": 1}.\n";
+        assert_eq!(alike, expected);
     }
 
     #[test]
     fn short_values_that_are_binary_are_shown_in_hex() {
-        let shown_bytes = |old: Option<&[u8]>, new: Option<&[u8]>| {
-            shown_with(&change("", "k"), [old, new], plain())
+        let render_bytes = |old: Option<&[u8]>, new: Option<&[u8]>| {
+            render_with(&change("", "k"), [old, new], plain())
         };
         assert_eq!(
             shown("k", Some("abc"), Some("\0")),
@@ -359,22 +400,22 @@ mod tests {
              +00000000: 00                                       .\n"
         );
         assert_eq!(
-            shown_bytes(None, Some(b"\x0a\x05hello\x12 and more")),
+            render_bytes(None, Some(b"\x0a\x05hello\x12 and more")),
             "Key b/k is new: 17 bytes\n\
              +00000000: 0a05 6865 6c6c 6f12 2061 6e64 206d 6f72  ..hello. and mor\n\
              +00000010: 65                                       e\n"
         );
         assert_eq!(
-            shown_bytes(Some(b"\xfc"), None),
+            render_bytes(Some(b"\xfc"), None),
             "Key a/k is deleted: 1 byte\n\
              -00000000: fc                                       .\n"
         );
         assert_eq!(
-            shown_bytes(Some(b"\xfc"), Some(b"")),
+            render_bytes(Some(b"\xfc"), Some(b"")),
             "Values a/k and b/k differ: 1 byte; empty\n\
              -00000000: fc                                       .\n"
         );
-        let coloured = shown_with(&change("", "k"), [Some(b"\x1b\xff"), None], in_colour());
+        let coloured = render_with(&change("", "k"), [Some(b"\x1b\xff"), None], in_colour());
         assert!(
             coloured.contains("\x1b[31m-00000000: 1bff "),
             "{coloured:?}"
@@ -384,11 +425,11 @@ mod tests {
     #[test]
     fn long_values_that_are_binary_are_described_by_length_and_hash() {
         let long = [0; MAX_HEX + 1];
-        let found = shown_with(&change("", "k"), [Some(&long), Some(b"\0")], plain());
+        let found = render_with(&change("", "k"), [Some(&long), Some(b"\0")], plain());
         let (first, rest) = found.split_once('\n').unwrap();
-        let wanted = "Values a/k and b/k differ: 257 bytes, sha256 ";
+        let expected = "Values a/k and b/k differ: 257 bytes, sha256 ";
         assert!(
-            first.starts_with(wanted) && first.ends_with("; 1 byte"),
+            first.starts_with(expected) && first.ends_with("; 1 byte"),
             "{first}"
         );
         assert_eq!(
@@ -402,7 +443,7 @@ mod tests {
         let text = shown("k", Some("a\r\n"), Some("\x1b[2Ja\rb\x0c\n"));
         assert_eq!(text, "--- a/k\n+++ b/k\n@@ -1 +1 @@\n-a^M\n+^[[2Ja^Mb^L\n");
         let values = [None, Some(&b"\x1b]0;x\n"[..])];
-        let coloured = shown_with(&change("", "k"), values, in_colour());
+        let coloured = render_with(&change("", "k"), values, in_colour());
         let plain = coloured.replace("\x1b[1m", "").replace("\x1b[36m", "");
         let plain = plain.replace("\x1b[32m", "").replace("\x1b[m", "");
         assert!(
@@ -413,7 +454,7 @@ mod tests {
 
     #[test]
     fn buckets_are_described_in_words() {
-        let shown = |change: &ShownChange| shown_with(change, [None, None], plain());
+        let shown = |change: &ShownChange| render_with(change, [None, None], plain());
         assert_eq!(shown(&change("added", "n/")), "Bucket b/n/ is new\n");
         assert_eq!(
             shown(&change("deleted", "o/")),

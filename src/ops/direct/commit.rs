@@ -37,7 +37,7 @@ pub fn edit_and_commit(
     commit(&store, policy)
 }
 
-/// Commits the staged edits. At a terminal, asks first if they are damage.
+/// Commits the staged edits. At a terminal, asks first if they would damage the data.
 ///
 /// # Errors
 /// The changes of a dry run cannot be listed or printed.

@@ -2,13 +2,14 @@
 
 use std::cmp::Ordering;
 
-use super::path::{PathEntry, each_inside};
-use super::value::{PIECE, each_piece};
+use super::path::{PathEntry, for_each_child};
+use super::value::{PIECE_LEN, for_each_piece};
 use crate::ops::worktree::sequence_xattr::SEQUENCE;
 use crate::vfs::{self, Attr, Error, Vfs};
 
 /// A callback that takes the old and the new entry at one path, and returns true to continue.
-pub type Each<'f> = dyn FnMut(Option<&PathEntry>, Option<&PathEntry>) -> vfs::Result<bool> + 'f;
+pub type OnDifference<'f> =
+    dyn FnMut(Option<&PathEntry>, Option<&PathEntry>) -> vfs::Result<bool> + 'f;
 
 /// Returns the sequence of a bucket; `None` for an entry that has none.
 pub fn sequence(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Option<u64>> {
@@ -24,27 +25,28 @@ pub fn sequence(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Option<u64>> {
 ///
 /// # Errors
 /// A tree is damaged, or `each` fails. Earlier differences have been reported by then.
-pub fn differences(
+pub fn for_each_difference(
     trees: [&Vfs; 2],
     pair: [Option<PathEntry>; 2],
-    each: &mut Each<'_>,
+    each: &mut OnDifference<'_>,
 ) -> vfs::Result<()> {
-    differences_with_progress(trees, pair, &mut |_| {}, each)
+    for_each_difference_with_progress(trees, pair, &mut |_| {}, each)
 }
 
-/// Like [`differences`]. Calls `compared` with the size in bytes of each entry of the new tree.
+/// Like [`for_each_difference`]. Calls `compared` with the size in bytes of each entry of the new
+/// tree.
 ///
 /// # Errors
-/// As [`differences`].
-pub fn differences_with_progress(
+/// As [`for_each_difference`].
+pub fn for_each_difference_with_progress(
     [old, new]: [&Vfs; 2],
     pair: [Option<PathEntry>; 2],
     compared: &mut dyn FnMut(u64),
-    each: &mut Each<'_>,
+    each: &mut OnDifference<'_>,
 ) -> vfs::Result<()> {
     let mut buckets = vec![pair];
     while let Some(pair) = buckets.pop() {
-        let listings = candidates([old, new], &pair, compared)?;
+        let listings = list_candidates([old, new], &pair, compared)?;
         let [mut olds, mut news] = listings.map(|mut entries| {
             entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
             entries.into_iter().peekable()
@@ -85,7 +87,7 @@ pub fn is_same_entry([old, new]: [&Vfs; 2], pair: [Option<&PathEntry>; 2]) -> vf
 
 /// Lists the entries of a pair of buckets that may differ. Where possible the stored bytes are
 /// compared first, so that equal keys get no name and take no memory.
-fn candidates(
+fn list_candidates(
     [old, new]: [&Vfs; 2],
     pair: &[Option<PathEntry>; 2],
     compared: &mut dyn FnMut(u64),
@@ -95,24 +97,27 @@ fn candidates(
             Vfs::list_unequal([(old, a.attr.ino), (new, b.attr.ino)], compared)
     {
         let entries = |bucket: &PathEntry, listed: Vec<(Vec<u8>, Attr)>| {
-            let entry = |(name, attr): (Vec<u8>, Attr)| bucket.inside(&name, attr);
+            let entry = |(name, attr): (Vec<u8>, Attr)| bucket.child(&name, attr);
             listed.into_iter().map(entry).collect()
         };
         return Ok([entries(a, in_a), entries(b, in_b)]);
     }
     let [a, b] = pair.each_ref().map(Option::as_ref);
-    Ok([inside(old, a, &mut |_| {})?, inside(new, b, compared)?])
+    Ok([
+        list_bucket(old, a, &mut |_| {})?,
+        list_bucket(new, b, compared)?,
+    ])
 }
 
 /// Lists a bucket. Calls `listed` with the size in bytes of each entry.
-fn inside(
+fn list_bucket(
     vfs: &Vfs,
     bucket: Option<&PathEntry>,
     listed: &mut dyn FnMut(u64),
 ) -> vfs::Result<Vec<PathEntry>> {
     let mut entries = Vec::new();
     if let Some(bucket) = bucket {
-        each_inside(vfs, bucket, &mut |entry| {
+        for_each_child(vfs, bucket, &mut |entry| {
             listed(entry.name.len() as u64 + entry.attr.size);
             entries.push(entry);
             true
@@ -125,10 +130,11 @@ fn is_same_value([old, new]: [&Vfs; 2], [a, b]: [&PathEntry; 2]) -> vfs::Result<
     if a.attr.size != b.attr.size {
         return Ok(false);
     }
-    let (mut offset, mut is_same) = (0, Ok(true));
-    let compared = each_piece(old, a, &mut |piece| {
+    let mut offset = 0;
+    let mut is_same = Ok(true);
+    let compared = for_each_piece(old, a, &mut |piece| {
         if matches!(is_same, Ok(true)) {
-            is_same = new.read(b.attr.ino, offset, PIECE, |other| piece == other);
+            is_same = new.read(b.attr.ino, offset, PIECE_LEN, |other| piece == other);
         }
         offset += piece.len() as u64;
         Ok(())
@@ -139,11 +145,11 @@ fn is_same_value([old, new]: [&Vfs; 2], [a, b]: [&PathEntry; 2]) -> vfs::Result<
 /// Returns true if both entries are equal, including the contents of buckets.
 ///
 /// # Errors
-/// As [`differences`].
+/// As [`for_each_difference`].
 pub fn is_same(trees: [&Vfs; 2], pair: [Option<&PathEntry>; 2]) -> vfs::Result<bool> {
     let mut is_same = is_same_entry(trees, pair)?;
     if is_same && pair[0].is_some_and(PathEntry::is_bucket) {
-        differences(trees, pair.map(|entry| entry.cloned()), &mut |_, _| {
+        for_each_difference(trees, pair.map(|entry| entry.cloned()), &mut |_, _| {
             is_same = false;
             Ok(false)
         })?;

@@ -4,8 +4,8 @@ use std::ffi::{OsStr, OsString};
 use std::sync::Arc;
 
 use super::path::{
-    PathEntry, cannot_create, find, find_one, list_advice, matches, names, resolve_etcd_key, root,
-    stored_as, tree_name,
+    PathEntry, cannot_create, encoded_name_advice, find, find_matches, find_one, list_advice,
+    path_components, resolve_etcd_key, root, tree_name,
 };
 use super::refused;
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
@@ -42,22 +42,23 @@ pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, missing: MissingBucket) 
     let vfs = store.vfs();
     let path = resolve_etcd_key(store, path);
     let shown = path.to_string_lossy();
-    let cannot = |e: Error| cannot_create(store, &shown, &e);
-    let names = names(&path);
+    let to_failure = |e: Error| cannot_create(store, &shown, &e);
+    let names = path_components(&path);
     let missing = if is_in_tree(store, &names) {
         MissingBucket::Create
     } else {
         missing
     };
-    let Some((name, above)) = names.split_last() else {
-        return Err(cannot(Error::IsDirectory));
+    let Some((name, parents)) = names.split_last() else {
+        return Err(to_failure(Error::IsDirectory));
     };
-    let bucket = walk(store, above, missing);
-    let bucket = bucket.map_err(|failure| match stored_as(store, &path) {
-        Some(next) => Failure::new(failure.what(), next),
-        None => failure,
+    let bucket = walk_to_bucket(store, parents, missing).map_err(|failure| {
+        match encoded_name_advice(store, &path) {
+            Some(next) => Failure::new(failure.what(), next),
+            None => failure,
+        }
     })?;
-    store_value(&vfs, bucket.attr.ino, name, Arc::new(value.into())).map_err(cannot)
+    store_value(&vfs, bucket.attr.ino, name, Arc::new(value.into())).map_err(to_failure)
 }
 
 /// Returns true for a path in the key tree, whose directories are implicit and created on demand.
@@ -66,18 +67,20 @@ fn is_in_tree(store: &Store, names: &[&[u8]]) -> bool {
 }
 
 /// Returns the bucket at this path.
-fn walk(store: &Store, names: &[&[u8]], missing: MissingBucket) -> Result<PathEntry> {
+fn walk_to_bucket(store: &Store, names: &[&[u8]], missing: MissingBucket) -> Result<PathEntry> {
     let vfs = store.vfs();
     let mut bucket = root(store)?;
     for name in names {
-        let at = bucket.attr.ino;
-        let found = match vfs.lookup(at, name) {
-            Err(Error::NotFound) if missing == MissingBucket::Create => make_bucket(&vfs, at, name),
+        let parent = bucket.attr.ino;
+        let found = match vfs.lookup(parent, name) {
+            Err(Error::NotFound) if missing == MissingBucket::Create => {
+                make_bucket(&vfs, parent, name)
+            }
             found => found,
         };
         let shown = bucket.path_of(name);
         bucket = match found {
-            Ok(attr) => bucket.inside(name, attr),
+            Ok(attr) => bucket.child(name, attr),
             Err(Error::NotFound) => {
                 let what = format!("there is no bucket {}", line(&shown));
                 let next = match missing {
@@ -105,8 +108,8 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
     let vfs = store.vfs();
     let entry = find_one(store, from)?;
     let to = resolve_etcd_key(store, to);
-    let names = names(&to);
-    let cannot = |e: Error| cannot_create(store, &to.to_string_lossy(), &e);
+    let names = path_components(&to);
+    let to_failure = |e: Error| cannot_create(store, &to.to_string_lossy(), &e);
     // Move into an existing bucket, as mv(1) does.
     let (bucket, name) = match names.split_last() {
         None => (root(store)?, &entry.name[..]),
@@ -116,19 +119,19 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
             } else {
                 MissingBucket::Refuse
             };
-            let above = walk(store, above, missing)?;
+            let above = walk_to_bucket(store, above, missing)?;
             match vfs.lookup(above.attr.ino, name) {
-                Ok(attr) if above.inside(name, attr).is_bucket() => {
-                    (above.inside(name, attr), &entry.name[..])
+                Ok(attr) if above.child(name, attr).is_bucket() => {
+                    (above.child(name, attr), &entry.name[..])
                 }
                 Ok(_) | Err(Error::NotFound) => (above, *name),
-                Err(e) => return Err(cannot(e)),
+                Err(e) => return Err(to_failure(e)),
             }
         }
     };
     let is_root = entry.name.is_empty();
-    if is_root || (entry.is_bucket() && bucket.shown().starts_with(&entry.shown())) {
-        let shown = entry.shown();
+    if is_root || (entry.is_bucket() && bucket.display_path().starts_with(&entry.display_path())) {
+        let shown = entry.display_path();
         let what = format!("{} cannot be moved into itself", line(&shown));
         return Err(Failure::new(what, "Give another destination."));
     }
@@ -137,8 +140,8 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
         // Copy and delete, as mv(1) does between file systems.
         Err(Error::OtherTree) => copy_all(&vfs, &entry, dir, name)
             .and_then(|()| remove_all(store, entry))
-            .map_err(cannot),
-        renamed => renamed.map_err(cannot),
+            .map_err(to_failure),
+        renamed => renamed.map_err(to_failure),
     }
 }
 
@@ -150,13 +153,13 @@ pub fn remove(store: &Store, paths: &[OsString], options: RemoveOptions) -> Resu
     let mut found: Vec<PathEntry> = Vec::new();
     for path in paths {
         found.extend(if options.ignore_missing {
-            matches(store, path)?
+            find_matches(store, path)?
         } else {
             find(store, path)?
         });
     }
     for entry in found {
-        let shown = entry.shown();
+        let shown = entry.display_path();
         let shown = line(&shown);
         if entry.name.is_empty() {
             return Err(Failure::new(

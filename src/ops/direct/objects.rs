@@ -59,7 +59,7 @@ impl Manifest {
         documents.iter().map(parse).collect()
     }
 
-    fn refuse(&self, why: &str, next: &str) -> Failure {
+    fn refusal(&self, why: &str, next: &str) -> Failure {
         let what = line(&format!("{}: {why}", self.origin)).into_owned();
         Failure::new(what, format!("Nothing was changed. {next}"))
     }
@@ -91,7 +91,7 @@ pub fn put_objects(
         .map_err(|e| Failure::new(e.to_string(), "Look for damage: boltfs check DB"))?
         .with_keys(snapshot, keys);
     let mut layout = Layout::new(snapshot, &index, Vec::new());
-    let root = root(&mut layout, target.prefix)?;
+    let root = cluster_prefix(&mut layout, target.prefix)?;
     verify_cluster(&mut layout, &root, &manifests)?;
     // A custom resource may precede its definition.
     for Manifest { object, value, .. } in &manifests {
@@ -104,10 +104,10 @@ pub fn put_objects(
     }
     let mut origins = HashMap::new();
     for mut manifest in manifests {
-        let key = place(&mut manifest, &mut layout, &root, target.namespace)?;
+        let key = assign_key(&mut manifest, &mut layout, &root, target.namespace)?;
         if let Some(first) = origins.insert(key.clone(), manifest.origin.clone()) {
             let why = format!("{key} is already defined in {first}");
-            return Err(manifest.refuse(&why, "Remove one of the two objects."));
+            return Err(manifest.refusal(&why, "Remove one of the two objects."));
         }
         let tree = tree_name(store).unwrap_or_default().as_bytes();
         let path = [tree, b"/", &names::path(key.as_bytes(), KeyKind::Leaf)].concat();
@@ -118,13 +118,13 @@ pub fn put_objects(
 }
 
 /// Returns the key prefix of the cluster, with a slash at both ends.
-fn root(layout: &mut Layout<'_>, prefix: Option<&str>) -> Result<String> {
+fn cluster_prefix(layout: &mut Layout<'_>, prefix: Option<&str>) -> Result<String> {
     if let Some(prefix) = prefix {
         return Ok(format!("/{}/", prefix.trim_matches('/')).replace("//", "/"));
     }
-    let [usual, ..] = ROOTS;
+    let [default_root, ..] = ROOTS;
     match layout.roots() {
-        [] => Ok(usual.to_owned()),
+        [] => Ok(default_root.to_owned()),
         [root] => Ok(root.clone()),
         roots => Err(Failure::new(
             format!(
@@ -153,7 +153,7 @@ fn verify_cluster(layout: &mut Layout<'_>, root: &str, manifests: &[Manifest]) -
 }
 
 /// Returns the key of an object, and removes the namespace from a cluster-scoped object.
-fn place(
+fn assign_key(
     manifest: &mut Manifest,
     layout: &mut Layout<'_>,
     root: &str,
@@ -170,28 +170,28 @@ fn place(
         let why = format!("the cluster has no resource for the kind {kind} of {api_version}");
         let next = "Add its CustomResourceDefinition to the files, give --encryption-config FILE \
                     if definitions are encrypted, or apply the object with kubectl.";
-        return Err(manifest.refuse(&why, next));
+        return Err(manifest.refusal(&why, next));
     };
     if name.is_empty() {
         let why = format!("the {kind} has no metadata.name");
-        return Err(manifest.refuse(&why, "Add a name; boltfs does not generate one."));
+        return Err(manifest.refusal(&why, "Add a name; boltfs does not generate one."));
     }
     identity.namespace = match (own, default_namespace) {
         _ if !location.is_namespaced => "",
         ("", None | Some("")) => {
             let why = format!("{kind} {name} has no metadata.namespace");
-            return Err(manifest.refuse(&why, "Add that field, or give --namespace NAME."));
+            return Err(manifest.refusal(&why, "Add that field, or give --namespace NAME."));
         }
         ("", Some(given)) => given,
         (own, Some(given)) if own != given => {
             let why = format!("{kind} {name} is in the namespace {own}, not in {given}");
-            return Err(manifest.refuse(&why, "Correct the file, or omit --namespace."));
+            return Err(manifest.refusal(&why, "Correct the file, or omit --namespace."));
         }
         (own, _) => own,
     };
     let key = location.key(root, identity.namespace, name);
     placement::check(&key, root, &identity, Some(&location))
-        .map_err(|e| manifest.refuse(&e.to_string(), "Correct the file."))?;
+        .map_err(|e| manifest.refusal(&e.to_string(), "Correct the file."))?;
     if !location.is_namespaced
         && let Some(metadata) = manifest.object.get_mut("metadata")
     {

@@ -46,7 +46,7 @@ impl PathEntry {
     }
 
     /// Returns the path for output, with a trailing `/` for a bucket.
-    pub fn shown(&self) -> String {
+    pub fn display_path(&self) -> String {
         let slash = if self.is_bucket() { "/" } else { "" };
         format!("{}{slash}", self.path)
     }
@@ -61,7 +61,7 @@ impl PathEntry {
     }
 
     /// Returns the entry of the child `name`.
-    pub fn inside(&self, name: &[u8], attr: Attr) -> PathEntry {
+    pub fn child(&self, name: &[u8], attr: Attr) -> PathEntry {
         PathEntry {
             dir: self.attr.ino,
             name: name.to_vec(),
@@ -80,9 +80,9 @@ pub fn root(store: &Store) -> Result<PathEntry> {
 }
 
 /// Splits a path into its components, without empty ones and `.`.
-pub fn names(path: &OsStr) -> Vec<&[u8]> {
-    let names = path.as_encoded_bytes().split(|&byte| byte == b'/');
-    names
+pub fn path_components(path: &OsStr) -> Vec<&[u8]> {
+    path.as_encoded_bytes()
+        .split(|&byte| byte == b'/')
         .filter(|name| !name.is_empty() && *name != b".")
         .collect()
 }
@@ -95,10 +95,12 @@ pub fn tree_name(store: &Store) -> Option<&'static str> {
 /// Returns `given`, prefixed with the key tree if it is an etcd key such as `/registry/…`.
 pub fn resolve_etcd_key<'a>(store: &Store, given: &'a OsStr) -> Cow<'a, OsStr> {
     let vfs = store.vfs();
-    let is_there = |name: &[u8]| vfs.lookup(Ino::ROOT, name).is_ok();
+    let is_in_root = |name: &[u8]| vfs.lookup(Ino::ROOT, name).is_ok();
     let has_slash = given.as_encoded_bytes().starts_with(b"/");
-    match (names(given).first(), tree_name(store)) {
-        (Some(first), Some(tree)) if has_slash && !is_there(first) && is_there(tree.as_bytes()) => {
+    match (path_components(given).first(), tree_name(store)) {
+        (Some(first), Some(tree))
+            if has_slash && !is_in_root(first) && is_in_root(tree.as_bytes()) =>
+        {
             let mut path = OsString::from(tree);
             path.push(given);
             Cow::Owned(path)
@@ -113,12 +115,12 @@ pub fn resolve_etcd_key<'a>(store: &Store, given: &'a OsStr) -> Cow<'a, OsStr> {
 /// A bucket on the path is damaged.
 pub fn lookup(vfs: &Vfs, path: &OsStr) -> vfs::Result<Option<PathEntry>> {
     let mut entry = PathEntry::root(vfs)?;
-    for name in names(path) {
+    for name in path_components(path) {
         if !entry.is_bucket() {
             return Ok(None);
         }
         entry = match vfs.lookup(entry.attr.ino, name) {
-            Ok(attr) => entry.inside(name, attr),
+            Ok(attr) => entry.child(name, attr),
             Err(Error::NotFound | Error::NameTooLong) => return Ok(None),
             Err(e) => return Err(e),
         };
@@ -131,8 +133,7 @@ pub fn lookup(vfs: &Vfs, path: &OsStr) -> vfs::Result<Option<PathEntry>> {
 /// # Errors
 /// A bucket on the path is damaged.
 pub fn find_exact(store: &Store, path: &OsStr) -> Result<Option<PathEntry>> {
-    let found = lookup(&store.vfs(), path);
-    found.map_err(|e| refused(store, &path.to_string_lossy(), &e))
+    lookup(&store.vfs(), path).map_err(|e| refused(store, &path.to_string_lossy(), &e))
 }
 
 /// Returns the entries that `given` matches. `*`, `?` and `[…]` are wildcards, unless an entry has
@@ -141,9 +142,9 @@ pub fn find_exact(store: &Store, path: &OsStr) -> Result<Option<PathEntry>> {
 /// # Errors
 /// Nothing matches, or a bucket on the path is damaged.
 pub fn find(store: &Store, given: &OsStr) -> Result<Vec<PathEntry>> {
-    let found = matches(store, given)?;
+    let found = find_matches(store, given)?;
     if found.is_empty() {
-        return Err(missing(store, given));
+        return Err(not_found_failure(store, given));
     }
     Ok(found)
 }
@@ -152,9 +153,9 @@ pub fn find(store: &Store, given: &OsStr) -> Result<Vec<PathEntry>> {
 ///
 /// # Errors
 /// A bucket on the path is damaged.
-pub fn matches(store: &Store, given: &OsStr) -> Result<Vec<PathEntry>> {
+pub fn find_matches(store: &Store, given: &OsStr) -> Result<Vec<PathEntry>> {
     let mut found = Vec::new();
-    each_match(store, given, &mut |entry| {
+    for_each_match(store, given, &mut |entry| {
         found.push(entry);
         true
     })?;
@@ -172,19 +173,23 @@ pub fn find_each(
     each: &mut dyn FnMut(PathEntry) -> bool,
 ) -> Result<()> {
     let mut has_match = false;
-    each_match(store, given, &mut |entry| {
+    for_each_match(store, given, &mut |entry| {
         has_match = true;
         each(entry)
     })?;
     if !has_match {
-        return Err(missing(store, given));
+        return Err(not_found_failure(store, given));
     }
     Ok(())
 }
 
-fn each_match(store: &Store, given: &OsStr, each: &mut dyn FnMut(PathEntry) -> bool) -> Result<()> {
+fn for_each_match(
+    store: &Store,
+    given: &OsStr,
+    each: &mut dyn FnMut(PathEntry) -> bool,
+) -> Result<()> {
     let (vfs, path) = (store.vfs(), resolve_etcd_key(store, given));
-    let names = names(&path);
+    let names = path_components(&path);
     let root = root(store)?;
     if names.is_empty() {
         each(root);
@@ -193,19 +198,19 @@ fn each_match(store: &Store, given: &OsStr, each: &mut dyn FnMut(PathEntry) -> b
     let mut buckets = vec![root];
     // Damage in one bucket must not hide the matches in the next ones.
     let mut result = Ok(());
-    let mut go_on = true;
+    let mut should_continue = true;
     for (depth, name) in names.iter().enumerate() {
-        for above in std::mem::take(&mut buckets) {
-            let stepped = step(&vfs, &above, name, &mut |entry| {
+        for parent in std::mem::take(&mut buckets) {
+            let stepped = match_component(&vfs, &parent, name, &mut |entry| {
                 if depth + 1 == names.len() {
-                    go_on = each(entry);
+                    should_continue = each(entry);
                 } else if entry.is_bucket() {
                     buckets.push(entry);
                 }
-                go_on
+                should_continue
             });
-            result = result.and(stepped.map_err(|e| refused(store, &above.shown(), &e)));
-            if !go_on {
+            result = result.and(stepped.map_err(|e| refused(store, &parent.display_path(), &e)));
+            if !should_continue {
                 return result;
             }
         }
@@ -232,22 +237,22 @@ pub fn find_one(store: &Store, given: &OsStr) -> Result<PathEntry> {
     }
 }
 
-/// Calls `each` with the entries of `above` that `name` matches, until it returns `false`.
-fn step(
+/// Calls `each` with the entries of `parent` that `name` matches, until it returns `false`.
+fn match_component(
     vfs: &Vfs,
-    above: &PathEntry,
+    parent: &PathEntry,
     name: &[u8],
     each: &mut dyn FnMut(PathEntry) -> bool,
 ) -> vfs::Result<()> {
-    match vfs.lookup(above.attr.ino, name) {
+    match vfs.lookup(parent.attr.ino, name) {
         Ok(attr) => {
-            each(above.inside(name, attr));
+            each(parent.child(name, attr));
         }
         Err(Error::NotFound | Error::NameTooLong) => {
             let Some(pattern) = KeyPattern::new(name, vfs.options().view.names) else {
                 return Ok(());
             };
-            each_inside(vfs, above, &mut |entry| {
+            for_each_child(vfs, parent, &mut |entry| {
                 let is_match = pattern.matches(&entry.name, || vfs.key_of(entry.attr.ino));
                 !is_match || each(entry)
             })?;
@@ -261,19 +266,19 @@ fn step(
 ///
 /// # Errors
 /// As [`Vfs::readdir`]: damage is reported after all readable entries.
-pub fn each_inside(
+pub fn for_each_child(
     vfs: &Vfs,
     bucket: &PathEntry,
     each: &mut dyn FnMut(PathEntry) -> bool,
 ) -> vfs::Result<()> {
     vfs.readdir(bucket.attr.ino, 0, &mut |entry| {
         let is_dots = entry.name == b"." || entry.name == b"..";
-        is_dots || each(bucket.inside(entry.name, entry.attr))
+        is_dots || each(bucket.child(entry.name, entry.attr))
     })
 }
 
 /// Returns the failure for a path that does not exist.
-fn missing(store: &Store, given: &OsStr) -> Failure {
+fn not_found_failure(store: &Store, given: &OsStr) -> Failure {
     let path = given.to_string_lossy();
     let database = store.path().maybe_quote();
     // Without quotes, final dots would be taken for the end of the sentence.
@@ -282,16 +287,16 @@ fn missing(store: &Store, given: &OsStr) -> Failure {
     let below = path.trim_start_matches('/');
     if let Some(tree) = tree_name(store).filter(|tree| !below.starts_with(tree))
         && let in_tree = format!("{tree}/{below}")
-        && matches(store, in_tree.as_ref()).is_ok_and(|found| !found.is_empty())
+        && find_matches(store, in_tree.as_ref()).is_ok_and(|found| !found.is_empty())
     {
         return Failure::new(
             what,
             format!("It is one of etcd's keys: {}", in_tree.maybe_quote()),
         );
     }
-    let next = match stored_as(store, given) {
+    let next = match encoded_name_advice(store, given) {
         Some(next) => next,
-        None if names(given).contains(&&b".."[..]) => {
+        None if path_components(given).contains(&&b".."[..]) => {
             "Paths in a database cannot contain \"..\": give the path from the root.".to_owned()
         }
         None => list_advice(store),
@@ -301,7 +306,10 @@ fn missing(store: &Store, given: &OsStr) -> Failure {
 
 /// Returns the failure for a `path` that cannot be created, with its encoded name if that helps.
 pub fn cannot_create(store: &Store, path: &str, e: &Error) -> Failure {
-    match (e, spelling::escaped(path, store.vfs().options().view.names)) {
+    match (
+        e,
+        spelling::escape_invalid_names(path, store.vfs().options().view.names),
+    ) {
         (Error::Invalid, Some(escaped)) => Failure::new(
             format!("{} is not the encoded name of a key", path.maybe_quote()),
             format!(
@@ -314,10 +322,10 @@ pub fn cannot_create(store: &Store, path: &str, e: &Error) -> Failure {
 }
 
 /// Returns advice with the encoded name, if `given` is another spelling of an existing key.
-pub fn stored_as(store: &Store, given: &OsStr) -> Option<String> {
+pub fn encoded_name_advice(store: &Store, given: &OsStr) -> Option<String> {
     let given = given.as_encoded_bytes();
     let given = given.strip_prefix(b".boltfs/decoded/").unwrap_or(given);
-    let path = spelling::existing(&store.vfs(), given)?;
+    let path = spelling::find_existing(&store.vfs(), given)?;
     (path.as_bytes() != given).then(|| format!("Use its encoded name: {}", path.maybe_quote()))
 }
 

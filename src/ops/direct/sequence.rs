@@ -2,7 +2,7 @@
 
 use os_display::Quotable;
 
-use super::path::{PathEntry, each_inside};
+use super::path::{PathEntry, for_each_child};
 use super::refused;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
@@ -18,15 +18,16 @@ use crate::view::ids;
 pub fn get(store: &Store, bucket: &PathEntry) -> Result<u64> {
     let digits = store.vfs().getxattr(bucket.attr.ino, SEQUENCE.as_bytes());
     let number = digits.and_then(|digits| {
-        let number = String::from_utf8_lossy(&digits).parse();
-        number.map_err(|_| Error::Invalid)
+        String::from_utf8_lossy(&digits)
+            .parse()
+            .map_err(|_| Error::Invalid)
     });
     number.map_err(|e| match e {
         Error::NoAttribute => Failure::new(
-            format!("{} has no sequence", bucket.shown().maybe_quote()),
+            format!("{} has no sequence", bucket.display_path().maybe_quote()),
             "Name a bucket other than the root.",
         ),
-        e => refused(store, &bucket.shown(), &e),
+        e => refused(store, &bucket.display_path(), &e),
     })
 }
 
@@ -43,22 +44,27 @@ pub fn set(store: &Store, bucket: &PathEntry, number: u64, force: bool) -> Resul
             .inspect_err(|_| say(&reuse))?;
         return Err(reuse);
     }
-    let (name, digits) = (SEQUENCE.as_bytes(), number.to_string());
+    let digits = number.to_string();
     let vfs = store.vfs();
-    let set = vfs.setxattr(bucket.attr.ino, name, digits.as_bytes(), SetXattr::Any);
-    set.map_err(|e| refused(store, &bucket.shown(), &e))
+    vfs.setxattr(
+        bucket.attr.ino,
+        SEQUENCE.as_bytes(),
+        digits.as_bytes(),
+        SetXattr::Any,
+    )
+    .map_err(|e| refused(store, &bucket.display_path(), &e))
 }
 
 /// Refuses a new sequence `number` from which the application would assign an ID a second time.
 fn refuse_reuse(store: &Store, bucket: &PathEntry, current: u64, number: u64) -> Result<()> {
     let mut highest = current;
-    let listed = each_inside(&store.vfs(), bucket, &mut |entry| {
+    let listed = for_each_child(&store.vfs(), bucket, &mut |entry| {
         if let Some(key) = store.vfs().key_of(entry.attr.ino) {
             highest = highest.max(ids::ahead_of(number, &key).unwrap_or(0));
         }
         true
     });
-    listed.map_err(|e| refused(store, &bucket.shown(), &e))?;
+    listed.map_err(|e| refused(store, &bucket.display_path(), &e))?;
     if highest <= number {
         return Ok(());
     }
@@ -66,7 +72,7 @@ fn refuse_reuse(store: &Store, bucket: &PathEntry, current: u64, number: u64) ->
         format!(
             "{} has used IDs up to {highest}: from {number} the application would assign them \
              again",
-            bucket.shown().maybe_quote()
+            bucket.display_path().maybe_quote()
         ),
         format!("Give {highest}, or add --force."),
     ))

@@ -15,9 +15,9 @@ use rustix::{
     io::Errno,
 };
 
-use super::path::{PathEntry, each_inside, find_exact, names};
+use super::path::{PathEntry, find_exact, for_each_child, path_components};
 use super::refused;
-use super::value::content;
+use super::value::read_value;
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::failure::{Failure, Result};
 use crate::ops::worktree::sequence_xattr::SEQUENCE;
@@ -63,33 +63,38 @@ impl Step {
                 let (dir, name) = parent_and_name(store, path)?;
                 match make_bucket(&vfs, dir, name) {
                     Ok(_) | Err(Error::Exists) => Ok(()),
-                    Err(e) => Err(cannot(store, path, &e)),
+                    Err(e) => Err(edit_failure(store, path, &e)),
                 }
             }
             Step::Store(path) => {
                 let entry = find_exact(first, path.as_os_str())?;
-                let value = entry.and_then(|entry| first.vfs().staged_content(entry.attr.ino));
-                let value = value.ok_or_else(|| cannot(first, path, &Error::NotFound))?;
+                let value = entry
+                    .and_then(|entry| first.vfs().staged_content(entry.attr.ino))
+                    .ok_or_else(|| edit_failure(first, path, &Error::NotFound))?;
                 store_at(store, path, value)
             }
             Step::Remove(path) => match find_exact(store, path.as_os_str())? {
-                Some(entry) => remove_all(store, entry).map_err(|e| cannot(store, path, &e)),
+                Some(entry) => remove_all(store, entry).map_err(|e| edit_failure(store, path, &e)),
                 None => Ok(()),
             },
             Step::SetSequence { path, number } => {
-                let entry = find_exact(store, path.as_os_str())?;
-                let entry = entry.ok_or_else(|| cannot(store, path, &Error::NotFound))?;
+                let entry = find_exact(store, path.as_os_str())?
+                    .ok_or_else(|| edit_failure(store, path, &Error::NotFound))?;
                 let digits = number.to_string();
-                let (name, how) = (SEQUENCE.as_bytes(), SetXattr::Any);
-                let set = vfs.setxattr(entry.attr.ino, name, digits.as_bytes(), how);
-                set.map_err(|e| cannot(store, path, &e))
+                vfs.setxattr(
+                    entry.attr.ino,
+                    SEQUENCE.as_bytes(),
+                    digits.as_bytes(),
+                    SetXattr::Any,
+                )
+                .map_err(|e| edit_failure(store, path, &e))
             }
             Step::Move { from, to } => {
-                let entry = find_exact(store, from.as_os_str())?;
-                let entry = entry.ok_or_else(|| cannot(store, from, &Error::NotFound))?;
+                let entry = find_exact(store, from.as_os_str())?
+                    .ok_or_else(|| edit_failure(store, from, &Error::NotFound))?;
                 let (dir, name) = parent_and_name(store, to)?;
                 vfs.rename(entry.dir, &entry.name, dir, name, RenameMode::NoReplace)
-                    .map_err(|e| cannot(store, to, &e))
+                    .map_err(|e| edit_failure(store, to, &e))
             }
         }
     }
@@ -100,16 +105,16 @@ impl Step {
 /// # Errors
 /// The file cannot be read, or the VFS refuses the edit.
 pub fn store_file(store: &Store, path: PathBuf, file: &Path) -> Result<Step> {
-    store_at(store, &path, Arc::new(read(file)?.into()))?;
+    store_at(store, &path, Arc::new(read_file(file)?.into()))?;
     Ok(Step::Store(path))
 }
 
 fn store_at(store: &Store, path: &Path, value: Arc<Content>) -> Result<()> {
     let (dir, name) = parent_and_name(store, path)?;
-    store_value(&store.vfs(), dir, name, value).map_err(|e| cannot(store, path, &e))
+    store_value(&store.vfs(), dir, name, value).map_err(|e| edit_failure(store, path, &e))
 }
 
-fn cannot(store: &Store, path: &Path, e: &Error) -> Failure {
+fn edit_failure(store: &Store, path: &Path, e: &Error) -> Failure {
     refused(store, &path.to_string_lossy(), e)
 }
 
@@ -117,10 +122,10 @@ fn cannot(store: &Store, path: &Path, e: &Error) -> Failure {
 fn parent_and_name<'p>(store: &Store, path: &'p Path) -> Result<(Ino, &'p [u8])> {
     let above = path.parent().map_or(OsStr::new(""), Path::as_os_str);
     let bucket: Option<PathEntry> = find_exact(store, above)?;
-    let name = names(path.as_os_str()).pop();
+    let name = path_components(path.as_os_str()).pop();
     match (bucket, name) {
         (Some(bucket), Some(name)) => Ok((bucket.attr.ino, name)),
-        _ => Err(cannot(store, path, &Error::NotFound)),
+        _ => Err(edit_failure(store, path, &Error::NotFound)),
     }
 }
 
@@ -159,16 +164,16 @@ pub fn store_value(vfs: &Vfs, dir: Ino, name: &[u8], value: Arc<Content>) -> vfs
 
 /// Copies `entry` recursively to `name` in `dir`.
 pub fn copy_all(vfs: &Vfs, entry: &PathEntry, dir: Ino, name: &[u8]) -> vfs::Result<()> {
-    let mut left = vec![(entry.clone(), dir, name.to_vec())];
-    while let Some((entry, dir, name)) = left.pop() {
-        if let Some(value) = content(vfs, &entry)? {
+    let mut stack = vec![(entry.clone(), dir, name.to_vec())];
+    while let Some((entry, dir, name)) = stack.pop() {
+        if let Some(value) = read_value(vfs, &entry)? {
             store_value(vfs, dir, &name, Arc::new(value.into()))?;
             continue;
         }
-        let made = make_bucket(vfs, dir, &name)?.ino;
-        each_inside(vfs, &entry, &mut |inside| {
-            let name = inside.name.clone();
-            left.push((inside, made, name));
+        let new_bucket = make_bucket(vfs, dir, &name)?.ino;
+        for_each_child(vfs, &entry, &mut |child| {
+            let name = child.name.clone();
+            stack.push((child, new_bucket, name));
             true
         })?;
     }
@@ -178,29 +183,29 @@ pub fn copy_all(vfs: &Vfs, entry: &PathEntry, dir: Ino, name: &[u8]) -> vfs::Res
 /// Removes a key, or a bucket with all its content.
 pub fn remove_all(store: &Store, entry: PathEntry) -> vfs::Result<()> {
     /// Maximum number of entries in one listing.
-    const AT_ONCE: usize = 10_000;
+    const BATCH_LEN: usize = 10_000;
     let vfs = &*store.vfs();
-    let mut left = vec![entry];
-    while let Some(entry) = left.last().cloned() {
+    let mut stack = vec![entry];
+    while let Some(entry) = stack.last().cloned() {
         if !entry.is_bucket() {
             vfs.unlink(entry.dir, &entry.name)?;
-            left.pop();
+            stack.pop();
             continue;
         }
         // In a damaged database the listing below refuses to delete content that cannot be read.
         // The commit needs the check anyway, and reuses its result.
         if store.check().free.is_some() && vfs.drop_bucket(entry.dir, &entry.name)? {
-            left.pop();
+            stack.pop();
             continue;
         }
-        let before = left.len();
-        each_inside(vfs, &entry, &mut |inside| {
-            left.push(inside);
-            left.len() - before < AT_ONCE
+        let before = stack.len();
+        for_each_child(vfs, &entry, &mut |child| {
+            stack.push(child);
+            stack.len() - before < BATCH_LEN
         })?;
-        if left.len() == before {
+        if stack.len() == before {
             vfs.rmdir(entry.dir, &entry.name)?;
-            left.pop();
+            stack.pop();
         }
     }
     Ok(())
@@ -211,7 +216,7 @@ pub fn remove_all(store: &Store, entry: PathEntry) -> vfs::Result<()> {
 ///
 /// # Errors
 /// The file cannot be opened, or its path contains a link.
-pub fn open(path: &Path) -> Result<File> {
+pub fn open_without_symlinks(path: &Path) -> Result<File> {
     let flags = OFlags::NOFOLLOW | OFlags::CLOEXEC;
     #[cfg(target_os = "linux")]
     let opened = match openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS) {
@@ -226,8 +231,8 @@ pub fn open(path: &Path) -> Result<File> {
         .map_err(|e| unreadable(path, &e.into()))
 }
 
-fn read(path: &Path) -> Result<Vec<u8>> {
-    read_all(open(path)?).map_err(|e| unreadable(path, &e))
+fn read_file(path: &Path) -> Result<Vec<u8>> {
+    read_all(open_without_symlinks(path)?).map_err(|e| unreadable(path, &e))
 }
 
 /// Reads a value, up to one byte more than the limit, into a buffer of the exact size.

@@ -6,23 +6,24 @@ use super::path::PathEntry;
 use crate::vfs::{self, Vfs};
 
 /// Size of one read, in bytes.
-pub const PIECE: usize = 1 << 20;
+pub const PIECE_LEN: usize = 1 << 20;
 
 /// Returns the value of a key; `None` for a bucket.
-pub fn content(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Option<Vec<u8>>> {
+pub fn read_value(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Option<Vec<u8>>> {
     if entry.is_bucket() {
         return Ok(None);
     }
     let mut content = Vec::new();
-    each_piece(vfs, entry, &mut |piece| {
+    for_each_piece(vfs, entry, &mut |piece| {
         content.extend_from_slice(piece);
         Ok(())
     })
     .map(|_| Some(content))
 }
 
-/// Calls `each` with all pieces of a value, until it fails.
-pub fn each_piece(
+/// Calls `each` with all pieces of a value, until it fails. The outer error is that of the
+/// database, the inner one that of `each`.
+pub fn for_each_piece(
     vfs: &Vfs,
     entry: &PathEntry,
     each: &mut dyn FnMut(&[u8]) -> io::Result<()>,
@@ -30,8 +31,8 @@ pub fn each_piece(
     let mut offset = 0;
     loop {
         let read = |piece: &[u8]| each(piece).map(|()| piece.len());
-        match vfs.read(entry.attr.ino, offset, PIECE, read)? {
-            Ok(len) if len < PIECE => return Ok(Ok(())),
+        match vfs.read(entry.attr.ino, offset, PIECE_LEN, read)? {
+            Ok(len) if len < PIECE_LEN => return Ok(Ok(())),
             Ok(len) => offset += len as u64,
             Err(e) => return Ok(Err(e)),
         }

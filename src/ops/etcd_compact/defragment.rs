@@ -1,4 +1,4 @@
-//! The cure for a full etcd: MVCC compaction, defragmentation and the end of the NOSPACE alarm, in
+//! Frees space in a full etcd: compacts the MVCC history, defragments and clears NOSPACE, in
 //! one pass. Only the result is written, to a new file, so only the result needs disk space.
 
 use std::io;
@@ -39,10 +39,10 @@ impl Defragmentation<'_> {
         progress: &Progress,
     ) -> Result<u64, CommitError> {
         let new = copy::start_empty(output.unwrap_or(self.file.path()))?;
-        let is_right = |now: &Snapshot, _: &_| verify_same(self.base, now);
-        let disk = VerifyingDisk::empty(&new.file, &is_right, progress);
-        let each = progress.each(Phase::Compacting, self.plan.kept);
-        let meta = self.write_to(&disk, &mut || each());
+        let verify = |now: &Snapshot, _: &_| verify_same(self.base, now);
+        let disk = VerifyingDisk::empty(&new.file, &verify, progress);
+        let tick = progress.each(Phase::Compacting, self.plan.kept);
+        let meta = self.write_to(&disk, &mut || tick());
         let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
         if self.base.map().has_lost_since(0) {
             return Err(Error::lost().into());

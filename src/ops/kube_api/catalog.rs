@@ -19,7 +19,7 @@ use crate::k8s::resources::{Resource, directory_of, full_name};
 use crate::k8s::schema::Schema;
 
 /// The resources of `kubectl get all`.
-const ALL: [&str; 10] = [
+const CATEGORY_ALL: [&str; 10] = [
     "pods",
     "replicationcontrollers",
     "services",
@@ -33,9 +33,9 @@ const ALL: [&str; 10] = [
 ];
 
 /// The group that serves the core group's Events a second time.
-const EVENTS: &str = "events.k8s.io";
+const EVENTS_GROUP: &str = "events.k8s.io";
 
-/// The fields of a core Event that have another name in [`EVENTS`].
+/// The fields of a core Event that have another name in [`EVENTS_GROUP`].
 const EVENT_FIELDS: [(&str, &str); 7] = [
     ("involvedObject", "regarding"),
     ("message", "note"),
@@ -49,7 +49,7 @@ const EVENT_FIELDS: [(&str, &str); 7] = [
 /// A served resource.
 #[derive(Debug, Clone)]
 pub struct Entry {
-    /// Its names.
+    /// The names of the resource.
     pub resource: Resource,
     pub singular: String,
     pub list_kind: String,
@@ -84,21 +84,21 @@ pub fn read(objects: &Objects) -> Vec<Entry> {
     let mut resources = Resource::built_in().to_vec();
     let events = Resource::of_kind("v1", "Event").cloned();
     resources.extend(events.map(|events| Resource {
-        group: EVENTS.to_owned(),
+        group: EVENTS_GROUP.to_owned(),
         ..events
     }));
     let mut entries: Vec<Entry> = resources
         .into_iter()
-        .map(|resource| built_in(objects, resource, &served))
+        .map(|resource| built_in_entry(objects, resource, &served))
         .collect();
     let definitions = objects.prefix("apiextensions.k8s.io/customresourcedefinitions");
     for position in objects.range(&definitions) {
         match objects.read(position) {
-            Ok(definition) => entries.extend(custom(objects, &definition)),
+            Ok(definition) => entries.extend(custom_entry(objects, &definition)),
             Err(e) => log::warn!("a CustomResourceDefinition is skipped: {e}"),
         }
     }
-    let others = undeclared(objects, &entries);
+    let others = undeclared_entries(objects, &entries);
     entries.extend(others);
     entries.retain(|entry| !entry.versions.is_empty());
     entries
@@ -134,7 +134,7 @@ impl Entry {
         match self.conversion {
             Conversion::Webhook => return Err(object),
             Conversion::Rename => {}
-            Conversion::BuiltIn if self.resource.group == EVENTS => {
+            Conversion::BuiltIn if self.resource.group == EVENTS_GROUP => {
                 for (core, renamed) in EVENT_FIELDS {
                     if let Some(field) = object.take(core)
                         && field.as_text() != Some("")
@@ -156,7 +156,7 @@ impl Entry {
 
     /// Chooses the versions to offer, from those that the cluster `served` and from `samples`, one
     /// object for each stored version.
-    fn offered(&self, mut served: Vec<String>, samples: &[Node]) -> Vec<String> {
+    fn choose_versions(&self, mut served: Vec<String>, samples: &[Node]) -> Vec<String> {
         let group = &self.resource.group;
         let fits = |sample: &Node, version: &str| {
             self.convert(sample.clone(), &join(group, version)).is_ok()
@@ -178,8 +178,9 @@ impl Entry {
 
 /// Returns one object for each version that is stored below `prefix`. Of the objects that are
 /// encrypted or not protobuf only the first is looked at, because each would have to be decoded.
-fn samples(objects: &Objects, prefix: &str) -> Vec<Node> {
+fn sample_objects(objects: &Objects, prefix: &str) -> Vec<Node> {
     let mut seen = BTreeSet::new();
+    // `seen` records each version, so only its first object passes the filter.
     let is_new = |&position: &usize| {
         let value = objects.stored(position).map_or(&[][..], |kv| kv.value);
         seen.insert(
@@ -188,20 +189,21 @@ fn samples(objects: &Objects, prefix: &str) -> Vec<Node> {
                 .ok(),
         )
     };
-    let positions = objects.range(prefix).filter(is_new);
-    positions
+    objects
+        .range(prefix)
+        .filter(is_new)
         .filter_map(|position| objects.read(position).ok())
         .collect()
 }
 
-fn built_in(objects: &Objects, resource: Resource, discovery: &Discovery) -> Entry {
+fn built_in_entry(objects: &Objects, resource: Resource, discovery: &Discovery) -> Entry {
     let prefix = objects.prefix(&resource.directory);
     let is_namespaced = resource.is_namespaced();
     let mut entry = Entry::new(resource, prefix, is_namespaced);
     let Resource {
         name, group, kind, ..
     } = &entry.resource;
-    if ALL.contains(&&**name) {
+    if CATEGORY_ALL.contains(&&**name) {
         entry.categories.push("all".to_owned());
     }
     // The schema has only the kinds that are stored as protobuf.
@@ -214,9 +216,9 @@ fn built_in(objects: &Objects, resource: Resource, discovery: &Discovery) -> Ent
         .filter(has_kind)
         .map(str::to_owned)
         .collect();
-    let mut offered = entry.offered(served, &samples(objects, &entry.prefix));
+    let mut offered = entry.choose_versions(served, &sample_objects(objects, &entry.prefix));
     // Objects that cannot be read must give an error, not an unknown resource.
-    if offered.is_empty() && !objects.range(&entry.prefix).is_empty() && group != EVENTS {
+    if offered.is_empty() && !objects.range(&entry.prefix).is_empty() && group != EVENTS_GROUP {
         offered.push("v1".to_owned());
     }
     let versions = offered
@@ -227,13 +229,16 @@ fn built_in(objects: &Objects, resource: Resource, discovery: &Discovery) -> Ent
 }
 
 /// Returns the resource that a CRD defines.
-fn custom(objects: &Objects, definition: &Node) -> Option<Entry> {
+fn custom_entry(objects: &Objects, definition: &Node) -> Option<Entry> {
     let definition = convert(Schema::get(), definition, "apiextensions.k8s.io/v1")?;
     let spec = definition.get("spec")?;
     let name = |name| spec.text_at(&["names", name]).to_owned();
     let names = |name| {
-        let items = spec.items_at(&["names", name]).iter();
-        items.filter_map(Node::as_text).map(str::to_owned).collect()
+        spec.items_at(&["names", name])
+            .iter()
+            .filter_map(Node::as_text)
+            .map(str::to_owned)
+            .collect()
     };
     let group = spec.get("group")?.as_text()?;
     let resource = Resource {
@@ -270,7 +275,7 @@ fn custom(objects: &Objects, definition: &Node) -> Option<Entry> {
         .filter(is_served)
         .map(version_name)
         .collect();
-    for offered in entry.offered(served, &samples(objects, &entry.prefix)) {
+    for offered in entry.choose_versions(served, &sample_objects(objects, &entry.prefix)) {
         let version = versions
             .iter()
             .find(|version| version_name(version) == offered);
@@ -283,14 +288,16 @@ fn custom(objects: &Objects, definition: &Node) -> Option<Entry> {
 
 /// Returns the resources that have objects but are not among the `declared` ones: OpenShift's own
 /// kinds, and custom resources whose CRD is gone. Each is described by its first object.
-fn undeclared(objects: &Objects, declared: &[Entry]) -> Vec<Entry> {
+fn undeclared_entries(objects: &Objects, declared: &[Entry]) -> Vec<Entry> {
     let declared: BTreeSet<&str> = declared.iter().map(|entry| &*entry.prefix).collect();
     let mut entries = Vec::new();
     for root in &objects.roots {
         let mut positions = objects.range(root);
         while let Some(position) = positions.next() {
-            let below = objects.stored(position).ok();
-            let below = below.and_then(|kv| kv.key.get(root.len()..));
+            let below = objects
+                .stored(position)
+                .ok()
+                .and_then(|kv| kv.key.get(root.len()..));
             // `ObjectKey` expects a root of one segment.
             let key = [b"/-/", below.unwrap_or_default()].concat();
             let Some(key) = ObjectKey::of(&key) else {
@@ -301,7 +308,7 @@ fn undeclared(objects: &Objects, declared: &[Entry]) -> Vec<Entry> {
             if !declared.contains(&*prefix)
                 && let Ok(object) = objects.read(position)
             {
-                entries.extend(of_object(&object, &key, prefix));
+                entries.extend(entry_from_object(&object, &key, prefix));
             }
         }
     }
@@ -310,7 +317,7 @@ fn undeclared(objects: &Objects, declared: &[Entry]) -> Vec<Entry> {
 
 /// Describes the resource of an object. Returns `None` for a built-in kind in another directory,
 /// which kube-apiserver uses for itself.
-fn of_object(object: &Node, key: &ObjectKey<'_>, prefix: String) -> Option<Entry> {
+fn entry_from_object(object: &Node, key: &ObjectKey<'_>, prefix: String) -> Option<Entry> {
     let (api_version, kind) = (object.text_at(&["apiVersion"]), object.text_at(&["kind"]));
     let (group, version) = split(api_version);
     if group.is_empty() || Resource::of_kind(api_version, kind).is_some() {

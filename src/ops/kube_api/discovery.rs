@@ -23,20 +23,23 @@ pub fn document(entries: &[Arc<Entry>], path: &[&str]) -> Option<Value> {
             names.retain(|name| seen.insert(name));
             let groups: Value = names
                 .iter()
-                .filter_map(|name| group(entries, name))
+                .filter_map(|name| group_document(entries, name))
                 .collect();
             Some(json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}))
         }
-        ["apis", name] => group(entries, name),
-        ["api", version] => resources(entries, "", version),
-        ["apis", name, version] => resources(entries, name, version),
+        ["apis", name] => group_document(entries, name),
+        ["api", version] => resource_list(entries, "", version),
+        ["apis", name, version] => resource_list(entries, name, version),
         _ => None,
     }
 }
 
-fn group(entries: &[Arc<Entry>], name: &str) -> Option<Value> {
-    let entries = entries.iter().filter(|entry| entry.resource.group == name);
-    let mut versions: Vec<&String> = entries.flat_map(|entry| entry.versions.keys()).collect();
+fn group_document(entries: &[Arc<Entry>], name: &str) -> Option<Value> {
+    let mut versions: Vec<&String> = entries
+        .iter()
+        .filter(|entry| entry.resource.group == name)
+        .flat_map(|entry| entry.versions.keys())
+        .collect();
     versions.sort_by_key(|version| (Reverse(rank(version)), *version));
     versions.dedup();
     let describe = |version| json!({"groupVersion": join(name, version), "version": version});
@@ -48,7 +51,7 @@ fn group(entries: &[Arc<Entry>], name: &str) -> Option<Value> {
                 "preferredVersion": versions.first()?, "versions": versions}))
 }
 
-fn resources(entries: &[Arc<Entry>], group: &str, version: &str) -> Option<Value> {
+fn resource_list(entries: &[Arc<Entry>], group: &str, version: &str) -> Option<Value> {
     let is_in =
         |entry: &&Arc<Entry>| entry.resource.group == group && entry.versions.contains_key(version);
     let resources = entries.iter().filter(is_in).map(|entry| {

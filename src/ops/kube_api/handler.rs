@@ -22,7 +22,7 @@ use crate::k8s::object;
 use crate::view::visible;
 
 /// The subresources that a kubelet or a pod would answer.
-const LIVE: [&str; 5] = ["log", "exec", "attach", "portforward", "proxy"];
+const LIVE_SUBRESOURCES: [&str; 5] = ["log", "exec", "attach", "portforward", "proxy"];
 
 /// The Kubernetes API of one revision.
 pub struct Api {
@@ -110,19 +110,19 @@ impl Api {
             return Err(Status::impersonation());
         }
         if Api::needs_body(request) {
-            return access_review(body);
+            return answer_access_review(body);
         }
-        let segments = request
+        let segments: Vec<_> = request
             .uri
             .path()
             .split('/')
-            .filter(|segment| !segment.is_empty());
-        let segments = segments.map(|segment| percent_decode_str(segment).decode_utf8_lossy());
-        let segments: Vec<_> = segments.collect();
+            .filter(|segment| !segment.is_empty())
+            .map(|segment| percent_decode_str(segment).decode_utf8_lossy())
+            .collect();
         let path: Vec<&str> = segments.iter().map(|segment| &**segment).collect();
         let target = Target::of(&path);
         let subresource = target.and_then(|target| target.subresource);
-        if let Some(live) = subresource.filter(|name| LIVE.contains(name)) {
+        if let Some(live) = subresource.filter(|name| LIVE_SUBRESOURCES.contains(name)) {
             return Err(Status::needs_cluster(live));
         }
         if request.method != Method::GET && request.method != Method::HEAD {
@@ -130,9 +130,9 @@ impl Api {
         }
         self.objects.verify_intact()?;
         let Some(target) = target else {
-            return self.document(&path);
+            return self.answer_document(&path);
         };
-        let entry = self.entry(&target).ok_or_else(Status::unknown_path)?;
+        let entry = self.find_entry(&target).ok_or_else(Status::unknown_path)?;
         let query = Query::parse(request.uri.query().unwrap_or_default());
         let accept = request
             .headers
@@ -155,7 +155,7 @@ impl Api {
     }
 
     /// Answers a path that names no resource.
-    fn document(&self, path: &[&str]) -> Result<Reply, Status> {
+    fn answer_document(&self, path: &[&str]) -> Result<Reply, Status> {
         match path {
             ["healthz" | "livez" | "readyz"] => Ok(Reply {
                 content_type: "text/plain",
@@ -178,7 +178,7 @@ impl Api {
         }
     }
 
-    fn entry(&self, target: &Target<'_>) -> Option<&Arc<Entry>> {
+    fn find_entry(&self, target: &Target<'_>) -> Option<&Arc<Entry>> {
         let entry = self.catalog().iter().find(|entry| {
             (&*entry.resource.group, &*entry.resource.name) == (target.group, target.plural)
                 && entry.versions.contains_key(target.version)
@@ -201,11 +201,13 @@ impl Api {
     ) -> Result<Reply, Status> {
         let objects = &self.objects;
         let name = target.name.unwrap_or_default();
-        let position = objects.index.find(&objects.snapshot, key.as_bytes());
-        let position = position.map_err(|_| {
-            let message = format!("{} {name:?} not found", entry.full_name());
-            Status::new(StatusCode::NOT_FOUND, message)
-        })?;
+        let position = objects
+            .index
+            .find(&objects.snapshot, key.as_bytes())
+            .map_err(|_| {
+                let message = format!("{} {name:?} not found", entry.full_name());
+                Status::new(StatusCode::NOT_FOUND, message)
+            })?;
         let stored = objects.read(position)?;
         if table.is_some() {
             let one = position..position + 1;
@@ -221,8 +223,7 @@ impl Api {
             return Reply::of(listing);
         }
         // A typed client would read another version as an empty object, so this is an error.
-        let object = entry.convert(stored, &join(target.group, target.version));
-        let object = object.map_err(|stored| {
+        let object = entry.convert(stored, &join(target.group, target.version)).map_err(|stored| {
             let api_version = stored.text_at(&["apiVersion"]);
             let (group, version) = split(api_version);
             let scope = target
@@ -303,14 +304,15 @@ impl Api {
 }
 
 /// Answers a SelfSubjectAccessReview, which k9s and `kubectl auth can-i` send: reads are allowed.
-fn access_review(body: &[u8]) -> Result<Reply, Status> {
+fn answer_access_review(body: &[u8]) -> Result<Reply, Status> {
     let invalid = || Status::bad_request("the body is not a SelfSubjectAccessReview");
     let review = object::read(body).ok_or_else(invalid)?;
-    let attributes = ["resourceAttributes", "nonResourceAttributes"].into_iter();
-    let mut attributes = attributes.filter_map(|name| review.at(&["spec", name]));
+    let mut attributes = ["resourceAttributes", "nonResourceAttributes"]
+        .into_iter()
+        .filter_map(|name| review.at(&["spec", name]));
     let attributes = attributes.next().ok_or_else(invalid)?;
     let is_allowed = matches!(attributes.text_at(&["verb"]), "get" | "list" | "watch")
-        && !LIVE.contains(&attributes.text_at(&["subresource"]));
+        && !LIVE_SUBRESOURCES.contains(&attributes.text_at(&["subresource"]));
     let answer = json!({"kind": "SelfSubjectAccessReview", "apiVersion": "authorization.k8s.io/v1",
                         "metadata": {}, "spec": {}, "status": {"allowed": is_allowed}});
     Ok(Reply::new(StatusCode::CREATED, answer))

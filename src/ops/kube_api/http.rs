@@ -64,8 +64,10 @@ impl Server {
 
     /// Serves `api` on this thread until `end` completes, and then closes every connection.
     pub fn serve_until<T>(self, api: Api, secret: Secret, end: impl Future<Output = T>) -> T {
-        self.runtime
-            .spawn(accept(self.listener, Arc::new(Shared { api, secret })));
+        self.runtime.spawn(accept_connections(
+            self.listener,
+            Arc::new(Shared { api, secret }),
+        ));
         self.runtime.block_on(end)
     }
 }
@@ -76,7 +78,7 @@ struct Shared {
     secret: Secret,
 }
 
-async fn accept(listener: TcpListener, shared: Arc<Shared>) {
+async fn accept_connections(listener: TcpListener, shared: Arc<Shared>) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             sleep(ACCEPT_PAUSE).await;
@@ -102,21 +104,22 @@ async fn respond(api: &Api, secret: &Secret, request: Request<Incoming>) -> Resp
     let (request, body) = request.into_parts();
     let authorization = request.headers.get(AUTHORIZATION);
     if !authorization.is_some_and(|value| secret.is_in(value.as_bytes())) {
-        let mut response = response(Reply::new(StatusCode::UNAUTHORIZED, ""));
+        let mut response = build_response(Reply::new(StatusCode::UNAUTHORIZED, ""));
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(CONNECTION, close);
         return response;
     }
-    let body = read(body, Api::needs_body(&request)).await;
-    let reply = body.and_then(|body| api.answer(&request, &body));
-    let reply = reply.unwrap_or_else(Reply::from);
+    let body = read_body(body, Api::needs_body(&request)).await;
+    let reply = body
+        .and_then(|body| api.answer(&request, &body))
+        .unwrap_or_else(Reply::from);
     log::debug!("{} {}: {}", request.method, request.uri, reply.code);
-    response(reply)
+    build_response(reply)
 }
 
 /// Reads a body, or discards it unless it `is_needed`. A client that is cut off while it sends a
 /// manifest reports a broken connection instead of the refusal.
-async fn read(mut body: Incoming, is_needed: bool) -> Result<Vec<u8>, Status> {
+async fn read_body(mut body: Incoming, is_needed: bool) -> Result<Vec<u8>, Status> {
     /// kube-apiserver's limit for a request body.
     const MAX_DISCARDED: usize = 3 << 20;
     let limit = if is_needed {
@@ -148,7 +151,7 @@ async fn read(mut body: Incoming, is_needed: bool) -> Result<Vec<u8>, Status> {
     Ok(kept)
 }
 
-fn response(reply: Reply) -> Response<Chunks> {
+fn build_response(reply: Reply) -> Response<Chunks> {
     let mut response = Response::new(Chunks {
         start: reply.start.into(),
         rest: reply.rest,
@@ -187,8 +190,9 @@ impl Body for Chunks {
         }
         if let Some(listing) = self.rest.as_mut().filter(|rest| !rest.is_finished()) {
             // The status is sent already, so an error can only break the connection.
-            let chunk = listing.next_chunk();
-            let chunk = chunk.inspect_err(|e| log::error!("a list was cut off: {e}"));
+            let chunk = listing
+                .next_chunk()
+                .inspect_err(|e| log::error!("a list was cut off: {e}"));
             return Poll::Ready(Some(chunk.map(|chunk| Frame::data(chunk.into()))));
         }
         if let Some(idle) = &mut self.idle {

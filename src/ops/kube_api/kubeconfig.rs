@@ -3,7 +3,8 @@
 //! client-go sends the credentials of a kubeconfig only over TLS. But Go's HTTP client sends the
 //! user and password of a URL as basic authentication over any connection, and masks the password
 //! in its errors. So the secret is part of the server's URL. The Python client does the opposite:
-//! it ignores that part of the URL, and sends the token of the kubeconfig. So the secret is both.
+//! it ignores that part of the URL, and sends the token of the kubeconfig. So the secret is
+//! also the token.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -30,7 +31,7 @@ impl Secret {
     /// # Errors
     /// `/dev/urandom` cannot be read.
     pub fn new() -> io::Result<Secret> {
-        random::<32>().map(Secret)
+        random_hex::<32>().map(Secret)
     }
 
     /// Returns true if the value of an `Authorization` header has the secret.
@@ -50,7 +51,7 @@ impl Secret {
 }
 
 /// Returns `N` random bytes in hex.
-fn random<const N: usize>() -> io::Result<String> {
+fn random_hex<const N: usize>() -> io::Result<String> {
     let mut bytes = [0; N];
     File::open("/dev/urandom")?.read_exact(&mut bytes)?;
     Ok(hex::encode(&bytes))
@@ -66,7 +67,8 @@ impl PrivateDirectory {
     /// Any I/O error.
     pub fn create(parent: &Path) -> io::Result<PrivateDirectory> {
         // The command may change its working directory.
-        let path = std::path::absolute(parent)?.join(format!("boltfs-shell-{}", random::<8>()?));
+        let path =
+            std::path::absolute(parent)?.join(format!("boltfs-shell-{}", random_hex::<8>()?));
         DirBuilder::new().mode(0o700).create(&path)?;
         Ok(PrivateDirectory(path))
     }
@@ -104,7 +106,7 @@ impl Drop for PrivateDirectory {
 }
 
 /// Returns the kubeconfig for the server at `address`.
-pub fn text(address: SocketAddr, Secret(secret): &Secret) -> String {
+pub fn render(address: SocketAddr, Secret(secret): &Secret) -> String {
     format!(
         "\
 apiVersion: v1

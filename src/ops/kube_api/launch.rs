@@ -51,7 +51,7 @@ const SCRIPTS: [(&str, &str); 7] = [
 /// The means by which the clients of a command are kept on the database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Guard {
-    /// The command is no shell, and inherits the environment.
+    /// The command is not a shell, and inherits the environment.
     Environment,
     /// The command is a shell whose startup files are read and then overruled.
     StartupFiles,
@@ -78,8 +78,9 @@ impl Launch {
     /// # Errors
     /// A file cannot be written.
     pub fn prepare(given: &[OsString], directory: &PrivateDirectory) -> io::Result<Launch> {
-        let shell = env::var_os("SHELL").filter(|shell| !shell.is_empty());
-        let shell = shell.unwrap_or_else(|| "/bin/sh".into());
+        let shell = env::var_os("SHELL")
+            .filter(|shell| !shell.is_empty())
+            .unwrap_or_else(|| "/bin/sh".into());
         let (program, arguments) = given.split_first().unwrap_or((&shell, &[]));
         let files = FILES.map(|(name, file)| (name, directory.path().join(file).into()));
         let switches = SWITCHES.map(|(name, value)| (name, value.into()));
@@ -100,16 +101,16 @@ impl Launch {
                     let script = include_str!("startup/rc.zsh");
                     directory.write(file, &format!("boltfs_file={file}\n{script}"))?;
                 }
-                launch.redirect("ZDOTDIR", directory.path());
+                launch.redirect_startup_files("ZDOTDIR", directory.path());
             }
-            "fish" => launch.insert("-C", "source $BOLTFS_SHELL_DIR/rc.fish".into()),
+            "fish" => launch.insert_option("-C", "source $BOLTFS_SHELL_DIR/rc.fish".into()),
             // No option makes these shells read a file after the profile.
             "bash" | "sh" | "ash" | "dash" | "ksh" | "mksh" if is_login || has_rc_file => {
                 launch.guard = Guard::Unsure;
             }
-            "bash" => launch.insert("--rcfile", directory.path().join("rc.bash").into()),
+            "bash" => launch.insert_option("--rcfile", directory.path().join("rc.bash").into()),
             "sh" | "ash" | "dash" | "ksh" | "mksh" => {
-                launch.redirect("ENV", &directory.path().join("rc.sh"));
+                launch.redirect_startup_files("ENV", &directory.path().join("rc.sh"));
             }
             "sudo" | "doas" | "su" | "runuser" | "tmux" | "screen" | "csh" | "tcsh" | "nu" => {
                 launch.guard = Guard::Unsure;
@@ -128,18 +129,20 @@ impl Launch {
 
     /// Returns the variables to set, and with `None` those to remove.
     pub fn environment(&self) -> Vec<(&str, Option<&OsStr>)> {
-        let set = self.variables.iter();
-        let set = set.map(|(name, value)| (*name, Some(value.as_os_str())));
-        set.chain(OVERRIDES.map(|name| (name, None))).collect()
+        self.variables
+            .iter()
+            .map(|(name, value)| (*name, Some(value.as_os_str())))
+            .chain(OVERRIDES.map(|name| (name, None)))
+            .collect()
     }
 
     /// Inserts an option before the user's arguments.
-    fn insert(&mut self, option: &str, value: OsString) {
+    fn insert_option(&mut self, option: &str, value: OsString) {
         self.command.splice(1..1, [option.into(), value]);
     }
 
     /// Points the variable that locates the startup files at ours, which get its former value.
-    fn redirect(&mut self, name: &'static str, path: &Path) {
+    fn redirect_startup_files(&mut self, name: &'static str, path: &Path) {
         let former = env::var_os(name).unwrap_or_default();
         self.variables
             .extend([("BOLTFS_SHELL_RC", former), (name, path.into())]);
@@ -152,9 +155,11 @@ fn is_option(argument: &OsString) -> bool {
 
 /// Returns true if the options of a shell have this one-letter flag, alone or with others.
 fn has_flag(arguments: &[OsString], flag: char) -> bool {
-    let options = arguments.iter().take_while(|argument| is_option(argument));
-    let mut options = options.filter_map(|option| option.to_str());
-    options.any(|option| !option.starts_with("--") && option.contains(flag))
+    arguments
+        .iter()
+        .take_while(|argument| is_option(argument))
+        .filter_map(|option| option.to_str())
+        .any(|option| !option.starts_with("--") && option.contains(flag))
 }
 
 /// Writes the scripts, and the files that restore the variables in a POSIX shell and in fish.

@@ -122,7 +122,7 @@ impl Listing {
     pub fn next_chunk(&mut self) -> Result<String, Status> {
         let mut out = String::new();
         if self.shape == Shape::List && self.written == 0 {
-            self.open(&mut out);
+            self.write_head(&mut out);
         }
         while out.len() < CHUNK || self.written == 0 {
             if self.limit == Some(self.written) {
@@ -147,13 +147,14 @@ impl Listing {
     }
 
     /// Writes a list or a table up to the opening bracket of its items.
-    fn open(&self, out: &mut String) {
+    fn write_head(&self, out: &mut String) {
         let head = match &self.table {
             Some(table) => json!({"kind": "Table", "apiVersion": table.api_version,
                                   "columnDefinitions": table.columns.definitions(), "rows": []}),
             None => json!({"kind": self.entry.list_kind, "apiVersion": self.api_version,
                            "items": []}),
         };
+        // The empty array is the last member, so trimming the closing brackets leaves it open.
         out.push_str(head.to_string().trim_end_matches([']', '}']));
     }
 
@@ -177,11 +178,13 @@ impl Listing {
             .table
             .as_ref()
             .map(|table| table.columns.cells(&stored, table.now));
-        let object = self.entry.convert(stored, &self.api_version);
-        let object = object.unwrap_or_else(|stored| {
-            self.unconverted = Some(stored.text_at(&["apiVersion"]).to_owned());
-            stored
-        });
+        let object = self
+            .entry
+            .convert(stored, &self.api_version)
+            .unwrap_or_else(|stored| {
+                self.unconverted = Some(stored.text_at(&["apiVersion"]).to_owned());
+                stored
+            });
         if !self.fields.matches(&object) {
             return Ok(());
         }
@@ -194,7 +197,7 @@ impl Listing {
             (None, _) => write(out, &object),
             (Some((table, cells)), Shape::List) => table.write_row(out, &cells, &object),
             (Some((table, cells)), Shape::Events) => {
-                self.open(out);
+                self.write_head(out);
                 table.write_row(out, &cells, &object);
                 let version = object.text_at(&["metadata", "resourceVersion"]);
                 out.push_str(&format!(

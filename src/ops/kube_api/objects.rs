@@ -22,11 +22,11 @@ use crate::view::visible;
 pub struct Objects {
     /// The database.
     pub snapshot: Snapshot,
-    /// Its live keys at the served revision.
+    /// The live keys at the served revision.
     pub index: Index,
     /// The keyring for objects that are encrypted at rest.
     pub keys: Arc<EncryptionKeys>,
-    /// The key prefixes of the cluster, as [`roots`] returns them.
+    /// The key prefixes of the cluster, as [`find_roots`] returns them.
     pub roots: Vec<String>,
     /// The revisions that were rebuilt from the WAL, if the served one is among them.
     pub rebuilt: Option<Arc<HistoryRange>>,
@@ -41,7 +41,7 @@ pub struct Objects {
 ///
 /// # Errors
 /// The database has no Kubernetes objects there, or has several clusters and none is `given`.
-pub fn roots(snapshot: &Snapshot, index: &Index, given: Option<&str>) -> Result<Vec<String>> {
+pub fn find_roots(snapshot: &Snapshot, index: &Index, given: Option<&str>) -> Result<Vec<String>> {
     let has_keys = |root: &String| !index.range(snapshot, root.as_bytes()).is_empty();
     let mut roots = match given {
         Some(given) => {
@@ -89,8 +89,10 @@ impl Objects {
     /// Returns the key prefix of a resource directory, below the first root that has keys in it.
     pub(super) fn prefix(&self, directory: &str) -> String {
         let prefixes = || self.roots.iter().map(|root| format!("{root}{directory}/"));
-        let used = prefixes().find(|prefix| !self.range(prefix).is_empty());
-        used.or_else(|| prefixes().next()).unwrap_or_default()
+        prefixes()
+            .find(|prefix| !self.range(prefix).is_empty())
+            .or_else(|| prefixes().next())
+            .unwrap_or_default()
     }
 
     /// Returns the positions of the keys that start with `prefix`.
@@ -100,7 +102,9 @@ impl Objects {
 
     /// Returns the stored key and value at a position of the index.
     pub(super) fn stored(&self, position: usize) -> Result<KeyValue<'_>, Status> {
-        self.index.get(&self.snapshot, position).ok_or_else(lost)
+        self.index
+            .get(&self.snapshot, position)
+            .ok_or_else(file_lost_error)
     }
 
     /// Returns the object at a position, in its stored version and with its `resourceVersion`.
@@ -130,7 +134,7 @@ impl Objects {
     /// Fails if the file has lost bytes since it was opened: the memory map shows zeros there.
     pub(super) fn verify_intact(&self) -> Result<(), Status> {
         if self.snapshot.map().has_lost_since(0) {
-            return Err(lost());
+            return Err(file_lost_error());
         }
         Ok(())
     }
@@ -143,13 +147,15 @@ impl Objects {
                 .to_owned()
         });
         let is_asked = |key: &[u8]| key.starts_with(prefix.as_bytes());
-        let rebuilt = self.rebuilt.as_ref();
-        let unknown = rebuilt.and_then(|range| range.unknown(self.index.revision(), is_asked));
+        let unknown = self
+            .rebuilt
+            .as_ref()
+            .and_then(|range| range.unknown(self.index.revision(), is_asked));
         damage.into_iter().chain(unknown).collect()
     }
 }
 
-fn lost() -> Status {
+fn file_lost_error() -> Status {
     Status::unreadable(
         "the database file was truncated, or its disk has failed, while it was being served. Look \
          for damage: boltfs check DB",

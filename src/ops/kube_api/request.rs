@@ -84,6 +84,7 @@ impl Query {
 /// # Errors
 /// The client accepts neither in JSON.
 pub fn table_version(accept: &str) -> Result<Option<&'static str>, Status> {
+    // The closure returns `None` to skip a media range, and `Some(None)` to choose plain objects.
     let choice = accept.split(',').find_map(|range| {
         let mut parts = range.split(';').map(str::trim);
         if !matches!(

@@ -19,10 +19,10 @@ use crate::store::recovery::refuse_if_journal_exists;
 /// The file cannot be created, or a journal has edits for an earlier file of that name.
 pub fn create(path: &Path, spool: &Spool) -> Result<()> {
     refuse_if_journal_exists(path)?;
-    write(path, spool).map_err(|e| copy::failed(path, &e))
+    write_database(path, spool).map_err(|e| copy::failed(path, &e))
 }
 
-fn write(path: &Path, spool: &Spool) -> std::result::Result<(), CommitError> {
+fn write_database(path: &Path, spool: &Spool) -> std::result::Result<(), CommitError> {
     let new = copy::start_empty(path)?;
     let shape = Shape {
         // bbolt also uses the page size of the system.
@@ -39,15 +39,15 @@ fn write(path: &Path, spool: &Spool) -> std::result::Result<(), CommitError> {
         .file
         .map()
         .map_err(|e| Error::io("map the new file", e))?;
-    let has_all = |_: &Snapshot, report: &Report| {
-        let found = &report.counts;
-        if (found.buckets + found.inline_buckets, found.keys) == (buckets, keys) {
+    let verify_counts = |_: &Snapshot, report: &Report| {
+        let counts = &report.counts;
+        if (counts.buckets + counts.inline_buckets, counts.keys) == (buckets, keys) {
             return Ok(());
         }
         Err("the numbers of keys and buckets differ from the input".to_owned())
     };
     let written = Snapshot::open(map, OpenOptions::default())?;
-    prove(&written, &has_all, &progress)?;
+    prove(&written, &verify_counts, &progress)?;
     new.unnamed.put(Replace::Nothing).map_err(|e| {
         let (PutError::Not(e) | PutError::Unknown(e)) = e;
         Error::io("give the new file its name", e).into()

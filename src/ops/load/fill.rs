@@ -57,21 +57,21 @@ pub fn stage(store: &Store, spool: Spool) -> Result<()> {
         streams,
         kept_sequences: 0,
     };
-    let mut open = vec![Level {
+    let mut stack = vec![Level {
         key: &[],
         ino: Ino::ROOT,
         base: Some(vfs.snapshot().root()),
         records: spool.root(),
     }];
-    while let Some(level) = open.last_mut() {
+    while let Some(level) = stack.last_mut() {
         let Some(record) = level.records.next() else {
-            open.pop();
+            stack.pop();
             continue;
         };
         let record = record.map_err(|e| cannot_spool(&e))?;
-        match stager.record(level, record) {
-            Ok(below) => open.extend(below),
-            Err(refusal) => return Err(failure(store, &spool, &open, record, refusal)),
+        match stager.stage_record(level, record) {
+            Ok(below) => stack.extend(below),
+            Err(refusal) => return Err(staging_failure(store, &spool, &stack, record, refusal)),
         }
     }
     if stager.kept_sequences > 0 {
@@ -87,14 +87,14 @@ pub fn stage(store: &Store, spool: Spool) -> Result<()> {
     Ok(())
 }
 
-fn failure(
+fn staging_failure(
     store: &Store,
     spool: &Spool,
-    open: &[Level<'_>],
+    stack: &[Level<'_>],
     record: Record<'_>,
     refusal: Refusal,
 ) -> Failure {
-    let above = open.iter().skip(1).map(|level| level.key);
+    let above = stack.iter().skip(1).map(|level| level.key);
     let keys: Vec<_> = above.chain([record.key]).collect();
     let path = name::path(keys.into_iter());
     match refusal {
@@ -119,7 +119,7 @@ struct Stager<'a> {
 
 impl<'a> Stager<'a> {
     /// Stages one record of `level`. Returns the bucket whose records come next, if any.
-    fn record(
+    fn stage_record(
         &mut self,
         level: &Level<'a>,
         record: Record<'a>,
@@ -152,7 +152,7 @@ impl<'a> Stager<'a> {
         let ino = vfs.bucket_by_key(level.ino, key)?;
         let current = base.map_or(0, |base| base.sequence());
         match record.kind.sequence() {
-            // For a new bucket, 0 too is a choice, which the commit must not take for a loss.
+            // A new bucket gets even the sequence 0, so that the commit does not report it as lost.
             Some(sequence) if sequence > current || base.is_none() => {
                 vfs.set_sequence(ino, sequence)?;
             }
@@ -164,7 +164,7 @@ impl<'a> Stager<'a> {
             key,
             ino,
             base,
-            records: record.inside(),
+            records: record.children(),
         }))
     }
 
@@ -187,12 +187,13 @@ fn with_content<'a>(edits: Edits<'a>, mut records: Records<'a>) -> Edits<'a> {
         let Edit::Bucket(mut bucket) = edit else {
             return Ok((key, edit));
         };
-        let record = records.find(|record| !matches!(record, Ok(record) if *record.key != *key));
-        let record = record.ok_or_else(|| bolt::Error::other("a bucket is not in the input"))??;
+        let record = records
+            .find(|record| !matches!(record, Ok(record) if *record.key != *key))
+            .ok_or_else(|| bolt::Error::other("a bucket is not in the input"))??;
         if matches!(bucket.source, Source::New) {
             return Ok((key, record.edit()));
         }
-        bucket.edits = with_content(bucket.edits, record.inside());
+        bucket.edits = with_content(bucket.edits, record.children());
         Ok((key, Edit::Bucket(bucket)))
     }))
 }

@@ -11,10 +11,10 @@ use crate::host::failure::{Failure, Result};
 use crate::view::dump::parse::{Content, Entry, Line, LineError, parse, verify_start};
 
 /// The number of bytes after which the start of a line is verified, before more of it is read.
-const START: u64 = 1 << 20;
+const PIECE_LEN: u64 = 1 << 20;
 
 /// Maximum length of a line in bytes. A dump escapes a byte of a value with at most two.
-const MAX_LINE: u64 = 2 * MAX_VALUE + START;
+const MAX_LINE: u64 = 2 * MAX_VALUE + PIECE_LEN;
 
 /// Reads and validates all of `input`. `name` is its name for messages. The spool is created next
 /// to the path `near`.
@@ -32,19 +32,19 @@ pub fn read(input: impl BufRead, name: &str, near: &Path) -> Result<Spool> {
     };
     let mut writer = SpoolWriter::new(name, near)?;
     while let Some(next) = lines.next_entry()? {
-        if writer.accepts(&next.entry) {
+        if writer.can_append(&next.entry) {
             writer.push(next)?;
             continue;
         }
-        let mut all = entries(&writer.finish()?)?;
-        all.push(next);
+        let mut entries = read_back_entries(&writer.finish()?)?;
+        entries.push(next);
         while let Some(next) = lines.next_entry()? {
-            all.push(next);
+            entries.push(next);
         }
         // The sort is stable, so a duplicate is reported at its later line.
-        all.sort_by(|a, b| a.entry.path.cmp(&b.entry.path));
+        entries.sort_by(|a, b| a.entry.path.cmp(&b.entry.path));
         writer = SpoolWriter::new(name, near)?;
-        all.into_iter().try_for_each(|next| writer.push(next))?;
+        entries.into_iter().try_for_each(|next| writer.push(next))?;
         break;
     }
     lines.verify_complete()?;
@@ -52,19 +52,19 @@ pub fn read(input: impl BufRead, name: &str, near: &Path) -> Result<Spool> {
 }
 
 /// Returns the entries from which `spool` was written.
-fn entries(spool: &Spool) -> Result<Vec<Numbered>> {
-    let (mut all, mut path) = (Vec::new(), Vec::new());
-    let mut open = vec![spool.root()];
-    while let Some(records) = open.last_mut() {
+fn read_back_entries(spool: &Spool) -> Result<Vec<Numbered>> {
+    let (mut entries, mut path) = (Vec::new(), Vec::new());
+    let mut stack = vec![spool.root()];
+    while let Some(records) = stack.last_mut() {
         let Some(record) = records.next() else {
-            open.pop();
+            stack.pop();
             continue;
         };
         let record = record.map_err(|e| cannot_spool(&e))?;
-        path.truncate(open.len() - 1);
+        path.truncate(stack.len() - 1);
         path.push(record.key.to_vec());
         if record.kind != Kind::Value {
-            open.push(record.inside());
+            stack.push(record.children());
         }
         let content = match record.kind {
             Kind::Implied => continue,
@@ -73,9 +73,9 @@ fn entries(spool: &Spool) -> Result<Vec<Numbered>> {
         };
         let (line, path) = (record.line, path.clone());
         let entry = Entry { path, content };
-        all.push(Numbered { line, entry });
+        entries.push(Numbered { line, entry });
     }
-    Ok(all)
+    Ok(entries)
 }
 
 /// The lines of the input.
@@ -115,21 +115,22 @@ impl<R: BufRead> Lines<'_, R> {
     fn read_line(&mut self) -> Result<bool> {
         self.buffer.clear();
         self.number += 1;
-        while self.read_piece()? == START && !self.buffer.ends_with(b"\n") {
-            let start = self.buffer.get(..START as usize).unwrap_or_default();
+        while self.read_piece()? == PIECE_LEN && !self.buffer.ends_with(b"\n") {
+            let start = self.buffer.get(..PIECE_LEN as usize).unwrap_or_default();
             verify_start(start).map_err(|why| self.refusal(&why))?;
             if self.buffer.len() as u64 > MAX_LINE {
                 return Err(self.refusal(&LineError::ValueTooLong));
             }
-            let reserved = self.buffer.try_reserve(START as usize);
-            reserved.map_err(|_| unreadable(self.name, &io::ErrorKind::OutOfMemory.into()))?;
+            self.buffer
+                .try_reserve(PIECE_LEN as usize)
+                .map_err(|_| unreadable(self.name, &io::ErrorKind::OutOfMemory.into()))?;
         }
         Ok(!self.buffer.is_empty())
     }
 
-    /// Appends at most [`START`] bytes of the current line to the buffer. Returns their number.
+    /// Appends at most [`PIECE_LEN`] bytes of the current line to the buffer. Returns their number.
     fn read_piece(&mut self) -> Result<u64> {
-        let mut piece = self.input.by_ref().take(START);
+        let mut piece = self.input.by_ref().take(PIECE_LEN);
         let read = piece.read_until(b'\n', &mut self.buffer);
         Ok(read.map_err(|e| unreadable(self.name, &e))? as u64)
     }

@@ -13,9 +13,15 @@ use crate::bolt::{BucketEdit, Edit, Edits, Error, Map, Source};
 use crate::host::failure::Failure;
 
 /// Length of a record's header in bytes.
-pub(super) const HEADER: usize = 40;
+pub(super) const HEADER_LEN: usize = 40;
+/// Offset of the line number in a header.
+const LINE_OFFSET: usize = 8;
+/// Offset of the sequence in a header.
+const SEQUENCE_OFFSET: usize = 16;
+/// Offset of the key length in a header.
+const KEY_LEN_OFFSET: usize = 24;
 /// Offset of the body length in a header.
-pub(super) const BODY_LEN: usize = 32;
+pub(super) const BODY_LEN_OFFSET: usize = 32;
 
 /// The type of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +36,7 @@ pub(super) enum Kind {
 
 impl Kind {
     /// Returns the header of a record of this kind.
-    pub fn header(self, line: u64, key_len: usize, body_len: usize) -> [[u8; 8]; HEADER / 8] {
+    pub fn header(self, line: u64, key_len: usize, body_len: usize) -> [[u8; 8]; HEADER_LEN / 8] {
         let (tag, sequence) = match self {
             Kind::Value => (1, 0),
             Kind::Implied => (2, 0),
@@ -45,7 +51,7 @@ impl Kind {
             1 => Some(Kind::Value),
             2 => Some(Kind::Implied),
             3 => Some(Kind::Bucket(None)),
-            4 => Some(Kind::Bucket(Some(u64_at(header, 16)?))),
+            4 => Some(Kind::Bucket(Some(u64_at(header, SEQUENCE_OFFSET)?))),
             _ => None,
         }
     }
@@ -121,7 +127,7 @@ pub(super) struct Record<'a> {
 
 impl<'a> Record<'a> {
     /// Returns the content of a bucket.
-    pub fn inside(&self) -> Records<'a> {
+    pub fn children(&self) -> Records<'a> {
         Records {
             map: self.map,
             rest: self.body,
@@ -136,7 +142,7 @@ impl<'a> Record<'a> {
         Edit::Bucket(BucketEdit {
             source: Source::New,
             sequence: self.kind.sequence(),
-            edits: self.inside().edits(),
+            edits: self.children().edits(),
         })
     }
 }
@@ -154,15 +160,15 @@ impl<'a> Records<'a> {
     }
 
     fn read(&mut self) -> Option<Record<'a>> {
-        let (header, rest) = std::mem::take(&mut self.rest).split_at_checked(HEADER)?;
+        let (header, rest) = std::mem::take(&mut self.rest).split_at_checked(HEADER_LEN)?;
         let length = |offset| usize::try_from(u64_at(header, offset)?).ok();
-        let (key, rest) = rest.split_at_checked(length(24)?)?;
-        let (body, rest) = rest.split_at_checked(length(BODY_LEN)?)?;
+        let (key, rest) = rest.split_at_checked(length(KEY_LEN_OFFSET)?)?;
+        let (body, rest) = rest.split_at_checked(length(BODY_LEN_OFFSET)?)?;
         self.rest = rest;
         Some(Record {
             map: self.map,
             kind: Kind::read(header)?,
-            line: u64_at(header, 8)?,
+            line: u64_at(header, LINE_OFFSET)?,
             key,
             body,
         })

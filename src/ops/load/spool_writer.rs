@@ -9,7 +9,7 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use super::spool::{BODY_LEN, HEADER, Kind, LowSequence, Spool, Summary, bad_line};
+use super::spool::{BODY_LEN_OFFSET, HEADER_LEN, Kind, LowSequence, Spool, Summary, bad_line};
 use crate::bolt::Map;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::NewFile;
@@ -41,7 +41,7 @@ struct OpenBucket {
 pub(super) struct SpoolWriter {
     file: NewFile,
     name: String,
-    /// The bytes after the first `written` ones. A header is either whole in here or in the file.
+    /// The bytes after the first `written` ones. A header is never split across a flush.
     buffer: Vec<u8>,
     written: u64,
     /// The buckets along `last_path`, from the root down.
@@ -55,8 +55,8 @@ impl SpoolWriter {
     /// Starts the spool for the input `name`, next to `near` if possible: the temporary directory
     /// is often small, or in memory.
     pub fn new(name: &str, near: &Path) -> Result<SpoolWriter> {
-        let file = NewFile::start(&side_file::path(near, ".boltfs-load"));
-        let file = file.or_else(|_| NewFile::start(&copy::temporary()));
+        let file = NewFile::start(&side_file::path(near, ".boltfs-load"))
+            .or_else(|_| NewFile::start(&copy::temporary()));
         Ok(SpoolWriter {
             file: file.map_err(|e| cannot_spool(&e))?,
             name: name.to_owned(),
@@ -70,15 +70,19 @@ impl SpoolWriter {
     }
 
     /// Returns true if `entry` does not come before the last one in key order.
-    pub fn accepts(&self, entry: &Entry) -> bool {
+    pub fn can_append(&self, entry: &Entry) -> bool {
         entry.path >= self.last_path
     }
 
-    /// Appends an entry that the writer [`accepts`](Self::accepts).
+    /// Appends an entry for which [`can_append`](Self::can_append) is true.
     pub fn push(&mut self, numbered: Numbered) -> Result<()> {
         let Numbered { line, entry } = numbered;
-        let pairs = entry.path.iter().zip(&self.last_path);
-        let shared = pairs.take_while(|(new, last)| new == last).count();
+        let shared = entry
+            .path
+            .iter()
+            .zip(&self.last_path)
+            .take_while(|(new, last)| new == last)
+            .count();
         self.verify(line, entry.path.len(), shared)?;
         self.close_below(shared)?;
         let Some((key, above)) = entry.path.split_last() else {
@@ -91,10 +95,11 @@ impl SpoolWriter {
             Content::Bucket { sequence } => self.open_bucket(Kind::Bucket(*sequence), line, key)?,
             Content::Value(value) => {
                 self.summary.keys += 1;
-                self.record(Kind::Value, line, key, value)?;
+                self.write_record(Kind::Value, line, key, value)?;
             }
         }
-        (self.last_path, self.last_line) = (entry.path, line);
+        self.last_path = entry.path;
+        self.last_line = line;
         Ok(())
     }
 
@@ -105,7 +110,7 @@ impl SpoolWriter {
         if shared < self.last_path.len() || (depth > shared && !last_is_key) {
             return Ok(());
         }
-        let (path, other) = (self.shown(shared), self.last_line);
+        let (path, other) = (self.last_path_prefix(shared), self.last_line);
         let path = path.maybe_quote();
         let why = if depth == shared {
             format!("{path} is on line {other} already")
@@ -116,18 +121,18 @@ impl SpoolWriter {
     }
 
     /// Returns the first `depth` keys of the last path, for a message.
-    fn shown(&self, depth: usize) -> String {
+    fn last_path_prefix(&self, depth: usize) -> String {
         name::path(self.last_path.iter().take(depth).map(Vec::as_slice))
     }
 
     fn open_bucket(&mut self, kind: Kind, line: u64, key: &[u8]) -> Result<()> {
         let (start, sequence) = (self.len(), kind.sequence());
-        self.record(kind, line, key, &[])?;
+        self.write_record(kind, line, key, &[])?;
         self.summary.buckets += 1;
         self.open.push(OpenBucket {
             kind,
             start,
-            body: start + (HEADER + key.len()) as u64,
+            body: start + (HEADER_LEN + key.len()) as u64,
             ids: (sequence != Some(0)).then(|| IdSurvey::new(sequence.unwrap_or(0))),
         });
         Ok(())
@@ -142,13 +147,13 @@ impl SpoolWriter {
                 && let Some(highest) = bucket.ids.and_then(|ids| ids.highest_unreached())
             {
                 self.summary.low_sequence = Some(LowSequence {
-                    path: self.shown(self.open.len() + 1),
+                    path: self.last_path_prefix(self.open.len() + 1),
                     highest,
                     sequence: bucket.kind.sequence(),
                 });
             }
             let len = (self.len() - bucket.body).to_le_bytes();
-            let offset = bucket.start + BODY_LEN as u64;
+            let offset = bucket.start + BODY_LEN_OFFSET as u64;
             let buffered = offset.checked_sub(self.written);
             match buffered.and_then(|at| self.buffer.get_mut(at as usize..)?.first_chunk_mut()) {
                 Some(field) => *field = len,
@@ -158,7 +163,7 @@ impl SpoolWriter {
         Ok(())
     }
 
-    fn record(&mut self, kind: Kind, line: u64, key: &[u8], body: &[u8]) -> Result<()> {
+    fn write_record(&mut self, kind: Kind, line: u64, key: &[u8], body: &[u8]) -> Result<()> {
         if let Some(ids) = self.open.last_mut().and_then(|bucket| bucket.ids.as_mut()) {
             ids.add(key);
         }
@@ -187,8 +192,10 @@ impl SpoolWriter {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> Result<()> {
-        let written = self.file.file().write_all_at(bytes, offset);
-        written.map_err(|e| cannot_spool(&e))
+        self.file
+            .file()
+            .write_all_at(bytes, offset)
+            .map_err(|e| cannot_spool(&e))
     }
 
     /// Ends the spool, and maps it for reading.

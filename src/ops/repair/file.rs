@@ -61,8 +61,8 @@ pub struct RepairCommit {
 pub fn repair(request: &TransactionRequest, wal: WalOptions) -> Result<RepairedFile> {
     let transaction = open::transaction(request, wal)?;
     let database = transaction.path().to_owned();
-    let repair = FileRepair::decide(transaction, request);
-    let repair = repair.map_err(|refusal| refused(&database, &refusal))?;
+    let repair = FileRepair::decide(transaction, request)
+        .map_err(|refusal| explain_refusal(&database, &refusal))?;
     let transaction = &repair.transaction;
     let findings = &transaction.report.findings;
     let lacks_freelist = findings.iter().any(|found| found.kind == Kind::NoFreelist);
@@ -93,7 +93,7 @@ struct FileRepair {
     rollback: Option<Box<Rollback>>,
     /// How far the result can be trusted.
     trust: Trust,
-    /// True if the file has errors or warnings, so that it is evidence.
+    /// True if the file has errors or warnings, so that a copy of it must be kept.
     is_damaged: bool,
 }
 
@@ -132,27 +132,28 @@ impl FileRepair {
     ) -> Result<FileRepair, Refusal> {
         let force = request.force;
         let (base, progress) = (&transaction.base, &transaction.progress);
-        let found = lost_writes::examine_checked(base, transaction.report.duplicate(), progress);
-        let mut is_damaged = has_findings(&found);
+        let examination =
+            lost_writes::examine_checked(base, transaction.report.duplicate(), progress);
+        let mut is_damaged = has_findings(&examination);
         let structure = Plan::of(base, &transaction.report);
-        let mut trust = trust_in(&found);
+        let mut trust = trust_in(&examination);
         let mut rollback = None;
-        match lost_writes::cure(base, &found, request.meta, progress) {
+        match lost_writes::cure(base, &examination, request.meta, progress) {
             Cure::Keep => {}
             Cure::RollBack(other) | Cure::Salvage(Some(other)) => {
                 trust = Trust::Unverified;
                 rollback = Some(other);
             }
             Cure::Salvage(None) if force && structure.is_some() => trust = Trust::Stale,
-            Cure::Salvage(None) => return Err(damaged(&found, structure.is_some())),
+            Cure::Salvage(None) => return Err(damage_refusal(&examination, structure.is_some())),
         }
         if let Some(current) = newer_state(base) {
-            let now = lost_writes::examine(&current, progress);
-            let chosen = Rollback::new(&current, &now, base.clone(), found);
-            is_damaged |= has_findings(&now);
+            let current_examination = lost_writes::examine(&current, progress);
+            let chosen = Rollback::new(&current, &current_examination, base.clone(), examination);
+            is_damaged |= has_findings(&current_examination);
             // The disk that lost a write of the newer state may have lost one of this state, too.
             if trust == Trust::Verified
-                && !now.is_verified()
+                && !current_examination.is_verified()
                 && chosen.evidence != Evidence::Freelist
             {
                 trust = Trust::Unverified;
@@ -223,33 +224,34 @@ impl FileRepair {
             Err(why) if request.force => {
                 Ok(Some(format!("the original is not kept: {}", why.what())))
             }
-            Err(why) => Err(no_copy(&self.transaction, &why)),
+            Err(why) => Err(backup_failure(&self.transaction, &why)),
         }
     }
 }
 
-fn has_findings(found: &Examination) -> bool {
-    found.count(Severity::Error) + found.count(Severity::Warning) > 0
+fn has_findings(examination: &Examination) -> bool {
+    examination.count(Severity::Error) + examination.count(Severity::Warning) > 0
 }
 
-fn trust_in(found: &Examination) -> Trust {
-    if found.is_verified() {
+fn trust_in(examination: &Examination) -> Trust {
+    if examination.is_verified() {
         Trust::Verified
     } else {
         Trust::Unverified
     }
 }
 
-fn damaged(found: &Examination, can_be_forced: bool) -> Refusal {
+fn damage_refusal(examination: &Examination, can_be_forced: bool) -> Refusal {
     Refusal::Damaged {
-        first: found.report.findings.iter().next().cloned(),
-        errors: found.count(Severity::Error),
+        first: examination.report.findings.iter().next().cloned(),
+        errors: examination.count(Severity::Error),
         can_be_forced,
     }
 }
 
 /// Returns the current state of the file, if `base` is the older one and the current one opens.
 fn newer_state(base: &Snapshot) -> Option<Snapshot> {
+    // Without a newer meta page, `base` is the current state.
     base.newer()?;
     let options = OpenOptions {
         meta: None,
@@ -258,7 +260,7 @@ fn newer_state(base: &Snapshot) -> Option<Snapshot> {
     Snapshot::open(base.map().clone(), options).ok()
 }
 
-fn refused(path: &Path, refusal: &Refusal) -> Failure {
+fn explain_refusal(path: &Path, refusal: &Refusal) -> Failure {
     let shown = path.maybe_quote();
     let (what, force) = match refusal {
         Refusal::Damaged {
@@ -266,8 +268,9 @@ fn refused(path: &Path, refusal: &Refusal) -> Failure {
             errors,
             can_be_forced,
         } => {
-            let first = first.as_ref();
-            let first = first.map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
+            let first = first
+                .as_ref()
+                .map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
             let what = format!(
                 "content of {shown} is damaged ({}), and no complete state was found{first}",
                 count(*errors, "error")
@@ -294,7 +297,7 @@ fn refused(path: &Path, refusal: &Refusal) -> Failure {
 }
 
 /// Returns the refusal to repair a damaged file in place without a copy of it.
-fn no_copy(transaction: &Transaction, why: &Failure) -> Failure {
+fn backup_failure(transaction: &Transaction, why: &Failure) -> Failure {
     let shown = transaction.path().maybe_quote();
     Failure::new(
         format!(

@@ -39,7 +39,7 @@ impl Disk {
 
 /// Explains a repair of `files` that found no space. `output` is the new data directory, if any,
 /// and `command` the repair without `--output`.
-pub(super) fn failure(
+pub(super) fn explain(
     files: &DirectoryFiles,
     inputs: &[Input],
     output: Option<&Path>,
@@ -48,18 +48,19 @@ pub(super) fn failure(
     let directory = &files.directory;
     // The state is built in one file, and copied into the new `member` beside a WAL segment.
     let sizes = inputs.iter().map(|input| input.state.file_len());
-    let own = match files.map.len() as u64 {
+    let own_size = match files.map.len() as u64 {
         0 => files.wal.as_ref().map_or(0, WalFiles::written),
         len => len,
     };
-    let needed = sizes.fold(own, u64::max).saturating_mul(2);
+    let needed = sizes.fold(own_size, u64::max).saturating_mul(2);
     let member = output.map_or(directory.member().to_owned(), |new| new.join("member"));
-    let of_member = Disk::of(&member, needed.saturating_add(SEGMENT))?;
+    let member_disk = Disk::of(&member, needed.saturating_add(SEGMENT))?;
     let wal = directory.wal().canonicalize().ok();
-    let of_wal = wal.and_then(|wal| Disk::of(&wal, SEGMENT));
-    let is_fuller = |disk: &Disk| disk.free < SEGMENT && of_member.free >= of_member.needed;
-    let of_wal = of_wal.filter(|disk| output.is_none() && is_fuller(disk));
-    let disk = of_wal.unwrap_or(of_member);
+    let wal_disk = wal.and_then(|wal| Disk::of(&wal, SEGMENT));
+    let is_fuller = |disk: &Disk| disk.free < SEGMENT && member_disk.free >= member_disk.needed;
+    let disk = wal_disk
+        .filter(|disk| output.is_none() && is_fuller(disk))
+        .unwrap_or(member_disk);
 
     let mut lines = vec![format!(
         "No space is left on the disk of {}: the repair needs up to {} MiB, and {} are free.",
@@ -69,7 +70,7 @@ pub(super) fn failure(
     )];
     let device = |path: &Path| fs::metadata(path).ok().map(|metadata| metadata.dev());
     if device(directory.wal()) == device(&disk.directory) {
-        let spare = spare_segment(directory.wal()).unwrap_or_default();
+        let spare = spare_segment_note(directory.wal()).unwrap_or_default();
         lines.push(format!("Do not delete *.wal files.{spare}"));
     }
     lines.push(format!(
@@ -79,7 +80,7 @@ pub(super) fn failure(
 }
 
 /// Names the empty segment that etcd has allocated in advance, and creates anew at its start.
-fn spare_segment(wal: &Path) -> Option<String> {
+fn spare_segment_note(wal: &Path) -> Option<String> {
     ["0.tmp", "1.tmp"].into_iter().find_map(|name| {
         let path = wal.join(name);
         let size = path.symlink_metadata().ok()?.blocks().saturating_mul(512) / MIB;

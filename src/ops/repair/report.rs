@@ -42,7 +42,7 @@ pub(super) struct Reporter<'a> {
 
 impl Reporter<'_> {
     /// Returns the report of `--dry-run`.
-    pub fn of_dry_run(&self) -> RepairReport {
+    pub fn dry_run_report(&self) -> RepairReport {
         let outcome = self.plan.outcome();
         let head = format!("Dry run; nothing was written. A repair gives {outcome}");
         let mut tail = self.installed.warnings.clone();
@@ -66,8 +66,8 @@ impl Reporter<'_> {
         let Installed { layout, kept, .. } = self.installed;
         let way_back = notices::way_back(layout, kept);
         let head = format!("Repaired: {}", self.plan.outcome());
-        let (steps, place) = (self.steps(), self.place());
-        let written = write(&place, &self.text(&head, &steps), &layout.member);
+        let (steps, place) = (self.next_steps(), self.report_path());
+        let written = write_report_file(&place, &self.report_text(&head, &steps), &layout.member);
         let shown = place.maybe_quote();
         let mut tail = self.installed.warnings.clone();
         tail.push(match (&written, &way_back) {
@@ -101,7 +101,7 @@ impl Reporter<'_> {
         [std::slice::from_ref(&message.text), &message.notes].concat()
     }
 
-    fn steps(&self) -> Vec<String> {
+    fn next_steps(&self) -> Vec<String> {
         let layout = &self.installed.layout;
         let flags = match (self.output, &self.given.wal.dir) {
             (Some(new), None) => format!("with --data-dir {}", new.maybe_quote()),
@@ -115,7 +115,7 @@ impl Reporter<'_> {
         };
         let mut steps = Vec::new();
         if self.plan.would_backup_help() {
-            let command = self.repeated_with("--from SNAPSHOT");
+            let command = self.repeat_command("--from SNAPSHOT");
             steps.push(format!(
                 "{}, before etcd starts: {command}",
                 self.plan.use_of_backup()
@@ -124,17 +124,18 @@ impl Reporter<'_> {
         steps.push(format!(
             "Next: start etcd {flags}, then restart kube-apiserver."
         ));
-        steps.extend(rejoin(&self.installed.left_out));
+        steps.extend(rejoin_step(&self.installed.left_out));
         steps
     }
 
     /// Returns the command that repairs the damaged files again, with `option`.
-    fn repeated_with(&self, option: &str) -> String {
+    fn repeat_command(&self, option: &str) -> String {
         let (mut given, mut wal) = (self.given.clone(), self.given.wal.clone());
         if let Some(old) = &self.installed.kept.member {
             // The old `member` links to its own WAL.
             wal.dir = None;
-            (given.directory, given.wal) = (old, &wal);
+            given.directory = old;
+            given.wal = &wal;
         }
         given.files.clear();
         let command = self.plan.command(&given, |_| true);
@@ -143,22 +144,27 @@ impl Reporter<'_> {
 
     /// Returns `repair-DATE.txt`, with the date of `member.old-DATE`. The name must not match
     /// `member.old-*`, with which scripts find the old directory.
-    fn place(&self) -> PathBuf {
+    fn report_path(&self) -> PathBuf {
         let member = &self.installed.layout.member;
-        let old = self.installed.kept.member.clone();
-        let old = old.unwrap_or_else(|| backup_name(member));
+        let old = self
+            .installed
+            .kept
+            .member
+            .clone()
+            .unwrap_or_else(|| backup_name(member));
         let name = old.file_name().unwrap_or_default().to_string_lossy();
         let date = name.rsplit(".old-").next().unwrap_or_default();
         let names = (1..).map(|number| match number {
             1 => format!("repair-{date}.txt"),
             number => format!("repair-{date}.{number}.txt"),
         });
-        let mut places = names.map(|name| member.with_file_name(name));
-        let free = places.find(|place| place.symlink_metadata().is_err());
-        free.unwrap_or_default()
+        names
+            .map(|name| member.with_file_name(name))
+            .find(|place| place.symlink_metadata().is_err())
+            .unwrap_or_default()
     }
 
-    fn text(&self, head: &str, steps: &[String]) -> String {
+    fn report_text(&self, head: &str, steps: &[String]) -> String {
         let Installed { layout, kept, .. } = self.installed;
         let faults = self.plan.faults.iter().map(|fault| fault.cause.clone());
         let mut member = self.notes();
@@ -167,7 +173,7 @@ impl Reporter<'_> {
         state.extend(self.plan.advice_on_offered_keys());
         let cut = self.plan.report.cut.as_ref();
         if cut.is_some_and(|cut| !cut.fragments.is_empty()) {
-            let command = self.repeated_with("--keep-later");
+            let command = self.repeat_command("--keep-later");
             state.push(format!("To keep the later writes, in a mixture: {command}"));
         }
         let sections = [
@@ -185,7 +191,7 @@ impl Reporter<'_> {
 }
 
 /// Returns the step with which the `others` join the new cluster, if there are any.
-fn rejoin(others: &[Member]) -> Option<String> {
+fn rejoin_step(others: &[Member]) -> Option<String> {
     let first = others.first()?;
     let names = Vec::from_iter(others.iter().map(|member| line(&member.name)));
     Some(format!(
@@ -198,7 +204,7 @@ fn rejoin(others: &[Member]) -> Option<String> {
 }
 
 /// Writes a new file. The report names keys, so only the owner of `member` can read it.
-fn write(place: &Path, text: &str, member: &Path) -> io::Result<()> {
+fn write_report_file(place: &Path, text: &str, member: &Path) -> io::Result<()> {
     let new = NewFile::start(place)?;
     new.file().write_all(text.as_bytes())?;
     let owner = fs::metadata(member)?;

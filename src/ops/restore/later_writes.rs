@@ -40,29 +40,31 @@ impl LaterWrites {
         let revision = last_revision(restored).ok()?;
         let database = open::peek(&directory.database());
         let seen = database.as_ref().and_then(|db| last_revision(db).ok());
-        let continued = replayed(directory, restored);
+        let continued = try_replay(directory, restored);
         // The WAL may have lost its end, so the replay must reach the database.
-        let found = match (continued, database.zip(seen)) {
-            (Some(replay), _) if Some(replay.revision) >= seen => LaterWrites::InWal(replay.writes),
+        let later = match (continued, database.zip(seen)) {
+            (Some(replay), _) if seen.is_none_or(|seen| replay.revision >= seen) => {
+                LaterWrites::InWal(replay.writes)
+            }
             (_, Some((database, seen))) => {
-                let in_wal = replayed(directory, &database).map_or(0, |replay| replay.writes);
+                let in_wal = try_replay(directory, &database).map_or(0, |replay| replay.writes);
                 // A write takes at most one revision, so no more than these precede `revision`.
                 let earlier = u64::try_from(revision.saturating_sub(seen)).unwrap_or(0);
                 let in_wal = in_wal.saturating_sub(earlier);
-                LaterWrites::InDatabase(records_after(&database, revision) + in_wal)
+                LaterWrites::InDatabase(count_records_after(&database, revision) + in_wal)
             }
             (_, None) => {
                 let files = state::open_wal(directory, restored).ok()?;
-                LaterWrites::Requests(requests_after(&files.read().ok()?, restored))
+                LaterWrites::Requests(count_requests_after(&files.read().ok()?, restored))
             }
         };
         let (LaterWrites::InWal(count)
         | LaterWrites::InDatabase(count)
-        | LaterWrites::Requests(count)) = found;
-        (count > 0).then_some(found)
+        | LaterWrites::Requests(count)) = later;
+        (count > 0).then_some(later)
     }
 
-    fn counted(self) -> String {
+    fn describe(self) -> String {
         match self {
             LaterWrites::InWal(count) => plural::count(count, "later write"),
             LaterWrites::InDatabase(count) => {
@@ -81,7 +83,7 @@ struct Replay {
 
 /// Replays the WAL of `directory` over `base`. Returns `None` unless it continues `base` without a
 /// gap.
-fn replayed(directory: &DataDir, base: &Snapshot) -> Option<Replay> {
+fn try_replay(directory: &DataDir, base: &Snapshot) -> Option<Replay> {
     let files = state::open_wal(directory, base).ok()?;
     let wal = files.read().ok()?;
     state::refuse_gap(directory, &wal).ok()?;
@@ -99,27 +101,32 @@ fn replayed(directory: &DataDir, base: &Snapshot) -> Option<Replay> {
     })
 }
 
-fn records_after(database: &Snapshot, revision: i64) -> u64 {
+fn count_records_after(database: &Snapshot, revision: i64) -> u64 {
     let Ok(Some(keys)) = bucket(database, KEY_BUCKET) else {
         return 0;
     };
-    let elements = keys.iter().flatten();
-    let records = elements.filter_map(|element| Record::read(&element).ok());
+    let records = keys
+        .iter()
+        .flatten()
+        .filter_map(|element| Record::read(&element).ok());
     // The record that raises the revision has no key.
-    let later = records.filter(|r| r.key.revision.main > revision && !r.kv.key.is_empty());
-    later.count() as u64
+    records
+        .filter(|r| r.key.revision.main > revision && !r.kv.key.is_empty())
+        .count() as u64
 }
 
-fn requests_after(wal: &Wal<'_>, restored: &Snapshot) -> u64 {
+fn count_requests_after(wal: &Wal<'_>, restored: &Snapshot) -> u64 {
     let applied = Cluster::read(restored).consistent_index.unwrap_or(0);
-    let later = wal.all_entries().filter(|entry| entry.index > applied);
-    let writes = later.filter(|entry| match entry.content {
-        EntryData::Request(data) => matches!(
-            Request::read(data),
-            Ok(Request::Put(_) | Request::Delete(_) | Request::Transaction(_))
-        ),
-        EntryData::ConfChange(_) => false,
-    });
+    let writes = wal
+        .all_entries()
+        .filter(|entry| entry.index > applied)
+        .filter(|entry| match entry.content {
+            EntryData::Request(data) => matches!(
+                Request::read(data),
+                Ok(Request::Put(_) | Request::Delete(_) | Request::Transaction(_))
+            ),
+            EntryData::ConfChange(_) => false,
+        });
     writes.count() as u64
 }
 
@@ -138,7 +145,7 @@ impl Restore {
         let what = format!(
             "{} has {}, which this restore leaves out",
             self.directory.maybe_quote(),
-            later.counted()
+            later.describe()
         );
         if self.dry_run {
             log::warn!("{what}. {}", self.how_to_keep(later, &self.directory));
@@ -162,7 +169,7 @@ impl Restore {
     ) -> Option<String> {
         let (later, old) = later.zip(kept.member.as_ref())?;
         let (shown, keep) = (old.maybe_quote(), self.how_to_keep(later, old));
-        Some(format!("only {shown} has {}. {keep}", later.counted()))
+        Some(format!("only {shown} has {}. {keep}", later.describe()))
     }
 
     fn replaces_its_source(&self) -> bool {
@@ -183,7 +190,7 @@ impl Restore {
             LaterWrites::InWal(_) if self.dry_run || !self.replaces_its_source() => {
                 format!(
                     "To keep them, run before etcd starts: {}",
-                    self.with_wal_of(holder)
+                    self.command_with_wal_of(holder)
                 )
             }
             _ if self.dry_run => format!(
@@ -198,7 +205,7 @@ impl Restore {
     }
 
     /// Returns this restore as a command that also replays the whole WAL of `holder`.
-    fn with_wal_of(&self, holder: &Path) -> String {
+    fn command_with_wal_of(&self, holder: &Path) -> String {
         let mut command = format!(
             "boltfs etcd restore {} {} --wal {} --include-uncommitted",
             self.source.maybe_quote(),

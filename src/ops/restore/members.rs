@@ -28,7 +28,7 @@ pub struct MemberOptions {
     pub token: Option<String>,
 }
 
-/// The restored state, as far as all members must agree on it.
+/// The parts of the restored state that all members must agree on.
 pub struct Restored<'a> {
     /// Members and raft position of the source.
     pub source: &'a Cluster,
@@ -61,7 +61,12 @@ impl MemberOptions {
             let members = parse_members(&self.initial_cluster)?;
             let name = match (&self.name, &members[..]) {
                 (Some(name), _) | (None, [(name, _)]) => name.clone(),
-                (None, all) => return Err(no_name(path, all.iter().map(|(name, _)| &name[..]))),
+                (None, all) => {
+                    return Err(missing_name_failure(
+                        path,
+                        all.iter().map(|(name, _)| &name[..]),
+                    ));
+                }
             };
             (name, members)
         };
@@ -87,7 +92,7 @@ impl MemberOptions {
         }
     }
 
-    /// Returns name and peer URLs of a one-member cluster, from `known` as far as not given.
+    /// Returns the name and peer URLs of the only member. Options take precedence over `known`.
     fn only_member(
         &self,
         path: &Path,
@@ -95,17 +100,20 @@ impl MemberOptions {
         own: Option<&Member>,
     ) -> Result<(String, Vec<String>)> {
         let started: Vec<_> = known.iter().filter(|m| !m.name.is_empty()).collect();
-        let found = match (&self.name, &started[..]) {
+        let chosen = match (&self.name, &started[..]) {
             (None, [one]) => Some(*one),
             (None, _) => own,
             (Some(name), all) => all.iter().copied().find(|member| member.name == *name),
         };
-        let name = self.name.clone().or(found.map(|m| m.name.clone()));
+        let name = self.name.clone().or(chosen.map(|m| m.name.clone()));
         let Some(name) = name else {
-            return Err(no_name(path, started.iter().map(|member| &member.name[..])));
+            return Err(missing_name_failure(
+                path,
+                started.iter().map(|member| &member.name[..]),
+            ));
         };
         let urls = match &self.peer_urls[..] {
-            [] => found.map_or(Vec::new(), |member| member.peer_urls.clone()),
+            [] => chosen.map_or(Vec::new(), |member| member.peer_urls.clone()),
             given => given.to_vec(),
         };
         if urls.is_empty() {
@@ -138,7 +146,7 @@ pub fn refuse_earlier_ids(cluster: &NewCluster, source: &[Member], replaced: &[u
     }
 }
 
-fn no_name<'a>(path: &Path, names: impl Iterator<Item = &'a str>) -> Failure {
+fn missing_name_failure<'a>(path: &Path, names: impl Iterator<Item = &'a str>) -> Failure {
     let names: Vec<_> = names.collect();
     let what = if names.is_empty() {
         format!("{} has no member that ever started", path.maybe_quote())

@@ -7,7 +7,7 @@ use os_display::Quotable;
 
 use super::installed::{Installed, Purpose};
 use super::replaced;
-use super::steps::{Restore, Source, len_without_hash, locate_wal, same};
+use super::steps::{Restore, Source, is_same_path, len_without_hash, locate_wal};
 use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::plan;
 use crate::datadir::recovered::Recovered;
@@ -43,7 +43,7 @@ impl Restore {
             let (plan, directory) = (&recovered.plan, &files.directory);
             let is_own_wal = |old_wal: &Path| {
                 locate_wal(old_wal, &target)
-                    .is_ok_and(|old_wal| same(old_wal.member(), directory.member()))
+                    .is_ok_and(|old_wal| is_same_path(old_wal.member(), directory.member()))
             };
             let is_last_state =
                 self.revision.is_none() && self.old_wal.as_deref().is_none_or(is_own_wal);

@@ -38,9 +38,11 @@ impl Replaced {
         let files = WalFiles::open(directory.wal()).ok();
         let wal = files.as_ref().and_then(|files| files.read().ok());
         let (has_run, revision) = (directory.has_run(), directory.revision_on_disk());
-        let members = database.iter().flat_map(|db| Cluster::read(db).members);
-        let ids = members.map(|member| member.id);
-        let ids = ids.chain(wal.iter().map(|wal| wal.metadata.member));
+        let ids = database
+            .iter()
+            .flat_map(|db| Cluster::read(db).members)
+            .map(|member| member.id)
+            .chain(wal.iter().map(|wal| wal.metadata.member));
         Replaced {
             revision,
             served: served_before(directory, revision),
@@ -56,8 +58,11 @@ impl Replaced {
     pub fn bump_after(&self, restored: i64, served: i64) -> i64 {
         // The WAL or other members can be ahead of the database.
         let margin = if self.has_run { BUMP / 2 } else { 0 };
-        let seen = self.revision.unwrap_or(0).saturating_add(margin);
-        let seen = seen.max(self.served.max(served).saturating_add(BUMP / 2));
+        let seen = self
+            .revision
+            .unwrap_or(0)
+            .saturating_add(margin)
+            .max(self.served.max(served).saturating_add(BUMP / 2));
         let missing = seen.saturating_sub(restored).max(1);
         ((missing - 1) / BUMP + 1).saturating_mul(BUMP)
     }
@@ -81,8 +86,7 @@ fn served_before(directory: &DataDir, revision: Option<i64>) -> i64 {
 
 /// Returns the highest revision that clients may have seen of `directory`, which has `plan`.
 pub fn served_by_source(directory: &DataDir, plan: &Plan) -> i64 {
-    let before = served_before(directory, directory.revision_on_disk());
-    before.max(plan.highest_revision)
+    served_before(directory, directory.revision_on_disk()).max(plan.highest_revision)
 }
 
 /// Locates the data directory `given`, which need not exist. `wal_dir` is its `--wal-dir`.
@@ -139,8 +143,11 @@ impl Created {
         };
         let owner = source.metadata().map_err(cannot)?;
         let mut builder = DirBuilder::new();
-        let made = builder.recursive(true).mode(0o700).create(directory);
-        made.map_err(cannot)?;
+        builder
+            .recursive(true)
+            .mode(0o700)
+            .create(directory)
+            .map_err(cannot)?;
         if let Err(e) = chown(directory, Some(owner.uid()), Some(owner.gid())) {
             log::debug!("{shown} keeps its owner: {e}");
         }

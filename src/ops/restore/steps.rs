@@ -8,7 +8,7 @@ use os_display::Quotable;
 use super::installed::{Installed, Purpose};
 use super::members::{MemberOptions, Restored, refuse_earlier_ids};
 use super::replaced::{self, Created, Replaced};
-use super::write::{NewState, failed, write};
+use super::write::{NewState, explain, write_member};
 use crate::bolt::check::Severity;
 use crate::bolt::{DbFile, Snapshot};
 use crate::datadir::layer::commit_to_layer;
@@ -139,7 +139,7 @@ impl Restore {
         self.refuse_losses(target, replaced.v2_keys)?;
 
         let state = &source.opened.snapshot;
-        let revision = last_revision(state).map_err(|e| damaged(path, &e))?;
+        let revision = last_revision(state).map_err(|e| damage_failure(path, &e))?;
         let mut old = Cluster::read(state);
         old.members = source.members.take().unwrap_or(old.members);
         let restored = Restored {
@@ -182,7 +182,7 @@ impl Restore {
             checksum: source.checksum,
             bump: restored.bump,
         };
-        let kept = write(&state, layout, locked, &cluster, progress).map_err(|e| failed(&e))?;
+        let kept = write_member(&state, layout, locked, &cluster, progress).map_err(explain)?;
         let notes = &mut installed.message.notes;
         if is_restore {
             notes.extend(notices::after_replacement(layout, &kept, members.len()));
@@ -211,7 +211,9 @@ impl Restore {
         let own = own.map(|own| own.with_wal_dir(dir.as_deref()));
 
         let mode = match (&own, &old_wal) {
-            (Some(own), Some(old_wal)) if !own.has_wal() || same(own.wal(), old_wal.wal()) => {
+            (Some(own), Some(old_wal))
+                if !own.has_wal() || is_same_path(own.wal(), old_wal.wal()) =>
+            {
                 WalMode::Given
             }
             _ => WalMode::Replay,
@@ -266,8 +268,10 @@ impl Restore {
     pub(super) fn wal_dir_of_source(&self, own: &DataDir, target: &DataDir) -> Option<PathBuf> {
         let has_segments = || WalFiles::open(target.wal()).is_ok_and(|files| !files.is_empty());
         let shares_wal = own.member() == target.member() || !own.has_wal();
-        let dir = self.wal.dir.clone();
-        dir.filter(|_| shares_wal && has_segments())
+        self.wal
+            .dir
+            .clone()
+            .filter(|_| shares_wal && has_segments())
     }
 
     /// Replays the WAL of `old_wal` on top of `source`: point-in-time recovery.
@@ -279,18 +283,18 @@ impl Restore {
         if self.revision.is_none() {
             state::refuse_gap(old_wal, &wal)?;
         }
-        let beside = open::peek(&old_wal.database());
-        let beside = beside.filter(|db| state::is_member(db, wal.metadata.member));
+        let beside =
+            open::peek(&old_wal.database()).filter(|db| state::is_member(db, wal.metadata.member));
         let options = ReplayOptions {
             revision: self.revision,
             include_uncommitted: self.wal.include_uncommitted,
             revision_beside_wal: beside.as_ref().and_then(|db| last_revision(db).ok()),
             applied_beside_wal: beside.and_then(|db| Cluster::read(&db).consistent_index),
         };
-        let index = Index::latest(base).map_err(|e| damaged(path, &e))?;
+        let index = Index::latest(base).map_err(|e| damage_failure(path, &e))?;
         let replayed = replay_over_snapshot(path, base, &index, &wal, options)?;
-        let now = commit_to_layer(file, base, &replayed, |replayed, _| replayed.edits());
-        let now = now.map_err(|e| copy::failed(path, &e))?;
+        let now = commit_to_layer(file, base, &replayed, |replayed, _| replayed.edits())
+            .map_err(|e| copy::failed(path, &e))?;
         files.verify()?;
         state::warn_of_damage(&files, &wal, replayed.applied_before);
         if self.revision.is_none() {
@@ -327,7 +331,7 @@ impl Restore {
         match report.findings.count(Severity::Error) {
             0 if self.force => Ok(()),
             0 => refuse_unusable_records(path, base),
-            count => Err(damaged(path, &plural::count(count, "error"))),
+            count => Err(damage_failure(path, &plural::count(count, "error"))),
         }
     }
 
@@ -373,8 +377,8 @@ impl Restore {
 pub(super) fn locate_wal(given: &Path, target: &DataDir) -> Result<DataDir> {
     let has_segments = |wal: &Path| WalFiles::open(wal).map(|files| !files.is_empty());
     let directory = replaced::data_dir_at(given);
-    let is_target = same(directory.member(), target.member()) && target.has_wal();
-    if is_target || same(given, target.wal()) {
+    let is_target = is_same_path(directory.member(), target.member()) && target.has_wal();
+    if is_target || is_same_path(given, target.wal()) {
         return Ok(target.clone());
     }
     if directory.has_wal() {
@@ -394,7 +398,7 @@ pub(super) fn locate_wal(given: &Path, target: &DataDir) -> Result<DataDir> {
 }
 
 /// Returns true if both paths exist, and lead to the same place.
-pub(super) fn same(one: &Path, other: &Path) -> bool {
+pub(super) fn is_same_path(one: &Path, other: &Path) -> bool {
     one.canonicalize()
         .is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
 }
@@ -449,7 +453,7 @@ fn next_step(layout: &Layout, kept: &Kept) -> String {
     format!("start etcd {flags}, then restart kube-apiserver: its watch cache is stale")
 }
 
-fn damaged(path: &Path, why: &dyn std::fmt::Display) -> Failure {
+fn damage_failure(path: &Path, why: &dyn std::fmt::Display) -> Failure {
     let shown = path.maybe_quote();
     Failure::new(
         format!("{shown} is damaged: {why}"),

@@ -25,7 +25,7 @@ pub struct NewState<'a> {
 
 /// Writes the new `member`, reads its database back, and exchanges it for the one whose database is
 /// `locked`.
-pub fn write(
+pub fn write_member(
     state: &NewState<'_>,
     layout: &Layout,
     locked: Option<&DbFile>,
@@ -41,9 +41,8 @@ pub fn write(
     }
     if let Some(by) = state.bump {
         let base = state_of(disk)?;
-        let record = bump_record(&base, by);
-        let record =
-            record.map_err(|e| Error::io("raise the revision", std::io::Error::other(e)))?;
+        let record = bump_record(&base, by)
+            .map_err(|e| Error::io("raise the revision", std::io::Error::other(e)))?;
         commit_to(disk, &base, record.edits())?;
     }
     let base = state_of(disk)?;
@@ -55,9 +54,9 @@ pub fn write(
     new.finish(cluster, &meta, locked)
 }
 
-/// Explains an error of [`write`].
-pub fn failed(e: &CommitError) -> Failure {
-    match e {
+/// Explains an error of [`write_member`].
+pub fn explain(e: CommitError) -> Failure {
+    match &e {
         CommitError::Unknown { why, .. } => Failure::new(
             why.to_string(),
             "The restore may not survive a power cut. Check the disk, and run the restore again \

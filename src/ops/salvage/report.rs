@@ -59,7 +59,7 @@ pub fn of_file(
         "transaction": txid,
         "root": root,
         "whole": lost.is_complete(),
-        "damaged_buckets": lost.damaged_buckets.iter().map(named_path).collect::<Vec<_>>(),
+        "damaged_buckets": lost.damaged_buckets.iter().map(path_json).collect::<Vec<_>>(),
         "missing": lost.missing.iter().map(missing_json).collect::<Vec<_>>(),
         "older": lost.older,
         "lost+found": lost.strays.iter().map(stray_json).collect::<Vec<_>>(),
@@ -69,7 +69,7 @@ pub fn of_file(
 /// Returns the report on a data directory: the keys of [`of_file`], and the plan.
 pub fn of_directory(recovered: &Recovered, database: &Path, output: &Path) -> Value {
     let plan = &recovered.plan;
-    let first_of = |main: i64| named(&Revision::first_of(main).to_bytes());
+    let first_of = |main: i64| key_json(&Revision::first_of(main).to_bytes());
     let missing = plan.report.missing.iter().map(|range| {
         let RevisionRange { first, last } = *range;
         json!({
@@ -96,20 +96,20 @@ pub fn of_directory(recovered: &Recovered, database: &Path, output: &Path) -> Va
 }
 
 /// Returns the file name of `key`.
-fn named(key: &[u8]) -> Value {
+fn key_json(key: &[u8]) -> Value {
     String::from_utf8_lossy(&name::encode(key, Parent::Other)).into()
 }
 
-fn named_path(path: &salvage::Path) -> Value {
-    path.iter().map(|name| named(name)).collect()
+fn path_json(path: &salvage::Path) -> Value {
+    path.iter().map(|name| key_json(name)).collect()
 }
 
 fn missing_json(missing: &Missing) -> Value {
     let found = missing.found.as_ref();
     json!({
-        "bucket": named_path(&missing.bucket),
-        "from": missing.from.as_deref().map(named),
-        "to": missing.to.as_deref().map(named),
+        "bucket": path_json(&missing.bucket),
+        "from": missing.from.as_deref().map(key_json),
+        "to": missing.to.as_deref().map(key_json),
         "page": missing.page,
         "keys": missing.keys,
         "why": missing.why,
@@ -122,10 +122,10 @@ fn missing_json(missing: &Missing) -> Value {
 
 fn stray_json(stray: &Stray) -> Value {
     json!({
-        "name": named(&stray.name),
+        "name": key_json(&stray.name),
         "page": stray.page,
-        "first": named(&stray.keys.0),
-        "last": named(&stray.keys.1),
+        "first": key_json(&stray.keys.0),
+        "last": key_json(&stray.keys.1),
         "why": stray.kind.why(),
     })
 }

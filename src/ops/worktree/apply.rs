@@ -9,8 +9,8 @@ use os_display::Quotable;
 use super::exported::Worktree;
 use super::git;
 use super::intent::CommitIntent;
-use super::interrupted::complete;
-use super::merge::{Merge, conflict};
+use super::interrupted::recover_interrupted_apply;
+use super::merge::{Merge, conflict_failure};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::keyspace::wal::WalOptions;
@@ -59,27 +59,28 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     source.view.wal = request.wal.clone();
     source.force = request.policy.force;
     let store = source.open_to_edit(&request.destination)?;
-    let exported = complete(exported, &store, mode, request.wait)?;
+    let exported = recover_interrupted_apply(exported, &store, mode, request.wait)?;
     let staged = exported.stage()?;
     let is_whole = exported.origin.buckets.is_empty() && exported.origin.is_current(&store);
     let database = if is_whole {
         Compared::default()
     } else {
-        compare(&exported, &store, request.merge)?
+        compare_with_database(&exported, &store, request.merge)?
     };
     // An apply that was killed after its commit has left nothing to do.
     if !database.has_all {
         for step in &staged.steps {
             step.perform(&store, &exported.base)?;
         }
-        store.add_damage(git::lost_buckets(&exported, &staged.steps)?);
+        store.add_damage(git::lost_bucket_warnings(&exported, &staged.steps)?);
     }
-    let intent = writes.then(|| CommitIntent::before(&exported, &store, &staged.buckets));
-    let intent = intent.transpose()?;
+    let intent = writes
+        .then(|| CommitIntent::prepare(&exported, &store, &staged.buckets))
+        .transpose()?;
     let report = commit(&store, request.policy)?;
     match intent {
-        Some(intent) if report.failed => intent.not_committed(),
-        Some(intent) => intent.committed(&store, database.is_changed),
+        Some(intent) if report.failed => intent.record_failure(),
+        Some(intent) => intent.record_success(&store, database.is_changed),
         None => {}
     }
     say(&report.message);
@@ -124,20 +125,20 @@ struct Compared {
 /// # Errors
 /// The database was changed and `merge` is false, the changes conflict, or the outcome of the last
 /// apply is unknown.
-fn compare(exported: &Worktree, store: &Store, merge: bool) -> Result<Compared> {
+fn compare_with_database(exported: &Worktree, store: &Store, merge: bool) -> Result<Compared> {
     let compared = Merge::new(exported, store)?;
     let changed = compared.changed_in_database()?;
     let directory = exported.directory.maybe_quote();
-    let doubtful = compared.doubtful()?;
+    let doubtful = compared.doubtful_paths()?;
     if !doubtful.is_empty() {
         return Err(unknown_outcome(exported, store, &doubtful));
     }
-    let found = Compared {
+    let result = Compared {
         is_changed: !changed.is_empty(),
-        has_all: compared.is_done()?,
+        has_all: compared.is_already_applied()?,
     };
-    if found.has_all {
-        return Ok(found);
+    if result.has_all {
+        return Ok(result);
     }
     let conflicts = compared.conflicts()?;
     if !changed.is_empty() && !merge {
@@ -154,9 +155,9 @@ fn compare(exported: &Worktree, store: &Store, merge: bool) -> Result<Compared> 
         ));
     }
     if conflicts.is_empty() {
-        Ok(found)
+        Ok(result)
     } else {
-        Err(conflict(store, &exported.directory, &conflicts))
+        Err(conflict_failure(store, &exported.directory, &conflicts))
     }
 }
 

@@ -12,7 +12,7 @@ use rustix::fs::{Mode, OFlags, openat};
 
 use super::metadata_dir::{BASE, DIRECTORY, MetadataDir};
 use super::origin::Origin;
-use super::sequence_xattr::set_number;
+use super::sequence_xattr::write_sequence;
 use super::stat_cache::StatCache;
 use crate::bolt::compact::compact_some;
 use crate::bolt::{DbFile, Error};
@@ -22,8 +22,8 @@ use crate::host::file::new_file::directory_to_fill;
 use crate::host::process::signals::Interrupt;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::ops::direct::compare::sequence;
-use crate::ops::direct::path::{PathEntry, each_inside, find, lookup, root};
-use crate::ops::direct::value::each_piece;
+use crate::ops::direct::path::{PathEntry, find, for_each_child, lookup, root};
+use crate::ops::direct::value::for_each_piece;
 use crate::ops::direct::{Source, refused};
 use crate::store::commit::progress_disk::ProgressDisk;
 use crate::store::open_store::Store;
@@ -51,20 +51,20 @@ pub fn export_to(source: &Source, directory: &Path, buckets: &[OsString]) -> Res
         ));
     }
     let (store, is_inexact) = source.open_to_copy()?;
-    let wanted = wanted(&store, buckets)?;
+    let wanted = resolve_buckets(&store, buckets)?;
     let partial = side_file::path(directory, PARTIAL);
     // Up to here there is nothing to clean up, so signals keep their default action.
-    let interrupt = Interrupt::listen().map_err(|e| cannot(directory, &e))?;
-    let _locked = directory_to_fill(&partial).map_err(|e| cannot(directory, &e))?;
+    let interrupt = Interrupt::listen().map_err(|e| write_failure(directory, &e))?;
+    let _locked = directory_to_fill(&partial).map_err(|e| write_failure(directory, &e))?;
     let options = ExportOptions {
         source,
         interrupt: &interrupt,
     };
-    let done = export(&store, &options, &wanted, &partial).and_then(|counts| {
-        let renamed = interrupt
+    let done = write_export(&store, &options, &wanted, &partial).and_then(|counts| {
+        interrupt
             .check()
-            .and_then(|()| fs::rename(&partial, directory));
-        renamed.map_err(|e| cannot(directory, &e))?;
+            .and_then(|()| fs::rename(&partial, directory))
+            .map_err(|e| write_failure(directory, &e))?;
         Ok(counts)
     });
     match done {
@@ -121,12 +121,12 @@ struct WantedBucket {
 }
 
 /// Resolves the paths and patterns `buckets`.
-fn wanted(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBucket>> {
+fn resolve_buckets(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBucket>> {
     let vfs = store.vfs();
     let mut wanted = Vec::new();
     for given in buckets {
         for entry in find(store, given)? {
-            let shown = entry.shown();
+            let shown = entry.display_path();
             let path = entry.path;
             if !shown.ends_with('/') || path.is_empty() {
                 return Err(Failure::new(
@@ -134,11 +134,15 @@ fn wanted(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBucket>> {
                     "Name buckets; without any, everything is exported.",
                 ));
             }
-            let ends = path.match_indices('/').map(|(at, _)| at);
-            let ends = ends.chain([path.len()]);
+            let ends = path
+                .match_indices('/')
+                .map(|(at, _)| at)
+                .chain([path.len()]);
             let key = |end: usize| -> vfs::Result<Vec<u8>> {
-                let bucket = lookup(&vfs, path.get(..end).unwrap_or_default().as_ref())?;
-                let ino = bucket.ok_or(vfs::Error::NotFound)?.attr.ino;
+                let ino = lookup(&vfs, path.get(..end).unwrap_or_default().as_ref())?
+                    .ok_or(vfs::Error::NotFound)?
+                    .attr
+                    .ino;
                 let digits = vfs.getxattr(ino, b"user.bbolt.key")?;
                 hex::decode(digits).ok_or(vfs::Error::Invalid)
             };
@@ -151,17 +155,17 @@ fn wanted(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBucket>> {
 }
 
 /// Writes everything to `partial`. Returns the numbers of buckets and keys.
-fn export(
+fn write_export(
     store: &Store,
     options: &ExportOptions<'_>,
     wanted: &[WantedBucket],
     partial: &Path,
 ) -> Result<Counts> {
-    let made = DirBuilder::new()
+    let metadata_dir = DirBuilder::new()
         .mode(0o700)
-        .create(partial.join(DIRECTORY));
-    let metadata_dir = made.and_then(|()| MetadataDir::of(partial));
-    let metadata_dir = metadata_dir.map_err(|e| cannot(partial, &e))?;
+        .create(partial.join(DIRECTORY))
+        .and_then(|()| MetadataDir::of(partial))
+        .map_err(|e| write_failure(partial, &e))?;
     let keys: Vec<_> = match wanted {
         [] => vec![Vec::new()],
         wanted => wanted.iter().map(|bucket| bucket.keys.clone()).collect(),
@@ -175,7 +179,7 @@ fn export(
     };
     // The base copy already includes the writes of the WAL.
     base.view.wal = Default::default();
-    let base = base.open_to_look()?;
+    let base = base.open_to_read()?;
     let progress = Progress::shown(store.path());
     let written = progress.each(Phase::Exporting, elements);
     let mut export = Export {
@@ -186,10 +190,12 @@ fn export(
         written: &written,
         options,
     };
-    export.all(partial)?;
+    export.write_tree(partial)?;
     let txid = base.vfs().snapshot().meta().txid;
-    let written = export.stamps.write(&metadata_dir, txid);
-    written.map_err(|e| cannot(metadata_dir.path(), &e))?;
+    export
+        .stamps
+        .write(&metadata_dir, txid)
+        .map_err(|e| write_failure(metadata_dir.path(), &e))?;
     let buckets: Vec<_> = wanted.iter().map(|bucket| bucket.path.clone()).collect();
     let counts = export.counts;
     Origin::of(store, options.source, &buckets, txid).write(&metadata_dir)?;
@@ -206,7 +212,9 @@ fn write_base(
     interrupt: &Interrupt,
 ) -> Result<u64> {
     let path = metadata_dir.path().join(name);
-    let file = metadata_dir.create(name).map_err(|e| cannot(&path, &e))?;
+    let file = metadata_dir
+        .create(name)
+        .map_err(|e| write_failure(&path, &e))?;
     let file = DbFile::from_file(file, &path);
     let disk = ProgressDisk::new(&file, 0, |_, _| interrupt.check());
     let mut elements = 0;
@@ -214,7 +222,7 @@ fn write_base(
     let written = compact_some(vfs.snapshot(), &disk, wanted, &mut || elements += 1);
     match written {
         Ok(_) => Ok(elements),
-        Err(Error::Io { source, .. }) => Err(cannot(&path, &source)),
+        Err(Error::Io { source, .. }) => Err(write_failure(&path, &source)),
         Err(e) => {
             let database = store.path().maybe_quote();
             Err(Failure::new(
@@ -235,8 +243,9 @@ pub fn renew_base(store: &Store, metadata_dir: &MetadataDir) -> Result<()> {
     metadata_dir.remove(NEW);
     let written =
         write_base(store, metadata_dir, NEW, &all, &Interrupt::default()).and_then(|_| {
-            let renamed = metadata_dir.rename(NEW, BASE);
-            renamed.map_err(|e| cannot(&metadata_dir.path().join(BASE), &e))
+            metadata_dir
+                .rename(NEW, BASE)
+                .map_err(|e| write_failure(&metadata_dir.path().join(BASE), &e))
         });
     if written.is_err() {
         metadata_dir.remove(NEW);
@@ -244,7 +253,7 @@ pub fn renew_base(store: &Store, metadata_dir: &MetadataDir) -> Result<()> {
     written
 }
 
-fn cannot(path: &Path, e: &io::Error) -> Failure {
+fn write_failure(path: &Path, e: &io::Error) -> Failure {
     let next = match e.kind() {
         io::ErrorKind::AlreadyExists => {
             "Two names collide on that file system, which may be case-insensitive: export to \
@@ -270,19 +279,19 @@ struct Export<'a> {
 }
 
 impl Export<'_> {
-    fn all(&mut self, directory: &Path) -> Result<()> {
+    fn write_tree(&mut self, directory: &Path) -> Result<()> {
         let mut buckets = vec![(root(self.store)?, directory.to_owned())];
         while let Some((bucket, directory)) = buckets.pop() {
-            let opened = self.directory(&bucket, &directory)?;
+            let opened = self.create_directory(&bucket, &directory)?;
             let mut failed = None;
-            let listed = each_inside(self.vfs, &bucket, &mut |entry| {
+            let listed = for_each_child(self.vfs, &bucket, &mut |entry| {
                 if entry.is_bucket() {
                     self.counts.buckets += 1;
                     let path = directory.join(OsStr::from_bytes(&entry.name));
                     buckets.push((entry, path));
                 } else {
                     self.counts.keys += 1;
-                    failed = self.key(&entry, &opened, &directory).err();
+                    failed = self.write_key(&entry, &opened, &directory).err();
                 }
                 (self.written)();
                 failed.is_none()
@@ -290,13 +299,13 @@ impl Export<'_> {
             if let Some(failure) = failed {
                 return Err(failure);
             }
-            listed.map_err(|e| refused(self.store, &bucket.shown(), &e))?;
+            listed.map_err(|e| refused(self.store, &bucket.display_path(), &e))?;
         }
         Ok(())
     }
 
     /// Creates and opens the directory of a bucket. The root's directory exists already.
-    fn directory(&mut self, bucket: &PathEntry, path: &Path) -> Result<File> {
+    fn create_directory(&mut self, bucket: &PathEntry, path: &Path) -> Result<File> {
         let mode = u32::from(bucket.attr.attrs.mode) & 0o777 | 0o700;
         let make = || -> io::Result<File> {
             if !bucket.name.is_empty() {
@@ -304,34 +313,35 @@ impl Export<'_> {
             }
             File::open(path)
         };
-        let made = make().map_err(|e| cannot(path, &e))?;
+        let directory = make().map_err(|e| write_failure(path, &e))?;
         if !bucket.name.is_empty() {
-            let metadata = made.metadata().map_err(|e| cannot(path, &e))?;
+            let metadata = directory.metadata().map_err(|e| write_failure(path, &e))?;
             self.stamps.add_bucket(&metadata, &bucket.path);
-            let number = sequence(self.vfs, bucket);
-            let number = number.map_err(|e| refused(self.store, &bucket.shown(), &e))?;
+            let number = sequence(self.vfs, bucket)
+                .map_err(|e| refused(self.store, &bucket.display_path(), &e))?;
             if let Some(number) = number {
-                set_number(&made, number).map_err(|e| cannot(path, &e))?;
+                write_sequence(&directory, number).map_err(|e| write_failure(path, &e))?;
             }
         }
-        Ok(made)
+        Ok(directory)
     }
 
-    fn key(&mut self, entry: &PathEntry, directory: &File, path: &Path) -> Result<()> {
+    fn write_key(&mut self, entry: &PathEntry, directory: &File, path: &Path) -> Result<()> {
         let mode = if self.options.source.view.read_only {
             0o400
         } else {
             entry.attr.attrs.mode & 0o777 | 0o600
         };
         let name = OsStr::from_bytes(&entry.name);
-        let failed = |e: io::Error| cannot(&path.join(name), &e);
+        let failed = |e: io::Error| write_failure(&path.join(name), &e);
         self.options.interrupt.check().map_err(failed)?;
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
         let file = openat(directory, name, flags, Mode::from_raw_mode(mode.into()));
         let mut file = File::from(file.map_err(|e| failed(e.into()))?);
-        let written = each_piece(self.vfs, entry, &mut |piece| file.write_all(piece));
-        let written = written.map_err(|e| refused(self.store, &entry.shown(), &e))?;
-        let metadata = written.and_then(|()| file.metadata()).map_err(failed)?;
+        let metadata = for_each_piece(self.vfs, entry, &mut |piece| file.write_all(piece))
+            .map_err(|e| refused(self.store, &entry.display_path(), &e))?
+            .and_then(|()| file.metadata())
+            .map_err(failed)?;
         self.stamps.add_file(&metadata);
         Ok(())
     }

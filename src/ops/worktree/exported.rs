@@ -37,7 +37,12 @@ impl Worktree {
     /// # Errors
     /// `boltfs export` has not created the directory.
     pub fn open(directory: &Path) -> Result<Worktree> {
-        let exported = Worktree::of(directory, find(directory)?, OpenMode::Read, Duration::ZERO)?;
+        let exported = Worktree::of(
+            directory,
+            open_metadata_dir(directory)?,
+            OpenMode::Read,
+            Duration::ZERO,
+        )?;
         if exported.origin.is_behind {
             say(&format!(
                 "note: the last applied changes are still shown as pending: there was no room \
@@ -59,7 +64,7 @@ impl Worktree {
     /// # Errors
     /// As [`Worktree::open`], or another user has exported the directory.
     pub fn open_to_apply(directory: &Path, mode: OpenMode, wait: Duration) -> Result<Worktree> {
-        let metadata_dir = find(directory)?;
+        let metadata_dir = open_metadata_dir(directory)?;
         metadata_dir.verify_owner()?;
         Worktree::of(directory, metadata_dir, mode, wait)
     }
@@ -82,11 +87,11 @@ impl Worktree {
             OpenMode::Write => Destination::Database { backup: None },
             OpenMode::Read => Destination::DryRun,
         };
-        let wanted = || Origin::read(&metadata_dir).ok()?.base;
-        let base = source.open_state_to_edit(&destination, &wanted)?;
+        let select_txid = || Origin::read(&metadata_dir).ok()?.base;
+        let base = source.open_state_to_edit(&destination, &select_txid)?;
         // Another apply may have ended while this one waited.
         let origin = read_origin(&metadata_dir, directory)?;
-        if !metadata_dir.has(BASE, base.file()) {
+        if !metadata_dir.is_same_file(BASE, base.file()) {
             return Err(Failure::new(
                 format!(
                     "{} is a symbolic link, or was replaced",
@@ -111,8 +116,10 @@ impl Worktree {
     pub fn stage(&self) -> Result<Staged> {
         let txid = self.base.vfs().snapshot().meta().txid;
         let stamps = StatCache::read(&self.metadata_dir, txid);
-        let directory = self.directory.canonicalize();
-        let directory = directory.map_err(|e| unreadable(&self.directory, &e))?;
+        let directory = self
+            .directory
+            .canonicalize()
+            .map_err(|e| unreadable(&self.directory, &e))?;
         stage(&self.base, &directory, &stamps)
     }
 
@@ -120,15 +127,15 @@ impl Worktree {
     ///
     /// # Errors
     /// etcd's keys cannot be read.
-    pub fn before(&self) -> Result<Vfs> {
-        self.shown(self.base.vfs().snapshot().clone())
+    pub fn exported_view(&self) -> Result<Vfs> {
+        self.view_of(self.base.vfs().snapshot().clone())
     }
 
     /// Returns a `state` of the base copy, with the view options of the export.
     ///
     /// # Errors
     /// etcd's keys cannot be read.
-    pub fn shown(&self, state: Snapshot) -> Result<Vfs> {
+    pub fn view_of(&self, state: Snapshot) -> Result<Vfs> {
         let before = Vfs::new(state, self.base.vfs().options().clone());
         if self.origin.view.keys_only {
             before.open_keys().map_err(|e| {
@@ -143,7 +150,7 @@ impl Worktree {
     }
 }
 
-fn find(directory: &Path) -> Result<MetadataDir> {
+fn open_metadata_dir(directory: &Path) -> Result<MetadataDir> {
     MetadataDir::of(directory).map_err(|e| not_exported(directory, &e))
 }
 

@@ -12,7 +12,7 @@ use os_display::Quotable;
 
 use super::exported::Worktree;
 use crate::host::failure::Result;
-use crate::ops::direct::path::names;
+use crate::ops::direct::path::path_components;
 use crate::ops::direct::steps::Step;
 use crate::overlay::{Ino, Kind};
 use crate::vfs::Vfs;
@@ -21,7 +21,7 @@ use crate::vfs::Vfs;
 ///
 /// # Errors
 /// The exported content cannot be read.
-pub fn lost_buckets(exported: &Worktree, steps: &[Step]) -> Result<Vec<String>> {
+pub fn lost_bucket_warnings(exported: &Worktree, steps: &[Step]) -> Result<Vec<String>> {
     let removed = steps.iter().filter_map(|step| match step {
         Step::Remove(path) => Some(path),
         _ => None,
@@ -34,11 +34,11 @@ pub fn lost_buckets(exported: &Worktree, steps: &[Step]) -> Result<Vec<String>> 
     {
         return Ok(Vec::new());
     }
-    let before = exported.before()?;
+    let before = exported.exported_view()?;
     let is_missing = |path: &&PathBuf| exported.directory.join(path).symlink_metadata().is_err();
     let lost = removed
         .filter(is_missing)
-        .filter_map(|path| innermost_of_keyless(&before, path));
+        .filter_map(|path| innermost_empty_buckets(&before, path));
     let warning = |path: PathBuf| {
         format!(
             "{}/: this empty bucket is missing, and Git drops empty directories; to keep the \
@@ -51,9 +51,9 @@ pub fn lost_buckets(exported: &Worktree, steps: &[Step]) -> Result<Vec<String>> 
 }
 
 /// Returns the innermost buckets at `path`, if it is a bucket without a key at any depth.
-fn innermost_of_keyless(vfs: &Vfs, path: &Path) -> Option<Vec<PathBuf>> {
+fn innermost_empty_buckets(vfs: &Vfs, path: &Path) -> Option<Vec<PathBuf>> {
     let mut ino = Ino::ROOT;
-    for name in names(path.as_os_str()) {
+    for name in path_components(path.as_os_str()) {
         let attr = vfs.lookup(ino, name).ok()?;
         if attr.kind != Kind::Directory {
             return None;
@@ -61,21 +61,21 @@ fn innermost_of_keyless(vfs: &Vfs, path: &Path) -> Option<Vec<PathBuf>> {
         ino = attr.ino;
     }
     let mut innermost = Vec::new();
-    let mut left = vec![(ino, path.to_owned())];
-    while let Some((ino, path)) = left.pop() {
-        let others = left.len();
+    let mut stack = vec![(ino, path.to_owned())];
+    while let Some((ino, path)) = stack.pop() {
+        let len_before = stack.len();
         let mut has_key = false;
         let listed = vfs.readdir(ino, 0, &mut |entry| {
             has_key |= entry.attr.kind == Kind::File;
             if entry.name != b"." && entry.name != b".." {
-                left.push((entry.attr.ino, path.join(OsStr::from_bytes(entry.name))));
+                stack.push((entry.attr.ino, path.join(OsStr::from_bytes(entry.name))));
             }
             !has_key
         });
         if has_key || listed.is_err() {
             return None;
         }
-        if left.len() == others {
+        if stack.len() == len_before {
             innermost.push(path);
         }
     }

@@ -49,8 +49,9 @@ pub fn is_ignored(name: &[u8]) -> bool {
 }
 
 /// Returns true if the top level of `directory` has files that are not well-known.
-pub fn has_unknown(directory: &Path) -> bool {
+pub fn has_unknown_files(directory: &Path) -> bool {
     let found = fs::read_dir(directory).into_iter().flatten().flatten();
-    let mut files = found.filter(|found| found.file_type().is_ok_and(|kind| kind.is_file()));
-    files.any(|file| !is_known(file.file_name().as_encoded_bytes()))
+    found
+        .filter(|found| found.file_type().is_ok_and(|kind| kind.is_file()))
+        .any(|file| !is_known(file.file_name().as_encoded_bytes()))
 }

@@ -32,7 +32,7 @@ impl<'a> CommitIntent<'a> {
     ///
     /// # Errors
     /// `origin` cannot be written.
-    pub fn before(
+    pub fn prepare(
         exported: &'a Worktree,
         store: &Store,
         buckets: &Buckets,
@@ -41,7 +41,7 @@ impl<'a> CommitIntent<'a> {
         let before = exported.base.vfs().snapshot().meta().txid;
         if origin.base != Some(before) {
             origin = if origin.is_current(store) {
-                origin.at(store)
+                origin.with_state_of(store)
             } else {
                 origin.with_unknown_state()
             };
@@ -50,8 +50,10 @@ impl<'a> CommitIntent<'a> {
         }
         let base_error = exported.base.commit(CommitPolicy::FORCE).err();
         if base_error.is_some() {
-            origin.behind().write(metadata_dir)?;
-        } else if let Err(e) = write_buckets(buckets, metadata_dir, before, base_now(exported)) {
+            origin.marked_behind().write(metadata_dir)?;
+        } else if let Err(e) =
+            write_buckets(buckets, metadata_dir, before, last_base_txid(exported))
+        {
             log::warn!("{}: {e}", metadata_dir.path().maybe_quote());
         }
         Ok(CommitIntent {
@@ -62,7 +64,7 @@ impl<'a> CommitIntent<'a> {
     }
 
     /// Records that nothing was committed.
-    pub fn not_committed(self) {
+    pub fn record_failure(self) {
         if self.base_error.is_some()
             && let Err(e) = self.origin.write(&self.exported.metadata_dir)
         {
@@ -70,16 +72,16 @@ impl<'a> CommitIntent<'a> {
         }
     }
 
-    /// Records that `store` has the changes; with `has_more`, that it also has changes of its own.
+    /// Records that `store` has the changes. `has_more` is true if it also has changes of its own.
     /// Warns if that cannot be recorded.
-    pub fn committed(self, store: &Store, has_more: bool) {
+    pub fn record_success(self, store: &Store, has_more: bool) {
         let (origin, metadata_dir) = (&self.origin, &self.exported.metadata_dir);
         let Some(why) = self.base_error else {
-            let origin = origin.with_base(Some(base_now(self.exported)));
+            let origin = origin.with_base(Some(last_base_txid(self.exported)));
             let origin = if has_more {
                 origin.with_unknown_state()
             } else {
-                origin.at(store)
+                origin.with_state_of(store)
             };
             // If this write fails, the next apply only has to compare more.
             if let Err(e) = origin.write(metadata_dir) {
@@ -90,7 +92,13 @@ impl<'a> CommitIntent<'a> {
         // The base copy of a partial export cannot be rebuilt: the database does not record which
         // buckets were moved into the export or are new in it.
         let can_renew = !has_more && origin.buckets.is_empty();
-        let next = if can_renew && origin.behind().at(store).write(metadata_dir).is_ok() {
+        let next = if can_renew
+            && origin
+                .marked_behind()
+                .with_state_of(store)
+                .write(metadata_dir)
+                .is_ok()
+        {
             "Make room on its disk before the next boltfs apply"
         } else {
             "Export it again before you change more"
@@ -104,7 +112,10 @@ impl<'a> CommitIntent<'a> {
 }
 
 /// Returns the last transaction of the base copy.
-fn base_now(exported: &Worktree) -> u64 {
-    let last = exported.base.last_commit();
-    last.unwrap_or(*exported.base.vfs().snapshot().meta()).txid
+fn last_base_txid(exported: &Worktree) -> u64 {
+    exported
+        .base
+        .last_commit()
+        .unwrap_or(*exported.base.vfs().snapshot().meta())
+        .txid
 }

@@ -12,7 +12,7 @@ use super::export::renew_base;
 use super::exported::Worktree;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
-use crate::ops::direct::compare::{differences, is_same_entry};
+use crate::ops::direct::compare::{for_each_difference, is_same_entry};
 use crate::ops::direct::path::lookup;
 use crate::ops::direct::refused;
 use crate::store::database::OpenMode;
@@ -25,7 +25,7 @@ use crate::vfs;
 ///
 /// # Errors
 /// The base copy or `origin` cannot be written, or a database is damaged.
-pub fn complete(
+pub fn recover_interrupted_apply(
     exported: Worktree,
     store: &Store,
     mode: OpenMode,
@@ -38,10 +38,10 @@ pub fn complete(
             // The last apply did not commit.
             return Ok(exported);
         }
-        renew(&exported, store)?;
-        origin.with_base(None).at(store)
+        rebuild_base(&exported, store)?;
+        origin.with_base(None).with_state_of(store)
     } else {
-        match outcome(&exported, store)? {
+        match determine_outcome(&exported, store)? {
             Outcome::NotCommitted => return Ok(exported),
             Outcome::Unknown(doubtful) => {
                 return Ok(Worktree {
@@ -58,7 +58,7 @@ pub fn complete(
 }
 
 /// Rebuilds the base copy from the whole of `store`.
-fn renew(exported: &Worktree, store: &Store) -> Result<()> {
+fn rebuild_base(exported: &Worktree, store: &Store) -> Result<()> {
     let shown = exported.metadata_dir.path().maybe_quote();
     renew_base(store, &exported.metadata_dir).map_err(|failure| {
         Failure::new(
@@ -86,7 +86,7 @@ enum Outcome {
 ///
 /// # Errors
 /// The database or the base copy is damaged.
-fn outcome(exported: &Worktree, store: &Store) -> Result<Outcome> {
+fn determine_outcome(exported: &Worktree, store: &Store) -> Result<Outcome> {
     let base = exported.base.vfs();
     let last = base.snapshot();
     let is_behind = exported.origin.is_behind;
@@ -95,10 +95,10 @@ fn outcome(exported: &Worktree, store: &Store) -> Result<Outcome> {
         return Ok(Outcome::NotCommitted);
     }
     let now = store.vfs();
-    let before = exported.before()?;
-    let last = Snapshot::open(last.map().clone(), OpenOptions::default());
-    let last = last.map_err(|e| refused(&exported.base, "/", &e.into()))?;
-    let after = exported.shown(last)?;
+    let before = exported.exported_view()?;
+    let last = Snapshot::open(last.map().clone(), OpenOptions::default())
+        .map_err(|e| refused(&exported.base, "/", &e.into()))?;
+    let after = exported.view_of(last)?;
     let mut has_all = true;
     let mut has_none = true;
     let mut doubtful = Vec::new();
@@ -107,14 +107,16 @@ fn outcome(exported: &Worktree, store: &Store) -> Result<Outcome> {
         let other = if is_behind { &now } else { &after };
         let root = |vfs| lookup(vfs, "".as_ref());
         let trees = [&before, other];
-        differences(trees, [root(&before)?, root(other)?], &mut |old, new| {
+        for_each_difference(trees, [root(&before)?, root(other)?], &mut |old, new| {
             let path = old.or(new).map_or("", |entry| &entry.path);
             // A key that has replaced a bucket is reported as two differences.
             let find = |vfs| lookup(vfs, path.as_ref());
-            let [old, new, there] = [find(&before)?, find(other)?, find(&now)?];
-            let there = there.as_ref();
-            has_all &= is_same_entry([other, &now], [new.as_ref(), there])?;
-            has_none &= is_same_entry([&before, &now], [old.as_ref(), there])?;
+            let old = find(&before)?;
+            let new = find(other)?;
+            let current = find(&now)?;
+            let current = current.as_ref();
+            has_all &= is_same_entry([other, &now], [new.as_ref(), current])?;
+            has_none &= is_same_entry([&before, &now], [old.as_ref(), current])?;
             doubtful.push(path.to_owned());
             Ok(true)
         })

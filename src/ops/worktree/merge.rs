@@ -7,7 +7,7 @@ use os_display::Quotable;
 
 use super::exported::Worktree;
 use crate::host::failure::{Failure, Result};
-use crate::ops::direct::compare::{differences, is_same, is_same_entry};
+use crate::ops::direct::compare::{for_each_difference, is_same, is_same_entry};
 use crate::ops::direct::path::{PathEntry, lookup, tree_name};
 use crate::ops::direct::refused;
 use crate::overlay::three_way::{self, Comparison, Edit, Outcome};
@@ -47,7 +47,7 @@ impl<'a> Merge<'a> {
     pub fn new(exported: &'a Worktree, store: &'a Store) -> Result<Merge<'a>> {
         Ok(Merge {
             exported,
-            before: exported.before()?,
+            before: exported.exported_view()?,
             store,
         })
     }
@@ -65,13 +65,13 @@ impl<'a> Merge<'a> {
                 lookup(&self.before, path.as_ref())?,
                 lookup(&now, path.as_ref())?,
             ];
-            differences([&self.before, &now], pair, &mut |old, new| {
+            for_each_difference([&self.before, &now], pair, &mut |old, new| {
                 let word = match (old, new) {
                     (None, _) => "added",
                     (_, None) => "deleted",
                     _ => "changed",
                 };
-                let path = old.or(new).map(PathEntry::shown).unwrap_or_default();
+                let path = old.or(new).map(PathEntry::display_path).unwrap_or_default();
                 changed.push(format!("{word} {}", line(&path)));
                 Ok(true)
             })
@@ -93,7 +93,7 @@ impl<'a> Merge<'a> {
     ///
     /// # Errors
     /// The database or the base copy is damaged.
-    pub fn is_done(&self) -> Result<bool> {
+    pub fn is_already_applied(&self) -> Result<bool> {
         let (ours, now) = (self.exported.base.vfs(), self.store.vfs());
         let mut is_done = true;
         let changes = self.changes()?;
@@ -101,11 +101,11 @@ impl<'a> Merge<'a> {
             .iter()
             .flat_map(|change| [Some(&change.path), change.from.as_ref()]);
         for path in places.flatten().map(String::as_ref) {
-            let has = || -> vfs::Result<bool> {
+            let is_applied = || -> vfs::Result<bool> {
                 let pair = [lookup(&ours, path)?, lookup(&now, path)?];
                 is_same([&ours, &now], pair.each_ref().map(Option::as_ref))
             };
-            is_done &= has().map_err(|e| refused(self.store, "the changes", &e))?;
+            is_done &= is_applied().map_err(|e| refused(self.store, "the changes", &e))?;
         }
         Ok(is_done)
     }
@@ -142,8 +142,9 @@ impl<'a> Merge<'a> {
             let is_made = matches!(change.kind, PendingKind::Added | PendingKind::Moved);
             change.is_bucket && is_made
         };
-        let new = changes.iter().filter(is_new);
-        let new: HashSet<&str> = new
+        let new: HashSet<&str> = changes
+            .iter()
+            .filter(is_new)
             .map(|change| change.path.trim_end_matches('/'))
             .collect();
         let (mut conflicts, mut reported) = (Vec::new(), HashSet::new());
@@ -151,7 +152,9 @@ impl<'a> Merge<'a> {
             let damaged = |e| refused(self.store, &change.path, &e);
             let gone = match change.kind {
                 PendingKind::Deleted => None,
-                _ => self.gone_bucket(&change.path, &new).map_err(damaged)?,
+                _ => self
+                    .find_deleted_ancestor(&change.path, &new)
+                    .map_err(damaged)?,
             };
             let outcome = self.decide(&ours, change, gone.is_some());
             if !matches!(outcome.map_err(damaged)?, Outcome::Conflict(_)) {
@@ -174,9 +177,9 @@ impl<'a> Merge<'a> {
     ///
     /// # Errors
     /// The database or the base copy is damaged.
-    pub fn doubtful(&self) -> Result<Vec<String>> {
+    pub fn doubtful_paths(&self) -> Result<Vec<String>> {
         let (ours, now) = (self.exported.base.vfs(), self.store.vfs());
-        let is_other = |path: &str| -> vfs::Result<bool> {
+        let differs = |path: &str| -> vfs::Result<bool> {
             let pair = [lookup(&ours, path.as_ref())?, lookup(&now, path.as_ref())?];
             Ok(!is_same_entry(
                 [&*ours, &*now],
@@ -185,7 +188,7 @@ impl<'a> Merge<'a> {
         };
         let mut doubtful = Vec::new();
         for path in &self.exported.doubtful {
-            if is_other(path).map_err(|e| refused(self.store, path, &e))? {
+            if differs(path).map_err(|e| refused(self.store, path, &e))? {
                 doubtful.push(line(path).into_owned());
             }
         }
@@ -194,7 +197,11 @@ impl<'a> Merge<'a> {
 
     /// Returns the first ancestor of `path` that was deleted in the database, unless the directory
     /// has a `new` bucket there.
-    fn gone_bucket(&self, path: &str, new: &HashSet<&str>) -> vfs::Result<Option<String>> {
+    fn find_deleted_ancestor(
+        &self,
+        path: &str,
+        new: &HashSet<&str>,
+    ) -> vfs::Result<Option<String>> {
         let now = self.store.vfs();
         let inner = path.trim_end_matches('/');
         for (end, _) in inner.match_indices('/') {
@@ -253,12 +260,15 @@ impl<'a> Merge<'a> {
 }
 
 /// Returns the failure for `conflicts`, with advice on the first one.
-pub fn conflict(store: &Store, directory: &Path, conflicts: &[Conflict]) -> Failure {
+pub fn conflict_failure(store: &Store, directory: &Path, conflicts: &[Conflict]) -> Failure {
     let database = store.path().maybe_quote();
     let first = conflicts.first();
     let moved_to = first.and_then(|first| first.moved_to.as_ref());
     let first = first.map_or("", |first| &first.path);
-    let places: Vec<_> = conflicts.iter().map(|one| one.path.clone()).collect();
+    let places: Vec<_> = conflicts
+        .iter()
+        .map(|conflict| conflict.path.clone())
+        .collect();
     let keys_only = store.vfs().options().view.keys_only;
     let shown = match tree_name(store).filter(|_| keys_only) {
         Some(tree) => format!("{tree}/{first}"),

@@ -77,6 +77,7 @@ impl MetadataDir {
     pub fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let new = format!("{name}.new");
         self.remove(&new);
+        // The file is closed before it is renamed.
         let written = self.create(&new)?.write_all(bytes);
         let replaced = written.and_then(|()| self.rename(&new, name));
         if replaced.is_err() {
@@ -123,10 +124,10 @@ impl MetadataDir {
     }
 
     /// Returns true if `name` is the open `file` itself, and not a symbolic link to it.
-    pub fn has(&self, name: &str, file: &File) -> bool {
-        let number = |file: &File| file.metadata().map(|file| (file.dev(), file.ino()));
-        let there = self.open(name).and_then(|there| number(&there));
-        there.is_ok_and(|there| number(file).is_ok_and(|number| number == there))
+    pub fn is_same_file(&self, name: &str, file: &File) -> bool {
+        let file_id = |file: &File| file.metadata().map(|stat| (stat.dev(), stat.ino()));
+        let named_id = self.open(name).and_then(|named| file_id(&named));
+        named_id.is_ok_and(|named_id| file_id(file).is_ok_and(|id| id == named_id))
     }
 
     /// Verifies that this user or root has exported the directory. Another user could make `origin`
@@ -138,8 +139,11 @@ impl MetadataDir {
         let me = rustix::process::geteuid().as_raw();
         let files = [ORIGIN, BASE].map(|name| self.open(name));
         let this = self.open.try_clone().map(File::from);
-        let all = files.into_iter().chain([this]).flatten();
-        let mut owners = all.filter_map(|file| Some(file.metadata().ok()?.uid()));
+        let mut owners = files
+            .into_iter()
+            .chain([this])
+            .flatten()
+            .filter_map(|file| Some(file.metadata().ok()?.uid()));
         let Some(other) = owners.find(|&owner| owner != me && owner != 0) else {
             return Ok(());
         };

@@ -91,9 +91,10 @@ impl Origin {
     }
 
     /// Returns this origin for a directory that matches the last commit of `store`.
-    pub fn at(&self, store: &Store) -> Origin {
-        let meta = store.last_commit();
-        let meta = meta.unwrap_or(*store.vfs().snapshot().meta());
+    pub fn with_state_of(&self, store: &Store) -> Origin {
+        let meta = store
+            .last_commit()
+            .unwrap_or(*store.vfs().snapshot().meta());
         // Open by path: a commit replaces an etcd snapshot by a new file.
         let file = File::open(store.path()).ok();
         Origin {
@@ -124,7 +125,7 @@ impl Origin {
     }
 
     /// Returns this origin with [`Origin::is_behind`] set.
-    pub fn behind(&self) -> Origin {
+    pub fn marked_behind(&self) -> Origin {
         Origin {
             is_behind: true,
             ..self.clone()
@@ -152,8 +153,8 @@ impl Origin {
     /// # Errors
     /// The file cannot be read or parsed.
     pub fn read(metadata_dir: &MetadataDir) -> io::Result<Origin> {
-        let origin = Origin::from_json(&serde_json::from_slice(&metadata_dir.read(ORIGIN)?)?);
-        origin.ok_or_else(|| io::ErrorKind::InvalidData.into())
+        Origin::from_json(&serde_json::from_slice(&metadata_dir.read(ORIGIN)?)?)
+            .ok_or_else(|| io::ErrorKind::InvalidData.into())
     }
 
     /// Sets the path of a database that was moved.
@@ -167,14 +168,15 @@ impl Origin {
     /// The file cannot be written.
     pub fn write(&self, metadata_dir: &MetadataDir) -> Result<()> {
         let text = format!("{:#}\n", self.to_json());
-        let written = metadata_dir.replace_or_overwrite(ORIGIN, text.as_bytes());
-        written.map_err(|e| {
-            let file = metadata_dir.path().join(ORIGIN);
-            Failure::new(
-                format!("cannot write {}: {e}", file.maybe_quote()),
-                "Make room on its disk, and try again.",
-            )
-        })
+        metadata_dir
+            .replace_or_overwrite(ORIGIN, text.as_bytes())
+            .map_err(|e| {
+                let file = metadata_dir.path().join(ORIGIN);
+                Failure::new(
+                    format!("cannot write {}: {e}", file.maybe_quote()),
+                    "Make room on its disk, and try again.",
+                )
+            })
     }
 
     fn to_json(&self) -> Value {
@@ -230,7 +232,7 @@ impl Origin {
                     Some(word) => Style::of_option(word.as_bytes())?,
                     None => Style::default(),
                 },
-                key_files: paths(&value["encryption-config"]),
+                key_files: paths_from_json(&value["encryption-config"]),
                 ..ViewOptions::default()
             },
             buckets: value["buckets"]
@@ -253,9 +255,12 @@ fn absolute(files: &[PathBuf]) -> Vec<PathBuf> {
 }
 
 /// Decodes a list of paths. A missing list, as earlier versions wrote it, is empty.
-fn paths(list: &Value) -> Vec<PathBuf> {
-    let paths = list.as_array().into_iter().flatten();
-    paths.filter_map(path_from_json).collect()
+fn paths_from_json(list: &Value) -> Vec<PathBuf> {
+    list.as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(path_from_json)
+        .collect()
 }
 
 /// Encodes a path as a string, or as an array of bytes if it is not UTF-8.

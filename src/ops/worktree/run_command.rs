@@ -14,7 +14,7 @@ use rustix::io::{FdFlags, fcntl_setfd};
 use super::apply::{ApplyRequest, run_apply};
 use super::export::export_to;
 use super::exported::Worktree;
-use super::ignored::has_unknown;
+use super::ignored::has_unknown_files;
 use super::status::is_exported;
 use crate::datadir::key_files::read_keys_for;
 use crate::host::failure::{Failure, Result};
@@ -39,9 +39,12 @@ pub struct CommandRequest {
 /// The outcome of a command that has run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommandOutcome {
-    /// The command has exited with this status. If it is 0, any edits are committed.
+    /// The command has exited with this status. With 0, its edits were applied, which commits
+    /// nothing under `--dry-run`. Top-level files that are not keys are not committed either: the
+    /// directory is then kept.
     Exited(u8),
-    /// The command has exited with 0, but its edits were not committed.
+    /// The command has exited with 0, but its edits could not be applied, or `--read-only` has
+    /// dropped them.
     NotCommitted,
 }
 
@@ -67,26 +70,26 @@ pub fn run_command(request: &CommandRequest) -> Result<CommandOutcome> {
         export.directory.maybe_quote()
     ));
     let interrupt = export_to(&request.source, &export.directory, &[])?.interrupt;
-    let cannot = |e| {
+    let to_failure = |e| {
         Failure::new(
             format!("cannot run the command: {e}"),
             "Nothing was changed.",
         )
     };
     if request.source.view.read_only {
-        set_modes(&export.directory, 0o500).map_err(cannot)?;
+        set_modes(&export.directory, 0o500).map_err(to_failure)?;
     }
     let (sender, ended) = mpsc::channel();
     let running = Running::start(&request.command, &export.directory, move |status| {
         let _ = sender.send(status);
     });
-    let running = running.map_err(cannot)?;
+    let running = running.map_err(to_failure)?;
     // Ctrl-C ends the command, not boltfs.
     interrupt.set_handler(move |signal| running.signal(signal));
-    let status = ended.recv().map_err(|e| cannot(io::Error::other(e)))?;
+    let status = ended.recv().map_err(|e| to_failure(io::Error::other(e)))?;
     let Exit { status, hung_up } = Exit::of(status);
     if request.source.view.read_only {
-        let has_edited = export.drops_edits();
+        let has_edited = export.report_dropped_edits();
         return Ok(if has_edited && status == 0 {
             CommandOutcome::NotCommitted
         } else {
@@ -94,7 +97,7 @@ pub fn run_command(request: &CommandRequest) -> Result<CommandOutcome> {
         });
     }
     if status == 0 {
-        return Ok(apply(export, request));
+        return Ok(apply_or_keep(export, request));
     }
     if hung_up || io::stdin().is_terminal() {
         // Keep the edits: a shell exits with the status of its last command, even after an hour of
@@ -114,15 +117,15 @@ pub fn run_command(request: &CommandRequest) -> Result<CommandOutcome> {
 }
 
 /// Commits the edits in `export`. The directory is kept if it has anything that was not committed.
-fn apply(export: TempExport, request: &CommandRequest) -> CommandOutcome {
+fn apply_or_keep(export: TempExport, request: &CommandRequest) -> CommandOutcome {
     let applied = run_apply(&export.directory, &request.apply);
     let has_failed = !matches!(applied, Ok(0));
     if let Err(failure) = applied {
         say(&failure);
     }
     // In etcd's key tree the top level can hold any file, so none was ignored.
-    let is_all = request.source.view.keys_only || !has_unknown(&export.directory);
-    if has_failed || !is_all {
+    let covers_all_files = request.source.view.keys_only || !has_unknown_files(&export.directory);
+    if has_failed || !covers_all_files {
         export.keep();
     }
     if has_failed {
@@ -133,7 +136,7 @@ fn apply(export: TempExport, request: &CommandRequest) -> CommandOutcome {
 }
 
 /// Prefix of the names of the temporary directories.
-const NAME: &str = "boltfs-files-";
+const DIRECTORY_PREFIX: &str = "boltfs-files-";
 
 /// A private temporary directory. It is removed on drop, unless [`TempExport::keep`] is called.
 struct TempExport {
@@ -149,9 +152,10 @@ impl TempExport {
         clean_up_stale(&temporary);
         let make = || -> nix::Result<(PathBuf, File)> {
             loop {
-                let private = nix::unistd::mkdtemp(&temporary.join(format!("{NAME}XXXXXX")))?;
+                let private =
+                    nix::unistd::mkdtemp(&temporary.join(format!("{DIRECTORY_PREFIX}XXXXXX")))?;
                 // Another boltfs may have removed the directory as stale before it was locked.
-                if let Some(lock) = lock(&private).filter(|_| private.exists()) {
+                if let Some(lock) = try_lock_directory(&private).filter(|_| private.exists()) {
                     fcntl_setfd(&lock, FdFlags::empty()).map_err(|_| nix::errno::Errno::EBADF)?;
                     return Ok((private, lock));
                 }
@@ -170,8 +174,8 @@ impl TempExport {
 
     /// Reports edits that the command made despite `--read-only`, as root can. Returns true if
     /// there are any.
-    fn drops_edits(&self) -> bool {
-        match edits(&self.directory) {
+    fn report_dropped_edits(&self) -> bool {
+        match describe_edits(&self.directory) {
             Ok(edits) if edits.is_empty() => return false,
             Ok(edits) => say(&format!(
                 "DROPPED the command's edits, because --read-only commits nothing: {}",
@@ -198,19 +202,19 @@ impl TempExport {
 
 impl Drop for TempExport {
     fn drop(&mut self) {
-        remove(&self.private);
+        remove_directory(&self.private);
     }
 }
 
 /// Returns the edited paths of an exported directory for a message; empty if there are none.
-fn edits(directory: &Path) -> Result<String> {
+fn describe_edits(directory: &Path) -> Result<String> {
     let exported = Worktree::open(directory)?;
     exported.stage()?;
     Ok(names(&exported.base))
 }
 
 /// Locks a directory, if this user owns it and no other process holds its lock.
-fn lock(private: &Path) -> Option<File> {
+fn try_lock_directory(private: &Path) -> Option<File> {
     let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let file = File::from(rustix::fs::open(private, flags, Mode::empty()).ok()?);
     let is_mine = file.metadata().ok()?.uid() == rustix::process::geteuid().as_raw();
@@ -221,16 +225,16 @@ fn lock(private: &Path) -> Option<File> {
 /// Removes the temporary directories of killed boltfs processes. A directory with edits is reported
 /// and kept.
 fn clean_up_stale(temporary: &Path) {
-    for found in fs::read_dir(temporary).into_iter().flatten().flatten() {
-        let private = found.path();
-        let is_ours = found
+    for entry in fs::read_dir(temporary).into_iter().flatten().flatten() {
+        let private = entry.path();
+        let is_ours = entry
             .file_name()
             .as_encoded_bytes()
-            .starts_with(NAME.as_bytes());
+            .starts_with(DIRECTORY_PREFIX.as_bytes());
         if !is_ours {
             continue;
         }
-        let Some(_lock) = lock(&private) else {
+        let Some(_lock) = try_lock_directory(&private) else {
             continue;
         };
         let inside = fs::read_dir(&private).into_iter().flatten().flatten();
@@ -238,7 +242,8 @@ fn clean_up_stale(temporary: &Path) {
             .map(|inside| inside.path())
             .find(|path| is_exported(path));
         let has_edits = |directory: &PathBuf| {
-            has_unknown(directory) || !edits(directory).is_ok_and(|edits| edits.is_empty())
+            has_unknown_files(directory)
+                || !describe_edits(directory).is_ok_and(|edits| edits.is_empty())
         };
         match exported.filter(has_edits) {
             Some(directory) => {
@@ -248,12 +253,12 @@ fn clean_up_stale(temporary: &Path) {
                      apply {directory} commits them, rm -r {private} drops them"
                 ));
             }
-            None => remove(&private),
+            None => remove_directory(&private),
         }
     }
 }
 
-fn remove(private: &Path) {
+fn remove_directory(private: &Path) {
     let removed = fs::remove_dir_all(private).or_else(|_| {
         set_modes(private, 0o700)?;
         fs::remove_dir_all(private)
@@ -265,13 +270,13 @@ fn remove(private: &Path) {
 
 /// Sets the permissions of a directory and of all its subdirectories.
 fn set_modes(directory: &Path, mode: u32) -> io::Result<()> {
-    let mut left = vec![directory.to_owned()];
-    while let Some(directory) = left.pop() {
+    let mut stack = vec![directory.to_owned()];
+    while let Some(directory) = stack.pop() {
         fs::set_permissions(&directory, Permissions::from_mode(mode))?;
-        for found in fs::read_dir(&directory)? {
-            let found = found?;
-            if found.file_type()?.is_dir() {
-                left.push(found.path());
+        for entry in fs::read_dir(&directory)? {
+            let entry = entry?;
+            if entry.file_type()?.is_dir() {
+                stack.push(entry.path());
             }
         }
     }

@@ -11,15 +11,15 @@ use os_display::Quotable;
 
 use super::ignored::{is_ignored, is_known, is_vcs_dir};
 use super::metadata_dir::DIRECTORY;
-use super::sequence_xattr::number_of;
+use super::sequence_xattr::read_sequence;
 use super::stat_cache::{Buckets, Identity, StatCache};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find_exact, root};
 use crate::ops::direct::refused;
-use crate::ops::direct::steps::{Step, open, store_file, unreadable};
-use crate::ops::direct::value::each_piece;
+use crate::ops::direct::steps::{Step, open_without_symlinks, store_file, unreadable};
+use crate::ops::direct::value::for_each_piece;
 use crate::overlay::Kind;
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
@@ -37,12 +37,13 @@ pub struct Staged {
 /// # Errors
 /// The directory cannot be read, or contains something that a database cannot hold.
 pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Staged> {
-    let places = stamps.buckets.iter();
     let mut scanner = Scanner {
         store,
         vfs: &store.vfs(),
         stamps,
-        places: places
+        places: stamps
+            .buckets
+            .iter()
             .map(|(identity, path)| (*identity, &**path))
             .collect(),
         moved: HashMap::new(),
@@ -51,7 +52,7 @@ pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Stag
             buckets: Vec::new(),
         },
     };
-    scanner.take_moved(directory)?;
+    scanner.set_aside_moved(directory)?;
     scanner.scan(directory)?;
     if scanner.moved.is_empty() {
         return Ok(scanner.staged);
@@ -136,7 +137,7 @@ impl<'a> Scanner<'a> {
 
     /// Renames moved buckets to temporary names in the root. A move, unlike a copy, preserves
     /// sequences and keys whose names are shortened.
-    fn take_moved(&mut self, directory: &Path) -> Result<()> {
+    fn set_aside_moved(&mut self, directory: &Path) -> Result<()> {
         // A directory in etcd's key tree has no state besides its keys.
         if self.vfs.options().view.keys_only {
             return Ok(());
@@ -233,7 +234,7 @@ impl<'a> Scanner<'a> {
         pairs: &mut Vec<Pair>,
     ) -> Result<()> {
         let is_root = pair.bucket.name.is_empty();
-        let mut touched = self.touched(&pair.bucket, names)?;
+        let mut touched = self.collect_touched(&pair.bucket, names)?;
         if is_root {
             let interim: HashSet<&[u8]> = self.moved.values().map(String::as_bytes).collect();
             touched.retain(|entry| !interim.contains(&entry.name[..]));
@@ -254,7 +255,7 @@ impl<'a> Scanner<'a> {
                 let name = OsStr::from_bytes(&entry.name);
                 let old_path = pair.old_path.as_ref().map(|parent| parent.join(name));
                 self.push_pair(entry, path, old_path, on_disk.identity, pairs)?;
-            } else if !self.is_same(&entry, &path)? {
+            } else if !self.has_same_content(&entry, &path)? {
                 self.store_file(entry.path.into(), &path)?;
             }
         }
@@ -316,11 +317,11 @@ impl<'a> Scanner<'a> {
 
     /// Stages the sequence from the directory's extended attribute, which `cp -a` preserves too.
     fn stage_sequence(&mut self, bucket: &PathEntry, directory: &Path) -> Result<()> {
-        let damaged = |e| refused(self.store, &bucket.shown(), &e);
+        let damaged = |e| refused(self.store, &bucket.display_path(), &e);
         let current = sequence(self.vfs, bucket).map_err(damaged)?;
         // On a new bucket even 0 is staged: it shows that the copy has not lost the sequence.
         let is_new = bucket.attr.ino.is_staged();
-        if let Some(number) = number_of(directory)?
+        if let Some(number) = read_sequence(directory)?
             && current.is_some_and(|current| current != number || is_new)
         {
             let path = bucket.path.clone().into();
@@ -337,7 +338,7 @@ impl<'a> Scanner<'a> {
         is_top_level: bool,
         bucket: Option<&PathEntry>,
     ) -> Result<Listing> {
-        let mut names = names_in(directory, is_top_level, self.stamps)?;
+        let mut names = read_directory(directory, is_top_level, self.stamps)?;
         let holds_buckets = is_top_level && !self.vfs.options().view.keys_only;
         names.all.retain(|(name, on_disk)| {
             let may_ignore = if on_disk.is_directory {
@@ -349,11 +350,11 @@ impl<'a> Scanner<'a> {
                 return true;
             }
             // A database may have a bucket of that name.
-            let has_it = match bucket {
+            let is_in_database = match bucket {
                 Some(bucket) => self.vfs.lookup(bucket.attr.ino, name).is_ok(),
                 None => self.places.contains_key(&on_disk.identity),
             };
-            if has_it || self.moved.contains_key(&on_disk.identity) {
+            if is_in_database || self.moved.contains_key(&on_disk.identity) {
                 return true;
             }
             if !on_disk.is_directory && !is_known(name) && bucket.is_some() {
@@ -368,7 +369,7 @@ impl<'a> Scanner<'a> {
 
     /// Returns the entries of a bucket, except for keys with unmodified files, which are marked in
     /// `names`. The listing is collected first because the caller edits the bucket.
-    fn touched(&self, bucket: &PathEntry, names: &mut Listing) -> Result<Vec<PathEntry>> {
+    fn collect_touched(&self, bucket: &PathEntry, names: &mut Listing) -> Result<Vec<PathEntry>> {
         let mut touched = Vec::new();
         let listed = self.vfs.readdir(bucket.attr.ino, 0, &mut |entry| {
             let is_dots = entry.name == b"." || entry.name == b"..";
@@ -376,29 +377,29 @@ impl<'a> Scanner<'a> {
             match names.get(entry.name).filter(|on_disk| on_disk.is_untouched) {
                 Some(on_disk) if is_file => on_disk.is_known = true,
                 _ if is_dots => {}
-                _ => touched.push(bucket.inside(entry.name, entry.attr)),
+                _ => touched.push(bucket.child(entry.name, entry.attr)),
             }
             true
         });
-        listed.map_err(|e| refused(self.store, &bucket.shown(), &e))?;
+        listed.map_err(|e| refused(self.store, &bucket.display_path(), &e))?;
         Ok(touched)
     }
 
     /// Returns true if a file has the content that the key shows.
-    fn is_same(&self, entry: &PathEntry, path: &Path) -> Result<bool> {
-        let mut file = open(path)?;
+    fn has_same_content(&self, entry: &PathEntry, path: &Path) -> Result<bool> {
+        let mut file = open_without_symlinks(path)?;
         let len = file.metadata().map_err(|e| unreadable(path, &e))?.len();
         if len != entry.attr.size {
             return Ok(false);
         }
         let (mut is_same, mut buffer) = (true, Vec::new());
-        let compared = each_piece(self.vfs, entry, &mut |piece| {
+        let compared = for_each_piece(self.vfs, entry, &mut |piece| {
             buffer.resize(piece.len(), 0);
             file.read_exact(&mut buffer)?;
             is_same &= buffer == piece;
             Ok(())
         });
-        let compared = compared.map_err(|e| refused(self.store, &entry.shown(), &e))?;
+        let compared = compared.map_err(|e| refused(self.store, &entry.display_path(), &e))?;
         match compared {
             // The file has just been truncated.
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
@@ -408,19 +409,19 @@ impl<'a> Scanner<'a> {
 }
 
 /// Lists a directory, without `.boltfs` at the top level.
-fn names_in(directory: &Path, is_top_level: bool, stamps: &StatCache) -> Result<Listing> {
-    let cannot = |e: io::Error| unreadable(directory, &e);
+fn read_directory(directory: &Path, is_top_level: bool, stamps: &StatCache) -> Result<Listing> {
+    let to_failure = |e: io::Error| unreadable(directory, &e);
     let mut all = Vec::new();
-    for found in fs::read_dir(directory).map_err(cannot)? {
-        let found = found.map_err(cannot)?;
-        let name = found.file_name();
+    for entry in fs::read_dir(directory).map_err(to_failure)? {
+        let entry = entry.map_err(to_failure)?;
+        let name = entry.file_name();
         if is_top_level && name == DIRECTORY {
             continue;
         }
-        let metadata = found.metadata().map_err(cannot)?;
+        let metadata = entry.metadata().map_err(to_failure)?;
         let (is_directory, is_file) = (metadata.is_dir(), metadata.is_file());
         if !is_directory && !is_file {
-            let path: PathBuf = found.path();
+            let path: PathBuf = entry.path();
             return Err(Failure::new(
                 format!("{} is neither a file nor a directory", path.maybe_quote()),
                 "A database cannot hold it: remove it.",
@@ -429,7 +430,7 @@ fn names_in(directory: &Path, is_top_level: bool, stamps: &StatCache) -> Result<
         let on_disk = DirEntry {
             is_known: false,
             is_directory,
-            is_untouched: is_file && stamps.has(&metadata),
+            is_untouched: is_file && stamps.is_unmodified(&metadata),
             identity: if is_directory {
                 Identity::of(&metadata)
             } else {

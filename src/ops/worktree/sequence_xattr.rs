@@ -19,7 +19,7 @@ pub const SEQUENCE: &str = "user.bbolt.sequence";
 ///
 /// # Errors
 /// `fsetxattr` fails for another reason than missing support or permission.
-pub fn set_number(directory: &File, number: u64) -> io::Result<()> {
+pub fn write_sequence(directory: &File, number: u64) -> io::Result<()> {
     let digits = number.to_string();
     match fsetxattr(directory, SEQUENCE, digits.as_bytes(), XattrFlags::empty()) {
         Ok(()) | Err(Errno::OPNOTSUPP | Errno::PERM | Errno::ACCESS) => Ok(()),
@@ -31,7 +31,7 @@ pub fn set_number(directory: &File, number: u64) -> io::Result<()> {
 ///
 /// # Errors
 /// The attribute cannot be read, or is not a number.
-pub fn number_of(directory: &Path) -> Result<Option<u64>> {
+pub fn read_sequence(directory: &Path) -> Result<Option<u64>> {
     // The longest number has 20 digits.
     let mut digits = [0; 32];
     let digits = match lgetxattr(directory, SEQUENCE, &mut digits[..]) {

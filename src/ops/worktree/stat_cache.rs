@@ -16,6 +16,9 @@ use super::metadata_dir::MetadataDir;
 const FILES: &str = "files";
 const BUCKETS: &str = "buckets";
 
+/// How often the clock of the file system is read, once per millisecond, until it has advanced.
+const MAX_CLOCK_POLLS: u32 = 100;
+
 /// Inode number and ctime of a file, in nanoseconds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Stamp {
@@ -85,7 +88,7 @@ impl StatCache {
 
     /// Returns true if a file is unmodified since the export. It may belong to another key, if its
     /// directory was moved.
-    pub fn has(&self, metadata: &Metadata) -> bool {
+    pub fn is_unmodified(&self, metadata: &Metadata) -> bool {
         self.files.binary_search(&stamp(metadata)).is_ok()
     }
 
@@ -136,9 +139,10 @@ impl StatCache {
         let file = out.into_inner().map_err(io::IntoInnerError::into_error)?;
         // The clock of a file system advances every few milliseconds.
         let last = self.files.iter().map(|stamp| stamp.ctime).max();
-        for _ in 0..100 {
+        for _ in 0..MAX_CLOCK_POLLS {
             file.set_modified(std::time::SystemTime::now())?;
-            if Some(stamp(&file.metadata()?).ctime) > last {
+            let now = stamp(&file.metadata()?).ctime;
+            if last.is_none_or(|last| now > last) {
                 return Ok(());
             }
             thread::sleep(Duration::from_millis(1));
@@ -150,8 +154,8 @@ impl StatCache {
 
 /// Returns the buckets that `file` records for transaction `txid` of the base copy.
 fn buckets_at(file: &Value, txid: u64) -> Option<&Value> {
-    let mut states = [file, &file["before"]].into_iter();
-    states
+    [file, &file["before"]]
+        .into_iter()
         .find(|state| state["txid"] == txid)
         .map(|state| &state["buckets"])
 }
@@ -167,9 +171,10 @@ pub fn write_buckets(
     before: u64,
     now: u64,
 ) -> io::Result<()> {
-    let buckets = buckets.iter();
-    let buckets = buckets.map(|(id, path)| json!([id.inode, id.born, path.to_str()]));
-    let buckets: Vec<Value> = buckets.collect();
+    let buckets: Vec<Value> = buckets
+        .iter()
+        .map(|(id, path)| json!([id.inode, id.born, path.to_str()]))
+        .collect();
     let mut file = json!({ "txid": now, "buckets": buckets });
     if before != now {
         let recorded = metadata_dir.read(BUCKETS).unwrap_or_default();

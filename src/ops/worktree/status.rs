@@ -28,7 +28,7 @@ pub fn is_exported(directory: &Path) -> bool {
 
 /// Returns advice for a user who took an exported `directory` for a mount; `None` if the directory
 /// is not an export.
-pub fn instead_of_mount(directory: &Path) -> Option<String> {
+pub fn export_advice(directory: &Path) -> Option<String> {
     let shown = directory.maybe_quote();
     is_exported(directory).then(|| {
         format!("It was exported. Commit it: boltfs apply {shown}; drop it: rm -r {shown}")
@@ -71,7 +71,7 @@ pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
         out.push_str("Nothing was changed in it.\n");
     } else {
         let more = format!("boltfs diff {shown}");
-        out.push_str(&list::pending(&changes, changes.len() as u64, &more));
+        out.push_str(&list::format_pending(&changes, changes.len() as u64, &more));
         out.push_str(&format!(
             "Look closer: boltfs diff {shown}; commit: boltfs apply {shown}\n"
         ));
@@ -92,8 +92,8 @@ pub fn run_diff(directory: &Path, values: Option<Values>, stat: bool) -> Result<
     view.values = values.unwrap_or(view.values);
     let mut printer = Printer::new(view.form_in_buckets(), stat);
     let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
-        printer.change(&change);
+        printer.print_staged(&change);
     });
     listed.map_err(|e| refused(&exported.base, "the changes", &e.into()))?;
-    printer.end()
+    printer.finish()
 }

@@ -10,7 +10,7 @@ use crate::host::failure::{Failure, Result};
 
 const ONE_CLUSTER: &str = "Give the directories of one cluster. A repair, an edit or a restore \
                            creates a new cluster, and keeps the old member in member.old-….";
-const ONCE: &str = "Give each member once: a copy would count twice towards a quorum.";
+const EACH_MEMBER_ONCE: &str = "Give each member once: a copy would count twice towards a quorum.";
 
 /// Refuses directories of different clusters, and the same member twice. `paths`, `directories` and
 /// `members` have the same order.
@@ -24,7 +24,10 @@ pub(super) fn verify(
         let both = format!("{} and {}", paths[a].maybe_quote(), paths[b].maybe_quote());
         let (one, other) = (&members[a], &members[b]);
         if directories[a] == directories[b] {
-            return Err(Failure::new(format!("{both} are the same directory"), ONCE));
+            return Err(Failure::new(
+                format!("{both} are the same directory"),
+                EACH_MEMBER_ONCE,
+            ));
         }
         if let (Some(one), Some(other)) = (one.cluster_id(), other.cluster_id())
             && one != other
@@ -33,7 +36,10 @@ pub(super) fn verify(
             return Err(Failure::new(what, ONE_CLUSTER));
         }
         if let Some(id) = one.id().filter(|&id| other.id() == Some(id)) {
-            return Err(Failure::new(format!("{both} are both member {id:x}"), ONCE));
+            return Err(Failure::new(
+                format!("{both} are both member {id:x}"),
+                EACH_MEMBER_ONCE,
+            ));
         }
         // Without a WAL there is no cluster ID, but the database lists the members.
         if (one.id().is_none() || other.id().is_none()) && have_no_member_in_common(one, other) {
@@ -45,9 +51,10 @@ pub(super) fn verify(
 }
 
 fn have_no_member_in_common(one: &MemberState<'_>, other: &MemberState<'_>) -> bool {
-    let [one, other] = [one, other].map(|state| {
+    let member_ids = |state: &MemberState<'_>| {
         let current = state.members().into_iter().map(|member| member.id);
         Vec::from_iter(current.chain(state.cluster.removed.iter().copied()))
-    });
+    };
+    let (one, other) = (member_ids(one), member_ids(other));
     !one.is_empty() && !other.is_empty() && !one.iter().any(|id| other.contains(id))
 }

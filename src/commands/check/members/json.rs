@@ -11,24 +11,28 @@ pub(super) fn json(report: &MembersReport<'_>) -> Value {
     let comparison = &report.comparison;
     let hex = |id: u64| format!("{id:x}");
     let path = |number: usize| report.directories[number].path.to_string_lossy();
-    let members = report.directories.iter().zip(&comparison.positions);
-    let members = members.map(|(directory, position)| {
-        json!({
-            "directory": directory.path.to_string_lossy(),
-            "member_id": directory.id.map(hex),
-            "name": directory.name,
-            "last_term": position.and_then(|position| position.term),
-            "last_index": position.map(|position| position.index),
-            "committed_index": position.map(|_| directory.committed),
-            "database_revision": directory.revision,
-            "verdict": directory.verdict.word(),
-            "reasons": directory.verdict.reasons(),
-            "failure": match &directory.verdict {
-                Verdict::Unchecked(failure) => Some(failure.kind().name()),
-                Verdict::Sound | Verdict::Damaged(_) => None,
-            },
-        })
-    });
+    let members =
+        report
+            .directories
+            .iter()
+            .zip(&comparison.positions)
+            .map(|(directory, position)| {
+                json!({
+                    "directory": directory.path.to_string_lossy(),
+                    "member_id": directory.id.map(hex),
+                    "name": directory.name,
+                    "last_term": position.and_then(|position| position.term),
+                    "last_index": position.map(|position| position.index),
+                    "committed_index": position.map(|_| directory.committed),
+                    "database_revision": directory.revision,
+                    "verdict": directory.verdict.word(),
+                    "reasons": directory.verdict.reasons(),
+                    "failure": match &directory.verdict {
+                        Verdict::Unchecked(failure) => Some(failure.kind().name()),
+                        Verdict::Sound | Verdict::Damaged(_) => None,
+                    },
+                })
+            });
     let wals = comparison.wals.iter().map(|found| {
         json!({
             "kind": if found.is_split { "wal" } else { "uncommitted" },

@@ -35,14 +35,17 @@ pub(super) struct Planner<'a> {
 impl Planner<'_> {
     /// Returns the raft index that a repair of `member` reaches, less the writes that it may lose
     /// before that index. `alone` is its plan without inputs.
-    pub fn recoverable(&self, member: usize, alone: &Plan) -> u64 {
+    pub fn recoverable_index(&self, member: usize, alone: &Plan) -> u64 {
         if alone.is_true_state() {
             return alone.index;
         }
         // The WAL may reach back to the state of another member, which then fills the holes.
-        let helped = self.plan(member, &self.others(member), self.options);
-        let helped = helped.ok().flatten().map_or(0, |plan| intact_index(&plan));
-        helped.max(intact_index(alone))
+        let helped = self.plan(member, &self.other_members(member), self.options);
+        helped
+            .ok()
+            .flatten()
+            .map_or(0, |plan| intact_index(&plan))
+            .max(intact_index(alone))
     }
 
     /// Returns the repair for `choice`. `plans` are those of the damaged members, without inputs.
@@ -57,7 +60,7 @@ impl Planner<'_> {
     ) -> Result<Repair> {
         let mut options = self.options.clone();
         options.wal.include_uncommitted = choice.tail.is_needed();
-        let mut agreeing = self.others(choice.member);
+        let mut agreeing = self.other_members(choice.member);
         agreeing.retain(|&other| !comparison.have_conflict(choice.member, other));
         let is_damaged = |&member: &usize| plans[member].is_some();
         let planned = if is_damaged(&choice.member) || agreeing.iter().any(is_damaged) {
@@ -69,7 +72,7 @@ impl Planner<'_> {
             return self.repair_of_sound(choice.member, &agreeing, &options);
         };
         if !plan.lacks_member_name() {
-            return Ok(self.planned(choice.member, &agreeing, plan, &options));
+            return Ok(self.repair_from_plan(choice.member, &agreeing, plan, &options));
         }
         // Only the WAL records the member ID, so a member that has its WAL takes over the state.
         for &host in &agreeing {
@@ -79,7 +82,7 @@ impl Planner<'_> {
                 && !hosted.lacks_member_name()
                 && intact_index(&hosted) >= intact_index(plan)
             {
-                return Ok(self.planned(host, &from, &hosted, &options));
+                return Ok(self.repair_from_plan(host, &from, &hosted, &options));
             }
         }
         let path = &self.paths[choice.member];
@@ -96,7 +99,7 @@ impl Planner<'_> {
         })
     }
 
-    /// Sound members need no plan, which would read all directories again.
+    /// Returns the repair of a sound member without a plan, which would read all directories again.
     fn repair_of_sound(&self, member: usize, from: &[usize], options: &Options) -> Result<Repair> {
         let mut refusals = Vec::new();
         if let Some(files) = self.files[member]
@@ -104,11 +107,17 @@ impl Planner<'_> {
         {
             refusals.push(Refusal::V2Keys);
         }
-        Ok(self.with_flags(member, from, &refusals, options))
+        Ok(self.build_command(member, from, &refusals, options))
     }
 
-    fn planned(&self, member: usize, from: &[usize], plan: &Plan, options: &Options) -> Repair {
-        let mut repair = self.with_flags(member, from, &plan.refusals, options);
+    fn repair_from_plan(
+        &self,
+        member: usize,
+        from: &[usize],
+        plan: &Plan,
+        options: &Options,
+    ) -> Repair {
+        let mut repair = self.build_command(member, from, &plan.refusals, options);
         let outcome = format!("The repair gives {}", plan.outcome());
         repair.caveat = Some(match repair.caveat {
             Some(caveat) => format!("{outcome} {caveat}"),
@@ -117,7 +126,7 @@ impl Planner<'_> {
         repair
     }
 
-    fn with_flags(
+    fn build_command(
         &self,
         member: usize,
         from: &[usize],
@@ -134,12 +143,12 @@ impl Planner<'_> {
                 .map(|&other| format!(" --from {}", shown(other))),
         );
         let needs_backup =
-            |one: &Refusal| matches!(one, Refusal::LostUsers | Refusal::LostDatabase);
+            |refusal: &Refusal| matches!(refusal, Refusal::LostUsers | Refusal::LostDatabase);
         let given = Overrides {
             force: false,
             force_new_cluster: true,
         };
-        let is_forced = |one: &Refusal| one.stands(given) && !needs_backup(one);
+        let is_forced = |refusal: &Refusal| refusal.stands(given) && !needs_backup(refusal);
         if refusals.iter().any(needs_backup) {
             command.push_str(" --from SNAPSHOT");
         }
@@ -153,7 +162,7 @@ impl Planner<'_> {
         }
     }
 
-    fn others(&self, member: usize) -> Vec<usize> {
+    fn other_members(&self, member: usize) -> Vec<usize> {
         let checked = (0..self.files.len()).filter(|&other| self.files[other].is_some());
         checked.filter(|&other| other != member).collect()
     }

@@ -63,8 +63,10 @@ impl<'a> Directory<'a> {
         verdict: Verdict,
     ) -> Self {
         let state = &members[number];
-        let mut listed = members.iter().flat_map(MemberState::members);
-        let named = listed.find(|member| Some(member.id) == state.id() && !member.name.is_empty());
+        let named = members
+            .iter()
+            .flat_map(MemberState::members)
+            .find(|member| Some(member.id) == state.id() && !member.name.is_empty());
         Directory {
             path,
             id: state.id(),
@@ -89,7 +91,7 @@ pub(super) struct MembersReport<'a> {
 
 impl MembersReport<'_> {
     /// Returns the path of a directory as it is typed in a shell.
-    pub fn shown(&self, number: usize) -> String {
+    pub fn quoted_path(&self, number: usize) -> String {
         self.directories[number].path.maybe_quote().to_string()
     }
 
@@ -102,9 +104,11 @@ impl MembersReport<'_> {
     /// Returns true if the sound members are a quorum, and can simply be started.
     pub fn has_quorum(&self, choice: &Choice) -> bool {
         let sound = (0..self.directories.len()).filter(|&number| self.is_healthy(number));
-        let sound = sound.map(|number| &self.directories[number]);
-        let voters = sound.filter(|given| given.id.is_some_and(|id| choice.voters.contains(&id)));
-        voters.count() > choice.voters.len() / 2
+        sound
+            .map(|number| &self.directories[number])
+            .filter(|given| given.id.is_some_and(|id| choice.voters.contains(&id)))
+            .count()
+            > choice.voters.len() / 2
     }
 
     /// Returns true if a member is sound, and does not differ from the majority.
@@ -114,8 +118,7 @@ impl MembersReport<'_> {
 
     /// Returns two members that have diverged, and of which no majority shows one to be wrong.
     fn undecided_pair(&self) -> Option<[usize; 2]> {
-        let mut pairs = self.comparison.diverged_pairs();
-        pairs.find(|pair| {
+        self.comparison.diverged_pairs().find(|pair| {
             !pair
                 .iter()
                 .any(|&member| self.comparison.is_outvoted(member))
@@ -128,15 +131,15 @@ impl MembersReport<'_> {
             let none = "No directory has a readable raft index. Run boltfs check on each alone.";
             return vec![none.to_owned()];
         };
-        let mut lines = vec![self.reason(choice)];
+        let mut lines = vec![self.explain_choice(choice)];
         lines.extend(self.doubts(choice));
-        lines.extend(self.tail(choice));
+        lines.extend(self.describe_tail(choice));
         if repair.directory != choice.member {
             lines.push(format!(
                 "{} has lost its member ID with its WAL, so the command writes its state to {1}. \
                  Start the member of {1} afterwards.",
-                self.shown(choice.member),
-                self.shown(repair.directory)
+                self.quoted_path(choice.member),
+                self.quoted_path(repair.directory)
             ));
         }
         lines.extend(repair.caveat.clone());
@@ -157,10 +160,14 @@ impl MembersReport<'_> {
         lines
     }
 
-    fn reason(&self, choice: &Choice) -> String {
-        let (shown, positions) = (self.shown(choice.member), &self.comparison.positions);
+    fn explain_choice(&self, choice: &Choice) -> String {
+        let (shown, positions) = (self.quoted_path(choice.member), &self.comparison.positions);
         if !choice.passed_over.is_empty() {
-            let others: Vec<_> = choice.passed_over.iter().map(|&n| self.shown(n)).collect();
+            let others: Vec<_> = choice
+                .passed_over
+                .iter()
+                .map(|&n| self.quoted_path(n))
+                .collect();
             return format!(
                 "Continue with {shown}. Further ahead, but too damaged or different from the \
                  majority: {}. The latest writes may be only there.",
@@ -170,7 +177,7 @@ impl MembersReport<'_> {
         let is_level = |&n: &usize| n != choice.member && positions[n] == positions[choice.member];
         let level: Vec<_> = (0..positions.len())
             .filter(is_level)
-            .map(|n| self.shown(n))
+            .map(|n| self.quoted_path(n))
             .collect();
         let level = if level.is_empty() {
             String::new()
@@ -185,19 +192,23 @@ impl MembersReport<'_> {
         let mut lines = Vec::new();
         let outvoted = (0..self.directories.len()).filter(|&n| self.comparison.is_outvoted(n));
         lines.extend(outvoted.map(|number| {
-            let shown = self.shown(number);
+            let shown = self.quoted_path(number);
             format!("{shown} differs from the other members, which agree: do not start it.")
         }));
         if let Some(pair) = self.undecided_pair() {
-            let [one, other] = pair.map(|n| self.shown(n));
+            let [one, other] = pair.map(|n| self.quoted_path(n));
             lines.push(format!(
                 "The members have different data, and boltfs cannot prove which is right. Keep \
                  all directories, and compare them first: boltfs diff {one} {other}"
             ));
         }
-        let positions = self.comparison.positions.iter().enumerate();
-        let unknown = positions.filter(|(_, one)| one.is_some_and(|one| one.term.is_none()));
-        let unknown = Vec::from_iter(unknown.map(|(number, _)| self.shown(number)));
+        let unknown = self
+            .comparison
+            .positions
+            .iter()
+            .enumerate()
+            .filter(|(_, position)| position.is_some_and(|p| p.term.is_none()));
+        let unknown = Vec::from_iter(unknown.map(|(number, _)| self.quoted_path(number)));
         if !unknown.is_empty() {
             lines.push(format!(
                 "Ranked by the committed index, because the last term is unknown: {}.",
@@ -215,7 +226,7 @@ impl MembersReport<'_> {
     }
 
     /// Describes the requests after the chosen member's committed index.
-    fn tail(&self, choice: &Choice) -> Option<String> {
+    fn describe_tail(&self, choice: &Choice) -> Option<String> {
         let tail = choice.tail;
         let parts = [
             (tail.committed, "committed, as the other WALs prove"),
@@ -225,8 +236,9 @@ impl MembersReport<'_> {
             ),
             (tail.uncommitted, "not on a quorum, and never acknowledged"),
         ];
-        let parts = parts.iter().filter(|(requests, _)| *requests > 0);
         let parts: Vec<_> = parts
+            .iter()
+            .filter(|(requests, _)| *requests > 0)
             .map(|(n, what)| format!("{} {what}", subject(*n, "request")))
             .collect();
         let effect = if !tail.is_needed() {
@@ -236,7 +248,7 @@ impl MembersReport<'_> {
         } else {
             "--include-uncommitted applies them all; without it, acknowledged writes can be lost"
         };
-        let shown = self.shown(choice.member);
+        let shown = self.quoted_path(choice.member);
         (!parts.is_empty()).then(|| {
             format!(
                 "After the committed index of {shown}, {}. {effect}.",

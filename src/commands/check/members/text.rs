@@ -27,54 +27,64 @@ const HEADINGS: [&str; 8] = [
 pub(super) fn text(report: &MembersReport<'_>) -> String {
     let comparison = &report.comparison;
     let wals = comparison.wals.iter().map(|found| wal_line(report, found));
-    let records = comparison.records.iter();
-    let mut findings = Vec::from_iter(records.map(|found| records_line(report, found)).chain(wals));
+    let records = comparison
+        .records
+        .iter()
+        .map(|found| records_line(report, found));
+    let mut findings: Vec<_> = records.chain(wals).collect();
     for (number, directory) in report.directories.iter().enumerate() {
         let first = fit(directory.verdict.reasons(), 1, "--json").pop();
-        findings.extend(first.map(|reason| format!("{}: {reason}", report.shown(number))));
+        findings.extend(first.map(|reason| format!("{}: {reason}", report.quoted_path(number))));
     }
     let advice = report.advice();
     let free_lines = MAX_LINES.saturating_sub(USUAL_TABLE + advice.len()).max(1);
-    let lines = [table(report), fit(findings, free_lines, "--json"), advice];
+    let lines = [
+        format_table(report),
+        fit(findings, free_lines, "--json"),
+        advice,
+    ];
     lines.concat().join("\n") + "\n"
 }
 
-fn cell(value: Option<impl Display>) -> String {
+fn format_cell(value: Option<impl Display>) -> String {
     value.map_or("-".to_owned(), |value| value.to_string())
 }
 
-fn table(report: &MembersReport<'_>) -> Vec<String> {
+fn format_table(report: &MembersReport<'_>) -> Vec<String> {
     let mut rows = vec![HEADINGS.map(str::to_owned)];
     for (number, directory) in report.directories.iter().enumerate() {
         let position = report.comparison.positions[number];
         rows.push([
-            report.shown(number),
-            cell(directory.id.map(|id| format!("{id:x}"))),
-            cell(directory.name.as_deref().map(visible::line)),
-            cell(position.and_then(|position| position.term)),
-            cell(position.map(|position| position.index)),
-            cell(position.map(|_| directory.committed)),
-            cell(directory.revision),
+            report.quoted_path(number),
+            format_cell(directory.id.map(|id| format!("{id:x}"))),
+            format_cell(directory.name.as_deref().map(visible::line)),
+            format_cell(position.and_then(|position| position.term)),
+            format_cell(position.map(|position| position.index)),
+            format_cell(position.map(|_| directory.committed)),
+            format_cell(directory.revision),
             directory.verdict.word().to_owned(),
         ]);
     }
     let widths: [usize; HEADINGS.len()] = std::array::from_fn(|column| {
-        let lengths = rows.iter().map(|row| row[column].chars().count());
-        lengths.max().unwrap_or(0)
+        rows.iter()
+            .map(|row| row[column].chars().count())
+            .max()
+            .unwrap_or(0)
     });
     let lines = rows.iter().map(|row| {
-        let cells = row
-            .iter()
+        row.iter()
             .zip(widths)
-            .map(|(cell, width)| format!("{cell:width$}  "));
-        cells.collect::<String>().trim_end().to_owned()
+            .map(|(cell, width)| format!("{cell:width$}  "))
+            .collect::<String>()
+            .trim_end()
+            .to_owned()
     });
     lines.collect()
 }
 
 /// Describes a conflict between two WALs.
 pub(super) fn wal_line(report: &MembersReport<'_>, found: &WalDivergence) -> String {
-    let [ahead, behind] = found.members.map(|number| report.shown(number));
+    let [ahead, behind] = found.members.map(|number| report.quoted_path(number));
     let (index, [newer, older]) = (found.index, found.terms);
     if found.is_split {
         format!(
@@ -91,7 +101,7 @@ pub(super) fn wal_line(report: &MembersReport<'_>, found: &WalDivergence) -> Str
 
 /// Describes the differences between two databases.
 pub(super) fn records_line(report: &MembersReport<'_>, found: &RecordDivergence) -> String {
-    let [one, other] = found.members.map(|number| report.shown(number));
+    let [one, other] = found.members.map(|number| report.quoted_path(number));
     let keys = found
         .keys
         .each_ref()

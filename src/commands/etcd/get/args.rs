@@ -81,8 +81,9 @@ impl TypedValueParser for FormatParser {
         if KUBECTL_FORMATS.contains(&text.split('=').next().unwrap_or(text)) {
             return Ok(Format::Kubectl(text.to_owned()));
         }
-        let own = EnumValueParser::new().parse_ref(command, arg, value);
-        own.map(Format::Own)
+        EnumValueParser::new()
+            .parse_ref(command, arg, value)
+            .map(Format::Own)
     }
 
     fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {

@@ -40,13 +40,13 @@ pub(super) fn referral(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Opt
         return None;
     };
     let words = get.keys.get(usize::from(is_describe)..)?;
-    let mut line = shell(get);
+    let mut line = shell_command(get);
     line.push_str(if is_describe { " describe" } else { " get" });
-    let mut arguments = objects(get, words, snapshot, index);
+    let mut arguments = object_arguments(get, words, snapshot, index);
     let options = [
         ("-l", get.selector.as_deref()),
         ("--field-selector", get.field_selector.as_deref()),
-        ("-o", format(get).filter(|_| !is_describe)),
+        ("-o", kubectl_format(get).filter(|_| !is_describe)),
     ];
     for (option, value) in options {
         if let Some(value) = value {
@@ -63,13 +63,13 @@ pub(super) fn referral(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Opt
 }
 
 /// Returns the command line up to `kubectl`, with the options that decide which data is read.
-fn shell(get: &GetArgs) -> String {
-    let mut line = format!("boltfs etcd shell {} ", quoted(&get.file.database));
+fn shell_command(get: &GetArgs) -> String {
+    let mut line = format!("boltfs etcd shell {} ", quote_path(&get.file.database));
     if let Some(revision) = get.revision {
         line.push_str(&format!("--revision {revision} "));
     }
     for file in &get.encryption.key_files {
-        line.push_str(&format!("--encryption-config {} ", quoted(file)));
+        line.push_str(&format!("--encryption-config {} ", quote_path(file)));
     }
     line.push_str(&get.file.wal.options().typed());
     if !get.file.lock.wait.is_zero() {
@@ -79,7 +79,7 @@ fn shell(get: &GetArgs) -> String {
 }
 
 /// Quotes a path for a shell, so that it is not taken for an option either.
-fn quoted(path: &Path) -> String {
+fn quote_path(path: &Path) -> String {
     if path.as_os_str().as_bytes().starts_with(b"-") {
         Path::new(".").join(path).maybe_quote().to_string()
     } else {
@@ -88,7 +88,7 @@ fn quoted(path: &Path) -> String {
 }
 
 /// Returns kubectl's equivalent of `-o`; `None` for its default table.
-fn format(get: &GetArgs) -> Option<&str> {
+fn kubectl_format(get: &GetArgs) -> Option<&str> {
     match get.output.as_ref()? {
         Format::Kubectl(format) => Some(format),
         Format::Own(Output::Yaml | Output::Raw) => Some("yaml"),
@@ -100,13 +100,18 @@ fn format(get: &GetArgs) -> Option<&str> {
 
 /// Returns kubectl's arguments for the selected objects and their namespace. Without `-n`, boltfs
 /// reads all namespaces, but kubectl only `default`; and kubectl does not accept a name with `-A`.
-fn objects(get: &GetArgs, words: &[OsString], snapshot: &Snapshot, index: &Index) -> Vec<OsString> {
+fn object_arguments(
+    get: &GetArgs,
+    words: &[OsString],
+    snapshot: &Snapshot,
+    index: &Index,
+) -> Vec<OsString> {
     let roots = all_roots(snapshot, index);
     let mut namespaces = BTreeSet::new();
     let (mut kinds, mut names) = (Vec::new(), Vec::new());
     for word in joined(snapshot, index, words) {
         let word = if word.as_bytes().starts_with(b"/") {
-            from_key(word.as_bytes(), &roots, snapshot, index, &mut namespaces)
+            resource_from_key(word.as_bytes(), &roots, snapshot, index, &mut namespaces)
         } else {
             word.into_owned()
         };
@@ -117,9 +122,11 @@ fn objects(get: &GetArgs, words: &[OsString], snapshot: &Snapshot, index: &Index
         }
     }
     if namespaces.is_empty() {
-        let named = names.iter().map(|name| name.as_bytes());
-        let named = named.filter_map(|name| ResourceSelector::read(snapshot, index, name, None));
-        let found = named.flat_map(|selector| selector.positions(snapshot, index));
+        let found = names
+            .iter()
+            .map(|name| name.as_bytes())
+            .filter_map(|name| ResourceSelector::read(snapshot, index, name, None))
+            .flat_map(|selector| selector.positions(snapshot, index));
         let keys = found.filter_map(|position| roots.object(index.get(snapshot, position)?.key));
         namespaces.extend(keys.filter_map(|key| Some(key.namespace?.to_owned())));
     }
@@ -143,7 +150,7 @@ fn objects(get: &GetArgs, words: &[OsString], snapshot: &Snapshot, index: &Index
 
 /// Translates the key of an object to `RESOURCE/NAME`, and a directory of keys to `RESOURCE`.
 /// Adds the namespace in the key to `namespaces`.
-fn from_key(
+fn resource_from_key(
     key: &[u8],
     roots: &Roots,
     snapshot: &Snapshot,

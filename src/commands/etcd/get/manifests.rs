@@ -17,7 +17,7 @@ use crate::view::plural;
 use crate::view::visible::{self, line};
 
 /// Maximum number of omitted keys that are listed for each kind and reason.
-const NAMED: usize = 10;
+const MAX_LISTED: usize = 10;
 
 /// Prints one stream for `kubectl apply -f -`.
 pub(super) fn print(
@@ -60,11 +60,11 @@ pub(super) fn report_omissions(manifests: &Manifests) -> bool {
             OmissionReason::Inapplicable(why) => why.to_string(),
         };
         is_whole = false;
-        for key in keys.iter().take(NAMED) {
+        for key in keys.iter().take(MAX_LISTED) {
             say(&format!("left out: {}: {reason}", visible::key(key)));
         }
-        if keys.len() > NAMED {
-            let (more, kind) = (keys.len() - NAMED, line(kind));
+        if keys.len() > MAX_LISTED {
+            let (more, kind) = (keys.len() - MAX_LISTED, line(kind));
             say(&format!("left out: {more} more of {kind}: {reason}"));
         }
     }
@@ -78,7 +78,7 @@ pub(super) fn report_omissions(manifests: &Manifests) -> bool {
         say(&format!(
             "left out, because they have finished and would run again: {}. To print them too, add \
              --all",
-            listed(&finished)
+            format_keys(&finished)
         ));
     }
     is_whole
@@ -87,20 +87,20 @@ pub(super) fn report_omissions(manifests: &Manifests) -> bool {
 /// Reports the steps that `kubectl apply` needs, and its surprising effects.
 pub(super) fn advise(manifests: &Manifests) {
     if !manifests.running_again.is_empty() {
-        let keys = listed(&manifests.running_again);
+        let keys = format_keys(&manifests.running_again);
         log::warn!("these have finished, and will run again if they are applied: {keys}");
     }
     if !manifests.too_large.is_empty() {
         say(&format!(
             "use kubectl apply --server-side; client-side apply rejects objects of this size: {}",
-            listed(&manifests.too_large)
+            format_keys(&manifests.too_large)
         ));
     }
     if manifests.needs_second_pass {
         say(&"kubectl accepts custom resources only after their definitions: apply this twice");
     }
-    let volumes = manifests.foreign_volumes();
-    let volumes: Vec<_> = volumes
+    let volumes: Vec<_> = manifests
+        .foreign_volumes()
         .map(|name| line(name).maybe_quote().to_string())
         .collect();
     if !volumes.is_empty() {
@@ -133,7 +133,7 @@ pub(super) fn warn_of_clusters(
 /// The patch that keeps a volume reserved for the name of its claim, but not for the old UID.
 const REBIND: &str = r#"{"spec":{"claimRef":{"uid":null,"resourceVersion":null}}}"#;
 
-fn listed(keys: &[Vec<u8>]) -> String {
+fn format_keys(keys: &[Vec<u8>]) -> String {
     let keys: Vec<String> = keys.iter().map(|key| visible::key(key)).collect();
     plural::names(&keys)
 }

@@ -4,7 +4,7 @@ use std::os::unix::ffi::OsStrExt;
 
 use super::args::{Format, GetArgs, Output};
 use crate::bolt::Snapshot;
-use crate::commands::etcd::not_found::below;
+use crate::commands::etcd::not_found::selected_prefix;
 use crate::etcd::cluster::layout::{all_roots, default_roots};
 use crate::etcd::cluster::selector::{ResourceSelector, joined};
 use crate::etcd::mvcc::index::Index;
@@ -53,7 +53,7 @@ impl Selection {
             let exact = index.find(snapshot, key).ok().filter(|_| !get.prefix);
             let range = match exact {
                 Some(position) => position..position + 1,
-                None => index.range(snapshot, &below(key, get.prefix)),
+                None => index.range(snapshot, &selected_prefix(key, get.prefix)),
             };
             let of_kind = if range.is_empty() && !get.prefix {
                 ResourceSelector::read(snapshot, index, key, namespace)

@@ -30,8 +30,10 @@ pub(super) fn print_table(
     let text = columns::rows(pairs, roots, is_one_namespace, Timestamp::now());
     let mut out = io::stdout().lock();
     printed(out.write_all(text.as_bytes()).and_then(|()| out.flush()))?;
-    let others = found.iter().filter(|kv| roots.split(kv.key).is_none());
-    let others = others.count() as u64;
+    let others = found
+        .iter()
+        .filter(|kv| roots.split(kv.key).is_none())
+        .count() as u64;
     if others > 0 {
         say(&format!(
             "{} left out of the table: not Kubernetes objects. To list all keys: -o keys",
@@ -44,7 +46,7 @@ pub(super) fn print_table(
 /// Prints the value of the one key that the user has named.
 pub(super) fn print_named(index: &Index, kv: &KeyValue<'_>, output: Output) -> Result<()> {
     if output != Output::Raw
-        && let Some(failure) = undecryptable(index, kv)
+        && let Some(failure) = decryption_failure(index, kv)
     {
         return Err(failure);
     }
@@ -56,14 +58,14 @@ pub(super) fn print_named(index: &Index, kv: &KeyValue<'_>, output: Output) -> R
 /// Prints values or keys. Returns false if encrypted values were left out.
 pub(super) fn print(index: &Index, found: &[KeyValue<'_>], output: Output) -> Result<bool> {
     if output == Output::Raw {
-        return Err(too_many(found.len()));
+        return Err(too_many_keys(found.len()));
     }
     let mut out = BufWriter::new(io::stdout().lock());
     let written = print_all(&mut out, found, output);
     printed(written.and_then(|()| out.flush()))?;
     // The other formats describe an encrypted value in its place.
     if output == Output::Json
-        && let Some(failure) = found.iter().find_map(|kv| undecryptable(index, kv))
+        && let Some(failure) = found.iter().find_map(|kv| decryption_failure(index, kv))
     {
         say(&failure);
         return Ok(false);
@@ -71,7 +73,7 @@ pub(super) fn print(index: &Index, found: &[KeyValue<'_>], output: Output) -> Re
     Ok(true)
 }
 
-fn too_many(count: usize) -> Failure {
+fn too_many_keys(count: usize) -> Failure {
     Failure::new(
         format!("-o raw prints one value, but {count} keys match"),
         "Name one key. To list the keys: -o keys",
@@ -79,7 +81,7 @@ fn too_many(count: usize) -> Failure {
 }
 
 /// Returns the failure for an encrypted value that cannot be decrypted.
-fn undecryptable(index: &Index, kv: &KeyValue<'_>) -> Option<Failure> {
+fn decryption_failure(index: &Index, kv: &KeyValue<'_>) -> Option<Failure> {
     let e = index.keys().decrypt(kv.key, kv.value).err()?;
     let next = e.advice().unwrap_or_default();
     Some(Failure::new(
@@ -99,7 +101,7 @@ fn print_one(out: &mut dyn Write, kv: &KeyValue<'_>, output: Output) -> Result<i
     };
     if !is_text(&shown) && io::stdout().is_terminal() {
         return Err(Failure::new(
-            format!("the value is binary ({})", describe(kv.value)),
+            format!("the value is binary ({})", describe_binary(kv.value)),
             "Write it to a file, or look at it with: | xxd | less",
         ));
     }
@@ -134,7 +136,7 @@ fn print_all(out: &mut dyn Write, found: &[KeyValue<'_>], output: Output) -> io:
         if is_text(&text) {
             out.write_all(&text)?;
         } else {
-            write!(out, "# {}", describe(kv.value))?;
+            write!(out, "# {}", describe_binary(kv.value))?;
         }
         if !text.ends_with(b"\n") || !is_text(&text) {
             writeln!(out)?;
@@ -147,7 +149,7 @@ fn print_all(out: &mut dyn Write, found: &[KeyValue<'_>], output: Output) -> io:
 }
 
 /// Describes a binary value.
-fn describe(value: &[u8]) -> String {
+fn describe_binary(value: &[u8]) -> String {
     let len = value.len();
     if let Some(rest) = value.strip_prefix(ENCRYPTED) {
         // k8s:enc:PROVIDER:v1:KEY-NAME:

@@ -127,7 +127,8 @@ impl Change<'_> {
                 String::new()
             }
         };
-        let [old, new] = [&old, &new].map(|text| Vec::from_iter(text.split_terminator('\n')));
+        let old: Vec<&str> = old.split_terminator('\n').collect();
+        let new: Vec<&str> = new.split_terminator('\n').collect();
         let diff = compare(&old, &new);
         let text = diff.unified_diff().context_radius(3).to_string();
         writeln!(out, "{}", visible(&text))

@@ -43,7 +43,7 @@ impl<'a> Selection<'a> {
     }
 
     /// Returns true if the changes of `key` are listed.
-    pub fn has(&self, key: &[u8]) -> bool {
+    pub fn contains(&self, key: &[u8]) -> bool {
         let has_prefix = self.prefixes.is_empty() || self.prefixes().any(|p| key.starts_with(p));
         (has_prefix && self.is_in_namespace(key))
             || self.objects.iter().any(|name| name.matches(key))
@@ -53,7 +53,7 @@ impl<'a> Selection<'a> {
     pub fn overlaps(&self, keys: KeyRange<'_>) -> bool {
         let is_by_name = !self.objects.is_empty() || self.namespace.is_some();
         let is_range = !keys.end.is_empty();
-        self.has(keys.key)
+        self.contains(keys.key)
             || (is_range && (is_by_name || self.prefixes().any(|p| keys.contains(p))))
     }
 

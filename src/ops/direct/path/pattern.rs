@@ -1,9 +1,9 @@
 //! Matches a glob pattern against an entry: against the bytes of its key, or against its name.
 //!
 //! The name alone is not enough. In a series of keys with a text prefix and a binary suffix, the
-//! suffix decides by chance whether a key is named as text or in hex. With a class, a match of
-//! either is too much: `[!a]*` matches the name `0x616c…` of the key `alice…`. The pattern and the
-//! start of the key then decide which of the two is meant.
+//! suffix decides by chance whether a key is named as text or in hex. A character class must not be
+//! tried on both: `[!a]*` would match the name `0x616c…` of the key `alice…`. The form of the
+//! pattern and the start of the key then decide which of the two is matched.
 
 use glob::Pattern;
 
@@ -19,31 +19,34 @@ pub struct KeyPattern {
     style: Style,
     /// With `%XX` resolved, for a key that is text: `?` is one character.
     text: Option<Pattern>,
-    /// Likewise for any other key: `?` is one byte. Each byte is the character with its number.
+    /// Likewise for any other key: `?` is one byte. Bytes are matched as Latin-1 characters.
     bytes: Option<Pattern>,
 }
 
 /// The kind of a pattern, by its spelling.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Form {
-    /// About names, such as `0x*`, or `*%~*` with a `%` that is no escape.
+    /// Matches names only. Examples: `0x*`, and `*%~*`, whose `%` is not an escape.
     Name,
-    /// Starts with `0x` and a whole byte: about names, and the hex digits of any binary key.
+    /// Starts with `0x` and a whole byte: matches names, and the hex digits of any binary key.
     Hex,
-    /// Has no class: about names and the bytes of keys alike.
+    /// Has no class: matches names and the bytes of keys alike.
     Either,
-    /// Only wildcards and hex digits, such as `*0[12]`: about the name of a key that does not start
-    /// with text, and about the bytes of any other.
+    /// Only wildcards and hex digits, such as `*0[12]`: matches the name of a key that does not
+    /// start with text, and the bytes of any other.
     Digits,
-    /// About the bytes of keys.
+    /// Matches the bytes of keys only.
     Key,
 }
 
 impl Form {
     fn of(typed: &str) -> Form {
         let starts_with_byte = |digits: &str| {
-            let pair = digits.get(..2).map(str::to_ascii_lowercase);
-            pair.and_then(hex::decode).is_some()
+            digits
+                .get(..2)
+                .map(str::to_ascii_lowercase)
+                .and_then(hex::decode)
+                .is_some()
         };
         let is_digit = |c| matches!(c, '0'..='9' | 'a'..='f') || "*?[]!-".contains(c);
         match typed.strip_prefix("0x") {
@@ -68,8 +71,10 @@ impl KeyPattern {
         let unescaped = unescape(typed.as_bytes());
         let text = str::from_utf8(&unescaped).ok();
         // As bytes, `[é]` would match half of many other characters.
-        let mut classes = typed.split('[').skip(1);
-        let is_bytewise = classes.all(|s| s.split(']').next().is_some_and(str::is_ascii));
+        let is_bytewise = typed
+            .split('[')
+            .skip(1)
+            .all(|s| s.split(']').next().is_some_and(str::is_ascii));
         let bytes = is_bytewise.then(|| as_characters(&unescaped));
         Some(KeyPattern {
             name: Pattern::new(typed).ok()?,
@@ -94,7 +99,7 @@ impl KeyPattern {
         key().map_or(by_name, |key| self.selects(name, &key, by_name))
     }
 
-    /// Returns true if the pattern selects `key`. `by_name`: it matches the key's `name`.
+    /// Returns true if the pattern selects `key`. `by_name` is true if it matches `name`.
     fn selects(&self, name: &[u8], key: &[u8], by_name: bool) -> bool {
         let by_hex = || !is_text(key) && self.name.matches(&format!("0x{}", hex::encode(key)));
         match self.form {
@@ -105,7 +110,7 @@ impl KeyPattern {
                 by_name || (!self.name.as_str().contains("[!") && self.matches_key(key))
             }
             Form::Digits if !starts_with_text(key) => {
-                // A negated class excludes by either reading.
+                // With a negated class, both the name and the bytes must match.
                 by_name && (!self.name.as_str().contains("[!") || self.matches_key(key))
             }
             Form::Digits | Form::Key => self.matches_key(key),
@@ -130,14 +135,17 @@ impl KeyPattern {
 }
 
 fn starts_with_text(key: &[u8]) -> bool {
-    let start = key.utf8_chunks().next();
-    let first = start.and_then(|chunk| chunk.valid().chars().next());
-    first.is_some_and(|c| !c.is_control())
+    key.utf8_chunks()
+        .next()
+        .and_then(|chunk| chunk.valid().chars().next())
+        .is_some_and(|c| !c.is_control())
 }
 
 fn has_dash_outside_class(typed: &str) -> bool {
-    let mut outside = typed.split(']').filter_map(|part| part.split('[').next());
-    outside.any(|part| part.contains('-'))
+    typed
+        .split(']')
+        .filter_map(|part| part.split('[').next())
+        .any(|part| part.contains('-'))
 }
 
 /// Replaces each `%XX` in a pattern by its byte, which never becomes a wildcard.

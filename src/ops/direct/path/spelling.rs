@@ -11,26 +11,30 @@ use crate::view::name::{Parent, Style};
 const MAX_LOOKUPS: usize = 10_000;
 
 /// Returns the path of an existing entry that `typed` can mean.
-pub fn existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
+pub fn find_existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
     let typed = typed.strip_prefix(b"/").unwrap_or(typed);
-    let mut todo = vec![(Ino::ROOT, Vec::new(), typed)];
-    let mut lookups = 0..MAX_LOOKUPS;
-    while let Some((dir, path, rest)) = todo.pop() {
+    let mut stack = vec![(Ino::ROOT, Vec::new(), typed)];
+    let mut lookups = 0;
+    while let Some((dir, path, rest)) = stack.pop() {
+        // A slash may separate two names or be part of a key, so each one is tried as an end.
         let slashes = (0..rest.len()).filter(|&at| rest.get(at) == Some(&b'/'));
         for end in slashes.chain([rest.len()]) {
             let (key, after) = rest.split_at_checked(end)?;
             let after = after.get(1..).unwrap_or_default();
-            for name in spellings(key, vfs.options().view.names, dir.is_root()) {
-                lookups.next()?;
+            for name in candidate_names(key, vfs.options().view.names, dir.is_root()) {
+                if lookups == MAX_LOOKUPS {
+                    return None;
+                }
+                lookups += 1;
                 let Ok(attr) = vfs.lookup(dir, &name) else {
                     continue;
                 };
-                let found = [&path[..], &name].concat();
+                let entry_path = [&path[..], &name].concat();
                 if after.is_empty() {
-                    return String::from_utf8(found).ok();
+                    return String::from_utf8(entry_path).ok();
                 }
                 if attr.kind == Kind::Directory {
-                    todo.push((attr.ino, [&found[..], b"/"].concat(), after));
+                    stack.push((attr.ino, [&entry_path[..], b"/"].concat(), after));
                 }
             }
         }
@@ -39,7 +43,7 @@ pub fn existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
 }
 
 /// Returns the file names that `typed` can mean.
-fn spellings(typed: &[u8], style: Style, at_root: bool) -> Vec<Vec<u8>> {
+fn candidate_names(typed: &[u8], style: Style, at_root: bool) -> Vec<Vec<u8>> {
     let lower = typed.to_ascii_lowercase();
     let mut keys = vec![typed.to_vec(), [b"/", typed].concat()];
     keys.extend(ids::binary_keys(typed));
@@ -56,12 +60,15 @@ fn spellings(typed: &[u8], style: Style, at_root: bool) -> Vec<Vec<u8>> {
 
 /// Returns `typed` with each invalid name replaced by the encoded name of the key with that text.
 /// Returns `None` if all names are valid.
-pub fn escaped(typed: &str, style: Style) -> Option<String> {
-    let names = typed.split('/').map(|typed| match typed.as_bytes() {
-        key @ [_, ..] if key != b"." && style.decode(key, Parent::Other).is_err() => {
+pub fn escape_invalid_names(typed: &str, style: Style) -> Option<String> {
+    let escape = |name: &str| {
+        let key = name.as_bytes();
+        if !key.is_empty() && key != b"." && style.decode(key, Parent::Other).is_err() {
             String::from_utf8_lossy(&style.encode(key, Parent::Other)).into_owned()
+        } else {
+            name.to_owned()
         }
-        _ => typed.to_owned(),
-    });
-    Some(Vec::from_iter(names).join("/")).filter(|escaped| escaped != typed)
+    };
+    let escaped = typed.split('/').map(escape).collect::<Vec<_>>().join("/");
+    (escaped != typed).then_some(escaped)
 }
