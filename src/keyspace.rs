@@ -48,7 +48,7 @@ pub trait Program: Sync {
     /// Returns the database file in `directory`, if that is a data directory of the application.
     fn database_in(&self, directory: &Path) -> Option<PathBuf>;
 
-    /// Says how `path` relates to the application's data directories.
+    /// Returns how `path` relates to the application's data directories.
     fn classify(&self, path: &Path) -> path_kind::PathKind;
 
     /// Returns the latest revision, without reading all records.

@@ -40,7 +40,7 @@ pub use report::{
 use walk::{Task, Walker};
 
 /// Runs of pages between two reports of progress.
-const TICK: u64 = 1024;
+const PROGRESS_INTERVAL: u64 = 1024;
 /// Databases of fewer pages are not worth a second thread.
 const MIN_PAGES_FOR_THREADS: u64 = 2048;
 /// Number of tasks per thread, so that no thread waits long for the last one.
@@ -95,7 +95,7 @@ pub struct Report {
 impl Report {
     /// Returns true if there are no errors and no warnings.
     pub fn is_sound(&self) -> bool {
-        self.worst() < Some(Severity::Warning)
+        matches!(self.worst(), None | Some(Severity::Note))
     }
 
     /// Returns a copy without the result for the other meta page.
@@ -155,34 +155,36 @@ impl OtherMeta {
 
 /// Returns true if checking `snapshot` is expected to be unnoticeably fast (about 0.1 s).
 pub fn is_quick(snapshot: &Snapshot) -> bool {
-    const QUICKLY_READ: u64 = 128 << 20;
+    const MAX_QUICK_BYTES: u64 = 128 << 20;
     snapshot
         .meta()
         .bytes_in_use()
-        .is_some_and(|bytes| bytes <= QUICKLY_READ)
+        .is_some_and(|bytes| bytes <= MAX_QUICK_BYTES)
 }
 
 /// Checks the state of `snapshot`, which may have been opened with `allow_truncated`.
 pub fn check(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Progress)) -> Report {
     // If the check is repeated, unreadable bytes are already known to be lost.
-    let map = snapshot.map();
-    map.steady(|| check_once(snapshot, options, progress))
+    snapshot
+        .map()
+        .steady(|| check_once(snapshot, options, progress))
 }
 
 fn check_once(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Progress)) -> Report {
     let mut findings = Findings::default();
-    preflight::metas(snapshot, &mut findings);
-    preflight::extent(snapshot, options.trailing, &mut findings);
+    preflight::check_metas(snapshot, &mut findings);
+    preflight::check_file_end(snapshot, options.trailing, &mut findings);
     let list = StoredFreelist::read(snapshot, &mut findings);
     let preflight_findings = findings.clone();
 
     let mut context = WalkContext::new(snapshot, &list);
     let threads = match options.threads {
         0 if context.pages < MIN_PAGES_FOR_THREADS => 1,
-        0 => processors(),
+        0 => cpu_count(),
         n => n,
     };
-    let (mut counts, mut walks) = (None, 1);
+    let mut counts = None;
+    let mut walks = 1;
     if threads > 1 {
         counts = walk_in_parallel(&context, threads, progress);
         if counts.is_none() {
@@ -202,11 +204,11 @@ fn check_once(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Pr
     });
 
     let reachable = context.claimed.to_set();
-    let free = free_pages(&context, &reachable, &list, &mut findings, &mut counts);
+    let free = account_free_pages(&context, &reachable, &list, &mut findings, &mut counts);
     let is_unreached = |pgid: &u64| !reachable.contains(*pgid);
     let freelist_pages = list.run.clone().filter(is_unreached).collect();
-    let free = FreePages::proven(*snapshot.meta(), free, freelist_pages);
-    let free = free.with_plain_leaves(context.plain_leaves.to_set());
+    let free = FreePages::proven(*snapshot.meta(), free, freelist_pages)
+        .with_plain_leaves(context.plain_leaves.to_set());
     let mut report = Report {
         free: (!findings.hides_pages()).then_some(free),
         unshared: !findings.shares_pages(),
@@ -225,7 +227,7 @@ fn check_once(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Pr
     report
 }
 
-fn processors() -> usize {
+fn cpu_count() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
@@ -257,7 +259,7 @@ pub fn other_meta(snapshot: &Snapshot, progress: &mut dyn FnMut(Progress)) -> Ot
 fn walk_serially(walker: &mut Walker<'_, '_>, progress: &mut dyn FnMut(Progress)) -> Counts {
     walker.enter_root();
     let context = walker.context;
-    walker.run(&mut ticker(context, progress));
+    walker.run(&mut progress_ticker(context, progress));
     walker.counts
 }
 
@@ -296,7 +298,7 @@ fn walk_in_parallel<'a>(
                 })
             })
             .collect();
-        work(&mut first, &mut ticker(context, progress));
+        work(&mut first, &mut progress_ticker(context, progress));
         let mut walkers = vec![Some(first)];
         walkers.extend(others.into_iter().map(|other| other.join().ok()));
         walkers
@@ -318,15 +320,15 @@ fn walk_in_parallel<'a>(
     Some(counts)
 }
 
-fn ticker<'p>(
+fn progress_ticker<'p>(
     context: &'p WalkContext<'_>,
     progress: &'p mut dyn FnMut(Progress),
 ) -> impl FnMut() + 'p {
-    let mut shown = 0;
+    let mut reported = 0;
     move || {
         let done = context.done.load(Relaxed);
-        if done >= shown + TICK {
-            shown = done;
+        if done >= reported + PROGRESS_INTERVAL {
+            reported = done;
             progress(Progress {
                 done,
                 pages: context.pages,
@@ -352,7 +354,7 @@ fn name_first_users(
     if wanted.is_empty() {
         return;
     }
-    let users = first_users(snapshot, list, wanted, progress);
+    let users = find_first_users(snapshot, list, wanted, progress);
     for finding in findings.kept_mut().iter_mut().filter(is_shared) {
         let user = finding.pgid.and_then(|pgid| users.get(&pgid));
         if let Some(Some(user)) = user {
@@ -367,7 +369,7 @@ fn name_first_users(
 }
 
 /// Walks the tree to fill in the bucket that first reaches each page of `wanted`.
-fn first_users(
+fn find_first_users(
     snapshot: &Snapshot,
     list: &StoredFreelist,
     wanted: HashMap<u64, Option<Place>>,
@@ -387,11 +389,11 @@ pub(super) fn places_of(
     pages: impl Iterator<Item = u64>,
 ) -> HashMap<u64, Option<Place>> {
     let wanted = pages.map(|pgid| (pgid, None)).collect();
-    first_users(snapshot, &StoredFreelist::default(), wanted, &mut |_| {})
+    find_first_users(snapshot, &StoredFreelist::default(), wanted, &mut |_| {})
 }
 
 /// Computes the unreachable pages and compares them with the stored freelist.
-fn free_pages(
+fn account_free_pages(
     context: &WalkContext<'_>,
     reachable: &PageSet,
     list: &StoredFreelist,

@@ -53,7 +53,7 @@ pub fn compact_some<'a>(
         fill: 100,
     };
     let wanted = wanted.iter().map(|names| &names[..]).collect();
-    write_whole(disk, shape, part(source.root(), wanted), each)
+    write_whole(disk, shape, selected_content(source.root(), wanted), each)
 }
 
 /// Returns the edits that copy the content of `bucket` into an empty bucket.
@@ -65,7 +65,7 @@ pub(crate) fn content(bucket: Bucket<'_>) -> Edits<'_> {
 }
 
 /// Like [`content`], but for the `wanted` sub-buckets only.
-fn part<'a>(bucket: Bucket<'a>, wanted: Vec<&'a [Vec<u8>]>) -> Edits<'a> {
+fn selected_content<'a>(bucket: Bucket<'a>, wanted: Vec<&'a [Vec<u8>]>) -> Edits<'a> {
     if wanted.iter().any(|names| names.is_empty()) {
         return content(bucket);
     }
@@ -79,7 +79,11 @@ fn part<'a>(bucket: Bucket<'a>, wanted: Vec<&'a [Vec<u8>]>) -> Edits<'a> {
             (first == element.key).then_some(below)
         });
         let below: Vec<_> = below.collect();
-        let edit = || edit(bucket, &element, |bucket| part(bucket, below.clone()));
+        let edit = || {
+            edit(bucket, &element, |bucket| {
+                selected_content(bucket, below.clone())
+            })
+        };
         (!below.is_empty()).then(|| Ok((Cow::Borrowed(element.key), edit()?)))
     }))
 }

@@ -43,7 +43,7 @@ pub struct Cursor<'a> {
     /// database, but a corrupted one could lead through the same pages forever.
     budget: u64,
     /// An error that was met while seeking. The first `next` returns it.
-    failed: Option<Error>,
+    pending_error: Option<Error>,
 }
 
 impl<'a> Bucket<'a> {
@@ -74,11 +74,11 @@ impl<'a> Cursor<'a> {
             greatest: &[],
             returned: None,
             budget: bucket.snapshot().meta().hwm,
-            failed: None,
+            pending_error: None,
         };
         match bucket.root_page() {
             Ok(page) => cursor.push(page, Bounds::default()),
-            Err(e) => cursor.failed = Some(e),
+            Err(e) => cursor.pending_error = Some(e),
         }
         cursor
     }
@@ -86,8 +86,8 @@ impl<'a> Cursor<'a> {
     /// Creates a cursor positioned before the first element whose key is not less than `key`.
     pub fn seek(bucket: Bucket<'a>, key: &[u8]) -> Cursor<'a> {
         let mut cursor = Cursor::first(bucket);
-        if cursor.failed.is_none() {
-            cursor.failed = cursor.descend(key).err();
+        if cursor.pending_error.is_none() {
+            cursor.pending_error = cursor.descend(key).err();
         }
         cursor
     }
@@ -102,8 +102,9 @@ impl<'a> Cursor<'a> {
         }
         // Keys out of order: only a walk from the start finds the place.
         let mut cursor = Cursor::first(bucket);
-        let passed = |e: Result<Element<'_>>| e.is_ok_and(|e| e.offset == element.offset);
-        cursor.by_ref().any(passed);
+        let is_element = |e: Result<Element<'_>>| e.is_ok_and(|e| e.offset == element.offset);
+        // Consume everything up to and including the element.
+        cursor.by_ref().any(is_element);
         cursor
     }
 
@@ -148,6 +149,7 @@ impl<'a> Cursor<'a> {
         } else {
             None
         };
+        // Take the tighter bounds. `None` is less than any key, which suits only the lower one.
         let high = [high, to].into_iter().flatten().min();
         self.push(
             page,
@@ -184,7 +186,7 @@ impl<'a> Cursor<'a> {
 
     /// Returns the next element in page order.
     fn step(&mut self) -> Option<Result<Element<'a>>> {
-        if let Some(e) = self.failed.take() {
+        if let Some(e) = self.pending_error.take() {
             return Some(Err(e));
         }
         loop {
@@ -212,7 +214,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Returns the page IDs and indexes on the path to the cursor's position.
-    fn place(&self) -> impl Iterator<Item = (u64, usize)> {
+    fn path(&self) -> impl Iterator<Item = (u64, usize)> {
         self.stack.iter().map(|(page, next)| (page.pgid(), *next))
     }
 
@@ -221,7 +223,7 @@ impl<'a> Cursor<'a> {
         let mut keys = HashSet::new();
         let mut walk = Cursor::first(self.bucket);
         while let Some(item) = walk.step()
-            && !walk.place().eq(self.place())
+            && !walk.path().eq(self.path())
         {
             keys.extend(item.map(|element| element.key));
         }

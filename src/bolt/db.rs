@@ -49,9 +49,9 @@ impl Db {
     /// exists. An existing file is never changed.
     pub fn create(path: impl AsRef<Path>) -> Result<Db> {
         let path = path.as_ref();
-        let cannot = |e| Error::io(format!("create {}", path.display()), e);
-        let file = create_file(path).map_err(cannot)?;
-        let map = file.map().map_err(cannot)?;
+        let io_error = |e| Error::io(format!("create {}", path.display()), e);
+        let file = create_file(path).map_err(io_error)?;
+        let map = file.map().map_err(io_error)?;
         Db::from_map(file, map)
     }
 
@@ -73,12 +73,12 @@ impl Db {
     }
 
     fn open_as(path: &Path, access: Access) -> Result<Db> {
-        let cannot = |e| Error::io(format!("open {}", path.display()), e);
-        let file = DbFile::open(path, access == Access::ReadWrite).map_err(cannot)?;
-        if !file.try_lock().map_err(cannot)? {
-            return Err(cannot(io::ErrorKind::WouldBlock.into()));
+        let io_error = |e| Error::io(format!("open {}", path.display()), e);
+        let file = DbFile::open(path, access == Access::ReadWrite).map_err(io_error)?;
+        if !file.try_lock().map_err(io_error)? {
+            return Err(io_error(io::ErrorKind::WouldBlock.into()));
         }
-        let map = file.map().map_err(cannot)?;
+        let map = file.map().map_err(io_error)?;
         Db::from_map(file, map)
     }
 
@@ -148,15 +148,17 @@ impl Db {
         if staged.is_unchanged() {
             return Ok(result);
         }
-        let proof = self.proof.take();
-        let proof = proof.unwrap_or_else(|| Proof::Checked(Box::new(self.check())));
+        let proof = self
+            .proof
+            .take()
+            .unwrap_or_else(|| Proof::Checked(Box::new(self.check())));
         let done = self.commit(&staged, &proof);
         self.must_reopen = matches!(done, Err(CommitError::Unknown { .. }));
         match done {
             Ok(done) => {
                 let txid = done.meta.txid;
-                let moved = self.switch_to(done).map_err(CommitError::from);
-                moved.map_err(|e| e.after_commit(txid))?;
+                self.switch_to(done)
+                    .map_err(|e| CommitError::from(e).after_commit(txid))?;
             }
             Err(e) => {
                 self.proof = Some(proof);
@@ -321,8 +323,11 @@ impl<'a> BucketMut<'_, 'a> {
         if !matches!(self.look_up(name)?, Lookup::Bucket) {
             return Ok(None);
         }
-        let entry = self.staged.entries.entry(name.to_vec());
-        let entry = entry.or_insert_with(|| Entry::Bucket(Staged::default()));
+        let entry = self
+            .staged
+            .entries
+            .entry(name.to_vec())
+            .or_insert_with(|| Entry::Bucket(Staged::default()));
         let Entry::Bucket(staged) = entry else {
             return Ok(None);
         };
@@ -353,8 +358,8 @@ impl<'a> BucketMut<'_, 'a> {
             ..Staged::default()
         });
         self.staged.entries.insert(name.to_vec(), entry);
-        let created = self.bucket(name)?;
-        created.ok_or_else(|| Error::edit(name, EditError::NoBucket))
+        self.bucket(name)?
+            .ok_or_else(|| Error::edit(name, EditError::NoBucket))
     }
 
     /// Returns the sub-bucket with this name, creating it if it does not exist.
@@ -365,8 +370,8 @@ impl<'a> BucketMut<'_, 'a> {
         if !matches!(self.look_up(name)?, Lookup::Bucket) {
             return self.create_bucket(name);
         }
-        let existing = self.bucket(name)?;
-        existing.ok_or_else(|| Error::edit(name, EditError::NoBucket))
+        self.bucket(name)?
+            .ok_or_else(|| Error::edit(name, EditError::NoBucket))
     }
 
     /// Deletes a sub-bucket and all its content.
@@ -425,7 +430,7 @@ impl<'a> BucketMut<'_, 'a> {
                     base.next();
                     continue;
                 }
-                if new.is_none() || old.is_some_and(|old| Some(old) < new) {
+                if new.is_none() || old.zip(new).is_some_and(|(old, new)| old < new) {
                     let value = |e: super::Element<'a>| (!e.is_bucket()).then_some(e.value);
                     return base.next().map(|e| e.map(|e| (e.key, value(e))));
                 }

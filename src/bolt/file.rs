@@ -90,8 +90,8 @@ impl DbFile {
         }
     }
 
-    /// Wraps a file for reading that the archive or directory at `container` holds. The file goes
-    /// by that path, and always counts as [in place](Self::is_in_place).
+    /// Wraps a file for reading that the archive or directory at `container` holds. The file is
+    /// known by that path, and always counts as [in place](Self::is_in_place).
     #[doc(hidden)]
     pub fn contained_in(file: File, container: &Path) -> DbFile {
         DbFile {
@@ -152,7 +152,7 @@ impl DbFile {
     }
 
     /// Returns the same file with `layer` over it.
-    pub(super) fn under(&self, layer: Arc<Layer>) -> DbFile {
+    pub(super) fn with_layer(&self, layer: Arc<Layer>) -> DbFile {
         DbFile {
             layer: Some(layer),
             ..self.clone()

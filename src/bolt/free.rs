@@ -50,7 +50,7 @@ impl FreePages {
     }
 
     /// Returns true if this proof applies to the state of `meta`.
-    pub(super) fn is_of(&self, meta: &Meta) -> bool {
+    pub(super) fn applies_to(&self, meta: &Meta) -> bool {
         self.state == *meta
     }
 }

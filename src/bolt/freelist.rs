@@ -15,8 +15,8 @@ pub const LONG: u16 = 0xFFFF;
 /// # Errors
 /// [`Damage::WrongKind`], or [`Damage::CountPastEnd`] if the ids do not fit the run.
 pub fn ids(pgid: u64, bytes: &[u8]) -> Result<impl ExactSizeIterator<Item = u64> + '_> {
-    let past = |count| Error::page(pgid, Damage::CountPastEnd { count });
-    let header = Header::read(bytes).ok_or_else(|| past(0))?;
+    let count_past_end = |count| Error::page(pgid, Damage::CountPastEnd { count });
+    let header = Header::read(bytes).ok_or_else(|| count_past_end(0))?;
     if header.flags != FREELIST {
         let want = "a freelist page";
         return Err(Error::page(
@@ -29,7 +29,7 @@ pub fn ids(pgid: u64, bytes: &[u8]) -> Result<impl ExactSizeIterator<Item = u64>
     }
     let (count, start) = match header.count {
         LONG => {
-            let n = u64_at(bytes, HEADER).ok_or_else(|| past(usize::from(LONG)))?;
+            let n = u64_at(bytes, HEADER).ok_or_else(|| count_past_end(usize::from(LONG)))?;
             (usize::try_from(n).unwrap_or(usize::MAX), HEADER + 8)
         }
         n => (usize::from(n), HEADER),
@@ -38,7 +38,7 @@ pub fn ids(pgid: u64, bytes: &[u8]) -> Result<impl ExactSizeIterator<Item = u64>
     let ids = count
         .checked_mul(8)
         .and_then(|len| data.get(..len))
-        .ok_or_else(|| past(count))?;
+        .ok_or_else(|| count_past_end(count))?;
     Ok(ids.chunks_exact(8).map(|b| u64_at(b, 0).unwrap_or(0)))
 }
 

@@ -31,9 +31,9 @@ impl Layered {
     /// # Errors
     /// Any I/O error.
     pub fn new(source: &DbFile, base: &Snapshot, new: File) -> io::Result<Layered> {
-        let layer = Arc::new(start(new, source, base)?);
+        let layer = Arc::new(create_layer(new, source, base)?);
         Ok(Layered {
-            file: source.under(Arc::clone(&layer)),
+            file: source.with_layer(Arc::clone(&layer)),
             layer,
         })
     }
@@ -79,8 +79,8 @@ impl Disk for Layered {
     }
 }
 
-/// Starts a layer in `file`, which is empty, over the state `base` of the database `source`.
-fn start(file: File, source: &DbFile, base: &Snapshot) -> io::Result<Layer> {
+/// Creates a layer in `file`, which is empty, over the state `base` of the database `source`.
+fn create_layer(file: File, source: &DbFile, base: &Snapshot) -> io::Result<Layer> {
     let len = source.size()?;
     let unit = os_page_size() as u64;
     let in_use = base.meta().bytes_in_use().unwrap_or(len).min(len);
@@ -93,12 +93,12 @@ fn start(file: File, source: &DbFile, base: &Snapshot) -> io::Result<Layer> {
     };
     let layer = Layer { file, below };
     layer.file.set_len(len.max(layer.below.end))?;
-    copy(source, &layer.file, 0..layer.below.start.min(len))?;
-    copy(source, &layer.file, layer.below.end..in_use)?;
+    copy_range(source, &layer.file, 0..layer.below.start.min(len))?;
+    copy_range(source, &layer.file, layer.below.end..in_use)?;
     Ok(layer)
 }
 
-fn copy(source: &DbFile, to: &File, range: Range<u64>) -> io::Result<()> {
+fn copy_range(source: &DbFile, to: &File, range: Range<u64>) -> io::Result<()> {
     let mut chunk = Vec::new();
     let mut at = range.start;
     while at < range.end {

@@ -20,14 +20,15 @@ pub const MIN_FILE: u64 = 4096;
 /// The treatment of a key that is longer than [`MAX_KEY`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LongKey {
-    /// For a new plain key, which bbolt would refuse too.
+    /// For a plain key that may be new, which bbolt would refuse too. `BucketMut::put` passes this
+    /// for existing keys as well: only a commit tells the two apart.
     Refuse,
-    /// For a key that exists already, and for the name of a bucket.
+    /// For a key that a commit has found to exist, and for the name of a bucket.
     Accept,
 }
 
-/// Verifies that bbolt can read back an element with this key and a value of `value` bytes.
-pub(super) fn verify(key: &[u8], value: usize, long_key: LongKey) -> Result<(), EditError> {
+/// Verifies that bbolt can read back an element with this key and a value of `value_len` bytes.
+pub(super) fn verify(key: &[u8], value_len: usize, long_key: LongKey) -> Result<(), EditError> {
     if key.is_empty() {
         return Err(EditError::EmptyKey);
     }
@@ -38,8 +39,8 @@ pub(super) fn verify(key: &[u8], value: usize, long_key: LongKey) -> Result<(), 
         });
     }
     let size = HEADER.checked_add(key.len());
-    match size.and_then(|size| size.checked_add(value)) {
+    match size.and_then(|size| size.checked_add(value_len)) {
         Some(size) if size <= MAX_ELEMENT => Ok(()),
-        _ => Err(EditError::ValueTooLong { len: value }),
+        _ => Err(EditError::ValueTooLong { len: value_len }),
     }
 }

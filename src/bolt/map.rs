@@ -191,7 +191,7 @@ impl Map {
     /// Marks all bytes as lost: the file was truncated at an unknown offset and has grown again.
     pub fn give_up(&self) {
         if let Bytes::Mapped(map) = &self.0 {
-            map.watch.cut_to(0);
+            map.watch.record_truncation(0);
         }
     }
 
@@ -270,16 +270,8 @@ pub(super) fn os_page_size() -> usize {
 }
 
 /// Stores the OS page size. Must run before the handler is installed or a loss is recorded.
-///
-/// `rustix::param::page_size` is no substitute: before Linux 6.4 it reads `/proc`, and panics where
-/// that is not mounted, as in a chroot.
-#[allow(unsafe_code)]
 fn store_page_size() {
-    // SAFETY: sysconf(3) takes and returns plain integers.
-    let size = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
-    if let Ok(size @ 1..) = usize::try_from(size) {
-        PAGE_SIZE.store(size, Ordering::Relaxed);
-    }
+    PAGE_SIZE.store(rustix::param::page_size(), Ordering::Relaxed);
 }
 
 /// Handles SIGBUS: if lost bytes caused the signal, maps zeros over them.
@@ -294,12 +286,12 @@ unsafe extern "C" fn on_sigbus(signal: c_int, info: *mut libc::siginfo_t, contex
         let errno = errno_location();
         let saved = *errno;
         let address = (*info).si_addr() as usize;
-        let ours = (*info).si_code > 0 // not sent by kill(2): there is an address
+        let is_handled = (*info).si_code > 0 // not sent by kill(2): there is an address
             && watches()
                 .find(|watch| watch.covers(address))
                 .is_some_and(|watch| replace_with_zeros(watch, address));
         *errno = saved;
-        if !ours {
+        if !is_handled {
             forward_signal(signal, info, context);
         }
     }
@@ -328,7 +320,7 @@ unsafe fn replace_with_zeros(watch: &Watch, address: usize) -> bool {
     let file_len = file
         .and_then(|file| rustix::fs::fstat(file).ok())
         .map(|stat| usize::try_from(stat.st_size).unwrap_or(0));
-    let is_inside = file_len.is_some_and(|len| offset < len || !watch.is_cut(len));
+    let is_inside = file_len.is_some_and(|len| offset < len || !watch.is_truncated(len));
     let in_file = offset..watch.needed().min(offset + page_size());
 
     // Record the loss before mapping the zeros. A hole is no loss.
@@ -337,7 +329,7 @@ unsafe fn replace_with_zeros(watch: &Watch, address: usize) -> bool {
     let len = if is_single_page {
         page_size()
     } else {
-        watch.cut_to(file_len.map_or(offset, |len| len.min(offset)));
+        watch.record_truncation(file_len.map_or(offset, |len| len.min(offset)));
         end - page
     };
     // SAFETY: the range lies inside a live map, since the interrupted code was reading from it. The

@@ -162,13 +162,13 @@ impl Metas {
             return Err(OpenError::Empty);
         }
         let first = Meta::read(file);
-        let second = second_meta(file);
+        let second = probe_second_meta(file);
         let page_size = match (&first, second) {
-            // Meta page 1 lies inside page 0 as meta page 0 sizes it: one of them is wrong.
+            // By the page size in meta page 0, meta page 1 lies inside page 0: one is wrong.
             (Ok(a), Some(b)) if b < a.page_size => {
                 return Err(OpenError::PageSizeConflict(a.page_size, b));
             }
-            (Ok(a), _) if valid_page_size(a.page_size) => a.page_size,
+            (Ok(a), _) if is_valid_page_size(a.page_size) => a.page_size,
             (_, Some(b)) => b,
             (Ok(a), None) => return Err(OpenError::PageSize(a.page_size)),
             (Err(e), None) => return Err(diagnose(file, *e)),
@@ -216,12 +216,12 @@ pub(super) fn other_slot(slot: u8) -> u8 {
     1 - slot.min(1)
 }
 
-fn valid_page_size(n: u32) -> bool {
+fn is_valid_page_size(n: u32) -> bool {
     n.is_power_of_two() && (MIN_PAGE_SIZE..=MAX_PAGE_SIZE).contains(&n)
 }
 
 /// Probes each possible offset for meta page 1, and returns its page size.
-fn second_meta(file: &[u8]) -> Option<u32> {
+fn probe_second_meta(file: &[u8]) -> Option<u32> {
     let mut sizes = (0..)
         .map(|i| MIN_PAGE_SIZE << i)
         .take_while(|&n| n <= MAX_PAGE_SIZE);
@@ -244,7 +244,7 @@ fn diagnose(file: &[u8], first: MetaError) -> OpenError {
         MetaError::Version(v) => OpenError::Version(v),
         MetaError::Checksum => OpenError::Checksum,
         // Both records lie in the first two pages, and no page is smaller than this.
-        _ => match first_data(file) {
+        _ => match first_nonzero_offset(file) {
             None => OpenError::NeverInitialised,
             Some(data) if data >= u64::from(MIN_PAGE_SIZE) => OpenError::MetasLost { data },
             Some(_) => OpenError::NotBolt,
@@ -253,7 +253,7 @@ fn diagnose(file: &[u8], first: MetaError) -> OpenError {
 }
 
 /// Returns the offset of the first non-zero byte of `file`.
-fn first_data(file: &[u8]) -> Option<u64> {
+fn first_nonzero_offset(file: &[u8]) -> Option<u64> {
     const BLOCK: usize = 4096;
     let (number, block) = file
         .chunks(BLOCK)

@@ -202,7 +202,7 @@ impl<'a> Page<'a> {
         self.bytes
     }
 
-    fn err(&self, damage: Damage) -> Error {
+    fn error(&self, damage: Damage) -> Error {
         Error::page(self.pgid, damage)
     }
 
@@ -214,15 +214,15 @@ impl<'a> Page<'a> {
     /// # Errors
     /// [`Damage::CountTooLow`].
     pub fn verify_count(&self) -> Result<()> {
-        if self.has_more() {
-            Err(self.err(Damage::CountTooLow { count: self.count }))
+        if self.has_uncounted_element() {
+            Err(self.error(Damage::CountTooLow { count: self.count }))
         } else {
             Ok(())
         }
     }
 
     /// Returns true if an uncounted element follows the last one, with both header and data.
-    fn has_more(&self) -> bool {
+    fn has_uncounted_element(&self) -> bool {
         let next = HEADER + HEADER * self.count;
         let Some(h) = self.bytes.get(next..).and_then(|b| b.first_chunk()) else {
             return false;
@@ -237,7 +237,7 @@ impl<'a> Page<'a> {
             return headers > 0 && headers.is_multiple_of(HEADER as u64) && !extra.is_empty();
         };
         let data_of = |index| {
-            let (at, h) = self.element(index).ok()?;
+            let (at, h) = self.element_header(index).ok()?;
             self.data_range(at, h)
         };
         // The counted data leaves space for the extra header, and ends where the extra data starts.
@@ -249,9 +249,9 @@ impl<'a> Page<'a> {
     /// writer could have produced that header.
     fn data_range(&self, at: usize, h: &[u8; HEADER]) -> Option<Range<u64>> {
         let [flags, pos, ksize, vsize] = if self.leaf {
-            words(h)
+            header_words(h)
         } else {
-            let [pos, ksize, ..] = words(h);
+            let [pos, ksize, ..] = header_words(h);
             [0, pos, ksize, 0]
         };
         let is_known = flags & !BUCKET_FLAG == 0 && ksize > 0;
@@ -268,16 +268,16 @@ impl<'a> Page<'a> {
                 self.bytes
                     .get(usize::try_from(start).ok()?..usize::try_from(end).ok()?)
             })
-            .ok_or_else(|| self.err(Damage::ElementOutside { index }))
+            .ok_or_else(|| self.error(Damage::ElementOutside { index }))
     }
 
     /// Returns the offset in `bytes` of element header `index`, and the header.
-    fn element(&self, index: usize) -> Result<(usize, &'a [u8; HEADER])> {
+    fn element_header(&self, index: usize) -> Result<(usize, &'a [u8; HEADER])> {
         let at = HEADER + HEADER * index;
         let header = self.bytes.get(at..).and_then(|b| b.first_chunk());
         match header {
             Some(header) if index < self.count => Ok((at, header)),
-            _ => Err(self.err(Damage::ElementOutside { index })),
+            _ => Err(self.error(Damage::ElementOutside { index })),
         }
     }
 
@@ -286,15 +286,15 @@ impl<'a> Page<'a> {
     /// # Errors
     /// [`Damage::ElementOutside`] if it reaches out of the run, [`Damage::EmptyKey`].
     pub fn leaf(&self, index: usize) -> Result<Element<'a>> {
-        let (at, h) = self.element(index)?;
-        let [flags, pos, ksize, vsize] = words(h);
+        let (at, h) = self.element_header(index)?;
+        let [flags, pos, ksize, vsize] = header_words(h);
         let start = at as u64 + u64::from(pos);
         let (ksize, vsize) = (u64::from(ksize), u64::from(vsize));
         let data = self.data(index, start, ksize + vsize)?;
         // ksize is at most data.len(), which fits usize.
         let (key, value) = data.split_at(ksize as usize);
         if key.is_empty() {
-            return Err(self.err(Damage::EmptyKey { index }));
+            return Err(self.error(Damage::EmptyKey { index }));
         }
         let offset = self.offset + at as u64;
         Ok(Element {
@@ -312,8 +312,8 @@ impl<'a> Page<'a> {
     /// [`Damage::ElementOutside`] if its key reaches out of the run. The child's number is not
     /// verified here: [`Snapshot::page`](super::Snapshot::page) does.
     pub fn child(&self, index: usize) -> Result<Child<'a>> {
-        let (at, h) = self.element(index)?;
-        let [pos, ksize, lo, hi] = words(h);
+        let (at, h) = self.element_header(index)?;
+        let [pos, ksize, lo, hi] = header_words(h);
         let key = self.data(index, at as u64 + u64::from(pos), u64::from(ksize))?;
         Ok(Child {
             key,
@@ -366,7 +366,7 @@ impl<'a> Page<'a> {
         for index in 0..self.count {
             let key = self.key(index)?;
             if previous.is_some_and(|p| p >= key) {
-                return Err(self.err(Damage::Unsorted { index }));
+                return Err(self.error(Damage::Unsorted { index }));
             }
             previous = Some(key);
         }
@@ -385,8 +385,8 @@ impl<'a> Page<'a> {
                 let e = self.leaf(index)?;
                 (e.value_offset - self.offset) as usize + e.value.len()
             } else {
-                let (at, h) = self.element(index)?;
-                let [pos, ksize, ..] = words(h);
+                let (at, h) = self.element_header(index)?;
+                let [pos, ksize, ..] = header_words(h);
                 at + pos as usize + ksize as usize
             };
             used = used.max(data);
@@ -402,7 +402,7 @@ impl<'a> Page<'a> {
 pub(crate) fn element_at(file: &[u8], offset: u64) -> Option<Element<'_>> {
     let at = usize::try_from(offset).ok()?;
     let h = file.get(at..)?.first_chunk()?;
-    let [flags, pos, ksize, vsize] = words(h);
+    let [flags, pos, ksize, vsize] = header_words(h);
     let start = at.checked_add(pos as usize)?;
     let mid = start.checked_add(ksize as usize)?;
     let end = mid.checked_add(vsize as usize)?;
@@ -416,7 +416,7 @@ pub(crate) fn element_at(file: &[u8], offset: u64) -> Option<Element<'_>> {
     })
 }
 
-fn words(h: &[u8; HEADER]) -> [u32; 4] {
+fn header_words(h: &[u8; HEADER]) -> [u32; 4] {
     let w = |i: usize| u32::from_le_bytes([h[i], h[i + 1], h[i + 2], h[i + 3]]);
     [w(0), w(4), w(8), w(12)]
 }

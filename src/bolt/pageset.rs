@@ -26,6 +26,7 @@ impl PageSet {
         PageSet::default()
     }
 
+    /// Returns the block index, the word index and the bit mask of a page.
     fn locate(pgid: u64) -> (usize, usize, u64) {
         let bit = 1 << (pgid % 64);
         let word = (pgid % BLOCK / 64) as usize;
@@ -60,10 +61,10 @@ impl PageSet {
         let Some(Some(words)) = self.blocks.get_mut(block) else {
             return false;
         };
-        let was = words[word] & bit != 0;
+        let was_member = words[word] & bit != 0;
         words[word] &= !bit;
-        self.len -= u64::from(was);
-        was
+        self.len -= u64::from(was_member);
+        was_member
     }
 
     /// Removes `count` pages starting at `first`.
@@ -76,8 +77,10 @@ impl PageSet {
     /// Returns true if the page is a member.
     pub fn contains(&self, pgid: u64) -> bool {
         let (block, word, bit) = Self::locate(pgid);
-        let words = self.blocks.get(block).and_then(Option::as_ref);
-        words.is_some_and(|words| words[word] & bit != 0)
+        self.blocks
+            .get(block)
+            .and_then(Option::as_ref)
+            .is_some_and(|words| words[word] & bit != 0)
     }
 
     /// Returns the number of members.
@@ -176,11 +179,13 @@ impl PageSet {
 
     /// Returns true if the sets have a page in common.
     pub fn intersects(&self, other: &PageSet) -> bool {
-        let pairs = self.blocks.iter().zip(&other.blocks);
-        pairs.into_iter().any(|pair| match pair {
-            (Some(a), Some(b)) => a.iter().zip(b.iter()).any(|(a, b)| a & b != 0),
-            _ => false,
-        })
+        self.blocks
+            .iter()
+            .zip(&other.blocks)
+            .any(|pair| match pair {
+                (Some(a), Some(b)) => a.iter().zip(b.iter()).any(|(a, b)| a & b != 0),
+                _ => false,
+            })
     }
 }
 

@@ -128,10 +128,10 @@ impl<'a> End<'a> {
     fn next_index(&mut self) -> Option<(Page<'a>, usize)> {
         let stack = self.stack.as_mut()?;
         loop {
-            let (page, left) = stack.last_mut()?;
+            let (page, remaining) = stack.last_mut()?;
             let index = match self.direction {
-                Direction::Ascending => left.next(),
-                Direction::Descending => left.next_back(),
+                Direction::Ascending => remaining.next(),
+                Direction::Descending => remaining.next_back(),
             };
             match index {
                 Some(index) => return Some((*page, index)),
@@ -161,18 +161,18 @@ impl<'a> End<'a> {
     /// Pushes `page`, without the indexes that lie before the bound. A page that is out of order
     /// cannot be searched: it is pushed whole, and the error is returned.
     fn enter(&mut self, page: Page<'a>) -> Result<()> {
-        let mut left = 0..page.count();
+        let mut remaining = 0..page.count();
         let verified = page.verify_order();
         if let (Ok(()), None, Bound::Included(key) | Bound::Excluded(key)) =
             (&verified, self.last, &self.bound)
         {
             let index = page.child_for(key)?;
             match self.direction {
-                Direction::Ascending => left.start = index,
-                Direction::Descending => left.end = left.end.min(index + 1),
+                Direction::Ascending => remaining.start = index,
+                Direction::Descending => remaining.end = remaining.end.min(index + 1),
             }
         }
-        self.stack.get_or_insert_default().push((page, left));
+        self.stack.get_or_insert_default().push((page, remaining));
         verified
     }
 }

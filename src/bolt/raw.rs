@@ -129,7 +129,7 @@ impl<'a> RawFile<'a> {
         {
             let is_new = depth < MAX_DEPTH && seen.insert(pgid);
             let page = if is_new { self.page(pgid) } else { None };
-            let page = page.filter(|page| fits(page, from, to));
+            let page = page.filter(|page| fits_range(page, from, to));
             let children = page.filter(|page| !page.is_leaf()).and_then(children);
             if let Some(children) = children {
                 let mut next = to;
@@ -158,7 +158,7 @@ impl<'a> RawFile<'a> {
 }
 
 /// Returns true if `page` starts with the key `from`, and its last readable key is below `to`.
-fn fits(page: &Page<'_>, from: Option<&[u8]>, to: Option<&[u8]>) -> bool {
+fn fits_range(page: &Page<'_>, from: Option<&[u8]>, to: Option<&[u8]>) -> bool {
     let last = page.count().checked_sub(1).map(|last| page.key(last));
     let is_past = matches!((last, to), (Some(Ok(last)), Some(to)) if last >= to);
     // Only the first page of a run is known to belong to the header.
@@ -169,8 +169,8 @@ fn fits(page: &Page<'_>, from: Option<&[u8]>, to: Option<&[u8]>) -> bool {
 /// Returns the keys and page IDs of a branch page, if all are readable and in order.
 pub fn children(page: Page<'_>) -> Option<Vec<(&[u8], u64)>> {
     page.verify_order().ok()?;
-    let children = (0..page.count()).map(|index| page.child(index).ok());
-    children
+    (0..page.count())
+        .map(|index| page.child(index).ok())
         .map(|child| child.map(|child| (child.key, child.pgid)))
         .collect()
 }

@@ -39,19 +39,20 @@ impl Plan {
     /// `None` if content is damaged, or if it is not certain which pages are in use. An
     /// [empty](Plan::is_empty) plan if there is nothing to do.
     pub fn of(snapshot: &Snapshot, report: &Report) -> Option<Plan> {
+        // Without a proof of the free pages there is no plan.
         report.free.as_ref()?;
         let mut plan = Plan {
             go_back: snapshot.newer().is_some(),
             ..Plan::default()
         };
         // A rebuilt bucket would lose bytes that may belong to a value.
-        let mut keep = HashSet::new();
+        let mut untouchable = HashSet::new();
         for finding in report.findings.iter() {
             match finding.kind {
                 Kind::Leak => plan.freelist = true,
                 Kind::Meta => plan.meta = true,
                 Kind::Gaps => {
-                    keep.insert(finding.path());
+                    untouchable.insert(finding.path());
                 }
                 kind => plan.freelist |= kind.condemns_freelist(),
             }
@@ -62,7 +63,7 @@ impl Plan {
                 continue;
             };
             let is_wanted = finding.kind.misshapes_bucket() && path.len() <= MAX_NESTING;
-            if is_wanted && !keep.contains(&path[..]) && seen.insert(path) {
+            if is_wanted && !untouchable.contains(&path[..]) && seen.insert(path) {
                 plan.buckets.push(path.clone());
             }
         }
@@ -141,9 +142,9 @@ impl Rebuild {
                 let element = bucket.get(&name)?;
                 let inner = match element.filter(|e| e.is_bucket()) {
                     Some(element) => inner.edits(bucket.sub_bucket(&element)?),
-                    None => none(),
+                    None => no_edits(),
                 };
-                Ok((Cow::Owned(name), existing(inner)))
+                Ok((Cow::Owned(name), edit_existing(inner)))
             });
             return Box::new(edits);
         }
@@ -155,7 +156,7 @@ impl Rebuild {
                 Edit::Delete,
             ))));
         }
-        Box::new(Touched {
+        Box::new(NoOpEdits {
             elements,
             bucket,
             below: self.below,
@@ -164,13 +165,13 @@ impl Rebuild {
 }
 
 /// An iterator that yields a no-op edit for every element of a bucket.
-struct Touched<'a> {
+struct NoOpEdits<'a> {
     elements: std::iter::Peekable<Cursor<'a>>,
     bucket: Bucket<'a>,
     below: BTreeMap<Vec<u8>, Rebuild>,
 }
 
-impl<'a> Iterator for Touched<'a> {
+impl<'a> Iterator for NoOpEdits<'a> {
     type Item = super::error::Result<(Cow<'a, [u8]>, Edit<'a>)>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -181,21 +182,22 @@ impl<'a> Iterator for Touched<'a> {
         let edit = if !element.is_bucket() {
             Ok(Edit::Put(Cow::Borrowed(element.value)))
         } else if let Some(inner) = self.below.remove(element.key) {
-            let bucket = self.bucket.sub_bucket(&element);
-            bucket.map(|bucket| existing(inner.edits(bucket)))
+            self.bucket
+                .sub_bucket(&element)
+                .map(|bucket| edit_existing(inner.edits(bucket)))
         } else {
-            Ok(existing(none()))
+            Ok(edit_existing(no_edits()))
         };
         Some(edit.map(|edit| (Cow::Borrowed(element.key), edit)))
     }
 }
 
-fn none<'a>() -> Edits<'a> {
+fn no_edits<'a>() -> Edits<'a> {
     Box::new(std::iter::empty())
 }
 
 /// Wraps `edits` as an edit of an existing bucket.
-fn existing(edits: Edits<'_>) -> Edit<'_> {
+fn edit_existing(edits: Edits<'_>) -> Edit<'_> {
     Edit::Bucket(BucketEdit {
         source: Source::Existing,
         sequence: None,

@@ -21,7 +21,7 @@
 //! a few bits per page, the list of holes, and a few bytes for each element on free pages. A search
 //! of all states takes about a hundred bytes per page.
 
-// `Log` is released, and keeps working.
+// `Log` is deprecated, but is part of the public API and still implemented here.
 #![allow(deprecated)]
 
 mod catalog;

@@ -41,7 +41,7 @@ impl Snapshot {
     /// [`Error::Open`] if the file is not a usable bbolt database.
     pub fn open(map: Map, options: OpenOptions) -> Result<Snapshot> {
         let metas = Metas::find(&map)?;
-        Snapshot::with(map, metas, options)
+        Snapshot::from_metas(map, metas, options)
     }
 
     /// Opens the state that the file would have if `slot` held `meta`.
@@ -64,7 +64,7 @@ impl Snapshot {
             meta: Some(slot),
             allow_truncated: false,
         };
-        Snapshot::with(map, metas, options)
+        Snapshot::from_metas(map, metas, options)
     }
 
     /// Opens the state of `meta`, which no meta page need describe, in place of the one in `slot`.
@@ -81,7 +81,7 @@ impl Snapshot {
         })
     }
 
-    fn with(map: Map, metas: Metas, options: OpenOptions) -> Result<Snapshot> {
+    fn from_metas(map: Map, metas: Metas, options: OpenOptions) -> Result<Snapshot> {
         let slot = match options.meta {
             Some(slot) => slot,
             None => metas.current().ok_or_else(|| match metas.slots[0] {
@@ -209,11 +209,11 @@ impl Snapshot {
             return err(Damage::PastEndOfFile);
         };
         if header.id != pgid {
-            let zero = rest
+            let is_zeroed = rest
                 .get(..page_size)
                 .is_some_and(|page| page.iter().all(|&b| b == 0));
             let found = header.id;
-            return err(if zero {
+            return err(if is_zeroed {
                 Damage::Zeroed
             } else {
                 Damage::WrongId { found }
@@ -360,8 +360,10 @@ impl<'a> Bucket<'a> {
     /// # Errors
     /// [`Error::Page`] if a page on the path to the bucket, or its header, is corrupted.
     pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket<'a>>> {
-        let element = self.get(name)?.filter(Element::is_bucket);
-        element.map(|e| self.sub_bucket(&e)).transpose()
+        self.get(name)?
+            .filter(Element::is_bucket)
+            .map(|e| self.sub_bucket(&e))
+            .transpose()
     }
 
     /// Looks up the element with this key.
@@ -376,7 +378,7 @@ impl<'a> Bucket<'a> {
     }
 
     /// Like [`get`](Self::get). `known` returns true for pages that are known to be sorted, which
-    /// spares a miss from comparing all their keys.
+    /// saves comparing all their keys after a miss.
     ///
     /// # Errors
     /// As [`get`](Self::get).
@@ -398,8 +400,8 @@ impl<'a> Bucket<'a> {
                 return Ok(None);
             };
             // One corrupted element must not hide its intact neighbours.
-            let mut sound = (0..page.count()).filter_map(|index| page.leaf(index).ok());
-            return match sound.find(|element| element.key == key) {
+            let mut intact = (0..page.count()).filter_map(|index| page.leaf(index).ok());
+            return match intact.find(|element| element.key == key) {
                 Some(element) => Ok(Some(element)),
                 None => Err(damage),
             };

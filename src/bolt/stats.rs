@@ -12,9 +12,9 @@ use super::snapshot::{Bucket, Snapshot};
 use super::writer::Measure;
 
 /// Number of largest values that are remembered.
-const LARGEST: usize = 10;
+const MAX_LARGEST: usize = 10;
 /// Number of damaged places that are remembered; the others are counted.
-const KEPT: usize = 20;
+const MAX_ERRORS: usize = 20;
 /// Maximum nesting of inline buckets that is followed. bbolt never nests them.
 const MAX_INLINE: u32 = 16;
 
@@ -96,8 +96,8 @@ impl Stats<'_> {
     /// Meaningful only for the statistics of a whole database.
     pub fn compacted(&self, page_size: usize) -> Option<u64> {
         /// Both meta pages and the freelist.
-        const OTHERS: u64 = 3;
-        let pages = self.compacted_pages + OTHERS;
+        const FIXED_PAGES: u64 = 3;
+        let pages = self.compacted_pages + FIXED_PAGES;
         (self.damaged == 0).then(|| (pages * page_size as u64).max(MIN_FILE))
     }
 }
@@ -173,7 +173,7 @@ impl<'a> Walk<'a> {
             names: Vec::new(),
             at: 0,
         };
-        walk.open(&[], bucket.at());
+        walk.open_bucket(&[], bucket.at());
         walk
     }
 
@@ -187,50 +187,50 @@ impl<'a> Walk<'a> {
                 pages += 1 + u64::from(page.overflow());
                 progress(pages);
                 if role == Role::BucketRoot {
-                    self.close();
+                    self.close_bucket();
                 }
                 continue;
             }
             frame.next += 1;
-            let done = if page.is_leaf() {
-                page.leaf(index).map(|element| self.element(&element))
+            let result = if page.is_leaf() {
+                page.leaf(index).map(|element| self.count_element(&element))
             } else {
                 page.child(index)
                     .and_then(|child| self.enter(child.pgid, Role::Child))
             };
-            if let Err(e) = done {
-                self.damaged(e);
+            if let Err(e) = result {
+                self.record_damage(e);
             }
         }
         self.finish()
     }
 
     /// Returns the totals of the row that the current page belongs to.
-    fn totals(&mut self) -> &mut Totals {
+    fn totals_mut(&mut self) -> &mut Totals {
         match self.stats.rows.last_mut() {
             Some(row) if self.open_buckets.len() > 1 => &mut row.totals,
             _ => &mut self.stats.own,
         }
     }
 
-    fn damaged(&mut self, e: Error) {
+    fn record_damage(&mut self, e: Error) {
         self.stats.damaged += 1;
-        if self.stats.damage.len() < KEPT {
+        if self.stats.damage.len() < MAX_ERRORS {
             self.stats.damage.push(e);
         }
     }
 
-    fn element(&mut self, element: &Element<'a>) {
+    fn count_element(&mut self, element: &Element<'a>) {
         if element.is_bucket() {
             let pgid = self.snapshot.pgid_at(element.offset);
             match BucketRef::read(element, pgid) {
-                Ok(at) => self.open(element.key, at),
-                Err(e) => self.damaged(e),
+                Ok(at) => self.open_bucket(element.key, at),
+                Err(e) => self.record_damage(e),
             }
             return;
         }
         let (key, value) = (element.key.len(), element.value.len());
-        let totals = self.totals();
+        let totals = self.totals_mut();
         totals.keys += 1;
         totals.key_bytes = totals.key_bytes.saturating_add(key as u64);
         totals.value_bytes = totals.value_bytes.saturating_add(value as u64);
@@ -238,7 +238,7 @@ impl<'a> Walk<'a> {
             bucket.measure.add_key(key, value);
         }
         let is_large = |least: &Candidate<'_>| least.len < value;
-        if self.largest.len() < LARGEST || self.largest.last().is_some_and(is_large) {
+        if self.largest.len() < MAX_LARGEST || self.largest.last().is_some_and(is_large) {
             let at = self.largest.partition_point(|other| other.len >= value);
             let candidate = Candidate {
                 len: value,
@@ -246,12 +246,12 @@ impl<'a> Walk<'a> {
                 bucket: self.at,
             };
             self.largest.insert(at, candidate);
-            self.largest.truncate(LARGEST);
+            self.largest.truncate(MAX_LARGEST);
         }
     }
 
     /// Enters a bucket, possibly the one where the walk starts.
-    fn open(&mut self, name: &'a [u8], at: BucketRef) {
+    fn open_bucket(&mut self, name: &'a [u8], at: BucketRef) {
         if self.open_buckets.len() == 1 {
             self.stats.rows.push(Row {
                 name,
@@ -259,7 +259,7 @@ impl<'a> Walk<'a> {
                 totals: Totals::default(),
             });
         } else if self.open_buckets.len() > 1 {
-            self.totals().buckets += 1;
+            self.totals_mut().buckets += 1;
         }
         let measure = Measure::new(self.snapshot.page_size());
         self.open_buckets.push(OpenBucket { name, measure });
@@ -271,13 +271,13 @@ impl<'a> Walk<'a> {
             self.enter(at.root, Role::BucketRoot)
         };
         if let Err(e) = entered {
-            self.damaged(e);
-            self.close();
+            self.record_damage(e);
+            self.close_bucket();
         }
     }
 
     /// Leaves the innermost bucket.
-    fn close(&mut self) {
+    fn close_bucket(&mut self) {
         let Some(OpenBucket { name, measure }) = self.open_buckets.pop() else {
             return;
         };
@@ -300,12 +300,14 @@ impl<'a> Walk<'a> {
         let mut inline = 1;
         if let Some(above) = self.frames.last_mut() {
             inline += above.inline;
-            let inline_budget = above.inline_budget.checked_sub(len);
-            let inline_budget = inline_budget.filter(|_| inline <= MAX_INLINE);
+            let inline_budget = above
+                .inline_budget
+                .checked_sub(len)
+                .filter(|_| inline <= MAX_INLINE);
             let damage = Damage::BucketValue { len: at.value_len };
             above.inline_budget = inline_budget.ok_or_else(|| Error::page(page.pgid(), damage))?;
         }
-        let totals = self.totals();
+        let totals = self.totals_mut();
         totals.inline_buckets += 1;
         totals.inline_bytes += page.used().unwrap_or(0) as u64;
         self.push(page, Role::BucketRoot, inline);
@@ -322,7 +324,7 @@ impl<'a> Walk<'a> {
             inline_budget: page.bytes().len(),
         });
         if let Err(e) = page.verify_count() {
-            self.damaged(e);
+            self.record_damage(e);
         }
     }
 
@@ -337,7 +339,7 @@ impl<'a> Walk<'a> {
         // Stop here: many runs that each claim the rest of the file would take quadratic time.
         let twice = rest.find(|&next| !self.stats.reached.insert(next));
         let used = page.used().unwrap_or(0) as u64;
-        let totals = self.totals();
+        let totals = self.totals_mut();
         if page.is_leaf() {
             totals.leaves += 1;
         } else {
@@ -346,7 +348,7 @@ impl<'a> Walk<'a> {
         totals.overflow = totals.overflow.saturating_add(overflow);
         totals.used += used;
         if let Some(twice) = twice {
-            self.damaged(shared(twice));
+            self.record_damage(shared(twice));
         }
         self.push(page, role, 0);
         Ok(())
@@ -360,7 +362,8 @@ impl<'a> Walk<'a> {
             stats.total.buckets += 1;
         }
         let path = |large: &Candidate<'a>| {
-            let (mut path, mut at) = (vec![large.key], large.bucket);
+            let mut path = vec![large.key];
+            let mut at = large.bucket;
             while at > 0
                 && let Some(&(above, name)) = self.names.get(at)
             {

@@ -29,8 +29,10 @@ pub fn is_mostly_text(key: &[u8]) -> bool {
         return false;
     }
     let characters = key.utf8_chunks().flat_map(|chunk| chunk.valid().chars());
-    let text = characters.filter(|c| !c.is_control()).map(char::len_utf8);
-    let text: usize = text.sum();
+    let text: usize = characters
+        .filter(|c| !c.is_control())
+        .map(char::len_utf8)
+        .sum();
     text > 0 && text >= key.len() - key.len() / 4
 }
 

@@ -52,9 +52,9 @@ impl Unused {
         tick: &mut dyn FnMut(u64),
     ) -> Result<Unused> {
         let free = report.free.as_deref().cloned().unwrap_or_default();
-        let ranges = ranges(&free, snapshot.meta(), len);
+        let ranges = unused_ranges(&free, snapshot.meta(), len);
         let mut unused = Unused::default();
-        let mut done = scan(disk, &ranges, tick, &mut |_, part| {
+        let mut done = scan_nonzero(disk, &ranges, tick, &mut |_, part| {
             let pages = part.chunks(snapshot.page_size());
             unused.free += pages
                 .filter(|page| !is_zero(page))
@@ -107,7 +107,7 @@ fn is_zero(bytes: &[u8]) -> bool {
 }
 
 /// Returns the byte ranges of `free`, and of the data past the high-water mark up to `len`.
-fn ranges(free: &PageSet, meta: &Meta, len: u64) -> Vec<Range<u64>> {
+fn unused_ranges(free: &PageSet, meta: &Meta, len: u64) -> Vec<Range<u64>> {
     let size = u64::from(meta.page_size);
     let hwm = meta.hwm;
     let runs = free.runs().map(|(first, count)| first..first + count);
@@ -161,17 +161,21 @@ pub fn overwrite(
     disk.sync().map_err(writing)?;
 
     // If no freelist is stored, the commit reused no free page.
-    let free = done.free.as_ref().or(report.free.as_ref());
-    let mut free = free.map(|free| PageSet::clone(free)).unwrap_or_default();
+    let mut free = done
+        .free
+        .as_ref()
+        .or(report.free.as_ref())
+        .map(|free| PageSet::clone(free))
+        .unwrap_or_default();
     for (first, count) in done.pages().runs() {
         free.remove_run(first, count);
     }
     let len = disk.size().map_err(writing)?;
     let mut overwritten = 0;
     // Holes and already zeroed ranges are left alone.
-    scan(
+    scan_nonzero(
         disk,
-        &ranges(&free, &done.meta, len),
+        &unused_ranges(&free, &done.meta, len),
         tick,
         &mut |at, part| {
             overwritten += part.len() as u64;
@@ -187,13 +191,14 @@ pub fn overwrite(
 /// offset. Returns the number of bytes read.
 ///
 /// Avoids the memory map, which cannot read a hole on a full tmpfs.
-fn scan(
+fn scan_nonzero(
     disk: &dyn Disk,
     ranges: &[Range<u64>],
     tick: &mut dyn FnMut(u64),
     found: &mut dyn FnMut(u64, &[u8]) -> io::Result<()>,
 ) -> io::Result<u64> {
-    let (mut buffer, mut done) = (vec![0; CHUNK], 0);
+    let mut buffer = vec![0; CHUNK];
+    let mut done = 0;
     for range in ranges {
         let mut at = range.start;
         while at < range.end {

@@ -138,8 +138,10 @@ impl Committed {
 
     /// Returns the page sets of this and earlier transactions that must not be overwritten.
     fn live(&self) -> impl Iterator<Item = Arc<PageSet>> {
-        let held = self.held.iter().filter_map(Weak::upgrade);
-        held.chain([Arc::clone(&self.written)])
+        self.held
+            .iter()
+            .filter_map(Weak::upgrade)
+            .chain([Arc::clone(&self.written)])
     }
 }
 

@@ -64,22 +64,22 @@ impl<'a> Fields<'a> {
         Fields { rest: message }
     }
 
-    fn read(&mut self) -> Result<Field<'a>, WireError> {
+    fn read_field(&mut self) -> Result<Field<'a>, WireError> {
         let start = self.rest;
-        let tag = self.varint()?;
+        let tag = self.read_varint()?;
         let number = tag >> 3;
         if number == 0 || number > MAX_FIELD_NUMBER.into() {
             return Err(WireError::Number(number));
         }
         let payload = match tag & 7 {
-            0 => Payload::Varint(self.varint()?),
-            1 => Payload::Fixed64(u64::from_le_bytes(self.array()?)),
+            0 => Payload::Varint(self.read_varint()?),
+            1 => Payload::Fixed64(u64::from_le_bytes(self.read_array()?)),
             2 => {
-                let len = self.varint()?;
+                let len = self.read_varint()?;
                 let len = usize::try_from(len).map_err(|_| WireError::CutOff)?;
                 Payload::Bytes(self.take(len)?)
             }
-            5 => Payload::Fixed32(u32::from_le_bytes(self.array()?)),
+            5 => Payload::Fixed32(u32::from_le_bytes(self.read_array()?)),
             kind => return Err(WireError::Kind(kind as u8)),
         };
         let used = start.len().saturating_sub(self.rest.len());
@@ -90,7 +90,7 @@ impl<'a> Fields<'a> {
         })
     }
 
-    fn varint(&mut self) -> Result<u64, WireError> {
+    fn read_varint(&mut self) -> Result<u64, WireError> {
         let is_long = self.rest.len() >= varint::LONGEST;
         varint::take(&mut self.rest).ok_or(if is_long {
             WireError::LongVarint
@@ -105,7 +105,7 @@ impl<'a> Fields<'a> {
         Ok(taken)
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], WireError> {
+    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], WireError> {
         let (array, rest) = self.rest.split_first_chunk().ok_or(WireError::CutOff)?;
         self.rest = rest;
         Ok(*array)
@@ -119,7 +119,7 @@ impl<'a> Iterator for Fields<'a> {
         if self.rest.is_empty() {
             return None;
         }
-        let field = self.read();
+        let field = self.read_field();
         if field.is_err() {
             self.rest = &[];
         }

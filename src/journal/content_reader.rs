@@ -22,7 +22,7 @@ struct Source {
     disk: Option<Arc<dyn Disk>>,
     map: Option<Map>,
     /// The number of reads past the end of the map since the file was mapped.
-    missed: u32,
+    unmapped_reads: u32,
     /// Offsets of the pieces that the last attempt could not read.
     lost: BTreeSet<u64>,
 }
@@ -79,7 +79,7 @@ impl ContentReader {
         ContentReader(Mutex::new(Source {
             disk: Some(disk),
             map: None,
-            missed: 0,
+            unmapped_reads: 0,
             lost: BTreeSet::new(),
         }))
     }
@@ -131,7 +131,7 @@ impl ContentReader {
         out.try_reserve(len)?;
         let range = piece.range(len);
         // I/O can block, so it runs without the lock.
-        let (map, disk) = self.0.lock().source(&range);
+        let (map, disk) = self.0.lock().handles_for(&range);
         let mapped = map.as_ref().and_then(|map| map.get(range));
         if let Some(bytes) = mapped {
             // Copy before verifying: other processes can still write to the file.
@@ -166,14 +166,14 @@ impl Source {
     }
 
     /// Returns the map, which may end before `range`, and the file.
-    fn source(&mut self, range: &Range<usize>) -> (Option<Map>, Option<Arc<dyn Disk>>) {
+    fn handles_for(&mut self, range: &Range<usize>) -> (Option<Map>, Option<Arc<dyn Disk>>) {
         let is_mapped = self.map.as_ref().is_some_and(|map| range.end <= map.len());
         if !is_mapped {
-            self.missed += 1;
-            if self.missed >= REMAP_AFTER {
+            self.unmapped_reads += 1;
+            if self.unmapped_reads >= REMAP_AFTER {
                 // If mapping fails, reads go to the file.
                 self.map = self.disk.as_ref().and_then(|disk| disk.map().ok());
-                self.missed = 0;
+                self.unmapped_reads = 0;
             }
         }
         (self.map.clone(), self.disk.clone())

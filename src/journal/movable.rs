@@ -92,11 +92,11 @@ pub(super) fn copy(from: &dyn Disk, to: &dyn Disk, len: u64) -> io::Result<()> {
     let mut chunk = vec![0; CHUNK];
     let mut at = 0;
     while at < len {
-        let next = usize::try_from(len - at).map_or(CHUNK, |left| left.min(CHUNK));
-        let bytes = &mut chunk[..next];
+        let chunk_len = usize::try_from(len - at).map_or(CHUNK, |left| left.min(CHUNK));
+        let bytes = &mut chunk[..chunk_len];
         from.read_exact_at(bytes, at)?;
         to.write_all_at(bytes, at)?;
-        at += next as u64;
+        at += chunk_len as u64;
     }
     if is_whole(&to.map()?, len) {
         to.sync()

@@ -6,7 +6,7 @@ use super::search::{self, Search};
 /// Searches a journal with a damaged header for records. Returns `None` if no valid record follows
 /// the header.
 pub fn without_header(bytes: &[u8]) -> Option<Search<'_>> {
-    record(bytes, HEADER)?;
+    parse_record(bytes, HEADER)?;
     Some(Search::new(bytes, HEADER))
 }
 
@@ -78,7 +78,7 @@ impl<'a> Iterator for Reader<'a> {
 
     fn next(&mut self) -> Option<Op<'a>> {
         if self.unread.0.is_empty() {
-            (self.unread, self.at) = record(self.bytes, self.at)?;
+            (self.unread, self.at) = parse_record(self.bytes, self.at)?;
         }
         self.unread.next()
     }
@@ -93,8 +93,8 @@ pub(super) fn is_whole(bytes: &[u8], len: u64) -> bool {
 }
 
 /// Returns the payload and the end offset of the record at `at`, if it is valid.
-fn record(bytes: &[u8], at: usize) -> Option<(Payload<'_>, usize)> {
-    let (crc, payload) = search::frame(bytes, at)?;
+fn parse_record(bytes: &[u8], at: usize) -> Option<(Payload<'_>, usize)> {
+    let (crc, payload) = search::read_frame(bytes, at)?;
     if crc != crc32fast::hash(payload) {
         return None;
     }

@@ -257,19 +257,19 @@ pub(super) fn encode<'a>(ops: &'a [Op<'_>], out: &mut Vec<u8>) -> &'a [u8] {
     let Some((last, before)) = ops.split_last() else {
         return &[];
     };
-    let mut one = Vec::new();
+    let mut encoded = Vec::new();
     for op in before {
-        one.clear();
-        let data = encode_one(op, &mut one);
+        encoded.clear();
+        let data = encode_op(op, &mut encoded);
         out.push(code::AND);
-        varint::put(out, (one.len() + data.len()) as u64);
-        out.extend_from_slice(&one);
+        varint::put(out, (encoded.len() + data.len()) as u64);
+        out.extend_from_slice(&encoded);
         out.extend_from_slice(data);
     }
-    encode_one(last, out)
+    encode_op(last, out)
 }
 
-fn encode_one<'a>(op: &'a Op<'_>, out: &mut Vec<u8>) -> &'a [u8] {
+fn encode_op<'a>(op: &'a Op<'_>, out: &mut Vec<u8>) -> &'a [u8] {
     let (code, places, numbers): (u8, [Option<&DirKey<'_>>; 2], [Option<u64>; 2]) = match op {
         Op::Directory { at, number } => (code::DIRECTORY, [Some(at), None], [Some(*number), None]),
         Op::Create { at } => (code::CREATE, [Some(at), None], [None; 2]),
@@ -322,20 +322,20 @@ impl<'a> Iterator for Payload<'a> {
 
     /// Parses the next operation of the record.
     fn next(&mut self) -> Option<Op<'a>> {
-        let one = match self.0.split_first() {
+        let encoded = match self.0.split_first() {
             Some((&code::AND, rest)) => {
                 self.0 = rest;
-                let len = usize::try_from(self.number()?).ok()?;
-                let (one, rest) = self
+                let len = usize::try_from(self.read_number()?).ok()?;
+                let (encoded, rest) = self
                     .0
                     .split_at_checked(len)
                     .filter(|(_, r)| !r.is_empty())?;
                 self.0 = rest;
-                one
+                encoded
             }
             _ => std::mem::take(&mut self.0),
         };
-        Payload(one).op()
+        Payload(encoded).parse_op()
     }
 }
 
@@ -351,21 +351,29 @@ impl<'a> Payload<'a> {
     }
 
     /// Parses the whole payload as one operation.
-    fn op(mut self) -> Option<Op<'a>> {
+    fn parse_op(mut self) -> Option<Op<'a>> {
         let (&code, rest) = self.0.split_first()?;
         self.0 = rest;
         let op = match code {
             code::DIRECTORY => Op::Directory {
-                at: self.place()?,
-                number: self.number()?,
+                at: self.read_place()?,
+                number: self.read_number()?,
             },
-            code::CREATE => Op::Create { at: self.place()? },
-            code::MKDIR => Op::Mkdir { at: self.place()? },
-            code::UNLINK => Op::Unlink { at: self.place()? },
-            code::RMDIR => Op::Rmdir { at: self.place()? },
+            code::CREATE => Op::Create {
+                at: self.read_place()?,
+            },
+            code::MKDIR => Op::Mkdir {
+                at: self.read_place()?,
+            },
+            code::UNLINK => Op::Unlink {
+                at: self.read_place()?,
+            },
+            code::RMDIR => Op::Rmdir {
+                at: self.read_place()?,
+            },
             code::RENAME => {
-                let (from, to) = (self.place()?, self.place()?);
-                let exchange = match self.number()? {
+                let (from, to) = (self.read_place()?, self.read_place()?);
+                let exchange = match self.read_number()? {
                     0 => false,
                     1 => true,
                     _ => return None,
@@ -373,42 +381,42 @@ impl<'a> Payload<'a> {
                 Op::Rename { from, to, exchange }
             }
             code::WRITE => {
-                let (at, offset) = (self.place()?, self.number()?);
+                let (at, offset) = (self.read_place()?, self.read_number()?);
                 let data = Cow::Borrowed(std::mem::take(&mut self.0));
                 Op::Write { at, offset, data }
             }
             code::RESIZE => Op::Resize {
-                at: self.place()?,
-                size: self.number()?,
+                at: self.read_place()?,
+                size: self.read_number()?,
             },
             code::SEQUENCE => Op::Sequence {
-                at: self.place()?,
-                sequence: self.number()?,
+                at: self.read_place()?,
+                sequence: self.read_number()?,
             },
             code::COMMIT => Op::Commit {
-                txid: self.number()?,
-                checksum: self.number()?,
+                txid: self.read_number()?,
+                checksum: self.read_number()?,
             },
             code::BYTES => Op::Bytes {
-                offset: self.number()?,
-                mark: self.number()?,
+                offset: self.read_number()?,
+                mark: self.read_number()?,
             },
             code::STORED => Op::Stored {
-                at: self.place()?,
-                mark: self.number()?,
+                at: self.read_place()?,
+                mark: self.read_number()?,
             },
             _ => return None,
         };
         self.0.is_empty().then_some(op)
     }
 
-    fn number(&mut self) -> Option<u64> {
+    fn read_number(&mut self) -> Option<u64> {
         varint::take(&mut self.0)
     }
 
-    fn place(&mut self) -> Option<DirKey<'a>> {
-        let dir = self.number()?;
-        let len = usize::try_from(self.number()?).ok()?;
+    fn read_place(&mut self) -> Option<DirKey<'a>> {
+        let dir = self.read_number()?;
+        let len = usize::try_from(self.read_number()?).ok()?;
         let (key, rest) = self.0.split_at_checked(len).filter(|_| len > 0)?;
         self.0 = rest;
         Some(DirKey {

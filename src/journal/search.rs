@@ -76,21 +76,21 @@ impl<'a> Search<'a> {
 
     /// Returns the record at `at`, or the next one if only its payload is damaged.
     fn record_here(&mut self) -> Option<(Payload<'a>, usize)> {
-        let (_, payload) = frame(self.bytes, self.at)?;
+        let (_, payload) = read_frame(self.bytes, self.at)?;
         if payload.len() > self.longest && !self.at_boundary {
             return None;
         }
-        let here = self.record(self.at);
+        let here = self.verify_record(self.at);
         if here.is_some() || !self.at_boundary {
             return here;
         }
         // The length field of a damaged record may be intact.
-        self.record(self.at + RECORD + payload.len())
+        self.verify_record(self.at + RECORD + payload.len())
     }
 
     /// Returns the payload and the end offset of the record at `at`, if it is valid.
-    fn record(&mut self, at: usize) -> Option<(Payload<'a>, usize)> {
-        let (crc, payload) = frame(self.bytes, at)?;
+    fn verify_record(&mut self, at: usize) -> Option<(Payload<'a>, usize)> {
+        let (crc, payload) = read_frame(self.bytes, at)?;
         // A payload that does not parse need not be hashed.
         let ops = Payload(payload);
         if !ops.is_valid() {
@@ -124,7 +124,7 @@ impl<'a> Iterator for Search<'a> {
 }
 
 /// Returns the checksum and the payload of the record at `at`, if it is complete and not empty.
-pub(super) fn frame(bytes: &[u8], at: usize) -> Option<(u32, &[u8])> {
+pub(super) fn read_frame(bytes: &[u8], at: usize) -> Option<(u32, &[u8])> {
     let (len, rest) = bytes.get(at..)?.split_first_chunk()?;
     let (crc, rest) = rest.split_first_chunk()?;
     let payload = rest.get(..u32::from_le_bytes(*len) as usize)?;
@@ -134,7 +134,7 @@ pub(super) fn frame(bytes: &[u8], at: usize) -> Option<(u32, &[u8])> {
 /// Returns true if the invalid record at `at` is damage and not a torn write. A crash leaves a
 /// truncated record, or zeros mixed with parts of the written data, and no valid record after them.
 pub(super) fn is_damage(bytes: &[u8], at: usize) -> bool {
-    if let Some((crc, payload)) = frame(bytes, at) {
+    if let Some((crc, payload)) = read_frame(bytes, at) {
         // Damage: a correct checksum over an unknown operation, or a complete last record with a
         // wrong checksum. A torn write would lack its end.
         let is_last = at + RECORD + payload.len() == bytes.len();

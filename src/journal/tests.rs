@@ -119,21 +119,21 @@ fn operations_of_one_record_are_not_torn_apart() {
     let memory = Memory::with_limit(usize::MAX);
     let mut journal = Journal::start(Box::new(memory.clone()), ORIGIN).unwrap();
     let mut ends = vec![(HEADER, 0)];
-    for several in all.chunks(5) {
-        journal.append(several).unwrap();
+    for record in all.chunks(5) {
+        journal.append(record).unwrap();
         let (_, count) = ends[ends.len() - 1];
-        ends.push((journal.end() as usize, count + several.len()));
+        ends.push((journal.end() as usize, count + record.len()));
     }
     let bytes = memory.bytes.lock().clone();
     for cut in (HEADER..bytes.len()).step_by(701).chain([bytes.len()]) {
         let (_, count) = ends.iter().rfind(|(end, _)| *end <= cut).unwrap();
-        let reader = read(&bytes[..cut]);
+        let reader = read_to_end(&bytes[..cut]);
         assert!(reader.again().eq(all[..*count].iter().cloned()), "at {cut}");
         assert!(!reader.is_damaged(), "at {cut}");
     }
     let mut damaged = bytes.clone();
     damaged[HEADER + 8] ^= 1;
-    let found: Vec<_> = read(&damaged).search_rest().collect();
+    let found: Vec<_> = read_to_end(&damaged).search_rest().collect();
     assert_eq!(found, all[5..]);
 }
 
@@ -165,7 +165,7 @@ fn append_each(journal: &mut Journal, ops: &[Op<'_>]) {
 }
 
 /// Returns the bytes of a journal of [`ops`].
-fn written() -> Vec<u8> {
+fn journal_bytes() -> Vec<u8> {
     let memory = Memory::with_limit(usize::MAX);
     let mut journal = Journal::start(Box::new(memory.clone()), ORIGIN).unwrap();
     append_each(&mut journal, &ops());
@@ -176,7 +176,7 @@ fn written() -> Vec<u8> {
 
 #[test]
 fn appended_operations_are_read_back() {
-    let bytes = written();
+    let bytes = journal_bytes();
     let mut reader = Reader::new(&bytes).unwrap();
     assert_eq!(reader.origin(), ORIGIN);
     assert_eq!(reader.by_ref().collect::<Vec<_>>(), ops());
@@ -185,7 +185,7 @@ fn appended_operations_are_read_back() {
 
 #[test]
 fn a_journal_cut_anywhere_loses_only_the_record_that_is_cut() {
-    let bytes = written();
+    let bytes = journal_bytes();
     let mut ends = vec![];
     let mut reader = Reader::new(&bytes).unwrap();
     while reader.next().is_some() {
@@ -202,7 +202,7 @@ fn a_journal_cut_anywhere_loses_only_the_record_that_is_cut() {
 
 #[test]
 fn a_flipped_bit_ends_the_journal_before_its_record() {
-    let bytes = written();
+    let bytes = journal_bytes();
     let mut first = Reader::new(&bytes).unwrap();
     first.next();
     let first_end = first.valid_len() as usize;
@@ -217,7 +217,7 @@ fn a_flipped_bit_ends_the_journal_before_its_record() {
     }
 }
 
-fn ends(bytes: &[u8]) -> Vec<usize> {
+fn record_ends(bytes: &[u8]) -> Vec<usize> {
     let mut reader = Reader::new(bytes).unwrap();
     let mut ends = vec![HEADER];
     while reader.next().is_some() {
@@ -227,7 +227,7 @@ fn ends(bytes: &[u8]) -> Vec<usize> {
 }
 
 /// Returns a reader that has consumed all valid records of `bytes`.
-fn read(bytes: &[u8]) -> Reader<'_> {
+fn read_to_end(bytes: &[u8]) -> Reader<'_> {
     let mut reader = Reader::new(bytes).unwrap();
     reader.by_ref().for_each(drop);
     reader
@@ -236,14 +236,14 @@ fn read(bytes: &[u8]) -> Reader<'_> {
 // Proves T24.
 #[test]
 fn all_records_after_a_damaged_one_are_found() {
-    let (bytes, ops) = (written(), ops());
-    let ends = ends(&bytes);
+    let (bytes, ops) = (journal_bytes(), ops());
+    let ends = record_ends(&bytes);
     for (number, record) in ends.windows(2).enumerate() {
         let (start, end) = (record[0], record[1]);
         for at in (start..end).step_by(1 + (end - start) / 50) {
             let mut bytes = bytes.clone();
             bytes[at] ^= 0x10;
-            let reader = read(&bytes);
+            let reader = read_to_end(&bytes);
             assert_eq!(reader.valid_len(), start as u64);
             let found: Vec<_> = reader.search_rest().collect();
             // An excessive length in the last record looks like a truncation.
@@ -257,31 +257,31 @@ fn all_records_after_a_damaged_one_are_found() {
 // Proves T109.
 #[test]
 fn a_torn_write_is_not_damage() {
-    let bytes = written();
-    let ends = ends(&bytes);
+    let bytes = journal_bytes();
+    let ends = record_ends(&bytes);
     let cuts = (HEADER..ends[9] + 20).chain(ends[9]..bytes.len());
     for cut in cuts.step_by(7).chain([bytes.len()]) {
-        assert!(!read(&bytes[..cut]).is_damaged(), "cut at {cut}");
+        assert!(!read_to_end(&bytes[..cut]).is_damaged(), "cut at {cut}");
         let mut torn = bytes[..cut].to_vec();
         torn.resize(bytes.len() + 5000, 0);
-        assert!(!read(&torn).is_damaged(), "zeros from {cut} on");
+        assert!(!read_to_end(&torn).is_damaged(), "zeros from {cut} on");
     }
     // The data of a long write comes before its record.
     let mut torn = bytes[..ends[9]].to_vec();
     torn.resize(torn.len() + 30, 0);
     torn.resize(torn.len() + 100_000, b'x');
-    assert!(!read(&torn).is_damaged());
+    assert!(!read_to_end(&torn).is_damaged());
 }
 
 /// An unknown operation with a correct checksum comes from a later version of boltfs.
 #[test]
 fn an_unknown_operation_is_damage() {
-    let mut bytes = written();
+    let mut bytes = journal_bytes();
     let payload = b"\x7fnew";
     bytes.extend_from_slice(&(payload.len() as u32).to_le_bytes());
     bytes.extend_from_slice(&crc32fast::hash(payload).to_le_bytes());
     bytes.extend_from_slice(payload);
-    assert!(read(&bytes).is_damaged());
+    assert!(read_to_end(&bytes).is_damaged());
 }
 
 /// Arbitrary file content does not hide later records, even unusually long ones.
@@ -315,7 +315,7 @@ fn random_content_does_not_hide_later_records() {
         append_each(&mut journal, &later);
         let mut bytes = memory.bytes.lock().clone();
         bytes[HEADER] ^= 1;
-        let reader = read(&bytes);
+        let reader = read_to_end(&bytes);
         let found: Vec<_> = reader.search_rest().collect();
         assert_eq!(found.len(), later.len());
         assert!(found == later && reader.is_damaged());
@@ -326,7 +326,7 @@ fn random_content_does_not_hide_later_records() {
 /// incomplete search counts as damage.
 #[test]
 fn the_search_for_later_records_is_bounded() {
-    let mut bytes = written();
+    let mut bytes = journal_bytes();
     let start = [
         &0x0040_0000u32.to_le_bytes()[..],
         &[0; 4],
@@ -335,7 +335,7 @@ fn the_search_for_later_records_is_bounded() {
     .concat();
     bytes.extend_from_slice(&[0; 8]);
     bytes.extend(start.repeat((6 << 20) / start.len()));
-    let reader = read(&bytes);
+    let reader = read_to_end(&bytes);
     let mut search = reader.search_rest();
     assert_eq!(search.next(), None);
     assert!(search.gave_up());
@@ -344,7 +344,7 @@ fn the_search_for_later_records_is_bounded() {
 
 #[test]
 fn a_full_disk_leaves_whole_records() {
-    let len = written().len();
+    let len = journal_bytes().len();
     for limit in HEADER + 1..1024.min(len) {
         let memory = Memory::with_limit(limit);
         let mut journal = Journal::start(Box::new(memory.clone()), ORIGIN).unwrap();

@@ -152,10 +152,10 @@ impl Journal {
         let end = self.len + (record.len() + data.len()) as u64;
         let reserve = |bytes| self.disk.make_room(self.len, end + bytes);
         let reserved = reserve(RESERVE).or_else(|_| spare.map_or(Ok(()), reserve));
-        let done = reserved.and_then(|()| self.write(&mut record, data));
+        let result = reserved.and_then(|()| self.write(&mut record, data));
         record.shrink_to(MAX_INLINE * 2);
         self.buffer = record;
-        done
+        result
     }
 
     /// Appends the record of a commit: `commit`, and the `marks` of its new pages. On a full disk
@@ -166,7 +166,7 @@ impl Journal {
     pub fn append_commit(&mut self, commit: Op<'_>, marks: &[(u64, u64)]) -> io::Result<()> {
         /// The number of marks that take at most half of the commit's reserve. The other half is
         /// for a second attempt.
-        const FEW: usize = COMMIT_RESERVE as usize / 2 / 32;
+        const MAX_RESERVED_MARKS: usize = COMMIT_RESERVE as usize / 2 / 32;
         let record = |step| {
             let marks = marks.iter().step_by(step);
             let marks = marks.map(|&(offset, mark)| Op::Bytes { offset, mark });
@@ -176,7 +176,7 @@ impl Journal {
         };
         match self.append_with(&record(1), Need::Frees) {
             Err(e) if matches!(e.kind(), StorageFull | QuotaExceeded) => {
-                self.append(&record(marks.len().div_ceil(FEW).max(1)))
+                self.append(&record(marks.len().div_ceil(MAX_RESERVED_MARKS).max(1)))
             }
             appended => appended,
         }

@@ -171,13 +171,13 @@ pub fn key(path: &[u8]) -> Result<Vec<u8>, NameError> {
         names.next();
         key.clear();
     }
-    let mut long_directory = false;
+    let mut is_in_long_directory = false;
     while let Some(name) = names.next() {
         let is_last = names.peek().is_none();
         let segment = match decode(name, is_first, Style::default())? {
             Name::Segment(Segment::Whole(segment)) => segment,
             Name::BesideDirectory(Segment::Whole(segment)) if is_last => segment,
-            Name::Inside if is_last && long_directory => {
+            Name::Inside if is_last && is_in_long_directory => {
                 key.pop(); // the slash after the directory
                 return Ok(key);
             }
@@ -186,7 +186,7 @@ pub fn key(path: &[u8]) -> Result<Vec<u8>, NameError> {
         if key.is_empty() && segment.is_empty() {
             return Err(NameError::NotCanonical); // the key would have a leading slash
         }
-        long_directory = name.len() == MAX_NAME;
+        is_in_long_directory = name.len() == MAX_NAME;
         key.extend_from_slice(&segment);
         if !is_last {
             key.push(b'/');

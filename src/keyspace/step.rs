@@ -173,19 +173,19 @@ pub fn key<'a>(steps: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
     let mut key = Vec::new();
     let mut level = Level::Root;
     for step in steps {
-        if let Some(read) = Step::read(step, level) {
-            key = key_below(&key, read, step);
+        if let Some(parsed) = Step::read(step, level) {
+            key = key_below(&key, parsed, step);
         }
         level = level.after(step);
     }
     key
 }
 
-/// Like [`key`], for one `step` (parsed as `read`) from the directory with the prefix `above`.
-pub fn key_below(above: &[u8], read: Step<'_>, step: &[u8]) -> Vec<u8> {
+/// Like [`key`], for one `step` (parsed as `parsed`) from the directory with the prefix `above`.
+pub fn key_below(above: &[u8], parsed: Step<'_>, step: &[u8]) -> Vec<u8> {
     // A directory's slash is also the first byte of the next step.
     let above = above.strip_suffix(b"/").unwrap_or(above);
-    let end = match read {
+    let end = match parsed {
         Step::NoSlash | Step::KeyInside => 0,
         Step::KeyBeside(_) => step.len() - 2,
         Step::Key(_) | Step::Directory(_) => step.len(),
@@ -204,10 +204,10 @@ pub struct Target {
 
 /// Returns the target of `step` from the directory at `level` with the prefix `above`.
 pub fn target(above: &[u8], step: &[u8], level: Level) -> Option<Target> {
-    let read = Step::read(step, level)?;
+    let parsed = Step::read(step, level)?;
     Some(Target {
-        key: key_below(above, read, step),
-        is_directory: read.is_directory(),
+        key: key_below(above, parsed, step),
+        is_directory: parsed.is_directory(),
     })
 }
 
@@ -236,11 +236,11 @@ pub fn to_key(key: &[u8], kind: KeyKind, style: Style) -> Vec<Vec<u8>> {
     let mut segments = rest.split(|&byte| byte == b'/').peekable();
     while let Some(segment) = segments.next() {
         let is_last = segments.peek().is_none();
-        let inside =
+        let is_inside =
             || names::beside(&names::segment(segment, level.is_first(), style)) == Beside::Inside;
         let step = match kind {
             KeyKind::Leaf if is_last => Step::Key(segment),
-            KeyKind::Prefix if is_last && !inside() => Step::KeyBeside(segment),
+            KeyKind::Prefix if is_last && !is_inside() => Step::KeyBeside(segment),
             _ => Step::Directory(segment),
         };
         steps.push(step.to_bytes(level));
@@ -285,13 +285,17 @@ mod tests {
             (&[TO_NO_SLASH, b"a/", b"/b"], b"a/b", b"%noslash/a/b"),
             (&[b"/a/", TO_INSIDE], b"/a", b"a/%key"),
         ];
-        for (steps, wanted, wanted_path) in cases {
-            assert_eq!(key(steps.iter().copied()), wanted);
-            assert_eq!(path(steps.iter().copied(), Style::Mostly), wanted_path);
+        for (steps, expected_key, expected_path) in cases {
+            assert_eq!(key(steps.iter().copied()), expected_key);
+            assert_eq!(path(steps.iter().copied(), Style::Mostly), expected_path);
             let is_directory = steps.last().is_some_and(|step| step.ends_with(b"//"));
             if !steps.contains(&TO_INSIDE) {
                 assert_eq!(
-                    to_key(wanted, KeyKind::prefix_if(is_directory), Style::Mostly),
+                    to_key(
+                        expected_key,
+                        KeyKind::prefix_if(is_directory),
+                        Style::Mostly
+                    ),
                     steps
                 );
             }

@@ -194,7 +194,7 @@ pub trait Appended: Any + Send + Sync {
     /// `Some(None)` for a tombstone.
     fn value(&self, key: &[u8]) -> Option<Option<&[u8]>>;
 
-    /// Counts the changes since `earlier`, which this contains. Returns `None` if there are none.
+    /// Counts the changes since `earlier`, a subset of `self`. Returns `None` if there are none.
     fn since(&self, earlier: Earlier<'_>) -> Option<KeyStats>;
 
     /// Returns the records as edits of the root bucket, in key order.

@@ -32,20 +32,21 @@ impl Walker<'_, '_> {
     /// Reports that the run starting at `pgid` was reached twice.
     pub(super) fn report_second_visit(&mut self, pgid: u64) {
         // Searching a deep stack for each of many findings would take too long.
-        let cycle = !self.findings.is_full(Severity::Error)
+        let is_cycle = !self.findings.is_full(Severity::Error)
             && self.stack.iter().any(|f| f.page.pgid() == pgid);
-        if cycle {
+        if is_cycle {
             self.report(Kind::Cycle, pgid, || {
                 format!(
                     "page {pgid} leads back to itself; the keys that belong here cannot be read"
                 )
             });
         } else {
-            self.shared(pgid, pgid);
+            self.report_shared(pgid, pgid);
         }
     }
 
-    pub(super) fn shared(&mut self, page: u64, pgid: u64) {
+    /// Reports that `page`, which is part of the run that starts at `pgid`, has two users.
+    pub(super) fn report_shared(&mut self, page: u64, pgid: u64) {
         self.report(Kind::Shared, page, || {
             if page == pgid {
                 format!("page {page} is used in two places")
@@ -56,7 +57,7 @@ impl Walker<'_, '_> {
     }
 
     /// Records that the current leaf page is at `level`, and reports uneven depth.
-    pub(super) fn leaf_at(&mut self, pgid: u64, level: u32) {
+    pub(super) fn record_leaf_level(&mut self, pgid: u64, level: u32) {
         let Some(bucket) = self.buckets.last_mut() else {
             return;
         };
@@ -82,27 +83,33 @@ impl Walker<'_, '_> {
     pub(super) fn report(&mut self, kind: Kind, pgid: u64, text: impl FnOnce() -> String) {
         let buckets = &self.buckets;
         self.findings
-            .add(kind, || (path(buckets), Some(pgid), text()));
+            .add(kind, || (bucket_place(buckets), Some(pgid), text()));
     }
 
     fn place(&self) -> Place {
-        path(&self.buckets)
+        bucket_place(&self.buckets)
     }
 
-    pub(super) fn in_root(&self) -> bool {
+    pub(super) fn is_in_root(&self) -> bool {
         self.buckets.last().is_some_and(|bucket| bucket.depth == 0)
     }
 }
 
 /// Returns the path of the innermost bucket. Names are truncated if they would take far more memory
 /// than is ever shown of them.
-fn path(buckets: &[BucketFrame<'_>]) -> Place {
-    const WHOLE: usize = 64 << 10;
-    const ALL_WHOLE: usize = 1 << 20;
-    const HEAD: usize = 64;
+fn bucket_place(buckets: &[BucketFrame<'_>]) -> Place {
+    /// Bytes that are kept of each name.
+    const MAX_NAME: usize = 64 << 10;
+    /// Bytes of a path after which only `SHORT_NAME` bytes of each further name are kept.
+    const MAX_PATH: usize = 1 << 20;
+    const SHORT_NAME: usize = 64;
     let mut bytes = 0;
     let kept = buckets.iter().skip(1).map(|bucket| {
-        let limit = if bytes < ALL_WHOLE { WHOLE } else { HEAD };
+        let limit = if bytes < MAX_PATH {
+            MAX_NAME
+        } else {
+            SHORT_NAME
+        };
         let name = bucket.name.get(..limit).unwrap_or(bucket.name);
         bytes += name.len();
         name.to_vec()

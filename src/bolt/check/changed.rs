@@ -8,7 +8,7 @@
 use super::preflight::{StoredFreelist, WalkContext};
 use super::report::{Findings, Severity, show_pages};
 use super::walk::Walker;
-use super::{MIN_PAGES_FOR_THREADS, Report, processors, walk_in_parallel, walk_serially};
+use super::{MIN_PAGES_FOR_THREADS, Report, cpu_count, walk_in_parallel, walk_serially};
 use crate::bolt::free::FreePages;
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::Snapshot;
@@ -32,7 +32,7 @@ pub fn check_changed(
 }
 
 /// Like [`check_changed`], with the `report` of the check that found `base` sound. Faster, because
-/// the report spares it from reading the replaced leaves of `base` again.
+/// with the report the replaced leaves of `base` need not be read again.
 ///
 /// # Errors
 /// As [`check_changed`].
@@ -42,7 +42,10 @@ pub fn check_changed_since(
     report: &Report,
     new: u64,
 ) -> Result<PageSet, String> {
-    let proof = report.free.as_ref().filter(|free| free.is_of(base.meta()));
+    let proof = report
+        .free
+        .as_ref()
+        .filter(|free| free.applies_to(base.meta()));
     let leaves = proof.map(FreePages::plain_leaves);
     check(now, base, &report.reachable, leaves, new)
 }
@@ -60,14 +63,14 @@ fn check(
     let threads = if new < MIN_PAGES_FOR_THREADS {
         1
     } else {
-        processors()
+        cpu_count()
     };
     let in_now = walk(now, &list, known, None, threads)?;
     let no_list = StoredFreelist::default();
     let in_base = walk(base, &no_list, &in_now.known, leaves_of_base, threads)?;
     // The walk of `base` stops at the subtrees that `now` keeps. If it misses one, that one lies
     // inside another, and `now` reaches it twice: directly, and through the other.
-    let twice = without(&in_now.known, &in_base.known);
+    let twice = difference(&in_now.known, &in_base.known);
     if !twice.is_empty() {
         return Err(format!("used in two places: {}", show_pages(&twice)));
     }
@@ -118,13 +121,14 @@ fn walk(
 }
 
 fn fail_on_error(findings: &Findings) -> Result<(), String> {
-    let mut errors = findings
+    findings
         .iter()
-        .filter(|found| found.severity() == Severity::Error);
-    errors.next().map_or(Ok(()), |found| Err(found.to_string()))
+        .filter(|found| found.severity() == Severity::Error)
+        .next()
+        .map_or(Ok(()), |found| Err(found.to_string()))
 }
 
 /// Returns the pages of `one` that are not in `other`.
-fn without(one: &PageSet, other: &PageSet) -> PageSet {
+fn difference(one: &PageSet, other: &PageSet) -> PageSet {
     one.iter().filter(|&page| !other.contains(page)).collect()
 }

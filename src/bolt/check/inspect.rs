@@ -19,7 +19,7 @@ struct Layout {
 }
 
 impl Layout {
-    fn item(&mut self, start: usize, len: usize) {
+    fn add_item(&mut self, start: usize, len: usize) {
         self.packed &= start == self.next;
         self.next = start + len;
         self.used = self.used.max(self.next);
@@ -31,7 +31,7 @@ struct Scan<'a> {
     layout: Layout,
     keys: Keys<'a>,
     buckets: usize,
-    plain: u64,
+    plain_keys: u64,
     /// True if an element was unreadable (and reported), so its extent is unknown.
     broken: bool,
     /// A key with unknown flags, and the flags.
@@ -51,7 +51,7 @@ struct Item<'a> {
     flags: Option<u32>,
 }
 
-fn item<'a>(page: &Page<'a>, index: usize) -> Result<Item<'a>> {
+fn read_item<'a>(page: &Page<'a>, index: usize) -> Result<Item<'a>> {
     if page.is_leaf() {
         let element = page.leaf(index)?;
         Ok(Item {
@@ -70,7 +70,7 @@ fn item<'a>(page: &Page<'a>, index: usize) -> Result<Item<'a>> {
 }
 
 /// Returns the offset of the subslice `part` in `page`.
-fn start(page: &Page<'_>, part: &[u8]) -> usize {
+fn offset_in(page: &Page<'_>, part: &[u8]) -> usize {
     part.as_ptr() as usize - page.bytes().as_ptr() as usize
 }
 
@@ -78,7 +78,7 @@ impl<'a> Walker<'_, 'a> {
     /// Runs all checks on `page`.
     pub(super) fn inspect(&mut self, page: &Page<'a>, bounds: Bounds<'a>) -> PageFacts {
         let mut scan = self.scan(page);
-        self.counts.keys += scan.plain;
+        self.counts.keys += scan.plain_keys;
         self.counts.height = self.counts.height.max(bounds.level);
         if !bounds.inline {
             self.counts.used += scan.layout.used as u64;
@@ -119,8 +119,8 @@ impl<'a> Walker<'_, 'a> {
         let mut keys = Keys::default();
         let last = page.count().saturating_sub(1);
         for index in [0, last].into_iter().take(1 + last.min(1)) {
-            if let Ok(Item { key, .. }) = item(&page, index) {
-                keys.next(index, key);
+            if let Ok(Item { key, .. }) = read_item(&page, index) {
+                keys.add(index, key);
             }
         }
         self.check_order(pgid, &keys, bounds);
@@ -137,14 +137,14 @@ impl<'a> Walker<'_, 'a> {
             },
             keys: Keys::default(),
             buckets: 0,
-            plain: 0,
+            plain_keys: 0,
             broken: false,
             unknown_flags: None,
             too_far: None,
             too_long: None,
         };
         for index in 0..page.count() {
-            let Item { key, len, flags } = match item(page, index) {
+            let Item { key, len, flags } = match read_item(page, index) {
                 Ok(item) => item,
                 Err(e) => {
                     scan.broken = true;
@@ -155,7 +155,7 @@ impl<'a> Walker<'_, 'a> {
             match flags {
                 Some(flags) if flags & BUCKET_FLAG != 0 => scan.buckets += 1,
                 Some(_) => {
-                    scan.plain += 1;
+                    scan.plain_keys += 1;
                     if key.len() > MAX_KEY {
                         scan.too_long = Some(key);
                     }
@@ -165,12 +165,12 @@ impl<'a> Walker<'_, 'a> {
             if let Some(flags) = flags.filter(|flags| flags & !BUCKET_FLAG != 0) {
                 scan.unknown_flags = scan.unknown_flags.or(Some((key, flags)));
             }
-            let start = start(page, key);
-            scan.layout.item(start, len);
+            let start = offset_in(page, key);
+            scan.layout.add_item(start, len);
             if start + len - (HEADER + HEADER * index) > MAX_ELEMENT {
                 scan.too_far = Some(key);
             }
-            scan.keys.next(index, key);
+            scan.keys.add(index, key);
         }
         scan
     }
@@ -179,7 +179,7 @@ impl<'a> Walker<'_, 'a> {
     fn check_elements(&mut self, page: &Page<'a>, scan: &Scan<'a>) {
         let pgid = page.pgid();
         let count = page.count();
-        let plain = scan.plain;
+        let plain_keys = scan.plain_keys;
         if let Some((key, flags)) = scan.unknown_flags {
             self.report(Kind::ElementFlags, pgid, || {
                 let key = show_key(key);
@@ -203,12 +203,12 @@ impl<'a> Walker<'_, 'a> {
                 format!("page {pgid} has {count} elements, bbolt can write {MAX_COUNT}")
             });
         }
-        if plain > 0 && self.in_root() {
+        if plain_keys > 0 && self.is_in_root() {
             self.report(Kind::RootKey, pgid, || {
                 format!(
-                    "page {pgid} holds {plain} plain key{} where only buckets belong; `bbolt \
+                    "page {pgid} holds {plain_keys} plain key{} where only buckets belong; `bbolt \
                      stats` and `bbolt compact` crash on that",
-                    if plain == 1 { "" } else { "s" }
+                    if plain_keys == 1 { "" } else { "s" }
                 )
             });
         }
@@ -226,7 +226,7 @@ impl<'a> Walker<'_, 'a> {
                     )
                 });
             }
-            self.leaf_at(pgid, bounds.level);
+            self.record_leaf_level(pgid, bounds.level);
         } else if page.count() == 1 {
             self.report(Kind::LoneChild, pgid, || {
                 format!(
@@ -349,8 +349,11 @@ impl<'a> Walker<'_, 'a> {
     fn check_unpacked(&mut self, page: &Page<'a>, broken: bool) -> bool {
         let pgid = page.pgid();
         let mut items: Vec<Range<usize>> = (0..page.count())
-            .filter_map(|index| item(page, index).ok())
-            .map(|Item { key, len, .. }| start(page, key)..start(page, key) + len)
+            .filter_map(|index| read_item(page, index).ok())
+            .map(|Item { key, len, .. }| {
+                let start = offset_in(page, key);
+                start..start + len
+            })
             .collect();
         items.sort_unstable_by_key(|item| (item.start, item.end));
         let overlap = items.windows(2).any(|pair| pair[1].start < pair[0].end);
@@ -396,7 +399,7 @@ struct Offender<'a> {
 }
 
 impl<'a> Keys<'a> {
-    fn next(&mut self, index: usize, key: &'a [u8]) {
+    fn add(&mut self, index: usize, key: &'a [u8]) {
         match self.last {
             Some(last) if last >= key => {
                 self.out_of_order += 1;

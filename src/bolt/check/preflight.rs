@@ -11,7 +11,7 @@ use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
 
 /// Maximum number of bytes read past the high-water mark: one growth step of bbolt.
-const TRAILING: usize = 16 << 20;
+const MAX_TRAILING_BYTES: usize = 16 << 20;
 
 /// The state shared by all threads of one check.
 pub(super) struct WalkContext<'a> {
@@ -189,7 +189,7 @@ impl InvalidIds {
 }
 
 /// Checks both meta records and their page headers.
-pub(super) fn metas(snapshot: &Snapshot, findings: &mut Findings) {
+pub(super) fn check_metas(snapshot: &Snapshot, findings: &mut Findings) {
     for slot in [0u8, 1] {
         let mut add = |kind, text: String| {
             findings.add(kind, || (Place::Meta(slot), Some(u64::from(slot)), text));
@@ -240,7 +240,7 @@ pub(super) fn open_slot(snapshot: &Snapshot, slot: u8) -> crate::bolt::Result<Sn
 }
 
 /// Checks the end of the file for truncation, and for data past the high-water mark.
-pub(super) fn extent(
+pub(super) fn check_file_end(
     snapshot: &Snapshot,
     describe: Option<DescribeTrailing>,
     findings: &mut Findings,
@@ -263,8 +263,8 @@ pub(super) fn extent(
         add(kind, text);
         return;
     }
-    let looked_at = &rest[..rest.len().min(TRAILING)];
-    if looked_at.iter().any(|&b| b != 0) {
+    let examined = &rest[..rest.len().min(MAX_TRAILING_BYTES)];
+    if examined.iter().any(|&b| b != 0) {
         let cause = match snapshot.metas().get(other_slot(snapshot.slot())) {
             Some(_) => "as an interrupted commit leaves it",
             None => "which may belong to the commit of the damaged meta page",

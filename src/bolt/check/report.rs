@@ -14,9 +14,9 @@ pub type DescribeTrailing = fn(&Snapshot) -> Option<(Kind, String)>;
 pub const KEPT: usize = 1000;
 /// Bytes of bucket names that all kept findings may hold together: 1,000 findings in a bucket
 /// 20,000 levels deep must not take gigabytes.
-const NAME_BYTES: usize = 16 << 20;
+const MAX_NAME_BYTES: usize = 16 << 20;
 /// Most bytes of one key that are shown.
-const KEY_SHOWN: usize = 120;
+const MAX_KEY_SHOWN: usize = 120;
 
 /// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -187,19 +187,19 @@ impl Finding {
 
 /// Formats a bucket path for safe printing: each name as in [`show_key`], without quotes.
 pub fn show_path(path: &[Vec<u8>]) -> String {
-    let names: Vec<String> = path.iter().map(|name| shown(name)).collect();
+    let names: Vec<String> = path.iter().map(|name| format_key(name)).collect();
     names.join("/")
 }
 
 /// Formats a key in quotes for safe printing: as text if it is mostly text, otherwise in hex.
 pub fn show_key(key: &[u8]) -> String {
-    format!("\"{}\"", shown(key))
+    format!("\"{}\"", format_key(key))
 }
 
 /// Formats a mostly textual key with percent-encoding, and any other key in hex. Truncates long
 /// keys.
-fn shown(key: &[u8]) -> String {
-    let head = key.get(..KEY_SHOWN).unwrap_or(key);
+fn format_key(key: &[u8]) -> String {
+    let head = key.get(..MAX_KEY_SHOWN).unwrap_or(key);
     let more = if head.len() < key.len() { "…" } else { "" };
     if is_text(key) || is_mostly_text(key) {
         // Do not split a character.
@@ -207,7 +207,8 @@ fn shown(key: &[u8]) -> String {
             Err(e) if !more.is_empty() && e.error_len().is_none() => e.valid_up_to(),
             _ => head.len(),
         };
-        let (head, mut text) = (head.get(..end).unwrap_or(head), Vec::new());
+        let head = head.get(..end).unwrap_or(head);
+        let mut text = Vec::new();
         push_escaped(&mut text, head, escaped_head(key), usize::MAX);
         return format!("{}{more}", String::from_utf8_lossy(&text));
     }
@@ -284,7 +285,7 @@ impl Findings {
         self.condemns_freelist |= kind.condemns_freelist();
         self.hides_pages |= kind.hides_pages();
         self.shares_pages |= kind.shares_pages();
-        if self.kept_counts[rank] >= KEPT || self.name_bytes >= NAME_BYTES {
+        if self.kept_counts[rank] >= KEPT || self.name_bytes >= MAX_NAME_BYTES {
             return;
         }
         let (place, pgid, text) = describe();
@@ -303,7 +304,7 @@ impl Findings {
 
     /// Returns true if further findings of this severity would only be counted.
     pub(super) fn is_full(&self, severity: Severity) -> bool {
-        self.kept_counts[severity as usize] >= KEPT || self.name_bytes >= NAME_BYTES
+        self.kept_counts[severity as usize] >= KEPT || self.name_bytes >= MAX_NAME_BYTES
     }
 
     /// Removes and returns the kept findings that `is_wanted` selects.
@@ -354,7 +355,7 @@ impl Findings {
     }
 
     /// Records that a subtree was not followed, so the pages that it reaches are unknown.
-    pub(super) fn leave_unfollowed(&mut self) {
+    pub(super) fn mark_unfollowed(&mut self) {
         self.shares_pages = true;
     }
 

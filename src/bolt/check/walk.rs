@@ -165,9 +165,9 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.stack.clear();
     }
 
-    /// Splits the pending work into at least `want` tasks, if the upper levels of the tree allow
+    /// Splits the pending work into at least `min_tasks` tasks, if the tree's upper levels allow
     /// it. Tasks lose their bucket paths, so findings must be reproduced by an unsplit walk.
-    pub(super) fn split(&mut self, want: usize) -> Vec<Task<'a>> {
+    pub(super) fn split(&mut self, min_tasks: usize) -> Vec<Task<'a>> {
         let mut tasks = std::collections::VecDeque::new();
         let take_top = |this: &mut Self| {
             let frame = this.stack.pop()?;
@@ -180,8 +180,8 @@ impl<'g, 'a> Walker<'g, 'a> {
         };
         tasks.extend(take_top(self));
         // Expanding a task may yield no further ones, so the number of attempts is limited.
-        let mut attempts = want;
-        while tasks.len() < want && attempts > 0 {
+        let mut attempts = min_tasks;
+        while tasks.len() < min_tasks && attempts > 0 {
             let Some(Task { frame, bucket }) = tasks.pop_front() else {
                 break;
             };
@@ -301,7 +301,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
         if inline > MAX_INLINE {
             let e = Error::page(pgid, Damage::TooDeep);
-            self.findings.leave_unfollowed();
+            self.findings.mark_unfollowed();
             self.report(Kind::Unreadable, pgid, || e.to_string());
             return false;
         }
@@ -387,14 +387,14 @@ impl<'g, 'a> Walker<'g, 'a> {
             return false;
         }
         if !is_unclaimed {
-            self.shared(pgid, pgid);
+            self.report_shared(pgid, pgid);
         }
         if self.skip_known(pgid, &bounds) {
             return false;
         }
         self.context.done.fetch_add(1, Relaxed);
         if bounds.level as usize > MAX_LEVELS {
-            self.findings.leave_unfollowed();
+            self.findings.mark_unfollowed();
             return self.report_lost_page(pgid, bounds, &Error::page(pgid, Damage::TooDeep));
         }
         let page = match self.context.snapshot.page(pgid) {
@@ -413,7 +413,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 return self.report_lost_page(pgid, bounds, &e);
             }
         };
-        self.claim_rest(pgid, &page);
+        self.claim_overflow(pgid, &page);
         let facts = self.inspect(&page, bounds);
         if page.is_leaf() && facts.buckets == 0 {
             if page.overflow() == 0 {
@@ -445,11 +445,11 @@ impl<'g, 'a> Walker<'g, 'a> {
     }
 
     /// Claims the overflow pages of the run, and counts the run.
-    fn claim_rest(&mut self, pgid: u64, page: &Page<'a>) {
+    fn claim_overflow(&mut self, pgid: u64, page: &Page<'a>) {
         let overflow = u64::from(page.overflow());
         for next in pgid + 1..=pgid + overflow {
             if !self.claim(next) {
-                self.shared(next, pgid);
+                self.report_shared(next, pgid);
                 // Stop: many runs that each claim the rest of the file would take too long.
                 break;
             }

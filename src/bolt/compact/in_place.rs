@@ -38,19 +38,19 @@ pub fn compact_in_place(
         return Err(Error::Contradiction(text).into());
     }
     let mut first = base.meta().hwm;
-    let mut current = move_to(disk, base, first, fill, each)?;
+    let mut current = relocate(disk, base, first, fill, each)?;
     let txid = current.meta().txid;
     let mut finish = || -> Result<Meta, CommitError> {
         // The copy at page 2 must end before the current one starts. The tree has the pages from
         // `first` up to the freelist, and the meta pages and an empty freelist take three more.
         while current.meta().freelist - first + 3 > first {
             first = current.meta().hwm;
-            current = move_to(disk, &current, first, fill, each)?;
+            current = relocate(disk, &current, first, fill, each)?;
         }
-        let done = *move_to(disk, &current, 2, fill, each)?.meta();
-        let cut = |e| Error::io("truncate the file", e);
-        disk.set_len(needed_len(&done)?).map_err(cut)?;
-        disk.sync().map_err(cut)?;
+        let done = *relocate(disk, &current, 2, fill, each)?.meta();
+        let truncating = |e| Error::io("truncate the file", e);
+        disk.set_len(needed_len(&done)?).map_err(truncating)?;
+        disk.sync().map_err(truncating)?;
         Ok(done)
     };
     finish().map_err(|e| e.after_commit(txid))
@@ -64,7 +64,7 @@ fn needed_len(meta: &Meta) -> Result<u64> {
 
 /// Writes the content of `source` to unused pages starting at `first`, and makes the copy the only
 /// state of the file.
-fn move_to(
+fn relocate(
     disk: &dyn Disk,
     source: &Snapshot,
     first: u64,
@@ -94,8 +94,8 @@ fn move_to(
     };
     let meta = write().inspect_err(|_| {
         // Remove the appended pages. Nothing refers to them, so a failure only costs space.
-        let is_ours = source.map().cut().is_none();
-        if is_ours && disk.size().is_ok_and(|size| size > before) {
+        let is_untruncated = source.map().cut().is_none();
+        if is_untruncated && disk.size().is_ok_and(|size| size > before) {
             let _ = disk.set_len(before);
         }
     })?;
@@ -120,8 +120,11 @@ fn move_to(
 /// Returns the next transaction ID. Its parity selects the meta slot, which must differ from the
 /// slot of `source`.
 fn next_transaction(source: &Snapshot) -> Result<u64> {
-    let next = source.meta().txid.checked_add(2);
-    let next = next.ok_or(Error::Limit(Limit::Transactions))?;
+    let next = source
+        .meta()
+        .txid
+        .checked_add(2)
+        .ok_or(Error::Limit(Limit::Transactions))?;
     let is_free = |txid: u64| txid % 2 != u64::from(source.slot());
     Ok(if is_free(next - 1) { next - 1 } else { next })
 }
@@ -142,13 +145,13 @@ fn verify_unchanged(
 ) -> Result<(), CommitError> {
     let map = disk.map().map_err(|e| Error::io("map the file", e))?;
     let is_same = Metas::find(&map).is_ok_and(|metas| metas == *source.metas());
-    let mut is_cut = source.map().has_lost_since(0);
+    let mut is_truncated = source.map().has_lost_since(0);
     for probe in probes {
-        is_cut |= !probe.is_intact(disk)?;
+        is_truncated |= !probe.is_intact(disk)?;
     }
     let what = if !is_same {
         "its meta pages are not what they were"
-    } else if is_cut {
+    } else if is_truncated {
         "it was truncated during compaction"
     } else {
         return Ok(());

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use tempfile::{TempDir, tempdir, tempfile};
 
 /// Creates a database with four megabytes of values in `directory`.
-fn database(directory: &TempDir) -> PathBuf {
+fn create_database(directory: &TempDir) -> PathBuf {
     let path = directory.path().join("db");
     fs::write(&path, crate::bolt::empty_database(4096)).unwrap();
     let mut db = Db::open(&path).unwrap();
@@ -34,7 +34,7 @@ fn open(file: &DbFile) -> Snapshot {
 }
 
 /// Changes every 400th key from `first` on, and adds one.
-fn write(disk: &dyn Disk, base: &Snapshot, first: u32) {
+fn commit_edits(disk: &dyn Disk, base: &Snapshot, first: u32) {
     let keys = (first..4000).step_by(400).chain([5000 + first]);
     let edits: Edits<'_> = Box::new(keys.map(|n| {
         let value = vec![first as u8; 3000];
@@ -55,26 +55,26 @@ fn write(disk: &dyn Disk, base: &Snapshot, first: u32) {
 #[test]
 fn a_commit_to_a_layer_equals_a_commit_to_a_copy() {
     let directory = tempdir().unwrap();
-    let path = database(&directory);
+    let path = create_database(&directory);
     let before = fs::read(&path).unwrap();
     fs::write(directory.path().join("copy"), &before).unwrap();
     let copy = open_writable(&directory.path().join("copy"));
     let mut file = open_writable(&path);
     // The second layer is created over the first.
     for step in [1, 2] {
-        write(&copy, &open(&copy), step);
+        commit_edits(&copy, &open(&copy), step);
         let base = open(&file);
         let layer = Layered::new(&file, &base, tempfile().unwrap()).unwrap();
-        write(&layer, &base, step);
+        commit_edits(&layer, &base, step);
         file = layer.finish();
         let now = open(&file);
-        let wanted = fs::read(copy.path()).unwrap();
-        assert!(now.map()[..] == wanted[..], "{step}");
-        let mut read = vec![0; wanted.len()];
+        let expected = fs::read(copy.path()).unwrap();
+        assert!(now.map()[..] == expected[..], "{step}");
+        let mut read = vec![0; expected.len()];
         file.read_exact_at(&mut read, 0).unwrap();
-        assert!(read == wanted, "{step}");
-        let found = check::check(&now, Default::default(), &mut |_| ());
-        assert_eq!(found.findings.count(check::Severity::Error), 0);
+        assert!(read == expected, "{step}");
+        let report = check::check(&now, Default::default(), &mut |_| ());
+        assert_eq!(report.findings.count(check::Severity::Error), 0);
         // The layer takes only as much space as was written.
         let (layer_file, _) = file.layer().unwrap();
         let blocks = layer_file.metadata().unwrap().blocks() * 512;
@@ -87,7 +87,7 @@ fn a_commit_to_a_layer_equals_a_commit_to_a_copy() {
 #[test]
 fn a_write_over_a_page_in_use_is_refused() {
     let directory = tempdir().unwrap();
-    let file = open_writable(&database(&directory));
+    let file = open_writable(&create_database(&directory));
     let base = open(&file);
     let layer = Layered::new(&file, &base, tempfile().unwrap()).unwrap();
     let (below, size) = (layer.layer.below.clone(), file.size().unwrap());
@@ -109,19 +109,18 @@ fn a_write_over_a_page_in_use_is_refused() {
 fn truncation_below_the_layer_is_detected() {
     survive_lost_bytes();
     let directory = tempdir().unwrap();
-    let path = database(&directory);
+    let path = create_database(&directory);
     let file = open_writable(&path);
     let base = open(&file);
     let layer = Layered::new(&file, &base, tempfile().unwrap()).unwrap();
-    write(&layer, &base, 1);
+    commit_edits(&layer, &base, 1);
     let file = layer.finish();
     let now = open(&file);
-    let all = || -> crate::bolt::Result<usize> {
-        let root = now.root();
-        let bucket = root.bucket(b"bucket")?.unwrap();
+    let sum_value_lengths = || -> crate::bolt::Result<usize> {
+        let bucket = now.root().bucket(b"bucket")?.unwrap();
         bucket.iter().map(|element| Ok(element?.value.len())).sum()
     };
-    let sum = now.map().steady(all).unwrap();
+    let sum = now.map().steady(sum_value_lengths).unwrap();
     assert!(sum > 4_000_000, "{sum}");
     assert!(!now.map().has_lost_since(0));
     File::options()
@@ -130,7 +129,7 @@ fn truncation_below_the_layer_is_detected() {
         .unwrap()
         .set_len(1 << 20)
         .unwrap();
-    let lost = now.map().steady(all);
+    let lost = now.map().steady(sum_value_lengths);
     assert!(lost.is_err());
     assert_eq!(now.map().cut(), Some(1 << 20));
 }

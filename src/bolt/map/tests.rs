@@ -19,7 +19,7 @@ fn numbered_file(len: usize) -> File {
 }
 
 /// Reads words as a reader of a database does. Returns `None` if the map reports them as lost.
-fn read(map: &Map, start: usize, words: usize) -> Option<Vec<u8>> {
+fn read_words(map: &Map, start: usize, words: usize) -> Option<Vec<u8>> {
     let range = start..start + 8 * words;
     map.steady(|| {
         let is_intact = !map.has_lost(range.clone());
@@ -43,10 +43,16 @@ fn a_map_detects_truncation_after_its_file_is_closed() {
     assert!(!map.close_file(), "there is a copy");
     drop(copy);
     assert!(map.close_file());
-    assert!(has_expected_words(0, &read(&map, 0, LEN / 8).unwrap()));
+    assert!(has_expected_words(
+        0,
+        &read_words(&map, 0, LEN / 8).unwrap()
+    ));
     file.set_len(20_480).unwrap();
-    assert!(has_expected_words(0, &read(&map, 0, 20_480 / 8).unwrap()));
-    assert_eq!(read(&map, 20_480, 1), None);
+    assert!(has_expected_words(
+        0,
+        &read_words(&map, 0, 20_480 / 8).unwrap()
+    ));
+    assert_eq!(read_words(&map, 20_480, 1), None);
     assert!(map.has_lost(20_480..LEN) && !map.has_lost(0..20_480));
 }
 
@@ -82,7 +88,7 @@ fn truncated_bytes_are_lost_and_the_rest_stays_readable() {
         file.set_len(cut as u64).unwrap();
         for round in 0..2 {
             for start in (0..len).step_by(8) {
-                let found = read(&map, start, 1);
+                let found = read_words(&map, start, 1);
                 assert_eq!(
                     found.is_some(),
                     start + 8 <= cut,
@@ -125,7 +131,8 @@ fn many_readers_while_the_file_shrinks() {
                     while !stop.load(Ordering::Relaxed) {
                         state = state.wrapping_mul(6364136223846793005).wrapping_add(1);
                         let start = (state >> 33) as usize % (LEN - 8192) / 8 * 8;
-                        if let Some(bytes) = read(map, start, 1 + (state >> 60) as usize * 60) {
+                        if let Some(bytes) = read_words(map, start, 1 + (state >> 60) as usize * 60)
+                        {
                             assert!(has_expected_words(start, &bytes), "{start}");
                         }
                     }
@@ -137,8 +144,8 @@ fn many_readers_while_the_file_shrinks() {
             }
             stop.store(true, Ordering::Relaxed);
         });
-        assert_eq!(read(&map, 8, 1).unwrap(), word(8));
-        assert_eq!(read(&map, LEN - 16, 1), None);
+        assert_eq!(read_words(&map, 8, 1).unwrap(), word(8));
+        assert_eq!(read_words(&map, LEN - 16, 1), None);
         drop(others);
     }
 }

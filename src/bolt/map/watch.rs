@@ -109,19 +109,19 @@ impl Watch {
     }
 
     /// Returns true if a file length of `len` bytes means that the file was truncated.
-    pub fn is_cut(&self, len: usize) -> bool {
+    pub fn is_truncated(&self, len: usize) -> bool {
         len < self.needed()
     }
 
     /// Records that the file currently has `len` bytes.
     pub fn record_file_len(&self, len: usize) {
-        if self.is_cut(len) {
-            self.cut_to(len);
+        if self.is_truncated(len) {
+            self.record_truncation(len);
         }
     }
 
     /// Records that only the first `len` bytes remain.
-    pub fn cut_to(&self, len: usize) {
+    pub fn record_truncation(&self, len: usize) {
         if self.intact_len.fetch_min(len, Ordering::SeqCst) > len {
             self.losses.fetch_add(1, Ordering::SeqCst);
         }

@@ -19,7 +19,7 @@ const MAX_DEPTH: usize = 64;
 pub(super) enum Pair<'a> {
     /// A subtree that both versions share.
     Shared,
-    /// The elements with one key; at least one is there.
+    /// The elements with one key; at least one of them is `Some`.
     Elements {
         old: Option<Element<'a>>,
         new: Option<Element<'a>>,
@@ -171,7 +171,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Returns the path of the current bucket. Of a very deep one, only the last names.
+    /// Returns the path of the current bucket. A very deep path keeps only its last names.
     pub fn path(&self) -> Path {
         let indexes = std::iter::successors(self.started.checked_sub(1), |&index| {
             self.buckets.get(index).map(|bucket| bucket.parent)

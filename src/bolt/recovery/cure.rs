@@ -40,7 +40,7 @@ pub enum Evidence {
     Freelist,
 }
 
-/// Another state than the current one, and what going to it costs.
+/// A state other than the current one, and the cost of rolling back to it.
 pub struct Rollback {
     /// The state. A commit on it overwrites no page.
     pub state: Snapshot,
@@ -59,7 +59,7 @@ pub struct Rollback {
 }
 
 impl Rollback {
-    /// Weighs going from `current`, whose tests gave `now`, to `state`.
+    /// Evaluates a rollback from `current`, whose examination is `now`, to `state`.
     pub fn new(
         current: &Snapshot,
         now: &Examination,
@@ -98,8 +98,8 @@ impl Rollback {
     }
 }
 
-/// Finds the cure for the state `current`, whose tests gave `now`. If writes were lost, all root
-/// pages of the file are searched; `tick` is called for each page then.
+/// Finds the cure for the state `current`, whose examination is `now`. If writes were lost, the
+/// file is searched for root pages, and `tick` is called for each page.
 pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn()) -> Cure {
     if !now.is_tree_damaged() && !now.is_freelist_lost() {
         return Cure::Keep;

@@ -74,7 +74,7 @@ impl Examination {
     pub fn compare_with_other_roots(&mut self, state: &Snapshot, tick: &dyn Fn()) {
         let is_suspect = self.has_hint(HintKind::RepeatsRoot);
         if !self.is_tree_damaged()
-            && let Some(hint) = hints::shrunk(state, &self.report, is_suspect, tick)
+            && let Some(hint) = hints::find_shrinkage(state, &self.report, is_suspect, tick)
         {
             self.add_hint(hint);
         }
@@ -139,7 +139,7 @@ impl Examination {
     }
 
     fn add_page_signs(&mut self, state: &Snapshot) {
-        let signs = pages::signs(state, &self.report);
+        let signs = pages::find_signs(state, &self.report);
         if signs.is_empty() {
             return;
         }
@@ -184,7 +184,9 @@ pub fn examine(state: &Snapshot, report: Report) -> Examination {
     let other = other_state(state);
     let previous = other.clone().filter(|_| state.newer().is_none());
     if let Some(older) = state.metas().get(other_slot(state.slot())) {
-        examination.hints.extend(hints::gap(state.meta(), &older));
+        examination
+            .hints
+            .extend(hints::find_txid_gap(state.meta(), &older));
     }
     // A leak needs no explanation where damage has cut pages off, or the freelist is not this
     // state's.
@@ -196,7 +198,9 @@ pub fn examine(state: &Snapshot, report: Report) -> Examination {
     let has_own_root_keys = examination.has(Kind::RootKey)
         && !has_leak
         && !examination.report.findings.iter().any(is_root_damage)
-        && other.as_ref().is_some_and(|other| keeps_root(state, other));
+        && other
+            .as_ref()
+            .is_some_and(|other| has_related_root(state, other));
     examination.escalate(|finding| match finding.kind {
         Kind::BranchKey => true,
         Kind::RootKey => !has_own_root_keys,
@@ -206,7 +210,7 @@ pub fn examine(state: &Snapshot, report: Report) -> Examination {
         examination.add_leak(leak::explain(state, &examination.report, previous.as_ref()));
     }
     if let Some(previous) = previous.filter(|_| !examination.is_tree_damaged()) {
-        for hint in hints::replaced_buckets(state, &examination.report, &previous) {
+        for hint in hints::find_replaced_buckets(state, &examination.report, &previous) {
             examination.add_hint(hint);
         }
     }
@@ -234,7 +238,7 @@ fn other_state(state: &Snapshot) -> Option<Snapshot> {
 
 /// Returns true if the root page of `state` is a version of that of `other`. An
 /// application can put plain keys into the root bucket through a cursor, and a few do.
-fn keeps_root(state: &Snapshot, other: &Snapshot) -> bool {
+fn has_related_root(state: &Snapshot, other: &Snapshot) -> bool {
     let elements: Vec<_> = state
         .root()
         .iter()

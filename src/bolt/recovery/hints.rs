@@ -40,7 +40,7 @@ pub struct Hint {
 }
 
 /// Returns a hint if the meta page of a transaction between `previous` and `state` was lost.
-pub(super) fn gap(state: &Meta, previous: &Meta) -> Option<Hint> {
+pub(super) fn find_txid_gap(state: &Meta, previous: &Meta) -> Option<Hint> {
     // Each transaction writes the slot of its parity, so a lost write leaves an odd distance. An
     // even one is left by the first commit to a copy from `Tx.WriteTo`.
     let distance = state.txid.checked_sub(previous.txid)?;
@@ -71,13 +71,14 @@ fn is_rollback(state: &Meta, previous: &Meta) -> bool {
 
 /// Returns a hint for each bucket that has no key in common with its larger version in `previous`.
 /// `report` is the check of `state`.
-pub(super) fn replaced_buckets(
+pub(super) fn find_replaced_buckets(
     state: &Snapshot,
     report: &Report,
     previous: &Snapshot,
 ) -> Vec<Hint> {
     let mut hints = Vec::new();
     let mut comparison = Comparison::new(previous.meta().root, state);
+    // Each call of `next_pair` takes one item, so this limits the pairs of all buckets together.
     let mut budget = 0..MAX_COMPARED;
     while let Some(bucket) = comparison.next_bucket() {
         let mut common = 0;
@@ -151,7 +152,7 @@ pub(super) fn keys_if_intact(previous: &Snapshot) -> Option<u64> {
 /// Returns a hint if `state` has no freelist that would show pages to be cut off, and another root
 /// page reaches far more: twice as much, or a quarter more if the state `is_suspect` already.
 /// Searches the whole file if enough of it is free.
-pub(super) fn shrunk(
+pub(super) fn find_shrinkage(
     state: &Snapshot,
     report: &Report,
     is_suspect: bool,

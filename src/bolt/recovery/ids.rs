@@ -3,7 +3,7 @@
 use crate::bolt::salvage::Path;
 use crate::bolt::snapshot::{Bucket, Snapshot};
 
-/// Number of IDs for each hole from which a bucket counts as consecutive.
+/// A bucket counts as consecutive if it has at least this many IDs for each hole.
 const IDS_PER_HOLE: u64 = 8;
 /// Maximum nesting depth that is searched.
 const MAX_DEPTH: usize = 8;
@@ -27,7 +27,7 @@ pub fn id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<IdGap> {
     let mut gaps = Vec::new();
     let mut pending = vec![(Path::new(), state.root())];
     while let Some((path, bucket)) = pending.pop() {
-        gaps.extend(gap(&bucket, &path));
+        gaps.extend(find_gap(&bucket, &path));
         if path.len() == MAX_DEPTH {
             continue;
         }
@@ -46,7 +46,7 @@ pub fn id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<IdGap> {
     gaps
 }
 
-fn gap(bucket: &Bucket<'_>, path: &Path) -> Option<IdGap> {
+fn find_gap(bucket: &Bucket<'_>, path: &Path) -> Option<IdGap> {
     let mut found = None;
     let mut previous: Option<u64> = None;
     let mut ids = 0;

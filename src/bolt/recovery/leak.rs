@@ -28,7 +28,7 @@ pub(super) enum Leak {
 
 /// Explains the leak in `report`, the check of `state`.
 pub(super) fn explain(state: &Snapshot, report: &Report, previous: Option<&Snapshot>) -> Leak {
-    let (Some(previous), Some(leaked)) = (previous, leaked(state, report)) else {
+    let (Some(previous), Some(leaked)) = (previous, leaked_pages(state, report)) else {
         return Leak::Unexplained;
     };
     let before = check::check(previous, check::Options::default(), &mut |_| ());
@@ -41,7 +41,7 @@ pub(super) fn explain(state: &Snapshot, report: &Report, previous: Option<&Snaps
     {
         return Leak::Abandoned;
     }
-    if let Some(cut_off) = cut_off(previous.meta().root, state, &leaked) {
+    if let Some(cut_off) = find_cut_off(previous.meta().root, state, &leaked) {
         return cut_off;
     }
     if before.findings.count(Severity::Error) == 0
@@ -50,13 +50,13 @@ pub(super) fn explain(state: &Snapshot, report: &Report, previous: Option<&Snaps
     {
         return Leak::Replaced;
     }
-    let was_leaked = self::leaked(previous, &before);
+    let was_leaked = leaked_pages(previous, &before);
     let is_new = |pgid: &u64| {
         let was_free = was_leaked.as_ref().is_some_and(|old| !old.contains(*pgid));
         *pgid >= previous.meta().hwm || (was_free && !before.reachable.contains(*pgid))
     };
     match leaked.iter().filter(is_new).count() as u64 {
-        0 => cut_off_earlier(state, &leaked).unwrap_or(Leak::Unexplained),
+        0 => find_cut_off_earlier(state, &leaked).unwrap_or(Leak::Unexplained),
         pages => Leak::Unlinked { pages },
     }
 }
@@ -79,7 +79,7 @@ fn are_whole_runs(previous: &Snapshot, report: &Report, leaked: &PageSet) -> boo
 }
 
 /// Returns the leaked pages of `state`; `None` if it has no readable freelist.
-fn leaked(state: &Snapshot, report: &Report) -> Option<PageSet> {
+fn leaked_pages(state: &Snapshot, report: &Report) -> Option<PageSet> {
     let pages = state.file_len() / state.page_size() as u64;
     let mut leaked = report.reachable.absent_in(2, state.meta().hwm.min(pages));
     for pgid in state.freelist().ok()?? {
@@ -90,20 +90,21 @@ fn leaked(state: &Snapshot, report: &Report) -> Option<PageSet> {
 }
 
 /// Looks for keys on leaked pages in the faultless trees of the file. The previous state may have
-/// the same stale page. A leak of long ago is in no such tree, whose root page has been reused.
-fn cut_off_earlier(state: &Snapshot, leaked: &PageSet) -> Option<Leak> {
+/// the same stale page. An old leak is in no such tree: its root page has been reused.
+fn find_cut_off_earlier(state: &Snapshot, leaked: &PageSet) -> Option<Leak> {
     const MAX_COMPARED: usize = 3;
-    let roots = all_roots(state, &|| ()).into_iter();
-    let roots = roots.filter(|root| root.is_faultless && root.txid.is_none());
-    roots
+    all_roots(state, &|| ())
+        .into_iter()
+        .filter(|root| root.is_faultless && root.txid.is_none())
         .take(MAX_COMPARED)
-        .find_map(|root| cut_off(root.page, state, leaked))
+        .find_map(|root| find_cut_off(root.page, state, leaked))
 }
 
 /// Returns the keys on `leaked` pages that the tree below `earlier_root` has, and `state` lacks.
-fn cut_off(earlier_root: u64, state: &Snapshot, leaked: &PageSet) -> Option<Leak> {
+fn find_cut_off(earlier_root: u64, state: &Snapshot, leaked: &PageSet) -> Option<Leak> {
     let mut comparison = Comparison::new(earlier_root, state);
-    let (mut first_bucket, mut keys) = (None, 0);
+    let mut first_bucket = None;
+    let mut keys = 0;
     while comparison.next_bucket().is_some() {
         while let Some(pair) = comparison.next_pair() {
             let Pair::Elements { old, new } = pair else {

@@ -6,9 +6,9 @@ use crate::bolt::salvage::pages::Pages;
 use crate::bolt::snapshot::Snapshot;
 
 /// Number of leading bytes without a zero that make a value count as text.
-const TEXT: usize = 128;
+const MIN_TEXT_LEN: usize = 128;
 /// Number of zeros at the end of a page that text does not have.
-const ZEROS: usize = 16;
+const MIN_ZEROS: usize = 16;
 
 /// A sign of a lost write on one page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(super) enum PageSign {
 
 /// Returns signs on the pages of `state`, whose check gave `report`, each with the first page of
 /// its run.
-pub(super) fn signs(state: &Snapshot, report: &Report) -> Vec<(u64, PageSign)> {
+pub(super) fn find_signs(state: &Snapshot, report: &Report) -> Vec<(u64, PageSign)> {
     let pages = Pages::of(state);
     let root = state.page(state.meta().root).ok();
     let plain_leaves = report.free.as_ref().map(|free| free.plain_leaves());
@@ -49,12 +49,12 @@ pub(super) fn signs(state: &Snapshot, report: &Report) -> Vec<(u64, PageSign)> {
         if !page.is_leaf() {
             continue;
         }
-        if root.is_some_and(|root| repeats(&root, &page)) {
+        if root.is_some_and(|root| repeats_root(&root, &page)) {
             signs.push((pgid, PageSign::RepeatsRoot));
         }
         if page.overflow() > 0 {
             let elements = (0..page.count()).flat_map(|index| page.leaf(index));
-            let mut zeroed = elements.filter_map(|element| zeroed_text(state, &element));
+            let mut zeroed = elements.filter_map(|element| find_zeroed_text(state, &element));
             let first = zeroed.find(|&zeroed| zeroed != pgid);
             signs.extend(first.map(|zeroed| (pgid, PageSign::ZeroedText(zeroed))));
         }
@@ -63,7 +63,7 @@ pub(super) fn signs(state: &Snapshot, report: &Report) -> Vec<(u64, PageSign)> {
 }
 
 /// Returns true if the leaf `page` is not `root`, and holds only buckets with the same names.
-fn repeats(root: &Page<'_>, page: &Page<'_>) -> bool {
+fn repeats_root(root: &Page<'_>, page: &Page<'_>) -> bool {
     let is_same = |index| match (root.key(index), page.leaf(index)) {
         (Ok(name), Ok(element)) => element.is_bucket() && element.key == name,
         _ => false,
@@ -75,18 +75,18 @@ fn repeats(root: &Page<'_>, page: &Page<'_>) -> bool {
 }
 
 /// Returns the first page on which the text value of `element` ends in zeros.
-fn zeroed_text(state: &Snapshot, element: &Element<'_>) -> Option<u64> {
+fn find_zeroed_text(state: &Snapshot, element: &Element<'_>) -> Option<u64> {
     let (value, size) = (element.value, state.page_size());
     let on_first_page = size - (element.value_offset % size as u64) as usize;
     if element.is_bucket()
         || value.len() <= on_first_page
-        || value.get(..TEXT)?.iter().any(|&byte| byte < b'\t')
+        || value.get(..MIN_TEXT_LEN)?.iter().any(|&byte| byte < b'\t')
     {
         return None;
     }
     let mut ends = (on_first_page..value.len())
         .step_by(size)
         .chain([value.len()]);
-    let end = ends.find(|&end| value[..end].ends_with(&[0; ZEROS]))?;
+    let end = ends.find(|&end| value[..end].ends_with(&[0; MIN_ZEROS]))?;
     Some(state.pgid_at(element.value_offset + end as u64 - 1))
 }

@@ -102,7 +102,7 @@ impl<'a> Catalog<'a> {
             // A page is summarized after its children. A link that closes a cycle leads to a page
             // that was entered and has no summary yet, and so counts as broken.
             while let Some(frame) = stack.last() {
-                let child = target(&frame.page, frame.next);
+                let child = link_target(&frame.page, frame.next);
                 if !child.is_some_and(|child| catalog.enter(child, &mut entered, &mut stack)) {
                     catalog.advance(&mut stack);
                 }
@@ -118,8 +118,9 @@ impl<'a> Catalog<'a> {
 
     /// Iterates over all subtrees with their page IDs.
     pub fn iter(&self) -> impl Iterator<Item = (u64, &Subtree<'a>)> {
-        let all = (0..).zip(&self.subtrees);
-        all.filter_map(|(pgid, subtree)| Some((pgid, subtree.as_ref()?)))
+        (0..)
+            .zip(&self.subtrees)
+            .filter_map(|(pgid, subtree)| Some((pgid, subtree.as_ref()?)))
     }
 
     /// Pushes page `pgid`, and returns true, if the page is intact and was not entered before.
@@ -127,7 +128,7 @@ impl<'a> Catalog<'a> {
         if pgid >= self.pages.end || !entered.insert(pgid) {
             return false;
         }
-        let Some(page) = self.pages.as_written(pgid) else {
+        let Some(page) = self.pages.well_formed_page(pgid) else {
             return false;
         };
         let subtree = Subtree {
@@ -165,11 +166,11 @@ impl<'a> Catalog<'a> {
             return;
         }
         let added = if page.is_leaf() {
-            let element = page.leaf(index).ok();
-            element.and_then(|element| self.add_element(&mut frame.subtree, &element))
+            page.leaf(index)
+                .ok()
+                .and_then(|element| self.add_element(&mut frame.subtree, &element))
         } else {
-            let link = Link::of(page, index);
-            link.and_then(|link| self.add_child(&mut frame.subtree, &link))
+            Link::of(page, index).and_then(|link| self.add_child(&mut frame.subtree, &link))
         };
         frame.subtree.is_faultless &= added.is_some();
     }
@@ -220,7 +221,7 @@ impl Subtree<'_> {
 }
 
 /// Returns the page that element `index` of `page` leads to, if any.
-pub(super) fn target(page: &Page<'_>, index: usize) -> Option<u64> {
+pub(super) fn link_target(page: &Page<'_>, index: usize) -> Option<u64> {
     if !page.is_leaf() {
         return page.child(index).ok().map(|child| child.pgid);
     }

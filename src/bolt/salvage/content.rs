@@ -77,7 +77,7 @@ impl<'a> Salvage<'a> {
 
     /// Returns the elements of the bucket in `element`, or `None` if the element is flagged as a
     /// bucket but is not a valid one.
-    pub(super) fn below(&self, element: &Element<'a>) -> Option<Content<'_, 'a>> {
+    pub(super) fn bucket_content(&self, element: &Element<'a>) -> Option<Content<'_, 'a>> {
         let elements = self.elements(element)?;
         if element.offset == self.log_offset {
             return Some(Box::new(merge(elements, &self.records)));
@@ -152,9 +152,10 @@ impl<'a> Salvage<'a> {
                 return Some((key, Edit::Put(Cow::Borrowed(element.value))));
             }
             let replacement = self.replacements.get(&element.offset);
-            let sequence = u64_at(element.value, 8);
-            let sequence = sequence.or_else(|| replacement?.sequence).unwrap_or(0);
-            let below = self.below(&element)?;
+            let sequence = u64_at(element.value, 8)
+                .or_else(|| replacement?.sequence)
+                .unwrap_or(0);
+            let below = self.bucket_content(&element)?;
             let below: Box<dyn Iterator<Item = _> + 'p> = Box::new(self.entries(below, selection));
             Some((key, new_bucket(sequence, Box::new(below.map(Ok)))))
         })

@@ -9,13 +9,13 @@ pub(super) struct ElementSet(PageSet);
 
 impl ElementSet {
     /// Maps an offset to a bit number, which is unique because headers do not overlap.
-    fn number(offset: u64) -> u64 {
+    fn bit_index(offset: u64) -> u64 {
         offset / HEADER as u64
     }
 
     /// Adds the element whose header lies at `offset` of the file, in bytes.
     pub fn insert(&mut self, offset: u64) {
-        self.0.insert(ElementSet::number(offset));
+        self.0.insert(ElementSet::bit_index(offset));
     }
 
     /// Returns true if the element is a member.
@@ -25,6 +25,6 @@ impl ElementSet {
 
     /// Returns true if the element whose header lies at `offset` is a member.
     pub fn has_offset(&self, offset: u64) -> bool {
-        self.0.contains(ElementSet::number(offset))
+        self.0.contains(ElementSet::bit_index(offset))
     }
 }

@@ -67,15 +67,15 @@ pub(super) struct Filling {
     pub rule: Rule,
 }
 
-/// Matches `orphans` to the holes of `survey`. `before` returns the root page that a bucket, given
-/// by its index, had in the previous state.
-pub(super) fn fillings(
+/// Matches `orphans` to the holes of `survey`. `previous_root` returns the root page that a bucket,
+/// given by its index, had in the previous state.
+pub(super) fn find_fillings(
     survey: &Survey<'_>,
     orphans: &[Orphan<'_>],
-    before: &dyn Fn(usize) -> Option<u64>,
+    previous_root: &dyn Fn(usize) -> Option<u64>,
 ) -> Vec<Filling> {
     let mut search = Search::new(survey, orphans);
-    search.fill(|search, hole| search.by_previous_state(hole, before));
+    search.fill(|search, hole| search.by_previous_state(hole, previous_root));
     if !search.found.is_empty() {
         search.fill(Search::by_other_link);
     }
@@ -94,9 +94,9 @@ struct Search<'s, 'a> {
     /// For each hole, the height of the missing page, if its neighbours reveal it.
     levels: Vec<Option<usize>>,
     /// Number of lost pages of unknown height.
-    of_unknown_level: usize,
-    /// Lost pages that may have been leaves with buckets.
-    with_buckets: usize,
+    lost_of_unknown_level: usize,
+    /// Number of lost pages that may have been leaves with buckets.
+    lost_with_buckets: usize,
     filled: HashSet<usize>,
     found: Vec<Filling>,
 }
@@ -109,19 +109,20 @@ impl<'s, 'a> Search<'s, 'a> {
             survey,
             roots: orphans.iter().map(|orphan| orphan.page.pgid()).collect(),
             orphans,
-            levels: levels(survey),
-            of_unknown_level: 0,
-            with_buckets: 0,
+            levels: missing_levels(survey),
+            lost_of_unknown_level: 0,
+            lost_with_buckets: 0,
             filled: HashSet::new(),
             found: Vec::new(),
         };
-        let lost = (0..survey.holes.len()).filter(|&hole| survey.holes[hole].is_page_lost);
-        let lost: Vec<_> = lost.collect();
-        search.of_unknown_level = lost
+        let lost: Vec<_> = (0..survey.holes.len())
+            .filter(|&hole| survey.holes[hole].is_page_lost)
+            .collect();
+        search.lost_of_unknown_level = lost
             .iter()
             .filter(|&&hole| search.levels[hole].is_none())
             .count();
-        search.with_buckets = lost
+        search.lost_with_buckets = lost
             .iter()
             .filter(|&&hole| search.may_hold_buckets(hole))
             .count();
@@ -131,23 +132,23 @@ impl<'s, 'a> Search<'s, 'a> {
     /// Fills each open hole for which `rule` finds subtrees that match no other hole.
     fn fill(&mut self, rule: impl Fn(&Self, usize) -> Option<(Rule, Vec<u64>)>) {
         let open = (0..self.survey.holes.len()).filter(|hole| !self.filled.contains(hole));
-        let wanted = open.filter_map(|hole| {
+        let candidates = open.filter_map(|hole| {
             let (rule, pages) = rule(self, hole)?;
             Some(Filling { hole, pages, rule })
         });
-        let mut wanted: Vec<_> = wanted.collect();
+        let mut candidates: Vec<_> = candidates.collect();
         let mut claims: HashMap<u64, usize> = HashMap::new();
-        for &page in wanted.iter().flat_map(|filling| &filling.pages) {
+        for &page in candidates.iter().flat_map(|filling| &filling.pages) {
             *claims.entry(page).or_default() += 1;
         }
         // A subtree that matches two holes is not certain for either.
-        wanted.retain(|filling| {
+        candidates.retain(|filling| {
             filling
                 .pages
                 .iter()
                 .all(|page| claims.get(page) == Some(&1))
         });
-        for filling in wanted {
+        for filling in candidates {
             for page in &filling.pages {
                 self.roots.remove(page);
             }
@@ -163,14 +164,14 @@ impl<'s, 'a> Search<'s, 'a> {
     fn by_previous_state(
         &self,
         hole: usize,
-        before: &dyn Fn(usize) -> Option<u64>,
+        previous_root: &dyn Fn(usize) -> Option<u64>,
     ) -> Option<(Rule, Vec<u64>)> {
         let hole = self.survey.holes.get(hole)?;
         let is_bucket = hole.link.parent.is_none() && hole.link.at != 0;
         if !is_bucket {
             return None;
         }
-        let root = before(hole.bucket)?;
+        let root = previous_root(hole.bucket)?;
         let is_orphaned = self.roots.contains(&root);
         is_orphaned.then(|| (Rule::Before, vec![root]))
     }
@@ -193,15 +194,15 @@ impl<'s, 'a> Search<'s, 'a> {
         let pages = |found: &[Orphan<'_>]| found.iter().map(|found| found.page.pgid()).collect();
         if !hole.is_page_lost {
             let first = link.branch_key()?;
-            let mut found = self.between(Some(first), link.high);
+            let mut found = self.orphans_between(Some(first), link.high);
             found.retain(|orphan| orphan.first == first && Some(orphan.height) == level);
             return (found.len() == 1).then(|| (Rule::FirstKey, pages(&found)));
         }
         // An orphaned subtree may be one of the buckets that a lost leaf held.
-        if self.with_buckets > usize::from(self.may_hold_buckets(index)) {
+        if self.lost_with_buckets > usize::from(self.may_hold_buckets(index)) {
             return None;
         }
-        let mut found = self.between(link.low, link.high);
+        let mut found = self.orphans_between(link.low, link.high);
         if let Some(level) = level {
             let below = level.checked_sub(1)?;
             found.retain(|orphan| orphan.height == below);
@@ -210,7 +211,7 @@ impl<'s, 'a> Search<'s, 'a> {
         }
         // Nothing gives the height of the lost page, so it must be the only such page.
         let survey = self.survey;
-        let is_proved = self.of_unknown_level == 1
+        let is_proved = self.lost_of_unknown_level == 1
             && found.len() > 1
             && found
                 .windows(2)
@@ -222,7 +223,7 @@ impl<'s, 'a> Search<'s, 'a> {
     }
 
     /// Returns the subtrees whose keys lie in `[low, high)`, in key order.
-    fn between(&self, low: Option<&[u8]>, high: Option<&[u8]>) -> Vec<Orphan<'a>> {
+    fn orphans_between(&self, low: Option<&[u8]>, high: Option<&[u8]>) -> Vec<Orphan<'a>> {
         let at = |key: &[u8]| self.orphans.partition_point(|orphan| orphan.first < key);
         let start = low.map_or(0, at);
         let end = high.map_or(self.orphans.len(), at).max(start);
@@ -240,13 +241,14 @@ impl<'s, 'a> Search<'s, 'a> {
 }
 
 /// Returns the height of the missing page of each hole, taken from its neighbours.
-fn levels(survey: &Survey<'_>) -> Vec<Option<usize>> {
+fn missing_levels(survey: &Survey<'_>) -> Vec<Option<usize>> {
     let mut known = HashMap::new();
     let levels = survey.holes.iter().map(|hole| {
         let parent = hole.link.parent?;
         let level = || {
-            let links = (0..parent.count()).filter_map(|at| Link::of(parent, at));
-            let mut links = links.filter(|link| survey.reached.contains(link.pgid));
+            let mut links = (0..parent.count())
+                .filter_map(|at| Link::of(parent, at))
+                .filter(|link| survey.reached.contains(link.pgid));
             links.find_map(|link| {
                 let page = survey.pages.page(link.pgid).ok()?;
                 if page.pgid() == parent.pgid() || !link.fits(&page) {
@@ -279,14 +281,14 @@ fn have_distinct_prefixes(trees: &[Orphan<'_>]) -> bool {
 /// Returns true if an unused branch page refers to one of the subtrees by its first key.
 fn had_a_branch(survey: &Survey<'_>, trees: &[Orphan<'_>]) -> bool {
     let is_tree = |child: Child<'_>| {
-        let mut trees = trees.iter();
-        trees.any(|tree| (tree.page.pgid(), tree.first) == (child.pgid, child.key))
+        trees
+            .iter()
+            .any(|tree| (tree.page.pgid(), tree.first) == (child.pgid, child.key))
     };
     let free = (2..survey.pages.end).filter(|&pgid| !survey.reached.contains(pgid));
-    let mut branches = free
-        .filter_map(|pgid| survey.pages.intact(pgid))
-        .filter(|page| !page.is_leaf());
-    branches.any(|page| (0..page.count()).any(|index| page.child(index).is_ok_and(is_tree)))
+    free.filter_map(|pgid| survey.pages.intact_page(pgid))
+        .filter(|page| !page.is_leaf())
+        .any(|page| (0..page.count()).any(|index| page.child(index).is_ok_and(is_tree)))
 }
 
 /// Returns true if the subtree's first leaf holds only buckets, as the root bucket does.

@@ -32,7 +32,7 @@ impl<'a> Likely<'a> {
 
     /// Returns the records before the key `end` that probably survived, in key order. `state` is
     /// the known content of the bucket.
-    pub fn kept(
+    pub fn into_survivors(
         self,
         log: &Log,
         end: &[u8],
@@ -61,16 +61,18 @@ impl<'a> Likely<'a> {
         begins.sort_unstable();
         ends.sort_unstable();
         // Counts the pages whose key range spans this key.
-        let should_have = |key: &[u8]| {
+        let spanning_pages = |key: &[u8]| {
             let begun = begins.partition_point(|first| *first <= key);
-            begun.saturating_sub(ends.partition_point(|last| *last < key))
+            let ended = ends.partition_point(|last| *last < key);
+            begun.saturating_sub(ended)
         };
-        let same = records.chunk_by(|a, b| a.key == b.key);
-        let kept = same.filter_map(|same| {
-            let record = same.first()?;
+        let copies = records.chunk_by(|a, b| a.key == b.key);
+        let kept = copies.filter_map(|copies| {
+            let record = copies.first()?;
             let about = (log.about)(record)?;
             let is_last = last.get(about.subject) == Some(&record.key);
-            (is_last && !about.is_end && same.len() == should_have(record.key)).then_some(*record)
+            (is_last && !about.is_end && copies.len() == spanning_pages(record.key))
+                .then_some(*record)
         });
         kept.collect()
     }

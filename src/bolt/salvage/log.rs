@@ -30,21 +30,29 @@ struct Ranges<'a>(Vec<Range<'a>>);
 impl<'a> Ranges<'a> {
     fn missing(survey: &Survey<'a>, path: &[Vec<u8>]) -> Ranges<'a> {
         let is_log = |bucket| survey.path(bucket) == path;
-        let holes = survey.holes.iter().filter(|hole| is_log(hole.bucket));
-        let holes = holes.map(|hole| (hole.link.low, hole.link.high));
-        let gaps = survey.gaps.iter().filter(|gap| is_log(gap.bucket));
-        let gaps = gaps.map(|gap| (gap.after, gap.before));
+        let holes = survey
+            .holes
+            .iter()
+            .filter(|hole| is_log(hole.bucket))
+            .map(|hole| (hole.link.low, hole.link.high));
+        let gaps = survey
+            .gaps
+            .iter()
+            .filter(|gap| is_log(gap.bucket))
+            .map(|gap| (gap.after, gap.before));
         let ranges = holes.chain(gaps).map(|(low, high)| Range { low, high });
         let mut ranges: Vec<_> = ranges.collect();
         ranges.sort_by_key(|range| range.low);
         Ranges(ranges)
     }
 
-    fn contain(&self, key: &[u8]) -> bool {
+    fn contains(&self, key: &[u8]) -> bool {
         let is_before = |range: &Range<'_>| range.low.is_none_or(|low| low <= key);
         let after = self.0.partition_point(is_before);
-        let range = after.checked_sub(1).and_then(|index| self.0.get(index));
-        range.is_some_and(|range| range.contains(key))
+        after
+            .checked_sub(1)
+            .and_then(|index| self.0.get(index))
+            .is_some_and(|range| range.contains(key))
     }
 }
 
@@ -65,7 +73,9 @@ impl<'a> Salvage<'a> {
             return used_up;
         }
         let intact = intact_pages(&self.pages, &survey.reached, &|_| true, survey.tick);
-        let pages = intact.iter().filter_map(|pgid| self.pages.intact(pgid));
+        let pages = intact
+            .iter()
+            .filter_map(|pgid| self.pages.intact_page(pgid));
         let mut likely = Likely::default();
         for page in pages.filter(|page| page.is_leaf()) {
             let is_in_use = is_in_use(page.pgid());
@@ -75,12 +85,12 @@ impl<'a> Salvage<'a> {
                 None => continue,
             };
             let elements = (0..page.count()).filter_map(|index| page.leaf(index).ok());
-            let records: Vec<_> = elements.filter(|element| log.has(element)).collect();
+            let records: Vec<_> = elements.filter(|element| log.is_record(element)).collect();
             if log.likely && !is_in_use {
                 likely.add(&records);
             }
             let before = self.records.len();
-            let belongs = |record: &&Element<'_>| record.key >= from && ranges.contain(record.key);
+            let belongs = |record: &&Element<'_>| record.key >= from && ranges.contains(record.key);
             self.records.extend(records.iter().filter(belongs));
             if self.records.len() - before == page.count() {
                 used_up.insert(page.pgid());
@@ -88,17 +98,18 @@ impl<'a> Salvage<'a> {
         }
         if log.has_only_grown {
             for range in &ranges.0 {
-                let elements = start.elements_before(&log.bucket, range.low.unwrap_or_default());
-                let elements = elements.take_while(|element| range.contains(element.key));
+                let elements = start
+                    .previous_elements(&log.bucket, range.low.unwrap_or_default())
+                    .take_while(|element| range.contains(element.key));
                 self.records
-                    .extend(elements.filter(|element| log.has(element)));
+                    .extend(elements.filter(|element| log.is_record(element)));
             }
         }
         let bucket = self.root().find(|element| element.key == log.bucket);
         if let Some(end) = &log.kept_from {
-            let state = bucket.and_then(|bucket| self.below(&bucket));
-            let mut likely = likely.kept(log, end, state.into_iter().flatten());
-            likely.retain(|record| ranges.contain(record.key));
+            let state = bucket.and_then(|bucket| self.bucket_content(&bucket));
+            let mut likely = likely.into_survivors(log, end, state.into_iter().flatten());
+            likely.retain(|record| ranges.contains(record.key));
             self.likely = likely.len();
             self.records.extend(likely);
         }
@@ -116,7 +127,7 @@ impl<'a> Salvage<'a> {
 
     /// Replaces the lost root page of the bucket `log` with its root page in the previous state.
     /// Returns the index of the hole, and the page.
-    pub(super) fn root_before(
+    pub(super) fn previous_root(
         &self,
         survey: &Survey<'a>,
         start: &Start,
@@ -126,7 +137,10 @@ impl<'a> Salvage<'a> {
         let is_root = |hole: &Hole<'_>| hole.link.parent.is_none() && hole.link.at != 0;
         let mut holes = survey.holes.iter();
         let hole = holes.position(|hole| is_root(hole) && survey.path(hole.bucket) == path)?;
-        let root = start.before(&path).filter(|_| log.has_only_grown)?.root;
+        let root = start
+            .previous_bucket(&path)
+            .filter(|_| log.has_only_grown)?
+            .root;
         let is_free = !survey.reached.contains(root) && self.pages.page(root).is_ok();
         is_free.then_some((hole, root))
     }

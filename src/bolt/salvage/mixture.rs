@@ -42,7 +42,7 @@ impl<'a> Salvage<'a> {
             } else {
                 None
             };
-            let own = self.pages.as_written(link.pgid).filter(|own| {
+            let own = self.pages.well_formed_page(link.pgid).filter(|own| {
                 let is_disputed = survey.disputed.contains(link.pgid);
                 is_unused(link.pgid)
                     && !is_disputed
@@ -104,11 +104,11 @@ impl<'a> Salvage<'a> {
     ) -> Option<u64> {
         let is_unused = |pgid| !survey.reached.contains(pgid) && !survey.donors.contains(pgid);
         let others = survey.buckets[bucket].versions.clone();
-        let mut elements = self.before_damage(link, &survey.reached);
+        let mut elements = self.elements_before_damage(link, &survey.reached);
         if link.parent.is_some() {
             let own = survey.buckets[bucket].top?;
             let is_unreached = |pgid| !survey.reached.contains(pgid);
-            let older = versions.older(link, own, &others, &is_unreached);
+            let older = versions.collect_older(link, own, &others, &is_unreached);
             elements.extend(older.elements.into_values());
         } else {
             let is_free = |top: &Page<'a>| versions.is_inline(top) || is_unused(top.pgid());
@@ -138,7 +138,7 @@ impl<'a> Salvage<'a> {
     }
 
     /// Returns the elements of the leaf at `link` that end before its first lost overflow page.
-    fn before_damage(&self, link: &Link<'a>, reached: &PageSet) -> Vec<Element<'a>> {
+    fn elements_before_damage(&self, link: &Link<'a>, reached: &PageSet) -> Vec<Element<'a>> {
         let page = self.pages.page(link.pgid).ok().filter(|page| {
             page.is_leaf()
                 && link.fits(page)

@@ -43,38 +43,39 @@ impl Salvage<'_> {
     pub(super) fn unique_elements(&self, roots: &[u64]) -> ElementSet {
         let state = RandomState::new();
         // The key's hash rules out most elements of the state without reading their values.
-        let of_key = |element: &Element<'_>| state.hash_one(element.key) >> (64 - KEY_BITS);
-        let of_both = |element: &Element<'_>| state.hash_one((element.key, element.value));
+        let hash_key = |element: &Element<'_>| state.hash_one(element.key) >> (64 - KEY_BITS);
+        let hash_pair = |element: &Element<'_>| state.hash_one((element.key, element.value));
 
-        let (mut keys, mut pairs) = (PageSet::new(), Hashes::default());
+        let mut keys = PageSet::new();
+        let mut pairs = Hashes::default();
         for &root in roots {
             visit(self, self.tree(root), &mut |element, _| {
-                keys.insert(of_key(element));
-                pairs.insert(of_both(element));
+                keys.insert(hash_key(element));
+                pairs.insert(hash_pair(element));
             });
         }
         if pairs.is_empty() {
             return ElementSet::default();
         }
         let mut remove = |element: &Element<'_>, _: &[u64]| {
-            if keys.contains(of_key(element)) {
-                pairs.remove(&of_both(element));
+            if keys.contains(hash_key(element)) {
+                pairs.remove(&hash_pair(element));
             }
         };
         visit(self, self.root(), &mut remove);
         for stray in &self.strays {
             visit(self, self.tree(stray.page), &mut remove);
         }
-        let mut only = ElementSet::default();
+        let mut unique = ElementSet::default();
         for &root in roots {
             visit(self, self.tree(root), &mut |element, above| {
-                if pairs.remove(&of_both(element)) {
-                    only.insert(element.offset);
-                    above.iter().for_each(|&bucket| only.insert(bucket));
+                if pairs.remove(&hash_pair(element)) {
+                    unique.insert(element.offset);
+                    above.iter().for_each(|&bucket| unique.insert(bucket));
                 }
             });
         }
-        only
+        unique
     }
 }
 
@@ -85,11 +86,12 @@ fn visit<'p, 'a>(
     each: &mut dyn FnMut(&Element<'a>, &[u64]),
 ) {
     let elements: Content<'p, 'a> = Box::new(elements);
-    let (mut stack, mut above) = (vec![elements], Vec::new());
+    let mut stack = vec![elements];
+    let mut above = Vec::new();
     while let Some(elements) = stack.last_mut() {
         match elements.next() {
             Some(element) if element.is_bucket() => {
-                if let Some(below) = salvage.below(&element) {
+                if let Some(below) = salvage.bucket_content(&element) {
                     stack.push(below);
                     above.push(element.offset);
                 }

@@ -32,7 +32,11 @@ pub(super) fn intact_pages(
     while pgid < pages.end {
         tick();
         let is_free = !reached.contains(pgid) && among(pgid);
-        let page = if is_free { pages.intact(pgid) } else { None };
+        let page = if is_free {
+            pages.intact_page(pgid)
+        } else {
+            None
+        };
         pgid += match page {
             Some(page) => {
                 intact.insert(pgid);
@@ -52,23 +56,23 @@ pub(super) fn intact_pages(
 pub(super) fn trees<'a>(pages: Pages<'a>, intact: &PageSet) -> impl Iterator<Item = Orphan<'a>> {
     let mut has_parent = PageSet::new();
     for pgid in intact.iter() {
-        let Some(page) = pages.intact(pgid) else {
+        let Some(page) = pages.intact_page(pgid) else {
             continue;
         };
         for link in links(page) {
             if intact.contains(link.pgid)
                 && pages
-                    .intact(link.pgid)
+                    .intact_page(link.pgid)
                     .is_some_and(|below| link.fits(&below))
             {
                 has_parent.insert(link.pgid);
             }
         }
     }
-    let roots = intact
+    intact
         .iter()
-        .filter(move |&pgid| !has_parent.contains(pgid));
-    roots.filter_map(move |pgid| tree(&pages, pgid))
+        .filter(move |&pgid| !has_parent.contains(pgid))
+        .filter_map(move |pgid| tree(&pages, pgid))
 }
 
 /// Iterates over the links of an intact page.
@@ -85,7 +89,7 @@ fn links(page: Page<'_>) -> impl Iterator<Item = Link<'_>> {
 
 /// Returns the subtree below the intact page `pgid`, or `None` if none of its leaves is readable.
 pub(super) fn tree<'a>(pages: &Pages<'a>, pgid: u64) -> Option<Orphan<'a>> {
-    let page = pages.intact(pgid)?;
+    let page = pages.intact_page(pgid)?;
     Some(Orphan {
         page,
         height: height(pages, page)?,

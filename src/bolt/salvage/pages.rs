@@ -72,9 +72,9 @@ impl<'a> Pages<'a> {
         let rest = self.bytes_from(pgid)?;
         let header = Header::read(rest).ok_or(Error::page(pgid, Damage::PastEndOfFile))?;
         let found = self.parse(pgid, header, rest);
-        let is_right = |page: &Page<'_>| page.verify_count().is_ok();
+        let is_valid = |page: &Page<'_>| page.verify_count().is_ok();
         let page = match found {
-            Ok(page) if is_right(&page) => page,
+            Ok(page) if is_valid(&page) => page,
             found => match self.with_inferred_header(pgid, rest) {
                 Some(page) => page,
                 None => found?,
@@ -156,7 +156,7 @@ impl<'a> Pages<'a> {
 
     /// Returns a leaf or branch page only if every element is intact. For an orphaned page, there
     /// is no other evidence.
-    pub fn intact(&self, pgid: u64) -> Option<Page<'a>> {
+    pub fn intact_page(&self, pgid: u64) -> Option<Page<'a>> {
         let rest = self.bytes_from(pgid).ok()?;
         let header = Header::read(rest)?;
         if header.id != pgid || ![LEAF, BRANCH].contains(&header.flags) || header.count == 0 {
@@ -164,16 +164,16 @@ impl<'a> Pages<'a> {
         }
         let page = self.parse(pgid, header, rest).ok()?;
         let is_whole = page.verify_order().is_ok() && self.has_possible_children(&page);
-        (is_whole && self.overwritten(page.pgid(), page.bytes()).is_none()).then_some(page)
+        (is_whole && self.first_overwritten(page.pgid(), page.bytes()).is_none()).then_some(page)
     }
 
     /// Returns a leaf or branch page with at least one element, only if it is laid out as bbolt
     /// writes it. Such pages never overlap, so that reading all of them takes linear time.
-    pub fn as_written(&self, pgid: u64) -> Option<Page<'a>> {
+    pub fn well_formed_page(&self, pgid: u64) -> Option<Page<'a>> {
         let (header, run) = self.run(pgid)?;
         let page = Page::new(pgid, header, pgid * self.page_size as u64, run).ok()?;
-        let is_right = page.count() > 0 && is_packed(&page) && page.verify_count().is_ok();
-        (is_right && self.lost_overflow(&page).is_none()).then_some(page)
+        let is_valid = page.count() > 0 && is_packed(&page) && page.verify_count().is_ok();
+        (is_valid && self.lost_overflow(&page).is_none()).then_some(page)
     }
 
     /// Returns true if `page` lies in the value of an inline bucket, and has no page of its own.
@@ -193,7 +193,7 @@ impl<'a> Pages<'a> {
         let rest = self.bytes_from(pgid).ok()?;
         let header = Header::read(rest).filter(|header| is_header_of(header, pgid))?;
         let run = rest.get(..(header.overflow as usize + 1) * self.page_size)?;
-        self.overwritten(pgid, run)
+        self.first_overwritten(pgid, run)
             .is_none()
             .then_some((header, run))
     }
@@ -204,21 +204,21 @@ impl<'a> Pages<'a> {
         if page.overflow() == 0 {
             return None;
         }
-        self.overwritten(page.pgid(), page.bytes()).or_else(|| {
-            let used = page.used().ok()?;
-            let dirty = page
-                .bytes()
-                .get(used..)?
-                .iter()
-                .position(|&byte| byte != 0)?;
-            Some(page.pgid() + ((used + dirty) / self.page_size) as u64)
-        })
+        self.first_overwritten(page.pgid(), page.bytes())
+            .or_else(|| {
+                let used = page.used().ok()?;
+                let dirty = page
+                    .bytes()
+                    .get(used..)?
+                    .iter()
+                    .position(|&byte| byte != 0)?;
+                Some(page.pgid() + ((used + dirty) / self.page_size) as u64)
+            })
     }
 
     fn has_possible_children(&self, page: &Page<'a>) -> bool {
         let is_possible = |index| {
-            let child = page.child(index);
-            child
+            page.child(index)
                 .is_ok_and(|child| (2..self.end).contains(&child.pgid) && child.pgid != page.pgid())
         };
         page.is_leaf() || (0..page.count()).all(is_possible)
@@ -226,7 +226,7 @@ impl<'a> Pages<'a> {
 
     /// Returns the first overflow page of `run`, which starts at page `first`, that starts with a
     /// page header of its own.
-    fn overwritten(&self, first: u64, run: &[u8]) -> Option<u64> {
+    fn first_overwritten(&self, first: u64, run: &[u8]) -> Option<u64> {
         let mut later = (first..).zip(run.chunks(self.page_size)).skip(1);
         let has_header = |(pgid, bytes): &(u64, &[u8])| {
             Header::read(bytes).is_some_and(|header| is_header_of(&header, *pgid))
@@ -294,8 +294,9 @@ impl IntactElements {
             return IntactElements::All;
         }
         let extents: Vec<_> = (0..page.count()).map(|index| extent(page, index)).collect();
-        let all = is_tiled(&extents);
-        let is_intact = |index: usize| all || is_confirmed_by_neighbours(page, &extents, index);
+        let are_all_intact = is_tiled(&extents);
+        let is_intact =
+            |index: usize| are_all_intact || is_confirmed_by_neighbours(page, &extents, index);
         let mut intact: Vec<u16> = (0..page.count())
             .filter(|&index| is_intact(index))
             .map(|index| index as u16)

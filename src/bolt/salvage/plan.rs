@@ -1,7 +1,7 @@
 //! The salvage plan: the recovered data, the missing data, and where orphaned pages go.
 
 use super::element_set::ElementSet;
-use super::fill::{Rule, fillings};
+use super::fill::{Rule, find_fillings};
 use super::orphans::{Orphan, intact_pages, tree, trees};
 use super::pages::{IntactElements, Pages};
 use super::report::{Found, Kind, LOST_AND_FOUND, Missing, Stray};
@@ -119,7 +119,7 @@ impl<'a> Salvage<'a> {
             elements: 0,
         };
         salvage.find_lost(&mut survey, start, log);
-        let doubtful = salvage.doubtful(&survey, Kind::Doubtful);
+        let doubtful = salvage.rejected_leaves(&survey, Kind::Doubtful);
         salvage.add_strays(&mut survey, &doubtful, Kind::Doubtful);
         salvage.find_old(&mut survey);
         salvage.elements = survey.elements;
@@ -139,14 +139,18 @@ impl<'a> Salvage<'a> {
         let is_in_use = |pgid| free.is_some_and(|free| pgid < start.hwm && !free.contains(pgid));
 
         let mut found = HashMap::new();
-        if let Some((hole, root)) = log.and_then(|log| self.root_before(survey, start, log)) {
+        if let Some((hole, root)) = log.and_then(|log| self.previous_root(survey, start, log)) {
             survey.fill(survey.holes[hole].bucket, &[root]);
             found.insert(hole, (vec![root], Rule::Grown));
         }
         let intact = intact_pages(&self.pages, &survey.reached, &is_in_use, survey.tick);
         let mut orphans: Vec<_> = trees(self.pages, &intact).collect();
-        let before = |bucket| start.before(&survey.path(bucket)).map(|old| old.root);
-        for filling in fillings(survey, &orphans, &before) {
+        let previous_root = |bucket| {
+            start
+                .previous_bucket(&survey.path(bucket))
+                .map(|old| old.root)
+        };
+        for filling in find_fillings(survey, &orphans, &previous_root) {
             // These two rules trust the previous state, which may have the same stale page.
             let bucket = survey.holes[filling.hole].bucket;
             if matches!(filling.rule, Rule::Before | Rule::Other)
@@ -154,7 +158,7 @@ impl<'a> Salvage<'a> {
                 && filling
                     .pages
                     .iter()
-                    .any(|&top| survey.rejects_top(bucket, top))
+                    .any(|&top| survey.rejects_top_page(bucket, top))
             {
                 continue;
             }
@@ -177,7 +181,7 @@ impl<'a> Salvage<'a> {
 
     /// Collects the data on free pages and misplaced pages.
     fn find_old(&mut self, survey: &mut Survey<'a>) {
-        let mut misplaced = self.doubtful(survey, Kind::Misplaced);
+        let mut misplaced = self.rejected_leaves(survey, Kind::Misplaced);
         misplaced.retain(|orphan| claim(survey, orphan));
         let free = self.claim_all(survey);
         // A link from an orphaned page to a reachable page is not a loss. An adopted bucket is met
@@ -192,17 +196,19 @@ impl<'a> Salvage<'a> {
         self.unique = self.unique_elements(&roots);
 
         let is_wanted = |root: u64| {
-            let mut elements = self.tree(root);
-            elements.any(|element| self.unique.contains(&element))
+            self.tree(root)
+                .any(|element| self.unique.contains(&element))
         };
         misplaced.retain(|orphan| is_wanted(orphan.page.pgid()));
-        let free = free.into_iter().filter(|&root| is_wanted(root));
-        let free = free.filter_map(|root| tree(&self.pages, root));
-        let strays = misplaced
+        let free = free
+            .into_iter()
+            .filter(|&root| is_wanted(root))
+            .filter_map(|root| tree(&self.pages, root));
+        let strays: Vec<_> = misplaced
             .iter()
-            .map(|orphan| self.stray(orphan, Kind::Misplaced));
-        let strays = strays.chain(free.map(|orphan| self.stray(&orphan, Kind::Free)));
-        let strays: Vec<_> = strays.collect();
+            .map(|orphan| self.new_stray(orphan, Kind::Misplaced))
+            .chain(free.map(|orphan| self.new_stray(&orphan, Kind::Free)))
+            .collect();
         self.strays.extend(strays);
     }
 
@@ -229,7 +235,7 @@ impl<'a> Salvage<'a> {
     }
 
     /// Returns the readable leaf pages that were rejected for a wrong ID or unsorted keys.
-    fn doubtful(&self, survey: &Survey<'a>, kind: Kind) -> Vec<Orphan<'a>> {
+    fn rejected_leaves(&self, survey: &Survey<'a>, kind: Kind) -> Vec<Orphan<'a>> {
         let lost = survey.holes.iter().filter(|hole| hole.is_page_lost);
         let pages = lost.filter_map(|hole| {
             let pgid = hole.link.pgid;
@@ -252,21 +258,24 @@ impl<'a> Salvage<'a> {
 
     /// Gives each tree a bucket of its own in `lost+found`.
     fn add_strays(&mut self, survey: &mut Survey<'a>, orphans: &[Orphan<'a>], kind: Kind) {
-        let found = orphans.iter().filter(|orphan| claim(survey, orphan));
-        let found: Vec<_> = found.map(|orphan| self.stray(orphan, kind)).collect();
+        let found: Vec<_> = orphans
+            .iter()
+            .filter(|orphan| claim(survey, orphan))
+            .map(|orphan| self.new_stray(orphan, kind))
+            .collect();
         self.strays.extend(found);
     }
 
-    fn stray(&self, orphan: &Orphan<'a>, kind: Kind) -> Stray {
+    fn new_stray(&self, orphan: &Orphan<'a>, kind: Kind) -> Stray {
         let digits = self.pages.end.to_string().len();
-        let word = if kind == Kind::Free {
+        let prefix = if kind == Kind::Free {
             "free-page"
         } else {
             "page"
         };
         let page = orphan.page.pgid();
         Stray {
-            name: format!("{word}-{page:0digits$}").into_bytes(),
+            name: format!("{prefix}-{page:0digits$}").into_bytes(),
             page,
             keys: (orphan.first.to_vec(), orphan.last.to_vec()),
             kind,
@@ -291,7 +300,7 @@ impl<'a> Salvage<'a> {
                     Some(found) => found.pages.clone(),
                     None => Vec::from_iter(guess.and_then(|guess| guess.page)),
                 },
-                sequence: start.before(&path).map(|bucket| bucket.sequence),
+                sequence: start.previous_bucket(&path).map(|bucket| bucket.sequence),
             };
             self.replacements.insert(hole.link.at, replacement);
             self.missing.push(Missing {

@@ -17,7 +17,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::catalog::{Catalog, Fingerprint, Subtree, target};
+use super::catalog::{Catalog, Fingerprint, Subtree, link_target};
 use crate::bolt::meta::Meta;
 
 /// Maximum number of roots that are returned. Twice as many vote on the top-level names, in
@@ -96,7 +96,7 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
     roots.retain(|root| {
         // The last transaction may have renamed every top-level bucket.
         let is_confirmed = root.txid.is_some() && root.freelist.is_some();
-        is_confirmed || are_alike(&names(catalog, root.page), &top_level)
+        is_confirmed || are_similar(&names(catalog, root.page), &top_level)
     });
     // An old root page whose link now leads to a later root page looks like a larger tree. The
     // stable sort moves such pages to the end, and keeps the order of the others.
@@ -109,12 +109,12 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
 
 /// Returns true if the pages `a` and `b` hold mostly the same names.
 #[cfg(feature = "cli")]
-pub(super) fn have_like_names(catalog: &Catalog<'_>, a: u64, b: u64) -> bool {
-    are_alike(&names(catalog, a), &names(catalog, b))
+pub(super) fn have_similar_names(catalog: &Catalog<'_>, a: u64, b: u64) -> bool {
+    are_similar(&names(catalog, a), &names(catalog, b))
 }
 
 /// Returns true if more than half of the smaller set is in the other one.
-fn are_alike(a: &Names<'_>, b: &Names<'_>) -> bool {
+fn are_similar(a: &Names<'_>, b: &Names<'_>) -> bool {
     a.intersection(b).count() * 2 > a.len().min(b.len())
 }
 
@@ -130,7 +130,8 @@ fn names<'a>(catalog: &Catalog<'a>, pgid: u64) -> Names<'a> {
 
 /// Returns the names of the pages of buckets that are nested below page `top`.
 fn names_below<'a>(catalog: &Catalog<'a>, top: u64) -> BTreeSet<Names<'a>> {
-    let (mut pages, mut found) = (vec![top], BTreeSet::new());
+    let mut pages = vec![top];
+    let mut found = BTreeSet::new();
     for index in 0..MAX_BELOW {
         let Some(page) = pages
             .get(index)
@@ -138,7 +139,7 @@ fn names_below<'a>(catalog: &Catalog<'a>, top: u64) -> BTreeSet<Names<'a>> {
         else {
             continue;
         };
-        let links = (0..page.count()).filter_map(|index| target(&page, index));
+        let links = (0..page.count()).filter_map(|index| link_target(&page, index));
         for below in links.take(MAX_BELOW.saturating_sub(pages.len())) {
             pages.push(below);
             if page.is_leaf() && catalog.get(below).is_some_and(|tree| tree.has_only_buckets) {
@@ -178,8 +179,12 @@ fn top_level_names<'a>(catalog: &Catalog<'a>, candidates: &[Root]) -> Names<'a> 
         *votes.entry(own).or_default() += gained;
     }
     // `max_by_key` takes the last of equal ones, and the candidates are sorted best first.
-    let best = groups.iter().rev().max_by_key(|names| votes.get(names));
-    best.cloned().unwrap_or_default()
+    groups
+        .iter()
+        .rev()
+        .max_by_key(|names| votes.get(names))
+        .cloned()
+        .unwrap_or_default()
 }
 
 /// A freelist page of any transaction.
@@ -222,8 +227,10 @@ impl Freelists {
 
     /// Returns the freelist that has exactly the pages that `tree` lacks, if the tree is faultless.
     fn accounting_for(&self, tree: &Subtree<'_>) -> Option<Freelist> {
-        let list = self.by_complement.get(&tree.pages.sum);
-        let list = list.or_else(|| self.by_sum.get(&tree.pages.complement()));
-        list.copied().filter(|_| tree.is_faultless)
+        self.by_complement
+            .get(&tree.pages.sum)
+            .or_else(|| self.by_sum.get(&tree.pages.complement()))
+            .copied()
+            .filter(|_| tree.is_faultless)
     }
 }

@@ -39,8 +39,8 @@ pub struct Search<'a> {
 impl<'a> Search<'a> {
     /// Reads the pages of `map` that `start` covers. `tick` is called for each.
     pub fn new(map: &'a Map, start: &Start, tick: &dyn Fn()) -> Search<'a> {
-        let metas = Metas::find(map).ok();
-        let metas: Vec<Meta> = metas
+        let metas: Vec<Meta> = Metas::find(map)
+            .ok()
             .iter()
             .flat_map(|metas| metas.slots)
             .flatten()
@@ -52,8 +52,9 @@ impl<'a> Search<'a> {
 
     /// Returns true if a freelist page accounts for the faultless tree below `root`.
     pub fn accounts_for(&self, root: u64) -> bool {
-        let mut roots = self.roots.iter();
-        roots.any(|found| found.page == root && found.freelist.is_some())
+        self.roots
+            .iter()
+            .any(|found| found.page == root && found.freelist.is_some())
     }
 
     /// Moves `start` to the best root page if its own does not hold the top-level buckets. If the
@@ -63,7 +64,7 @@ impl<'a> Search<'a> {
         let is_root = match self.roots.first() {
             Some(best) => {
                 self.roots.iter().any(|root| root.page == start.root)
-                    || roots::have_like_names(&self.catalog, start.root, best.page)
+                    || roots::have_similar_names(&self.catalog, start.root, best.page)
             }
             None => own.is_none_or(|own| own.has_only_buckets),
         };
@@ -85,8 +86,11 @@ impl<'a> Search<'a> {
         // The meta pages name the newest roots.
         let mut roots = self.roots.clone();
         roots.sort_by_key(|root| std::cmp::Reverse(root.txid));
-        let others = roots.iter().map(|root| root.page);
-        let others: Vec<_> = others.filter(|&page| page != start.root).collect();
+        let others: Vec<_> = roots
+            .iter()
+            .map(|root| root.page)
+            .filter(|&page| page != start.root)
+            .collect();
         let versions = Versions::from_roots(&self.catalog, &others, is_accounted);
         let map = self.catalog.pages.map;
         then(map.steady(|| Salvage::plan_mixture(map, start, &versions, tick)))

@@ -134,7 +134,7 @@ pub struct About<'a> {
 
 impl Log {
     /// Returns true if `element` is a record of this bucket.
-    pub(super) fn has(&self, element: &Element<'_>) -> bool {
+    pub(super) fn is_record(&self, element: &Element<'_>) -> bool {
         (self.about)(element).is_some()
     }
 }
@@ -163,12 +163,12 @@ impl Start {
         // Even without its root page, a meta page gives the page size and the extent of the data.
         let state = readable.or(states.first());
         let mut start = match (state, options.meta) {
-            (Some(state), _) => Start::at(state, open(other_slot(state.slot())).ok()),
+            (Some(state), _) => Start::from_state(state, open(other_slot(state.slot())).ok()),
             (None, Some(slot)) => return Err(OpenError::NoSuchMeta(slot).into()),
             (None, None) => Start::without_meta(map)?,
         };
         if let (None, Some(slot)) = (options.meta, start.slot) {
-            start.doubt = doubt(map, slot);
+            start.doubt = find_doubt(map, slot);
         }
         match options.root {
             Some(root) if root != start.root => {
@@ -187,7 +187,7 @@ impl Start {
     /// # Errors
     /// The file has neither a meta page nor a root page.
     fn search_root(&mut self, map: &Map) -> Result<()> {
-        self.candidates = candidates(&self.pages(map));
+        self.candidates = find_candidates(&self.pages(map));
         let has_meta = self.doubt != Some(Doubt::NoMeta);
         match self.candidates.first() {
             Some(best) => {
@@ -212,7 +212,7 @@ impl Start {
     }
 
     /// Starts from the state of a meta page.
-    fn at(state: &Snapshot, other: Option<Snapshot>) -> Start {
+    fn from_state(state: &Snapshot, other: Option<Snapshot>) -> Start {
         let (meta, pages) = (state.meta(), Pages::of(state));
         let hwm = meta.hwm.min(pages.end);
         // Pages past the high-water marks of both states were never committed.
@@ -263,19 +263,22 @@ impl Start {
     }
 
     /// Returns the elements from `low` on of a top-level bucket in the other state.
-    pub(super) fn elements_before(
+    pub(super) fn previous_elements(
         &self,
         bucket: &[u8],
         low: &[u8],
     ) -> impl Iterator<Item = Element<'_>> {
         let root = self.other.as_ref().map(Snapshot::root);
         let bucket = root.and_then(|root| root.bucket(bucket).ok()?);
-        let elements = bucket.map(|bucket| bucket.iter_from(low));
-        elements.into_iter().flatten().flatten()
+        bucket
+            .map(|bucket| bucket.iter_from(low))
+            .into_iter()
+            .flatten()
+            .flatten()
     }
 
     /// Returns the bucket at `path` in the other state.
-    pub(super) fn before(&self, path: &[Vec<u8>]) -> Option<BucketRef> {
+    pub(super) fn previous_bucket(&self, path: &[Vec<u8>]) -> Option<BucketRef> {
         let mut bucket = self.other.as_ref()?.root();
         for name in path {
             bucket = bucket.bucket(name).ok()??;
@@ -289,7 +292,7 @@ fn has_readable_root(state: &Snapshot) -> bool {
 }
 
 /// Returns the reason why the state in `slot` may not be the latest, if there is one.
-fn doubt(map: &Map, slot: u8) -> Option<Doubt> {
+fn find_doubt(map: &Map, slot: u8) -> Option<Doubt> {
     let metas = Metas::find(map).ok()?;
     let other = other_slot(slot);
     match metas.get(other) {
@@ -329,8 +332,9 @@ fn freelist_run(state: &Snapshot) -> Range<u64> {
 
 /// Returns the page size at which the most pages carry their own ID.
 pub(in crate::bolt) fn page_size(map: &Map) -> Option<u32> {
-    let sizes = (0..).map(|i| MIN_PAGE_SIZE << i);
-    let sizes = sizes.take_while(|&size| size <= MAX_PAGE_SIZE);
+    let sizes = (0..)
+        .map(|i| MIN_PAGE_SIZE << i)
+        .take_while(|&size| size <= MAX_PAGE_SIZE);
     let counted = sizes.map(|size| {
         let end = (map.len() as u64 / u64::from(size)).min(SAMPLE);
         let has_own_id = |&pgid: &u64| {
@@ -347,7 +351,7 @@ pub(in crate::bolt) fn page_size(map: &Map) -> Option<u32> {
 
 /// Returns candidate root pages, best first: trees with at least half the elements of the largest,
 /// among these the ones that a freelist accounts for, and then the ones with the fewest holes.
-fn candidates(pages: &Pages<'_>) -> Vec<Candidate> {
+fn find_candidates(pages: &Pages<'_>) -> Vec<Candidate> {
     let roots = roots::find(&Catalog::of(*pages, &|| ()), &[]);
     let candidates = roots.iter().take(MAX_CANDIDATES).map(|root| {
         let survey = Survey::of(*pages, root.page, None, &|| ());

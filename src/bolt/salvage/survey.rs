@@ -148,8 +148,10 @@ impl<'a> Survey<'a> {
 
     /// Walks the pages that replace a lost page of `bucket`.
     pub fn fill(&mut self, bucket: usize, pages: &[u64]) {
-        let found = pages.iter().filter_map(|&pgid| self.pages.page(pgid).ok());
-        let found: Vec<_> = found.collect();
+        let found: Vec<_> = pages
+            .iter()
+            .filter_map(|&pgid| self.pages.page(pgid).ok())
+            .collect();
         self.buckets[bucket].top = self.buckets[bucket].top.or(found.first().copied());
         self.walk_pages(bucket, found);
     }
@@ -162,7 +164,7 @@ impl<'a> Survey<'a> {
             self.donors.insert(header_page);
         }
         for element in elements {
-            self.element(element);
+            self.visit_element(element);
         }
         self.run();
     }
@@ -198,12 +200,12 @@ impl<'a> Survey<'a> {
                 Source::Pages(pages) => Elements::on(pages, &mut *self),
             };
             while let Some(element) = elements.next() {
-                elements.follow.element(&element);
+                elements.follow.visit_element(&element);
             }
         }
     }
 
-    fn element(&mut self, element: &Element<'a>) {
+    fn visit_element(&mut self, element: &Element<'a>) {
         self.elements += 1;
         let bucket = self.bucket;
         self.buckets[bucket].is_read = true;
@@ -303,30 +305,35 @@ impl<'a> Survey<'a> {
     /// Returns true if `page`, whose keys are in the range of `link`, probably belongs elsewhere.
     fn looks_stale(&self, link: &Link<'a>, page: Page<'a>) -> bool {
         if link.parent.is_none() {
-            return self.rejects_top(self.bucket, page.pgid());
+            return self.rejects_top_page(self.bucket, page.pgid());
         }
-        // Keys that lie between two neighbours are this bucket's, if perhaps from an older page.
+        // Keys that lie between two neighbours belong to this bucket, even on an older page.
         let is_enclosed = link.low.is_some() && link.high.is_some();
         self.versions.is_some() && !is_enclosed && !link.matches_first_key(&page)
     }
 
     fn is_freelist(&self, pgid: u64) -> bool {
         let start = pgid as usize * self.pages.page_size;
-        let header = self.pages.map.get(start..).and_then(Header::read);
-        header.is_some_and(|header| header.id == pgid && header.flags == FREELIST)
+        self.pages
+            .map
+            .get(start..)
+            .and_then(Header::read)
+            .is_some_and(|header| header.id == pgid && header.flags == FREELIST)
     }
 
     /// Returns the name of `bucket`, and then those of its nearest ancestors.
     pub fn names(&self, bucket: usize) -> Vec<&'a [u8]> {
         const NEAREST: usize = 4;
-        let buckets = std::iter::successors(Some(bucket), |&at| Some(self.buckets[at].parent));
-        let buckets = buckets.take_while(|&at| at != 0).take(NEAREST);
-        buckets.map(|at| self.buckets[at].name).collect()
+        std::iter::successors(Some(bucket), |&at| Some(self.buckets[at].parent))
+            .take_while(|&at| at != 0)
+            .take(NEAREST)
+            .map(|at| self.buckets[at].name)
+            .collect()
     }
 
-    /// Returns true if the survey watches for stale pages, and `pgid` is no page for the top of
+    /// Returns true if the survey watches for stale pages, and `pgid` cannot be the top page of
     /// `bucket`.
-    pub fn rejects_top(&self, bucket: usize, pgid: u64) -> bool {
+    pub fn rejects_top_page(&self, bucket: usize, pgid: u64) -> bool {
         let (Some(versions), Ok(page)) = (self.versions, self.pages.page(pgid)) else {
             return false;
         };
@@ -366,7 +373,7 @@ impl<'a> Follow<'a> for Survey<'a> {
         }
     }
 
-    fn leaf(&mut self, page: &Page<'a>, intact: &IntactElements) {
+    fn enter_leaf(&mut self, page: &Page<'a>, intact: &IntactElements) {
         let IntactElements::Some(indexes) = intact else {
             return;
         };

@@ -11,8 +11,9 @@ const MAX_HEIGHT: usize = 32;
 /// Returns the top page of the bucket in `element`, which may be inline, if it can be read.
 pub(in crate::bolt) fn top_page<'a>(pages: &Pages<'a>, element: &Element<'a>) -> Option<Page<'a>> {
     let pgid = element.offset / pages.page_size as u64;
-    let bucket = BucketRef::read(element, pgid).ok();
-    let bucket = bucket.filter(|_| element.is_bucket())?;
+    let bucket = BucketRef::read(element, pgid)
+        .ok()
+        .filter(|_| element.is_bucket())?;
     if bucket.is_inline() {
         inline_page(pgid, element.value, element.value_offset).ok()
     } else {
@@ -84,7 +85,7 @@ impl<'a> Items<'a> {
     /// damaged, or is not the one that the link means.
     pub fn open(&mut self, pages: &Pages<'a>, link: &Link<'a>) -> bool {
         let fits = |page: &Page<'a>| link.fits(page) && link.matches_first_key(page);
-        let page = pages.as_written(link.pgid).filter(fits);
+        let page = pages.well_formed_page(link.pgid).filter(fits);
         if let Some(page) = page {
             self.push(page, link);
         }

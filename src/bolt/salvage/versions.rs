@@ -97,8 +97,10 @@ impl<'a> Versions<'a> {
             branch.is_some_and(|branch| {
                 let links = (0..branch.count()).flat_map(|at| Link::of(branch, at));
                 let is_own = |link: &Link<'a>| {
-                    let child = self.catalog.pages.page(link.pgid);
-                    child.is_ok_and(|child| link.matches_first_key(&child))
+                    self.catalog
+                        .pages
+                        .page(link.pgid)
+                        .is_ok_and(|child| link.matches_first_key(&child))
                 };
                 links.filter(is_own).all(|link| is_unused(link.pgid))
             })
@@ -107,8 +109,8 @@ impl<'a> Versions<'a> {
             .catalog
             .iter()
             .filter(|(_, tree)| tree.elements > least);
-        let unused = large.filter(|&(pgid, _)| is_unused(pgid) && is_apart(pgid));
-        unused
+        large
+            .filter(|&(pgid, _)| is_unused(pgid) && is_apart(pgid))
             .max_by_key(|(_, tree)| tree.elements)
             .map(|(pgid, _)| pgid)
     }
@@ -116,10 +118,10 @@ impl<'a> Versions<'a> {
     /// Returns the first of `versions` that another one confirms, or else the largest.
     pub fn best(&self, versions: &[Page<'a>]) -> Option<Page<'a>> {
         let is_confirmed = |top: &&Page<'a>| {
-            let mut others = versions
+            versions
                 .iter()
-                .filter(|other| other.offset() != top.offset());
-            others.any(|other| self.share_a_key(**top, *other))
+                .filter(|other| other.offset() != top.offset())
+                .any(|other| self.share_a_key(**top, *other))
         };
         let largest = || versions.iter().rev().max_by_key(|top| self.size(top));
         versions.iter().find(is_confirmed).or_else(largest).copied()
@@ -130,9 +132,10 @@ impl<'a> Versions<'a> {
     }
 
     fn size(&self, top: &Page<'a>) -> u64 {
-        let subtree = self.catalog.get(top.pgid());
-        let subtree = subtree.filter(|_| !self.is_inline(top));
-        subtree.map_or(top.count() as u64, |subtree| subtree.elements)
+        self.catalog
+            .get(top.pgid())
+            .filter(|_| !self.is_inline(top))
+            .map_or(top.count() as u64, |subtree| subtree.elements)
     }
 
     /// Returns true if some branch page has `top` as its child.
@@ -153,8 +156,10 @@ impl<'a> Versions<'a> {
     fn share_a_key(&self, a: Page<'a>, b: Page<'a>) -> bool {
         let is_in = |from: Page<'a>, other: Page<'a>| {
             let step = from.count().div_ceil(SAMPLE).max(1);
-            let mut keys = (0..from.count()).step_by(step).flat_map(|at| from.key(at));
-            keys.any(|key| mentions(&self.catalog.pages, other, key))
+            (0..from.count())
+                .step_by(step)
+                .flat_map(|at| from.key(at))
+                .any(|key| mentions(&self.catalog.pages, other, key))
         };
         is_in(a, b) || is_in(b, a)
     }
@@ -162,7 +167,7 @@ impl<'a> Versions<'a> {
     /// Collects older content for `hole`, a link in the bucket with the top page `own`: from the
     /// bucket's `others` versions, or else from pages that start with the key of the link.
     /// `is_unused` rules out pages that have a place in the result.
-    pub fn older(
+    pub fn collect_older(
         &self,
         hole: &Link<'a>,
         own: Page<'a>,
@@ -172,27 +177,29 @@ impl<'a> Versions<'a> {
         let mut older = Older::default();
         for &top in others {
             if !older.is_complete && self.share_a_key(own, top) {
-                self.collect(top, hole, is_unused, &mut older);
+                self.collect_below(top, hole, is_unused, &mut older);
             }
         }
-        let pages = hole
+        let mut pages: Vec<_> = hole
             .branch_key()
-            .and_then(|key| self.starting_with.get(key));
-        let pages = pages.filter(|_| !older.is_complete).into_iter().flatten();
-        let pages = pages.filter(|&&pgid| is_unused(pgid)).take(MAX_VERSIONS);
-        let mut pages: Vec<_> = pages
+            .and_then(|key| self.starting_with.get(key))
+            .filter(|_| !older.is_complete)
+            .into_iter()
+            .flatten()
+            .filter(|&&pgid| is_unused(pgid))
+            .take(MAX_VERSIONS)
             .flat_map(|&pgid| self.catalog.pages.page(pgid))
             .collect();
         pages.sort_by_key(|top| std::cmp::Reverse(self.size(top)));
         for top in pages {
-            self.collect(top, hole, is_unused, &mut older);
+            self.collect_below(top, hole, is_unused, &mut older);
         }
         older
     }
 
     /// Adds the elements below `top` that lie in the range of `hole`, unless `older` has their
     /// keys.
-    fn collect(
+    fn collect_below(
         &self,
         top: Page<'a>,
         hole: &Link<'a>,
@@ -202,7 +209,8 @@ impl<'a> Versions<'a> {
         if top.is_leaf() && !self.is_inline(&top) && !is_unused(top.pgid()) {
             return;
         }
-        let (mut items, mut opened) = (Items::of(Some(top)), HashSet::new());
+        let mut items = Items::of(Some(top));
+        let mut opened = HashSet::new();
         let mut is_complete = true;
         while let Some(item) = items.pop() {
             match item {

@@ -99,7 +99,7 @@ pub trait Follow<'a> {
     fn follow(&mut self, link: Link<'a>, pages: &mut Vec<Page<'a>>);
 
     /// Called when a leaf page is entered. Some of its elements may be corrupted.
-    fn leaf(&mut self, _page: &Page<'a>, _sound: &IntactElements) {}
+    fn enter_leaf(&mut self, _page: &Page<'a>, _intact: &IntactElements) {}
 }
 
 impl<'a, F: Follow<'a>> Follow<'a> for &mut F {
@@ -107,8 +107,8 @@ impl<'a, F: Follow<'a>> Follow<'a> for &mut F {
         (**self).follow(link, pages);
     }
 
-    fn leaf(&mut self, page: &Page<'a>, intact: &IntactElements) {
-        (**self).leaf(page, intact);
+    fn enter_leaf(&mut self, page: &Page<'a>, intact: &IntactElements) {
+        (**self).enter_leaf(page, intact);
     }
 }
 
@@ -158,7 +158,7 @@ impl<'a, F: Follow<'a>> Elements<'a, F> {
                 IntactElements::All
             };
             if page.is_leaf() {
-                self.follow.leaf(&page, &intact);
+                self.follow.enter_leaf(&page, &intact);
             }
             self.stack.push(Frame {
                 page,
@@ -177,8 +177,8 @@ impl<'a, F: Follow<'a>> Iterator for Elements<'a, F> {
     fn next(&mut self) -> Option<Element<'a>> {
         loop {
             let frame = self.stack.last_mut()?;
-            let place = frame.next;
-            let Some(index) = frame.intact.index(&frame.page, place) else {
+            let position = frame.next;
+            let Some(index) = frame.intact.index(&frame.page, position) else {
                 self.stack.pop();
                 continue;
             };

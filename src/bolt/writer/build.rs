@@ -55,15 +55,15 @@ pub(super) struct Builder<'a> {
 
 impl<'a> Builder<'a> {
     pub fn new(page_size: usize) -> Builder<'a> {
-        Builder::of(Level::new(page_size, page_size))
+        Builder::from_leaves(Level::new(page_size, page_size))
     }
 
     /// Creates a builder that minimises pages, and fills each up to `fill_bytes` (at least half).
     pub fn packed(page_size: usize, fill_bytes: usize) -> Builder<'a> {
-        Builder::of(Level::dense(page_size, fill_bytes))
+        Builder::from_leaves(Level::dense(page_size, fill_bytes))
     }
 
-    fn of(leaves: Level<Item<'a>>) -> Builder<'a> {
+    fn from_leaves(leaves: Level<Item<'a>>) -> Builder<'a> {
         Builder {
             leaves,
             branches: Vec::new(),
@@ -74,15 +74,15 @@ impl<'a> Builder<'a> {
     }
 
     /// Feeds an element. `from` is the page it comes from, for messages.
-    pub fn item(&mut self, tx: &mut Transaction<'a>, item: Item<'a>, from: u64) -> Result<()> {
+    pub fn push_item(&mut self, tx: &mut Transaction<'a>, item: Item<'a>, from: u64) -> Result<()> {
         self.verify_ascending(&item.key, from)?;
         self.has_bucket |= item.flags & BUCKET_FLAG != 0;
         self.leaves.push(item);
-        self.settle(tx, 0)
+        self.write_full_pages(tx, 0)
     }
 
     /// Feeds an element of the old tree as it is.
-    pub fn element(
+    pub fn push_element(
         &mut self,
         tx: &mut Transaction<'a>,
         element: Element<'a>,
@@ -91,7 +91,7 @@ impl<'a> Builder<'a> {
         if element.is_bucket() {
             tx.keep_bucket(&element)?;
         }
-        self.item(tx, element.into(), from)
+        self.push_item(tx, element.into(), from)
     }
 
     /// Verifies that keys ascend. Lookups would otherwise miss elements.
@@ -105,7 +105,7 @@ impl<'a> Builder<'a> {
     }
 
     /// Feeds a subtree of the old tree whose leaves are `level` levels below `child`.
-    pub fn subtree(
+    pub fn push_subtree(
         &mut self,
         tx: &mut Transaction<'a>,
         mut level: usize,
@@ -176,7 +176,7 @@ impl<'a> Builder<'a> {
             self.verify_ascending(child.key, child.pgid)?;
             tx.keep(&child);
         }
-        self.entry(tx, level + 1, entry)
+        self.push_entry(tx, level + 1, entry)
     }
 
     /// Frees an old page, which has been validated, and feeds its content.
@@ -184,7 +184,7 @@ impl<'a> Builder<'a> {
         tx.release(page)?;
         if page.is_leaf() {
             for index in 0..page.count() {
-                self.element(tx, page.leaf(index)?, page.pgid())?;
+                self.push_element(tx, page.leaf(index)?, page.pgid())?;
             }
             return Ok(());
         }
@@ -193,7 +193,7 @@ impl<'a> Builder<'a> {
         }
         self.depth += 1;
         for child in tx.children(page, None)? {
-            self.subtree(tx, level.saturating_sub(1), child)?;
+            self.push_subtree(tx, level.saturating_sub(1), child)?;
         }
         self.depth -= 1;
         Ok(())
@@ -234,7 +234,7 @@ impl<'a> Builder<'a> {
             None => self.take_back(tx, above - 1, left)?,
         }
         for item in items {
-            self.item(tx, item, left)?;
+            self.push_item(tx, item, left)?;
         }
         for entry in entries {
             self.link(tx, level - 1, entry, None)?;
@@ -307,29 +307,34 @@ impl<'a> Builder<'a> {
     }
 
     /// Adds an entry to a branch level.
-    fn entry(&mut self, tx: &mut Transaction<'a>, level: usize, entry: Entry<'a>) -> Result<()> {
+    fn push_entry(
+        &mut self,
+        tx: &mut Transaction<'a>,
+        level: usize,
+        entry: Entry<'a>,
+    ) -> Result<()> {
         while self.branches.len() < level {
             self.branches.push(self.leaves.empty_like());
         }
         self.branches[level - 1].push(entry);
-        self.settle(tx, level)
+        self.write_full_pages(tx, level)
     }
 
     /// Writes the pages that are full at `level`, and those that fill up above it.
-    fn settle(&mut self, tx: &mut Transaction<'a>, level: usize) -> Result<()> {
+    fn write_full_pages(&mut self, tx: &mut Transaction<'a>, level: usize) -> Result<()> {
         loop {
             let entry = if level == 0 {
-                match self.leaves.cut() {
+                match self.leaves.split_page() {
                     Some(items) => tx.write_leaf(items)?,
                     None => return Ok(()),
                 }
             } else {
-                match self.branches[level - 1].cut() {
+                match self.branches[level - 1].split_page() {
                     Some(entries) => tx.write_branch(entries)?,
                     None => return Ok(()),
                 }
             };
-            self.entry(tx, level + 1, entry)?;
+            self.push_entry(tx, level + 1, entry)?;
         }
     }
 
@@ -346,7 +351,7 @@ impl<'a> Builder<'a> {
             }
         }
         for entry in written {
-            self.entry(tx, level + 1, entry)?;
+            self.push_entry(tx, level + 1, entry)?;
         }
         Ok(())
     }

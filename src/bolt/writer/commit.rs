@@ -14,7 +14,7 @@ mod new_freelist;
 
 use super::merge::merge;
 use super::sink::{Sink, Written};
-use super::transaction::{Extents, Transaction, extent};
+use super::transaction::{Extents, Transaction, freeable_pages};
 use super::truncation_probe::TruncationProbe;
 use super::verify::verify;
 use super::{CommitError, CommitOptions, Committed, Stats};
@@ -53,7 +53,10 @@ pub fn commit<'a>(
         prior,
         options,
     };
-    if options.free.is_some_and(|free| !free.is_of(base.meta())) {
+    if options
+        .free
+        .is_some_and(|free| !free.applies_to(base.meta()))
+    {
         let text = "the proof of free pages is of another state".to_owned();
         return Err(Error::Contradiction(text).into());
     }
@@ -66,7 +69,7 @@ pub fn commit<'a>(
     let probe = TruncationProbe::of_base(base, |page| {
         allocator.available().contains(page) || live.iter().any(|pages| pages.contains(page))
     });
-    if let Some(changed) = commit.lost_since(losses) {
+    if let Some(changed) = commit.loss_error_since(losses) {
         return Err(changed);
     }
     // 2. to 4. Build and write the pages, make them durable.
@@ -75,7 +78,7 @@ pub fn commit<'a>(
         .map_err(CommitError::from)
         .and_then(|mut prepared| {
             prepared.probes.extend(probe);
-            commit.verify_not_cut(&prepared.probes, prepared.len)?;
+            commit.verify_not_truncated(&prepared.probes, prepared.len)?;
             if let Some(before_meta) = options.before_meta {
                 before_meta(&prepared.meta)?;
             }
@@ -83,18 +86,19 @@ pub fn commit<'a>(
         });
     let prepared = prepared.map_err(|e| {
         // If bytes were lost, report that as the cause of any other error.
-        let lost = commit.lost_since(losses);
-        let lost = lost.or_else(|| commit.verify_not_cut(probe.as_slice(), 0).err());
+        let lost = commit
+            .loss_error_since(losses)
+            .or_else(|| commit.verify_not_truncated(probe.as_slice(), 0).err());
         commit.remove_appended(old_len);
         lost.unwrap_or(e)
     })?;
-    if let Some(changed) = commit.lost_since(losses) {
+    if let Some(changed) = commit.loss_error_since(losses) {
         commit.remove_appended(old_len);
         return Err(changed);
     }
     // 5. Writing the meta page is the commit point.
     match commit.write_meta(&prepared, slot) {
-        Ok(()) => Ok(commit.committed(prepared, slot)),
+        Ok(()) => Ok(commit.to_committed(prepared, slot)),
         Err(why) => Err(CommitError::Unknown {
             why,
             shows: commit
@@ -138,7 +142,7 @@ struct Prepared {
 
 impl<'a> Commit<'a, '_> {
     /// Returns the meta pages that the file is expected to have.
-    fn metas(&self) -> [Option<Meta>; 2] {
+    fn expected_metas(&self) -> [Option<Meta>; 2] {
         match self.prior {
             Some(prior) => prior.metas,
             None => [self.base.metas().get(0), self.base.metas().get(1)],
@@ -161,20 +165,21 @@ impl<'a> Commit<'a, '_> {
     }
 
     fn size(&self) -> Result<u64> {
-        let size = self.disk.size();
-        size.map_err(|e| Error::io("read the length of the file", e))
+        self.disk
+            .size()
+            .map_err(|e| Error::io("read the length of the file", e))
     }
 
     /// Verifies that the file was not modified or truncated. Returns its length in bytes.
     fn verify_unchanged(&self) -> Result<u64, CommitError> {
         let size = self.size()?;
         let prior = self.prior.and_then(|prior| prior.meta.bytes_in_use());
-        let least = self.base.file_len().max(prior.unwrap_or(0));
-        if size < least {
-            let what = format!("it had {least} bytes and has {size}");
+        let min_len = self.base.file_len().max(prior.unwrap_or(0));
+        if size < min_len {
+            let what = format!("it had {min_len} bytes and has {size}");
             return Err(CommitError::Changed { what });
         }
-        let (expected, found) = (self.metas(), self.read_metas()?);
+        let (expected, found) = (self.expected_metas(), self.read_metas()?);
         if expected != found {
             let show = |metas| match current_txid(metas) {
                 Some(txid) => format!("transaction {txid}"),
@@ -188,7 +193,7 @@ impl<'a> Commit<'a, '_> {
 
     /// Returns an error if the base has lost bytes since the loss count was `losses`. Earlier
     /// losses count as corruption, which does not prevent a commit, unless the file was truncated.
-    fn lost_since(&self, losses: usize) -> Option<CommitError> {
+    fn loss_error_since(&self, losses: usize) -> Option<CommitError> {
         let map = self.base.map();
         let lost = map.has_lost_since(losses);
         match map.cut() {
@@ -200,7 +205,11 @@ impl<'a> Commit<'a, '_> {
     }
 
     /// Verifies that the file was not truncated since `probes` were read, and has `len` bytes.
-    fn verify_not_cut(&self, probes: &[TruncationProbe], len: u64) -> Result<(), CommitError> {
+    fn verify_not_truncated(
+        &self,
+        probes: &[TruncationProbe],
+        len: u64,
+    ) -> Result<(), CommitError> {
         let mut cut = self.size()? < len;
         for probe in probes {
             cut |= !probe.is_intact(self.disk)?;
@@ -217,8 +226,8 @@ impl<'a> Commit<'a, '_> {
     /// Removes the appended pages. Nothing refers to them, so a failure only costs space. A file
     /// that another program truncated keeps its length.
     fn remove_appended(&self, old_len: u64) {
-        let is_ours = self.base.map().cut().is_none();
-        if is_ours && self.disk.size().is_ok_and(|size| size > old_len) {
+        let is_untruncated = self.base.map().cut().is_none();
+        if is_untruncated && self.disk.size().is_ok_and(|size| size > old_len) {
             let _ = self.disk.set_len(old_len);
         }
     }
@@ -232,11 +241,8 @@ impl<'a> Commit<'a, '_> {
     /// must not map to the slot of the state to be kept. In a copy made by `Tx.WriteTo`, this
     /// requires a step of two.
     fn next_transaction(&self) -> Result<(u64, u8)> {
-        let last = current_txid(&self.metas()).unwrap_or(self.base.meta().txid);
-        let step = |n: u64| {
-            let next = last.checked_add(n);
-            next.ok_or(Error::Limit(Limit::Transactions))
-        };
+        let last = current_txid(&self.expected_metas()).unwrap_or(self.base.meta().txid);
+        let step = |n: u64| last.checked_add(n).ok_or(Error::Limit(Limit::Transactions));
         let slot = |txid: u64| (txid % 2) as u8;
         let mut txid = step(1)?;
         if slot(txid) == self.live_slot() {
@@ -257,8 +263,8 @@ impl<'a> Commit<'a, '_> {
                 // bbolt counts the IDs before it removes the freelist's own pages, and allocates
                 // room for one more.
                 let used = freelist::size(ids.len());
-                let most = freelist::size(ids.len().saturating_add(claimed)) + 1;
-                extent(run, used, most, self.base.page_size())
+                let max_size = freelist::size(ids.len().saturating_add(claimed)) + 1;
+                freeable_pages(run, used, max_size, self.base.page_size())
             }
         };
         (header.flags == FREELIST).then_some((pgid, pages))
@@ -329,8 +335,8 @@ impl<'a> Commit<'a, '_> {
         let mut listed = None;
         let (freelist, pages_unlisted) = match self.free_pages(&tx) {
             Some(mut free) => {
-                let pgid = tx.sink.freelist(&mut free)?;
-                let unlisted = self.unlisted(&tx, &free);
+                let pgid = tx.sink.write_freelist(&mut free)?;
+                let unlisted = self.count_unlisted(&tx, &free);
                 if self.options.free.is_some() {
                     listed = Some(free);
                 }
@@ -390,14 +396,14 @@ impl<'a> Commit<'a, '_> {
             .write_all_at(&page, offset)
             .map_err(|e| Error::io(format!("write meta page {slot}"), e))?;
         sync(self.disk, "the meta page")?;
-        match self.verify_not_cut(&prepared.probes, prepared.len) {
+        match self.verify_not_truncated(&prepared.probes, prepared.len) {
             Ok(()) => Ok(()),
             Err(CommitError::NotCommitted(why)) => Err(why),
             Err(_) => Err(Error::lost()),
         }
     }
 
-    fn committed(&self, prepared: Prepared, slot: u8) -> Committed {
+    fn to_committed(&self, prepared: Prepared, slot: u8) -> Committed {
         let Prepared {
             meta,
             stats,
@@ -406,7 +412,7 @@ impl<'a> Commit<'a, '_> {
             free,
             ..
         } = prepared;
-        let mut metas = self.metas();
+        let mut metas = self.expected_metas();
         if let Some(place) = metas.get_mut(usize::from(slot)) {
             *place = Some(meta);
         }

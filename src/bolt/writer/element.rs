@@ -51,7 +51,7 @@ pub(super) fn element_headers(items: &[Item<'_>]) -> impl Iterator<Item = [u8; H
     items.iter().map(move |item| {
         let mut header = [0; HEADER];
         let (ksize, vsize) = (item.key.len(), item.value.len());
-        // `header` has already rejected sizes that do not fit.
+        // `Sink::write_header` has already rejected sizes that do not fit.
         for (at, n) in [item.flags, pos as u32, ksize as u32, vsize as u32]
             .into_iter()
             .enumerate()

@@ -7,10 +7,10 @@ use crate::bolt::page::{HEADER, MAX_COUNT};
 
 /// Content larger than this many pages keeps a leaf of its own, and is never copied for the sake
 /// of a small neighbour.
-pub(super) const LARGE: usize = 8;
+pub(super) const LARGE_PAGES: usize = 8;
 
 /// Maximum length in pages to which a leaf is extended to waste less of its last page.
-const SHARED: usize = 8;
+const MAX_SHARED_PAGES: usize = 8;
 
 /// One element of a page.
 pub(super) trait Piece {
@@ -71,7 +71,7 @@ impl<T: Piece> Level<T> {
     /// Returns true if more than an eighth of a multi-page leaf would stay empty.
     fn is_wasteful(&self) -> bool {
         let pages = self.limit / self.page_size;
-        (2..SHARED).contains(&pages) && (self.limit - self.head_size) * 8 > self.limit
+        (2..MAX_SHARED_PAGES).contains(&pages) && (self.limit - self.head_size) * 8 > self.limit
     }
 
     pub fn is_empty(&self) -> bool {
@@ -108,7 +108,7 @@ impl<T: Piece> Level<T> {
     }
 
     fn is_large(&self, size: usize) -> bool {
-        size > LARGE * self.page_size
+        size > LARGE_PAGES * self.page_size
     }
 
     /// Returns true if `head` has room for a piece of this size.
@@ -122,7 +122,7 @@ impl<T: Piece> Level<T> {
         }
         self.head_size + size <= self.limit
             || self.is_too_small(count, self.head_size)
-            || (self.is_dense && size <= SHARED * self.page_size && self.is_wasteful())
+            || (self.is_dense && size <= MAX_SHARED_PAGES * self.page_size && self.is_wasteful())
     }
 
     pub fn push(&mut self, piece: T) {
@@ -140,7 +140,7 @@ impl<T: Piece> Level<T> {
     }
 
     /// Splits off the next page, if enough content remains after it.
-    pub fn cut(&mut self) -> Option<Vec<T>> {
+    pub fn split_page(&mut self) -> Option<Vec<T>> {
         if self.rest.is_empty() || self.is_too_small(self.rest.len(), self.rest_size) {
             return None;
         }
@@ -243,7 +243,7 @@ mod tests {
         let mut pages = Vec::new();
         for &piece in all {
             level.push(piece);
-            while let Some(page) = level.cut() {
+            while let Some(page) = level.split_page() {
                 assert!(!level.is_underfull(), "too little is left behind {page:?}");
                 pages.push(page);
             }
@@ -284,7 +284,7 @@ mod tests {
                 assert!(fits, "{last:?} does not fit in {page:?}");
                 if page
                     .iter()
-                    .any(|p| HEADER + p.size > LARGE * page_size + HEADER)
+                    .any(|p| HEADER + p.size > LARGE_PAGES * page_size + HEADER)
                 {
                     assert_eq!(page.len(), 1, "large, and not alone: {page:?}");
                 }

@@ -68,14 +68,14 @@ impl Measure {
     /// Adds a key and a value of these lengths in bytes.
     pub fn add_key(&mut self, key: usize, value: usize) {
         self.leaves.push(Leaf { key, value });
-        while let Some(items) = self.leaves.cut() {
-            self.leaf_page(&items);
+        while let Some(items) = self.leaves.split_page() {
+            self.count_leaf(&items);
         }
     }
 
-    fn leaf_page(&mut self, items: &[Leaf]) {
+    fn count_leaf(&mut self, items: &[Leaf]) {
         self.count_page(items);
-        self.entry(0, Branch(items.first().map_or(0, |item| item.key)));
+        self.push_entry(0, Branch(items.first().map_or(0, |item| item.key)));
     }
 
     fn count_page<T: Piece>(&mut self, pieces: &[T]) {
@@ -84,7 +84,7 @@ impl Measure {
     }
 
     /// Adds an entry to a branch level (0 is just above the leaves), and propagates splits upwards.
-    fn entry(&mut self, level: usize, entry: Branch) {
+    fn push_entry(&mut self, level: usize, entry: Branch) {
         let (mut level, mut entries) = (level, vec![entry]);
         while !entries.is_empty() {
             if self.branches.len() == level {
@@ -93,7 +93,7 @@ impl Measure {
             let mut above = Vec::new();
             for entry in entries {
                 self.branches[level].push(entry);
-                while let Some(full) = self.branches[level].cut() {
+                while let Some(full) = self.branches[level].split_page() {
                     self.count_page(&full);
                     above.extend(full.into_iter().next());
                 }
@@ -111,7 +111,7 @@ impl Measure {
             return Measured { pages: 0, value };
         }
         for items in self.leaves.flush() {
-            self.leaf_page(&items);
+            self.count_leaf(&items);
         }
         let mut level = 0;
         while level < self.branches.len() {
@@ -123,7 +123,7 @@ impl Measure {
             for entries in entries.flush() {
                 self.count_page(&entries);
                 if let Some(first) = entries.into_iter().next() {
-                    self.entry(level + 1, first);
+                    self.push_entry(level + 1, first);
                 }
             }
             level += 1;

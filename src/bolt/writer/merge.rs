@@ -6,7 +6,7 @@
 
 use super::build::{Builder, Built};
 use super::element::{Child, Item};
-use super::transaction::{Transaction, misplaced};
+use super::transaction::{Transaction, contradiction};
 use crate::bolt::bucket::{BUCKET_HEADER, BucketRef};
 use crate::bolt::edit::{BucketEdit, Edit, Edits, Source};
 use crate::bolt::error::{Damage, Error, Result};
@@ -48,7 +48,7 @@ impl<'a> Lookahead<'a> {
     }
 
     /// Compares the next edit's key with `key`. The end of the edits sorts after every key.
-    fn cmp(&self, key: &[u8]) -> Ordering {
+    fn compare_next(&self, key: &[u8]) -> Ordering {
         match &self.next {
             Some((next, _)) => next[..].cmp(key),
             None => Ordering::Greater,
@@ -56,8 +56,8 @@ impl<'a> Lookahead<'a> {
     }
 
     /// Returns true if the next edit's key is below `bound`.
-    fn below(&self, bound: Option<&[u8]>) -> bool {
-        self.next.is_some() && bound.is_none_or(|bound| self.cmp(bound) == Ordering::Less)
+    fn is_next_below(&self, bound: Option<&[u8]>) -> bool {
+        self.next.is_some() && bound.is_none_or(|bound| self.compare_next(bound) == Ordering::Less)
     }
 
     fn take(&mut self) -> Result<Option<(Cow<'a, [u8]>, Edit<'a>)>> {
@@ -65,7 +65,7 @@ impl<'a> Lookahead<'a> {
             return Ok(None);
         };
         self.next = self.edits.next().transpose()?;
-        if self.cmp(&key) != Ordering::Greater {
+        if self.compare_next(&key) != Ordering::Greater {
             let text = format!("\"{}\" is not in the order of keys", key.escape_ascii());
             return Err(Error::Contradiction(text));
         }
@@ -136,7 +136,7 @@ pub(super) fn merge<'a>(tx: &mut Transaction<'a>, edits: Edits<'a>) -> Result<u6
                 frame = parent;
                 let value = Cow::Owned(built.into_value(sequence));
                 let item = Item { flags, key, value };
-                frame.builder.item(tx, item, at)?;
+                frame.builder.push_item(tx, item, at)?;
             }
             (_, _, Built::Paged(root)) => return Ok(root),
             (_, _, Built::Inline(_)) => unreachable!("the root bucket is never inline"),
@@ -199,6 +199,7 @@ impl<'a> Frame<'a> {
         tx.release(&page)?;
         self.at = page.pgid();
         self.path.push(if page.is_leaf() {
+            // `None`, for no lower bound, is less than any key.
             if page.count() > 0 && low > Some(page.key(0)?) {
                 return Err(Error::page(page.pgid(), Damage::Unsorted { index: 0 }));
             }
@@ -254,7 +255,7 @@ impl<'a> Frame<'a> {
             return Ok(Passed::Unchanged);
         };
         if *next == page.count() {
-            if self.edits.below(*bound) {
+            if self.edits.is_next_below(*bound) {
                 return Ok(Passed::Change(None));
             }
             self.path.pop();
@@ -268,7 +269,7 @@ impl<'a> Frame<'a> {
             let damage = Damage::Unsorted { index: *next };
             return Err(Error::page(page.pgid(), damage));
         }
-        let order = self.edits.cmp(element.key);
+        let order = self.edits.compare_next(element.key);
         if order == Ordering::Less {
             return Ok(Passed::Change(None));
         }
@@ -278,7 +279,7 @@ impl<'a> Frame<'a> {
             return Ok(Passed::Change(Some(element)));
         }
         let from = page.pgid();
-        self.builder.element(tx, element, from)?;
+        self.builder.push_element(tx, element, from)?;
         Ok(Passed::Unchanged)
     }
 
@@ -301,8 +302,8 @@ impl<'a> Frame<'a> {
         *next += 1;
         let bound = children.get(*next).map(|next| next.key).or(*bound);
         let below = level.saturating_sub(1);
-        if !self.edits.below(bound) {
-            return self.builder.subtree(tx, below, child);
+        if !self.edits.is_next_below(bound) {
+            return self.builder.push_subtree(tx, below, child);
         }
         let (page, low) = match child.page {
             Some(page) => (page, None),
@@ -344,17 +345,18 @@ impl<'a> Frame<'a> {
                     tx.stats.keys_added += 1;
                 }
                 let flags = 0;
-                self.builder.item(tx, Item { flags, key, value }, self.at)?;
+                self.builder
+                    .push_item(tx, Item { flags, key, value }, self.at)?;
             }
             Edit::Bucket(edit) => {
                 verify_limits(&key, BUCKET_HEADER + HEADER, LongKey::Accept)?;
-                return self.bucket(tx, key, edit, existing);
+                return self.apply_bucket_edit(tx, key, edit, existing);
             }
         }
         Ok(None)
     }
 
-    fn bucket(
+    fn apply_bucket_edit(
         &mut self,
         tx: &mut Transaction<'a>,
         key: Cow<'a, [u8]>,
@@ -366,15 +368,15 @@ impl<'a> Frame<'a> {
         let old = match edit.source {
             Source::Existing => {
                 let bucket = existing.filter(Element::is_bucket);
-                Some(bucket.ok_or_else(|| misplaced(&key, "not there to be changed"))?)
+                Some(bucket.ok_or_else(|| contradiction(&key, "not there to be changed"))?)
             }
             Source::New => None,
             Source::Moved(element) => {
                 if !element.is_bucket() || !tx.moved.contains(&element.offset) {
-                    return Err(misplaced(&key, "taken from elsewhere unannounced"));
+                    return Err(contradiction(&key, "taken from elsewhere unannounced"));
                 }
                 if !tx.placed.insert(element.offset) {
-                    return Err(misplaced(&key, "moved to two places"));
+                    return Err(contradiction(&key, "moved to two places"));
                 }
                 Some(element)
             }
@@ -387,8 +389,9 @@ impl<'a> Frame<'a> {
                 None => tx.stats.buckets_added += 1,
             }
         }
-        let at = old.map(|e| BucketRef::read(&e, base.pgid_at(e.offset)));
-        let at = at.transpose()?;
+        let at = old
+            .map(|e| BucketRef::read(&e, base.pgid_at(e.offset)))
+            .transpose()?;
         let sequence = edit.sequence.or(at.map(|at| at.sequence)).unwrap_or(0);
         let flags = old.map_or(BUCKET_FLAG, |e| e.flags);
         let edits = Lookahead::new(edit.edits)?;
@@ -399,7 +402,8 @@ impl<'a> Frame<'a> {
             if at.is_some_and(|at| at.sequence != sequence) {
                 value.to_mut()[8..BUCKET_HEADER].copy_from_slice(&sequence.to_le_bytes());
             }
-            self.builder.item(tx, Item { flags, key, value }, self.at)?;
+            self.builder
+                .push_item(tx, Item { flags, key, value }, self.at)?;
             return Ok(None);
         }
         let mut frame = Frame::new(tx, Some((key, flags)), sequence, edits);

@@ -5,7 +5,7 @@
 //! assumes nothing that it can verify by reading the pages.
 
 use super::element::Child;
-use super::level::LARGE;
+use super::level::LARGE_PAGES;
 use super::transaction::Transaction;
 use crate::bolt::error::{Damage, Error, Result};
 use crate::bolt::page::{self, Page};
@@ -40,8 +40,8 @@ impl<'a> Transaction<'a> {
             let fits = match child.key.cmp(claimed) {
                 Ordering::Equal => true,
                 Ordering::Greater => {
-                    let mut next = (index + 1..page.count()).map(|next| page.key(next));
-                    next.next().transpose()?.is_none_or(|next| child.key < next)
+                    let is_last = index + 1 == page.count();
+                    is_last || child.key < page.key(index + 1)?
                 }
                 Ordering::Less => {
                     low.is_none_or(|low| low <= child.key) && self.is_right_of(&children, child.key)
@@ -57,13 +57,13 @@ impl<'a> Transaction<'a> {
 
     /// Returns true if every key below `children` is known to be lower than `key`.
     fn is_right_of(&self, children: &[Child<'a>], key: &[u8]) -> bool {
-        let mut budget = BUDGET;
+        let mut budget = MAX_EDGE_PAGES;
         let last = children.iter().rev().map(|child| match child.page {
-            Some(page) => self.edge(page, Edge::Last, &mut budget, 0),
-            None => Found::Unknown,
+            Some(page) => self.find_edge_key(page, Edge::Last, &mut budget, 0),
+            None => EdgeKey::Unknown,
         });
-        match last.into_iter().find(|last| !matches!(last, Found::None)) {
-            Some(Found::Key(last)) => last < key,
+        match last.into_iter().find(|last| !matches!(last, EdgeKey::None)) {
+            Some(EdgeKey::Key(last)) => last < key,
             Some(_) => false,
             None => true,
         }
@@ -71,19 +71,25 @@ impl<'a> Transaction<'a> {
 
     /// Returns the first key below `page`, if there is a readable one.
     fn first_key(&self, page: Page<'a>) -> Option<&'a [u8]> {
-        let mut budget = BUDGET;
-        self.edge(page, Edge::First, &mut budget, 0).key()
+        let mut budget = MAX_EDGE_PAGES;
+        self.find_edge_key(page, Edge::First, &mut budget, 0).key()
     }
 
     /// Finds the first or last key below `page`, which is `depth` levels below the start of the
     /// search.
-    fn edge(&self, page: Page<'a>, edge: Edge, budget: &mut u32, depth: usize) -> Found<'a> {
+    fn find_edge_key(
+        &self,
+        page: Page<'a>,
+        edge: Edge,
+        budget: &mut u32,
+        depth: usize,
+    ) -> EdgeKey<'a> {
         if *budget == 0 || depth > MAX_LEVELS {
-            return Found::Unknown;
+            return EdgeKey::Unknown;
         }
         *budget -= 1;
         if matches!(edge, Edge::Last) && page.verify_count().is_err() {
-            return Found::Unknown;
+            return EdgeKey::Unknown;
         }
         for n in 0..page.count() {
             let index = match edge {
@@ -91,21 +97,21 @@ impl<'a> Transaction<'a> {
                 Edge::Last => page.count() - 1 - n,
             };
             let found = if page.is_leaf() {
-                page.key(index).map_or(Found::Unknown, Found::Key)
+                page.key(index).map_or(EdgeKey::Unknown, EdgeKey::Key)
             } else {
                 match page
                     .child(index)
                     .and_then(|child| self.base().page(child.pgid))
                 {
-                    Ok(child) => self.edge(child, edge, budget, depth + 1),
-                    Err(_) => Found::Unknown,
+                    Ok(child) => self.find_edge_key(child, edge, budget, depth + 1),
+                    Err(_) => EdgeKey::Unknown,
                 }
             };
-            if !matches!(found, Found::None) {
+            if !matches!(found, EdgeKey::None) {
                 return found;
             }
         }
-        Found::None
+        EdgeKey::None
     }
 
     /// Returns the height of `page` above the leaves, following the first readable children.
@@ -131,11 +137,12 @@ impl<'a> Transaction<'a> {
     /// before.
     pub fn is_sound(&self, page: &Page<'a>) -> bool {
         let is_new = |pgid| !self.freed().contains(pgid);
-        let are_new = |child: Result<page::Child<'_>>| child.is_ok_and(|child| is_new(child.pgid));
+        let is_new_child =
+            |child: Result<page::Child<'_>>| child.is_ok_and(|child| is_new(child.pgid));
         page.used().is_ok()
             && page.verify_order().is_ok()
             && is_new(page.pgid())
-            && (page.is_leaf() || (0..page.count()).all(|i| are_new(page.child(i))))
+            && (page.is_leaf() || (0..page.count()).all(|i| is_new_child(page.child(i))))
     }
 
     /// Returns true if this old page may be merged with an underfull neighbour.
@@ -157,19 +164,21 @@ impl<'a> Transaction<'a> {
             Ok(_) if self.freed().contains(pgid) => Some(Error::page(pgid, Damage::Shared)),
             Ok(page) => page.used().err().or(page.verify_order().err()),
         };
-        let found = pages.clone().find_map(why);
-        found.unwrap_or_else(|| Error::page(pages.max().unwrap_or(0), Damage::Misshapen))
+        pages
+            .clone()
+            .find_map(why)
+            .unwrap_or_else(|| Error::page(pages.max().unwrap_or(0), Damage::Misshapen))
     }
 }
 
 /// Returns true for a leaf that is too large to be worth merging with a small neighbour.
 fn is_large(page: &Page<'_>) -> bool {
-    page.is_leaf() && page.overflow() as usize >= LARGE
+    page.is_leaf() && page.overflow() as usize >= LARGE_PAGES
 }
 
 /// Pages that a search for the first or last key may look at. More than one for each level only
 /// where damage left empty pages.
-const BUDGET: u32 = 4096;
+const MAX_EDGE_PAGES: u32 = 4096;
 
 /// One end of a subtree.
 #[derive(Clone, Copy)]
@@ -179,7 +188,7 @@ enum Edge {
 }
 
 /// The key at one end of a subtree.
-enum Found<'a> {
+enum EdgeKey<'a> {
     Key(&'a [u8]),
     /// The subtree has only empty leaves.
     None,
@@ -187,10 +196,10 @@ enum Found<'a> {
     Unknown,
 }
 
-impl<'a> Found<'a> {
+impl<'a> EdgeKey<'a> {
     fn key(self) -> Option<&'a [u8]> {
         match self {
-            Found::Key(key) => Some(key),
+            EdgeKey::Key(key) => Some(key),
             _ => None,
         }
     }

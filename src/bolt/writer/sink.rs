@@ -12,9 +12,9 @@ use crate::bolt::page::{BRANCH, FREELIST, HEADER, Header, LEAF};
 use crate::bolt::pageset::PageSet;
 
 /// Bytes that are gathered before they are written.
-const BUFFER: usize = 1 << 20;
+const BUFFER_SIZE: usize = 1 << 20;
 /// Data of at least this many bytes bypasses the buffer.
-const DIRECT: usize = 256 << 10;
+const MIN_UNBUFFERED: usize = 256 << 10;
 
 /// Writes runs of pages.
 pub(super) struct Sink<'d> {
@@ -45,7 +45,7 @@ impl<'d> Sink<'d> {
             page_size,
             allocator,
             written: PageSet::new(),
-            buffer: Vec::with_capacity(BUFFER),
+            buffer: Vec::with_capacity(BUFFER_SIZE),
             start: 0,
             probes: Vec::new(),
         }
@@ -75,7 +75,7 @@ impl<'d> Sink<'d> {
 
     /// Allocates a run for `size` bytes and seeks to it. Writing a run twice, or writing a page
     /// that did not come from the allocator, would destroy a committed state.
-    fn begin(&mut self, size: usize) -> Result<(u64, u32)> {
+    fn begin_run(&mut self, size: usize) -> Result<(u64, u32)> {
         let pages = size.div_ceil(self.page_size) as u64;
         let overflow =
             u32::try_from(pages - 1).map_err(|_| Error::Limit(Limit::PageSize { len: size }))?;
@@ -94,13 +94,13 @@ impl<'d> Sink<'d> {
         Ok((pgid, overflow))
     }
 
-    fn put(&mut self, bytes: &[u8]) -> Result<()> {
-        if bytes.len() >= DIRECT {
+    fn append(&mut self, bytes: &[u8]) -> Result<()> {
+        if bytes.len() >= MIN_UNBUFFERED {
             self.flush()?;
-            self.write(bytes)
+            self.write_through(bytes)
         } else {
             self.buffer.extend_from_slice(bytes);
-            if self.buffer.len() >= BUFFER {
+            if self.buffer.len() >= BUFFER_SIZE {
                 self.flush()?;
             }
             Ok(())
@@ -108,10 +108,10 @@ impl<'d> Sink<'d> {
     }
 
     /// Ends a run of `size` bytes: zeros up to the end of its last page.
-    fn end(&mut self, size: usize) -> Result<()> {
+    fn end_run(&mut self, size: usize) -> Result<()> {
         let rest = size.next_multiple_of(self.page_size) - size;
         self.buffer.resize(self.buffer.len() + rest, 0);
-        if self.buffer.len() >= BUFFER {
+        if self.buffer.len() >= BUFFER_SIZE {
             self.flush()?;
         }
         Ok(())
@@ -129,8 +129,9 @@ impl<'d> Sink<'d> {
     pub fn read_back(&mut self, pgid: u64) -> Result<(Header, Vec<u8>)> {
         self.flush()?;
         let read = |bytes: &mut [u8]| {
-            let done = self.disk.read_exact_at(bytes, pgid * self.page_size as u64);
-            done.map_err(|e| Error::io(format!("read page {pgid} back"), e))
+            self.disk
+                .read_exact_at(bytes, pgid * self.page_size as u64)
+                .map_err(|e| Error::io(format!("read page {pgid} back"), e))
         };
         let mut first = [0; HEADER];
         read(&mut first)?;
@@ -146,14 +147,14 @@ impl<'d> Sink<'d> {
 
     fn flush(&mut self) -> Result<()> {
         let mut buffer = std::mem::take(&mut self.buffer);
-        let done = self.write(&buffer);
+        let result = self.write_through(&buffer);
         buffer.clear();
         self.buffer = buffer;
-        done
+        result
     }
 
     /// Writes at `start` and moves `start` past it.
-    fn write(&mut self, bytes: &[u8]) -> Result<()> {
+    fn write_through(&mut self, bytes: &[u8]) -> Result<()> {
         if bytes.is_empty() {
             return Ok(());
         }
@@ -167,7 +168,7 @@ impl<'d> Sink<'d> {
         Ok(())
     }
 
-    fn header(&mut self, flags: u16, count: usize, size: usize) -> Result<u64> {
+    fn write_header(&mut self, flags: u16, count: usize, size: usize) -> Result<u64> {
         let too_long = Error::Limit(Limit::PageSize { len: size });
         let Some(count) = u16::try_from(count)
             .ok()
@@ -175,77 +176,81 @@ impl<'d> Sink<'d> {
         else {
             return Err(too_long);
         };
-        let (id, overflow) = self.begin(size)?;
+        let (id, overflow) = self.begin_run(size)?;
         let header = Header {
             id,
             flags,
             count,
             overflow,
         };
-        self.put(&header.to_bytes())?;
+        self.append(&header.to_bytes())?;
         Ok(id)
     }
 
     /// Writes a leaf page.
-    pub fn leaf(&mut self, items: &[Item<'_>]) -> Result<u64> {
+    pub fn write_leaf(&mut self, items: &[Item<'_>]) -> Result<u64> {
         let size = HEADER + items.iter().map(Piece::size).sum::<usize>();
-        let id = self.header(LEAF, items.len(), size)?;
+        let id = self.write_header(LEAF, items.len(), size)?;
         for header in element_headers(items) {
-            self.put(&header)?;
+            self.append(&header)?;
         }
         for item in items {
-            self.put(&item.key)?;
-            self.put(&item.value)?;
+            self.append(&item.key)?;
+            self.append(&item.value)?;
         }
-        self.end(size)?;
+        self.end_run(size)?;
         Ok(id)
     }
 
     /// Writes a branch page.
-    pub fn branch(&mut self, entries: &[Entry<'_>]) -> Result<u64> {
+    pub fn write_branch(&mut self, entries: &[Entry<'_>]) -> Result<u64> {
         let size = HEADER + entries.iter().map(Piece::size).sum::<usize>();
-        let id = self.header(BRANCH, entries.len(), size)?;
+        let id = self.write_header(BRANCH, entries.len(), size)?;
         let mut pos = HEADER * entries.len();
         for entry in entries {
             let mut header = [0; HEADER];
             header[..4].copy_from_slice(&(pos as u32).to_le_bytes());
             header[4..8].copy_from_slice(&(entry.key.len() as u32).to_le_bytes());
             header[8..].copy_from_slice(&entry.pgid.to_le_bytes());
-            self.put(&header)?;
+            self.append(&header)?;
             pos = pos + entry.key.len() - HEADER;
         }
         for entry in entries {
-            self.put(&entry.key)?;
+            self.append(&entry.key)?;
         }
-        self.end(size)?;
+        self.end_run(size)?;
         Ok(id)
     }
 
     /// Writes a freelist of the pages in `free`, without those that the list itself takes.
-    pub fn freelist(&mut self, free: &mut PageSet) -> Result<u64> {
+    pub fn write_freelist(&mut self, free: &mut PageSet) -> Result<u64> {
         let size = freelist::size(free.len() as usize);
-        let (id, overflow) = self.begin(size)?;
+        let (id, overflow) = self.begin_run(size)?;
         free.remove_run(id, u64::from(overflow) + 1);
         let count = free.len();
-        let long = count >= u64::from(freelist::LONG);
+        let is_long = count >= u64::from(freelist::LONG);
         let header = Header {
             id,
             flags: FREELIST,
-            count: if long { freelist::LONG } else { count as u16 },
+            count: if is_long {
+                freelist::LONG
+            } else {
+                count as u16
+            },
             overflow,
         };
-        self.put(&header.to_bytes())?;
-        if long {
-            self.put(&count.to_le_bytes())?;
+        self.append(&header.to_bytes())?;
+        if is_long {
+            self.append(&count.to_le_bytes())?;
         }
         for pgid in free.iter() {
-            self.put(&pgid.to_le_bytes())?;
+            self.append(&pgid.to_le_bytes())?;
         }
         // The run may be longer than its content, by the ids of its own pages.
-        let used = HEADER + 8 * (count as usize + usize::from(long));
+        let used = HEADER + 8 * (count as usize + usize::from(is_long));
         let run = (overflow as usize + 1) * self.page_size;
         for _ in 0..(run - used) / 8 {
-            self.put(&[0; 8])?;
+            self.append(&[0; 8])?;
         }
         Ok(id)
     }

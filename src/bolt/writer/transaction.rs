@@ -98,7 +98,7 @@ impl<'a> Transaction<'a> {
 
     /// Writes a leaf page. Returns its entry for the page above.
     pub fn write_leaf(&mut self, items: Vec<Item<'a>>) -> Result<Entry<'a>> {
-        let pgid = self.sink.leaf(&items)?;
+        let pgid = self.sink.write_leaf(&items)?;
         let first = items.into_iter().next();
         Ok(Entry {
             key: first.map(|item| item.key).unwrap_or_default(),
@@ -109,7 +109,7 @@ impl<'a> Transaction<'a> {
 
     /// Writes a branch page. Returns its entry for the page above.
     pub fn write_branch(&mut self, entries: Vec<Entry<'a>>) -> Result<Entry<'a>> {
-        let pgid = self.sink.branch(&entries)?;
+        let pgid = self.sink.write_branch(&entries)?;
         let first = entries.into_iter().next();
         Ok(Entry {
             key: first.map(|entry| entry.key).unwrap_or_default(),
@@ -133,7 +133,7 @@ impl<'a> Transaction<'a> {
         let pages = match self.extents {
             Extents::Proven => claimed,
             // Old versions allocated one page more for content that ends with a page.
-            Extents::Unchecked => extent(page.bytes(), used, used + 1, self.page_size()),
+            Extents::Unchecked => freeable_pages(page.bytes(), used, used + 1, self.page_size()),
         };
         self.shared |= !self.freed.insert_run(page.pgid(), pages);
         self.leaked
@@ -142,8 +142,10 @@ impl<'a> Transaction<'a> {
 
     /// Records that the new tree keeps this page of the base.
     pub fn keep(&mut self, child: &Child<'a>) {
-        let pages = child.page.map_or(1, |page| u64::from(page.overflow()) + 1);
-        let pages = pages.min(self.base.meta().hwm.saturating_sub(child.pgid));
+        let pages = child
+            .page
+            .map_or(1, |page| u64::from(page.overflow()) + 1)
+            .min(self.base.meta().hwm.saturating_sub(child.pgid));
         self.shared |= !self.kept.insert_run(child.pgid, pages);
     }
 
@@ -153,7 +155,7 @@ impl<'a> Transaction<'a> {
     /// The bucket was declared as moved.
     pub fn keep_bucket(&mut self, element: &Element<'a>) -> Result<()> {
         if self.moved.contains(&element.offset) {
-            return Err(misplaced(element.key, "moved away and still there"));
+            return Err(contradiction(element.key, "moved away and still there"));
         }
         self.keep_root(element);
         Ok(())
@@ -263,16 +265,16 @@ fn prefetch(base: &Snapshot, pages: &[u64]) {
 
 /// Returns how many pages of a run may be freed in an unchecked file. A header that claims more
 /// overflow pages than its content needs may be claiming pages of other runs. Those are freed only
-/// if they are empty and bbolt, which allocates up to `most` bytes, could have made the claim.
-pub(super) fn extent(run: &[u8], used: usize, most: usize, page_size: usize) -> u64 {
+/// if they are empty and bbolt, which allocates up to `max_size` bytes, could have made the claim.
+pub(super) fn freeable_pages(run: &[u8], used: usize, max_size: usize, page_size: usize) -> u64 {
     let needed = used.div_ceil(page_size);
     let claimed = run.len() / page_size;
     let surplus = run.get(needed * page_size..).unwrap_or_default();
-    let is_bbolts = claimed <= most.div_ceil(page_size) && surplus.iter().all(|&b| b == 0);
-    (if is_bbolts { claimed } else { needed }) as u64
+    let is_plausible = claimed <= max_size.div_ceil(page_size) && surplus.iter().all(|&b| b == 0);
+    (if is_plausible { claimed } else { needed }) as u64
 }
 
 /// Creates the error for an edit of the bucket `key` that contradicts another edit or the base.
-pub(super) fn misplaced(key: &[u8], what: &str) -> Error {
+pub(super) fn contradiction(key: &[u8], what: &str) -> Error {
     Error::Contradiction(format!("bucket \"{}\" is {what}", key.escape_ascii()))
 }

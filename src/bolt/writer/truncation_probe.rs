@@ -42,10 +42,10 @@ impl TruncationProbe {
         base: &Snapshot,
         is_written_to: impl Fn(u64) -> bool,
     ) -> Option<TruncationProbe> {
-        const STRETCH: u64 = 16 << 20;
+        const MAX_SCANNED_BYTES: u64 = 16 << 20;
         let size = base.page_size() as u64;
         let pages = 2..base.meta().hwm.min(base.file_len() / size);
-        let mut pages = pages.rev().take((STRETCH / size) as usize);
+        let mut pages = pages.rev().take((MAX_SCANNED_BYTES / size) as usize);
         pages.find_map(|pgid| {
             let start = pgid * size;
             let page = base

@@ -32,8 +32,8 @@ pub(super) fn verify(tx: &mut Transaction<'_>, root: u64) -> Result<()> {
     let mut seen_rewritten = PageSet::new();
     // The old root pages of the buckets from the root bucket down to the current one.
     let mut path: Vec<u64> = Vec::new();
-    let mut next = vec![bucket(tx, root, 0)];
-    while let Some(visit) = next.pop() {
+    let mut pending = vec![root_visit(tx, root, 0)];
+    while let Some(visit) = pending.pop() {
         let Visit { pgid, depth, .. } = visit;
         let is_new = tx.sink.written().contains(pgid);
         let is_freed = tx.freed().contains(pgid);
@@ -59,20 +59,20 @@ pub(super) fn verify(tx: &mut Transaction<'_>, root: u64) -> Result<()> {
         if is_new {
             let (header, bytes) = tx.sink.read_back(pgid)?;
             let offset = pgid * tx.page_size() as u64;
-            follow(
+            queue_children(
                 tx,
                 &visit,
                 &Page::new(pgid, header, offset, &bytes)?,
-                &mut next,
+                &mut pending,
             );
         } else if let Ok(page) = tx.base().page(pgid) {
-            follow(tx, &visit, &page, &mut next);
+            queue_children(tx, &visit, &page, &mut pending);
         }
     }
     Ok(())
 }
 
-fn bucket(tx: &Transaction<'_>, root: u64, depth: usize) -> Visit {
+fn root_visit(tx: &Transaction<'_>, root: u64, depth: usize) -> Visit {
     Visit {
         pgid: root,
         depth,
@@ -82,10 +82,10 @@ fn bucket(tx: &Transaction<'_>, root: u64, depth: usize) -> Visit {
 }
 
 /// Queues the children of this page.
-fn follow(tx: &Transaction<'_>, visit: &Visit, page: &Page<'_>, next: &mut Vec<Visit>) {
+fn queue_children(tx: &Transaction<'_>, visit: &Visit, page: &Page<'_>, pending: &mut Vec<Visit>) {
     if !page.is_leaf() {
         let children = (0..page.count()).filter_map(|i| page.child(i).ok());
-        next.extend(children.map(|child| Visit {
+        pending.extend(children.map(|child| Visit {
             pgid: child.pgid,
             is_root: false,
             ..*visit
@@ -99,7 +99,7 @@ fn follow(tx: &Transaction<'_>, visit: &Visit, page: &Page<'_>, next: &mut Vec<V
             continue;
         };
         if !at.is_inline() {
-            next.push(bucket(tx, at.root, visit.depth + 1));
+            pending.push(root_visit(tx, at.root, visit.depth + 1));
         } else if let Ok(image) = inline_page(page.pgid(), element.value, 0) {
             let inside = (0..image.count()).filter_map(|i| image.leaf(i).ok());
             buckets.extend(inside.filter(Element::is_bucket));

@@ -9,7 +9,7 @@
 use super::build::{Builder, Built};
 use super::element::Item;
 use super::sink::Sink;
-use super::transaction::{Extents, Transaction, misplaced};
+use super::transaction::{Extents, Transaction, contradiction};
 use super::truncation_probe::TruncationProbe;
 use crate::bolt::allocator::Allocator;
 use crate::bolt::create::empty_database;
@@ -50,7 +50,7 @@ pub fn write_whole(
     each: &mut dyn FnMut(),
 ) -> Result<Meta> {
     let (meta, _) = write_from(disk, shape, 2, content, each)?;
-    finish(disk, &meta)?;
+    write_metas(disk, &meta)?;
     Ok(meta)
 }
 
@@ -75,7 +75,7 @@ pub(in crate::bolt) fn write_from(
     let root = build(&mut tx, fill_bytes, content, each)?;
     let mut free = PageSet::new();
     free.insert_run(2, first.saturating_sub(2));
-    let freelist = tx.sink.freelist(&mut free)?;
+    let freelist = tx.sink.write_freelist(&mut free)?;
     let written = tx.sink.finish()?;
     let meta = Meta {
         root,
@@ -88,7 +88,7 @@ pub(in crate::bolt) fn write_from(
 }
 
 /// Writes both meta pages: `meta`, and one with the previous txid and the same tree.
-fn finish(disk: &dyn Disk, meta: &Meta) -> Result<()> {
+fn write_metas(disk: &dyn Disk, meta: &Meta) -> Result<()> {
     let writing = |e| Error::io("write the new database", e);
     let too_long = || Error::Limit(Limit::FileSize);
     let in_use = meta.bytes_in_use().ok_or_else(too_long)?;
@@ -127,27 +127,29 @@ fn build<'s: 't, 't>(
         builder: Builder::packed(page_size, fill_bytes),
     };
     let mut above = Vec::new();
-    let mut at = frame(Cow::Borrowed(&[][..]), 0, content);
+    let mut current = frame(Cow::Borrowed(&[][..]), 0, content);
     loop {
-        match at.content.next().transpose()? {
+        match current.content.next().transpose()? {
             Some((name, Edit::Bucket(bucket))) => {
                 if !matches!(bucket.source, Source::New) {
-                    return Err(misplaced(&name, "of another database"));
+                    return Err(contradiction(&name, "of another database"));
                 }
                 each();
                 let sequence = bucket.sequence.unwrap_or(0);
                 let below = frame(name, sequence, bucket.edits);
-                above.push(std::mem::replace(&mut at, below));
+                above.push(std::mem::replace(&mut current, below));
             }
             Some((key, Edit::Put(value))) => {
                 each();
                 let flags = 0;
-                at.builder.item(tx, Item { flags, key, value }, 0)?;
+                current
+                    .builder
+                    .push_item(tx, Item { flags, key, value }, 0)?;
             }
             Some((_, Edit::Delete)) => {}
             None => {
                 let is_root = above.is_empty();
-                let built = at.builder.finish(tx, !is_root)?;
+                let built = current.builder.finish(tx, !is_root)?;
                 let Some(parent) = above.pop() else {
                     return match built {
                         Built::Paged(root) => Ok(root),
@@ -156,11 +158,11 @@ fn build<'s: 't, 't>(
                 };
                 let item = Item {
                     flags: BUCKET_FLAG,
-                    key: at.name,
-                    value: Cow::Owned(built.into_value(at.sequence)),
+                    key: current.name,
+                    value: Cow::Owned(built.into_value(current.sequence)),
                 };
-                at = parent;
-                at.builder.item(tx, item, 0)?;
+                current = parent;
+                current.builder.push_item(tx, item, 0)?;
             }
         }
     }

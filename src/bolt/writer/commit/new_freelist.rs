@@ -18,8 +18,8 @@ impl Commit<'_, '_> {
     pub(super) fn free_pages(&self, tx: &Transaction<'_>) -> Option<PageSet> {
         let base = self.base.meta();
         let renew = self.renews_freelist();
-        let given_up = self.options.abandon_freelist || self.base.newer().is_some();
-        let has_usable_list = base.freelist != NO_FREELIST && !given_up;
+        let is_abandoned = self.options.abandon_freelist || self.base.newer().is_some();
+        let has_usable_list = base.freelist != NO_FREELIST && !is_abandoned;
         if !(renew || has_usable_list) || tx.is_shared() {
             return None;
         }
@@ -55,7 +55,7 @@ impl Commit<'_, '_> {
     }
 
     /// Counts the pages that are unused after `tx` but missing from the freelist `free`.
-    pub(super) fn unlisted(&self, tx: &Transaction<'_>, free: &PageSet) -> u64 {
+    pub(super) fn count_unlisted(&self, tx: &Transaction<'_>, free: &PageSet) -> u64 {
         let mut out_of_use = tx.leaked();
         out_of_use.extend(tx.freed().iter());
         if let Some((first, pages)) = self.old_freelist_run()
@@ -66,8 +66,8 @@ impl Commit<'_, '_> {
         let new = self.base.meta().hwm..tx.sink.allocator().hwm();
         let avoided = self.options.avoid.iter().flat_map(|avoid| avoid.iter());
         out_of_use.extend(avoided.filter(|pgid| new.contains(pgid)));
-        let is_out = |pgid: &u64| !free.contains(*pgid) && !tx.sink.written().contains(*pgid);
-        out_of_use.iter().filter(is_out).count() as u64
+        let is_unlisted = |pgid: &u64| !free.contains(*pgid) && !tx.sink.written().contains(*pgid);
+        out_of_use.iter().filter(is_unlisted).count() as u64
     }
 
     /// Returns the base's freelist, unless it is visibly corrupted: it must have no duplicates, no
