@@ -68,7 +68,7 @@ pub trait Program: Sync {
     ) -> Result<Arc<dyn Tree>, OpenError>;
 
     /// Renders `value` as text, if it is an object in one of the application's encodings.
-    fn shown(&self, value: &[u8], objects: ObjectFormat) -> Option<Vec<u8>>;
+    fn render_object(&self, value: &[u8], objects: ObjectFormat) -> Option<Vec<u8>>;
 
     /// Interprets `content` that was saved over `stored`. Returns `None` if the application could
     /// not decode it.
@@ -83,17 +83,17 @@ pub trait Program: Sync {
 
     /// Describes the cluster that the database comes from, for `.boltfs/info`. Returns `None` if
     /// the revision of the database is unknown.
-    fn about(&self, snapshot: &Snapshot, keys: &TreeInfo<'_>) -> Option<Value>;
+    fn describe_cluster(&self, snapshot: &Snapshot, keys: &TreeInfo<'_>) -> Option<Value>;
 
     /// Returns the reason why the application would not start with `element` in this top-level
     /// bucket.
     fn refusal(&self, bucket: &[u8], element: &Element<'_>) -> Option<String>;
 
     /// Returns true if the application does not start without this top-level bucket.
-    fn needs(&self, bucket: &[u8]) -> bool;
+    fn needs_bucket(&self, bucket: &[u8]) -> bool;
 
     /// Returns the first problem outside the key records that keeps the application from starting.
-    fn end(&self, snapshot: &Snapshot) -> Option<StartupError>;
+    fn find_startup_error(&self, snapshot: &Snapshot) -> Option<StartupError>;
 }
 
 /// The names under which a mount shows the keys of an application.

@@ -44,7 +44,7 @@ pub fn is_older_tree(name: &[u8]) -> bool {
 /// Renders `value` as text, if it is an object in the encoding of an application.
 pub fn shown(value: &[u8], objects: ObjectFormat) -> Option<Vec<u8>> {
     let mut all = ALL.into_iter();
-    all.find_map(|program| program.shown(value, objects))
+    all.find_map(|program| program.render_object(value, objects))
 }
 
 /// Interprets `content` that was saved over `stored`. Returns `None` if the application could not

@@ -91,7 +91,7 @@ impl Program for Etcd {
         Ok(Arc::new(EtcdTree::new(index, snapshot, style)))
     }
 
-    fn shown(&self, value: &[u8], objects: ObjectFormat) -> Option<Vec<u8>> {
+    fn render_object(&self, value: &[u8], objects: ObjectFormat) -> Option<Vec<u8>> {
         let form = match objects {
             ObjectFormat::Raw => return None,
             ObjectFormat::Apply => return apply_form::shown(value),
@@ -122,7 +122,7 @@ impl Program for Etcd {
         name.is_some_and(|name| !name.is_empty())
     }
 
-    fn about(&self, snapshot: &Snapshot, keys: &TreeInfo<'_>) -> Option<Value> {
+    fn describe_cluster(&self, snapshot: &Snapshot, keys: &TreeInfo<'_>) -> Option<Value> {
         let revision = last_revision(snapshot).ok()?;
         let cluster = Cluster::read(snapshot);
         let alarms = cluster.alarms.iter().map(|alarm| alarm.kind.to_string());
@@ -145,11 +145,11 @@ impl Program for Etcd {
         check::startup_problem(bucket, element).map(|problem| problem.to_string())
     }
 
-    fn needs(&self, bucket: &[u8]) -> bool {
+    fn needs_bucket(&self, bucket: &[u8]) -> bool {
         check::is_needed(bucket)
     }
 
-    fn end(&self, snapshot: &Snapshot) -> Option<StartupError> {
+    fn find_startup_error(&self, snapshot: &Snapshot) -> Option<StartupError> {
         let Finding {
             bucket,
             element,

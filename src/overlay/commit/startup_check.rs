@@ -34,7 +34,7 @@ pub(in crate::overlay) fn refusal_of_none(
     program: &dyn Program,
     path: &[Vec<u8>],
 ) -> Option<Warning> {
-    let is_needed = matches!(path, [bucket] if program.needs(bucket));
+    let is_needed = matches!(path, [bucket] if program.needs_bucket(bucket));
     is_needed.then(|| {
         let title = program.title();
         Warning::Refused(format!("{title} does not start without this bucket"))

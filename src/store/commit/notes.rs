@@ -255,8 +255,9 @@ pub fn one_of_several(members: usize) -> Option<String> {
 
 /// Returns a note if the application could start from the state `before` but cannot from `now`.
 pub fn startup_error(before: &Snapshot, now: &Snapshot) -> Option<String> {
-    let program = programs::of(before).filter(|program| program.end(before).is_none())?;
-    let StartupError { path, why } = program.end(now)?;
+    let program =
+        programs::of(before).filter(|program| program.find_startup_error(before).is_none())?;
+    let StartupError { path, why } = program.find_startup_error(now)?;
     let place = name::path(path.iter().map(Vec::as_slice));
     let title = program.title();
     Some(format!(

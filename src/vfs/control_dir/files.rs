@@ -183,7 +183,7 @@ impl Vfs {
                 bump: self.pending_revision_bump(),
                 oldest: self.base.past().and_then(HistorySource::known_oldest),
             };
-            self.base.program()?.about(snapshot, &keys)
+            self.base.program()?.describe_cluster(snapshot, &keys)
         });
         let committed = self.committed_txid();
         // After a commit of this mount the other meta is no longer newer.
