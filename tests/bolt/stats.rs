@@ -112,9 +112,7 @@ fn the_predicted_compacted_size_is_exact() {
             .arg(&path)
             .arg(&compacted));
         let name = path.display();
-        if !compact.is_success() {
-            continue;
-        }
+        assert!(compact.is_success(), "{name}: {compact}");
         let len = fs::metadata(&compacted).unwrap().len();
         assert_eq!(predicted, Some(len), "{name}");
         fs::remove_file(&compacted).unwrap();

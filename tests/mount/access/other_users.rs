@@ -38,10 +38,10 @@ for number, path in enumerate(paths):
     ]:
         attempt(f"{what} {number}", act)
 attempt("secret 0", lambda: os.getxattr(mnt, "system.boltfs.secret"))
-names = [line.split()[-1] for line in open("/proc/net/unix")
-         if "@boltfs/" in line and "@boltfs/output/" not in line]
+# The sockets of this mount's daemon, whose open files root has listed in the second argument.
+sockets = [line.split() for line in open("/proc/net/unix") if "@boltfs/" in line]
+names = [fields[-1] for fields in sockets if f"socket:[{fields[6]}]" in sys.argv[2].split()]
 assert names
-# Try all sockets: a name does not identify its mount.
 for name in names:
   for request in ['{"request": "status", "most": 9}', '{"request": "changes"}',
                     '{"request": "unmount", "discard": true}', '{"hello": "00"}']:
@@ -71,7 +71,8 @@ fn a_user_who_cannot_read_the_file_sees_nothing_as_root() {
         find mnt mnt/.boltfs | xargs stat > /dev/null; grep -r . mnt mnt/.boltfs > /dev/null
         cp mnt/.boltfs/pending before
         chmod 755 .; mkdir -m 777 open
-        nobody python3 intruder mnt
+        open_files=$(readlink /proc/$(jq .pid mnt/.boltfs/info)/fd/* || true)
+        nobody python3 intruder mnt "$open_files"
         for command in "status mnt" "diff mnt" "umount mnt" "umount --discard mnt" "check db" \
             "-r db open" "db open" "journal db.boltfs-journal" "--output open/out db open"
         do nobody ./boltfs $command 2>&1 && echo "WORKS $command"; echo "$command: $?"; done
