@@ -4,7 +4,7 @@
 use std::fs;
 
 use crate::common::Oracle;
-use crate::common::case::{Case, assert_failed};
+use crate::common::case::Case;
 use crate::common::steps::at_each_step;
 
 /// The fixtures cover every kind of name and value.
@@ -61,30 +61,30 @@ fn each_edit_command_commits_one_transaction() {
         "{stderr}"
     );
     let path = |path: &str| -> Vec<Vec<u8>> { path.split('/').map(Into::into).collect() };
-    let value = |bucket: &str, key: &str| before.value(&path(bucket), key.as_bytes());
-    let text = [b"new-", value("b", "text").unwrap()].concat();
-    let line = value("b", "line").unwrap().to_vec();
-    let deep = value("c/deep", "k").unwrap().to_vec();
-    let found = case.content();
-    let found = |bucket: &str, key: &str| found.value(&path(bucket), key.as_bytes());
-    assert_eq!(found("b", "text"), Some(&text[..]));
-    assert_eq!(found("x/y", "z"), Some(&b"1"[..]));
-    assert_eq!(found("c/deep", "line"), Some(&line[..]));
-    assert_eq!(found("c", "k"), Some(&deep[..]));
+    let old_value = |bucket: &str, key: &str| before.value(&path(bucket), key.as_bytes());
+    let text = [b"new-", old_value("b", "text").unwrap()].concat();
+    let line = old_value("b", "line").unwrap().to_vec();
+    let deep = old_value("c/deep", "k").unwrap().to_vec();
+    let after = case.content();
+    let new_value = |bucket: &str, key: &str| after.value(&path(bucket), key.as_bytes());
+    assert_eq!(new_value("b", "text"), Some(&text[..]));
+    assert_eq!(new_value("x/y", "z"), Some(&b"1"[..]));
+    assert_eq!(new_value("c/deep", "line"), Some(&line[..]));
+    assert_eq!(new_value("c", "k"), Some(&deep[..]));
     for (bucket, key) in [
         ("b", "line"),
         ("b", "empty"),
         ("b", "binary"),
         ("c/deep", "k"),
     ] {
-        assert_eq!(found(bucket, key), None, "{bucket}/{key}");
+        assert_eq!(new_value(bucket, key), None, "{bucket}/{key}");
     }
     assert!(before.nodes.contains_key(&b"d"[..]));
-    assert!(!case.content().nodes.contains_key(&b"d"[..]));
-    assert!(case.content().value(&path("b"), b"json").is_some());
+    assert!(!after.nodes.contains_key(&b"d"[..]));
+    assert!(new_value("b", "json").is_some());
 }
 
-// Proves U2, U29.
+// Proves U2.
 #[test]
 fn a_command_that_fails_changes_nothing() {
     let case = Case::rich();
@@ -112,7 +112,14 @@ fn a_command_that_fails_changes_nothing() {
     ] {
         case.refuses(&command.split(' ').collect::<Vec<_>>());
     }
-    // A dry run changes nothing.
+    assert!(fs::read(case.db()).unwrap() == before);
+}
+
+// Proves U29.
+#[test]
+fn a_dry_run_changes_nothing() {
+    let case = Case::rich();
+    let before = fs::read(case.db()).unwrap();
     let output = case
         .sh("boltfs rm -n db 'b/t*' c/deep/k; boltfs mv -n db b/line c")
         .expect_success();
@@ -123,15 +130,20 @@ fn a_command_that_fails_changes_nothing() {
         "{output}"
     );
     assert!(fs::read(case.db()).unwrap() == before);
-    // `--output` leaves the original unchanged.
+}
+
+// Proves U2.
+#[test]
+fn output_and_backup_preserve_the_original() {
+    let case = Case::rich();
+    let before = fs::read(case.db()).unwrap();
     case.sh("boltfs rm --output copy db b/text; not boltfs cat copy b/text")
         .expect_success();
     assert!(fs::read(case.db()).unwrap() == before);
-    assert_failed(
-        &case.sh("printf '\\1\\2' > one; boltfs put --backup bak db b/text one; cmp bak copy"),
-        1,
-        "",
-    );
+    case.sh("printf '\\1\\2' > one; boltfs put --backup bak db b/text one")
+        .expect_success();
+    assert!(fs::read(case.join("copy")).unwrap() != before);
+    assert!(fs::read(case.db()).unwrap() != before);
     assert!(fs::read(case.join("bak")).unwrap() == before);
 }
 
