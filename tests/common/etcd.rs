@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use super::process::{Output, WAIT_LIMIT, free_port, run, wait_until};
+use super::process::{KillOnDrop, Output, WAIT_LIMIT, free_port, run, wait_until};
 
 const NEEDS: &str =
     "the tests run a real etcd: apt-get install etcd-server etcd-client (scripts/test does it)";
@@ -167,12 +167,13 @@ impl Etcd {
     #[track_caller]
     pub fn watch_lines(&self, revision: i64, last: &str) -> Vec<String> {
         let path = self.data.with_extension("watch");
-        let mut watch = etcdctl()
+        let watch = etcdctl()
             .args(["--endpoints", &self.client, "watch", "", "--prefix"])
             .arg(format!("--rev={revision}"))
             .stdout(File::create(&path).expect("the file can be created"))
             .spawn()
             .expect("etcdctl runs");
+        let _watch = KillOnDrop(watch);
         let mut lines = Vec::new();
         wait_until(&format!("the watch reaches {last}"), WAIT_LIMIT, || {
             let text = fs::read_to_string(&path).unwrap_or_default();
@@ -183,8 +184,6 @@ impl Etcd {
             lines.truncate(key_line + 1);
             true
         });
-        let _ = watch.kill();
-        let _ = watch.wait();
         lines
     }
 

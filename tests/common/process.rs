@@ -3,9 +3,10 @@
 use std::ffi::OsStr;
 use std::fmt;
 use std::fs::{self, File};
-use std::io::{Read, Seek};
+use std::io::{Read, Seek, Write};
+use std::ops::{Deref, DerefMut};
 use std::path::Path;
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 /// The time limit that ends a hanging test. It is far above the duration of any working step, even
@@ -75,28 +76,68 @@ impl fmt::Display for Output {
     }
 }
 
+/// A child process that is killed and reaped on drop, so that a failed test leaves none behind.
+pub struct KillOnDrop(pub Child);
+
+impl Deref for KillOnDrop {
+    type Target = Child;
+
+    fn deref(&self) -> &Child {
+        &self.0
+    }
+}
+
+impl DerefMut for KillOnDrop {
+    fn deref_mut(&mut self) -> &mut Child {
+        &mut self.0
+    }
+}
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
 /// Runs `command` to completion, for at most [`WAIT_LIMIT`].
 #[track_caller]
 pub fn run(command: &mut Command) -> Output {
     run_within(WAIT_LIMIT, command)
 }
 
-/// Runs `command`, and kills it after `timeout`. The output goes to files, because a daemon that
-/// the command starts would keep a pipe open.
+/// Like [`run`], with `input` in a pipe on standard input.
+#[track_caller]
+pub fn run_with_input(command: &mut Command, input: &[u8]) -> Output {
+    capture_output(WAIT_LIMIT, command.stdin(Stdio::piped()), input)
+}
+
+/// Runs `command`, and kills it after `timeout`.
 #[track_caller]
 pub fn run_within(timeout: Duration, command: &mut Command) -> Output {
-    let line = std::iter::once(command.get_program()).chain(command.get_args());
-    let line = line
+    capture_output(timeout, command.stdin(Stdio::null()), b"")
+}
+
+/// Runs `command` for at most `timeout`, and writes `input` to its standard input if that is a
+/// pipe. The output goes to files, because a daemon that the command starts would keep a pipe open.
+#[track_caller]
+fn capture_output(timeout: Duration, command: &mut Command, input: &[u8]) -> Output {
+    let line = std::iter::once(command.get_program())
+        .chain(command.get_args())
         .map(OsStr::to_string_lossy)
         .collect::<Vec<_>>()
         .join(" ");
     let (mut stdout, mut stderr) = (output_file(), output_file());
     let mut child = command
-        .stdin(Stdio::null())
         .stdout(stdout.try_clone().unwrap())
         .stderr(stderr.try_clone().unwrap())
         .spawn()
         .unwrap_or_else(|e| panic!("cannot run `{line}`: {e}"));
+    if let Some(mut stdin) = child.stdin.take() {
+        let input = input.to_vec();
+        // The result is ignored: the program may exit before it has read its input.
+        std::thread::spawn(move || stdin.write_all(&input));
+    }
     let started = Instant::now();
     let status = loop {
         match child.try_wait().unwrap() {

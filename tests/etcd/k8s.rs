@@ -22,6 +22,7 @@ use boltfs::k8s::node::Node;
 use boltfs::k8s::schema::Schema;
 use boltfs::k8s::{apply_form, object};
 
+use crate::common::process::run;
 use crate::common::{Rng, TempDir};
 use crate::support::keys::{live_values, unpack};
 
@@ -283,15 +284,10 @@ fn any_string_round_trips_through_yaml_and_pyyaml_agrees() {
     let script = "import json, sys, yaml\n\
         read = lambda name, f: f(open(sys.argv[1] + name, encoding='utf-8', newline=''))\n\
                   assert read('/texts.yaml', yaml.safe_load) == read('/texts.json', json.load)\n";
-    let output = Command::new("python3")
-        .args(["-c", script])
-        .arg(dir.path())
-        .output()
-        .expect("python3 runs");
-    let report = String::from_utf8_lossy(&output.stderr);
+    let output = run(Command::new("python3").args(["-c", script]).arg(dir.path()));
     assert!(
-        output.status.success(),
-        "apt-get install python3-yaml? {report}"
+        output.is_success(),
+        "apt-get install python3-yaml? {output}"
     );
 }
 

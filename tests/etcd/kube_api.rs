@@ -8,7 +8,7 @@ mod selectors;
 mod startup;
 mod versions;
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use boltfs::k8s::display;
@@ -16,6 +16,7 @@ use boltfs::k8s::object;
 use boltfs::k8s::schema::Schema;
 
 use crate::common::etcd::etcdctl;
+use crate::common::process::run_with_input;
 use crate::common::{Etcd, TempDir};
 
 /// Copies the sample database, which a real kube-apiserver has written.
@@ -40,8 +41,6 @@ fn stored(yaml: &str) -> Vec<u8> {
 /// Stores a value in a running etcd.
 #[track_caller]
 fn put(etcd: &Etcd, key: &str, value: &[u8]) {
-    let file = etcd.data.with_extension("value");
-    fs::write(&file, value).unwrap();
     let mut command = etcdctl();
     command.args([
         "--endpoints",
@@ -50,8 +49,7 @@ fn put(etcd: &Etcd, key: &str, value: &[u8]) {
         "put",
         key,
     ]);
-    let output = command.stdin(File::open(&file).unwrap()).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
+    run_with_input(&mut command, value).expect_success();
 }
 
 /// Returns the data directory of a killed etcd that has these keys below `/registry/`.

@@ -3,9 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io::Write;
 use std::path::Path;
-use std::process::Stdio;
 
 use boltfs::bolt::writer::{Shape, write_whole};
 use boltfs::bolt::{Map, Snapshot};
@@ -17,6 +15,7 @@ use boltfs::etcd::mvcc::record::Record;
 use crate::common::disk::MemDisk;
 use crate::common::etcd::etcdctl;
 use crate::common::mount::boltfs;
+use crate::common::process::run_with_input;
 use crate::common::{Etcd, Mount, Rng, TempDir};
 use crate::support::keys::{
     change, open, save, served, served_keys_at, served_revision, shown, start_restored, unpack,
@@ -166,18 +165,9 @@ fn salvage_restores_no_compacted_record() {
 fn in_one_transaction(etcd: &Etcd, changes: &str) {
     let mut command = etcdctl();
     command.args(["--endpoints", etcd.client(), "txn"]);
-    let mut child = command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .spawn()
-        .expect("etcdctl runs");
-    let mut input = child.stdin.take().expect("a pipe");
-    write!(input, "\n{changes}\n\n").expect("etcdctl reads");
-    drop(input);
-    assert!(
-        child.wait().expect("the process exits").success(),
-        "{changes}"
-    );
+    let input = format!("\n{changes}\n\n");
+    let output = run_with_input(&mut command, input.as_bytes());
+    assert!(output.is_success(), "{output}\n{changes}");
 }
 
 /// The fixture is a snapshot that the next test saved from etcd 3.4.23. The count needs a fixed

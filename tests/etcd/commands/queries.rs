@@ -3,14 +3,13 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 
 use boltfs::k8s::display::{Form, Shown};
 use serde_json::Value;
 
 use crate::common::TempDir;
 use crate::common::mount::boltfs;
-use crate::common::process::Output;
+use crate::common::process::{Output, run_with_input};
 use crate::support::keys::{live_values, unpack};
 
 fn database(dir: &TempDir) -> PathBuf {
@@ -23,21 +22,9 @@ fn run(words: &[&str], file: &Path, more: &[&str]) -> Output {
 }
 
 /// Runs boltfs with `input` on standard input.
-fn piped(words: &[&str], input: &[u8]) -> std::process::Output {
-    use std::io::Write;
-    let mut command = boltfs().args(words).command();
-    let pipes = command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
-    let mut child = pipes.spawn().expect("boltfs runs");
-    let mut stdin = child.stdin.take().expect("a pipe");
-    let input = input.to_vec();
-    let writing = std::thread::spawn(move || stdin.write_all(&input));
-    let output = child.wait_with_output().expect("the process exits");
-    // boltfs may exit before it has read the input.
-    let _ = writing.join().expect("no panic");
-    output
+#[track_caller]
+fn piped(words: &[&str], input: &[u8]) -> Output {
+    run_with_input(&mut boltfs().args(words).command(), input)
 }
 
 // Proves K24.
@@ -214,7 +201,7 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
             String::from_utf8_lossy(&expected)
         );
     }
-    assert!(!piped(&["etcd", "decode"], b"").status.success());
+    assert!(!piped(&["etcd", "decode"], b"").is_success());
 
     // Encoding gives the same object, for the key that its metadata implies.
     let output = piped(&["etcd", "encode", "-"], &expected);
@@ -228,7 +215,7 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
         ("kind: ConfigMap", "kind:", "could not read"),
     ] {
         let refused = piped(&["etcd", "encode", "-"], yaml.replace(was, is).as_bytes());
-        let report = String::from_utf8_lossy(&refused.stderr).into_owned();
+        let report = &refused.stderr;
         assert!(
             refused.stdout.is_empty() && report.contains(why),
             "{report}"
@@ -242,7 +229,7 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
         "-",
     ];
     let refused = piped(&other, yaml.as_bytes());
-    assert!(!refused.status.success() && refused.stdout.is_empty());
+    assert!(!refused.is_success() && refused.stdout.is_empty());
 }
 
 // Proves K26.
@@ -272,9 +259,9 @@ fn encrypted_values_are_decoded_and_encoded_with_the_keys() {
             text.as_bytes()
         );
         let keyless = piped(&["etcd", "decode"], &input);
-        let report = String::from_utf8_lossy(&keyless.stderr).into_owned();
+        let report = &keyless.stderr;
         assert!(report.contains("--encryption-config FILE"), "{report}");
-        assert_eq!(keyless.status.code(), Some(1));
+        assert_eq!(keyless.code(), Some(1));
     }
 }
 
@@ -286,13 +273,13 @@ fn json_that_lacks_encrypted_values_has_the_exit_status_1() {
     let db = db.to_str().expect("a UTF-8 path");
     let get = ["etcd", "get", db, "/registry/secrets/", "-o", "json"];
     let without = piped(&get, b"");
-    let report = String::from_utf8_lossy(&without.stderr);
+    let report = &without.stderr;
     assert!(report.contains("--encryption-config FILE"), "{report}");
-    assert_eq!(without.status.code(), Some(1));
+    assert_eq!(without.code(), Some(1));
     let keys = concat!(
         "--encryption-config=",
         env!("CARGO_MANIFEST_DIR"),
         "/tests/fixtures/etcd/sealed/providers.keys.yaml"
     );
-    assert!(piped(&[&get[..], &[keys]].concat(), b"").status.success());
+    assert!(piped(&[&get[..], &[keys]].concat(), b"").is_success());
 }

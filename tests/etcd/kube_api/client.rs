@@ -13,14 +13,14 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
 
 use crate::common::mount::BOLTFS;
-use crate::common::process::{WAIT_LIMIT, wait_until};
+use crate::common::process::{KillOnDrop, WAIT_LIMIT, wait_until};
 
 /// The `Accept` header of `kubectl get`.
 pub const TABLE: &str = "Accept: application/json;as=Table;v=v1;g=meta.k8s.io,application/json";
 
 /// A shell whose command runs until its standard input is closed.
 pub struct Shell {
-    pub child: Child,
+    pub child: KillOnDrop,
     pub kubeconfig: PathBuf,
     /// `127.0.0.1:PORT`
     pub address: String,
@@ -47,7 +47,7 @@ impl Shell {
     #[track_caller]
     pub fn start(database: &Path, options: &[&str]) -> Shell {
         // Under nohup, the command would inherit an ignored SIGHUP.
-        let mut child = Command::new("env")
+        let child = Command::new("env")
             .args(["--default-signal=HUP", BOLTFS])
             .args(["etcd", "shell"])
             .arg(database)
@@ -58,8 +58,9 @@ impl Shell {
             .stderr(Stdio::piped())
             .spawn()
             .expect("boltfs runs");
+        let mut child = KillOnDrop(child);
         let line = first_line(child.stdout.take().expect("a pipe"));
-        assert!(!line.is_empty(), "{:?}", child.wait_with_output());
+        assert!(!line.is_empty(), "{}", read_stderr(&mut child));
         let kubeconfig = PathBuf::from(line.trim_end());
         let text = fs::read_to_string(&kubeconfig).unwrap();
         let url = text
@@ -148,9 +149,7 @@ impl Shell {
     pub fn end(mut self) -> Exit {
         drop(self.child.stdin.take());
         self.wait_for_exit();
-        let mut stderr = String::new();
-        let pipe = self.child.stderr.as_mut().expect("a pipe");
-        pipe.read_to_string(&mut stderr).unwrap();
+        let stderr = read_stderr(&mut self.child);
         let code = self.child.wait().unwrap().code();
         Exit { code, stderr }
     }
@@ -163,6 +162,14 @@ impl Drop for Shell {
             self.wait_for_exit();
         }
     }
+}
+
+/// Reads the standard error of a process that is exiting.
+fn read_stderr(child: &mut Child) -> String {
+    let mut stderr = String::new();
+    let pipe = child.stderr.as_mut().expect("a pipe");
+    pipe.read_to_string(&mut stderr).unwrap();
+    stderr
 }
 
 /// Reads one line, or an empty string if the process closes its output first.

@@ -7,8 +7,8 @@ mod proof;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::path::Path;
-use std::process::{Child, Stdio};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
 
 use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::wal::entry::EntryData;
@@ -16,14 +16,16 @@ use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use serde_json::Value;
 
+use crate::common::etcd::etcdctl;
+use crate::common::process::{KillOnDrop, WAIT_LIMIT, wait_until};
 use crate::common::{Etcd, TempDir};
 use crate::support::gateway::number;
 use crate::support::keys::from_base64;
 
 /// A client that watches all keys from the first revision on.
 pub struct Watch {
-    client: Child,
-    file: std::path::PathBuf,
+    client: KillOnDrop,
+    file: PathBuf,
 }
 
 /// The changes of each revision: a key, and whether it was deleted.
@@ -32,38 +34,53 @@ pub type History = BTreeMap<i64, BTreeSet<(String, bool)>>;
 impl Watch {
     pub fn start(etcd: &Etcd, dir: &TempDir) -> Watch {
         let file = dir.join("watched");
-        let client = crate::common::etcd::etcdctl()
+        let client = etcdctl()
             .args(["--endpoints", etcd.client(), "watch", "", "--prefix"])
             .args(["--rev=1", "-w", "json"])
             .stdout(File::create(&file).expect("the file can be created"))
             .stderr(Stdio::null())
             .spawn()
             .expect("etcdctl runs");
-        Watch { client, file }
+        Watch {
+            client: KillOnDrop(client),
+            file,
+        }
+    }
+
+    /// Waits until the client has received `revision`. etcd cancels a watch that has not reached
+    /// the revision of a compaction.
+    #[track_caller]
+    pub fn wait_for_revision(&self, revision: i64) {
+        wait_until("the watch reaches the revision", WAIT_LIMIT, || {
+            read_history(&self.file).range(revision..).next().is_some()
+        });
     }
 
     /// Stops the client and returns the events that it received.
-    pub fn end(mut self) -> History {
-        let _ = self.client.kill();
-        let _ = self.client.wait();
-        let text = fs::read_to_string(&self.file).expect("etcdctl prints text");
-        let answers = text
-            .lines()
-            .filter_map(|line| serde_json::from_str(line).ok());
-        let mut history = History::new();
-        for answer in answers {
-            let answer: Value = answer;
-            for event in answer["Events"].as_array().into_iter().flatten() {
-                let key = from_base64(event["kv"]["key"].as_str().expect("a key"));
-                let key = String::from_utf8(key).expect("text");
-                let is_deletion = number(&event["type"]) == 1;
-                let revision = number(&event["kv"]["mod_revision"]);
-                let changes = history.entry(revision).or_default();
-                changes.insert((key, is_deletion));
-            }
-        }
-        history
+    pub fn end(self) -> History {
+        drop(self.client);
+        read_history(&self.file)
     }
+}
+
+/// Parses the output of `etcdctl watch -w json`, whose last line may be incomplete.
+fn read_history(file: &Path) -> History {
+    let text = fs::read_to_string(file).expect("etcdctl prints text");
+    let answers = text
+        .lines()
+        .filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let mut history = History::new();
+    for answer in answers {
+        for event in answer["Events"].as_array().into_iter().flatten() {
+            let key = from_base64(event["kv"]["key"].as_str().expect("a key"));
+            let key = String::from_utf8(key).expect("text");
+            let is_deletion = number(&event["type"]) == 1;
+            let revision = number(&event["kv"]["mod_revision"]);
+            let changes = history.entry(revision).or_default();
+            changes.insert((key, is_deletion));
+        }
+    }
+    history
 }
 
 /// Replaces the WAL of a data directory with one that begins at entry `first`, as if etcd had

@@ -121,6 +121,7 @@ fn log_lists_correct_revisions_wherever_the_wal_begins() {
         let writers = Writers::start(&gateway, 3, seed);
         gateway.wait_for_revision(1200);
         let compacted = served_revision(&etcd);
+        watch.wait_for_revision(compacted);
         etcd.ask(&["compact", &compacted.to_string()]);
         gateway.wait_for_revision(compacted + 200);
         let data = etcd.data.clone();

@@ -2,10 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use super::{fixture, keys};
+use crate::common::case::signal;
 use crate::common::mount::{Boltfs, boltfs};
+use crate::common::process;
 use crate::common::{Mount, TempDir};
 use crate::support::keys::{live_values, unpack};
 
@@ -110,10 +111,7 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
     let [process] = mount.processes()[..] else {
         panic!("one process serves the mount");
     };
-    let killed = Command::new("kill")
-        .args(["-9", &process.to_string()])
-        .status();
-    assert!(killed.expect("kill runs").success());
+    signal("KILL", &process.to_string());
     drop(mount);
     let journal = cluster.dir.join("sealed/providers.db.boltfs-journal");
     let bytes = fs::read(&journal).expect("there is a journal");
@@ -184,11 +182,8 @@ fn commands_without_a_mount_accept_the_key_file() {
     assert!(text.contains(PASSWORD), "{text}");
 
     let mut command = boltfs().arg("cat").arg(database).arg(&path).command();
-    let output = command
-        .env("BOLTFS_ENCRYPTION_CONFIG", &cluster.keys)
-        .output()
-        .expect("boltfs runs");
-    assert_eq!(String::from_utf8_lossy(&output.stdout), text);
+    let output = process::run(command.env("BOLTFS_ENCRYPTION_CONFIG", &cluster.keys));
+    assert_eq!(output.text(), text);
 
     // An exported directory knows its key file.
     let (files, edited) = (
