@@ -8,7 +8,7 @@ use boltfs::bolt::page::HEADER;
 use crate::common::case::{Case, assert_failed};
 
 /// Adds the bucket `users`, with the IDs 1 to 3 and the sequence 20.
-fn with_users() -> Case {
+fn case_with_users() -> Case {
     let case = Case::new();
     case.sh(
         "for id in 1 2 3; do printf old | boltfs put -p db users/$(boltfs name --int $id); done
@@ -31,7 +31,7 @@ fn cat_reports_a_bucket_and_prints_the_later_keys() {
 // Proves V44.
 #[test]
 fn the_advice_for_a_decimal_id_never_overwrites_a_record() {
-    let case = with_users();
+    let case = case_with_users();
     case.sh("printf new | boltfs put db users/14 2>stderr
          boltfs mv db users/14 $(grep -o 'rename it to [^ ]*' stderr | cut -d ' ' -f 4)
          [ $(boltfs cat db users/0x000000000000000e) = new ]")
@@ -47,7 +47,7 @@ fn the_advice_for_a_decimal_id_never_overwrites_a_record() {
 // Proves U10.
 #[test]
 fn sequence_shows_every_refusal_that_force_overrides() {
-    let case = with_users();
+    let case = case_with_users();
     case.sh("printf last | boltfs put -p db notes/last")
         .expect_success();
     let mut bytes = fs::read(case.db()).unwrap();
@@ -80,7 +80,7 @@ fn sequence_shows_every_refusal_that_force_overrides() {
 
 #[test]
 fn messages_about_invalid_names_and_empty_json_are_accurate() {
-    let case = with_users();
+    let case = case_with_users();
     let long = format!("users/{}", "n".repeat(300));
     assert_failed(
         &case.boltfs(&["put", "db", &long, "/dev/null"]),

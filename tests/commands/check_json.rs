@@ -16,8 +16,8 @@ fn json_report(case: &Case) -> Value {
     for line in findings.iter().map(|f| &f["message"]).chain(advice) {
         assert!(text.text().contains(line.as_str().unwrap()), "{line}");
     }
-    let summary = 1;
-    let lines = findings.len() + summary + advice.len();
+    let summary_lines = 1;
+    let lines = findings.len() + summary_lines + advice.len();
     assert_eq!(text.text().lines().count(), lines, "{text}");
     report
 }

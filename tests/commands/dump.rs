@@ -19,7 +19,7 @@ fn load(case: &Case, args: &[&str], lines: impl AsRef<[u8]>) -> Output {
 }
 
 /// Returns the content of the database `name`. Asserts that bbolt's check passes.
-fn content(case: &Case, name: &str) -> Tree {
+fn read_content(case: &Case, name: &str) -> Tree {
     Oracle::shared().assert_sound(&case.join(name));
     Oracle::shared().dump(&case.join(name)).unwrap()
 }

@@ -11,7 +11,7 @@ use crate::common::fs::{bucket, database, tree, value};
 use crate::common::rng::seeded;
 use crate::common::tree::{Node, Tree};
 
-fn with_content(content: &Tree) -> Case {
+fn case_with_content(content: &Tree) -> Case {
     Case::with(|db| fs::write(db, database(content, 4096)).unwrap())
 }
 
@@ -21,7 +21,7 @@ fn rm_takes_a_bucket_and_paths_inside_it_in_any_order() {
     let kept = || ("z", bucket([("k", value("3"))]));
     let content = tree([("a", bucket([("k", value("0")), ("b", inner)])), kept()]);
     for paths in ["a", "a a/b/c/k a/b", "a/b/c/k a", "a/k a/b/c a", "a a"] {
-        let case = with_content(&content);
+        let case = case_with_content(&content);
         let output = case.sh(&format!("boltfs rm -r db {paths}"));
         let stderr = output.expect_success().stderr;
         let counts = ": 3 keys deleted; 3 buckets deleted";
@@ -42,7 +42,7 @@ fn corruption_in_a_bucket_is_not_skipped() {
 #[test]
 fn cat_prints_values_and_messages_in_order() {
     let keys = |a, b| bucket([("1", value(a)), ("2", value(b))]);
-    let case = with_content(&tree([("a", keys("w", "x")), ("b", keys("y", "z"))]));
+    let case = case_with_content(&tree([("a", keys("w", "x")), ("b", keys("y", "z"))]));
     let output = case.sh("not boltfs cat db '*/*' a/none '*/2' 2>&1");
     let text = output.expect_success().text();
     let is_in_order = text.starts_with("wxyzboltfs: ") && text.ends_with("\nxz");
@@ -75,7 +75,7 @@ fn diff_names_exactly_the_keys_that_differ() {
             new.nodes.extend(after.map(entry));
             expected.extend(paths.iter().map(|end| format!("b/{name}{end}")));
         }
-        let case = with_content(&tree([("b", Node::Bucket(old))]));
+        let case = case_with_content(&tree([("b", Node::Bucket(old))]));
         let new = database(&tree([("b", Node::Bucket(new))]), 1024);
         fs::write(case.join("new"), new).unwrap();
         let text = case.boltfs(&["diff", "--stat", "db", "new"]).text();
@@ -96,7 +96,7 @@ fn cat_prints_short_and_long_values_in_order() {
         expected.extend_from_slice(&bytes);
         keys.nodes.insert(format!("{n:04}").into(), value(bytes));
     }
-    let case = with_content(&tree([("b", Node::Bucket(keys))]));
+    let case = case_with_content(&tree([("b", Node::Bucket(keys))]));
     let printed = case.boltfs(&["cat", "db", "b/*"]).expect_success();
     assert!(printed.text().as_bytes() == expected);
 }

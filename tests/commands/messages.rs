@@ -18,12 +18,12 @@ macro_rules! files {
     ($($command:ident)*) => {
         $(#[test]
         fn $command() {
-            compare(stringify!($command));
+            assert_matches_snapshot(stringify!($command));
         })*
 
         #[test]
         fn each_file_has_a_test() {
-            let mut names: Vec<_> = fs::read_dir(directory()).unwrap()
+            let mut names: Vec<_> = fs::read_dir(snapshot_dir()).unwrap()
                 .map(|file| file.unwrap().file_name().into_string().unwrap())
                 .collect();
             names.sort();
@@ -37,12 +37,12 @@ files!(
     snapshot status umount usage wipe
 );
 
-fn directory() -> &'static Path {
+fn snapshot_dir() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/messages"))
 }
 
-fn compare(command: &str) {
-    let path = directory().join(command).with_extension("txt");
+fn assert_matches_snapshot(command: &str) {
+    let path = snapshot_dir().join(command).with_extension("txt");
     let expected = fs::read_to_string(&path).unwrap();
     let found = replay(&expected);
     if std::env::var_os("UPDATE").is_some() {
@@ -61,20 +61,20 @@ fn compare(command: &str) {
 
 /// Runs the commands of a snapshot file, and returns the file with their current output.
 fn replay(file: &str) -> String {
-    let mut all = String::new();
+    let mut replayed = String::new();
     let mut case = None;
     for line in file.lines() {
         if line.starts_with("== ") {
-            all += &format!("\n{line}\n");
+            replayed += &format!("\n{line}\n");
             case = Some(Case::rich());
         } else if let (Some(line), Some(case)) = (line.strip_prefix("$ "), &case) {
-            all += &format!("$ {line}\n{}", masked_output(case, line));
+            replayed += &format!("$ {line}\n{}", masked_output(case, line));
         } else if case.is_none() && !line.is_empty() {
             // Keep the header of the file.
-            all += &format!("{line}\n");
+            replayed += &format!("{line}\n");
         }
     }
-    all
+    replayed
 }
 
 /// Messages that appear only on a slow machine or an unknown kernel.

@@ -9,7 +9,7 @@ use crate::common::etcd::{Etcd, restore};
 use crate::common::process::{free_port, run};
 
 /// Creates a case with the etcd database of a Kubernetes cluster.
-fn cluster() -> Case {
+fn cluster_case() -> Case {
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-sample.db");
     Case::copy_of(Path::new(sample))
 }
@@ -17,7 +17,7 @@ fn cluster() -> Case {
 // Proves U9.
 #[test]
 fn etcd_serves_the_same_keys_without_their_secrets() {
-    let case = cluster();
+    let case = cluster_case();
     let output = case.sh(
         "boltfs redact db out; boltfs check out; boltfs diff --stat db out || [ $? = 1 ]
          boltfs etcd get out /registry/secrets/shop/payments-key",
@@ -40,13 +40,15 @@ fn etcd_serves_the_same_keys_without_their_secrets() {
     assert!(secrets.count() > 0, "{output}");
     assert!(!text.contains(".etcd/registry/configmaps/"), "{output}");
 
-    let everything = ["db", "out"].map(|file| {
+    let served_records = |file: &str| {
         let data = case.join(&format!("{file}.data"));
         let peer = format!("http://127.0.0.1:{}", free_port());
         restore(&case.join(file), &data, "one", &peer);
-        Etcd::start_existing(&data, "one", &peer).everything()
-    });
-    let [original, redacted] = everything.map(|all| all.as_array().unwrap().clone());
+        let records = Etcd::start_existing(&data, "one", &peer).everything();
+        records.as_array().unwrap().clone()
+    };
+    let original = served_records("db");
+    let redacted = served_records("out");
     assert_eq!(original.len(), redacted.len());
     let mut changed_values = 0;
     for (original, redacted) in original.iter().zip(&redacted) {

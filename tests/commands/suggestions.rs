@@ -65,7 +65,7 @@ const SUGGESTED: &str = r#"suggested() {
 }; status=0"#;
 
 /// Runs the suggestion for `boltfs ARGS` between `before` and `check`.
-fn follow(before: &str, args: &str, check: &str) {
+fn run_suggestion(before: &str, args: &str, check: &str) {
     let lines = format!(
         "{SUGGESTED}\n{before}\nline=$(suggested {args}); cat msgs >&2; test -n \"$line\"
          found=0; sh -c \"$line\" >out || found=$?; test $found = $status\n{check}"
@@ -89,7 +89,7 @@ fn every_suggestion_runs_and_has_the_intended_effect() {
              done",
             guess.purpose
         );
-        follow(&before, &format!("{first} {operands}"), check);
+        run_suggestion(&before, &format!("{first} {operands}"), check);
     }
 }
 
@@ -126,7 +126,7 @@ fn a_corrected_command_line_runs_as_suggested() {
         ("get db c/deep k", "grep -x v out"),
         ("mnt", is_help),
     ] {
-        follow("", args, check);
+        run_suggestion("", args, check);
     }
     let mount = r#"not boltfs db 2>msgs; sh -c "$(sed 's/.*missing: //; s/\. Or .*//' msgs)""#;
     let case = Case::new();

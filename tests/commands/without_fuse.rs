@@ -41,7 +41,7 @@ fn a_command_works_on_plain_files() {
 
     let output = run(
         "no_mount boltfs --backup old db -- sh -c 'cd $BOLTFS_MOUNT; \
-         sed -i s/some/more/ b/text; rm b/line'; cmp old <(cat old); [ -z \"$(ls tmp)\" ]",
+         sed -i s/some/more/ b/text; rm b/line'; [ -z \"$(ls tmp)\" ]",
     );
     assert!(
         output

@@ -176,7 +176,8 @@ fn an_interrupted_export_or_apply_is_atomic() {
     let db = case.db();
     let before = fs::read(&db).unwrap();
     let out = case.join("out");
-    let [db, out] = [&db, &out].map(|path| path.to_str().unwrap());
+    let db = db.to_str().unwrap();
+    let out = out.to_str().unwrap();
     let boltfs = env!("CARGO_BIN_EXE_boltfs");
     let steps = at_each_step(&[boltfs, "export", db, out], |step| {
         if case.join("out").exists() {

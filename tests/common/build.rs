@@ -92,21 +92,21 @@ impl Build {
         (self.pages.len() / self.page_size) as u64
     }
 
-    fn add(&mut self, mut image: Vec<u8>) -> u64 {
+    fn append_page(&mut self, mut image: Vec<u8>) -> u64 {
         let pgid = self.next();
         image.resize(image.len().next_multiple_of(self.page_size), 0);
         self.pages.extend_from_slice(&image);
         pgid
     }
 
-    fn overflow(&self, len: usize) -> u32 {
+    fn overflow_pages(&self, len: usize) -> u32 {
         (len.div_ceil(self.page_size) - 1) as u32
     }
 
     /// Appends a leaf page, with overflow pages as needed, and returns its ID.
     pub fn leaf(&mut self, items: &[Item]) -> u64 {
-        let overflow = self.overflow(leaf_image(0, 0, items).len());
-        self.add(leaf_image(self.next(), overflow, items))
+        let overflow = self.overflow_pages(leaf_image(0, 0, items).len());
+        self.append_page(leaf_image(self.next(), overflow, items))
     }
 
     /// Appends a branch page, with overflow pages as needed, and returns its ID.
@@ -119,7 +119,7 @@ impl Build {
             id: self.next(),
             flags: BRANCH,
             count: u16::try_from(children.len()).expect("a page has at most 65535 elements"),
-            overflow: self.overflow(HEADER + len),
+            overflow: self.overflow_pages(HEADER + len),
         };
         let mut page_bytes = header.to_bytes().to_vec();
         let mut data = Vec::new();
@@ -131,7 +131,7 @@ impl Build {
             data.extend_from_slice(key);
         }
         page_bytes.extend_from_slice(&data);
-        self.add(page_bytes)
+        self.append_page(page_bytes)
     }
 
     /// Appends the freelist, and returns its page ID.
@@ -140,19 +140,19 @@ impl Build {
             id: self.next(),
             flags: FREELIST,
             count: ids.len() as u16,
-            overflow: self.overflow(HEADER + 8 * ids.len()),
+            overflow: self.overflow_pages(HEADER + 8 * ids.len()),
         };
         let mut page = header.to_bytes().to_vec();
         for id in ids {
             page.extend_from_slice(&id.to_le_bytes());
         }
-        self.freelist = self.add(page);
+        self.freelist = self.append_page(page);
         self.freelist
     }
 
     /// Appends a page of zeros, and returns its ID.
     pub fn empty(&mut self) -> u64 {
-        self.add(vec![0])
+        self.append_page(vec![0])
     }
 
     /// Returns the bytes from page `pgid` to the end of the file.

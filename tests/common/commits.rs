@@ -97,9 +97,13 @@ pub fn assert_packed(snapshot: &Snapshot, pages: &PageSet) {
             end += size;
         }
         if header.flags == FREELIST {
-            let long = header.count == 0xffff;
-            let n = if long { u32_at(run, 16) } else { count };
-            end = 16 + 8 * (n + usize::from(long));
+            let has_long_count = header.count == 0xffff;
+            let ids = if has_long_count {
+                u32_at(run, 16)
+            } else {
+                count
+            };
+            end = 16 + 8 * (ids + usize::from(has_long_count));
         } else {
             assert!(
                 header.overflow as usize == end.div_ceil(snapshot.page_size()) - 1,
@@ -135,7 +139,7 @@ impl Db {
             abandon_freelist: rng.one_in(40),
             ..CommitOptions::default()
         };
-        let stored = base.meta().freelist != u64::MAX;
+        let had_freelist = base.meta().freelist != u64::MAX;
         let base_pages = pages(&base, &report);
         let mut staged = Staged::new(&self.tree, vec![]);
         let mut prior: Option<Committed> = None;
@@ -150,35 +154,38 @@ impl Db {
             // A commit must overwrite neither the mounted base nor the current state.
             self.disk.reset();
             self.disk.guard(&base_pages, self.page_size);
-            let now = self.disk.snapshot();
-            let mut live = pages(&now, &findings(&now).0);
-            live.insert(u64::from(now.slot()));
+            let current = self.disk.snapshot();
+            let mut live = pages(&current, &findings(&current).0);
+            live.insert(u64::from(current.slot()));
             self.disk.guard(&live, self.page_size);
 
             let changes = staged.changes(&base, &self.tree);
-            let done = commit(&self.disk, &base, prior.as_ref(), changes, &options);
-            let done = done.unwrap_or_else(|e| panic!("commit: {e}"));
+            let committed = commit(&self.disk, &base, prior.as_ref(), changes, &options);
+            let committed = committed.unwrap_or_else(|e| panic!("commit: {e}"));
             let after = self.disk.snapshot();
-            assert_eq!((*after.meta(), after.slot()), (done.meta, done.slot));
-            let stores = after.meta().freelist != u64::MAX;
             assert_eq!(
-                stores,
-                stored && !options.abandon_freelist,
+                (*after.meta(), after.slot()),
+                (committed.meta, committed.slot)
+            );
+            let has_freelist = after.meta().freelist != u64::MAX;
+            assert_eq!(
+                has_freelist,
+                had_freelist && !options.abandon_freelist,
                 "freelist stored"
             );
-            assert_eq!(done.freelist_abandoned, stored && !stores);
+            assert_eq!(committed.freelist_abandoned, had_freelist && !has_freelist);
             let expected = staged.tree();
             assert_content(&after, &expected, Leaks::expected_with(&options));
-            let new = done.pages().len();
-            let used = check::check_changed(&after, &base, &report.reachable, new);
-            assert!(used == check::check_changed_since(&after, &base, &report, new));
+            let new_pages = committed.pages().len();
+            let used = check::check_changed(&after, &base, &report.reachable, new_pages);
+            assert!(used == check::check_changed_since(&after, &base, &report, new_pages));
             assert!(
                 used.unwrap() == findings(&after).0.reachable,
                 "pages in use"
             );
-            assert_packed(&after, done.pages());
-            assert_counts(&self.tree, &expected, &done);
-            prior = Some(done);
+            assert_packed(&after, committed.pages());
+            assert_counts(&self.tree, &expected, &committed);
+            prior = Some(committed);
         }
         self.tree = staged.tree();
     }

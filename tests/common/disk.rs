@@ -133,8 +133,8 @@ impl State {
                 "{offset}..{end} overwrites live pages {hit:?}"
             );
         }
-        let fails = self.fail.filter(|fail| fail.at == self.ops.len());
-        let done = match (fails, op) {
+        let failure = self.fail.filter(|fail| fail.at == self.ops.len());
+        let performed = match (failure, op) {
             (None, op) => op,
             (Some(fail), Op::Write { offset, mut bytes }) if fail.through > 0 => {
                 bytes.truncate(fail.through);
@@ -142,9 +142,9 @@ impl State {
             }
             (Some(_), _) => Op::Failed,
         };
-        apply(&mut self.bytes, &done);
-        self.ops.push(done);
-        match fails {
+        apply(&mut self.bytes, &performed);
+        self.ops.push(performed);
+        match failure {
             Some(fail) => Err(io::Error::from_raw_os_error(fail.errno)),
             None => Ok(()),
         }

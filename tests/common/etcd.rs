@@ -148,7 +148,7 @@ impl Etcd {
         assert!(
             output.is_success(),
             "{output}\netcd's log ends:\n{}",
-            self.end_of_log()
+            self.log_tail()
         );
         output.text()
     }
@@ -223,7 +223,7 @@ impl Etcd {
     /// Waits until the member has a leader and answers.
     #[track_caller]
     pub fn wait_until_healthy(&self) {
-        let healthy = || {
+        let is_healthy = || {
             // An etcdctl that starts before etcd listens would back off for a second.
             if !self.is_ready() {
                 return false;
@@ -241,7 +241,7 @@ impl Etcd {
         wait_until(
             &format!("etcd is healthy; its log is {}", self.log.display()),
             Duration::from_secs(60),
-            healthy,
+            is_healthy,
         );
     }
 
@@ -250,7 +250,7 @@ impl Etcd {
         self.log().contains("ready to serve client requests")
     }
 
-    fn end_of_log(&self) -> String {
+    fn log_tail(&self) -> String {
         let text = self.log();
         let lines: Vec<_> = text.lines().collect();
         lines[lines.len().saturating_sub(15)..].join("\n")
@@ -260,7 +260,7 @@ impl Etcd {
 impl Drop for Etcd {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("etcd's log ends:\n{}", self.end_of_log());
+            eprintln!("etcd's log ends:\n{}", self.log_tail());
         }
         let _ = self.child.kill();
         let _ = self.child.wait();

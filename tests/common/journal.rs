@@ -30,7 +30,7 @@ impl JournalStorage for MemJournal {
         if let Some(errno) = self.0.create_errors.lock().unwrap().pop() {
             return Err(io::Error::from_raw_os_error(errno));
         }
-        Ok(self.put(Arc::default()))
+        Ok(self.install(Arc::default()))
     }
 
     fn replace(
@@ -39,9 +39,9 @@ impl JournalStorage for MemJournal {
     ) -> io::Result<Replaced> {
         let disk = Arc::<MemDisk>::default();
         fill(&*disk)?;
-        fail_once(&self.0.failing_syncs)?;
+        fail_if_scheduled(&self.0.failing_syncs)?;
         Ok(Replaced {
-            disk: self.put(disk),
+            disk: self.install(disk),
             named: Ok(()),
         })
     }
@@ -57,7 +57,7 @@ impl JournalStorage for MemJournal {
 }
 
 impl MemJournal {
-    fn put(&self, disk: Arc<MemDisk>) -> Box<dyn Disk> {
+    fn install(&self, disk: Arc<MemDisk>) -> Box<dyn Disk> {
         *self.0.file.lock().unwrap() = Some(disk.clone());
         Box::new(Shared {
             disk,
@@ -81,7 +81,7 @@ impl MemJournal {
     }
 }
 
-fn fail_once(failures: &AtomicU32) -> io::Result<()> {
+fn fail_if_scheduled(failures: &AtomicU32) -> io::Result<()> {
     match failures.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)) {
         Ok(_) => Err(io::Error::from_raw_os_error(ENOSPC)),
         Err(_) => Ok(()),
@@ -121,7 +121,7 @@ impl Disk for Shared {
     }
 
     fn sync(&self) -> io::Result<()> {
-        fail_once(&self.failing_syncs)?;
+        fail_if_scheduled(&self.failing_syncs)?;
         self.disk.sync()
     }
 

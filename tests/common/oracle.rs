@@ -31,7 +31,7 @@ pub struct Options {
     pub page_size: Option<u32>,
     /// Uses the hashmap freelist instead of the array.
     pub hashmap: bool,
-    /// Do not store the freelist.
+    /// Does not store the freelist.
     pub no_freelist_sync: bool,
     /// The fill factor of pages, from 0.1 to 1.0. The default is 0.5.
     pub fill_percent: Option<f64>,
@@ -141,20 +141,20 @@ impl Oracle {
 
     /// Returns the whole content. Opens the file read-only.
     pub fn dump(&self, file: &Path) -> Result<Tree, Failure> {
-        let response = self.ask(json!({"op": "dump", "file": path(file)}))?;
+        let response = self.request(json!({"op": "dump", "file": path_text(file)}))?;
         Ok(tree_from_json(&response))
     }
 
     /// Returns the content in the format of the fixtures' manifest, with the length and SHA-256 of
     /// each value.
     pub fn dump_hashed(&self, file: &Path) -> Result<Value, Failure> {
-        self.ask(json!({"op": "dump", "file": path(file), "hash": true}))
+        self.request(json!({"op": "dump", "file": path_text(file), "hash": true}))
     }
 
     /// Returns the errors of bbolt's check, and of a traversal by cursor, lookup and seek. Opens
     /// the file read-only.
     pub fn check(&self, file: &Path) -> Result<Vec<String>, Failure> {
-        let response = self.ask(json!({"op": "check", "file": path(file)}))?;
+        let response = self.request(json!({"op": "check", "file": path_text(file)}))?;
         Ok(strings(&response["errors"]))
     }
 
@@ -171,15 +171,15 @@ impl Oracle {
     /// Lets bbolt put, delete and create keys throughout a copy of the file, and checks the copy
     /// before and after.
     pub fn probe(&self, file: &Path, options: Options) -> Result<Probe, Failure> {
-        let response = self.ask(json!({
-            "op": "check", "mode": "rw-copy", "file": path(file), "options": options.json(),
+        let response = self.request(json!({
+            "op": "check", "mode": "rw-copy", "file": path_text(file), "options": options.json(),
         }))?;
         Ok(Probe::from_json(&response))
     }
 
     /// Like [`probe`](Self::probe), with bbolt's ancestor boltdb/bolt 1.3.1.
     pub fn probe_by_original(&self, file: &Path) -> Result<Probe, Failure> {
-        let response = self.ask(json!({"op": "original", "file": path(file)}))?;
+        let response = self.request(json!({"op": "original", "file": path_text(file)}))?;
         Ok(Probe::from_json(&response))
     }
 
@@ -207,8 +207,8 @@ impl Oracle {
             .iter()
             .map(|edits| edits.iter().map(edit_json).collect())
             .collect();
-        let response = self.ask(json!({
-            "op": "edit", "file": path(file), "script": script, "options": options.json(),
+        let response = self.request(json!({
+            "op": "edit", "file": path_text(file), "script": script, "options": options.json(),
         }))?;
         let times = response["update_ns"]
             .as_array()
@@ -232,16 +232,16 @@ impl Oracle {
             "buckets": bulk.buckets, "depth": bulk.depth, "keys": bulk.keys, "key": bulk.key,
             "value": bulk.value, "kind": bulk.kind, "seed": bulk.seed,
         });
-        self.ask(
-            json!({"op": "create", "file": path(file), "bulk": bulk, "options": options.json()}),
+        self.request(
+            json!({"op": "create", "file": path_text(file), "bulk": bulk, "options": options.json()}),
         )
         .map(|_| ())
     }
 
     /// Writes a compacted copy with bbolt, and returns the time taken.
     pub fn compact(&self, file: &Path, copy: &Path) -> Result<Duration, Failure> {
-        let request = json!({"op": "compact", "file": path(file), "copy": path(copy)});
-        let response = self.ask(request)?;
+        let request = json!({"op": "compact", "file": path_text(file), "copy": path_text(copy)});
+        let response = self.request(request)?;
         let time = response["update_ns"].as_u64();
         Ok(Duration::from_nanos(
             time.expect("the oracle reports the duration"),
@@ -250,7 +250,7 @@ impl Oracle {
 
     /// Lists all pages. Overflow pages are part of their first page, unless they are free.
     pub fn pages(&self, file: &Path) -> Result<Vec<Page>, Failure> {
-        let response = self.ask(json!({"op": "pages", "file": path(file)}))?;
+        let response = self.request(json!({"op": "pages", "file": path_text(file)}))?;
         let pages = response.as_array().expect("the oracle lists pages");
         Ok(pages
             .iter()
@@ -266,12 +266,12 @@ impl Oracle {
     /// Returns bbolt's statistics: `page_size`, `txid`, `size` (the high-water mark in bytes),
     /// `buckets` (bbolt's `BucketStats`) and `each` (the same for each bucket, by hex name).
     pub fn stats(&self, file: &Path) -> Result<Value, Failure> {
-        self.ask(json!({"op": "stats", "file": path(file)}))
+        self.request(json!({"op": "stats", "file": path_text(file)}))
     }
 
     /// Sends one request and waits for its answer. A process that died is replaced at the next
     /// request.
-    fn ask(&self, request: Value) -> Result<Value, Failure> {
+    fn request(&self, request: Value) -> Result<Value, Failure> {
         let mut slot = self
             .process
             .lock()
@@ -419,17 +419,17 @@ fn strings(list: &Value) -> Vec<String> {
         .collect()
 }
 
-fn path(file: &Path) -> &str {
+fn path_text(file: &Path) -> &str {
     file.to_str().expect("test files have names in UTF-8")
 }
 
 /// Returns the path of `target/oracle/oracle`, rebuilding it if a source file is newer.
 pub fn program() -> &'static Path {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-    PROGRAM.get_or_init(build)
+    PROGRAM.get_or_init(build_program)
 }
 
-fn build() -> PathBuf {
+fn build_program() -> PathBuf {
     let target = Path::new(env!("CARGO_TARGET_TMPDIR"))
         .parent()
         .expect("target/tmp has a parent");
@@ -437,7 +437,7 @@ fn build() -> PathBuf {
     fs::create_dir_all(&directory)
         .unwrap_or_else(|e| panic!("cannot create {}: {e}", directory.display()));
     let program = directory.join("oracle");
-    let sources = sources();
+    let sources = source_files();
     let modified = |file: &Path| fs::metadata(file).and_then(|m| m.modified()).ok();
     if let Some(built) = modified(&program)
         && sources
@@ -478,7 +478,7 @@ fn build() -> PathBuf {
     program
 }
 
-fn sources() -> Vec<PathBuf> {
+fn source_files() -> Vec<PathBuf> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/oracle");
     let entries = fs::read_dir(&directory)
         .unwrap_or_else(|e| panic!("cannot read {}: {e}", directory.display()));

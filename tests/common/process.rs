@@ -62,13 +62,13 @@ impl Output {
 
 impl fmt::Display for Output {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ended = match self.status {
+        let status = match self.status {
             Some(status) => status.to_string(),
             None => "timed out".to_string(),
         };
         write!(
             f,
-            "`{}`: {ended}\nstdout: {}\nstderr: {}",
+            "`{}`: {status}\nstdout: {}\nstderr: {}",
             self.command,
             self.text(),
             self.stderr
@@ -150,15 +150,15 @@ fn capture_output(timeout: Duration, command: &mut Command, input: &[u8]) -> Out
             None => pause(started, Duration::from_millis(5)),
         }
     };
-    let read = |file: &mut File| {
+    let read_all = |file: &mut File| {
         let mut bytes = Vec::new();
         file.rewind()
             .and_then(|()| file.read_to_end(&mut bytes))
             .unwrap();
         bytes
     };
-    let stdout = read(&mut stdout);
-    let stderr = String::from_utf8_lossy(&read(&mut stderr)).into_owned();
+    let stdout = read_all(&mut stdout);
+    let stderr = String::from_utf8_lossy(&read_all(&mut stderr)).into_owned();
     // No message of boltfs may contain the `Display` output of a raw `io::Error`.
     let mut ours = stderr.lines().filter(|line| line.starts_with("boltfs: "));
     assert!(!ours.any(|line| line.contains("(os error ")), "{stderr}");

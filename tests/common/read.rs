@@ -44,7 +44,7 @@ pub fn read_at_most(snapshot: &Snapshot, entries: usize) -> Option<Reading> {
         remaining: entries,
         ..Reading::default()
     };
-    reading.tree = reading.bucket(snapshot.root(), &mut Vec::new(), &mut Vec::new());
+    reading.tree = reading.read_bucket(snapshot.root(), &mut Vec::new(), &mut Vec::new());
     (reading.remaining > 0).then_some(reading)
 }
 
@@ -69,7 +69,7 @@ pub fn read_all(file: &Path) -> Tree {
 impl Reading {
     /// Reads one bucket. `ancestors` holds the root pages of the enclosing buckets, to detect a
     /// corrupted bucket that contains itself.
-    fn bucket(
+    fn read_bucket(
         &mut self,
         bucket: Bucket<'_>,
         path: &mut Vec<Vec<u8>>,
@@ -110,7 +110,7 @@ impl Reading {
             }
             let node = if element.is_bucket() {
                 match bucket.sub_bucket(&element) {
-                    Ok(sub) => Node::Bucket(self.bucket(sub, path, ancestors)),
+                    Ok(sub) => Node::Bucket(self.read_bucket(sub, path, ancestors)),
                     Err(error) => {
                         self.errors.push((path.clone(), error));
                         Node::Bucket(Tree::default())

@@ -87,9 +87,9 @@ pub fn round_trip(rng: &mut Rng, rounds: usize) -> [usize; 2] {
     let mut killed = 0;
     let mut refused = 0;
     for _ in 0..rounds {
-        trip.edit_all();
+        trip.edit_both_sides();
         killed += usize::from(trip.apply_killed());
-        trip.edit_all();
+        trip.edit_both_sides();
         refused += usize::from(!trip.apply());
     }
     [killed, refused]
@@ -107,7 +107,7 @@ impl RoundTrip<'_> {
         self.moved.clear();
     }
 
-    fn edit_all(&mut self) {
+    fn edit_both_sides(&mut self) {
         for _ in 0..self.rng.below(6) {
             self.edit();
         }
@@ -118,13 +118,13 @@ impl RoundTrip<'_> {
         }
     }
 
-    fn next(&mut self) -> u64 {
+    fn next_number(&mut self) -> u64 {
         self.count += 1;
         self.count
     }
 
     /// Picks an existing bucket of `tree`, or a random name in a bucket or in the root.
-    fn place(&mut self, tree: &Tree) -> Path {
+    fn random_path(&mut self, tree: &Tree) -> Path {
         let mut buckets = tree.bucket_paths();
         if self.rng.one_in(3) && !buckets.is_empty() {
             return self.rng.pick(&buckets).clone();
@@ -147,19 +147,21 @@ impl RoundTrip<'_> {
 
     /// Changes the database with bbolt, as another program would.
     fn external_edit(&mut self) {
-        let ours: Vec<_> = changes(&self.synced, &self.files).into_iter().collect();
+        let ours: Vec<_> = changed_paths(&self.synced, &self.files)
+            .into_iter()
+            .collect();
         let path = if !ours.is_empty() && self.rng.one_in(8) {
             self.rng.pick(&ours).clone()
         } else {
-            self.place(&self.stored.clone())
+            self.random_path(&self.stored.clone())
         };
         if !path.iter().all(|name| name.len() == 1)
             || path.len() > 1 && self.stored.bucket(&path[..path.len() - 1]).is_none()
         {
             return;
         }
-        let number = self.next();
-        let existing = node(&self.stored, &path).cloned();
+        let number = self.next_number();
+        let existing = node_at(&self.stored, &path).cloned();
         let (key, bucket) = path.split_last().unwrap();
         let edit = match (existing, self.rng.below(4)) {
             (Some(Node::Bucket(_)), _) => Edit::SetSequence { path, seq: number },
@@ -179,10 +181,10 @@ impl RoundTrip<'_> {
 
     /// Makes one random edit in the directory.
     fn edit(&mut self) {
-        let path = self.place(&self.files.clone());
+        let path = self.random_path(&self.files.clone());
         let file = self.file(&path);
-        let existing = node(&self.files, &path).cloned();
-        let number = self.next();
+        let existing = node_at(&self.files, &path).cloned();
+        let number = self.next_number();
         match (existing, self.rng.below(8)) {
             (Some(Node::Bucket(bucket)), 0) => self.transfer(path, bucket, Transfer::Copy),
             (Some(Node::Bucket(bucket)), 1..=4) => self.transfer(path, bucket, Transfer::Move),
@@ -219,7 +221,7 @@ impl RoundTrip<'_> {
             _ if path.len() == 1 => {}
             _ => {
                 // Either revert an edit or make a new one.
-                let before = node(&self.synced, &path).cloned();
+                let before = node_at(&self.synced, &path).cloned();
                 let value = match before {
                     Some(Node::Value(value)) if self.rng.one_in(2) => value,
                     _ => format!("ours {number}").into_bytes(),
@@ -237,8 +239,8 @@ impl RoundTrip<'_> {
 
     /// Moves or copies a bucket to a random path. Does nothing if that path is taken.
     fn transfer(&mut self, path: Path, bucket: Tree, transfer: Transfer) {
-        let to = self.place(&self.files.clone());
-        if to.starts_with(&path) || node(&self.files, &to).is_some() {
+        let to = self.random_path(&self.files.clone());
+        if to.starts_with(&path) || node_at(&self.files, &to).is_some() {
             return;
         }
         let command = match transfer {
@@ -273,15 +275,15 @@ impl RoundTrip<'_> {
             "apply, {call} {number}, killed: {is_killed}: {}",
             output.stderr
         ));
-        let expected = self.merged();
-        let found = self.found();
+        let expected = self.expected_merge();
+        let found = self.read_database();
         if expected.is_none() && self.compare_trees(&self.stored, &found).is_err() {
             // Both sides changed the same path.
             self.stored = found;
             self.export();
         } else if expected.is_some_and(|expected| self.compare_trees(&expected, &found).is_ok()) {
-            self.doubtful = changes(&self.synced, &self.files);
-            self.applied(&found);
+            self.doubtful = changed_paths(&self.synced, &self.files);
+            self.record_apply(&found);
         } else if let Err(difference) = self.compare_trees(&self.stored, &found) {
             self.fail(&format!("neither before nor after the apply: {difference}"));
         }
@@ -292,11 +294,12 @@ impl RoundTrip<'_> {
     fn apply(&mut self) -> bool {
         let output = self.case.boltfs(&["apply", "--merge", "out"]);
         self.history.push(format!("apply: {output}"));
-        let expected = self.merged();
-        let found = self.found();
+        let expected = self.expected_merge();
+        let found = self.read_database();
         if !output.is_success() {
-            let external = changes(&self.synced, &self.stored);
-            let is_doubtful = overlap(&self.doubtful, &external) || overlap(&self.moved, &external);
+            let external = changed_paths(&self.synced, &self.stored);
+            let is_doubtful =
+                paths_overlap(&self.doubtful, &external) || paths_overlap(&self.moved, &external);
             if expected.is_some() && !is_doubtful {
                 self.fail("refused without a conflict");
             }
@@ -315,7 +318,7 @@ impl RoundTrip<'_> {
         if let Err(difference) = self.compare_trees(&expected, &found) {
             self.fail(&difference);
         }
-        self.applied(&found);
+        self.record_apply(&found);
         self.doubtful.clear();
         self.moved.clear();
         let again = self.case.boltfs(&["apply", "--merge", "out"]);
@@ -326,28 +329,28 @@ impl RoundTrip<'_> {
     }
 
     /// Returns the content that bbolt reads.
-    fn found(&self) -> Tree {
+    fn read_database(&self) -> Tree {
         let oracle = Oracle::shared();
         oracle.assert_sound(&self.case.db());
         oracle.dump(&self.case.db()).unwrap()
     }
 
     /// Updates the model after a successful apply.
-    fn applied(&mut self, found: &Tree) {
+    fn record_apply(&mut self, found: &Tree) {
         resolve_new_sequences(&mut self.files, found, &mut self.inherited);
         self.stored = found.clone();
         self.synced = self.files.clone();
     }
 
     /// Returns the expected result of an apply, or `None` if both sides changed the same path.
-    fn merged(&self) -> Option<Tree> {
-        let external = changes(&self.synced, &self.stored);
-        if overlap(&external, &changes(&self.synced, &self.files)) {
+    fn expected_merge(&self) -> Option<Tree> {
+        let external = changed_paths(&self.synced, &self.stored);
+        if paths_overlap(&external, &changed_paths(&self.synced, &self.files)) {
             return None;
         }
         let mut merged = self.files.clone();
         for path in &external {
-            match (node(&self.stored, path), path.split_last()) {
+            match (node_at(&self.stored, path), path.split_last()) {
                 (Some(existing), _) => put(&mut merged, path, existing.clone()),
                 // The path denotes the sequence of a bucket.
                 (None, Some((_, bucket))) => {
@@ -363,19 +366,28 @@ impl RoundTrip<'_> {
     fn compare_trees(&self, expected: &Tree, found: &Tree) -> Result<(), String> {
         let mut expected = expected.clone();
         for path in expected.bucket_paths() {
-            let is = found.bucket(&path).map(|bucket| bucket.seq);
-            let was = self.synced.bucket(&path).map_or(0, |bucket| bucket.seq);
+            let found_seq = found.bucket(&path).map(|bucket| bucket.seq);
+            let synced_seq = self.synced.bucket(&path).map_or(0, |bucket| bucket.seq);
             let bucket = expected.bucket_mut(&path).unwrap();
             if bucket.seq == NEW {
                 // The replaced bucket may have been moved here with its parent.
-                let replaced = |is: &u64| {
+                let is_of_replaced_bucket = |found_seq: &u64| {
                     let buckets = self.synced.bucket_paths().into_iter();
                     let mut same_name = buckets.filter(|old| old.last() == path.last());
-                    same_name.any(|old| self.synced.bucket(&old).is_some_and(|old| old.seq == *is))
+                    same_name.any(|old| {
+                        self.synced
+                            .bucket(&old)
+                            .is_some_and(|old| old.seq == *found_seq)
+                    })
                 };
-                let is = is.filter(|is| *is == was || replaced(is));
-                bucket.seq = is.unwrap_or(0);
-            } else if self.inherited.contains(&bucket.seq) && was == 0 && is == Some(0) {
+                let found_seq = found_seq.filter(|found_seq| {
+                    *found_seq == synced_seq || is_of_replaced_bucket(found_seq)
+                });
+                bucket.seq = found_seq.unwrap_or(0);
+            } else if self.inherited.contains(&bucket.seq)
+                && synced_seq == 0
+                && found_seq == Some(0)
+            {
                 bucket.seq = 0;
             }
         }
@@ -394,7 +406,9 @@ fn resolve_new_sequences(files: &mut Tree, found: &Tree, inherited: &mut BTreeSe
         let seq = found.bucket(&path).map_or(0, |found| found.seq);
         if bucket.seq == NEW || (seq == 0 && inherited.contains(&bucket.seq)) {
             bucket.seq = seq;
-            inherited.extend(Some(seq).filter(|&seq| seq != 0));
+            if seq != 0 {
+                inherited.insert(seq);
+            }
         }
     }
 }
@@ -404,7 +418,7 @@ fn display_path(path: &[Vec<u8>]) -> String {
 }
 
 /// Returns the node at `path`.
-fn node<'t>(tree: &'t Tree, path: &[Vec<u8>]) -> Option<&'t Node> {
+fn node_at<'t>(tree: &'t Tree, path: &[Vec<u8>]) -> Option<&'t Node> {
     let (name, parent) = path.split_last()?;
     tree.bucket(parent)?.nodes.get(name)
 }
@@ -422,37 +436,38 @@ fn remove(tree: &mut Tree, path: &[Vec<u8>]) {
 
 /// Returns the paths at which two trees differ. A bucket's sequence counts as a child of the
 /// bucket.
-fn changes(was: &Tree, is: &Tree) -> BTreeSet<Path> {
-    fn compare(was: &Tree, is: &Tree, at: &mut Path, found: &mut BTreeSet<Path>) {
-        let names: BTreeSet<_> = was.nodes.keys().chain(is.nodes.keys()).collect();
+fn changed_paths(old: &Tree, is: &Tree) -> BTreeSet<Path> {
+    fn compare(old: &Tree, is: &Tree, at: &mut Path, changed: &mut BTreeSet<Path>) {
+        let names: BTreeSet<_> = old.nodes.keys().chain(is.nodes.keys()).collect();
         for name in names {
             at.push(name.clone());
-            match (was.nodes.get(name), is.nodes.get(name)) {
-                (Some(Node::Bucket(was)), Some(Node::Bucket(is))) => {
-                    if was.seq != is.seq {
+            match (old.nodes.get(name), is.nodes.get(name)) {
+                (Some(Node::Bucket(old)), Some(Node::Bucket(is))) => {
+                    if old.seq != is.seq {
                         at.push(b"(number)".to_vec());
-                        found.insert(at.clone());
+                        changed.insert(at.clone());
                         at.pop();
                     }
-                    compare(was, is, at, found);
+                    compare(old, is, at, changed);
                 }
-                (was, is) if was == is => {}
+                (old, is) if old == is => {}
                 _ => {
-                    found.insert(at.clone());
+                    changed.insert(at.clone());
                 }
             }
             at.pop();
         }
     }
-    let mut found = BTreeSet::new();
-    compare(was, is, &mut Vec::new(), &mut found);
-    found
+    let mut changed = BTreeSet::new();
+    compare(old, is, &mut Vec::new(), &mut changed);
+    changed
 }
 
 /// Returns true if a path of one set equals or contains a path of the other.
-fn overlap(one: &BTreeSet<Path>, other: &BTreeSet<Path>) -> bool {
+fn paths_overlap(one: &BTreeSet<Path>, other: &BTreeSet<Path>) -> bool {
     one.iter().any(|one| {
-        let mut external = other.iter();
-        external.any(|other| one.starts_with(other) || other.starts_with(one))
+        other
+            .iter()
+            .any(|other| one.starts_with(other) || other.starts_with(one))
     })
 }

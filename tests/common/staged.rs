@@ -110,13 +110,13 @@ impl Staged {
                     _ => Edit::Put(Cow::Borrowed(value)),
                 },
                 Item::Bucket(sub) => {
-                    let here = self
+                    let own_path = self
                         .origin
                         .as_ref()
                         .map(|at| [&at[..], std::slice::from_ref(name)].concat());
                     let source = match &sub.origin {
                         None => Source::New,
-                        Some(origin) if Some(origin) == here.as_ref() => Source::Existing,
+                        Some(origin) if Some(origin) == own_path.as_ref() => Source::Existing,
                         Some(origin) => {
                             let element = element(base, origin);
                             moved.insert(element.offset);
@@ -131,8 +131,8 @@ impl Staged {
                     let sequence = Some(sub.seq).filter(|&seq| {
                         base_bucket.is_none_or(|base_bucket| base_bucket.seq != seq)
                     });
-                    let same = matches!(source, Source::Existing);
-                    if same && edits.is_empty() && sequence.is_none() {
+                    let is_in_place = matches!(source, Source::Existing);
+                    if is_in_place && edits.is_empty() && sequence.is_none() {
                         continue;
                     }
                     Edit::Bucket(BucketEdit {
@@ -164,12 +164,16 @@ impl Staged {
                 6 => self.resize(rng, page_size, &path),
                 7 | 8 => self.edit_buckets(rng, page_size, &path),
                 9 => {
-                    let at = self.bucket_mut(&path);
-                    if at.origin.as_ref().is_none_or(|origin| !origin.is_empty()) {
-                        at.seq = rng.next();
+                    let bucket = self.bucket_mut(&path);
+                    if bucket
+                        .origin
+                        .as_ref()
+                        .is_none_or(|origin| !origin.is_empty())
+                    {
+                        bucket.seq = rng.next();
                     }
                 }
-                10 => self.shift(rng, &path),
+                10 => self.move_keys_to_end(rng, &path),
                 _ => self.edit_scattered_keys(rng, page_size, &path),
             }
         }
@@ -188,17 +192,20 @@ impl Staged {
     }
 
     fn edit_few_keys(&mut self, rng: &mut Rng, page_size: usize, path: &Path) {
-        let at = self.bucket_mut(path);
+        let bucket = self.bucket_mut(path);
         for _ in 0..rng.range(1, 6) {
-            let names: Vec<_> = at.nodes.keys().cloned().collect();
+            let names: Vec<_> = bucket.nodes.keys().cloned().collect();
             if rng.one_in(2) || names.is_empty() {
                 let style = rng.below(5);
                 let n = rng.below(300);
-                at.put(key(rng, style, n, page_size), value(rng, page_size));
+                bucket.put(
+                    random_key(rng, style, n, page_size),
+                    random_value(rng, page_size),
+                );
             } else if rng.one_in(2) {
-                at.put(rng.pick(&names).clone(), value(rng, page_size));
+                bucket.put(rng.pick(&names).clone(), random_value(rng, page_size));
             } else {
-                at.nodes.remove(rng.pick(&names));
+                bucket.nodes.remove(rng.pick(&names));
             }
         }
     }
@@ -212,30 +219,30 @@ impl Staged {
 
     /// Inserts a run of ascending keys.
     fn fill(&mut self, rng: &mut Rng, page_size: usize, path: &Path, max: usize) {
-        let at = self.bucket_mut(path);
+        let bucket = self.bucket_mut(path);
         let style = rng.below(5);
         let start = rng.below(1000);
         let step = rng.range(1, 3);
         for n in 0..rng.range(1, max) {
-            at.put(
-                key(rng, style, start + n * step, page_size),
-                value(rng, page_size),
+            bucket.put(
+                random_key(rng, style, start + n * step, page_size),
+                random_value(rng, page_size),
             );
         }
     }
 
     fn edit_scattered_keys(&mut self, rng: &mut Rng, page_size: usize, path: &Path) {
-        let at = self.bucket_mut(path);
-        let names: Vec<_> = at.nodes.keys().cloned().collect();
+        let bucket = self.bucket_mut(path);
+        let names: Vec<_> = bucket.nodes.keys().cloned().collect();
         let nth = rng.range(1, 20);
         for name in names {
             if rng.one_in(nth) {
                 match rng.below(3) {
                     0 => {
-                        at.nodes.remove(&name);
+                        bucket.nodes.remove(&name);
                     }
-                    1 => at.put(name, value(rng, page_size)),
-                    _ => at.put([&name[..], b"+"].concat(), value(rng, page_size)),
+                    1 => bucket.put(name, random_value(rng, page_size)),
+                    _ => bucket.put([&name[..], b"+"].concat(), random_value(rng, page_size)),
                 }
             }
         }
@@ -243,17 +250,17 @@ impl Staged {
 
     /// Deletes a range, or all but a few.
     fn delete_many(&mut self, rng: &mut Rng, path: &Path) {
-        let at = self.bucket_mut(path);
-        let names: Vec<_> = at.nodes.keys().cloned().collect();
+        let bucket = self.bucket_mut(path);
+        let names: Vec<_> = bucket.nodes.keys().cloned().collect();
         if rng.one_in(2) {
             let from = rng.below(names.len() + 1);
             let to = rng.range(from, names.len());
             for name in &names[from..to] {
-                at.nodes.remove(name);
+                bucket.nodes.remove(name);
             }
         } else {
             let keep = rng.range(1, 30);
-            at.nodes.retain(|_, _| rng.one_in(keep));
+            bucket.nodes.retain(|_, _| rng.one_in(keep));
         }
     }
 
@@ -283,12 +290,15 @@ impl Staged {
                     .cloned()
                     .collect::<Vec<_>>();
                 let name = if names.is_empty() || rng.one_in(2) {
-                    key(rng, 0, 0, page_size)
+                    random_key(rng, 0, 0, page_size)
                 } else {
                     rng.pick(&names).clone()
                 };
                 for n in 0..rng.below(20) {
-                    new.put(key(rng, 1, n, page_size), value(rng, page_size));
+                    new.put(
+                        random_key(rng, 1, n, page_size),
+                        random_value(rng, page_size),
+                    );
                 }
                 self.bucket_mut(path).nodes.insert(name, Item::Bucket(new));
             }
@@ -297,7 +307,7 @@ impl Staged {
                 let (name, parent) = victim.split_last().expect("the path is not the root");
                 let parent = self.bucket_mut(parent);
                 if rng.one_in(3) {
-                    parent.put(name.clone(), value(rng, page_size));
+                    parent.put(name.clone(), random_value(rng, page_size));
                 } else {
                     parent.nodes.remove(name);
                 }
@@ -314,7 +324,7 @@ impl Staged {
                 let name = if rng.one_in(2) {
                     name.clone()
                 } else {
-                    key(rng, 0, 0, page_size)
+                    random_key(rng, 0, 0, page_size)
                 };
                 // The move replaces any existing key or bucket.
                 self.bucket_mut(&to).nodes.insert(name, item);
@@ -333,16 +343,16 @@ impl Staged {
     }
 
     /// Moves keys from the start of a bucket to its end.
-    fn shift(&mut self, rng: &mut Rng, path: &Path) {
-        let at = self.bucket_mut(path);
-        let n = rng.below(at.nodes.len() + 1);
+    fn move_keys_to_end(&mut self, rng: &mut Rng, path: &Path) {
+        let bucket = self.bucket_mut(path);
+        let n = rng.below(bucket.nodes.len() + 1);
         for _ in 0..n {
-            let Some((name, item)) = at.nodes.pop_first() else {
+            let Some((name, item)) = bucket.nodes.pop_first() else {
                 return;
             };
             let name = [&[0xfe][..], &name].concat();
             if name.len() <= MAX_KEY_SIZE {
-                at.nodes.insert(name, item);
+                bucket.nodes.insert(name, item);
             }
         }
     }
@@ -363,7 +373,7 @@ pub fn element<'a>(base: &'a Snapshot, path: &[Vec<u8>]) -> Element<'a> {
     found.expect("the root has no element")
 }
 
-fn key(rng: &mut Rng, style: usize, n: usize, page_size: usize) -> Vec<u8> {
+fn random_key(rng: &mut Rng, style: usize, n: usize, page_size: usize) -> Vec<u8> {
     match style {
         0 => (0..rng.range(1, 6))
             .map(|_| b'a' + rng.below(8) as u8)
@@ -389,7 +399,7 @@ fn key(rng: &mut Rng, style: usize, n: usize, page_size: usize) -> Vec<u8> {
     }
 }
 
-fn value(rng: &mut Rng, page_size: usize) -> Vec<u8> {
+fn random_value(rng: &mut Rng, page_size: usize) -> Vec<u8> {
     let len = match rng.below(40) {
         0..20 => rng.below(20),
         20..32 => rng.below(page_size / 4),

@@ -184,7 +184,7 @@ impl Tree {
 
     /// Returns the edits that turn this tree into `target`.
     pub fn edits_to(&self, target: &Tree) -> Vec<Edit> {
-        fn change(before: &Tree, after: &Tree, path: &[Vec<u8>], edits: &mut Vec<Edit>) {
+        fn add_changes(before: &Tree, after: &Tree, path: &[Vec<u8>], edits: &mut Vec<Edit>) {
             for (name, node) in &before.nodes {
                 let child_path = [path, std::slice::from_ref(name)].concat();
                 match (node, after.nodes.get(name)) {
@@ -195,7 +195,7 @@ impl Tree {
                                 seq: after.seq,
                             });
                         }
-                        change(before, after, &child_path, edits);
+                        add_changes(before, after, &child_path, edits);
                     }
                     (Node::Bucket(_), _) => edits.push(Edit::DeleteBucket { path: child_path }),
                     (Node::Value(_), Some(Node::Value(_))) => {}
@@ -218,7 +218,7 @@ impl Tree {
             new.add_edits(path, edits);
         }
         let mut edits = Vec::new();
-        change(self, target, &[], &mut edits);
+        add_changes(self, target, &[], &mut edits);
         edits
     }
 
@@ -235,7 +235,7 @@ impl Tree {
             ));
         }
         for (name, node) in &self.nodes {
-            let here = format!("{at}/{}", show(name));
+            let here = format!("{at}/{}", format_bytes(name));
             match (node, other.nodes.get(name)) {
                 (_, None) => return Some(format!("{here}: only in the first")),
                 (Node::Bucket(a), Some(Node::Bucket(b))) => {
@@ -245,7 +245,11 @@ impl Tree {
                 }
                 (Node::Value(a), Some(Node::Value(b))) if a == b => {}
                 (Node::Value(a), Some(Node::Value(b))) => {
-                    return Some(format!("{here}: value {} vs. {}", show(a), show(b)));
+                    return Some(format!(
+                        "{here}: value {} vs. {}",
+                        format_bytes(a),
+                        format_bytes(b)
+                    ));
                 }
                 _ => return Some(format!("{here}: a key in one, a bucket in the other")),
             }
@@ -254,7 +258,7 @@ impl Tree {
             .nodes
             .keys()
             .find(|name| !self.nodes.contains_key(*name))?;
-        Some(format!("{at}/{}: only in the second", show(extra)))
+        Some(format!("{at}/{}: only in the second", format_bytes(extra)))
     }
 
     /// Asserts that the trees are equal, and describes the first difference otherwise.
@@ -267,7 +271,7 @@ impl Tree {
 }
 
 /// Formats bytes for a message, escaped and truncated.
-fn show(bytes: &[u8]) -> String {
+fn format_bytes(bytes: &[u8]) -> String {
     let start = &bytes[..bytes.len().min(40)];
     let tail = if bytes.len() > 40 {
         format!("… ({} bytes)", bytes.len())

@@ -18,7 +18,7 @@ use boltfs::etcd::check::check;
 use boltfs::k8s::format::cbor;
 use serde_json::{Value, json};
 
-use self::server::{ApiServer, await_widgets, start_again, start_new};
+use self::server::{ApiServer, await_widgets, start_from_snapshot, start_new};
 use crate::common::{Mount, TempDir};
 use crate::support::keys::{live_values, open};
 
@@ -97,7 +97,7 @@ struct Resource {
 }
 
 /// Returns the resources that a server serves and stores.
-fn resources(server: &ApiServer) -> Vec<Resource> {
+fn served_resources(server: &ApiServer) -> Vec<Resource> {
     let table = server.ask(&["api-resources", "--verbs=list,create", "--no-headers"]);
     let rows = table.lines().map(|row| {
         // Short names may be missing.
@@ -115,7 +115,7 @@ fn resources(server: &ApiServer) -> Vec<Resource> {
 }
 
 /// Returns the objects of a stream whose kinds the server has, in the versions that it serves.
-fn known_to(resources: &[Resource], stream: &str) -> String {
+fn adapt_to_server(resources: &[Resource], stream: &str) -> String {
     let objects = stream.split("\n---\n").filter_map(|object| {
         let field = |name: &str| {
             let mut lines = object.lines();
@@ -156,15 +156,17 @@ fn known_to(resources: &[Resource], stream: &str) -> String {
 fn every_kind_is_edited_as_yaml_and_served() {
     let dir = TempDir::new("apiserver-kinds");
     let server = start_new(&dir, "before");
-    let resources = resources(&server);
-    let objects = known_to(&resources, OBJECTS);
-    server.with_stream(&["create"], &objects).expect_success();
+    let resources = served_resources(&server);
+    let objects = adapt_to_server(&resources, OBJECTS);
+    server
+        .kubectl_with_manifests(&["create"], &objects)
+        .expect_success();
     await_widgets(&server);
     // Older servers leave out the fields that they do not know.
     let validate = format!("--validate={}", server.minor >= 34);
-    let kinds = known_to(&resources, KINDS);
+    let kinds = adapt_to_server(&resources, KINDS);
     server
-        .with_stream(&["create", &validate], &kinds)
+        .kubectl_with_manifests(&["create", &validate], &kinds)
         .expect_success();
     let mut expected = all_objects(&server);
     let is_missing = |resource: &&Resource| {
@@ -180,14 +182,14 @@ fn every_kind_is_edited_as_yaml_and_served() {
     );
     let file = dir.join("snapshot.db");
     let minor = server.minor;
-    server.save_and_end(&file);
+    server.save_and_stop(&file);
 
     let edited = edit_every_object(&file);
     // The new widget has the same encoding as the existing ones.
     let widgets = live_values(&file).into_iter();
     let mut widgets = widgets.filter(|(key, _)| key.contains("/widgets/shop/"));
     assert!(widgets.all(|(_, value)| value.starts_with(cbor::MAGIC) == (minor >= 32)));
-    let server = start_again(&dir, &file);
+    let server = start_from_snapshot(&dir, &file);
     let mut served = all_objects(&server);
     let new = served
         .remove("Widget/shop/new")
@@ -248,17 +250,21 @@ sed -i -e 's/^  name: .*/  name: new/' \
 fn edited_objects_are_served_patched_and_deleted() {
     let dir = TempDir::new("apiserver");
     let server = start_new(&dir, "before");
-    let objects = known_to(&resources(&server), OBJECTS);
-    server.with_stream(&["create"], &objects).expect_success();
+    let objects = adapt_to_server(&served_resources(&server), OBJECTS);
+    server
+        .kubectl_with_manifests(&["create"], &objects)
+        .expect_success();
     server.ask(&["delete", "pv", "pv-1", "--wait=false"]);
-    server.with_stream(&["create"], WEBHOOK).expect_success();
+    server
+        .kubectl_with_manifests(&["create"], WEBHOOK)
+        .expect_success();
     let patch = "{\"data\":{\"a\":\"b\"}}";
     let patch_app = ["-n", "shop", "patch", "configmap", "app", "-p", patch];
     let refused = server.kubectl(&patch_app).expect_failure();
     assert!(refused.to_string().contains("webhook"), "{refused}");
     let mut expected = all_objects(&server);
     let file = dir.join("snapshot.db");
-    server.save_and_end(&file);
+    server.save_and_stop(&file);
 
     let mount = Mount::new(&file, &["--etcd"]);
     mount.sh(REPAIR);
@@ -266,7 +272,7 @@ fn edited_objects_are_served_patched_and_deleted() {
     let report = mount.umount();
     assert!(report.contains("its last finalizer is gone"), "{report}");
     check(&open(&file), &mut |finding| panic!("{finding:?}"));
-    let server = start_again(&dir, &file);
+    let server = start_from_snapshot(&dir, &file);
 
     let mut served = all_objects(&server);
     for gone in [

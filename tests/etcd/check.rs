@@ -8,10 +8,12 @@ use boltfs::etcd::check::{Finding, Severity, check};
 use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 
 use crate::common::{Etcd, Rng, TempDir};
-use crate::support::keys::{change, commit_to, open, save, served_revision, unpack, writable};
+use crate::support::keys::{
+    commit_to, open, open_writable, save_snapshot, send_random_changes, served_revision, unpack,
+};
 
 /// Returns the edit that puts one key into a bucket.
-pub fn put<'a>(bucket: &'static [u8], key: &[u8], value: &[u8]) -> Edits<'a> {
+pub fn put_edit<'a>(bucket: &'static [u8], key: &[u8], value: &[u8]) -> Edits<'a> {
     let (key, value) = (key.to_vec(), value.to_vec());
     let edit = BucketEdit {
         source: Source::Existing,
@@ -76,14 +78,15 @@ fn faults<'a>(key: &'a [u8], good: KeyValue<'_>) -> Vec<Fault<'a>> {
 // Proves K6, K104.
 #[test]
 fn each_kind_of_invalid_record_is_found() {
-    let (dir, mut rng) = (TempDir::new("etcd-check"), Rng::new(5));
+    let dir = TempDir::new("etcd-check");
+    let mut rng = Rng::new(5);
     let etcd = Etcd::start_new(&dir.join("data"), "one");
-    change(&etcd, &mut rng, 40);
+    send_random_changes(&etcd, &mut rng, 40);
     etcd.ask(&["put", "/known", "1"]);
     let revision = served_revision(&etcd);
     etcd.ask(&["compact", &(revision - 10).to_string()]);
     let file = dir.join("snapshot.db");
-    let snapshot = save(&etcd, &file);
+    let snapshot = save_snapshot(&etcd, &file);
     check(&snapshot, &mut |finding| panic!("{finding:?}"));
 
     let main = revision + 1;
@@ -110,7 +113,11 @@ fn each_kind_of_invalid_record_is_found() {
         } = fault;
         let wrong = dir.join(&format!("{number}.db"));
         std::fs::copy(&file, &wrong).unwrap();
-        commit_to(&writable(&wrong), &open(&wrong), put(bucket, key, &value));
+        commit_to(
+            &open_writable(&wrong),
+            &open(&wrong),
+            put_edit(bucket, key, &value),
+        );
         let mut found: Vec<Finding> = Vec::new();
         check(&open(&wrong), &mut |finding| found.push(finding));
         let is_expected = |f: &Finding| {
@@ -122,9 +129,9 @@ fn each_kind_of_invalid_record_is_found() {
     }
     // The same record without a fault has no finding.
     commit_to(
-        &writable(&file),
+        &open_writable(&file),
         &snapshot,
-        put(b"key", &key, &good.to_bytes()),
+        put_edit(b"key", &key, &good.to_bytes()),
     );
     check(&open(&file), &mut |finding| panic!("{finding:?}"));
 }
@@ -144,7 +151,7 @@ fn only_the_last_record_of_a_live_key_needs_its_lease() {
     etcd.ask(&["del", "/deleted"]);
     etcd.ask(&["lease", "revoke", lease]);
     etcd.ask(&["put", "/again", "2"]);
-    let snapshot = save(&etcd, &dir.join("snapshot.db"));
+    let snapshot = save_snapshot(&etcd, &dir.join("snapshot.db"));
     check(&snapshot, &mut |finding| panic!("{finding:?}"));
     let k136 = open(&unpack("k136.snap.db", &dir));
     check(&k136, &mut |finding| panic!("{finding:?}"));

@@ -21,19 +21,19 @@ const ALL_KEYS: [&str; 5] = ["/new/1", "/new/2", "/new/3", "/old/1", "/old/2"];
 /// `alone.db` a copy of the database.
 fn killed_etcd(flags: &[&str]) -> DataDirs {
     let dirs = DataDirs::stopped_after(flags, |etcd| {
-        put(etcd, "/old", 2);
+        put_keys(etcd, "/old", 2);
         let snapshot = etcd.data.with_file_name("before.db");
         etcd.ask(&["snapshot", "save", snapshot.to_str().expect("a UTF-8 path")]);
     });
     let etcd = dirs.start_with("d", RARE_COMMITS);
-    put(&etcd, "/new", 3);
+    put_keys(&etcd, "/new", 3);
     etcd.kill();
     dirs.sh("cp d/member/snap/db alone.db; test $(boltfs etcd get alone.db -o keys | wc -l) = 2");
     dirs
 }
 
 /// Puts the keys `PREFIX/1` to `PREFIX/COUNT`.
-fn put(etcd: &Etcd, prefix: &str, count: usize) {
+fn put_keys(etcd: &Etcd, prefix: &str, count: usize) {
     for number in 1..=count {
         etcd.ask(&["put", &format!("{prefix}/{number}"), "v"]);
     }
@@ -41,7 +41,7 @@ fn put(etcd: &Etcd, prefix: &str, count: usize) {
 
 /// The keys that a running etcd serves.
 #[track_caller]
-fn keys(etcd: &Etcd) -> Vec<String> {
+fn key_names(etcd: &Etcd) -> Vec<String> {
     let keys = served_keys(etcd).into_keys();
     keys.map(|key| String::from_utf8(key).expect("a text key"))
         .collect()

@@ -27,14 +27,14 @@ use crate::common::{Rng, TempDir};
 use crate::support::keys::{live_values, unpack};
 
 /// Returns the live values of a fixture.
-fn values(name: &str) -> BTreeMap<String, Vec<u8>> {
+fn fixture_values(name: &str) -> BTreeMap<String, Vec<u8>> {
     let dir = TempDir::new("kubernetes");
     live_values(&unpack(name, &dir))
 }
 
 /// Returns the fixture's objects that are stored as protobuf.
-fn objects() -> BTreeMap<String, Vec<u8>> {
-    let mut values = values("k136.snap.db");
+fn protobuf_objects() -> BTreeMap<String, Vec<u8>> {
+    let mut values = fixture_values("k136.snap.db");
     values.retain(|_, value| value.starts_with(object::MAGIC));
     values
 }
@@ -52,7 +52,7 @@ fn yaml_of(stored: &[u8]) -> String {
 fn every_object_decodes_as_in_kubernetes() {
     let dir = TempDir::new("kubernetes-expected");
     let expected = std::fs::read_to_string(unpack("k136.expected.tsv", &dir)).unwrap();
-    let objects = objects();
+    let objects = protobuf_objects();
     assert_eq!(expected.lines().count(), objects.len());
     for line in expected.lines() {
         let (key, expected) = line.split_once('\t').expect("key and JSON");
@@ -66,7 +66,8 @@ fn every_object_decodes_as_in_kubernetes() {
 // Proves K91.
 #[test]
 fn every_object_round_trips_through_yaml_and_json() {
-    let (mut same, objects) = (0, objects());
+    let objects = protobuf_objects();
+    let mut same = 0;
     for (key, stored) in &objects {
         let before = decode(stored);
         for form in [Form::Yaml, Form::Json] {
@@ -80,13 +81,13 @@ fn every_object_round_trips_through_yaml_and_json() {
             same += usize::from(bytes == *stored);
         }
     }
-    // One was stored by an encoder that leaves a zero out.
+    // One object was stored by an encoder that omits a zero value, so its bytes differ.
     assert_eq!(same, 2 * (objects.len() - 1));
 }
 
 #[test]
 fn an_edit_changes_the_field_and_nothing_else() {
-    let stored = &objects()["/registry/configmaps/default/cm-1"];
+    let stored = &protobuf_objects()["/registry/configmaps/default/cm-1"];
     let edited = yaml_of(stored).replace("10.0.0.99", "10.0.0.11");
     let Saved::Changed(bytes) = save(edited.as_bytes(), Some(stored)).unwrap() else {
         panic!("the edit is not saved as a change");
@@ -106,7 +107,7 @@ fn an_edit_changes_the_field_and_nothing_else() {
 // Proves K142.
 #[test]
 fn comments_and_quoting_are_no_change() {
-    let stored = &objects()["/registry/configmaps/default/cm-1"];
+    let stored = &protobuf_objects()["/registry/configmaps/default/cm-1"];
     let yaml = yaml_of(stored);
     let save_text = |text: &str| save(text.as_bytes(), Some(stored));
     let commented = format!("# a comment\n---\n{yaml}\n\n");
@@ -125,7 +126,7 @@ fn comments_and_quoting_are_no_change() {
 // Proves K94.
 #[test]
 fn encrypted_values_and_unknown_kinds_are_shown_as_stored() {
-    let encrypted = values("k136-encrypted.db");
+    let encrypted = fixture_values("k136-encrypted.db");
     let is_encrypted = |value: &&Vec<u8>| value.starts_with(object::ENCRYPTED);
     assert!(encrypted.values().filter(is_encrypted).count() >= 3);
     for (key, value) in &encrypted {
@@ -143,14 +144,14 @@ fn encrypted_values_and_unknown_kinds_are_shown_as_stored() {
 // Proves K91, K103, K141.
 #[test]
 fn fields_that_the_schema_lacks_are_preserved() {
-    let stored = &objects()["/registry/configmaps/default/immutable"];
+    let stored = &protobuf_objects()["/registry/configmaps/default/immutable"];
     // ConfigMap: field 100, a text; after the message of the kind, before contentEncoding.
     let extra = b"\xa2\x06\x03new";
     let message = stored.len() - 4;
     let mut newer = stored[..message].to_vec();
     newer.extend_from_slice(extra);
     newer.extend_from_slice(&stored[message..]);
-    let newer = with_length(&newer, extra.len());
+    let newer = grow_envelope_length(&newer, extra.len());
     let yaml = yaml_of(&newer);
     assert!(yaml.contains("$unknown: ogYDbmV3\n"), "{yaml}");
     assert_eq!(save(yaml.as_bytes(), Some(&newer)), Ok(Saved::Same));
@@ -159,7 +160,7 @@ fn fields_that_the_schema_lacks_are_preserved() {
         panic!("the edit is not saved as a change");
     };
     assert!(bytes.windows(extra.len()).any(|part| part == extra));
-    // Applied without them, it would be another object.
+    // Applying the object without these fields would change it.
     assert_eq!(
         apply_form::applied(decode(&newer), None),
         Err(apply_form::NotApplicable::UnknownFields)
@@ -172,7 +173,7 @@ fn fields_that_the_schema_lacks_are_preserved() {
 #[test]
 fn a_definition_is_applied_in_the_version_that_is_served() {
     let widgets = "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com";
-    let stored = &values("k136.snap.db")[&format!("/registry/{widgets}")];
+    let stored = &fixture_values("k136.snap.db")[&format!("/registry/{widgets}")];
     let stored = object::read(stored).unwrap();
     assert_eq!(
         stored.text_at(&["apiVersion"]),
@@ -205,7 +206,7 @@ fn an_endpoint_slice_is_applied_in_the_version_that_is_served() {
 }
 
 /// Adds to the length of field 2 of the envelope, which takes two bytes.
-fn with_length(stored: &[u8], more: usize) -> Vec<u8> {
+fn grow_envelope_length(stored: &[u8], more: usize) -> Vec<u8> {
     let mut stored = stored.to_vec();
     let names = usize::from(stored[5]);
     let at = 6 + names + 1;
@@ -219,7 +220,7 @@ fn with_length(stored: &[u8], more: usize) -> Vec<u8> {
 // Proves K4.
 #[test]
 fn an_object_to_apply_has_nothing_that_the_server_sets() {
-    for (key, stored) in objects() {
+    for (key, stored) in protobuf_objects() {
         let node = decode(&stored);
         let applied = apply_form::strip(node);
         let text = yaml_write::write(&applied);
@@ -238,7 +239,7 @@ fn an_object_to_apply_has_nothing_that_the_server_sets() {
         assert!(object::is_known(Schema::get(), &applied), "{key}");
         object::encode(Schema::get(), &read(&text).unwrap(), None).unwrap();
     }
-    let pod = decode(&objects()["/registry/pods/default/pod-1"]);
+    let pod = decode(&protobuf_objects()["/registry/pods/default/pod-1"]);
     assert!(!yaml_write::write(&apply_form::strip(pod)).contains("nodeName"));
 }
 
@@ -297,7 +298,7 @@ fn any_string_round_trips_through_yaml_and_pyyaml_agrees() {
 #[test]
 fn damaged_objects_and_texts_never_panic_and_still_round_trip() {
     let mut rng = Rng::new(23);
-    let objects: Vec<Vec<u8>> = objects().into_values().collect();
+    let objects: Vec<Vec<u8>> = protobuf_objects().into_values().collect();
     let (mut shown, mut taken) = (0, 0);
     for round in 0..6000 {
         let stored = &objects[round % objects.len()];

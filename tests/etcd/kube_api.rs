@@ -20,13 +20,13 @@ use crate::common::process::run_with_input;
 use crate::common::{Etcd, TempDir};
 
 /// Copies the sample database, which a real kube-apiserver has written.
-fn sample(dir: &TempDir) -> PathBuf {
+fn copy_sample(dir: &TempDir) -> PathBuf {
     let file = dir.join("db");
-    fs::copy(example("cluster.db"), &file).unwrap();
+    fs::copy(example_path("cluster.db"), &file).unwrap();
     file
 }
 
-fn example(name: &str) -> PathBuf {
+fn example_path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("examples")
         .join(name)
@@ -34,7 +34,7 @@ fn example(name: &str) -> PathBuf {
 
 /// Encodes YAML as kube-apiserver stores the object.
 #[track_caller]
-fn stored(yaml: &str) -> Vec<u8> {
+fn encode_object(yaml: &str) -> Vec<u8> {
     object::encode(Schema::get(), &display::read(yaml).unwrap(), None).unwrap()
 }
 
@@ -54,7 +54,7 @@ fn put(etcd: &Etcd, key: &str, value: &[u8]) {
 
 /// Returns the data directory of a killed etcd that has these keys below `/registry/`.
 #[track_caller]
-fn database(dir: &TempDir, values: &[(&str, Vec<u8>)]) -> PathBuf {
+fn data_dir_with(dir: &TempDir, values: &[(&str, Vec<u8>)]) -> PathBuf {
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     for (key, value) in values {
         put(&etcd, &format!("/registry/{key}"), value);
@@ -65,7 +65,7 @@ fn database(dir: &TempDir, values: &[(&str, Vec<u8>)]) -> PathBuf {
 
 /// Returns a stored ConfigMap of the namespace `shop`.
 fn config_map(name: &str, value: &str) -> Vec<u8> {
-    stored(&format!(
+    encode_object(&format!(
         "{{apiVersion: v1, kind: ConfigMap, metadata: {{name: {name}, namespace: shop}}, \
          data: {{a: '{value}'}}}}"
     ))

@@ -46,7 +46,7 @@ impl DataDirs {
         if !wait_until_serving(&mut etcd) {
             return None;
         }
-        let (keys, _) = try_read(&Gateway::new(&etcd))?;
+        let (keys, _) = try_read_state(&Gateway::new(&etcd))?;
         Some(keys)
     }
 
@@ -202,7 +202,7 @@ fn save(etcd: &Etcd, name: &str) {
 /// Returns all keys and the revision.
 #[track_caller]
 fn read(gateway: &Gateway) -> (Keys, i64) {
-    try_read(gateway).expect("etcd serves its keys")
+    try_read_state(gateway).expect("etcd serves its keys")
 }
 
 #[track_caller]
@@ -217,24 +217,27 @@ fn read_revision(gateway: &Gateway) -> i64 {
     revision
 }
 
-fn try_read(gateway: &Gateway) -> Option<(Keys, i64)> {
+fn try_read_state(gateway: &Gateway) -> Option<(Keys, i64)> {
     let all = json!({"key": text([0]), "range_end": text([0])});
     let answer = gateway.call("kv/range", &all).ok()??;
-    Some((keys_of(&answer), number(&answer["header"]["revision"])))
+    Some((
+        keys_in_response(&answer),
+        number(&answer["header"]["revision"]),
+    ))
 }
 
 /// Returns the keys of a range response.
-fn keys_of(answer: &Value) -> Keys {
+fn keys_in_response(answer: &Value) -> Keys {
     let bytes = |value: &Value| from_base64(value.as_str().unwrap_or(""));
     let keys = answer["kvs"].as_array().into_iter().flatten().map(|kv| {
-        let seen = KeyState {
+        let key_state = KeyState {
             value: bytes(&kv["value"]),
             create_revision: number(&kv["create_revision"]),
             mod_revision: number(&kv["mod_revision"]),
             version: number(&kv["version"]),
             lease: number(&kv["lease"]),
         };
-        (bytes(&kv["key"]), seen)
+        (bytes(&kv["key"]), key_state)
     });
     keys.collect()
 }
@@ -246,8 +249,10 @@ fn differences(
     is_same: fn(&KeyState, &KeyState) -> bool,
 ) -> Vec<String> {
     let extra = served.keys().filter(|key| !truth.contains_key(*key));
-    let wrong = truth.iter().filter_map(|(key, seen)| {
-        let is_right = served.get(key).is_some_and(|other| is_same(seen, other));
+    let wrong = truth.iter().filter_map(|(key, key_state)| {
+        let is_right = served
+            .get(key)
+            .is_some_and(|other| is_same(key_state, other));
         (!is_right).then_some(key)
     });
     let keys = wrong.chain(extra);

@@ -18,7 +18,8 @@ use crate::common::mount::boltfs;
 use crate::common::process::run_with_input;
 use crate::common::{Etcd, Mount, Rng, TempDir};
 use crate::support::keys::{
-    change, open, save, served, served_keys_at, served_revision, shown, start_restored, unpack,
+    indexed_keys, open, save_snapshot, send_random_changes, served_keys_at, served_revision,
+    served_state, start_restored, unpack,
 };
 
 /// Returns every record of the bucket `key`.
@@ -31,7 +32,7 @@ fn records(snapshot: &Snapshot) -> BTreeMap<Vec<u8>, Vec<u8>> {
 }
 
 /// Returns the ID of each page of the bucket `key`, and its length in pages.
-fn pages(snapshot: &Snapshot) -> Vec<(u64, u64)> {
+fn key_bucket_pages(snapshot: &Snapshot) -> Vec<(u64, u64)> {
     let root = snapshot.root().bucket(b"key").unwrap().unwrap().at().root;
     let (mut found, mut left) = (Vec::new(), vec![root]);
     while let Some(pgid) = left.pop() {
@@ -53,7 +54,7 @@ enum Confidence {
 }
 
 /// Returns the database that is salvaged from `bytes`.
-fn salvaged(bytes: Vec<u8>, confidence: Confidence) -> Snapshot {
+fn salvage_bytes(bytes: Vec<u8>, confidence: Confidence) -> Snapshot {
     let likely = confidence == Confidence::Likely;
     let map = Map::from(bytes);
     let salvaged =
@@ -73,11 +74,11 @@ fn salvaged(bytes: Vec<u8>, confidence: Confidence) -> Snapshot {
 fn lose_each_page(file: &Path) {
     let sound = open(file);
     let (whole, bytes) = (records(&sound), fs::read(file).unwrap());
-    for (pgid, run) in pages(&sound) {
+    for (pgid, run) in key_bucket_pages(&sound) {
         let mut damaged = bytes.clone();
         let page_size = sound.page_size();
         damaged[pgid as usize * page_size..][..run as usize * page_size].fill(0);
-        let new = salvaged(damaged, Confidence::Certain);
+        let new = salvage_bytes(damaged, Confidence::Certain);
         let saved = records(&new);
         for (key, value) in &saved {
             assert_eq!(
@@ -88,11 +89,15 @@ fn lose_each_page(file: &Path) {
         }
         // An outdated value is only allowed together with a reported loss.
         let missing = etcd::salvage::missing_revisions(&new);
-        let (now, then) = (Index::latest(&new).unwrap(), Index::latest(&sound).unwrap());
-        let then = shown(&sound, &then);
-        if missing.is_empty() && now.revision() == sound_revision(&sound) {
-            for (key, seen) in shown(&new, &now) {
-                assert_eq!(then.get(&key), Some(&seen), "page {pgid}: an old value");
+        let index = Index::latest(&new).unwrap();
+        let original = indexed_keys(&sound, &Index::latest(&sound).unwrap());
+        if missing.is_empty() && index.revision() == latest_revision(&sound) {
+            for (key, key_state) in indexed_keys(&new, &index) {
+                assert_eq!(
+                    original.get(&key),
+                    Some(&key_state),
+                    "page {pgid}: an old value"
+                );
             }
         }
     }
@@ -128,13 +133,13 @@ fn lose_each_branch(file: &Path) -> usize {
     let last_traces = last_traces(&sound);
     let page_size = sound.page_size();
     let (mut branches, mut returned) = (0, 0);
-    for (pgid, _) in pages(&sound) {
+    for (pgid, _) in key_bucket_pages(&sound) {
         if sound.page(pgid).unwrap().is_leaf() {
             continue;
         }
         let mut damaged = bytes.clone();
         damaged[pgid as usize * page_size..][..page_size].fill(0);
-        let saved = records(&salvaged(damaged, Confidence::Likely));
+        let saved = records(&salvage_bytes(damaged, Confidence::Likely));
         for (key, value) in &whole {
             assert_eq!(saved.get(key), Some(value), "page {pgid}: {key:?}");
         }
@@ -148,7 +153,7 @@ fn lose_each_branch(file: &Path) -> usize {
     returned
 }
 
-fn sound_revision(snapshot: &Snapshot) -> i64 {
+fn latest_revision(snapshot: &Snapshot) -> i64 {
     Index::latest(snapshot).unwrap().revision()
 }
 
@@ -162,7 +167,7 @@ fn salvage_restores_no_compacted_record() {
 }
 
 /// Runs `changes`, in the syntax of `etcdctl txn`, as one transaction.
-fn in_one_transaction(etcd: &Etcd, changes: &str) {
+fn run_transaction(etcd: &Etcd, changes: &str) {
     let mut command = etcdctl();
     command.args(["--endpoints", etcd.client(), "txn"]);
     let input = format!("\n{changes}\n\n");
@@ -182,7 +187,8 @@ fn likely_restores_no_record_that_other_pages_show_as_compacted() {
 // Proves R19.
 #[test]
 fn likely_restores_the_records_that_a_compaction_kept() {
-    let (dir, mut rng) = (TempDir::new("etcd-likely"), Rng::new(7));
+    let dir = TempDir::new("etcd-likely");
+    let mut rng = Rng::new(7);
     let flags = ["--max-txn-ops=1000", "--backend-batch-interval=1h"];
     let etcd = Etcd::start_new_with(&dir.join("data"), "one", &flags);
     for round in 0..40 {
@@ -196,14 +202,14 @@ fn likely_restores_the_records_that_a_compaction_kept() {
                 _ => changes += &format!("put /key/{key} {value}\n"),
             }
         }
-        in_one_transaction(&etcd, &changes);
+        run_transaction(&etcd, &changes);
         if round % 5 == 4 {
             let revision = served_revision(&etcd);
             etcd.ask(&["compact", "--physical", &(revision - 2).to_string()]);
         }
     }
     let file = dir.join("snapshot.db");
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     lose_each_branch(&file);
 
     // The branch page above the first records.
@@ -215,11 +221,12 @@ fn likely_restores_the_records_that_a_compaction_kept() {
     bytes[branch as usize * page_size..][..page_size].fill(0);
     let damaged = dir.join("damaged.db");
     fs::write(&damaged, &bytes[..bytes.len() - 32]).unwrap();
-    let salvage = |options: &[&str], made: &str| {
-        let (made, command) = (dir.join(made), boltfs().arg("salvage").args(options));
-        let output = command.arg(&damaged).arg(&made).run();
+    let salvage = |options: &[&str], name: &str| {
+        let salvaged = dir.join(name);
+        let command = boltfs().arg("salvage").args(options);
+        let output = command.arg(&damaged).arg(&salvaged).run();
         assert_eq!(output.code(), Some(1), "{output}");
-        (output.text(), records(&open(&made)).len())
+        (output.text(), records(&open(&salvaged)).len())
     };
     let (report, certain) = salvage(&[], "certain.db");
     assert!(report.contains("; --likely restores the ones "), "{report}");
@@ -231,13 +238,14 @@ fn likely_restores_the_records_that_a_compaction_kept() {
 // Proves R10, R20.
 #[test]
 fn etcd_serves_a_salvaged_database() {
-    let (dir, mut rng) = (TempDir::new("etcd-salvaged-real"), Rng::new(5));
+    let dir = TempDir::new("etcd-salvaged-real");
+    let mut rng = Rng::new(5);
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     let large = "x".repeat(900);
     for number in 0..30 {
         etcd.ask(&["put", &format!("/large/{number}"), &large]);
     }
-    change(&etcd, &mut rng, 40);
+    send_random_changes(&etcd, &mut rng, 40);
     let middle = served_revision(&etcd);
     etcd.ask(&["compact", &middle.to_string()]);
     for number in 0..30 {
@@ -245,7 +253,7 @@ fn etcd_serves_a_salvaged_database() {
         etcd.ask(&["del", &format!("/large/{number}")]);
     }
     let file = dir.join("snapshot.db");
-    let sound = save(&etcd, &file);
+    let sound = save_snapshot(&etcd, &file);
     lose_each_page(&file);
     lose_each_branch(&file);
 
@@ -260,20 +268,20 @@ fn etcd_serves_a_salvaged_database() {
     // The hash at the end is that of the sound file.
     let damaged = dir.join("damaged.db");
     fs::write(&damaged, &bytes[..bytes.len() - 32]).unwrap();
-    let made = dir.join("made.db");
-    let output = boltfs().arg("salvage").arg(&damaged).arg(&made).run();
+    let salvaged = dir.join("made.db");
+    let output = boltfs().arg("salvage").arg(&damaged).arg(&salvaged).run();
     assert_eq!(output.code(), Some(1), "{output}");
-    let restored = start_restored(&dir, "restored", &made);
-    let (now, revision) = served(&restored);
+    let restored = start_restored(&dir, "restored", &salvaged);
+    let (salvaged_state, revision) = served_state(&restored);
     // etcd serves the state of that revision, without any deleted key.
     assert!(latest - revision < 20, "{revision} of {latest}: {output}");
-    let then = served_keys_at(&etcd, revision);
-    assert_eq!(now, then, "{output}");
+    let expected = served_keys_at(&etcd, revision);
+    assert_eq!(salvaged_state, expected, "{output}");
     restored.ask(&["put", "/after", "1"]);
 
     let mount = Mount::new(&damaged, &["-o", "salvage"]);
     let found = mount.sh("find .etcd -type f | wc -l");
-    assert_eq!(found.trim(), then.len().to_string());
+    assert_eq!(found.trim(), expected.len().to_string());
 }
 
 /// Salvages `file` with `options`. Returns the exit status and the keys of the new file.
@@ -303,10 +311,8 @@ fn likely_restores_the_keys_of_a_truncated_file_without_a_root() {
     fs::write(&file, &bytes[..70 * 4096]).unwrap();
     let (status, likely) = salvaged_keys(&file, &["--likely"]);
     assert_eq!(status, Some(1));
-    let (found, extra) = (
-        likely.intersection(&all).count(),
-        likely.difference(&all).count(),
-    );
+    let found = likely.intersection(&all).count();
+    let extra = likely.difference(&all).count();
     assert!(found >= 210 && extra <= 5, "{found} found, {extra} extra");
 }
 
@@ -325,7 +331,7 @@ fn a_stale_top_page_loses_no_key_of_a_file_or_a_data_directory() {
 
     // The top page is the first leaf again, as it was before the first split.
     let sound = open(&file);
-    let (size, pages) = (sound.page_size(), pages(&sound));
+    let (size, pages) = (sound.page_size(), key_bucket_pages(&sound));
     let (top, _) = pages[0];
     let (leaf, _) = pages[pages.len() - 1];
     let mut bytes = fs::read(&file).unwrap();

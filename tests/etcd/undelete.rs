@@ -67,7 +67,7 @@ impl Cluster {
 
     /// Runs a script with [`FUNCTIONS`] against the running etcd.
     #[track_caller]
-    fn client(&mut self, lines: &str) -> &mut Cluster {
+    fn run_online(&mut self, lines: &str) -> &mut Cluster {
         let endpoint = self.etcd().client().to_owned();
         let script = format!("export ETCDCTL_ENDPOINTS={endpoint}\n{FUNCTIONS}{lines}");
         self.case.sh(&script).expect_success();
@@ -83,7 +83,7 @@ impl Cluster {
 
     /// Stops etcd, and runs a script that must exit with `status`.
     #[track_caller]
-    fn offline(&mut self, status: i32, lines: &str) -> Output {
+    fn run_offline(&mut self, status: i32, lines: &str) -> Output {
         if let Some(etcd) = self.etcd.take() {
             etcd.stop();
         }
@@ -96,13 +96,13 @@ impl Cluster {
     #[track_caller]
     fn undelete(&mut self, status: i32, arguments: &str) -> String {
         let line = format!("boltfs etcd undelete d {arguments}");
-        self.offline(status, &line).stderr
+        self.run_offline(status, &line).stderr
     }
 
     /// Starts a new WAL, so that all current values are older than the history of the WAL.
     fn start_new_wal(&mut self) -> &mut Cluster {
-        self.client("put /scratch 1");
-        self.offline(0, "boltfs rm d .etcd/scratch");
+        self.run_online("put /scratch 1");
+        self.run_offline(0, "boltfs rm d .etcd/scratch");
         self
     }
 }

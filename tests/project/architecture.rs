@@ -55,11 +55,11 @@ fn source_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("src")
 }
 
-fn rust_files(dir: &Path, found: &mut Vec<PathBuf>) {
+fn collect_rust_files(dir: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            rust_files(&path, found);
+            collect_rust_files(&path, found);
         } else if path.extension().is_some_and(|e| e == "rs") && !is_test_file(&path) {
             found.push(path);
         }
@@ -88,14 +88,14 @@ impl Crate {
     fn read() -> Crate {
         let root = source_dir();
         let mut files = Vec::new();
-        rust_files(&root, &mut files);
+        collect_rust_files(&root, &mut files);
         let sources = files.iter().filter_map(|path| {
-            let below = path.strip_prefix(&root).unwrap();
-            if below == Path::new("main.rs") {
+            let relative = path.strip_prefix(&root).unwrap();
+            if relative == Path::new("main.rs") {
                 return None;
             }
-            let module = module_of(below);
-            let source = Source::parse(path, below, &module);
+            let module = module_of(relative);
+            let source = Source::parse(path, relative, &module);
             Some((module, source))
         });
         Crate(sources.collect())
@@ -135,11 +135,11 @@ impl Crate {
 }
 
 impl Source {
-    fn parse(path: &Path, below: &Path, module: &Module) -> Source {
+    fn parse(path: &Path, relative: &Path, module: &Module) -> Source {
         let text = fs::read_to_string(path).unwrap();
         let syntax = syn::parse_file(&text).unwrap();
         let mut source = Source {
-            file: below.to_str().unwrap().to_owned(),
+            file: relative.to_str().unwrap().to_owned(),
             names: BTreeMap::new(),
             exports: BTreeMap::new(),
             paths: BTreeSet::new(),
@@ -159,7 +159,7 @@ impl Source {
 }
 
 /// Makes `path` absolute, if it starts with `crate`, `self` or `super`.
-fn absolute(path: &[String], module: &Module) -> Option<Module> {
+fn absolute_path(path: &[String], module: &Module) -> Option<Module> {
     let (first, rest) = path.split_first()?;
     let mut from = match first.as_str() {
         "crate" => Vec::new(),
@@ -178,7 +178,7 @@ fn absolute(path: &[String], module: &Module) -> Option<Module> {
     Some(from)
 }
 
-fn is_test(attributes: &[syn::Attribute]) -> bool {
+fn has_cfg_test(attributes: &[syn::Attribute]) -> bool {
     attributes.iter().any(|attribute| {
         let list = attribute.meta.require_list();
         list.is_ok_and(|list| list.path.is_ident("cfg") && list.tokens.to_string() == "test")
@@ -192,49 +192,49 @@ struct Declarations<'a> {
 }
 
 impl Declarations<'_> {
-    fn take(&mut self, tree: &syn::UseTree, before: &mut Vec<String>, exported: bool) {
+    fn add_use_tree(&mut self, tree: &syn::UseTree, prefix: &mut Vec<String>, is_exported: bool) {
         match tree {
             syn::UseTree::Path(path) => {
-                before.push(path.ident.to_string());
-                self.take(&path.tree, before, exported);
-                before.pop();
+                prefix.push(path.ident.to_string());
+                self.add_use_tree(&path.tree, prefix, is_exported);
+                prefix.pop();
             }
             syn::UseTree::Group(group) => {
                 for tree in &group.items {
-                    self.take(tree, before, exported);
+                    self.add_use_tree(tree, prefix, is_exported);
                 }
             }
             syn::UseTree::Name(name) => {
                 let name = name.ident.to_string();
-                self.name(name.clone(), name, before, exported);
+                self.add_name(name.clone(), name, prefix, is_exported);
             }
             syn::UseTree::Rename(rename) => {
                 let (name, alias) = (rename.ident.to_string(), rename.rename.to_string());
-                self.name(name, alias, before, exported);
+                self.add_name(name, alias, prefix, is_exported);
             }
             syn::UseTree::Glob(_) => {
-                let path = [before.as_slice(), &["*".to_owned()]].concat();
-                self.source.paths.extend(absolute(&path, self.module));
+                let path = [prefix.as_slice(), &["*".to_owned()]].concat();
+                self.source.paths.extend(absolute_path(&path, self.module));
             }
         }
     }
 
-    fn name(&mut self, name: String, mut alias: String, before: &[String], exported: bool) {
-        let mut path = before.to_vec();
+    fn add_name(&mut self, name: String, mut alias: String, prefix: &[String], is_exported: bool) {
+        let mut path = prefix.to_vec();
         if name == "self" {
-            alias = before.last().cloned().unwrap_or(alias);
+            alias = prefix.last().cloned().unwrap_or(alias);
         } else {
             path.push(name);
         }
         let first = path.first().cloned().unwrap_or_default();
-        let target = absolute(&path, self.module).or_else(|| {
+        let target = absolute_path(&path, self.module).or_else(|| {
             let child = [self.module.as_slice(), &[first]].concat();
             let file = source_dir().join(child.join("/"));
             let is_module = file.with_extension("rs").exists();
             is_module.then(|| [self.module.as_slice(), &path].concat())
         });
         let Some(target) = target else { return };
-        if exported {
+        if is_exported {
             self.source.exports.insert(alias.clone(), target.clone());
         } else {
             self.source.paths.insert(target.clone());
@@ -245,16 +245,16 @@ impl Declarations<'_> {
 
 impl<'ast> Visit<'ast> for Declarations<'_> {
     fn visit_item_use(&mut self, item: &'ast syn::ItemUse) {
-        let exported = !matches!(item.vis, syn::Visibility::Inherited);
-        self.take(
+        let is_exported = !matches!(item.vis, syn::Visibility::Inherited);
+        self.add_use_tree(
             &item.tree,
             &mut Vec::new(),
-            exported && !is_test(&item.attrs),
+            is_exported && !has_cfg_test(&item.attrs),
         );
     }
 
     fn visit_item_mod(&mut self, item: &'ast syn::ItemMod) {
-        if is_test(&item.attrs) {
+        if has_cfg_test(&item.attrs) {
             return;
         }
         let name = item.ident.to_string();
@@ -278,7 +278,7 @@ impl<'ast> Visit<'ast> for Paths<'_> {
         let known = segments
             .first()
             .and_then(|first| self.source.names.get(first));
-        let found = absolute(&segments, self.module)
+        let found = absolute_path(&segments, self.module)
             .or_else(|| Some(known?.iter().chain(&segments[1..]).cloned().collect()));
         self.source.paths.extend(found);
         visit::visit_path(self, path);
@@ -294,7 +294,7 @@ impl<'ast> Visit<'ast> for Paths<'_> {
     }
 
     fn visit_item_mod(&mut self, item: &'ast syn::ItemMod) {
-        if !is_test(&item.attrs) {
+        if !has_cfg_test(&item.attrs) {
             visit::visit_item_mod(self, item);
         }
     }
@@ -304,7 +304,7 @@ fn top_module(file: &str) -> &str {
     file.split(['/', '.']).next().unwrap_or(file)
 }
 
-fn layer(file: &str) -> Option<usize> {
+fn layer_of(file: &str) -> Option<usize> {
     LAYERS
         .iter()
         .position(|modules| modules.contains(&top_module(file)))
@@ -318,11 +318,11 @@ fn imports_run_downward() {
         if file == "lib.rs" {
             continue;
         }
-        let from = layer(file)
+        let from = layer_of(file)
             .unwrap_or_else(|| panic!("{file} is in no module of the list: add it to LAYERS"));
         for import in imports {
             let same_module = top_module(import) == top_module(file);
-            if !same_module && layer(import).is_none_or(|to| to >= from) {
+            if !same_module && layer_of(import).is_none_or(|to| to >= from) {
                 upward.push(format!("{file} imports from {import}"));
             }
         }
@@ -383,16 +383,16 @@ const WITHOUT_PROGRAMS: [&str; 4] = ["keyspace", "overlay", "vfs", "store"];
 #[test]
 fn the_editing_modules_import_no_application() {
     let sources = Crate::read();
-    let mut known = Vec::new();
+    let mut violations = Vec::new();
     for (file, imports) in sources.imports() {
         let of_program = imports
             .iter()
             .filter(|import| ["etcd", "k8s"].contains(&top_module(import)));
         if WITHOUT_PROGRAMS.contains(&top_module(file)) {
-            known.extend(of_program.map(|import| format!("{file} imports from {import}")));
+            violations.extend(of_program.map(|import| format!("{file} imports from {import}")));
         }
     }
-    assert!(known.is_empty(), "{}", known.join("\n"));
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
 /// The functions that open a database file without regard to a WAL next to it.

@@ -8,7 +8,7 @@ use crate::sources::{self, root};
 
 const PAGES: [&str; 2] = ["docs/semantics.md", "docs/semantics-etcd.md"];
 
-fn read(page: &str) -> String {
+fn read_page(page: &str) -> String {
     fs::read_to_string(root().join(page)).unwrap()
 }
 
@@ -24,7 +24,7 @@ fn labels() -> Vec<String> {
 fn statements() -> Vec<String> {
     let mut statements = Vec::new();
     for page in PAGES {
-        let text = read(page);
+        let text = read_page(page);
         let (_contents, sections) = text.split_once("\n## ").unwrap();
         for item in sections.split("\n- ").skip(1) {
             let statement = item.split("\n\n").next().unwrap();
@@ -46,26 +46,26 @@ fn label_of(statement: &str) -> String {
 
 /// Returns the tests in `source` that name statements, each with its labels.
 fn proofs(source: &str) -> Vec<(String, Vec<String>)> {
-    let (mut found, mut named) = (Vec::new(), String::new());
+    let (mut found, mut pending_labels) = (Vec::new(), String::new());
     for line in source.lines().map(str::trim) {
         if let Some(labels) = line.strip_prefix("// Proves ") {
-            named = labels.to_owned();
-        } else if !named.is_empty()
-            && !named.ends_with('.')
+            pending_labels = labels.to_owned();
+        } else if !pending_labels.is_empty()
+            && !pending_labels.ends_with('.')
             && let Some(more) = line.strip_prefix("// ")
         {
-            named = format!("{named} {more}");
+            pending_labels = format!("{pending_labels} {more}");
         } else if let Some(function) = line.strip_prefix("fn ")
-            && !named.is_empty()
+            && !pending_labels.is_empty()
         {
-            let labels = named.trim_end_matches('.').split(", ");
+            let labels = pending_labels.trim_end_matches('.').split(", ");
             found.push((function.to_owned(), labels.map(str::to_owned).collect()));
-            named.clear();
+            pending_labels.clear();
         } else {
             let is_above_a_test = line.starts_with("#[") || line.starts_with("///");
             assert!(
-                named.is_empty() || is_above_a_test,
-                "no test follows `Proves {named}`: {line}"
+                pending_labels.is_empty() || is_above_a_test,
+                "no test follows `Proves {pending_labels}`: {line}"
             );
         }
     }
@@ -120,7 +120,7 @@ fn no_statement_has_more_than_five_lines() {
 #[test]
 fn the_table_of_contents_lists_every_section_in_order() {
     for page in PAGES {
-        let text = read(page);
+        let text = read_page(page);
         let listed: Vec<_> = text
             .lines()
             .filter_map(|line| Some(line.trim_start().strip_prefix("- [")?.split_once("](#")?.0))
@@ -135,7 +135,7 @@ fn the_table_of_contents_lists_every_section_in_order() {
 
 #[test]
 fn the_readme_links_to_the_semantics() {
-    let readme = read("README.md");
+    let readme = read_page("README.md");
     for page in PAGES {
         assert!(readme.contains(&format!("({page})")), "{page}");
     }

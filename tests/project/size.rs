@@ -13,11 +13,11 @@ fn functions(text: &str) -> Vec<(usize, usize)> {
     let lines: Vec<&str> = text.lines().collect();
     let starts = lines.iter().enumerate().filter(|(_, line)| {
         let mut words = line.split_whitespace();
-        let is_before = |word: &str| {
-            let words = ["const", "async", "unsafe", "extern", "\"C\""];
-            word.starts_with("pub") || word.starts_with("in") || words.contains(&word)
+        let is_qualifier = |word: &str| {
+            let keywords = ["const", "async", "unsafe", "extern", "\"C\""];
+            word.starts_with("pub") || word.starts_with("in") || keywords.contains(&word)
         };
-        words.find(|word| !is_before(word)) == Some("fn")
+        words.find(|word| !is_qualifier(word)) == Some("fn")
     });
     let lengths = starts.map(|(start, first)| {
         let indent = &first[..first.len() - first.trim_start().len()];
@@ -65,14 +65,16 @@ fn no_file_and_no_function_is_too_long() {
 fn no_line_is_too_long() {
     let mut violations = Vec::new();
     // A row of a table and a single word cannot be broken.
-    let is_whole = |line: &str| line.starts_with('|') || !line.trim().contains(' ');
+    let is_unbreakable = |line: &str| line.starts_with('|') || !line.trim().contains(' ');
     let mut texts = files(&["."], "md");
     texts.extend(rust_files());
     for File { path, text } in texts {
         let lines = (1..).zip(text.lines());
         let long = lines
             .filter(|(_, line)| line.chars().count() > MAX_LINE_LENGTH)
-            .filter(|(_, line)| path.extension().is_some_and(|e| e == "rs") || !is_whole(line));
+            .filter(|(_, line)| {
+                path.extension().is_some_and(|e| e == "rs") || !is_unbreakable(line)
+            });
         violations.extend(long.map(|(number, _)| format!("{}:{number}", path.display())));
     }
     assert!(

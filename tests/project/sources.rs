@@ -25,18 +25,18 @@ pub fn files(directories: &[&str], extension: &str) -> Vec<File> {
     let mut found = Vec::new();
     for directory in directories {
         let before = found.len();
-        collect(&root().join(directory), extension, &mut found);
+        collect_files(&root().join(directory), extension, &mut found);
         assert!(found.len() > before, "{directory} has no {extension} files");
     }
     found.sort_by(|a, b| a.path.cmp(&b.path));
     found
 }
 
-fn collect(directory: &Path, extension: &str, found: &mut Vec<File>) {
+fn collect_files(directory: &Path, extension: &str, found: &mut Vec<File>) {
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() && !path.ends_with("target") {
-            collect(&path, extension, found);
+            collect_files(&path, extension, found);
         } else if path.extension().is_some_and(|actual| actual == extension) {
             found.push(File {
                 text: fs::read_to_string(&path).unwrap(),

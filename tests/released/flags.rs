@@ -5,7 +5,7 @@ use std::process::Command;
 use crate::common::process::run;
 
 /// Returns the lines of `flags` that boltfs rejects. A line is a command, an option and its value.
-fn rejected(flags: &str) -> Vec<&str> {
+fn rejected_flags(flags: &str) -> Vec<&str> {
     let is_rejected = |line: &&str| {
         // An unknown option or a wrong value is an error before the help is shown.
         let mut command = Command::new(env!("CARGO_BIN_EXE_boltfs"));
@@ -16,15 +16,18 @@ fn rejected(flags: &str) -> Vec<&str> {
 
 #[test]
 fn an_unknown_option_is_rejected() {
-    assert_eq!(rejected("ls --no-such-option"), ["ls --no-such-option"]);
+    assert_eq!(
+        rejected_flags("ls --no-such-option"),
+        ["ls --no-such-option"]
+    );
 }
 
 #[test]
 fn the_options_of_0_1_0_are_accepted() {
-    assert_eq!(rejected(include_str!("0.1.0/flags.txt")), [""; 0]);
+    assert_eq!(rejected_flags(include_str!("0.1.0/flags.txt")), [""; 0]);
 }
 
 #[test]
 fn the_options_of_0_2_0_are_accepted() {
-    assert_eq!(rejected(include_str!("0.2.0/flags.txt")), [""; 0]);
+    assert_eq!(rejected_flags(include_str!("0.2.0/flags.txt")), [""; 0]);
 }

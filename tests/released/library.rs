@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 /// Creates a database with the bucket `b`, which holds three keys and the bucket `inner`. The file
 /// is removed when the returned directory is dropped.
-fn database() -> (TempDir, PathBuf) {
+fn create_database() -> (TempDir, PathBuf) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("db");
     fs::write(&path, empty_database(4096)).unwrap();
@@ -31,7 +31,7 @@ fn database() -> (TempDir, PathBuf) {
     (directory, path)
 }
 
-fn snapshot(path: &PathBuf) -> Snapshot {
+fn open_snapshot(path: &PathBuf) -> Snapshot {
     let map = Map::of(&File::open(path).unwrap()).unwrap();
     let options = OpenOptions {
         meta: None,
@@ -40,7 +40,7 @@ fn snapshot(path: &PathBuf) -> Snapshot {
     Snapshot::open(map, options).unwrap()
 }
 
-fn open(path: &PathBuf) -> DbFile {
+fn open_writable(path: &PathBuf) -> DbFile {
     let write = true;
     let file = DbFile::open(path, write).unwrap();
     assert!(file.try_lock().unwrap() && file.is_writable() && file.is_in_place().unwrap());

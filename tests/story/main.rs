@@ -13,7 +13,7 @@ use common::{Edit, Mount, Options, Oracle, TempDir};
 
 /// A cluster of one with keys, revisions, a lease and a user, to which a second member was added
 /// that never came up.
-struct Broken {
+struct BrokenCluster {
     dir: TempDir,
     /// The copied database.
     copy: std::path::PathBuf,
@@ -27,8 +27,8 @@ struct Broken {
 
 const NAME: &str = "control-plane-1";
 
-impl Broken {
-    fn new() -> Broken {
+impl BrokenCluster {
+    fn new() -> BrokenCluster {
         let dir = TempDir::new("story");
         let etcd = Etcd::start_new(&dir.join("data"), NAME);
         for number in 0..100 {
@@ -78,7 +78,7 @@ impl Broken {
         etcd.kill();
         let copy = dir.join("db");
         fs::copy(&database, &copy).unwrap();
-        Broken {
+        BrokenCluster {
             dir,
             copy,
             content,
@@ -132,7 +132,7 @@ fn members_of(database: &Path) -> Vec<(String, String)> {
 
 #[test]
 fn removing_a_dead_member_restores_quorum() {
-    let broken = Broken::new();
+    let broken = BrokenCluster::new();
     let before = Oracle::shared().dump(&broken.copy).unwrap();
 
     let mount = Mount::new(&broken.copy, &[]);
@@ -226,7 +226,7 @@ fn a_database_is_refused_while_etcd_runs_and_left_unchanged_afterwards() {
 // Proves V4, V24.
 #[test]
 fn etcd_starts_after_vim_has_saved_each_of_its_values() {
-    let broken = Broken::new();
+    let broken = BrokenCluster::new();
     let mount = Mount::new(&broken.copy, &[]);
     mount.sh("for file in auth*/* cluster/* lease/* members/* meta/*; do
           HOME=/nowhere vim -es -c 'source $VIMRUNTIME/defaults.vim' -c wq \"$file\"
@@ -251,7 +251,7 @@ fn etcd_starts_after_vim_has_saved_each_of_its_values() {
 /// edit made by bbolt it does not.
 #[test]
 fn without_the_edit_the_dead_member_comes_back() {
-    let broken = Broken::new();
+    let broken = BrokenCluster::new();
     let peer = format!("http://127.0.0.1:{}", free_port());
     let data = broken.dir.join("unedited");
     restore(&broken.copy, &data, NAME, &peer);

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{content, load};
+use super::{load, read_content};
 use crate::common::case::{Case, assert_failed, while_in_use};
 use crate::common::{Fixture, Oracle, read};
 
@@ -25,7 +25,7 @@ fn dump_and_load_give_equal_content_for_every_readable_fixture() {
             _ => read::read_all(&file),
         };
         load(&case, &["new"], &dump.stdout).expect_success();
-        expected.assert_same(&content(&case, "new"), name);
+        expected.assert_same(&read_content(&case, "new"), name);
 
         case.boltfs(&["mv", "db", "b", "kept"]).expect_success();
         expected.nodes.extend(case.content().nodes);
@@ -52,7 +52,7 @@ fn the_databases_of_real_programs_survive_dump_and_load() {
         let lines = format!("gzip -dcf '{file}' >db; boltfs dump db | boltfs load --strict new");
         case.sh(&lines).expect_success();
         let original = Oracle::shared().dump(&case.db()).unwrap();
-        original.assert_same(&content(&case, "new"), &file);
+        original.assert_same(&read_content(&case, "new"), &file);
         let again = case.sh("boltfs dump db | boltfs load db").expect_success();
         assert!(again.stderr.contains("nothing to commit"), "{again}");
     }
@@ -94,7 +94,8 @@ fn both_json_listings_have_the_sequence_and_can_be_loaded() {
     let dump = case.sh(lines).expect_success().text();
     assert!(dump.contains(r#"{"path":"c/deep","bucket":true,"sequence":18446744073709551615}"#));
     assert!(dump.contains(r#"{"path":"b/json","json":{"id":9223940723929199765,"name":"x"}}"#));
-    case.content().assert_same(&content(&case, "new"), "ls");
+    case.content()
+        .assert_same(&read_content(&case, "new"), "ls");
 }
 
 // Proves U14.

@@ -25,7 +25,7 @@ const LINE_PARTS: [&str; 12] = [
     "{", "}", ",", ":", "\"", "\\", " ", "\r", "[", r#","sequence":7"#, r#","newline":true"#, "%",
 ];
 
-fn key(rng: &mut Rng) -> Vec<u8> {
+fn random_key(rng: &mut Rng) -> Vec<u8> {
     let parts = (0..rng.range(1, 4)).map(|_| {
         let len = *rng.pick(&[1, 8, 200]);
         if rng.one_in(5) {
@@ -36,7 +36,7 @@ fn key(rng: &mut Rng) -> Vec<u8> {
     parts.flatten().collect()
 }
 
-fn json(rng: &mut Rng, depth: usize, space: &str) -> String {
+fn random_json(rng: &mut Rng, depth: usize, space: &str) -> String {
     if depth == 0 {
         return (*rng.pick(&SCALARS)).to_owned();
     }
@@ -44,7 +44,7 @@ fn json(rng: &mut Rng, depth: usize, space: &str) -> String {
         0 => ('[', String::new(), ']'),
         _ => ('{', format!("\"a\":{space}"), '}'),
     };
-    let members = (0..rng.below(4)).map(|_| name.clone() + &json(rng, depth - 1, space));
+    let members = (0..rng.below(4)).map(|_| name.clone() + &random_json(rng, depth - 1, space));
     let members = members.collect::<Vec<_>>().join(&format!(",{space}"));
     format!("{open}{members}{close}")
 }
@@ -55,9 +55,9 @@ fn any_key_and_value_round_trip_through_a_dump_line() {
     seeded(3000, |_, rng| {
         let depth = rng.below(4);
         let space = *rng.pick(&["", "", " ", "\n"]);
-        let value = json(rng, depth, space) + *rng.pick(&["", "", "\n", " ", "\r\n"]);
+        let value = random_json(rng, depth, space) + *rng.pick(&["", "", "\n", " ", "\r\n"]);
         target::round_trip(&Entry {
-            path: vec![key(rng), key(rng)],
+            path: vec![random_key(rng), random_key(rng)],
             content: Content::Value(value.into()),
         });
         let len = rng.below(400);
@@ -68,7 +68,7 @@ fn any_key_and_value_round_trip_through_a_dump_line() {
 #[test]
 fn a_mutated_line_is_refused_or_valid() {
     seeded(5000, |_, rng| {
-        let value = json(rng, 2, " ");
+        let value = random_json(rng, 2, " ");
         let mut line = format!(r#"{{"path":"b/0x00ff","json":{value}}}"#).into_bytes();
         for _ in 0..rng.below(3) {
             let at = rng.below(line.len());

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::{content, load};
+use super::{load, read_content};
 use crate::common::case::{Case, assert_failed};
 use crate::common::fs::{bucket, tree, value};
 use crate::common::rng::seeded;
@@ -38,7 +38,7 @@ fn line_endings_and_blank_lines_do_not_affect_a_load() {
         let case = Case::new();
         let created = load(&case, &["new"], &saved).expect_success();
         assert_eq!(created.stderr, "boltfs: created new: 4 buckets, 5 keys\n");
-        expected.assert_same(&content(&case, "new"), &saved);
+        expected.assert_same(&read_content(&case, "new"), &saved);
     }
 }
 
@@ -56,7 +56,8 @@ fn the_order_of_the_lines_does_not_matter() {
         }
         let name = seed.to_string();
         load(&case, &[&name], lines.join("\n")).expect_success();
-        case.content().assert_same(&content(&case, &name), &name);
+        case.content()
+            .assert_same(&read_content(&case, &name), &name);
     });
 }
 
@@ -95,8 +96,8 @@ fn load_is_one_commit_that_keeps_other_keys_and_higher_sequences() {
     let e = bucket([("k", value(""))]);
     expected.nodes.insert(b"e".to_vec(), e);
     expected.assert_same(&case.content(), "the database");
-    expected.assert_same(&content(&case, "out"), "the output");
-    before.assert_same(&content(&case, "old"), "the backup");
+    expected.assert_same(&read_content(&case, "out"), "the output");
+    before.assert_same(&read_content(&case, "old"), "the backup");
 }
 
 // Proves U49.
@@ -116,7 +117,7 @@ fn strict_refuses_a_rounded_number_and_ids_without_a_sequence() {
     assert!(!case.join("new").exists());
     let (_, advised) = refused.stderr.rsplit_once("input: ").unwrap();
     load(&case, &["--strict", "new"], format!("{record}\n{advised}")).expect_success();
-    let new = content(&case, "new");
+    let new = read_content(&case, "new");
     assert_eq!(new.bucket(&[b"jobs".to_vec()]).unwrap().seq, 3);
 }
 

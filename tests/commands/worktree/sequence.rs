@@ -6,7 +6,7 @@ use crate::common::tree::{Node, Tree};
 use crate::common::{Options, Oracle};
 
 /// Creates the buckets `a/x/y` and `b/x`. Each bucket has a key `n` that repeats its sequence.
-fn with_sequences() -> Case {
+fn case_with_sequences() -> Case {
     Case::with(|db| {
         let bucket = |seq: u64, inside: Option<(&str, Tree)>| {
             let key = (b"n".to_vec(), Node::Value(seq.to_string().into_bytes()));
@@ -80,7 +80,7 @@ fn a_bucket_keeps_its_sequence_when_its_directory_moves() {
             "a=1 b=4 b/x=7",
         ),
     ] {
-        let case = with_sequences();
+        let case = case_with_sequences();
         let output = case.sh(&format!(
             "boltfs export db out; cd out; {edits}; cd $OLDPWD; cd {}; boltfs apply out
              boltfs apply out",
@@ -96,8 +96,8 @@ fn a_bucket_keeps_its_sequence_when_its_directory_moves() {
 // Proves U37.
 #[test]
 fn a_sequence_changed_on_both_sides_is_a_conflict() {
-    let case = with_sequences();
-    let set = |number: u64| {
+    let case = case_with_sequences();
+    let set_sequence = |number: u64| {
         let edit = crate::common::Edit::SetSequence {
             path: vec![b"b".to_vec()],
             seq: number,
@@ -106,7 +106,7 @@ fn a_sequence_changed_on_both_sides_is_a_conflict() {
         done.unwrap();
     };
     case.sh("boltfs export db out; rm out/b/n").expect_success();
-    set(40);
+    set_sequence(40);
     case.sh("boltfs apply --merge out").expect_success();
     assert_eq!(sequences(&case), "a=1 a/x=2 a/x/y=3 b=40 b/x=5");
     case.sh("setfattr -n user.bbolt.sequence -v 9 out/b; not boltfs apply --merge out")

@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::server::{ApiServer, start_new};
-use super::{KINDS, Resource, known_to, resources};
+use super::{KINDS, Resource, adapt_to_server, served_resources};
 use crate::common::TempDir;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, WAIT_LIMIT, run, wait_until};
@@ -18,7 +18,7 @@ use crate::support::keys::start_restored;
 
 const MANIFESTS: &str = include_str!("manifests.yaml");
 
-/// The manifests that need a running server, as far as the first lines that identify them.
+/// The identifying lines of the manifests that need a running server.
 const REFUSED: [&str; 7] = [
     "kind: Pod\nmetadata: {name: bare, namespace: old}",
     "kind: Pod\nmetadata: {name: bare, namespace: new}",
@@ -93,7 +93,7 @@ impl Drop for ControllerManager {
 }
 
 /// Returns the objects of a namespace that controllers work on, by `KIND/NAME`.
-fn objects(server: &ApiServer, namespace: &str) -> BTreeMap<String, Value> {
+fn controlled_objects(server: &ApiServer, namespace: &str) -> BTreeMap<String, Value> {
     let kinds = "pods,services,endpoints,pvc,pdb,quota,secrets,deploy,sts,ds,rs,rc";
     let list = server.ask(&["get", kinds, "-n", namespace, "-o", "json"]);
     let list: Value = serde_json::from_str(&list).unwrap();
@@ -131,7 +131,7 @@ fn await_endpoints(server: &ApiServer, controllers: &mut ControllerManager, name
     let is_web = |object: &Value| {
         object["kind"] == "Pod" && object["metadata"]["labels"]["app"] == "deployment"
     };
-    let pod = objects(server, namespace)
+    let pod = controlled_objects(server, namespace)
         .into_values()
         .find(is_web)
         .unwrap();
@@ -140,17 +140,17 @@ fn await_endpoints(server: &ApiServer, controllers: &mut ControllerManager, name
         "target": {"name": namespace}});
     let create = ["create", "-n", namespace, "--validate=false"];
     server
-        .with_stream(&create, &binding.to_string())
+        .kubectl_with_manifests(&create, &binding.to_string())
         .expect_success();
     let path = format!("/api/v1/namespaces/{namespace}/pods/{name}/status");
     let mut pod = server.object(&path);
     pod["status"] = json!({"phase": "Running", "podIP": "10.244.0.2"});
     pod["metadata"]["resourceVersion"] = Value::Null;
     server
-        .with_stream(&["replace", "--raw", &path], &pod.to_string())
+        .kubectl_with_manifests(&["replace", "--raw", &path], &pod.to_string())
         .expect_success();
     controllers.wait_until("each Service has its endpoint", || {
-        let objects = objects(server, namespace);
+        let objects = controlled_objects(server, namespace);
         let services = objects.iter().filter_map(|(path, service)| {
             let name = path.strip_prefix("Service/")?;
             service["spec"]["selector"].is_object().then_some(name)
@@ -161,7 +161,7 @@ fn await_endpoints(server: &ApiServer, controllers: &mut ControllerManager, name
 }
 
 /// Runs `boltfs etcd put` on a stream of manifests.
-fn put(file: &Path, stream: &str) -> Output {
+fn put_manifests(file: &Path, stream: &str) -> Output {
     let manifests = file.with_extension("yaml");
     fs::write(&manifests, stream).unwrap();
     run(Command::new(BOLTFS)
@@ -176,9 +176,9 @@ fn put_or_refuse(file: &Path, streams: &[String]) -> String {
     let (refused, accepted): (Vec<_>, Vec<_>) = all.partition(is_refused);
     assert!(refused.len() >= REFUSED.len() - 1, "{refused:?}");
     let accepted = accepted.join("\n---\n");
-    put(file, &accepted).expect_success();
+    put_manifests(file, &accepted).expect_success();
     for manifest in refused {
-        let output = put(file, manifest).expect_failure();
+        let output = put_manifests(file, manifest).expect_failure();
         assert!(output.stderr.contains("with kubectl"), "{output}");
     }
     run(Command::new(BOLTFS).arg("check").arg(file)).expect_success();
@@ -195,7 +195,7 @@ fn new_manifests(new: &str, minor: u32, resources: &[Resource]) -> Vec<String> {
         .map(str::to_owned)
         .collect();
     if minor >= 34 {
-        let kinds = known_to(
+        let kinds = adapt_to_server(
             resources,
             &KINDS.replace("namespace: shop", "namespace: new"),
         );
@@ -214,13 +214,15 @@ fn new_manifests(new: &str, minor: u32, resources: &[Resource]) -> Vec<String> {
 fn ordinary_manifests_are_refused_or_work_with_the_controllers() {
     let dir = TempDir::new("apiserver-manifests");
     let server = start_new(&dir, "before");
-    let resources = resources(&server);
-    let [old, new] = [("old", "10.0.0.2"), ("new", "10.0.0.3")].map(|(namespace, address)| {
+    let resources = served_resources(&server);
+    let manifests_for = |namespace, address| {
         let manifests = MANIFESTS
             .replace("NS", namespace)
             .replace("ADDRESS", address);
-        known_to(&resources, &manifests)
-    });
+        adapt_to_server(&resources, &manifests)
+    };
+    let old = manifests_for("old", "10.0.0.2");
+    let new = manifests_for("new", "10.0.0.3");
     // Old servers would otherwise allocate the fixed addresses at random.
     let (first, rest): (Vec<_>, Vec<_>) = old.split("\n---\n").partition(|manifest| {
         manifest.contains("kind: Namespace\n") || manifest.contains("clusterIP: 10.")
@@ -228,27 +230,31 @@ fn ordinary_manifests_are_refused_or_work_with_the_controllers() {
     let reserved = first.join("\n---\n").replace("old", "reserved");
     let reserved = reserved.replace("10.0.0.2", "10.0.0.3");
     let stream = [&[&*reserved][..], &first, &rest].concat().join("\n---\n");
-    server.with_stream(&["create"], &stream).expect_success();
+    server
+        .kubectl_with_manifests(&["create"], &stream)
+        .expect_success();
     server.ask(&["delete", "service", "fixed", "-n", "reserved"]);
     let mut controllers = ControllerManager::start(&server, &dir.join("before"));
     controllers.wait_until("the first run is done", || {
-        is_reconciled(&objects(&server, "old"))
+        is_reconciled(&controlled_objects(&server, "old"))
     });
     drop(controllers);
-    let before = objects(&server, "old");
+    let before = controlled_objects(&server, "old");
     let mut streams = vec![old];
     streams.extend(new_manifests(&new, server.minor, &resources));
     let file = dir.join("snapshot.db");
-    server.save_and_end(&file);
+    server.save_and_stop(&file);
     let accepted = put_or_refuse(&file, &streams);
 
     let server = ApiServer::start(start_restored(&dir, "restored", &file), &dir.join("after"));
     let mut controllers = ControllerManager::start(&server, &dir.join("after"));
     for namespace in ["old", "new"] {
-        controllers.wait_until(namespace, || is_reconciled(&objects(&server, namespace)));
+        controllers.wait_until(namespace, || {
+            is_reconciled(&controlled_objects(&server, namespace))
+        });
     }
     // No pod was replaced, and no address or volume has changed.
-    let after = objects(&server, "old");
+    let after = controlled_objects(&server, "old");
     for (path, object) in &before {
         assert_eq!(
             after[path]["metadata"]["uid"], object["metadata"]["uid"],

@@ -47,10 +47,10 @@ const STORAGE: &str = "
 fn tables_match_the_server_and_the_printed_advice_works() {
     let dir = TempDir::new("apiserver-output");
     let server = start_new(&dir, "server");
-    a_released_volume_is_bound_again(&server, dir.path());
-    a_large_object_is_applied_server_side(&server, dir.path());
-    the_printed_shell_command_runs(&server, dir.path());
-    tables_match(&server, dir.path());
+    assert_released_volume_is_bound_again(&server, dir.path());
+    assert_large_object_is_applied_server_side(&server, dir.path());
+    assert_printed_shell_command_runs(&server, dir.path());
+    assert_tables_match(&server, dir.path());
 }
 
 /// Runs `line` in bash, which must succeed, and returns its output.
@@ -77,8 +77,10 @@ fn start_volume_controllers(minor: u32, dir: &Path) -> Running {
     Running::start(command.args((minor < 22).then_some("--port=0")))
 }
 
-fn a_released_volume_is_bound_again(server: &ApiServer, dir: &Path) {
-    server.with_stream(&["create"], STORAGE).expect_success();
+fn assert_released_volume_is_bound_again(server: &ApiServer, dir: &Path) {
+    server
+        .kubectl_with_manifests(&["create"], STORAGE)
+        .expect_success();
     let _controllers = start_volume_controllers(server.minor, dir);
     let await_phase = |object: &str, phase: &str| {
         wait_until(&format!("{object} is {phase}"), WAIT_LIMIT, || {
@@ -116,7 +118,7 @@ fn a_released_volume_is_bound_again(server: &ApiServer, dir: &Path) {
     assert!(!whole.contains("kubectl patch"), "{whole}");
 }
 
-fn a_large_object_is_applied_server_side(server: &ApiServer, dir: &Path) {
+fn assert_large_object_is_applied_server_side(server: &ApiServer, dir: &Path) {
     // kubectl escapes `<` in its annotation, so the stored size does not decide.
     for (name, text, is_too_large) in [
         ("fits", "a".repeat(250_000), false),
@@ -146,7 +148,7 @@ fn a_large_object_is_applied_server_side(server: &ApiServer, dir: &Path) {
 }
 
 /// Types the `boltfs etcd shell` command that `etcd get` prints for a request that needs kubectl.
-fn the_printed_shell_command_runs(server: &ApiServer, dir: &Path) {
+fn assert_printed_shell_command_runs(server: &ApiServer, dir: &Path) {
     // The deletion proves that the snapshot answers, not the server.
     let prepare = "for tier in a b c; do
             kubectl create -n shop cm tier-$tier --from-literal tier=$tier
@@ -172,12 +174,14 @@ fn the_printed_shell_command_runs(server: &ApiServer, dir: &Path) {
     }
 }
 
-fn tables_match(server: &ApiServer, dir: &Path) {
-    server.with_stream(&["create"], OTHERS).expect_success();
+fn assert_tables_match(server: &ApiServer, dir: &Path) {
+    server
+        .kubectl_with_manifests(&["create"], OTHERS)
+        .expect_success();
     // No kubelet runs, so the Pods are written to etcd with the statuses that one would report.
     let mut rng = Rng::new(33);
     let pods: Vec<String> = (0..PODS)
-        .map(|n| put(&pod(&mut rng, n, server.minor >= 34)))
+        .map(|n| txn_put_line(&random_pod(&mut rng, n, server.minor >= 34)))
         .collect();
     for pods in pods.chunks(100) {
         fs::write(dir.join("txn"), format!("\n{}\n\n", pods.concat())).expect("a file");
@@ -190,9 +194,12 @@ fn tables_match(server: &ApiServer, dir: &Path) {
         ("configmaps", &["DATA"]),
         ("deployments", &["READY", "AVAILABLE"]),
     ] {
-        let [expected, found] = ["kubectl get", "boltfs etcd get db -o table"]
-            .map(|get| bash(server, dir, &format!("{get} {kind} -n default")))
-            .map(|table| cells(&table, columns));
+        let cells_printed_by = |get: &str| {
+            let table = bash(server, dir, &format!("{get} {kind} -n default"));
+            cells(&table, columns)
+        };
+        let expected = cells_printed_by("kubectl get");
+        let found = cells_printed_by("boltfs etcd get db -o table");
         assert!(expected.len() >= if kind == "pods" { PODS } else { 1 });
         assert_eq!(found.len(), expected.len(), "{kind}");
         for (name, row) in &expected {
@@ -219,7 +226,7 @@ fn cells(table: &str, columns: &[&str]) -> BTreeMap<String, Vec<String>> {
 }
 
 /// Returns the line of `etcdctl txn` that stores a Pod as protobuf.
-fn put(pod: &Value) -> String {
+fn txn_put_line(pod: &Value) -> String {
     let node = json::read(&pod.to_string()).expect("JSON");
     let value = object::encode(Schema::get(), &node, None).expect("a valid Pod");
     let value: String = value.iter().map(|byte| format!("\\x{byte:02x}")).collect();
@@ -229,7 +236,7 @@ fn put(pod: &Value) -> String {
 
 /// Generates a Pod in a random state. Unless `is_current`, the Pod has only those states that all
 /// releases since 1.17 print alike.
-fn pod(rng: &mut Rng, number: usize, is_current: bool) -> Value {
+fn random_pod(rng: &mut Rng, number: usize, is_current: bool) -> Value {
     let phase = *rng.pick(&["Pending", "Running", "Running", "Succeeded", "Failed"]);
     let mut pod = json!({
         "apiVersion": "v1", "kind": "Pod",
@@ -261,7 +268,12 @@ fn pod(rng: &mut Rng, number: usize, is_current: bool) -> Value {
             containers.push(container);
             // Releases differ in how they combine a completed container with the others.
             let may_complete = is_current || least == 0;
-            reported.push(container_status(rng, &name, may_complete, is_current));
+            reported.push(random_container_status(
+                rng,
+                &name,
+                may_complete,
+                is_current,
+            ));
         }
         pod["spec"][list] = json!(containers);
         if !rng.one_in(8) {
@@ -271,7 +283,12 @@ fn pod(rng: &mut Rng, number: usize, is_current: bool) -> Value {
     pod
 }
 
-fn container_status(rng: &mut Rng, name: &str, may_complete: bool, is_current: bool) -> Value {
+fn random_container_status(
+    rng: &mut Rng,
+    name: &str,
+    may_complete: bool,
+    is_current: bool,
+) -> Value {
     let state = match rng.range(0, 11) {
         0 => json!({"waiting": {"reason": "CrashLoopBackOff"}}),
         1 => json!({"waiting": {"reason": rng.pick(&["PodInitializing", ""])}}),

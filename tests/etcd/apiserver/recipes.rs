@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::server::{await_widgets, start_new};
-use super::{KINDS, OBJECTS, all_objects, known_to, resources};
+use super::{KINDS, OBJECTS, adapt_to_server, all_objects, served_resources};
 use crate::common::TempDir;
 use crate::common::case::Case;
 
@@ -24,17 +24,19 @@ fn recipe(start: &str) -> String {
 /// Saves the database of a cluster with many objects as `db`.
 fn save_cluster(dir: &TempDir) -> BTreeMap<String, Value> {
     let server = start_new(dir, "lost");
-    let resources = resources(&server);
-    let objects = known_to(&resources, OBJECTS);
-    server.with_stream(&["create"], &objects).expect_success();
+    let resources = served_resources(&server);
+    let objects = adapt_to_server(&resources, OBJECTS);
+    server
+        .kubectl_with_manifests(&["create"], &objects)
+        .expect_success();
     await_widgets(&server);
     let validate = format!("--validate={}", server.minor >= 34);
-    let kinds = known_to(&resources, KINDS);
+    let kinds = adapt_to_server(&resources, KINDS);
     server
-        .with_stream(&["create", &validate], &kinds)
+        .kubectl_with_manifests(&["create", &validate], &kinds)
         .expect_success();
     let lost = all_objects(&server);
-    server.save_and_end(&dir.join("db"));
+    server.save_and_stop(&dir.join("db"));
     lost
 }
 
@@ -47,7 +49,7 @@ fn the_recipes_apply_a_lost_cluster_to_a_running_one() {
     let live = start_new(&dir, "living");
     let bash = |line: &str| live.bash(dir.path(), line).expect_success().text();
 
-    // kubectl takes custom resources once the server has their definitions, and says so.
+    // Custom resources fail until the server has their definitions, and the output explains that.
     let cluster = recipe("boltfs etcd get db --apply");
     let first = live.bash(dir.path(), &cluster).expect_failure();
     assert!(first.stderr.contains("apply this twice"), "{first}");

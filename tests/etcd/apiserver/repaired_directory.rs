@@ -1,7 +1,7 @@
 //! A real kube-apiserver on a data directory that `boltfs repair` has rebuilt.
 
 use super::server::{ApiServer, await_widgets, start_new};
-use super::{OBJECTS, all_objects, known_to, resources};
+use super::{OBJECTS, adapt_to_server, all_objects, served_resources};
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, TempDir};
 use crate::repair::damage::MemberFiles;
@@ -12,8 +12,10 @@ use crate::repair::damage::MemberFiles;
 fn every_object_of_a_repaired_directory_is_served() {
     let dir = TempDir::new("apiserver-repaired");
     let server = start_new(&dir, "before");
-    let objects = known_to(&resources(&server), OBJECTS);
-    server.with_stream(&["create"], &objects).expect_success();
+    let objects = adapt_to_server(&served_resources(&server), OBJECTS);
+    server
+        .kubectl_with_manifests(&["create"], &objects)
+        .expect_success();
     await_widgets(&server);
     let patch = |server: &ApiServer, value: &str| {
         let patch = format!("{{\"data\":{{\"a\":\"{value}\"}}}}");
@@ -23,7 +25,7 @@ fn every_object_of_a_repaired_directory_is_served() {
     server.ask(&["-n", "shop", "delete", "secret", "leaked"]);
     let expected = all_objects(&server);
     let (data, peer) = (server.etcd.data.clone(), server.etcd.peer().to_owned());
-    server.save_and_end(&dir.join("unused.snapshot"));
+    server.save_and_stop(&dir.join("unused.snapshot"));
 
     let files = MemberFiles(data.clone());
     files.corrupt_record("/registry/namespaces/shop");

@@ -19,7 +19,7 @@ const TOKEN: &str = "a-token-for-tests";
 /// A running kube-apiserver; killed on drop.
 pub struct ApiServer {
     child: Child,
-    /// The 34 of Kubernetes 1.34.
+    /// The minor version: 34 for Kubernetes 1.34.
     pub minor: u32,
     pub etcd: Etcd,
     directory: PathBuf,
@@ -45,7 +45,7 @@ impl ApiServer {
         // busy machine.
         for _ in 0..3 {
             let child = launch(&program, minor, &etcd, directory);
-            if let Some(child) = ready(child, directory) {
+            if let Some(child) = wait_until_ready(child, directory) {
                 return ApiServer {
                     child,
                     minor,
@@ -56,7 +56,7 @@ impl ApiServer {
         }
         let log = fs::read_to_string(directory.join("log")).unwrap_or_default();
         let end: Vec<&str> = log.lines().rev().take(10).collect();
-        panic!("kube-apiserver ends. The last lines first: {end:#?}");
+        panic!("kube-apiserver exited. The last lines first: {end:#?}");
     }
 
     /// Runs kubectl.
@@ -65,17 +65,17 @@ impl ApiServer {
         kubectl(&self.directory, arguments)
     }
 
-    /// Runs a line of bash in `place`, with boltfs in the path, and with kubectl and etcdctl set up
+    /// Runs a line of bash in `cwd`, with boltfs in the path, and with kubectl and etcdctl set up
     /// for this cluster.
     #[track_caller]
-    pub fn bash(&self, place: &Path, line: &str) -> Output {
-        let own = Path::new(BOLTFS).parent().expect("a directory");
-        let others = std::env::var_os("PATH").unwrap_or_default();
-        let path = std::env::split_paths(&others);
-        let path = std::env::join_paths([own.to_owned()].into_iter().chain(path));
+    pub fn bash(&self, cwd: &Path, line: &str) -> Output {
+        let boltfs_dir = Path::new(BOLTFS).parent().expect("a directory");
+        let inherited = std::env::var_os("PATH").unwrap_or_default();
+        let path = std::env::split_paths(&inherited);
+        let path = std::env::join_paths([boltfs_dir.to_owned()].into_iter().chain(path));
         run(Command::new("bash")
             .args(["-c", line])
-            .current_dir(place)
+            .current_dir(cwd)
             .env("PATH", path.expect("a path"))
             .env("HOME", &self.directory)
             .env("KUBECONFIG", self.directory.join("config"))
@@ -90,7 +90,7 @@ impl ApiServer {
 
     /// Runs kubectl on a stream of objects.
     #[track_caller]
-    pub fn with_stream(&self, arguments: &[&str], stream: &str) -> Output {
+    pub fn kubectl_with_manifests(&self, arguments: &[&str], stream: &str) -> Output {
         let path = self.directory.join("stream.yaml");
         let mut file = File::create(&path).unwrap();
         file.write_all(stream.as_bytes()).unwrap();
@@ -105,9 +105,9 @@ impl ApiServer {
         serde_json::from_str(&text).expect("valid JSON")
     }
 
-    /// Saves a snapshot of its etcd, and ends both.
+    /// Saves a snapshot of etcd, and stops both servers.
     #[track_caller]
-    pub fn save_and_end(self, file: &Path) {
+    pub fn save_and_stop(self, file: &Path) {
         let file = file.to_str().expect("a UTF-8 path");
         self.etcd.ask(&["snapshot", "save", file]);
     }
@@ -145,7 +145,7 @@ fn launch(program: &OsStr, minor: u32, etcd: &Etcd, directory: &Path) -> Child {
         // This plugin waits for service accounts, and no controller runs that creates them.
         ("disable-admission-plugins", "ServiceAccount".to_owned()),
     ];
-    let more = match minor {
+    let version_flags = match minor {
         // Later releases have no insecure port.
         ..20 => vec!["--insecure-port=0"],
         20..32 => vec!["--feature-gates=AllAlpha=true"],
@@ -154,7 +154,7 @@ fn launch(program: &OsStr, minor: u32, etcd: &Etcd, directory: &Path) -> Child {
     };
     Command::new(program)
         .args(options.map(|(name, value)| format!("--{name}={value}")))
-        .args(more)
+        .args(version_flags)
         .stdin(Stdio::null())
         .stderr(log.try_clone().unwrap())
         .stdout(log)
@@ -164,7 +164,7 @@ fn launch(program: &OsStr, minor: u32, etcd: &Etcd, directory: &Path) -> Child {
 
 /// Waits until the server is ready. Returns `None` if it exits first.
 #[track_caller]
-fn ready(mut child: Child, directory: &Path) -> Option<Child> {
+fn wait_until_ready(mut child: Child, directory: &Path) -> Option<Child> {
     let (mut is_ready, mut has_ended) = (false, false);
     let log = directory.join("log");
     let what = format!("kube-apiserver is ready; its log is {}", log.display());
@@ -178,7 +178,7 @@ fn ready(mut child: Child, directory: &Path) -> Option<Child> {
     (!has_ended).then_some(child)
 }
 
-/// Runs kubectl as client of the server that has its files here.
+/// Runs kubectl against the server whose files are in `directory`.
 #[track_caller]
 fn kubectl(directory: &Path, arguments: &[&str]) -> Output {
     run(Command::new("kubectl")
@@ -214,7 +214,7 @@ impl Drop for ApiServer {
 
 /// Starts a kube-apiserver on the snapshot `file`, and waits for its custom resources.
 #[track_caller]
-pub fn start_again(dir: &TempDir, file: &Path) -> ApiServer {
+pub fn start_from_snapshot(dir: &TempDir, file: &Path) -> ApiServer {
     let server = ApiServer::start(start_restored(dir, "restored", file), &dir.join("after"));
     await_widgets(&server);
     server

@@ -7,7 +7,7 @@ use std::fs;
 use serde_json::Value;
 
 use super::server::{ApiServer, await_widgets, start_new};
-use super::{CHANGING, KINDS, OBJECTS, Resource, known_to, resources};
+use super::{CHANGING, KINDS, OBJECTS, Resource, adapt_to_server, served_resources};
 use crate::common::TempDir;
 use crate::common::process::{WAIT_LIMIT, wait_until};
 
@@ -94,7 +94,7 @@ fn remove_null_times(value: &mut Value) {
 }
 
 /// Returns the objects of a list by their path, without the fields that depend on the request.
-fn by_path(list: &str) -> BTreeMap<String, Value> {
+fn objects_by_path(list: &str) -> BTreeMap<String, Value> {
     let mut list: Value = serde_json::from_str(list).expect("JSON");
     remove_null_times(&mut list);
     let objects = list["items"].as_array_mut().expect("a list").drain(..);
@@ -108,7 +108,7 @@ fn by_path(list: &str) -> BTreeMap<String, Value> {
         if object["status"] == serde_json::json!({}) {
             object.as_object_mut().expect("an object").remove("status");
         }
-        // Nor is this number, which releases before 1.22 do not have.
+        // Releases before 1.22 lack this field, and a zero is never omitted either.
         if object["kind"] == "StatefulSet" && object["status"]["availableReplicas"] == 0 {
             let status = object["status"].as_object_mut().expect("a status");
             status.remove("availableReplicas");
@@ -132,22 +132,22 @@ fn by_path(list: &str) -> BTreeMap<String, Value> {
     objects.collect()
 }
 
-fn fill(server: &ApiServer) {
-    let resources = resources(server);
+fn create_objects(server: &ApiServer) {
+    let resources = served_resources(server);
     server
-        .with_stream(&["create"], &known_to(&resources, OBJECTS))
+        .kubectl_with_manifests(&["create"], &adapt_to_server(&resources, OBJECTS))
         .expect_success();
     server
-        .with_stream(&["create", "--validate=false"], MORE)
+        .kubectl_with_manifests(&["create", "--validate=false"], MORE)
         .expect_success();
     await_widgets(server);
     wait_until("the server has dials", WAIT_LIMIT, || {
         server.kubectl(&["get", "dials"]).is_success()
     });
     let validate = format!("--validate={}", server.minor >= 34);
-    let kinds = known_to(&resources, KINDS) + "\n---" + DIAL;
+    let kinds = adapt_to_server(&resources, KINDS) + "\n---" + DIAL;
     server
-        .with_stream(&["create", &validate], &kinds)
+        .kubectl_with_manifests(&["create", &validate], &kinds)
         .expect_success();
     // `describe` finds the events of an object by its UID.
     let pod = server.object("/api/v1/namespaces/shop/pods/stuck");
@@ -160,7 +160,7 @@ fn fill(server: &ApiServer) {
         pod["metadata"]["uid"]
     );
     server
-        .with_stream(&["create"], &format!("---\n{event}"))
+        .kubectl_with_manifests(&["create"], &format!("---\n{event}"))
         .expect_success();
 }
 
@@ -170,9 +170,9 @@ fn fill(server: &ApiServer) {
 fn kubectl_prints_the_same_through_the_shell() {
     let dir = TempDir::new("apiserver-shell");
     let server = start_new(&dir, "real");
-    fill(&server);
+    create_objects(&server);
     // With their versions: the database does not record which kinds a version of a group had.
-    let kinds = resources(&server).into_iter();
+    let kinds = served_resources(&server).into_iter();
     let kinds = kinds.filter(|resource| !CHANGING.contains(&resource.name.as_str()));
     // Before 1.22 this group repeats the Ingresses of networking.k8s.io.
     let kinds = kinds.filter(|resource| !resource.api_version.starts_with("extensions/"));
@@ -205,7 +205,10 @@ fn kubectl_prints_the_same_through_the_shell() {
     bash("boltfs etcd shell db -- bash -e ask shell").expect_success();
 
     let output = |who: &str, n: usize| fs::read_to_string(dir.join(&format!("{who}.{n}"))).unwrap();
-    let (real, shell) = (by_path(&output("real", 0)), by_path(&output("shell", 0)));
+    let (real, shell) = (
+        objects_by_path(&output("real", 0)),
+        objects_by_path(&output("shell", 0)),
+    );
     assert!(
         real.keys().eq(shell.keys()) && real.len() > 150,
         "{:?}",

@@ -110,7 +110,7 @@ fn await_garbage_collector(server: &ApiServer) {
     let orphan = "{apiVersion: v1, kind: ConfigMap, metadata: {name: orphan, namespace: shop, \
         ownerReferences: [{apiVersion: v1, kind: Secret, name: gone, uid: gone}]}}";
     server
-        .with_stream(&["create"], &format!("---\n{orphan}"))
+        .kubectl_with_manifests(&["create"], &format!("---\n{orphan}"))
         .expect_success();
     await_field(server, "cm", "metadata.name", "app");
 }
@@ -128,7 +128,9 @@ fn assert_objects(server: &ApiServer, expected: &BTreeMap<String, Value>) {
 /// they must be once that deletion is undone.
 fn create_and_delete(server: &ApiServer, directory: &Path) -> BTreeMap<String, Value> {
     let _controllers = ControllerManager::start(server, directory);
-    server.with_stream(&["create"], OBJECTS).expect_success();
+    server
+        .kubectl_with_manifests(&["create"], OBJECTS)
+        .expect_success();
     await_field(server, "pv,pvc", "status.phase", "Bound Bound Bound Bound");
     await_field(server, "deploy", "status.replicas", "2");
     await_field(server, "sa", "metadata.name", "default");
@@ -218,7 +220,9 @@ fn make_three_mistakes(server: &ApiServer, dir: &TempDir) -> BTreeMap<String, Va
     let chart = "{apiVersion: v2, name: web, version: 1.0.0}";
     fs::write(dir.join("chart/Chart.yaml"), chart).unwrap();
     fs::write(dir.join("chart/templates/all.yaml"), TEMPLATE).unwrap();
-    server.with_stream(&["create"], INCIDENTS).expect_success();
+    server
+        .kubectl_with_manifests(&["create"], INCIDENTS)
+        .expect_success();
     bash("helm -n shop install web ./chart && helm -n shop upgrade web ./chart");
     await_field(server, "pv", "status.phase", PHASES);
     await_field(server, "pvc -A", "status.phase", "Bound Bound Bound");

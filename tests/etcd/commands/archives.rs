@@ -19,7 +19,7 @@ const PACK: &str = r#"gzip -k db; zstd -q db
 
 const SECRET: &str = "/registry/secrets/shop/db-password";
 
-fn case() -> Case {
+fn case_with_backups() -> Case {
     let example = |name| format!("{}/examples/{name}", env!("CARGO_MANIFEST_DIR"));
     let case = Case::with(|db| {
         fs::copy(example("cluster.db"), db).unwrap();
@@ -38,10 +38,10 @@ enum Use {
     /// The lines are refused.
     Rewrites(&'static str),
     /// The command takes no database.
-    Unconcerned,
+    TakesNoDatabase,
 }
 
-use Use::{Edits, Reads, Rewrites, Unconcerned};
+use Use::{Edits, Reads, Rewrites, TakesNoDatabase};
 
 /// The command as `--help` lists it (`mount` for none), and its use.
 const TABLE: &[(&str, Use)] = &[
@@ -113,23 +113,23 @@ const TABLE: &[(&str, Use)] = &[
         "etcd restore",
         Reads("boltfs etcd restore $b out >&2; boltfs etcd get out -o keys"),
     ),
-    ("status", Unconcerned),
-    ("journal", Unconcerned),
-    ("commit", Unconcerned),
-    ("discard", Unconcerned),
-    ("umount", Unconcerned),
-    ("etcd decode", Unconcerned),
-    ("etcd encode", Unconcerned),
-    ("generate", Unconcerned),
-    ("name", Unconcerned),
-    ("key", Unconcerned),
-    ("value", Unconcerned),
+    ("status", TakesNoDatabase),
+    ("journal", TakesNoDatabase),
+    ("commit", TakesNoDatabase),
+    ("discard", TakesNoDatabase),
+    ("umount", TakesNoDatabase),
+    ("etcd decode", TakesNoDatabase),
+    ("etcd encode", TakesNoDatabase),
+    ("generate", TakesNoDatabase),
+    ("name", TakesNoDatabase),
+    ("key", TakesNoDatabase),
+    ("value", TakesNoDatabase),
 ];
 
 // Proves K74, K75, K128, K131.
 #[test]
 fn every_command_reads_a_backup_and_none_changes_it() {
-    let case = case();
+    let case = case_with_backups();
     let help = case.sh("boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'");
     let help = help.text();
     let all: BTreeSet<_> = help.lines().chain(["mount"]).collect();
@@ -144,24 +144,24 @@ fn every_command_reads_a_backup_and_none_changes_it() {
     case.sh("sha256sum rke1.zip openshift/* >sums")
         .expect_success();
     let run = |backup: &str, lines: &str| case.sh(&format!("rm -rf out; b={backup}; {lines}"));
-    let refused = |backup: &str, lines: &str, words: &str| {
+    let assert_refused = |backup: &str, lines: &str, words: &str| {
         let output = run(backup, lines).expect_failure();
         assert!(output.stderr.contains(words), "{lines}: {output}");
     };
-    for (_, used) in TABLE {
-        if let Reads(lines) = used {
+    for (_, usage) in TABLE {
+        if let Reads(lines) = usage {
             let expected = run("db", lines).expect_success().text();
             for backup in ["rke1.zip", "openshift"] {
                 let found = run(backup, lines).expect_success().text();
                 assert_eq!(found, expected, "{backup}: {lines}");
             }
-            refused("bad.gz", lines, "bad.gz is truncated or corrupted");
+            assert_refused("bad.gz", lines, "bad.gz is truncated or corrupted");
         }
         for backup in ["rke1.zip", "openshift"] {
-            if let Edits(lines) | Rewrites(lines) = used {
-                refused(backup, lines, "An edit needs --output");
+            if let Edits(lines) | Rewrites(lines) = usage {
+                assert_refused(backup, lines, "An edit needs --output");
             }
-            if let Edits(line) = used {
+            if let Edits(line) = usage {
                 run(backup, &format!("{line} --output out; boltfs check out")).expect_success();
             }
         }
@@ -173,7 +173,7 @@ fn every_command_reads_a_backup_and_none_changes_it() {
 // Proves K74.
 #[test]
 fn each_format_yields_the_same_bytes_and_leaves_no_file() {
-    let case = case();
+    let case = case_with_backups();
     case.sh("for tool in gzip zstd; do
             (head -c 5000 db | $tool; tail -c +5001 db | $tool) >parts.$tool
         done
@@ -193,7 +193,7 @@ fn each_format_yields_the_same_bytes_and_leaves_no_file() {
 // Proves K128.
 #[test]
 fn a_damaged_archive_is_refused_or_yields_the_same_bytes() {
-    let case = case();
+    let case = case_with_backups();
     let database = fs::read(case.db()).unwrap();
     seeded(8, |_, rng| {
         for name in ["db.gz", "db.zst", "db.tar.gz", "rke1.zip", "stored.zip"] {
@@ -222,7 +222,7 @@ fn a_damaged_archive_is_refused_or_yields_the_same_bytes() {
 // Proves K129.
 #[test]
 fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
-    let case = case();
+    let case = case_with_backups();
     case.sh("mkdir -p d/member/{snap,wal}; cp db d/member/snap
         touch d/member/wal/0000000000000000-0000000000000000.wal
         tar -czf directory.tgz d; python3 -m zipfile -c two.zip db backup
@@ -255,7 +255,7 @@ fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
 // Proves K128.
 #[test]
 fn a_truncated_archive_gets_a_command_only_if_that_unpacks_something() {
-    let case = case();
+    let case = case_with_backups();
     for (archive, is_readable) in [
         ("rke1.zip", false),
         ("db.zst", false),
@@ -279,7 +279,7 @@ fn a_truncated_archive_gets_a_command_only_if_that_unpacks_something() {
 
 #[test]
 fn the_member_that_is_read_is_named_if_another_may_hold_a_database() {
-    let case = case();
+    let case = case_with_backups();
     case.sh("cp db.gz other; python3 -m zipfile -c mix.zip db other
         tar -cf old.tar db; tar -czf mix.tgz old.tar db")
         .expect_success();
@@ -294,9 +294,9 @@ fn the_member_that_is_read_is_named_if_another_may_hold_a_database() {
 // Proves K131.
 #[test]
 fn a_dry_run_predicts_the_refusal_and_an_output_is_never_an_archive() {
-    let case = case();
+    let case = case_with_backups();
     let run = |backup: &str, line: &str| case.sh(&format!("b={backup}; {line}")).stderr;
-    let edits = TABLE.iter().filter_map(|(_, used)| match used {
+    let edits = TABLE.iter().filter_map(|(_, usage)| match usage {
         Edits(line) => Some(*line),
         _ => None,
     });
@@ -321,7 +321,7 @@ fn a_dry_run_predicts_the_refusal_and_an_output_is_never_an_archive() {
 // Proves K130.
 #[test]
 fn a_declared_size_above_the_limit_is_refused_before_anything_is_unpacked() {
-    let output = case().sh(r#"python3 -c "import sys, tarfile
+    let output = case_with_backups().sh(r#"python3 -c "import sys, tarfile
 member = tarfile.TarInfo('huge'); member.size = 17 << 30
 sys.stdout.buffer.write(member.tobuf(tarfile.GNU_FORMAT))" | gzip >huge.tgz
         boltfs snapshot huge.tgz out"#);
@@ -331,7 +331,7 @@ sys.stdout.buffer.write(member.tobuf(tarfile.GNU_FORMAT))" | gzip >huge.tgz
 // Proves K130.
 #[test]
 fn too_little_space_is_refused_with_the_numbers_as_root() {
-    let output = case().sh_in_namespace(
+    let output = case_with_backups().sh_in_namespace(
         "mkdir small; mount -t tmpfs -o size=16k tmpfs small
         TMPDIR=small boltfs snapshot db.gz out",
     );
@@ -341,7 +341,7 @@ fn too_little_space_is_refused_with_the_numbers_as_root() {
 // Proves K75.
 #[test]
 fn the_archive_of_an_openshift_backup_supplies_the_keys() {
-    let case = case();
+    let case = case_with_backups();
     let expected = case.sh(&format!(
         "boltfs etcd get db {SECRET} --encryption-config encryption.yaml"
     ));

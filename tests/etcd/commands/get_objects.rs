@@ -25,7 +25,7 @@ fn object(path: &str, api_version: &str, kind: &str, mut content: Value) -> (Str
 }
 
 /// Saves a snapshot of a real etcd with these keys as `db`.
-fn cluster(objects: &[(String, Value)]) -> Case {
+fn case_with_objects(objects: &[(String, Value)]) -> Case {
     let case = Case::with(|_| {});
     let etcd = Etcd::start_new(&case.join("data"), "one");
     for (key, object) in objects {
@@ -35,8 +35,8 @@ fn cluster(objects: &[(String, Value)]) -> Case {
     case
 }
 
-fn shop() -> Case {
-    cluster(&[
+fn shop_case() -> Case {
+    case_with_objects(&[
         object("namespaces/shop", "v1", "Namespace", json!({})),
         object("configmaps/shop/app", "v1", "ConfigMap", json!({})),
         object("configmaps/shop/secrets", "v1", "ConfigMap", json!({})),
@@ -54,13 +54,13 @@ fn get(case: &Case, line: &str) -> Output {
 }
 
 /// Returns the objects of `-o json`.
-fn objects(output: &Output) -> Vec<Value> {
+fn printed_objects(output: &Output) -> Vec<Value> {
     let stream = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
     stream.map(|object| object.expect("JSON")).collect()
 }
 
 /// Returns the sorted names of the objects that a command has printed in `format`.
-fn names(output: &Output, format: &str) -> Vec<String> {
+fn printed_names(output: &Output, format: &str) -> Vec<String> {
     let text = output.text();
     let names = text.lines().filter_map(|line| match format {
         "yaml" => line.strip_prefix("  name: "),
@@ -76,7 +76,7 @@ fn names(output: &Output, format: &str) -> Vec<String> {
 // Proves K87, K97.
 #[test]
 fn a_namespace_narrows_every_selection_in_every_format() {
-    let case = shop();
+    let case = shop_case();
     let selections: [(&str, &[&str], i32); 12] = [
         ("", &["app", "password", "secrets", "shop"], 0),
         (" --apply", &["app", "password", "secrets", "shop"], 0),
@@ -94,7 +94,7 @@ fn a_namespace_narrows_every_selection_in_every_format() {
     for format in ["yaml", "json", "keys", "table"] {
         for (selection, expected, status) in selections {
             let output = get(&case, &format!("-n shop -o {format}{selection}"));
-            assert_eq!(names(&output, format), expected, "{output}");
+            assert_eq!(printed_names(&output, format), expected, "{output}");
             assert_eq!(output.code(), Some(status), "{output}");
             assert_eq!(output.stderr.is_empty(), status == 0, "{output}");
         }
@@ -102,13 +102,19 @@ fn a_namespace_narrows_every_selection_in_every_format() {
         assert_eq!((output.code(), &*output.text()), (Some(1), ""), "{output}");
     }
     let raw = get(&case, &format!("-n shop -o raw {APP}")).expect_success();
-    assert_eq!(objects(&raw)[0]["metadata"]["uid"], "configmaps/shop/app");
+    assert_eq!(
+        printed_objects(&raw)[0]["metadata"]["uid"],
+        "configmaps/shop/app"
+    );
     for line in ["-n shop -o raw", "--apply -o raw", "-A -n shop"] {
         let output = get(&case, line);
         assert_eq!((output.code(), &*output.text()), (Some(2), ""), "{output}");
     }
     let everywhere = get(&case, "cm -A -o keys").expect_success();
-    assert_eq!(names(&everywhere, "keys"), ["app", "far", "secrets"]);
+    assert_eq!(
+        printed_names(&everywhere, "keys"),
+        ["app", "far", "secrets"]
+    );
     // A key takes precedence over a kind.
     let plain = get(&case, "jobs queue -o keys").expect_success();
     assert_eq!(plain.text(), "jobs\nqueue\n");
@@ -144,10 +150,10 @@ fn a_custom_kind_with_a_built_in_name_is_not_treated_as_built_in() {
     }
     let endpoints = "services/endpoints/shop/kube-root-ca.crt";
     stored.push(object(endpoints, "v1", "Endpoints", json!({})));
-    let case = cluster(&stored);
+    let case = case_with_objects(&stored);
     for scope in ["-n shop", "--apply"] {
         let output = get(&case, &format!("{scope} -o json")).expect_success();
-        let printed = objects(&output);
+        let printed = printed_objects(&output);
         assert_eq!((printed.len(), &*output.stderr), (stored.len(), ""));
         let is_custom = |object: &&Value| object["apiVersion"] == "example.com/v1alpha1";
         let custom: Vec<_> = printed.iter().filter(is_custom).collect();
@@ -186,11 +192,14 @@ fn finished_jobs_and_pods_are_omitted_or_printed_with_a_warning() {
         job("paused", "Suspended", "True"),
         pod("web", "Running"),
     ];
-    let case = cluster(&[&finished[..], &live].concat());
+    let case = case_with_objects(&[&finished[..], &live].concat());
     let output = get(&case, "-n shop").expect_success();
-    assert_eq!(names(&output, "yaml"), ["active", "paused", "web"]);
+    assert_eq!(printed_names(&output, "yaml"), ["active", "paused", "web"]);
     let all = get(&case, "-n shop --all").expect_success();
-    assert_eq!(names(&all, "yaml").len(), finished.len() + live.len());
+    assert_eq!(
+        printed_names(&all, "yaml").len(),
+        finished.len() + live.len()
+    );
     for (key, _) in &finished {
         assert!(output.stderr.contains(key), "{output}");
         assert!(all.stderr.contains(key), "{all}");
@@ -207,7 +216,7 @@ fn finished_jobs_and_pods_are_omitted_or_printed_with_a_warning() {
 #[test]
 fn a_table_survives_a_long_cell_and_an_unreadable_first_row() {
     let message = "m".repeat(70_000);
-    let case = cluster(&[
+    let case = case_with_objects(&[
         ("/registry/events/shop/a".to_owned(), json!("no object")),
         object("events/shop/b", "v1", "Event", json!({"message": message})),
     ]);
@@ -220,7 +229,7 @@ fn a_table_survives_a_long_cell_and_an_unreadable_first_row() {
 // Proves K89.
 #[test]
 fn a_request_for_kubectl_prints_the_command_that_answers_it() {
-    let case = shop();
+    let case = shop_case();
     let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
     fs::copy(keys, case.join("it's keys")).expect("the key file can be copied");
     // A shell splits the printed command into its words.
@@ -275,7 +284,7 @@ fn a_request_for_kubectl_prints_the_command_that_answers_it() {
 }
 
 /// Returns a case whose `db` is the sample cluster. Its only Secret is encrypted.
-fn sample() -> Case {
+fn sample_case() -> Case {
     Case::with(|db| {
         let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
         fs::copy(sample, db).expect("the sample can be copied");
@@ -285,7 +294,7 @@ fn sample() -> Case {
 // Proves K96.
 #[test]
 fn namespaces_and_definitions_come_first_and_webhooks_last() {
-    let text = get(&sample(), "--apply").text();
+    let text = get(&sample_case(), "--apply").text();
     let lines = text.lines();
     let mut kinds: Vec<_> = lines
         .filter_map(|line| line.strip_prefix("kind: "))
@@ -298,7 +307,7 @@ fn namespaces_and_definitions_come_first_and_webhooks_last() {
 // Proves K103.
 #[test]
 fn objects_that_cannot_be_applied_are_omitted_with_exit_status_1() {
-    let output = get(&sample(), "-n shop --all");
+    let output = get(&sample_case(), "-n shop --all");
     assert_eq!(output.code(), Some(1), "{output}");
     assert!(output.text().contains("kind: ConfigMap"), "{output}");
     assert!(!output.text().contains("kind: Secret"), "{output}");
@@ -312,18 +321,21 @@ fn objects_that_a_controller_recreates_are_omitted() {
     let owned_by =
         |uid: &str| json!({"metadata": {"ownerReferences": [{"uid": uid, "controller": true}]}});
     let (replica_set, deployment) = ("replicasets/shop/web-1", "deployments/shop/web");
-    let case = cluster(&[
+    let case = case_with_objects(&[
         object(deployment, "apps/v1", "Deployment", json!({})),
         object(replica_set, "apps/v1", "ReplicaSet", owned_by(deployment)),
         object("pods/shop/web-1-a", "v1", "Pod", owned_by(replica_set)),
         object("pods/shop/orphan", "v1", "Pod", owned_by("gone")),
     ]);
     let output = get(&case, "-n shop").expect_success();
-    assert_eq!(names(&output, "yaml"), ["orphan", "web"]);
+    assert_eq!(printed_names(&output, "yaml"), ["orphan", "web"]);
     assert!(
         output.stderr.contains("Pod (1), ReplicaSet (1)"),
         "{output}"
     );
     let all = get(&case, "-n shop --all").expect_success();
-    assert_eq!(names(&all, "yaml"), ["orphan", "web", "web-1", "web-1-a"]);
+    assert_eq!(
+        printed_names(&all, "yaml"),
+        ["orphan", "web", "web-1", "web-1-a"]
+    );
 }

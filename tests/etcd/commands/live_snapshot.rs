@@ -45,7 +45,7 @@ impl Drop for Clients {
 
 /// Returns the last revision of a copy, which must have all revisions before it.
 #[track_caller]
-fn revision(copy: &Path) -> u64 {
+fn verified_revision(copy: &Path) -> u64 {
     Oracle::shared().assert_sound(copy);
     let tree = read_all(copy);
     let Some(Node::Bucket(records)) = tree.nodes.get(&b"key"[..]) else {
@@ -83,7 +83,7 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
         };
         let output = run(command.args(option)).expect_success();
         assert!(output.stderr.contains(how), "{output}");
-        let now = revision(&copy);
+        let now = verified_revision(&copy);
         assert!(now >= last, "{now} after {last}");
         fs::remove_file(&copy).unwrap();
         last = now;
@@ -95,7 +95,7 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
             .arg(etcd.database())
             .arg(&copy));
         output.expect_success();
-        let now = revision(&copy);
+        let now = verified_revision(&copy);
         fs::remove_file(&copy).unwrap();
         now > last
     });

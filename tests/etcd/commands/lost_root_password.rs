@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::status_and_get::boltfs;
+use super::status_and_get::run_etcd_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::run;
 use crate::common::{Etcd, TempDir};
@@ -20,7 +20,7 @@ fn removing_auth_enabled_unlocks_a_cluster_without_its_root_password() {
     let database = etcd.database();
     etcd.kill();
     std::fs::copy(database, &file).unwrap();
-    let report = boltfs(&["status"], &file).expect_success().text();
+    let report = run_etcd_command(&["status"], &file).expect_success().text();
     assert!(
         report.contains("auth              on: clients must authenticate"),
         "{report}"

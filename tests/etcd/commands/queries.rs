@@ -12,7 +12,7 @@ use crate::common::mount::boltfs;
 use crate::common::process::{Output, run_with_input};
 use crate::support::keys::{live_values, unpack};
 
-fn database(dir: &TempDir) -> PathBuf {
+fn unpack_database(dir: &TempDir) -> PathBuf {
     unpack("k136.snap.db", dir)
 }
 
@@ -23,7 +23,7 @@ fn run(words: &[&str], file: &Path, more: &[&str]) -> Output {
 
 /// Runs boltfs with `input` on standard input.
 #[track_caller]
-fn piped(words: &[&str], input: &[u8]) -> Output {
+fn run_piped(words: &[&str], input: &[u8]) -> Output {
     run_with_input(&mut boltfs().args(words).command(), input)
 }
 
@@ -31,7 +31,7 @@ fn piped(words: &[&str], input: &[u8]) -> Output {
 #[test]
 fn objects_are_selected_as_with_kubectl() {
     let dir = TempDir::new("asked");
-    let file = database(&dir);
+    let file = unpack_database(&dir);
     let keys = |selection: &[&str]| {
         let output = run(&["etcd", "get", "-o", "keys"], &file, selection).expect_success();
         output.text().lines().map(str::to_owned).collect::<Vec<_>>()
@@ -90,7 +90,7 @@ fn objects_are_selected_as_with_kubectl() {
 #[test]
 fn a_deleted_object_is_selected_by_kind_and_name() {
     let dir = TempDir::new("asked-deleted");
-    let file = database(&dir);
+    let file = unpack_database(&dir);
     let key = "/registry/pods/default/pod-1";
     let before = run(&["etcd", "get"], &file, &[key]).expect_success().text();
     run(&["rm"], &file, &[key]).expect_success();
@@ -117,7 +117,7 @@ fn a_deleted_object_is_selected_by_kind_and_name() {
 #[test]
 fn a_table_has_a_row_for_each_object() {
     let dir = TempDir::new("asked-table");
-    let file = database(&dir);
+    let file = unpack_database(&dir);
     let table = |selection: &[&str]| {
         let output = run(&["etcd", "get", "-o", "table"], &file, selection).expect_success();
         output.text()
@@ -145,7 +145,7 @@ fn a_table_has_a_row_for_each_object() {
 #[test]
 fn du_reports_usage_by_resource_and_by_key() {
     let dir = TempDir::new("asked-du");
-    let file = database(&dir);
+    let file = unpack_database(&dir);
     let report = run(&["etcd", "du"], &file, &[]).expect_success().text();
     assert!(report.contains("/registry/configmaps\n"), "{report}");
     assert!(
@@ -186,7 +186,7 @@ fn du_reports_usage_by_resource_and_by_key() {
 #[test]
 fn etcdctl_output_is_decoded_and_encoded_again() {
     let dir = TempDir::new("asked-decode");
-    let all = live_values(&database(&dir));
+    let all = live_values(&unpack_database(&dir));
     let key = "/registry/configmaps/default/cm-1";
     let value = &all[key];
     let Shown::Object(expected) = Shown::of(value, Form::Yaml) else {
@@ -195,29 +195,29 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
     let with_line = [&value[..], b"\n"].concat();
     let with_key = [key.as_bytes(), b"\n", value, b"\n"].concat();
     for input in [value, &with_line, &with_key] {
-        let output = piped(&["etcd", "decode"], input);
+        let output = run_piped(&["etcd", "decode"], input);
         assert_eq!(
             String::from_utf8_lossy(&output.stdout),
             String::from_utf8_lossy(&expected)
         );
     }
-    assert!(!piped(&["etcd", "decode"], b"").is_success());
+    assert!(!run_piped(&["etcd", "decode"], b"").is_success());
 
     // Encoding gives the same object, for the key that its metadata implies.
-    let output = piped(&["etcd", "encode", "-"], &expected);
+    let output = run_piped(&["etcd", "encode", "-"], &expected);
     assert_eq!(
         Shown::of(&output.stdout, Form::Yaml),
         Shown::Object(expected.clone())
     );
     let yaml = String::from_utf8(expected).expect("text");
-    for (was, is, why) in [
+    for (from, to, message) in [
         ("data:", "dota:", "no such field"),
         ("kind: ConfigMap", "kind:", "could not read"),
     ] {
-        let refused = piped(&["etcd", "encode", "-"], yaml.replace(was, is).as_bytes());
+        let refused = run_piped(&["etcd", "encode", "-"], yaml.replace(from, to).as_bytes());
         let report = &refused.stderr;
         assert!(
-            refused.stdout.is_empty() && report.contains(why),
+            refused.stdout.is_empty() && report.contains(message),
             "{report}"
         );
     }
@@ -228,7 +228,7 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
         "/registry/configmaps/default/other",
         "-",
     ];
-    let refused = piped(&other, yaml.as_bytes());
+    let refused = run_piped(&other, yaml.as_bytes());
     assert!(!refused.is_success() && refused.stdout.is_empty());
 }
 
@@ -249,16 +249,16 @@ fn encrypted_values_are_decoded_and_encoded_with_the_keys() {
         let value = &all[key];
         // The input does not name its key, and etcdctl ends it with a newline.
         let input = [&value[..], b"\n"].concat();
-        let output = piped(&["etcd", "decode", &option], &input);
+        let output = run_piped(&["etcd", "decode", &option], &input);
         let text = String::from_utf8(output.stdout).expect("text");
         assert!(text.contains("shop"), "{key}: {text}");
-        let encoded = piped(&["etcd", "encode", &option, "-"], text.as_bytes()).stdout;
+        let encoded = run_piped(&["etcd", "encode", &option, "-"], text.as_bytes()).stdout;
         assert!(encoded.starts_with(&value[..16]), "{key}");
         assert_eq!(
-            piped(&["etcd", "decode", &option], &encoded).stdout,
+            run_piped(&["etcd", "decode", &option], &encoded).stdout,
             text.as_bytes()
         );
-        let keyless = piped(&["etcd", "decode"], &input);
+        let keyless = run_piped(&["etcd", "decode"], &input);
         let report = &keyless.stderr;
         assert!(report.contains("--encryption-config FILE"), "{report}");
         assert_eq!(keyless.code(), Some(1));
@@ -272,7 +272,7 @@ fn json_that_lacks_encrypted_values_has_the_exit_status_1() {
     let db = unpack("sealed/providers.db", &dir);
     let db = db.to_str().expect("a UTF-8 path");
     let get = ["etcd", "get", db, "/registry/secrets/", "-o", "json"];
-    let without = piped(&get, b"");
+    let without = run_piped(&get, b"");
     let report = &without.stderr;
     assert!(report.contains("--encryption-config FILE"), "{report}");
     assert_eq!(without.code(), Some(1));
@@ -281,5 +281,5 @@ fn json_that_lacks_encrypted_values_has_the_exit_status_1() {
         env!("CARGO_MANIFEST_DIR"),
         "/tests/fixtures/etcd/sealed/providers.keys.yaml"
     );
-    assert!(piped(&[&get[..], &[keys]].concat(), b"").is_success());
+    assert!(run_piped(&[&get[..], &[keys]].concat(), b"").is_success());
 }

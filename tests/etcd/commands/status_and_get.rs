@@ -7,24 +7,25 @@ use std::process::Command;
 use boltfs::etcd::mvcc::record::{KeyValue, Revision};
 use serde_json::{Value, json};
 
-use crate::check::put;
+use crate::check::put_edit;
 use crate::common::case::Case;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::{Etcd, Fixture, Rng, TempDir};
 use crate::support::keys::{
-    change, commit_to, open, save, served, served_revision, unpack, writable,
+    commit_to, open, open_writable, save_snapshot, send_random_changes, served_revision,
+    served_state, unpack,
 };
 
 /// Runs `boltfs etcd COMMAND DATABASE`, with the other arguments after them.
-pub fn boltfs(arguments: &[&str], database: &Path) -> Output {
+pub fn run_etcd_command(arguments: &[&str], database: &Path) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_boltfs"));
     command.args(["etcd", arguments[0]]).arg(database);
     run(command.args(&arguments[1..]))
 }
 
 /// Parses a stream of YAML documents with PyYAML.
-fn documents(stream: &str) -> Vec<Value> {
+fn parse_documents(stream: &str) -> Vec<Value> {
     let dir = TempDir::new("documents");
     std::fs::write(dir.join("stream.yaml"), stream).unwrap();
     let script = "import json, sys, yaml\n\
@@ -39,19 +40,23 @@ fn documents(stream: &str) -> Vec<Value> {
 // Proves K1.
 #[test]
 fn status_matches_the_running_etcd() {
-    let (dir, mut rng) = (TempDir::new("etcd-status"), Rng::new(29));
+    let dir = TempDir::new("etcd-status");
+    let mut rng = Rng::new(29);
     let etcd = Etcd::start_new(&dir.join("data"), "one");
-    change(&etcd, &mut rng, 20);
-    let (keys, revision) = served(&etcd);
+    send_random_changes(&etcd, &mut rng, 20);
+    let (keys, revision) = served_state(&etcd);
     etcd.ask(&["compact", &(revision - 5).to_string()]);
     let file = dir.join("snapshot.db");
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     let members: Value =
         serde_json::from_str(&etcd.ask(&["member", "list", "-w", "json", "--hex"]))
             .expect("etcdctl prints JSON");
-    let report: Value =
-        serde_json::from_str(&boltfs(&["status", "--json"], &file).expect_success().text())
-            .expect("valid JSON");
+    let report: Value = serde_json::from_str(
+        &run_etcd_command(&["status", "--json"], &file)
+            .expect_success()
+            .text(),
+    )
+    .expect("valid JSON");
     assert_eq!(report["revision"], revision);
     assert_eq!(report["keys"], keys.len());
     assert_eq!(report["scheduledCompactRevision"], revision - 5);
@@ -60,7 +65,7 @@ fn status_matches_the_running_etcd() {
     assert_eq!(members["members"].as_array().map(Vec::len), Some(1));
     assert_eq!(report["alarms"], json!([]));
     assert_eq!(report["auth"], false);
-    let text = boltfs(&["status"], &file).expect_success().text();
+    let text = run_etcd_command(&["status"], &file).expect_success().text();
     assert!(
         text.contains(&format!("revision          {revision}\n")),
         "{text}"
@@ -76,11 +81,11 @@ fn status_matches_the_running_etcd() {
 fn get_prints_one_value_as_it_is_shown_and_several_with_their_keys() {
     let dir = TempDir::new("etcd-get");
     let file = unpack("k136.snap.db", &dir);
-    let get = |arguments: &[&str]| boltfs(&[&["get"], arguments].concat(), &file);
+    let get = |arguments: &[&str]| run_etcd_command(&[&["get"], arguments].concat(), &file);
     let key = "/registry/configmaps/default/cm-1";
     let one = get(&[key]).expect_success().text();
     assert!(one.starts_with("apiVersion: v1\n"), "{one}");
-    assert_eq!(documents(&one)[0]["data"]["no"], "yes");
+    assert_eq!(parse_documents(&one)[0]["data"]["no"], "yes");
     // A prefix selects all keys below it, with or without a trailing slash.
     let many = get(&["/registry/configmaps/default/"])
         .expect_success()
@@ -92,13 +97,13 @@ fn get_prints_one_value_as_it_is_shown_and_several_with_their_keys() {
             .text(),
         many
     );
-    assert!(documents(&many).len() > 1);
+    assert!(parse_documents(&many).len() > 1);
     let keys = get(&["-o", "keys", "--prefix", "/registry/configmaps/default/cm"]);
     assert_eq!(keys.expect_success().text(), format!("{key}\n"));
     let json = get(&["-o", "json", key]).expect_success().text();
     assert_eq!(
         serde_json::from_str::<Value>(&json).unwrap(),
-        documents(&one)[0]
+        parse_documents(&one)[0]
     );
     let raw = get(&["-o", "raw", key]).expect_success().stdout;
     assert!(raw.starts_with(b"k8s\0"));
@@ -119,8 +124,8 @@ fn get_explains_why_a_key_is_missing() {
     etcd.ask(&["del", "/shop/gone"]); // revision 4
     etcd.ask(&["put", "/shop/app", "2"]);
     let file = dir.join("snapshot.db");
-    save(&etcd, &file);
-    let get = |arguments: &[&str]| boltfs(&[&["get"], arguments].concat(), &file);
+    save_snapshot(&etcd, &file);
+    let get = |arguments: &[&str]| run_etcd_command(&[&["get"], arguments].concat(), &file);
     let deleted = get(&["/shop/gone", "/shop/app"]);
     assert_eq!(
         (deleted.code(), &*deleted.text()),
@@ -145,7 +150,7 @@ fn get_explains_why_a_key_is_missing() {
     etcd.ask(&["del", "/s/a"]); // revision 8
     etcd.ask(&["del", "--prefix", "/s/"]); // revision 9
     std::fs::remove_file(&file).unwrap();
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     for key in [&["/s"][..], &["/s/"], &["--prefix", "/s/"]] {
         let report =
             "start with /s/ were deleted, the last at revision 9; --revision 7 prints what";
@@ -162,7 +167,7 @@ fn get_explains_why_a_key_is_missing() {
 
     etcd.ask(&["compact", "9"]);
     std::fs::remove_file(&file).unwrap();
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     let compacted = get(&["/shop/gone"]);
     assert_eq!(compacted.code(), Some(1));
 }
@@ -172,7 +177,7 @@ fn get_explains_why_a_key_is_missing() {
 fn get_describes_binary_values_instead_of_printing_them() {
     let dir = TempDir::new("etcd-get-binary");
     let file = unpack("k136-encrypted.db", &dir);
-    let many = boltfs(&["get", "/registry/secrets"], &file)
+    let many = run_etcd_command(&["get", "/registry/secrets"], &file)
         .expect_success()
         .text();
     assert!(
@@ -190,7 +195,7 @@ fn check_reports_invalid_mvcc_records() {
     etcd.ask(&["put", "/known", "1"]);
     let revision = served_revision(&etcd);
     let file = dir.join("snapshot.db");
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     let check = || run(Command::new(BOLTFS).arg("check").arg(&file));
     check().expect_success();
     let wrong = KeyValue {
@@ -203,7 +208,11 @@ fn check_reports_invalid_mvcc_records() {
     };
     let element = Revision::first_of(revision + 1).to_bytes();
     let store = |key: &[u8], value: &[u8]| {
-        commit_to(&writable(&file), &open(&file), put(b"key", key, value));
+        commit_to(
+            &open_writable(&file),
+            &open(&file),
+            put_edit(b"key", key, value),
+        );
     };
     store(&element, &wrong.to_bytes());
     let warned = check().expect_success().text();
@@ -229,8 +238,8 @@ fn get_shows_old_revisions_and_refuses_compacted_ones() {
     }
     etcd.ask(&["compact", "3"]);
     let file = dir.join("snapshot.db");
-    save(&etcd, &file);
-    let at = |revision| boltfs(&["get", "a", "--revision", revision], &file);
+    save_snapshot(&etcd, &file);
+    let at = |revision| run_etcd_command(&["get", "a", "--revision", revision], &file);
     assert_eq!(at("3").expect_success().text(), "2");
     assert_eq!(at("4").expect_success().text(), "3");
     let refused = at("2").expect_failure();
@@ -247,8 +256,8 @@ fn get_shows_old_revisions_and_refuses_compacted_ones() {
 fn get_namespace_prints_manifests_for_kubectl_apply() {
     let dir = TempDir::new("etcd-get-namespace");
     let file = unpack("k136.snap.db", &dir);
-    let stream = boltfs(&["get", "--namespace", "default"], &file).expect_success();
-    let objects = documents(&stream.text());
+    let stream = run_etcd_command(&["get", "--namespace", "default"], &file).expect_success();
+    let objects = parse_documents(&stream.text());
     assert_eq!(objects[0]["kind"], "Namespace");
     assert!(objects.len() > 15, "{}", objects.len());
     for object in &objects {
@@ -277,19 +286,19 @@ fn get_namespace_prints_manifests_for_kubectl_apply() {
         report.contains("the cluster recreates them: Event (2), Service (1)"),
         "{report}"
     );
-    let all = boltfs(&["get", "--all", "--namespace", "default"], &file).expect_success();
-    assert!(documents(&all.text()).len() > objects.len());
+    let all = run_etcd_command(&["get", "--all", "--namespace", "default"], &file).expect_success();
+    assert!(parse_documents(&all.text()).len() > objects.len());
     let secret = objects
         .iter()
         .find(|object| object["kind"] == "Secret")
         .unwrap();
     assert_eq!(secret["data"]["password"], "aHVudGVyMg==");
     assert_eq!(
-        boltfs(&["get", "--namespace", "nowhere"], &file).code(),
+        run_etcd_command(&["get", "--namespace", "nowhere"], &file).code(),
         Some(1)
     );
     let encrypted = unpack("k136-encrypted.db", &dir);
-    let report = boltfs(&["get", "--namespace", "default"], &encrypted);
+    let report = run_etcd_command(&["get", "--namespace", "default"], &encrypted);
     assert!(report.to_string().contains("encrypted"), "{report}");
 }
 
@@ -298,7 +307,7 @@ fn get_namespace_prints_manifests_for_kubectl_apply() {
 fn other_databases_are_refused_with_a_message() {
     let (_dir, file) = Fixture::named("all-bytes.db").copy();
     for command in ["status", "get"] {
-        let refused = boltfs(&[command], &file).expect_failure();
+        let refused = run_etcd_command(&[command], &file).expect_failure();
         assert!(
             refused.to_string().contains("not an etcd database"),
             "{refused}"

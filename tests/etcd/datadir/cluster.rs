@@ -9,14 +9,14 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::generations::ids;
-use super::nospace::{QUOTA, fill, large};
-use super::{keys, put};
+use super::nospace::{QUOTA, fill_to_quota, large_value};
+use super::{key_names, put_keys};
 use crate::common::Etcd;
 use crate::common::case::Case;
 use crate::common::process::{free_port, wait_until};
 use crate::support::assert_contains;
 use crate::support::gateway::{Gateway, text};
-use crate::support::keys::{served, served_keys, served_revision};
+use crate::support::keys::{served_keys, served_revision, served_state};
 
 const WAIT_LIMIT: Duration = Duration::from_secs(120);
 
@@ -75,7 +75,7 @@ impl Cluster {
 
 /// Writes new keys on several connections. When `count` are acknowledged, runs `then` while the
 /// writes go on. Returns the acknowledged keys.
-pub fn under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> Vec<String> {
+pub fn run_under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> Vec<String> {
     let done = AtomicUsize::new(0);
     let stop = AtomicBool::default();
     let write = |client: usize| {
@@ -100,8 +100,7 @@ pub fn under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> Vec<S
     thread::scope(|scope| {
         let stop = Stop(&stop);
         let clients: Vec<_> = (0..16).map(|n| scope.spawn(move || write(n))).collect();
-        let patience = WAIT_LIMIT * 3;
-        wait_until("writes are acknowledged", patience, || {
+        wait_until("writes are acknowledged", WAIT_LIMIT * 3, || {
             done.load(Ordering::Relaxed) >= count
         });
         then();
@@ -126,7 +125,7 @@ fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
     ]);
     let old_ids = ids(&members[0]);
     // A member has a write in its WAL before it acknowledges it.
-    let acknowledged = under_load(&Gateway::new(&members[0]), 500, || drop(members));
+    let acknowledged = run_under_load(&Gateway::new(&members[0]), 500, || drop(members));
 
     let page = include_str!("../../../docs/etcd.md");
     let recipe = page
@@ -169,10 +168,10 @@ fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
 fn an_edit_of_a_lagging_follower_repeats_no_revision() {
     let cluster = Cluster::new(&[]);
     let [first, second, lagging] = cluster.grow(cluster.start(0));
-    put(&lagging, "/a", 2);
+    put_keys(&lagging, "/a", 2);
     lagging.stop();
     first.wait_until_healthy();
-    put(&first, "/b", 5);
+    put_keys(&first, "/b", 5);
     let seen = served_revision(&first);
     drop((first, second));
     assert!(
@@ -195,8 +194,8 @@ fn a_database_received_from_the_leader_is_the_database() {
     lagging.stop();
     first.wait_until_healthy();
     // A leader keeps 5,000 entries for followers; after that it sends its database.
-    under_load(&Gateway::new(&first), 6200, || {});
-    let wanted = keys(&first);
+    run_under_load(&Gateway::new(&first), 6200, || {});
+    let expected = key_names(&first);
     // m2 is killed when it is about to rename the received file.
     let client = format!("http://127.0.0.1:{}", free_port());
     cluster.sh(&format!(
@@ -215,10 +214,10 @@ fn a_database_received_from_the_leader_is_the_database() {
     };
     cluster.sh("boltfs snapshot m2 copy; boltfs salvage m2 salvaged; boltfs compact m2 compacted");
     for path in ["m2", "copy", "salvaged", "compacted"] {
-        assert_eq!(count(path).trim(), wanted.len().to_string(), "{path}");
+        assert_eq!(count(path).trim(), expected.len().to_string(), "{path}");
     }
     assert_contains(&cluster.sh("echo x | boltfs put m2 cluster/x"), ".snap.db");
-    assert_eq!(keys(&cluster.start(2)), wanted);
+    assert_eq!(key_names(&cluster.start(2)), expected);
 }
 
 /// An alarm is replicated state: a member without it would apply writes that the others refuse.
@@ -227,7 +226,7 @@ fn a_database_received_from_the_leader_is_the_database() {
 fn a_full_cluster_is_compacted_member_by_member_and_stays_one_cluster() {
     let cluster = Cluster::new(&[QUOTA]);
     let members = cluster.grow(cluster.start(0));
-    fill(&members[0]);
+    fill_to_quota(&members[0]);
     for member in &members {
         assert_contains(&member.ask(&["alarm", "list"]), "NOSPACE");
     }
@@ -241,9 +240,9 @@ fn a_full_cluster_is_compacted_member_by_member_and_stays_one_cluster() {
     members[0].ask(&["alarm", "disarm"]);
     for member in &members {
         member.wait_until_healthy();
-        member.ask(&["put", member.name(), &large()]);
+        member.ask(&["put", member.name(), &large_value()]);
     }
     for member in &members {
-        assert_eq!(served(member), served(&members[0]));
+        assert_eq!(served_state(member), served_state(&members[0]));
     }
 }

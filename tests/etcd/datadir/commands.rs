@@ -6,7 +6,7 @@ mod stale_page;
 
 use std::collections::BTreeSet;
 
-use super::{ALL_KEYS, advised_command, keys, killed_etcd};
+use super::{ALL_KEYS, advised_command, key_names, killed_etcd};
 use crate::common::case::signal;
 use crate::support::assert_contains;
 use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
@@ -21,12 +21,12 @@ enum Expected {
     /// Afterwards etcd serves all keys from this data directory.
     Serves(&'static str),
     /// The command reports that it omits three writes, and etcd still serves them from `d`.
-    Leaves,
+    OmitsWal,
     /// The command opens no database.
-    Unconcerned,
+    OpensNoDatabase,
 }
 
-use Expected::{Copies, Leaves, Prints, Serves, Unconcerned};
+use Expected::{Copies, OmitsWal, OpensNoDatabase, Prints, Serves};
 
 /// The command as `--help` lists it (`mount` for none), the lines to type, and the result.
 const TABLE: &[(&str, &str, Expected)] = &[
@@ -51,7 +51,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
         Prints("v"),
     ),
     ("mount", "boltfs d --output out -- true", Copies("out")),
-    ("mount", "boltfs -r --ignore-wal d -- true", Leaves),
+    ("mount", "boltfs -r --ignore-wal d -- true", OmitsWal),
     ("ls", "boltfs ls d .etcd/new", Prints("new/3")),
     (
         "cat",
@@ -70,13 +70,13 @@ const TABLE: &[(&str, &str, Expected)] = &[
         r#"echo '{"path":"cluster/x","text":""}' | boltfs load d"#,
         Serves("d"),
     ),
-    ("stats", "boltfs stats d", Leaves),
+    ("stats", "boltfs stats d", OmitsWal),
     (
         "status",
         "boltfs d mnt; boltfs status mnt; boltfs umount mnt",
         Prints("revision 6"),
     ),
-    ("journal", "", Unconcerned),
+    ("journal", "", OpensNoDatabase),
     ("put", "echo x | boltfs put d cluster/x", Serves("d")),
     (
         "put",
@@ -115,9 +115,9 @@ const TABLE: &[(&str, &str, Expected)] = &[
         "boltfs d mnt; touch mnt/cluster/x; boltfs umount mnt",
         Serves("d"),
     ),
-    ("check", "boltfs check d", Leaves),
-    ("repair", "boltfs repair d", Leaves),
-    ("repair", "boltfs repair d --output out --force", Leaves),
+    ("check", "boltfs check d", OmitsWal),
+    ("repair", "boltfs repair d", OmitsWal),
+    ("repair", "boltfs repair d --output out --force", OmitsWal),
     (
         "repair",
         "not boltfs repair d --output out 2>err; $(sed -n 's/.*file with all writes: //p' err)",
@@ -132,8 +132,8 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("salvage", "boltfs salvage d out", Copies("out")),
     ("snapshot", "boltfs snapshot d out", Copies("out")),
     ("compact", "boltfs compact d out", Copies("out")),
-    ("compact", "boltfs compact --in-place d", Leaves),
-    ("wipe", "boltfs wipe d", Leaves),
+    ("compact", "boltfs compact --in-place d", OmitsWal),
+    ("wipe", "boltfs wipe d", OmitsWal),
     ("redact", "boltfs redact d out /old", Copies("out")),
     (
         "etcd status",
@@ -173,12 +173,12 @@ const TABLE: &[(&str, &str, Expected)] = &[
         "rm d/member/snap/db; boltfs etcd restore before.db new --log d",
         Serves("new"),
     ),
-    ("etcd decode", "", Unconcerned),
-    ("etcd encode", "", Unconcerned),
-    ("generate", "", Unconcerned),
-    ("name", "", Unconcerned),
-    ("key", "", Unconcerned),
-    ("value", "", Unconcerned),
+    ("etcd decode", "", OpensNoDatabase),
+    ("etcd encode", "", OpensNoDatabase),
+    ("generate", "", OpensNoDatabase),
+    ("name", "", OpensNoDatabase),
+    ("key", "", OpensNoDatabase),
+    ("value", "", OpensNoDatabase),
 ];
 
 /// Returns the commands that `--help` lists, and `mount`.
@@ -205,12 +205,12 @@ fn every_command_includes_the_wal_or_counts_the_omitted_writes() {
                 let found = dirs.sh(&format!("boltfs etcd get {file} -o keys"));
                 assert!(found.lines().eq(ALL_KEYS), "{lines}: {found}");
             }
-            Serves(directory) => assert_eq!(keys(&dirs.start(directory)), ALL_KEYS, "{lines}"),
-            Leaves => {
+            Serves(directory) => assert_eq!(key_names(&dirs.start(directory)), ALL_KEYS, "{lines}"),
+            OmitsWal => {
                 assert_contains(&report, "without the 3 writes that only the WAL");
-                assert_eq!(keys(&dirs.start("d")), ALL_KEYS, "{lines}");
+                assert_eq!(key_names(&dirs.start("d")), ALL_KEYS, "{lines}");
             }
-            Unconcerned => {
+            OpensNoDatabase => {
                 let help = dirs.sh(&format!("boltfs {command} --help"));
                 assert!(!help.contains("--wait"), "{command} locks a database");
             }
@@ -225,7 +225,7 @@ fn a_snapshot_of_a_running_etcd_has_every_acknowledged_write() {
     let etcd = dirs.start_with("d", RARE_COMMITS);
     etcd.ask(&["put", "/running", "v"]);
     let found = dirs.sh("boltfs snapshot d out 2>/dev/null; boltfs etcd get out -o keys");
-    assert!(found.lines().eq(keys(&etcd)), "{found}");
+    assert!(found.lines().eq(key_names(&etcd)), "{found}");
 }
 
 // Proves K205, K217.
@@ -249,7 +249,7 @@ fn a_damaged_or_ignored_wal_is_named_and_the_revision_is_raised() {
     let report = dirs.sh("boltfs rm d .etcd/old/1 --ignore-wal");
     assert_contains(&report, "without the 2 writes that only the WAL");
     let etcd = dirs.start("d");
-    assert_eq!(keys(&etcd), ["/old/2"]);
+    assert_eq!(key_names(&etcd), ["/old/2"]);
     assert!(served_revision(&etcd) > 1_000_000_000);
 }
 
@@ -272,7 +272,7 @@ fn wipe_and_compact_name_the_files_that_still_hold_a_deleted_value() {
     let report = dirs.sh("grep -rq hunter2 d; boltfs wipe d");
     dirs.sh(advised_command(&report, "directories: "));
     dirs.sh("rm -r d/*.old-*; not grep -r hunter2 d");
-    assert!(keys(&dirs.start("d")).is_empty());
+    assert!(key_names(&dirs.start("d")).is_empty());
 }
 
 // Proves K210.
@@ -292,7 +292,7 @@ fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
         "--recover",
     );
     dirs.sh("boltfs d mnt --recover --ignore-wal; boltfs umount mnt");
-    assert_eq!(keys(&dirs.start("d")), ["/old/2"]);
+    assert_eq!(key_names(&dirs.start("d")), ["/old/2"]);
 }
 
 // Proves T40, T104.
@@ -309,6 +309,6 @@ fn the_journal_of_a_partial_recovery_is_still_there_after_the_commit() {
     assert_contains(&report, "not recovered: the write to .etcd/old/2");
     dirs.sh(advised_command(&report, "as files: "));
     assert_contains(&dirs.sh("cat DIR/.etcd/old/2"), "mine");
-    let keys = keys(&dirs.start("d"));
+    let keys = key_names(&dirs.start("d"));
     assert!(keys.contains(&"/old/2".to_owned()) && !keys.contains(&"/old/1".to_owned()));
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
 
-use super::{ALL_KEYS, keys, killed_etcd};
+use super::{ALL_KEYS, key_names, killed_etcd};
 use crate::common::Etcd;
 use crate::common::process::wait_until;
 use crate::support::assert_contains;
@@ -25,7 +25,7 @@ fn start_blocked_etcd(dirs: &DataDirs) -> Etcd {
 
 fn assert_backup_is_whole(dirs: &DataDirs) {
     dirs.sh("mkdir back; mv d/member.old-* back/member");
-    assert_eq!(keys(&dirs.start("back")), ALL_KEYS);
+    assert_eq!(key_names(&dirs.start("back")), ALL_KEYS);
 }
 
 // Proves K32, K220.
@@ -39,10 +39,10 @@ fn an_etcd_that_waits_for_a_mount_exits_and_then_gets_the_commit() {
     dirs.sh("boltfs umount mnt");
     assert_contains(&first.wait_for_exit(), "invalid database");
     let etcd = dirs.start("d");
-    assert_eq!(keys(&etcd), ALL_KEYS[..3]);
+    assert_eq!(key_names(&etcd), ALL_KEYS[..3]);
     etcd.ask(&["put", "/after", "1"]);
     etcd.stop();
-    assert_eq!(keys(&dirs.start("d")).len(), 4);
+    assert_eq!(key_names(&dirs.start("d")).len(), 4);
     assert_backup_is_whole(&dirs);
 }
 
@@ -65,7 +65,7 @@ fn an_etcd_that_waits_for_a_restore_exits_and_then_gets_the_snapshot() {
     source.unlock().unwrap();
     assert_contains(&first.wait_for_exit(), "invalid database");
     assert_eq!(restore.end().0, 0);
-    assert_eq!(keys(&dirs.start("d")), ALL_KEYS[3..]);
+    assert_eq!(key_names(&dirs.start("d")), ALL_KEYS[3..]);
     assert_backup_is_whole(&dirs);
 }
 
@@ -80,7 +80,7 @@ fn a_commit_that_cannot_invalidate_a_waiting_etcd_is_refused_with_its_pid() {
     assert!(dirs.backups().is_empty());
     etcd.kill();
     dirs.sh("boltfs umount mnt");
-    assert_eq!(keys(&dirs.start("d")).len(), 4);
+    assert_eq!(key_names(&dirs.start("d")).len(), 4);
 }
 
 // Proves K220.

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use serde_json::Value;
 
-use super::{killed_etcd, put};
+use super::{killed_etcd, put_keys};
 use crate::common::Etcd;
 use crate::common::process::free_port;
 use crate::support::assert_contains;
@@ -21,19 +21,21 @@ pub fn ids(etcd: &Etcd) -> [u64; 2] {
 #[test]
 fn ids_are_new_and_revisions_rise_in_every_generation() {
     let dirs = killed_etcd(&[]);
-    let (mut known, mut seen) = (HashSet::new(), 0);
-    let (restore, edit) = (
-        "boltfs etcd restore before.db d",
-        "echo x | boltfs put d .etcd/x",
-    );
+    let mut used_ids = HashSet::new();
+    let mut last_revision = 0;
+    let restore = "boltfs etcd restore before.db d";
+    let edit = "echo x | boltfs put d .etcd/x";
     for line in ["true", edit, restore, restore, edit, restore] {
         dirs.sh(line);
         let etcd = dirs.start("d");
-        assert!(ids(&etcd).iter().all(|&id| known.insert(id)), "{line}");
+        assert!(ids(&etcd).iter().all(|&id| used_ids.insert(id)), "{line}");
         let revision = served_revision(&etcd);
-        assert!(revision > seen, "{line}: {revision} after {seen}");
-        put(&etcd, "/more", 3);
-        seen = served_revision(&etcd);
+        assert!(
+            revision > last_revision,
+            "{line}: {revision} after {last_revision}"
+        );
+        put_keys(&etcd, "/more", 3);
+        last_revision = served_revision(&etcd);
         etcd.stop();
     }
     let report = dirs.sh("boltfs etcd restore before.db d --keep-revisions");
@@ -50,7 +52,8 @@ fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
         let options = format!("--name {name} --initial-cluster {cluster} {more}");
         dirs.sh(&format!("boltfs etcd restore before.db {name} {options}"))
     };
-    let (mut known, mut seen) = (HashSet::new(), 0);
+    let mut used_ids = HashSet::new();
+    let mut last_revision = 0;
     for generation in 0..3 {
         let report = restore("a", "");
         // A repeated restore changes nothing.
@@ -69,11 +72,14 @@ fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
         members.iter().for_each(Etcd::wait_until_healthy);
         let [a, b] = members.each_ref().map(ids);
         assert_eq!(a[0], b[0]);
-        assert!([a[0], a[1], b[1]].iter().all(|&id| known.insert(id)));
-        put(&members[0], "/more", 2);
+        assert!([a[0], a[1], b[1]].iter().all(|&id| used_ids.insert(id)));
+        put_keys(&members[0], "/more", 2);
         let revision = served_revision(&members[1]);
-        assert!(revision > seen + 2, "{revision} after {seen}");
-        seen = revision;
+        assert!(
+            revision > last_revision + 2,
+            "{revision} after {last_revision}"
+        );
+        last_revision = revision;
     }
 }
 

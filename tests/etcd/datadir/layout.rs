@@ -1,6 +1,6 @@
 //! A WAL or a `member` on another disk stays there, and owners and modes are kept.
 
-use super::{ALL_KEYS, advised_command, keys, killed_etcd};
+use super::{ALL_KEYS, advised_command, key_names, killed_etcd};
 use crate::common::process::needs_root;
 use crate::support::assert_contains;
 
@@ -29,7 +29,7 @@ fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
     let old = dirs.sh("boltfs etcd get d/member.old-* -o keys");
     assert!(old.lines().eq(ALL_KEYS), "{old}");
     let etcd = dirs.start("d");
-    assert_eq!(keys(&etcd), ALL_KEYS[..3]);
+    assert_eq!(key_names(&etcd), ALL_KEYS[..3]);
     for target in ["d", "elsewhere"] {
         let line = format!("boltfs etcd restore before.db {target} --wal-dir wal");
         assert_contains(&dirs.refused(&line), "in use by etcd");
@@ -40,7 +40,7 @@ fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
     let report = dirs.refused("boltfs rm d .etcd/new/1 --wal-dir wal.old-*");
     assert_contains(&report, "is the WAL of member");
     dirs.sh("boltfs etcd restore before.db d --wal-dir wal");
-    assert_eq!(keys(&dirs.start("d")), ALL_KEYS[3..]);
+    assert_eq!(key_names(&dirs.start("d")), ALL_KEYS[3..]);
 }
 
 // Proves K34.
@@ -48,7 +48,7 @@ fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
 fn a_restore_to_another_path_also_replaces_the_wal_dir() {
     let dirs = killed_etcd(WAL_DIR);
     dirs.sh("boltfs etcd restore d new --wal-dir wal");
-    assert_eq!(keys(&dirs.start("new")), ALL_KEYS);
+    assert_eq!(key_names(&dirs.start("new")), ALL_KEYS);
 }
 
 /// Two directories cannot be exchanged in one step. Wherever boltfs is killed, etcd serves the old
@@ -75,10 +75,12 @@ fn a_kill_between_member_and_wal_dir_never_mixes_them() {
                 let remedy = report.lines().find(|line| line.starts_with("    "));
                 dirs.sh(remedy.expect("a command"));
             }
-            let found = keys(&dirs.start("d"));
+            let found = key_names(&dirs.start("d"));
             let is_new = found == ["/new/1", "/new/2", "/new/3", "/old/2"];
             assert!(is_new || found == ALL_KEYS, "{call} {number}: {found:?}");
-            guarded.extend(is_guarded.then_some(is_new));
+            if is_guarded {
+                guarded.push(is_new);
+            }
         }
     }
     assert!(
@@ -105,7 +107,7 @@ fn linked_directories_stay_on_their_disks_with_their_modes() {
          done",
     );
     assert_eq!(
-        keys(&dirs.start("d")),
+        key_names(&dirs.start("d")),
         ["/new/1", "/new/2", "/new/3", "/old/2"]
     );
 }
@@ -157,7 +159,7 @@ fn the_printed_command_goes_back_to_the_previous_state() {
         let report = dirs.sh(&format!("{before}; boltfs rm d .etcd/old/1 {option}"));
         dirs.start("d").stop();
         dirs.sh(advised_command(&report, "to go back, stop etcd and run: "));
-        assert_eq!(keys(&dirs.start("d")), ALL_KEYS);
+        assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
     }
 }
 
@@ -167,7 +169,7 @@ fn status_locates_the_wal_of_a_member_that_was_put_back_without_it() {
     dirs.sh("boltfs rm d .etcd/old/1 --wal-dir wal; rm -r d/member; mv d/member.old-* d/member");
     let report = dirs.sh("boltfs etcd status d --wal-dir wal");
     dirs.sh(advised_command(&report, "before etcd starts: "));
-    assert_eq!(keys(&dirs.start("d")), ALL_KEYS);
+    assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
 }
 
 // Proves K223.
@@ -180,5 +182,5 @@ fn an_edit_of_a_copy_leaves_the_linked_wal_of_the_original_alone() {
         "looks like a copy",
     );
     dirs.sh("boltfs rm whole .etcd/old/1");
-    assert_eq!(keys(&dirs.start("d")), ALL_KEYS);
+    assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
 }

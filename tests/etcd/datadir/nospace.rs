@@ -6,17 +6,17 @@ use crate::common::Etcd;
 use crate::common::process::needs_root;
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
-use crate::support::keys::served;
+use crate::support::keys::served_state;
 
 pub const QUOTA: &str = "--quota-backend-bytes=2000000";
 
-pub fn large() -> String {
+pub fn large_value() -> String {
     "x".repeat(50_000)
 }
 
 /// Overwrites one key until etcd raises the alarm.
-pub fn fill(etcd: &Etcd) {
-    let is_full = (0..500).any(|_| !etcd.ctl(&["put", "/large", &large()]).is_success());
+pub fn fill_to_quota(etcd: &Etcd) {
+    let is_full = (0..500).any(|_| !etcd.ctl(&["put", "/large", &large_value()]).is_success());
     assert!(is_full && etcd.ask(&["alarm", "list"]).contains("NOSPACE"));
 }
 
@@ -27,8 +27,8 @@ fn the_documented_command_clears_the_nospace_alarm() {
     let dirs = DataDirs::stopped_after(&[QUOTA], |_| {});
     for is_killed in [false, true] {
         let etcd = dirs.start("d");
-        fill(&etcd);
-        let (before, ids_before) = (served(&etcd), ids(&etcd));
+        fill_to_quota(&etcd);
+        let (before, ids_before) = (served_state(&etcd), ids(&etcd));
         if is_killed {
             etcd.kill()
         } else {
@@ -38,11 +38,14 @@ fn the_documented_command_clears_the_nospace_alarm() {
         for _ in 0..2 {
             let etcd = dirs.start("d");
             assert_eq!(etcd.ask(&["alarm", "list"]).trim(), "");
-            assert_eq!((served(&etcd), ids(&etcd)), (before.clone(), ids_before));
+            assert_eq!(
+                (served_state(&etcd), ids(&etcd)),
+                (before.clone(), ids_before)
+            );
         }
         let etcd = dirs.start("d");
         for _ in 0..5 {
-            etcd.ask(&["put", "/large", &large()]);
+            etcd.ask(&["put", "/large", &large_value()]);
         }
         etcd.stop();
     }
@@ -52,7 +55,7 @@ fn the_documented_command_clears_the_nospace_alarm() {
 #[test]
 fn compaction_needs_space_only_for_the_result_and_reports_how_much_as_root() {
     needs_root!();
-    let dirs = DataDirs::stopped_after(&[QUOTA], fill);
+    let dirs = DataDirs::stopped_after(&[QUOTA], fill_to_quota);
     // Unlike a disk, tmpfs allocates a hole that is read through a mapping. etcd 3.5 leaves the end
     // of its database sparse, so the copy is written in full.
     let output = dirs.case.sh_in_namespace(
@@ -74,7 +77,7 @@ fn compaction_needs_space_only_for_the_result_and_reports_how_much_as_root() {
 // Proves K218.
 #[test]
 fn an_alarm_that_a_new_cluster_inherits_is_reported() {
-    let dirs = DataDirs::stopped_after(&[QUOTA], fill);
+    let dirs = DataDirs::stopped_after(&[QUOTA], fill_to_quota);
     for line in ["boltfs etcd restore d new", "boltfs rm d .etcd/large"] {
         assert_contains(&dirs.sh(line), "the alarm NOSPACE is still active");
     }

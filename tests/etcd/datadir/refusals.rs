@@ -6,7 +6,7 @@ use std::net::TcpStream;
 
 use serde_json::Value;
 
-use super::{keys, killed_etcd, put, recipe};
+use super::{key_names, killed_etcd, put_keys, recipe};
 use crate::common::Etcd;
 use crate::common::process::free_port;
 use crate::common::rng::seeded;
@@ -14,7 +14,7 @@ use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
 
 /// Sends a request of the v2 API. Returns the answer's JSON.
-fn v2(etcd: &Etcd, method: &str, path: &str) -> Value {
+fn send_v2_request(etcd: &Etcd, method: &str, path: &str) -> Value {
     let mut stream = TcpStream::connect(etcd.client().trim_start_matches("http://")).unwrap();
     let request = format!("{method} /v2/keys{path} HTTP/1.0\r\nContent-Length: 0\r\n\r\n");
     stream.write_all(request.as_bytes()).unwrap();
@@ -36,7 +36,7 @@ fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
         let mut count = 0;
         // Some keys are in a raft snapshot, and some only in the WAL.
         let dirs = DataDirs::stopped_after(&["--enable-v2", "--snapshot-count=70"], |etcd| {
-            put(etcd, "/v3", 2);
+            put_keys(etcd, "/v3", 2);
             for _ in 0..200 {
                 let (directory, value) = (format!("/d{}", rng.below(6)), rng.below(2));
                 let key = format!("{directory}/k{}", rng.below(8));
@@ -49,14 +49,14 @@ fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
                 ];
                 let condition = rng.pick(&conditions);
                 match rng.below(40) {
-                    0 => v2(etcd, "DELETE", &format!("{directory}?recursive=true")),
-                    1..4 => v2(etcd, "POST", &format!("{directory}?value=queued")),
-                    4..8 => v2(etcd, "DELETE", &key),
-                    8..12 => v2(etcd, "DELETE", &format!("{key}?prevValue={value}")),
-                    _ => v2(etcd, "PUT", &format!("{key}?value={value}{condition}")),
+                    0 => send_v2_request(etcd, "DELETE", &format!("{directory}?recursive=true")),
+                    1..4 => send_v2_request(etcd, "POST", &format!("{directory}?value=queued")),
+                    4..8 => send_v2_request(etcd, "DELETE", &key),
+                    8..12 => send_v2_request(etcd, "DELETE", &format!("{key}?prevValue={value}")),
+                    _ => send_v2_request(etcd, "PUT", &format!("{key}?value={value}{condition}")),
                 };
             }
-            count = count_keys(&v2(etcd, "GET", "/?recursive=true")["node"]);
+            count = count_keys(&send_v2_request(etcd, "GET", "/?recursive=true")["node"]);
         });
         assert!(count > 5, "{count}");
         let status = dirs.sh("boltfs etcd status d --json 2>/dev/null | jq .v2Keys");
@@ -75,7 +75,7 @@ fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
         dirs.sh("boltfs etcd compact d");
         let etcd = dirs.start("d");
         assert_eq!(
-            count_keys(&v2(&etcd, "GET", "/?recursive=true")["node"]),
+            count_keys(&send_v2_request(&etcd, "GET", "/?recursive=true")["node"]),
             count
         );
         etcd.stop();
@@ -83,14 +83,14 @@ fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
             &dirs.sh("boltfs rm d .etcd/v3/1 --force"),
             "v2 store are gone",
         );
-        assert_eq!(keys(&dirs.start("d")), ["/v3/2"]);
+        assert_eq!(key_names(&dirs.start("d")), ["/v3/2"]);
     });
 }
 
 /// Creates `d` from an etcd that has lost quorum to a member that never started.
-fn without_quorum() -> DataDirs {
+fn etcd_without_quorum() -> DataDirs {
     DataDirs::stopped_after(&[], |etcd| {
-        put(etcd, "/a", 2);
+        put_keys(etcd, "/a", 2);
         let url = format!("--peer-urls=http://127.0.0.1:{}", free_port());
         etcd.ask(&["member", "add", "other", &url]);
     })
@@ -99,7 +99,7 @@ fn without_quorum() -> DataDirs {
 // Proves K219.
 #[test]
 fn an_edit_of_the_members_is_stored_or_refused() {
-    let dirs = without_quorum();
+    let dirs = etcd_without_quorum();
     dirs.sh("boltfs d mnt");
     let (own, other) = (
         "$(grep -l '\"name\"' mnt/members/*)",
@@ -129,7 +129,7 @@ fn an_edit_of_the_members_is_stored_or_refused() {
 // Proves K36.
 #[test]
 fn every_way_to_split_a_cluster_gives_the_same_warning_first() {
-    let dirs = without_quorum();
+    let dirs = etcd_without_quorum();
     for line in [
         "boltfs d mnt; boltfs umount mnt",
         "boltfs --dry-run d -- true",
@@ -173,9 +173,9 @@ fn a_restore_says_unchanged_only_if_nothing_was_replaced() {
 // Proves K20.
 #[test]
 fn the_documented_command_restores_quorum_without_an_edit() {
-    let dirs = without_quorum();
+    let dirs = etcd_without_quorum();
     dirs.sh(&recipe("Lost quorum"));
     let etcd = dirs.start("d");
     etcd.ask(&["put", "/after", "1"]);
-    assert_eq!(keys(&etcd), ["/a/1", "/a/2", "/after"]);
+    assert_eq!(key_names(&etcd), ["/a/1", "/a/2", "/after"]);
 }

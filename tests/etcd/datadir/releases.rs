@@ -12,11 +12,11 @@ use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::wal::read::{Segment, Wal};
 use serde_json::Value;
 
-use super::{advised_command, keys, put};
+use super::{advised_command, key_names, put_keys};
 use crate::common::process::free_port;
 use crate::support::assert_contains;
 use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
-use crate::support::keys::{KeyState, Keys, open, served_keys, shown};
+use crate::support::keys::{KeyState, Keys, indexed_keys, open, served_keys};
 
 const RELEASES: [&str; 3] = ["3.6", "3.7", "3.8"];
 const BEHIND: &str = "failed to find database snapshot file";
@@ -33,42 +33,42 @@ fn unpack(name: &str) -> DataDirs {
 }
 
 /// Makes `d` a copy of the directory `name`, and runs `lines`.
-fn copy(dirs: &DataDirs, name: &str, lines: &str) {
+fn copy_and_run(dirs: &DataDirs, name: &str, lines: &str) {
     dirs.sh(&format!(
         "rm -rf d; cp -a --sparse=always {name} d; {lines}"
     ));
 }
 
-fn json(dirs: &DataDirs, arguments: &str) -> Value {
+fn run_json(dirs: &DataDirs, arguments: &str) -> Value {
     let text = dirs.sh(&format!("boltfs {arguments} --json 2>/dev/null"));
     serde_json::from_str(&text).expect("JSON")
 }
 
 /// Returns the state that the release served from `name`, and its keys.
-fn expected(dirs: &DataDirs, name: &str) -> (Value, Keys) {
+fn expected_state(dirs: &DataDirs, name: &str) -> (Value, Keys) {
     let file = fs::read(dirs.case.join(&format!("{name}.expected.json"))).unwrap();
     let state: Value = serde_json::from_slice(&file).unwrap();
     let keys = state["keys"].as_array().unwrap().iter().map(|kv| {
         let bytes = |name: &str| kv[name].as_str().unwrap().as_bytes().to_vec();
         let number = |name: &str| kv[name].as_i64().unwrap();
-        let seen = KeyState {
+        let key_state = KeyState {
             value: bytes("value"),
             create_revision: number("create_revision"),
             mod_revision: number("mod_revision"),
             version: number("version"),
             lease: number("lease"),
         };
-        (bytes("key"), seen)
+        (bytes("key"), key_state)
     });
     let keys = keys.collect();
     (state, keys)
 }
 
 /// Returns the keys that boltfs reads from `path`.
-fn read(dirs: &DataDirs, path: &str) -> Keys {
+fn read_keys(dirs: &DataDirs, path: &str) -> Keys {
     dirs.sh(&format!("rm -f read.db; boltfs snapshot {path} read.db"));
     let state = open(&dirs.case.join("read.db"));
-    shown(&state, &Index::latest(&state).unwrap())
+    indexed_keys(&state, &Index::latest(&state).unwrap())
 }
 
 /// Checks that the new `member` of `d` has `keys`, and all that `release` needs for its start.
@@ -76,10 +76,7 @@ fn read(dirs: &DataDirs, path: &str) -> Keys {
 #[track_caller]
 fn assert_new_member(dirs: &DataDirs, release: &str, keys: &Keys) {
     let name = "0000000000000000-0000000000000000.wal";
-    let bytes = dirs
-        .case
-        .sh(&format!("head -c 64K d/member/wal/{name} >start.wal"));
-    bytes.expect_success();
+    dirs.sh(&format!("head -c 64K d/member/wal/{name} >start.wal"));
     let bytes = &fs::read(dirs.case.join("start.wal")).unwrap();
     let wal = Wal::read(vec![Segment { name, bytes }]);
     let cluster = Cluster::read(&open(&dirs.case.join("d/member/snap/db")));
@@ -89,7 +86,7 @@ fn assert_new_member(dirs: &DataDirs, release: &str, keys: &Keys) {
     assert_eq!(recorded, Some((cluster.consistent_index.unwrap(), ids)));
     assert_eq!(cluster.term, Some(1));
     assert_eq!(cluster.cluster_version, Some(format!("{release}.0")));
-    assert_eq!(json(dirs, "check d")["warnings"], 0);
+    assert_eq!(run_json(dirs, "check d")["warnings"], 0);
     assert_eq!(&served_keys(&dirs.start("d")), keys);
 }
 
@@ -100,14 +97,14 @@ fn readers_show_what_each_release_served() {
         let dirs = unpack(release);
         for name in ["single", "restored", "purged", "auth", "learner-updated"] {
             println!("{name}");
-            let (state, keys) = expected(&dirs, name);
-            assert_eq!(read(&dirs, name), keys);
+            let (state, keys) = expected_state(&dirs, name);
+            assert_eq!(read_keys(&dirs, name), keys);
             let listed = dirs.sh(&format!("boltfs etcd get {name} -o keys"));
             assert!(
                 listed.lines().map(str::as_bytes).eq(keys.keys()),
                 "{listed}"
             );
-            let status = json(&dirs, &format!("etcd status {name}"));
+            let status = run_json(&dirs, &format!("etcd status {name}"));
             assert_eq!(status["revision"], state["revision"]);
             assert_eq!(status["leases"], state["leases"].as_array().unwrap().len());
             let members = |list: &Value, learner: &str| {
@@ -116,7 +113,7 @@ fn readers_show_what_each_release_served() {
                 std::collections::BTreeSet::from_iter(all)
             };
             assert_eq!(members(&status, "isLearner"), members(&state, "learner"));
-            let check = json(&dirs, &format!("check {name}"));
+            let check = run_json(&dirs, &format!("check {name}"));
             assert_eq!(check["warnings"], 0, "{check}");
             assert_eq!(check["data_directory"]["oldest_release"], release);
         }
@@ -130,13 +127,13 @@ fn readers_show_what_each_release_served() {
 fn edits_and_restores_make_a_member_for_each_release() {
     for release in RELEASES {
         let dirs = unpack(release);
-        let (_, mut keys) = expected(&dirs, "single");
+        let (_, mut keys) = expected_state(&dirs, "single");
         dirs.sh("boltfs etcd restore single.snapshot.db d --wal single");
         assert_new_member(&dirs, release, &keys);
 
         let (removed, _) = keys.pop_first().unwrap();
         let removed = String::from_utf8(removed).unwrap();
-        copy(&dirs, "single", &format!("boltfs rm d .etcd{removed}"));
+        copy_and_run(&dirs, "single", &format!("boltfs rm d .etcd{removed}"));
         assert_new_member(&dirs, release, &keys);
     }
 }
@@ -146,11 +143,11 @@ fn edits_and_restores_make_a_member_for_each_release() {
 fn a_lost_or_outdated_database_is_repaired_exactly() {
     for release in RELEASES {
         let dirs = unpack(release);
-        let (_, keys) = expected(&dirs, "single");
+        let (_, keys) = expected_state(&dirs, "single");
         let snap_files = if release == "3.6" { "" } else { "*.snap" };
         for damage in ["cp single.early-db d/member/snap/db", "rm d/member/snap/db"] {
             let lines = format!("{damage}; find d -name '{snap_files}' -delete");
-            copy(&dirs, "single", &lines);
+            copy_and_run(&dirs, "single", &lines);
             assert_contains(&dirs.refused("boltfs check d"), BEHIND);
             dirs.sh("boltfs repair d");
             assert_new_member(&dirs, release, &keys);
@@ -163,7 +160,7 @@ fn a_lost_or_outdated_database_is_repaired_exactly() {
 fn only_releases_before_3_7_need_snap_files() {
     for release in RELEASES {
         let dirs = unpack(release);
-        let without_snap_files = |name| copy(&dirs, name, "find d -name '*.snap' -delete");
+        let without_snap_files = |name| copy_and_run(&dirs, name, "find d -name '*.snap' -delete");
         without_snap_files("restored");
         dirs.sh("boltfs check d");
         without_snap_files("purged");
@@ -187,13 +184,13 @@ fn a_cluster_of_each_release_continues_with_every_acknowledged_write() {
     for release in RELEASES {
         let dirs = unpack(release);
         for member in ["m0", "m1", "m2"] {
-            let check = json(&dirs, &format!("check three/{member}"));
+            let check = run_json(&dirs, &format!("check three/{member}"));
             assert_eq!(check["warnings"], 0, "{check}");
         }
         let report = dirs.sh("boltfs check three/m0 three/m1 three/m2");
         let arguments = advised_command(&report, "boltfs repair ");
         dirs.sh(&format!("boltfs repair {arguments} --output d"));
-        let (found, (_, served)) = (read(&dirs, "d"), expected(&dirs, "three"));
+        let (found, (_, served)) = (read_keys(&dirs, "d"), expected_state(&dirs, "three"));
         for key in dirs.sh("cat three.acknowledged.txt").lines() {
             assert_eq!(found[key.as_bytes()], served[key.as_bytes()]);
         }
@@ -204,19 +201,19 @@ fn a_cluster_of_each_release_continues_with_every_acknowledged_write() {
 // Proves K265.
 #[test]
 fn a_restored_database_is_intact_although_its_wal_repeats_its_writes() {
-    let dirs = DataDirs::stopped_after(&[], |etcd| put(etcd, "/old", 3));
+    let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/old", 3));
     dirs.sh("boltfs etcd restore d d --keep-revisions");
     let etcd = dirs.start("d");
-    put(&etcd, "/old", 2);
+    put_keys(&etcd, "/old", 2);
     etcd.stop();
     dirs.sh("rm d/member/snap/*.snap; boltfs check d");
-    assert_eq!(keys(&dirs.start("d")), ["/old/1", "/old/2", "/old/3"]);
+    assert_eq!(key_names(&dirs.start("d")), ["/old/1", "/old/2", "/old/3"]);
 }
 
 // Proves K263.
 #[test]
 fn an_updated_learner_does_not_count_for_quorum() {
-    let dirs = DataDirs::stopped_after(&[], |etcd| put(etcd, "/old", 1));
+    let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/old", 1));
     let etcd = dirs.start_with("d", RARE_COMMITS);
     let url = || format!("--peer-urls=http://127.0.0.1:{}", free_port());
     let added = etcd.ask(&["member", "add", "two", "--learner", &url()]);
@@ -225,8 +222,8 @@ fn an_updated_learner_does_not_count_for_quorum() {
         .next()
         .unwrap();
     etcd.ask(&["member", "update", id, &url()]);
-    put(&etcd, "/new", 2);
+    put_keys(&etcd, "/new", 2);
     etcd.kill();
     let listed = dirs.sh("boltfs check d >/dev/null 2>&1; boltfs etcd get d -o keys");
-    assert!(listed.lines().eq(keys(&dirs.start("d"))), "{listed}");
+    assert!(listed.lines().eq(key_names(&dirs.start("d"))), "{listed}");
 }

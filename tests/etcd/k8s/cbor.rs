@@ -12,7 +12,7 @@ use boltfs::k8s::object;
 use boltfs::k8s::schema::Schema;
 use boltfs::k8s::verify::{Unreadable, verify};
 
-use super::{mutate, values};
+use super::{fixture_values, mutate};
 use crate::common::mount::boltfs;
 use crate::common::rng::seeded;
 use crate::common::{Mount, Rng, TempDir};
@@ -22,7 +22,7 @@ const GADGETS: &str = "/registry/example.com/gadgets/shop/";
 
 /// Returns the stored gadgets by name.
 fn gadgets() -> BTreeMap<String, Vec<u8>> {
-    let values = values("k134-cbor.db").into_iter();
+    let values = fixture_values("k134-cbor.db").into_iter();
     let gadgets = values.filter_map(|(key, value)| {
         let name = key.strip_prefix(GADGETS)?.to_owned();
         Some((name, value))
@@ -30,7 +30,7 @@ fn gadgets() -> BTreeMap<String, Vec<u8>> {
     gadgets.collect()
 }
 
-fn text(stored: &[u8], form: Form) -> String {
+fn shown_text(stored: &[u8], form: Form) -> String {
     match Shown::of(stored, form) {
         Shown::Object(text) => String::from_utf8(text).unwrap(),
         Shown::AsStored => panic!("not shown as an object"),
@@ -67,7 +67,7 @@ fn stored_cbor_decodes_to_the_object_that_kube_apiserver_serves() {
         let node = cbor::read(stored).unwrap();
         assert_eq!(cbor::write(&node).unwrap(), *stored, "{name}");
         for form in [Form::Yaml, Form::Json] {
-            let text = text(stored, form);
+            let text = shown_text(stored, form);
             assert_eq!(
                 save(text.as_bytes(), Some(stored)),
                 Ok(Saved::Same),
@@ -83,7 +83,7 @@ fn stored_cbor_decodes_to_the_object_that_kube_apiserver_serves() {
     let mut served = json::read(served).unwrap();
     let metadata = served.get_mut("metadata").unwrap();
     metadata.remove(&["resourceVersion"]);
-    let shown = json::read(&text(&gadgets["all"], Form::Json)).unwrap();
+    let shown = json::read(&shown_text(&gadgets["all"], Form::Json)).unwrap();
     assert_eq!(canonical_json(shown), canonical_json(served));
 }
 
@@ -258,7 +258,7 @@ fn any_value_round_trips_through_cbor_and_damage_never_panics() {
         let gadget = rng.pick(&gadgets[..]).clone();
         let damaged = mutate(rng, &gadget);
         if let Some(node) = object::read(&damaged) {
-            let text = text(&damaged, Form::Yaml);
+            let text = shown_text(&damaged, Form::Yaml);
             assert_eq!(
                 save(text.as_bytes(), Some(&damaged)),
                 Ok(Saved::Same),

@@ -3,7 +3,7 @@
 use boltfs::k8s::display::{Form, Saved, Shown, save};
 use boltfs::k8s::{custom_resources, object};
 
-use super::values;
+use super::fixture_values;
 
 const WIDGET: &str = "/registry/example.com/widgets/default/w1";
 
@@ -17,7 +17,8 @@ fn yaml(stored: &[u8]) -> String {
 // Proves K92.
 #[test]
 fn an_edit_as_yaml_changes_one_value_of_the_json() {
-    let (mut values, mut objects) = (values("k136.snap.db"), 0);
+    let mut values = fixture_values("k136.snap.db");
+    let mut objects = 0;
     values.retain(|_, value| custom_resources::read(value).is_some());
     for (key, stored) in &values {
         let shown = yaml(stored);
@@ -39,10 +40,10 @@ fn an_edit_as_yaml_changes_one_value_of_the_json() {
             panic!("the edit of {key} is not saved as a change");
         };
         // The fields keep their order.
-        let wanted = String::from_utf8(stored.clone())
+        let expected = String::from_utf8(stored.clone())
             .unwrap()
             .replace(&uid, &other);
-        assert_eq!(String::from_utf8(changed).unwrap(), wanted, "{key}");
+        assert_eq!(String::from_utf8(changed).unwrap(), expected, "{key}");
         objects += 1;
     }
     assert!(objects > 20, "{objects} objects");
@@ -51,7 +52,7 @@ fn an_edit_as_yaml_changes_one_value_of_the_json() {
 // Proves K92.
 #[test]
 fn json_is_accepted_in_place_of_yaml() {
-    let stored = &values("k136.snap.db")[WIDGET];
+    let stored = &fixture_values("k136.snap.db")[WIDGET];
     let text = String::from_utf8(stored.clone()).unwrap();
     let spec = "\"spec\":{";
     let edited = text.replace(spec, "\"spec\":{\"added\": [1,  true],");
@@ -81,12 +82,12 @@ fn unquoted_scalars_are_read_as_kubectl_reads_them() {
         ("\"yes\"", "\"yes\""),
     ] {
         let text = format!("{object}  a: {written}\n");
-        let wanted = format!(
+        let expected = format!(
             "{{\"apiVersion\":\"example.com/v1\",\"kind\":\"Foo\",\"spec\":{{\"a\":{stored}}}}}\n"
         );
         assert_eq!(
             save(text.as_bytes(), None),
-            Ok(Saved::Changed(wanted.into_bytes()))
+            Ok(Saved::Changed(expected.into_bytes()))
         );
     }
     let label = format!("{object}  a: b\nmetadata:\n  labels:\n    a: 5\n");

@@ -15,17 +15,17 @@ use crate::common::rng::seeded;
 use crate::support::keys::{open, unpack};
 
 /// Reads a file of the encryption fixtures.
-fn fixture(name: &str) -> Vec<u8> {
+fn read_fixture(name: &str) -> Vec<u8> {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/sealed/");
     std::fs::read(format!("{directory}{name}")).expect("a fixture can be read")
 }
 
 /// Reads a key file of the encryption fixtures.
-pub fn keys(name: &str) -> EncryptionKeys {
-    EncryptionKeys::read(&fixture(name)).expect("a key file")
+pub fn read_key_file(name: &str) -> EncryptionKeys {
+    EncryptionKeys::read(&read_fixture(name)).expect("a key file")
 }
 
-fn database(name: &str) -> Snapshot {
+fn open_database(name: &str) -> Snapshot {
     let dir = TempDir::new("sealed");
     std::fs::create_dir(dir.join("sealed")).expect("the directory can be created");
     open(&unpack(&format!("sealed/{name}.db"), &dir))
@@ -42,8 +42,8 @@ struct Value {
     outcome: String,
 }
 
-fn values(name: &str) -> Vec<Value> {
-    let snapshot = database(name);
+fn recorded_values(name: &str) -> Vec<Value> {
+    let snapshot = open_database(name);
     let bucket = bucket(&snapshot, KEY_BUCKET).expect("an intact page");
     let elements: Vec<_> = bucket.expect("the bucket `key` exists").iter().collect();
     let records = elements.iter().map(|element| {
@@ -51,7 +51,7 @@ fn values(name: &str) -> Vec<Value> {
         Record::read(element).expect("a record")
     });
     let records: Vec<Record<'_>> = records.collect();
-    let table = String::from_utf8(fixture(&format!("{name}.values.tsv"))).expect("text");
+    let table = String::from_utf8(read_fixture(&format!("{name}.values.tsv"))).expect("text");
     let value = |line: &str| {
         let columns: Vec<&str> = line.split('\t').collect();
         let [key, revision, provider, name, text, outcome] = columns[..] else {
@@ -74,7 +74,7 @@ fn values(name: &str) -> Vec<Value> {
     table.lines().map(value).collect()
 }
 
-fn hash(bytes: &[u8]) -> String {
+fn sha256_hex(bytes: &[u8]) -> String {
     let hash = Sha256::digest(bytes);
     hash.iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -92,11 +92,11 @@ const READABLE: [(&str, &str); 4] = [
 fn every_value_decrypts_to_the_servers_plaintext() {
     let mut count = 0;
     for (name, file) in READABLE {
-        let keys = keys(file);
-        for value in values(name) {
+        let keys = read_key_file(file);
+        for value in recorded_values(name) {
             let key = value.key.as_bytes();
             let text = keys.decrypt(key, &value.stored).expect(&value.key);
-            assert_eq!(hash(&text), value.text, "{}", value.key);
+            assert_eq!(sha256_hex(&text), value.text, "{}", value.key);
             if value.provider == "identity" {
                 continue;
             }
@@ -121,12 +121,12 @@ fn every_value_decrypts_to_the_servers_plaintext() {
 // Proves K23.
 #[test]
 fn each_cause_of_a_failed_decryption_has_its_own_error() {
-    let keys = keys("providers.keys.yaml");
-    for value in values("damaged") {
+    let keys = read_key_file("providers.keys.yaml");
+    for value in recorded_values("damaged") {
         let decrypted = keys.decrypt(value.key.as_bytes(), &value.stored);
         let outcome = match &decrypted {
             Ok(text) => {
-                assert_eq!(hash(text), value.text, "{}", value.key);
+                assert_eq!(sha256_hex(text), value.text, "{}", value.key);
                 "readable"
             }
             Err(DecryptError::Elsewhere(other)) => {
@@ -153,9 +153,12 @@ fn each_cause_of_a_failed_decryption_has_its_own_error() {
 // Proves K23, K202.
 #[test]
 fn a_missing_or_wrong_key_is_named_with_its_usual_location() {
-    let (none, wrong) = (EncryptionKeys::default(), keys("providers.wrong.keys.yaml"));
+    let (none, wrong) = (
+        EncryptionKeys::default(),
+        read_key_file("providers.wrong.keys.yaml"),
+    );
     for (name, _) in READABLE {
-        for value in values(name) {
+        for value in recorded_values(name) {
             if value.provider == "identity" {
                 continue;
             }
@@ -179,8 +182,11 @@ fn a_missing_or_wrong_key_is_named_with_its_usual_location() {
             }
         }
     }
-    for value in values("kms").iter().filter(|value| value.provider == "kms") {
-        let error = keys("kms.keys.yaml").decrypt(value.key.as_bytes(), &value.stored);
+    for value in recorded_values("kms")
+        .iter()
+        .filter(|value| value.provider == "kms")
+    {
+        let error = read_key_file("kms.keys.yaml").decrypt(value.key.as_bytes(), &value.stored);
         let plugin = ["vault-kms", "old-kms"].into_iter();
         let plugins: Vec<_> = plugin
             .map(|name| Err(DecryptError::Plugin(name.to_owned())))
@@ -205,7 +211,7 @@ fn a_new_object_is_encrypted_with_the_key_that_the_server_would_use() {
             );
         }
     };
-    let providers = keys("providers.keys.yaml");
+    let providers = read_key_file("providers.keys.yaml");
     assert_prefix(
         &providers,
         "/registry/secrets/shop/new",
@@ -226,12 +232,16 @@ fn a_new_object_is_encrypted_with_the_key_that_the_server_would_use() {
     assert_prefix(&providers, "/registry/pods/shop/new", "{");
     // The first key of the first provider.
     assert_prefix(
-        &keys("k3s.keys.json"),
+        &read_key_file("k3s.keys.json"),
         "/registry/secrets/shop/new",
         "k8s:enc:aescbc:v1:aescbckey-2026-01-02T03:04:05Z:",
     );
     // With `identity` among its providers, the server also reads plaintext.
-    assert_prefix(&keys("kms.keys.yaml"), "/registry/secrets/shop/new", "{");
+    assert_prefix(
+        &read_key_file("kms.keys.yaml"),
+        "/registry/secrets/shop/new",
+        "{",
+    );
     let all = EncryptionKeys::read(
         b"kind: EncryptionConfiguration\nresources:\n- resources: ['*.*']\n  providers:\n  - kms: \
           {name: vault}\n- resources: ['*.apps']\n  providers:\n  - secretbox: {keys: [{name: a, \
@@ -264,8 +274,8 @@ fn a_new_object_is_encrypted_with_the_key_that_the_server_would_use() {
 
 #[test]
 fn decryption_never_panics_and_detects_changes_to_authenticated_ciphertext() {
-    let keys = keys("providers.keys.yaml");
-    let stored: Vec<Value> = values("damaged");
+    let keys = read_key_file("providers.keys.yaml");
+    let stored: Vec<Value> = recorded_values("damaged");
     seeded(5000, |_, rng| {
         let value = &stored[rng.below(stored.len())];
         let mut bytes = value.stored.clone();

@@ -11,7 +11,7 @@ use crate::support::keys::unpack;
 const POD: &str = "spec: {containers: [{name: c, image: i}]}";
 
 /// Returns a case whose `db` is the sample cluster.
-pub(super) fn cluster() -> Case {
+pub(super) fn sample_case() -> Case {
     Case::with(|db| {
         let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
         fs::copy(sample, db).unwrap();
@@ -29,14 +29,14 @@ pub(super) fn manifest(kind: &str, name: &str, rest: &str) -> String {
 }
 
 #[track_caller]
-pub(super) fn put(case: &Case, text: &str) -> String {
+pub(super) fn put_manifest(case: &Case, text: &str) -> String {
     fs::write(case.join("f"), text).unwrap();
     case.sh("boltfs etcd put db f").expect_success().stderr
 }
 
 /// Runs `lines`, which must fail with `words` and leave the database unchanged.
 #[track_caller]
-pub(super) fn refused(case: &Case, lines: &str, words: &str) {
+pub(super) fn assert_refused(case: &Case, lines: &str, words: &str) {
     let before = fs::read(case.db()).unwrap();
     let output = case.sh(lines).expect_failure();
     assert!(output.stderr.contains(words), "{words}: {output}");
@@ -44,13 +44,13 @@ pub(super) fn refused(case: &Case, lines: &str, words: &str) {
 }
 
 #[track_caller]
-pub(super) fn get(case: &Case, key: &str) -> Value {
+pub(super) fn get_object(case: &Case, key: &str) -> Value {
     let output = case.boltfs(&["etcd", "get", "db", "-o", "json", key]);
     serde_json::from_str(&output.expect_success().text()).unwrap()
 }
 
 /// The commands that write the file `f` to the key `$key`. `$force` is empty or `--force`.
-const WAYS: [&str; 4] = [
+const WRITE_COMMANDS: [&str; 4] = [
     "boltfs put db .etcd$key f $force",
     "trap 'boltfs umount --discard mnt || true' EXIT
      boltfs db mnt; install -D f mnt/.etcd$key; boltfs umount mnt $force",
@@ -62,8 +62,8 @@ const WAYS: [&str; 4] = [
 #[test]
 fn every_command_makes_the_same_decision() {
     let job = "spec: {template: {spec: {restartPolicy: Never, containers: [{name: c}]}}}";
-    for way in WAYS {
-        let case = cluster();
+    for command in WRITE_COMMANDS {
+        let case = sample_case();
         for (text, key, words) in [
             (
                 manifest("v1 Service", "new", "spec: {ports: [{port: 80}]}"),
@@ -77,20 +77,24 @@ fn every_command_makes_the_same_decision() {
             ),
         ] {
             fs::write(case.join("f"), text).unwrap();
-            refused(&case, &format!("key={key} force=; {way}"), words);
-            case.sh(&format!("key={key} force=--force; {way}"))
+            assert_refused(&case, &format!("key={key} force=; {command}"), words);
+            case.sh(&format!("key={key} force=--force; {command}"))
                 .expect_success();
-            assert_eq!(get(&case, key)["metadata"]["name"], "new", "{way}");
+            assert_eq!(
+                get_object(&case, key)["metadata"]["name"],
+                "new",
+                "{command}"
+            );
         }
         let key = "/registry/jobs/shop/new";
         fs::write(case.join("f"), manifest("batch/v1 Job", "new", job)).unwrap();
-        case.sh(&format!("key={key} force=; {way}"))
+        case.sh(&format!("key={key} force=; {command}"))
             .expect_success();
-        let job = get(&case, key);
+        let job = get_object(&case, key);
         let uid = job["metadata"]["uid"].as_str().unwrap();
         let selector = json!({"matchLabels": {"controller-uid": uid}});
-        assert_eq!(job["spec"]["selector"], selector, "{way}");
-        assert_eq!(job["metadata"]["namespace"], "shop", "{way}");
+        assert_eq!(job["spec"]["selector"], selector, "{command}");
+        assert_eq!(job["metadata"]["namespace"], "shop", "{command}");
     }
 }
 
@@ -98,7 +102,7 @@ fn every_command_makes_the_same_decision() {
 #[test]
 fn an_object_at_the_wrong_key_is_refused_with_its_key_and_found_by_check() {
     let service = "spec: {clusterIP: None}";
-    for (kind, name, rest, key, right) in [
+    for (kind, name, rest, key, correct_key) in [
         ("v1 ConfigMap", "shop/a", "", "configmaps/a", ""),
         ("v1 ConfigMap", "shop/a", "", "configmaps/shop/a.yaml", ""),
         ("v1 ConfigMap", "shop/a", "", "configmaps/default/a", ""),
@@ -135,31 +139,31 @@ fn an_object_at_the_wrong_key_is_refused_with_its_key_and_found_by_check() {
             "example.com/databases/shop/a",
         ),
     ] {
-        let case = cluster();
-        let right = if right.is_empty() {
+        let case = sample_case();
+        let correct_key = if correct_key.is_empty() {
             "configmaps/shop/a"
         } else {
-            right
+            correct_key
         };
-        let right = format!("/registry/{right}");
+        let correct_key = format!("/registry/{correct_key}");
         fs::write(case.join("f"), manifest(kind, name, rest)).unwrap();
         let write = format!("boltfs put db /registry/{key} f");
-        refused(&case, &write, &format!(" {right}"));
+        assert_refused(&case, &write, &format!(" {correct_key}"));
         case.sh(&format!("{write} --force")).expect_success();
         let found = case.boltfs(&["check", "db"]).expect_failure().text();
         assert!(found.contains(&format!("/registry/{key}: ")), "{found}");
-        assert!(found.contains(&format!(" {right}")), "{found}");
+        assert!(found.contains(&format!(" {correct_key}")), "{found}");
         case.sh(&format!(
-            "boltfs mv db /registry/{key} {right}; boltfs check db"
+            "boltfs mv db /registry/{key} {correct_key}; boltfs check db"
         ))
         .expect_success();
     }
-    let case = cluster();
+    let case = sample_case();
     fs::write(case.join("f"), manifest("v1 ConfigMap", "shop/a", "")).unwrap();
     let outside = "boltfs put db .etcd/configmaps/shop/a f";
-    refused(&case, outside, " /registry/configmaps/shop/a");
+    assert_refused(&case, outside, " /registry/configmaps/shop/a");
     fs::write(case.join("f"), manifest("v1 ConfigMap", "a", "")).unwrap();
-    refused(&case, "boltfs etcd encode f", "no metadata.namespace");
+    assert_refused(&case, "boltfs etcd encode f", "no metadata.namespace");
 }
 
 /// Returns the kind and content of manifests that are refused, and words of each refusal.
@@ -256,21 +260,21 @@ fn refused_workloads() -> Vec<(&'static str, String, &'static str)> {
 // Proves K37, K159, K168.
 #[test]
 fn objects_that_need_a_server_or_break_a_controller_are_refused() {
-    let case = cluster();
+    let case = sample_case();
     for (kind, rest, words) in [refused_manifests(), refused_workloads()].concat() {
         fs::write(case.join("f"), manifest(kind, "shop/new", &rest)).unwrap();
-        refused(&case, "boltfs etcd put db f", words);
+        assert_refused(&case, "boltfs etcd put db f", words);
     }
     let two = manifest("v1 ServiceAccount", "a", "---\nkind: Job");
     fs::write(case.join("f"), two).unwrap();
     let write = "boltfs put db /registry/serviceaccounts/shop/a f";
-    refused(&case, write, "a second document");
+    assert_refused(&case, write, "a second document");
 }
 
 // Proves K162.
 #[test]
 fn a_new_cluster_ip_must_be_in_a_service_cidr_if_there_are_any() {
-    let case = cluster();
+    let case = sample_case();
     let service = |name: &str, addresses: &str| {
         let spec = format!("spec: {{{addresses}, ports: [{{port: 80}}]}}\n---");
         manifest("v1 Service", &format!("shop/{name}"), &spec)
@@ -283,33 +287,33 @@ fn a_new_cluster_ip_must_be_in_a_service_cidr_if_there_are_any() {
     for (addresses, outside) in [(dual, "fd00::9"), ("clusterIP: 10.1.0.9", "10.1.0.9")] {
         fs::write(case.join("f"), service("a", addresses)).unwrap();
         let words = format!("{outside} is in no ServiceCIDR");
-        refused(&case, "boltfs etcd put db f", &words);
+        assert_refused(&case, "boltfs etcd put db f", &words);
     }
     case.sh("boltfs etcd put db f --force").expect_success();
     // The Service keeps its address, and can still be edited.
-    put(&case, &service("a", "selector: {a: b}"));
-    put(&case, &(service("b", dual) + &range("'fd00::/112'")));
+    put_manifest(&case, &service("a", "selector: {a: b}"));
+    put_manifest(&case, &(service("b", dual) + &range("'fd00::/112'")));
     case.sh("boltfs rm -r db /registry/servicecidrs")
         .expect_success();
-    put(&case, &service("c", "clusterIP: 10.2.0.9"));
+    put_manifest(&case, &service("c", "clusterIP: 10.2.0.9"));
 }
 
 // Proves K154, K155, K163.
 #[test]
 fn a_manifest_keeps_the_assigned_fields_and_an_edit_may_remove_them() {
-    let case = cluster();
+    let case = sample_case();
     let key = "/registry/services/specs/shop/web";
     let service = |spec: &str| manifest("v1 Service", "shop/web", &format!("spec: {{{spec}}}"));
     let ports = "ports: [{name: a, port: 80, nodePort: 30080}]";
-    put(
+    put_manifest(
         &case,
         &service(&format!("type: NodePort, clusterIP: 10.96.0.7, {ports}")),
     );
-    put(
+    put_manifest(
         &case,
         &service("type: NodePort, ports: [{name: a, port: 81}]"),
     );
-    let spec = &get(&case, key)["spec"];
+    let spec = &get_object(&case, key)["spec"];
     assert_eq!(spec["clusterIP"], "10.96.0.7");
     assert_eq!(spec["ports"][0]["nodePort"], 30080);
     assert_eq!(spec["ports"][0]["port"], 81);
@@ -318,22 +322,25 @@ fn a_manifest_keeps_the_assigned_fields_and_an_edit_may_remove_them() {
         ("s/name: a/name: b/; /nodePort/d", "spec.ports[0].nodePort"),
     ] {
         let lines = format!("boltfs cat db {key} | sed '{edit}' | boltfs put db {key}");
-        refused(&case, &lines, words);
+        assert_refused(&case, &lines, words);
     }
-    put(&case, &service(ports));
-    assert_eq!(get(&case, key)["spec"]["ports"][0]["nodePort"], Value::Null);
+    put_manifest(&case, &service(ports));
+    assert_eq!(
+        get_object(&case, key)["spec"]["ports"][0]["nodePort"],
+        Value::Null
+    );
 
     let key = "/registry/persistentvolumes/v";
     let spec = "capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce], hostPath: {path: /a}";
     let volume = |rest: &str| manifest("v1 PersistentVolume", "v", rest);
     let bound = format!("spec: {{{spec}, claimRef: {{uid: u}}}}\nstatus: {{phase: Bound}}");
     let metadata = "name: v, finalizers: [f], annotations: {pv.kubernetes.io/a: b, own: c}";
-    put(&case, &volume(&bound).replace("name: v", metadata));
-    put(
+    put_manifest(&case, &volume(&bound).replace("name: v", metadata));
+    put_manifest(
         &case,
         &volume(&format!("spec: {{{}}}", spec.replace("/a", "/b"))),
     );
-    let stored = get(&case, key);
+    let stored = get_object(&case, key);
     assert_eq!(stored["spec"]["hostPath"]["path"], "/b");
     assert_eq!(stored["spec"]["claimRef"]["uid"], "u");
     assert_eq!(stored["status"]["phase"], "Bound");
@@ -342,14 +349,14 @@ fn a_manifest_keeps_the_assigned_fields_and_an_edit_may_remove_them() {
     assert_eq!(stored["metadata"]["annotations"], annotations);
     let edit = format!("boltfs cat db {key} | sed /claimRef/,+1d | boltfs put db {key}");
     case.sh(&edit).expect_success();
-    assert_eq!(get(&case, key)["spec"]["claimRef"], Value::Null);
+    assert_eq!(get_object(&case, key)["spec"]["claimRef"], Value::Null);
 
     // The stored object waits for its finalizer, which its manifest does not remove.
-    put(
+    put_manifest(
         &case,
         &manifest("example.com/v1 Database", "shop/orders", ""),
     );
-    let revived = get(&case, "/registry/example.com/databases/shop/orders");
+    let revived = get_object(&case, "/registry/example.com/databases/shop/orders");
     assert_eq!(revived["metadata"]["deletionTimestamp"], Value::Null);
     assert!(revived["metadata"]["finalizers"].is_array(), "{revived}");
 }
@@ -372,14 +379,14 @@ fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects()
         sed -i -e 's/^  uid: /&other-/' -e 's/10\\.0\\.0\\./10.9.0./' all
         boltfs etcd put db all")
         .expect_success();
-    let service = get(&case, "/registry/services/specs/default/kubernetes");
+    let service = get_object(&case, "/registry/services/specs/default/kubernetes");
     assert_eq!(service["spec"]["clusterIP"], "10.0.0.1");
 }
 
 // Proves K39, K159.
 #[test]
 fn etcd_put_derives_the_keys_of_documents_and_lists() {
-    let case = cluster();
+    let case = sample_case();
     let definition = "spec: {group: a.example, scope: Cluster, names: {plural: mice, kind: Mouse},
   versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]}";
     let documents = [
@@ -397,19 +404,19 @@ fn etcd_put_derives_the_keys_of_documents_and_lists() {
     let item = |name| json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}});
     let list = json!({"apiVersion": "v1", "kind": "List", "items": [item("two")]});
     fs::write(case.join("b"), format!("{list}\n{}", item("three"))).unwrap();
-    refused(
+    assert_refused(
         &case,
         "boltfs etcd put db a b",
         "a: line 14: ConfigMap one has no metadata.namespace",
     );
-    refused(
+    assert_refused(
         &case,
         "boltfs etcd put db a b b --namespace shop",
         "already defined",
     );
-    refused(&case, "boltfs etcd put db -n a.yaml b", "use --dry-run");
-    refused(&case, "boltfs etcd put db /dev/null", "there is no object");
-    refused(
+    assert_refused(&case, "boltfs etcd put db -n a.yaml b", "use --dry-run");
+    assert_refused(&case, "boltfs etcd put db /dev/null", "there is no object");
+    assert_refused(
         &case,
         "echo '{\"a\" 1}' | boltfs etcd put db -",
         "this is not JSON",
@@ -434,18 +441,18 @@ fn etcd_put_derives_the_keys_of_documents_and_lists() {
 // Proves K38, K39.
 #[test]
 fn the_key_prefix_of_the_cluster_is_detected() {
-    let case = cluster();
+    let case = sample_case();
     case.sh("boltfs rm -r db /registry/secrets; boltfs mv db /registry .etcd/prod/one")
         .expect_success();
     let text = manifest("v1 Namespace", "new", "---\n") + &manifest("v1 ConfigMap", "new/a", "");
-    put(&case, &text);
-    let namespace = get(&case, "/prod/one/namespaces/new");
+    put_manifest(&case, &text);
+    let namespace = get_object(&case, "/prod/one/namespaces/new");
     assert_eq!(namespace["metadata"]["namespace"], Value::Null);
-    assert!(get(&case, "/prod/one/configmaps/new/a")["metadata"]["uid"].is_string());
+    assert!(get_object(&case, "/prod/one/configmaps/new/a")["metadata"]["uid"].is_string());
     fs::write(case.join("f"), manifest("v1 ConfigMap", "new/b", "")).unwrap();
     for key in ["/prod/one/configmaps/b", "/registry/configmaps/new/b"] {
         let write = format!("boltfs put db .etcd{key} f");
-        refused(&case, &write, "/prod/one/configmaps/new/b");
+        assert_refused(&case, &write, "/prod/one/configmaps/new/b");
     }
     case.sh("boltfs check db").expect_success();
 }
@@ -453,7 +460,7 @@ fn the_key_prefix_of_the_cluster_is_detected() {
 // Proves K158.
 #[test]
 fn a_second_commit_of_a_mount_leaves_completed_manifests_alone() {
-    let case = cluster();
+    let case = sample_case();
     let job = "spec: {template: {spec: {restartPolicy: Never, containers: [{name: c}]}}}";
     fs::write(case.join("f"), manifest("batch/v1 Job", "new", job)).unwrap();
     let output = case.sh(
@@ -461,26 +468,26 @@ fn a_second_commit_of_a_mount_leaves_completed_manifests_alone() {
         boltfs commit mnt 2>/dev/null; boltfs umount mnt",
     );
     assert!(output.stderr.contains("nothing"), "{output}");
-    let job = get(&case, "/registry/jobs/shop/new");
+    let job = get_object(&case, "/registry/jobs/shop/new");
     assert_eq!(job["metadata"]["generation"], 1);
 }
 
 // Proves K151.
 #[test]
 fn merge_keys_are_merged_or_refused() {
-    let case = cluster();
+    let case = sample_case();
     let database = |spec: &str| manifest("example.com/v1 Database", "shop/m", spec);
-    put(
+    put_manifest(
         &case,
         &database("spec:\n  <<: [{a: 1, b: 1}, {a: 2, c: 2}]\n  b: 3\n  '<<': 4"),
     );
-    let spec = &get(&case, "/registry/example.com/databases/shop/m")["spec"];
+    let spec = &get_object(&case, "/registry/example.com/databases/shop/m")["spec"];
     assert_eq!(*spec, json!({"a": 1, "b": 3, "c": 2, "<<": 4}));
     for (spec, words) in [
         ("spec: {a: 1, <<: {a: 2}}", "spec.a: duplicate key"),
         ("spec: {<<: 1}", "a merge key needs a map"),
     ] {
         fs::write(case.join("f"), database(spec)).unwrap();
-        refused(&case, "boltfs etcd put db f", words);
+        assert_refused(&case, "boltfs etcd put db f", words);
     }
 }

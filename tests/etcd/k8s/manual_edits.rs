@@ -2,7 +2,7 @@
 
 use boltfs::k8s::display::{Saved, save};
 
-use super::{objects, yaml_of};
+use super::{protobuf_objects, yaml_of};
 
 /// Invalid edits: the object, the old text, the new text, and a part of the message.
 const REFUSED: &[(&str, &str, &str, &str)] = &[
@@ -136,7 +136,7 @@ const REFUSED: &[(&str, &str, &str, &str)] = &[
 
 #[test]
 fn invalid_edits_are_refused_with_line_and_field() {
-    let objects = objects();
+    let objects = protobuf_objects();
     for &(key, from, to, words) in REFUSED {
         let stored = &objects[&format!("/registry/{key}")];
         let yaml = yaml_of(stored);
@@ -163,7 +163,7 @@ fn invalid_edits_are_refused_with_line_and_field() {
 
 #[test]
 fn edits_that_kubernetes_can_read_are_accepted() {
-    let objects = objects();
+    let objects = protobuf_objects();
     let table = [
         ("pods/default/pod-1", "cpu: 1500m", "cpu: 2", "cpu: \"2\""),
         (

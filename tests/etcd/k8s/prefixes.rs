@@ -8,7 +8,7 @@ const PREFIXES: [&str; 3] = ["/kubernetes.io/cluster1", "/one", "/a/b.example/po
 
 /// Returns a case with the sample cluster in `usual`, and the same objects below `prefix` in `db`.
 /// The Secrets are left out, because they are encrypted for their keys.
-fn moved(prefix: &str) -> Case {
+fn case_with_prefix(prefix: &str) -> Case {
     let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
     let case = Case::with(|db| {
         fs::copy(format!("{examples}/cluster.db"), db).unwrap();
@@ -26,7 +26,7 @@ fn moved(prefix: &str) -> Case {
 #[test]
 fn objects_are_selected_below_any_prefix() {
     for prefix in PREFIXES {
-        let case = moved(prefix);
+        let case = case_with_prefix(prefix);
         for arguments in [
             "-n shop",
             "-n shop -o keys",
@@ -56,7 +56,7 @@ fn objects_are_selected_below_any_prefix() {
 #[test]
 fn a_namespace_comes_back_with_its_content_below_any_prefix() {
     for prefix in PREFIXES {
-        let case = moved(prefix);
+        let case = case_with_prefix(prefix);
         case.sh(&format!(
             "boltfs etcd get db >before
              boltfs rm -r db {prefix}/{{namespaces,configmaps,deployments}}/shop; cp db by-key
@@ -72,7 +72,7 @@ fn a_namespace_comes_back_with_its_content_below_any_prefix() {
 #[test]
 fn a_new_secret_is_encrypted_below_any_prefix() {
     for prefix in PREFIXES {
-        let case = moved(prefix);
+        let case = case_with_prefix(prefix);
         case.sh(&format!(
             "echo '{{apiVersion: v1, kind: Secret, metadata: {{name: s}}, data: {{a: YQ==}}}}' >f
              boltfs etcd put db f --namespace shop --encryption-config keys
@@ -85,7 +85,7 @@ fn a_new_secret_is_encrypted_below_any_prefix() {
 // Proves K90.
 #[test]
 fn a_second_cluster_is_neither_mixed_in_silently_nor_created_by_a_typo() {
-    let case = moved("/t/a");
+    let case = case_with_prefix("/t/a");
     let both = case.sh(
         "boltfs etcd get usual ns/kube-system >ns; boltfs etcd get usual cm/app >cm
          boltfs etcd get usual ns/shop >shop; boltfs etcd put db ns shop cm --etcd-prefix /t/b",

@@ -10,20 +10,20 @@ use boltfs::etcd::mvcc::history::deleted;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{Saved, save};
 
-use super::{objects, yaml_of};
+use super::{protobuf_objects, yaml_of};
 use crate::common::TempDir;
 use crate::common::case::Case;
-use crate::support::keys::{commit_to, open, unpack, writable};
+use crate::support::keys::{commit_to, open, open_writable, unpack};
 
 const CONFIG: &str = "/registry/configmaps/default/cm-1";
 
 /// Changes one key as a client would; returns its revision.
-fn change(file: &Path, key: &str, change: KeyChange<'_>) -> i64 {
+fn change_key(file: &Path, key: &str, change: KeyChange<'_>) -> i64 {
     let snapshot = open(file);
     let (index, none) = (Index::latest(&snapshot).unwrap(), Appended::default());
     let changes = BTreeMap::from([(key.as_bytes().to_vec(), change)]);
     let appended = append(&snapshot, &index, &changes, AppendOptions::default(), &none).unwrap();
-    commit_to(&writable(file), &snapshot, appended.edits());
+    commit_to(&open_writable(file), &snapshot, appended.edits());
     let (_, last) = appended.revisions().unwrap();
     last
 }
@@ -34,15 +34,15 @@ fn a_truncated_object_is_found() {
     let dir = TempDir::new("kubernetes-cut");
     let file = unpack("k136.snap.db", &dir);
     check(&open(&file), &mut |finding| panic!("{finding:?}"));
-    let stored = &objects()[CONFIG];
+    let stored = &protobuf_objects()[CONFIG];
     let widget = "/registry/example.com/widgets/default/w1";
-    change(&file, CONFIG, KeyChange::Put(&stored[..stored.len() / 2]));
-    change(
+    change_key(&file, CONFIG, KeyChange::Put(&stored[..stored.len() / 2]));
+    change_key(
         &file,
         widget,
         KeyChange::Put(b"{\"apiVersion\":\"example.com/v1\",\"ki"),
     );
-    change(
+    change_key(
         &file,
         "/registry/health",
         KeyChange::Put(b"{\"health\":\"true\"}"),
@@ -69,7 +69,7 @@ fn a_deleted_object_is_shown_as_it_was_before_its_deletion_timestamp() {
     let dir = TempDir::new("kubernetes-terminating");
     let file = unpack("k136.snap.db", &dir);
     let last = Index::latest(&open(&file)).unwrap().revision();
-    let stored = &objects()[CONFIG];
+    let stored = &protobuf_objects()[CONFIG];
     let marked = yaml_of(stored).replace(
         "  name: cm-1\n",
         "  name: cm-1\n  deletionTimestamp: \"2026-12-23T00:00:00Z\"\n",
@@ -77,8 +77,8 @@ fn a_deleted_object_is_shown_as_it_was_before_its_deletion_timestamp() {
     let Ok(Saved::Changed(marked)) = save(marked.as_bytes(), Some(stored)) else {
         panic!("the edit is not saved as a change");
     };
-    change(&file, CONFIG, KeyChange::Put(&marked));
-    let end = change(&file, CONFIG, KeyChange::Delete);
+    change_key(&file, CONFIG, KeyChange::Put(&marked));
+    let end = change_key(&file, CONFIG, KeyChange::Delete);
     let snapshot = open(&file);
     let found = deleted(&snapshot, |key| key == CONFIG.as_bytes(), end, |_, _| true).unwrap();
     assert_eq!((found.revision, found.before), (end, Some(last)));

@@ -7,7 +7,7 @@ use boltfs::k8s::schema::Schema;
 use boltfs::k8s::verify::verify;
 use boltfs::k8s::well_known_types::is_quantity;
 
-use super::values;
+use super::fixture_values;
 
 /// The field names of an object, and its strings outside of `apiVersion`, `kind` and `metadata`.
 #[derive(Default)]
@@ -43,13 +43,14 @@ impl Content {
 // Proves U19.
 #[test]
 fn a_redacted_object_stays_decodable_and_keeps_only_its_names() {
-    let (known, mut objects) = (RedactionContext::default(), 0);
+    let context = RedactionContext::default();
+    let mut objects = 0;
     for file in ["k136.snap.db", "k134-cbor.db"] {
-        for (key, value) in values(file) {
+        for (key, value) in fixture_values(file) {
             let Some(before) = object::read(&value) else {
                 continue;
             };
-            let Redacted::Object(after) = known.redact(key.as_bytes(), &value) else {
+            let Redacted::Object(after) = context.redact(key.as_bytes(), &value) else {
                 panic!("{key} is not redacted as an object");
             };
             assert_eq!(verify(Schema::get(), &after), Ok(()), "{key}");

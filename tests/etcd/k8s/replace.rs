@@ -4,14 +4,14 @@ use std::fs;
 
 use serde_json::json;
 
-use super::manifests::{cluster, get, manifest, put, refused};
+use super::manifests::{assert_refused, get_object, manifest, put_manifest, sample_case};
 
 const PUT: &str = "boltfs etcd put db f";
 
 // Proves K153, K154.
 #[test]
 fn a_replacement_keeps_the_field_managers_and_the_marks_of_helm() {
-    let case = cluster();
+    let case = sample_case();
     let key = "/registry/configmaps/shop/chart";
     let plain = json!({"apiVersion": "v1", "kind": "ConfigMap",
                        "metadata": {"name": "chart", "namespace": "shop"}, "data": {"a": "2"}});
@@ -21,10 +21,10 @@ fn a_replacement_keeps_the_field_managers_and_the_marks_of_helm() {
     metadata["labels"] = json!({"app.kubernetes.io/managed-by": "Helm"});
     metadata["annotations"] = json!({"meta.helm.sh/release-name": "shop"});
     metadata["managedFields"] = json!([{"manager": "helm", "operation": "Apply"}]);
-    put(&case, &installed.to_string());
-    let before = get(&case, key);
-    put(&case, &plain.to_string());
-    let mut object = get(&case, key);
+    put_manifest(&case, &installed.to_string());
+    let before = get_object(&case, key);
+    put_manifest(&case, &plain.to_string());
+    let mut object = get_object(&case, key);
     assert_eq!(object["metadata"], before["metadata"]);
     assert_eq!(object["data"]["a"], "2");
 
@@ -33,33 +33,33 @@ fn a_replacement_keeps_the_field_managers_and_the_marks_of_helm() {
     metadata.remove("managedFields");
     let mut printed = object.clone();
     printed["metadata"]["resourceVersion"] = json!("7");
-    put(&case, &printed.to_string());
-    assert_eq!(get(&case, key)["metadata"], before["metadata"]);
+    put_manifest(&case, &printed.to_string());
+    assert_eq!(get_object(&case, key)["metadata"], before["metadata"]);
     // As an edit of the stored object.
-    put(&case, &object.to_string());
-    assert_eq!(get(&case, key), object);
+    put_manifest(&case, &object.to_string());
+    assert_eq!(get_object(&case, key), object);
 }
 
 // Proves K164.
 #[test]
 fn two_live_objects_cannot_share_a_uid() {
-    let case = cluster();
+    let case = sample_case();
     for key in ["deployments/shop/web", "example.com/databases/shop/orders"] {
         let key = format!("/registry/{key}");
-        let mut copy = get(&case, &key);
+        let mut copy = get_object(&case, &key);
         copy["metadata"]["name"] = json!("copy");
         fs::write(case.join("f"), copy.to_string()).unwrap();
         let words = format!("{key} has the same metadata.uid");
-        refused(&case, PUT, &words);
+        assert_refused(&case, PUT, &words);
         let other_kind = format!("a, uid: {}", copy["metadata"]["uid"]);
         fs::write(case.join("f"), manifest("v1 Node", &other_kind, "")).unwrap();
-        refused(&case, PUT, &words);
+        assert_refused(&case, PUT, &words);
         copy["metadata"].as_object_mut().unwrap().remove("uid");
-        put(&case, &copy.to_string());
+        put_manifest(&case, &copy.to_string());
     }
     let twins = ["a, uid: u", "b, uid: u"].map(|name| manifest("v1 Node", name, ""));
     fs::write(case.join("f"), twins.join("---\n")).unwrap();
-    refused(&case, PUT, "/registry/minions/a has the same");
+    assert_refused(&case, PUT, "/registry/minions/a has the same");
     // A renamed object is the only one with its UID.
     case.sh(
         "boltfs export --etcd db out; cd out/registry/configmaps/shop
@@ -71,27 +71,27 @@ fn two_live_objects_cannot_share_a_uid() {
 // Proves V41, K161.
 #[test]
 fn a_copied_service_cannot_take_an_address_and_a_restored_one_gets_a_warning() {
-    let case = cluster();
-    let mut copy = get(&case, "/registry/services/specs/default/kubernetes");
+    let case = sample_case();
+    let mut copy = get_object(&case, "/registry/services/specs/default/kubernetes");
     copy["metadata"]["name"] = json!("copy");
     copy["metadata"]["creationTimestamp"] = json!("2020-01-02T03:04:05Z");
     copy["metadata"].as_object_mut().unwrap().remove("uid");
     fs::write(case.join("f"), copy.to_string()).unwrap();
     let words = "has the same cluster IP";
-    refused(&case, PUT, words);
-    refused(
+    assert_refused(&case, PUT, words);
+    assert_refused(
         &case,
         "boltfs put db /registry/services/specs/default/copy f",
         words,
     );
     copy["metadata"]["uid"] = json!("of-a-deleted-service");
-    assert!(put(&case, &copy.to_string()).contains(words));
+    assert!(put_manifest(&case, &copy.to_string()).contains(words));
 }
 
 // Proves K37.
 #[test]
 fn fields_whose_absence_makes_a_controller_panic_are_required() {
-    let case = cluster();
+    let case = sample_case();
     let job = |fields: &str| {
         let pod = "{spec: {restartPolicy: Never, containers: [{name: c}]}}";
         let name = format!("shop/job{}", fields.len());
@@ -113,10 +113,10 @@ fn fields_whose_absence_makes_a_controller_panic_are_required() {
         ),
     ] {
         fs::write(case.join("f"), text).unwrap();
-        refused(&case, "boltfs etcd encode f", words);
+        assert_refused(&case, "boltfs etcd encode f", words);
     }
-    put(&case, &job("completionMode: Indexed"));
-    put(
+    put_manifest(&case, &job("completionMode: Indexed"));
+    put_manifest(
         &case,
         &job("completionMode: Indexed, parallelism: 2, completions: 0"),
     );
@@ -125,24 +125,24 @@ fn fields_whose_absence_makes_a_controller_panic_are_required() {
 // Proves K165.
 #[test]
 fn an_object_above_the_request_limit_of_etcd_needs_force() {
-    let case = cluster();
+    let case = sample_case();
     let sized = |len: usize| {
         let data = format!("data: {{a: {}}}", "x".repeat(len));
         manifest("v1 ConfigMap", "shop/large", &data)
     };
-    put(&case, &sized((3 << 19) - 1000));
+    put_manifest(&case, &sized((3 << 19) - 1000));
     fs::write(case.join("f"), sized(3 << 19)).unwrap();
-    refused(&case, PUT, "request limit of 1.5 MiB");
-    refused(&case, "boltfs etcd encode f", "request limit of 1.5 MiB");
+    assert_refused(&case, PUT, "request limit of 1.5 MiB");
+    assert_refused(&case, "boltfs etcd encode f", "request limit of 1.5 MiB");
     case.sh(&format!("{PUT} --force")).expect_success();
     // This cluster may have a higher limit.
-    put(&case, &sized((3 << 19) + 1));
+    put_manifest(&case, &sized((3 << 19) + 1));
 }
 
 // Proves K38.
 #[test]
 fn the_newest_built_in_kinds_have_their_keys_and_hide_no_custom_resource() {
-    let case = cluster();
+    let case = sample_case();
     for (kind, key) in [
         ("scheduling.k8s.io/v1alpha3 Workload", "workloads/shop/a"),
         ("scheduling.k8s.io/v1alpha3 PodGroup", "podgroups/shop/a"),
@@ -174,7 +174,7 @@ fn the_newest_built_in_kinds_have_their_keys_and_hide_no_custom_resource() {
                       schema: {openAPIV3Schema: {type: object}}}]}",
     );
     let custom = manifest("kueue.x-k8s.io/v1 Workload", "b", "");
-    put(&case, &format!("{definition}---\n{custom}"));
+    put_manifest(&case, &format!("{definition}---\n{custom}"));
     let found = case.sh("boltfs etcd get db workloads -o keys").text();
     assert!(found.contains("kueue.x-k8s.io/workloads/b"), "{found}");
 }
@@ -182,15 +182,15 @@ fn the_newest_built_in_kinds_have_their_keys_and_hide_no_custom_resource() {
 // Proves K154.
 #[test]
 fn a_manifest_keeps_the_owners_of_the_replaced_object() {
-    let case = cluster();
+    let case = sample_case();
     let owner = "ownerReferences: [{apiVersion: v1, kind: Namespace, name: shop, uid: u}]";
     let owned = manifest("v1 ConfigMap", &format!("shop/owned, {owner}"), "");
-    put(&case, &owned);
-    put(
+    put_manifest(&case, &owned);
+    put_manifest(
         &case,
         &manifest("v1 ConfigMap", "shop/owned", "data: {a: b}"),
     );
-    let stored = get(&case, "/registry/configmaps/shop/owned");
+    let stored = get_object(&case, "/registry/configmaps/shop/owned");
     assert_eq!(stored["data"]["a"], "b");
     assert_eq!(stored["metadata"]["ownerReferences"][0]["uid"], "u");
 }
@@ -198,40 +198,40 @@ fn a_manifest_keeps_the_owners_of_the_replaced_object() {
 // Proves K157, K163.
 #[test]
 fn a_changed_selector_or_volume_is_refused_unless_the_object_is_recreated() {
-    let case = cluster();
+    let case = sample_case();
     let claim = |volume: &str| {
         let request = "accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}";
         let spec = format!("spec: {{{request}, storageClassName: a, volumeName: {volume}}}");
         manifest("v1 PersistentVolumeClaim", "shop/data", &spec)
     };
-    put(&case, &claim("one"));
+    put_manifest(&case, &claim("one"));
     fs::write(case.join("f"), claim("other")).unwrap();
-    refused(&case, PUT, "spec.volumeName is immutable");
+    assert_refused(&case, PUT, "spec.volumeName is immutable");
 
     let key = "/registry/deployments/shop/web";
-    let mut deployment = get(&case, key);
+    let mut deployment = get_object(&case, key);
     deployment["spec"]["selector"]["matchLabels"]["new"] = json!("label");
     deployment["spec"]["template"]["metadata"]["labels"]["new"] = json!("label");
     fs::write(case.join("f"), deployment.to_string()).unwrap();
-    refused(&case, PUT, "spec.selector is immutable");
+    assert_refused(&case, PUT, "spec.selector is immutable");
 
     deployment["metadata"]["uid"] = json!("recreated");
-    put(&case, &deployment.to_string());
-    assert_eq!(get(&case, key)["metadata"]["uid"], "recreated");
+    put_manifest(&case, &deployment.to_string());
+    assert_eq!(get_object(&case, key)["metadata"]["uid"], "recreated");
 }
 
 // Proves K158.
 #[test]
 fn string_data_becomes_data() {
-    let case = cluster();
+    let case = sample_case();
     // The other Secrets are encrypted, so a plaintext one would be refused.
     case.sh("boltfs rm -r db /registry/secrets")
         .expect_success();
-    put(
+    put_manifest(
         &case,
         &manifest("v1 Secret", "shop/new", "stringData: {a: b}"),
     );
-    let stored = get(&case, "/registry/secrets/shop/new");
+    let stored = get_object(&case, "/registry/secrets/shop/new");
     assert_eq!(stored["data"], json!({"a": "Yg=="}));
     assert!(stored["stringData"].is_null(), "{stored}");
 }
@@ -239,12 +239,12 @@ fn string_data_becomes_data() {
 // Proves K166.
 #[test]
 fn an_object_without_its_namespace_is_stored_with_a_warning() {
-    let case = cluster();
-    let report = put(&case, &manifest("v1 ConfigMap", "gone/a", ""));
+    let case = sample_case();
+    let report = put_manifest(&case, &manifest("v1 ConfigMap", "gone/a", ""));
     assert!(
         report.contains("namespace \"gone\" does not exist"),
         "{report}"
     );
-    let stored = get(&case, "/registry/configmaps/gone/a");
+    let stored = get_object(&case, "/registry/configmaps/gone/a");
     assert_eq!(stored["metadata"]["name"], "a");
 }

@@ -7,19 +7,19 @@ use boltfs::k8s::schema::Schema;
 use boltfs::k8s::server_defaults::{Finished, finish};
 use boltfs::k8s::verify::verify;
 
-use super::{objects, values, yaml_of};
+use super::{fixture_values, protobuf_objects, yaml_of};
 
 const CONFIG: &str = "/registry/configmaps/default/cm-1";
 
-fn written(text: &str, before: Option<&[u8]>) -> Vec<u8> {
+fn encode_manifest(text: &str, before: Option<&[u8]>) -> Vec<u8> {
     match save(text.as_bytes(), before) {
         Ok(Saved::Changed(bytes)) => bytes,
         other => panic!("{other:?}: {text}"),
     }
 }
 
-fn finished(key: &str, text: &str, before: Option<&[u8]>) -> Node {
-    match finish(key.as_bytes(), &written(text, before), before, None) {
+fn finish_manifest(key: &str, text: &str, before: Option<&[u8]>) -> Node {
+    match finish(key.as_bytes(), &encode_manifest(text, before), before, None) {
         Finished::Value(value) => object::read(&value).unwrap(),
         other => panic!("{other:?}: {text}"),
     }
@@ -29,17 +29,17 @@ fn finished(key: &str, text: &str, before: Option<&[u8]>) -> Node {
 #[test]
 fn a_manifest_gets_its_name_from_the_key_and_the_server_set_fields() {
     let text = "apiVersion: v1\nkind: ConfigMap\nmetadata: {resourceVersion: \"7\"}\n";
-    let new = finished("/registry/configmaps/shop/app", text, None);
-    let is = |name| new.text_at(&["metadata", name]);
-    assert_eq!((is("name"), is("namespace")), ("app", "shop"));
-    assert!(is("creationTimestamp").ends_with('Z'));
-    assert_eq!((is("uid").len(), &is("uid")[14..15]), (36, "4"));
-    assert_eq!(is("resourceVersion"), "");
-    let other = finished("/registry/configmaps/shop/other", text, None);
-    assert_ne!(other.text_at(&["metadata", "uid"]), is("uid"));
+    let new = finish_manifest("/registry/configmaps/shop/app", text, None);
+    let metadata = |name| new.text_at(&["metadata", name]);
+    assert_eq!((metadata("name"), metadata("namespace")), ("app", "shop"));
+    assert!(metadata("creationTimestamp").ends_with('Z'));
+    assert_eq!((metadata("uid").len(), &metadata("uid")[14..15]), (36, "4"));
+    assert_eq!(metadata("resourceVersion"), "");
+    let other = finish_manifest("/registry/configmaps/shop/other", text, None);
+    assert_ne!(other.text_at(&["metadata", "uid"]), metadata("uid"));
 
     let text = "apiVersion: v1\nkind: Namespace\n";
-    let new = finished("/registry/namespaces/shop", text, None);
+    let new = finish_manifest("/registry/namespaces/shop", text, None);
     assert_eq!(
         new.items_at(&["spec", "finalizers"]),
         [Node::text("kubernetes")]
@@ -49,19 +49,19 @@ fn a_manifest_gets_its_name_from_the_key_and_the_server_set_fields() {
 // Proves K27.
 #[test]
 fn an_object_that_replaces_another_keeps_its_uid() {
-    let stored = &objects()[CONFIG];
-    let was = object::read(stored).unwrap();
+    let stored = &protobuf_objects()[CONFIG];
+    let old = object::read(stored).unwrap();
     let manifest =
         "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: cm-1\n  uid: other\ndata: {a: b}\n";
-    let new = finished(CONFIG, manifest, Some(stored));
+    let new = finish_manifest(CONFIG, manifest, Some(stored));
     for name in ["uid", "creationTimestamp", "namespace"] {
         let path = ["metadata", name];
-        assert_eq!(new.text_at(&path), was.text_at(&path));
+        assert_eq!(new.text_at(&path), old.text_at(&path));
     }
     assert_eq!(new.text_at(&["data", "a"]), "b");
     // The key implies the removed namespace, so nothing changes.
     let shorter = yaml_of(stored).replace("  namespace: default\n", "");
-    let value = written(&shorter, Some(stored));
+    let value = encode_manifest(&shorter, Some(stored));
     assert_eq!(
         finish(CONFIG.as_bytes(), &value, Some(stored), None),
         Finished::Value(stored.clone())
@@ -75,7 +75,7 @@ fn removing_the_last_finalizer_deletes_a_terminating_object() {
     let volume = |lines: &str| {
         let text = "apiVersion: v1\nkind: PersistentVolume\nmetadata:\n  name: pv-1\n  uid: a\n";
         let text = format!("{text}  creationTimestamp: \"2026-01-01T00:00:00Z\"\n{lines}");
-        written(&text, None)
+        encode_manifest(&text, None)
     };
     let deleted = "  deletionTimestamp: \"2026-01-02T00:00:00Z\"\n";
     let held = "  finalizers: [a, b]\n";
@@ -109,7 +109,7 @@ fn removing_the_last_finalizer_deletes_a_terminating_object() {
     }
 }
 
-/// `sed` on an object that cannot be shown as text, as those of kinds that are newer than boltfs.
+/// Simulates `sed` on the stored bytes. A mount shows these for kinds that are newer than boltfs.
 // Proves K167.
 #[test]
 fn a_text_edit_that_breaks_the_lengths_is_found_in_every_kind() {
@@ -121,7 +121,7 @@ fn a_text_edit_that_breaks_the_lengths_is_found_in_every_kind() {
         [&stored[..at], to, &stored[at + from.len()..]].concat()
     };
     let verify = |value: &[u8]| verify(Schema::get(), value);
-    let known = objects()[CONFIG].clone();
+    let known = protobuf_objects()[CONFIG].clone();
     let unknown = replace(&known, b"ConfigMap", b"ConfigMaq");
     for stored in [known, unknown] {
         assert_eq!(verify(&stored), Ok(()));
@@ -148,7 +148,7 @@ fn a_text_edit_that_breaks_the_lengths_is_found_in_every_kind() {
 #[test]
 fn every_object_of_a_real_server_passes_verification() {
     for file in ["k136.snap.db", "k136-encrypted.db"] {
-        for (key, value) in values(file) {
+        for (key, value) in fixture_values(file) {
             let is_object = key.starts_with("/registry/");
             assert!(!is_object || verify(Schema::get(), &value).is_ok(), "{key}");
             assert!(is_object || !value.starts_with(MAGIC), "{key}");

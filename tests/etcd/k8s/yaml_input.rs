@@ -3,7 +3,7 @@
 
 use boltfs::k8s::display::{Form, Saved, Shown, save};
 
-use super::values;
+use super::fixture_values;
 
 /// Returns `text` as different editors and systems would save it.
 fn encodings(text: &str) -> Vec<(&'static str, Vec<u8>)> {
@@ -34,7 +34,7 @@ fn encodings(text: &str) -> Vec<(&'static str, Vec<u8>)> {
 // Proves K28.
 #[test]
 fn text_encoding_and_line_endings_do_not_change_an_object() {
-    let values = values("k136.snap.db");
+    let values = fixture_values("k136.snap.db");
     let mut objects = 0;
     for (key, stored) in &values {
         let Shown::Object(text) = Shown::of(stored, Form::Yaml) else {
@@ -59,7 +59,7 @@ fn text_encoding_and_line_endings_do_not_change_an_object() {
 fn field_order_and_indentation_do_not_change_an_object() {
     let clean = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: app\n\
                  data:\n  a: b\n  c: |\n    d\n    e\n";
-    let Ok(Saved::Changed(wanted)) = save(clean.as_bytes(), None) else {
+    let Ok(Saved::Changed(expected)) = save(clean.as_bytes(), None) else {
         panic!("not shown as an object");
     };
     for other in [
@@ -71,7 +71,7 @@ fn field_order_and_indentation_do_not_change_an_object() {
     ] {
         assert_eq!(
             save(other.as_bytes(), None),
-            Ok(Saved::Changed(wanted.clone())),
+            Ok(Saved::Changed(expected.clone())),
             "{other}"
         );
     }
@@ -81,7 +81,7 @@ fn field_order_and_indentation_do_not_change_an_object() {
 #[test]
 fn likely_mistakes_are_refused_with_line_and_cause() {
     let key = "/registry/configmaps/default/cm-1";
-    let stored = &values("k136.snap.db")[key];
+    let stored = &fixture_values("k136.snap.db")[key];
     let head = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: cm-1\ndata:\n";
     for (rest, words) in [
         (

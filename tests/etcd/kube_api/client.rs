@@ -59,7 +59,7 @@ impl Shell {
             .spawn()
             .expect("boltfs runs");
         let mut child = KillOnDrop(child);
-        let line = first_line(child.stdout.take().expect("a pipe"));
+        let line = read_first_line(child.stdout.take().expect("a pipe"));
         assert!(!line.is_empty(), "{}", read_stderr(&mut child));
         let kubeconfig = PathBuf::from(line.trim_end());
         let text = fs::read_to_string(&kubeconfig).unwrap();
@@ -77,7 +77,7 @@ impl Shell {
 
     /// Returns the header that Go's HTTP client derives from the URL.
     pub fn authorization(&self) -> String {
-        basic(&self.credentials)
+        basic_authorization(&self.credentials)
     }
 
     /// Sends a request with exactly these headers, and reads the head of the response.
@@ -174,7 +174,7 @@ fn read_stderr(child: &mut Child) -> String {
 
 /// Reads one line, or an empty string if the process closes its output first.
 #[track_caller]
-fn first_line(stdout: ChildStdout) -> String {
+fn read_first_line(stdout: ChildStdout) -> String {
     let (sender, receiver) = mpsc::channel();
     thread::spawn(move || {
         let mut line = String::new();
@@ -187,7 +187,7 @@ fn first_line(stdout: ChildStdout) -> String {
 }
 
 /// Returns the `Authorization` header for `USER:PASSWORD`.
-pub fn basic(credentials: &str) -> String {
+pub fn basic_authorization(credentials: &str) -> String {
     format!("Authorization: Basic {}", BASE64.encode(credentials))
 }
 
@@ -202,7 +202,7 @@ pub fn names(list: &Value) -> Vec<String> {
 
 impl Response {
     /// Reads one chunk. The last chunk is empty. Returns `None` if the connection ends before it.
-    pub fn chunk(&mut self) -> Option<Vec<u8>> {
+    pub fn read_chunk(&mut self) -> Option<Vec<u8>> {
         let mut line = String::new();
         self.reader.read_line(&mut line).ok()?;
         let len = usize::from_str_radix(line.trim_end(), 16).ok()?;
@@ -213,7 +213,7 @@ impl Response {
     }
 
     /// Reads the whole body. Returns `None` if the connection ends before it is complete.
-    pub fn body(&mut self) -> Option<Vec<u8>> {
+    pub fn read_body(&mut self) -> Option<Vec<u8>> {
         let mut lines = self.headers.lines();
         if let Some(len) = lines.find_map(|line| line.strip_prefix("content-length: ")) {
             let mut body = vec![0; len.parse().expect("a number")];
@@ -221,7 +221,7 @@ impl Response {
         }
         let mut body = Vec::new();
         loop {
-            match self.chunk()? {
+            match self.read_chunk()? {
                 chunk if chunk.is_empty() => return Some(body),
                 chunk => body.extend(chunk),
             }
@@ -236,7 +236,7 @@ impl Response {
     /// Returns the body as JSON, after checking the HTTP status.
     #[track_caller]
     pub fn expect(mut self, code: u16) -> Value {
-        let body = self.body().expect("a complete body");
+        let body = self.read_body().expect("a complete body");
         assert_eq!(self.code, code, "{}", String::from_utf8_lossy(&body));
         serde_json::from_slice(&body).expect("JSON")
     }

@@ -4,16 +4,16 @@ use std::fs;
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 
-use super::client::{Shell, basic};
-use super::{config_map, put, sample, stored};
+use super::client::{Shell, basic_authorization};
+use super::{config_map, copy_sample, encode_object, put};
 use crate::common::case::{Case, assert_failed, signal};
 use crate::common::{Etcd, TempDir};
 
 const REVIEW: &str = "POST /apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
 
-fn case() -> Case {
+fn sample_case() -> Case {
     Case::with(|db| {
-        fs::copy(super::example("cluster.db"), db).unwrap();
+        fs::copy(super::example_path("cluster.db"), db).unwrap();
     })
 }
 
@@ -21,7 +21,7 @@ fn case() -> Case {
 #[test]
 fn a_request_without_the_secret_of_this_run_is_unauthorized() {
     let dir = TempDir::new("shell-secret");
-    let file = sample(&dir);
+    let file = copy_sample(&dir);
     let (shell, other) = (Shell::start(&file, &[]), Shell::start(&file, &[]));
     assert!(shell.address.starts_with("127.0.0.1:"), "{}", shell.address);
     let (user, secret) = shell.credentials.split_once(':').unwrap();
@@ -29,9 +29,9 @@ fn a_request_without_the_secret_of_this_run_is_unauthorized() {
     let wrong = [
         "Accept: */*".to_owned(),
         other.authorization(),
-        basic(&format!("{user}:")),
-        basic(&format!("{user}:{}", &secret[..63])),
-        basic(&format!("{user}:{secret}0")),
+        basic_authorization(&format!("{user}:")),
+        basic_authorization(&format!("{user}:{}", &secret[..63])),
+        basic_authorization(&format!("{user}:{secret}0")),
         "Authorization: ".to_owned(),
         "Authorization: Bearer ".to_owned(),
         format!("Authorization: Bearer {}", &secret[..63]),
@@ -48,7 +48,7 @@ fn a_request_without_the_secret_of_this_run_is_unauthorized() {
         for request in requests {
             let mut response = shell.send(request, &[header], b"");
             assert_eq!(
-                (response.code, response.body()),
+                (response.code, response.read_body()),
                 (401, Some(Vec::new())),
                 "{header}"
             );
@@ -81,7 +81,7 @@ fn a_request_without_the_secret_of_this_run_is_unauthorized() {
 #[test]
 fn requests_are_limited_in_size_and_a_stalled_client_blocks_no_other() {
     let dir = TempDir::new("shell-limits");
-    let shell = Shell::start(&sample(&dir), &[]);
+    let shell = Shell::start(&copy_sample(&dir), &[]);
     let _stalled = TcpStream::connect(&shell.address).unwrap();
     let authorization = shell.authorization();
     // hyper checks the limit between reads, and one read can fill a buffer of four times that size.
@@ -108,7 +108,7 @@ fn requests_are_limited_in_size_and_a_stalled_client_blocks_no_other() {
 #[test]
 fn every_write_is_refused_and_the_database_stays_as_it_was() {
     let dir = TempDir::new("shell-writes");
-    let file = sample(&dir);
+    let file = copy_sample(&dir);
     let before = fs::read(&file).unwrap();
     let shell = Shell::start(&file, &[]);
     let maps = "/api/v1/namespaces/shop/configmaps";
@@ -145,7 +145,7 @@ fn every_write_is_refused_and_the_database_stays_as_it_was() {
                 "spec": {{"resourceAttributes": {{"verb": "{verb}", "resource": "pods"}}}}}}"#
         );
         // client-go sends protobuf since 1.32.
-        for body in [stored(&review), review.into_bytes()] {
+        for body in [encode_object(&review), review.into_bytes()] {
             assert_eq!(
                 shell.write(REVIEW, &body).expect(201)["status"]["allowed"],
                 is_allowed
@@ -160,7 +160,7 @@ fn every_write_is_refused_and_the_database_stays_as_it_was() {
 #[test]
 fn the_private_kubeconfig_and_open_watches_end_with_the_command() {
     let dir = TempDir::new("shell-end");
-    let file = sample(&dir);
+    let file = copy_sample(&dir);
     for (name, expected) in [(None, 0), (Some("TERM"), 128 + 15), (Some("HUP"), 128 + 1)] {
         let mut shell = Shell::start(&file, &[]);
         let directory = shell.kubeconfig.parent().unwrap().to_owned();
@@ -185,7 +185,7 @@ fn the_private_kubeconfig_and_open_watches_end_with_the_command() {
 // Proves K117.
 #[test]
 fn the_exit_status_is_that_of_the_command_or_125() {
-    let case = case();
+    let case = sample_case();
     let shell = |rest: &str| {
         case.sh(&format!(
             "mkdir -p tmp; TMPDIR=tmp boltfs etcd shell {rest}"
@@ -225,7 +225,7 @@ fn the_exit_status_is_that_of_the_command_or_125() {
 // Proves K73.
 #[test]
 fn neither_bashrc_nor_helms_variables_lead_to_the_real_cluster() {
-    let case = case();
+    let case = sample_case();
     let output = case.sh(
         r#"echo 'export KUBECONFIG=/etc/kubernetes/admin.conf; was_read=yes' >.bashrc
         export HOME=$PWD HELM_KUBECONTEXT=production
@@ -247,7 +247,8 @@ fn neither_bashrc_nor_helms_variables_lead_to_the_real_cluster() {
 fn a_cluster_is_found_under_any_prefix_and_several_need_a_choice() {
     let case = Case::with(|_| {});
     let etcd = Etcd::start_new(&case.join("data"), "one");
-    let namespace = stored("{apiVersion: v1, kind: Namespace, metadata: {name: kube-system}}");
+    let namespace =
+        encode_object("{apiVersion: v1, kind: Namespace, metadata: {name: kube-system}}");
     for name in ["a", "b"] {
         put(
             &etcd,
@@ -275,7 +276,7 @@ fn a_cluster_is_found_under_any_prefix_and_several_need_a_choice() {
 // Proves K120.
 #[test]
 fn a_cluster_below_a_usual_prefix_is_not_served_as_an_empty_one() {
-    let case = case();
+    let case = sample_case();
     case.sh("boltfs rm -r db /registry/secrets; boltfs mv db /registry .etcd/kubernetes.io/one")
         .expect_success();
     let shell = Shell::start(&case.db(), &[]);
@@ -288,7 +289,7 @@ fn a_cluster_below_a_usual_prefix_is_not_served_as_an_empty_one() {
 #[test]
 fn impersonation_is_refused() {
     let dir = TempDir::new("shell-impersonation");
-    let shell = Shell::start(&sample(&dir), &[]);
+    let shell = Shell::start(&copy_sample(&dir), &[]);
     for header in ["Impersonate-User: a", "impersonate-group: b"] {
         for request in [REVIEW, "GET /api/v1/configmaps"] {
             let response = shell.send(request, &[&shell.authorization(), header], b"");
@@ -300,7 +301,7 @@ fn impersonation_is_refused() {
 // Proves K121.
 #[test]
 fn without_the_key_file_the_error_has_the_command_that_lists_the_names() {
-    let case = case();
+    let case = sample_case();
     let shell = Shell::start(&case.db(), &[]);
     for path in ["/api/v1/secrets", "/api/v1/namespaces/shop/secrets"] {
         let message = shell.error(path, 500);

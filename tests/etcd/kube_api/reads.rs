@@ -5,7 +5,7 @@ use std::fs::File;
 use serde_json::{Value, json};
 
 use super::client::{Shell, TABLE, names};
-use super::{config_map, database, example, put, sample};
+use super::{config_map, copy_sample, data_dir_with, example_path, put};
 use crate::common::{Etcd, TempDir};
 use crate::support::keys::{live_values, served_revision, unpack};
 
@@ -67,7 +67,7 @@ fn every_object_is_reached_through_discovery_in_a_list_and_by_name() {
 #[test]
 fn pages_add_up_to_the_list_and_bad_parameters_are_named() {
     let dir = TempDir::new("shell-pages");
-    let shell = Shell::start(&sample(&dir), &[]);
+    let shell = Shell::start(&copy_sample(&dir), &[]);
     let services = "/apis/apiregistration.k8s.io/v1/apiservices";
     for selector in ["", "kube-aggregator.kubernetes.io%2Fautomanaged+in+(true)"] {
         let list = format!("{services}?labelSelector={selector}");
@@ -127,9 +127,9 @@ fn pages_add_up_to_the_list_and_bad_parameters_are_named() {
 #[test]
 fn a_watch_sends_the_existing_objects_unless_it_continues_a_list() {
     let dir = TempDir::new("shell-watch");
-    let shell = Shell::start(&sample(&dir), &[]);
+    let shell = Shell::start(&copy_sample(&dir), &[]);
     let event = |mut watch: super::client::Response| -> Value {
-        serde_json::from_slice(&watch.chunk().unwrap()).unwrap()
+        serde_json::from_slice(&watch.read_chunk().unwrap()).unwrap()
     };
     let added = event(shell.request(&format!("{MAPS}?watch=true"), &[]));
     assert_eq!(
@@ -146,7 +146,7 @@ fn a_watch_sends_the_existing_objects_unless_it_continues_a_list() {
     );
     let started = std::time::Instant::now();
     let mut idle = shell.request(&format!("{watch}&timeoutSeconds=1"), &[]);
-    assert_eq!((idle.code, idle.body()), (200, Some(Vec::new())));
+    assert_eq!((idle.code, idle.read_body()), (200, Some(Vec::new())));
     assert!(started.elapsed().as_secs() >= 1);
     let longest = format!("{watch}&timeoutSeconds={}", u64::MAX);
     assert_eq!(shell.request(&longest, &[]).code, 200);
@@ -156,7 +156,7 @@ fn a_watch_sends_the_existing_objects_unless_it_continues_a_list() {
 #[test]
 fn an_encrypted_secret_needs_the_key_file_and_fails_its_list_without() {
     let dir = TempDir::new("shell-encrypted");
-    let file = sample(&dir);
+    let file = copy_sample(&dir);
     let secret = "/api/v1/namespaces/shop/secrets/db-password";
     let shell = Shell::start(&file, &[]);
     for path in [secret, "/api/v1/secrets"] {
@@ -169,7 +169,7 @@ fn an_encrypted_secret_needs_the_key_file_and_fails_its_list_without() {
             .names("/api/v1/secrets?fieldSelector=metadata.name!%3Ddb-password")
             .is_empty()
     );
-    let keys = example("encryption.yaml");
+    let keys = example_path("encryption.yaml");
     let shell = Shell::start(&file, &["--encryption-config", keys.to_str().unwrap()]);
     assert!(shell.get(secret)["data"]["password"].is_string());
 }
@@ -187,7 +187,7 @@ fn a_long_list_is_streamed_and_never_ends_as_if_it_were_complete() {
         .map(|(key, name)| (&**key, config_map(name, &large)));
     let broken = ("configmaps/shop/z", b"k8s\0broken".to_vec());
     let shell = Shell::start(
-        &database(&dir, &values.chain([broken]).collect::<Vec<_>>()),
+        &data_dir_with(&dir, &values.chain([broken]).collect::<Vec<_>>()),
         &[],
     );
 
@@ -197,7 +197,7 @@ fn a_long_list_is_streamed_and_never_ends_as_if_it_were_complete() {
     assert_eq!(names(&response.expect(200)), ["m0", "m1", "m2", "m3", "m4"]);
     // The status is sent before the last object is read.
     let mut response = shell.request(MAPS, &[]);
-    assert_eq!((response.code, response.body()), (200, None));
+    assert_eq!((response.code, response.read_body()), (200, None));
     // A page is complete before its status is sent, so kubectl prints the cause.
     let mut page = format!("{MAPS}?limit=500");
     for expected in [["m0", "m1"], ["m2", "m3"]] {
@@ -225,7 +225,7 @@ fn a_long_list_is_streamed_and_never_ends_as_if_it_were_complete() {
 #[test]
 fn a_file_that_is_truncated_while_served_gives_errors_and_no_empty_lists() {
     let dir = TempDir::new("shell-truncated");
-    let file = sample(&dir);
+    let file = copy_sample(&dir);
     let shell = Shell::start(&file, &[]);
     shell.get(MAPS);
     File::options()

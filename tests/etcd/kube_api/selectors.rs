@@ -10,12 +10,12 @@ use serde_json::{Map, Value, json};
 use crate::common::Rng;
 use crate::common::rng::seeded;
 
-fn node(value: &Value) -> Node {
+fn to_node(value: &Value) -> Node {
     json::read(&value.to_string()).unwrap()
 }
 
 /// Returns a random requirement, and whether `labels` meet it.
-fn requirement(rng: &mut Rng, labels: &Map<String, Value>) -> (String, bool) {
+fn random_requirement(rng: &mut Rng, labels: &Map<String, Value>) -> (String, bool) {
     let key = *rng.pick(&KEYS);
     let label = labels.get(key).and_then(Value::as_str);
     let (a, b) = (*rng.pick(&VALUES), *rng.pick(&VALUES));
@@ -53,11 +53,12 @@ fn a_label_selector_matches_if_all_of_its_requirements_do() {
                 labels.insert(key.to_owned(), Value::from(*rng.pick(&VALUES)));
             }
         }
-        let (texts, results): (Vec<_>, Vec<_>) =
-            (0..rng.below(4)).map(|_| requirement(rng, &labels)).unzip();
+        let (texts, results): (Vec<_>, Vec<_>) = (0..rng.below(4))
+            .map(|_| random_requirement(rng, &labels))
+            .unzip();
         let text = texts.join(",");
         let selector = LabelSelector::parse(&text).expect(&text);
-        let object = node(&json!({"metadata": {"labels": labels}}));
+        let object = to_node(&json!({"metadata": {"labels": labels}}));
         assert_eq!(
             selector.matches(&object),
             !results.contains(&false),
@@ -108,7 +109,11 @@ fn a_field_selector_matches_if_all_of_its_terms_do() {
         let text = texts.join(",");
         let selector = FieldSelector::parse(&text, "v1", "Pod").expect(&text);
         let expected = !results.contains(&false);
-        assert_eq!(selector.matches(&node(&pod)), expected, "{text} on {pod}");
+        assert_eq!(
+            selector.matches(&to_node(&pod)),
+            expected,
+            "{text} on {pod}"
+        );
         assert!(selector.admits("", name) || !expected, "{text} on {pod}");
     });
     for text in [
@@ -156,7 +161,7 @@ fn a_json_path_finds_the_value_that_it_was_built_for() {
             (value, step) = wrap(rng, value);
             path.insert_str(0, &step);
         }
-        let object = node(&value);
+        let object = to_node(&value);
         let found = JsonPath::parse(&path).expect(&path).first(&object);
         assert_eq!(
             found.and_then(Node::as_text),
@@ -170,7 +175,7 @@ fn a_json_path_finds_the_value_that_it_was_built_for() {
 fn no_text_makes_a_parser_panic() {
     let pieces = "a|ü| |\u{a0}|,|=|!|<|(|)|in|\\|.|[|]|[?(|)]|@|'|\"|*|:|-|1|-9223372036854775808";
     let pieces: Vec<&str> = pieces.split('|').collect();
-    let object = node(&json!({"metadata": {"labels": {"a": "1"}}, "a": [{"a": [1]}, 2]}));
+    let object = to_node(&json!({"metadata": {"labels": {"a": "1"}}, "a": [{"a": [1]}, 2]}));
     seeded(20_000, |_, rng| {
         let text: String = (0..rng.below(10)).map(|_| *rng.pick(&pieces)).collect();
         let _ = LabelSelector::parse(&text).map(|selector| selector.matches(&object));

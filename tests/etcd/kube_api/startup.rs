@@ -37,9 +37,9 @@ const HOOK: &str = "_hook() { export KUBECONFIG=~/live; }\n";
 
 const LINES: &str = "kubectl a\nhelm b\nk c\nroot no\ndirect no\nf no\nenv kubectl d\nharmless\n";
 
-fn case() -> Case {
+fn case_with_startup_files() -> Case {
     let case = Case::with(|db| {
-        fs::copy(super::example("cluster.db"), db).unwrap();
+        fs::copy(super::example_path("cluster.db"), db).unwrap();
     });
     case.sh(
         "mkdir -p bin rke2 .config/fish .local/share/fish/generated_completions
@@ -76,7 +76,7 @@ fn case() -> Case {
 
 /// Runs `line` with the home of the case. Returns the contexts that were used, and the messages.
 #[track_caller]
-fn run(case: &Case, line: &str) -> (String, String) {
+fn run_shell(case: &Case, line: &str) -> (String, String) {
     let output = case.sh(&format!(
         "unset ZDOTDIR XDG_CONFIG_HOME XDG_DATA_HOME XDG_CACHE_HOME
         export HOME=$PWD ENV=$PWD/env; : >used
@@ -89,7 +89,7 @@ fn run(case: &Case, line: &str) -> (String, String) {
 // Proves K73.
 #[test]
 fn clients_reach_the_database_whatever_the_startup_files_set() {
-    let case = case();
+    let case = case_with_startup_files();
     for line in [
         "-- bash -i <lines",
         "-- sh -i <lines",
@@ -97,7 +97,7 @@ fn clients_reach_the_database_whatever_the_startup_files_set() {
         "-- zsh -d -l -i <lines",
         "-- fish -i -c 'while read line; eval $line; end' <lines",
     ] {
-        let (used, report) = run(&case, line);
+        let (used, report) = run_shell(&case, line);
         let expected = "a boltfs\nb boltfs\nc boltfs\nd boltfs\nharmless\n";
         assert_eq!(used, expected, "{line}: {report}");
         assert!(report.contains("root could reach the live"), "{report}");
@@ -108,7 +108,7 @@ fn clients_reach_the_database_whatever_the_startup_files_set() {
         }
     }
     for shell in ["zsh", "fish"] {
-        let (used, _) = run(&case, &format!("-- {shell} -c 'bin/helm a'"));
+        let (used, _) = run_shell(&case, &format!("-- {shell} -c 'bin/helm a'"));
         assert_eq!(used, "a boltfs\n", "{shell}");
     }
 }
@@ -144,7 +144,7 @@ function f3; set -lx KUBECONFIG ~/live; tool $argv; end
 // Proves K126.
 #[test]
 fn definitions_that_name_a_cluster_or_hold_a_client_in_a_variable_are_removed() {
-    let case = case();
+    let case = case_with_startup_files();
     case.sh("cp bin/helm bin/tool").expect_success();
     for (file, functions) in [
         ("env", ""),
@@ -163,7 +163,7 @@ fn definitions_that_name_a_cluster_or_hold_a_client_in_a_variable_are_removed() 
         "-- zsh -i <lines",
         "-- fish -i -c 'while read line; eval $line; end' <lines",
     ] {
-        let (used, report) = run(&case, line);
+        let (used, report) = run_shell(&case, line);
         assert_eq!(used, "a boltfs\nb boltfs\n", "{line}: {report}");
         assert!(report.contains("a1 could reach the live"), "{report}");
         let has_banner = report.contains("through a variable");
@@ -174,26 +174,26 @@ fn definitions_that_name_a_cluster_or_hold_a_client_in_a_variable_are_removed() 
 // Proves K73.
 #[test]
 fn a_wrapper_with_its_own_kubeconfig_is_overruled() {
-    let case = case();
+    let case = case_with_startup_files();
     case.sh(
         r#"printf '#!/bin/sh\nexec ~/rke2/kubectl --kubeconfig ~/live "$@"' >bin/kubectl
         chmod +x bin/kubectl; echo 'kubectl a' >lines"#,
     )
     .expect_success();
-    assert_eq!(run(&case, "-- bash -i <lines").0, "a boltfs\n");
+    assert_eq!(run_shell(&case, "-- bash -i <lines").0, "a boltfs\n");
 }
 
 // Proves K127.
 #[test]
 fn a_command_that_cannot_be_guarded_gets_a_warning() {
-    let case = case();
+    let case = case_with_startup_files();
     for (line, warns) in [
         ("-- bin/sudo kubectl", true),
         ("-- bash --noprofile -l -c true", true),
         ("-- bash -c true", false),
         ("-- true", false),
     ] {
-        let (_, report) = run(&case, line);
+        let (_, report) = run_shell(&case, line);
         assert_eq!(report.contains("may reach the live"), warns, "{report}");
     }
 }

@@ -4,18 +4,18 @@
 use serde_json::{Value, json};
 
 use super::client::{Shell, TABLE};
-use super::{database, stored};
+use super::{data_dir_with, encode_object};
 use crate::common::TempDir;
 
 fn api_service(name: &str) -> Vec<u8> {
-    stored(&format!(
+    encode_object(&format!(
         "{{apiVersion: apiregistration.k8s.io/v1beta1, kind: APIService, \
          metadata: {{name: {name}}}}}"
     ))
 }
 
 /// Returns the versions that a group is offered in, the preferred one first.
-fn versions(shell: &Shell, group: &str) -> Vec<Value> {
+fn offered_versions(shell: &Shell, group: &str) -> Vec<Value> {
     let group = shell.get(&format!("/apis/{group}"));
     assert_eq!(group["preferredVersion"], group["versions"][0]);
     let versions = group["versions"].as_array().unwrap().iter();
@@ -27,7 +27,7 @@ fn versions(shell: &Shell, group: &str) -> Vec<Value> {
 fn a_built_in_object_is_converted_only_if_no_field_is_lost() {
     let dir = TempDir::new("shell-versions");
     let autoscaler = |name: &str, version: &str, field: &str| {
-        stored(&format!(
+        encode_object(&format!(
             "{{apiVersion: autoscaling/{version}, kind: HorizontalPodAutoscaler, metadata: \
              {{name: {name}, namespace: shop}}, spec: {{maxReplicas: 3, {field}}}}}"
         ))
@@ -48,24 +48,24 @@ fn a_built_in_object_is_converted_only_if_no_field_is_lost() {
             "apiregistration.k8s.io/apiservices/v1.batch",
             api_service("v1.batch"),
         ),
-        ("cronjobs/shop/report", stored(cron_job)),
+        ("cronjobs/shop/report", encode_object(cron_job)),
         ("horizontalpodautoscalers/shop/old", old),
         ("horizontalpodautoscalers/shop/new", new),
     ];
-    let data = database(&dir, &values);
+    let data = data_dir_with(&dir, &values);
 
     // With only the old object, kubectl must not prefer v2.
     assert_eq!(
-        versions(&Shell::start(&data, &["--revision", "6"]), "autoscaling"),
+        offered_versions(&Shell::start(&data, &["--revision", "6"]), "autoscaling"),
         ["v1"]
     );
     let shell = Shell::start(&data, &[]);
-    assert_eq!(versions(&shell, "batch"), ["v1"]);
+    assert_eq!(offered_versions(&shell, "batch"), ["v1"]);
     let report = shell.get("/apis/batch/v1/namespaces/shop/cronjobs/report");
     assert_eq!(report["apiVersion"], "batch/v1");
     assert_eq!(report["spec"]["schedule"], "@daily");
 
-    assert_eq!(versions(&shell, "autoscaling"), ["v2", "v1"]);
+    assert_eq!(offered_versions(&shell, "autoscaling"), ["v2", "v1"]);
     let path =
         |version| format!("/apis/autoscaling/{version}/namespaces/shop/horizontalpodautoscalers");
     let response = shell.request(&path("v2"), &[]);
@@ -87,7 +87,7 @@ fn a_built_in_object_is_converted_only_if_no_field_is_lost() {
 
 fn definition(kind: &str, strategy: &str) -> Vec<u8> {
     let plural = format!("{}s", kind.to_lowercase());
-    stored(&format!(
+    encode_object(&format!(
         r#"
 apiVersion: apiextensions.k8s.io/v1beta1
 kind: CustomResourceDefinition
@@ -110,8 +110,8 @@ spec:
     ))
 }
 
-fn custom(kind: &str) -> Vec<u8> {
-    stored(&format!(
+fn custom_resource(kind: &str) -> Vec<u8> {
+    encode_object(&format!(
         "{{apiVersion: {}s.example/v1, kind: {kind}, metadata: {{name: a}}, size: 3, conditions: \
          [{{type: Synced, status: 'False'}}, {{type: Ready, status: 'True'}}]}}",
         kind.to_lowercase()
@@ -127,13 +127,13 @@ fn custom_resources_have_the_names_versions_and_columns_of_their_crd() {
     let values = [
         // A kind with the name of a built-in one.
         (&*key("nodes"), definition("Node", "None")),
-        ("nodes.example/nodes/a", custom("Node")),
+        ("nodes.example/nodes/a", custom_resource("Node")),
         (&*key("hooks"), definition("Hook", "Webhook")),
-        ("hooks.example/hooks/a", custom("Hook")),
-        ("orphans.example/orphans/a", custom("Orphan")),
+        ("hooks.example/hooks/a", custom_resource("Hook")),
+        ("orphans.example/orphans/a", custom_resource("Orphan")),
     ];
-    let shell = Shell::start(&database(&dir, &values), &[]);
-    assert_eq!(versions(&shell, "nodes.example"), ["v2", "v1"]);
+    let shell = Shell::start(&data_dir_with(&dir, &values), &[]);
+    assert_eq!(offered_versions(&shell, "nodes.example"), ["v2", "v1"]);
     assert_eq!(
         shell.get("/apis/nodes.example/v2")["resources"],
         json!([{"name": "nodes", "singularName": "node", "namespaced": false, "kind": "Node",
@@ -155,7 +155,7 @@ fn custom_resources_have_the_names_versions_and_columns_of_their_crd() {
     assert!(shell.names("/api/v1/nodes").is_empty());
 
     // Only the webhook could produce v2.
-    assert_eq!(versions(&shell, "hooks.example"), ["v1"]);
+    assert_eq!(offered_versions(&shell, "hooks.example"), ["v1"]);
     shell.error("/apis/hooks.example/v2/hooks/a", 404);
     assert_eq!(shell.names("/apis/orphans.example/v1/orphans"), ["a"]);
 }

@@ -8,13 +8,13 @@ use boltfs::etcd::mvcc::index::Index;
 
 use crate::common::{Etcd, Rng, TempDir};
 use crate::support::keys::{
-    KeyState, Keys, change, commit_to, open, save, served, served_keys_at, shown, some_key,
-    start_restored, writable,
+    KeyState, Keys, commit_to, indexed_keys, open, open_writable, random_key, save_snapshot,
+    send_random_changes, served_keys_at, served_state, start_restored,
 };
 
 pub type Edits = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
-fn changes(edits: &Edits) -> BTreeMap<Vec<u8>, KeyChange<'_>> {
+fn to_changes(edits: &Edits) -> BTreeMap<Vec<u8>, KeyChange<'_>> {
     let changes = edits.iter().map(|(key, value)| {
         let change = match value {
             Some(value) => KeyChange::Put(value),
@@ -26,36 +26,36 @@ fn changes(edits: &Edits) -> BTreeMap<Vec<u8>, KeyChange<'_>> {
 }
 
 /// Returns the keys and the revision that clients must see after `edits`.
-pub fn expected(keys: &Keys, revision: i64, edits: &Edits) -> (Keys, i64) {
-    let (mut keys, mut main) = (keys.clone(), revision);
+pub fn expected_state(keys: &Keys, revision: i64, edits: &Edits) -> (Keys, i64) {
+    let (mut keys, mut last_revision) = (keys.clone(), revision);
     for (key, value) in edits {
         match (keys.get_mut(key), value) {
-            (Some(seen), Some(value)) if seen.value == *value => {}
-            (Some(seen), Some(value)) => {
-                main += 1;
-                seen.value = value.clone();
-                seen.version += 1;
-                seen.mod_revision = main;
+            (Some(state), Some(value)) if state.value == *value => {}
+            (Some(state), Some(value)) => {
+                last_revision += 1;
+                state.value = value.clone();
+                state.version += 1;
+                state.mod_revision = last_revision;
             }
             (None, Some(value)) => {
-                main += 1;
-                let seen = KeyState {
+                last_revision += 1;
+                let state = KeyState {
                     value: value.clone(),
-                    create_revision: main,
-                    mod_revision: main,
+                    create_revision: last_revision,
+                    mod_revision: last_revision,
                     version: 1,
                     lease: 0,
                 };
-                keys.insert(key.clone(), seen);
+                keys.insert(key.clone(), state);
             }
             (Some(_), None) => {
-                main += 1;
+                last_revision += 1;
                 keys.remove(key);
             }
             (None, None) => {}
         }
     }
-    (keys, main)
+    (keys, last_revision)
 }
 
 pub fn random_edits(rng: &mut Rng, keys: &Keys) -> Edits {
@@ -73,7 +73,7 @@ pub fn random_edits(rng: &mut Rng, keys: &Keys) -> Edits {
         }
     }
     for _ in 0..5 {
-        edits.insert(some_key(rng).into_bytes(), Some(b"new".to_vec()));
+        edits.insert(random_key(rng).into_bytes(), Some(b"new".to_vec()));
     }
     edits
 }
@@ -81,43 +81,47 @@ pub fn random_edits(rng: &mut Rng, keys: &Keys) -> Edits {
 // Proves K9.
 #[test]
 fn edits_are_served_with_their_revisions_versions_and_leases() {
-    let (dir, mut rng) = (TempDir::new("etcd-edit"), Rng::new(11));
+    let dir = TempDir::new("etcd-edit");
+    let mut rng = Rng::new(11);
     let etcd = Etcd::start_new(&dir.join("data"), "one");
-    change(&etcd, &mut rng, 60);
-    let (before, revision) = served(&etcd);
+    send_random_changes(&etcd, &mut rng, 60);
+    let (before, revision) = served_state(&etcd);
     let file = dir.join("snapshot.db");
-    let snapshot = save(&etcd, &file);
+    let snapshot = save_snapshot(&etcd, &file);
     drop(etcd);
     let edits = random_edits(&mut rng, &before);
     let index = Index::latest(&snapshot).unwrap();
     let appended = append(
         &snapshot,
         &index,
-        &changes(&edits),
+        &to_changes(&edits),
         AppendOptions::default(),
         &Appended::default(),
     )
     .unwrap();
-    commit_to(&writable(&file), &snapshot, appended.edits());
+    commit_to(&open_writable(&file), &snapshot, appended.edits());
 
-    let (keys, last) = expected(&before, revision, &edits);
+    let (keys, last) = expected_state(&before, revision, &edits);
     assert_eq!(appended.revisions(), Some((revision + 1, last)));
     let snapshot = open(&file);
-    assert_eq!(shown(&snapshot, &Index::latest(&snapshot).unwrap()), keys);
     assert_eq!(
-        shown(&snapshot, &Index::at(&snapshot, revision).unwrap()),
+        indexed_keys(&snapshot, &Index::latest(&snapshot).unwrap()),
+        keys
+    );
+    assert_eq!(
+        indexed_keys(&snapshot, &Index::at(&snapshot, revision).unwrap()),
         before
     );
     check(&snapshot, &mut |finding| panic!("{finding:?}"));
 
     let etcd = start_restored(&dir, "restored", &file);
-    assert_eq!(served(&etcd), (keys.clone(), last));
+    assert_eq!(served_state(&etcd), (keys.clone(), last));
     assert_eq!(served_keys_at(&etcd, revision), before);
     // etcd still works: after a put, a compaction and a defragmentation the keys are the same.
     etcd.ask(&["put", "/after", "1"]);
     etcd.ask(&["compact", &last.to_string()]);
     etcd.ask(&["defrag"]);
-    let (mut after, revision) = served(&etcd);
+    let (mut after, revision) = served_state(&etcd);
     assert_eq!(
         after.remove(&b"/after"[..]).unwrap().create_revision,
         last + 1
@@ -132,8 +136,8 @@ fn a_second_commit_keeps_the_revisions_of_the_first() {
     for key in ["a", "b", "c"] {
         etcd.ask(&["put", key, "1"]);
     }
-    let (before, revision) = served(&etcd);
-    let snapshot = save(&etcd, &dir.join("snapshot.db"));
+    let (before, revision) = served_state(&etcd);
+    let snapshot = save_snapshot(&etcd, &dir.join("snapshot.db"));
     let index = Index::latest(&snapshot).unwrap();
     let edits = |list: &[(&str, Option<&str>)]| -> Edits {
         list.iter()
@@ -149,7 +153,7 @@ fn a_second_commit_keeps_the_revisions_of_the_first() {
         append(
             &snapshot,
             &index,
-            &changes(edits),
+            &to_changes(edits),
             AppendOptions::default(),
             earlier,
         )
@@ -170,9 +174,9 @@ fn a_second_commit_keeps_the_revisions_of_the_first() {
 
     let file = dir.join("second.db");
     std::fs::copy(dir.join("snapshot.db"), &file).unwrap();
-    commit_to(&writable(&file), &open(&file), second.edits());
+    commit_to(&open_writable(&file), &open(&file), second.edits());
     let etcd = start_restored(&dir, "restored", &file);
-    let (keys, last) = served(&etcd);
+    let (keys, last) = served_state(&etcd);
     assert_eq!(last, revision + 4);
     let seen = |key: &str| &keys[key.as_bytes()];
     assert_eq!(
@@ -197,8 +201,8 @@ fn a_revision_bump_marks_older_revisions_as_compacted() {
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "a", "1"]);
     etcd.ask(&["put", "a", "2"]);
-    let (before, revision) = served(&etcd);
-    let snapshot = save(&etcd, &dir.join("snapshot.db"));
+    let (before, revision) = served_state(&etcd);
+    let snapshot = save_snapshot(&etcd, &dir.join("snapshot.db"));
     let index = Index::latest(&snapshot).unwrap();
     let by = 1_000_000_000;
     let options = AppendOptions { bump: Some(by) };
@@ -208,18 +212,18 @@ fn a_revision_bump_marks_older_revisions_as_compacted() {
         ("alone", Edits::new(), revision + by),
     ] {
         let none = Appended::default();
-        let appended = append(&snapshot, &index, &changes(&edits), options, &none).unwrap();
+        let appended = append(&snapshot, &index, &to_changes(&edits), options, &none).unwrap();
         assert_eq!(appended.revisions(), Some((last, last)));
         let file = dir.join(&format!("{name}.db"));
         std::fs::copy(dir.join("snapshot.db"), &file).unwrap();
-        commit_to(&writable(&file), &open(&file), appended.edits());
+        commit_to(&open_writable(&file), &open(&file), appended.edits());
         let mut keys = before.clone();
-        keys.extend(expected(&Keys::new(), last - 1, &edits).0);
+        keys.extend(expected_state(&Keys::new(), last - 1, &edits).0);
         let ours = open(&file);
-        assert_eq!(shown(&ours, &Index::latest(&ours).unwrap()), keys);
+        assert_eq!(indexed_keys(&ours, &Index::latest(&ours).unwrap()), keys);
         check(&ours, &mut |finding| panic!("{finding:?}"));
         let etcd = start_restored(&dir, name, &file);
-        let (mut found, now) = served(&etcd);
+        let (mut found, now) = served_state(&etcd);
         found.remove(&b""[..]);
         assert_eq!((found, now), (keys, last), "{name}");
         let old = etcd.ctl(&["get", "a", &format!("--rev={revision}")]);
@@ -242,7 +246,7 @@ fn a_revision_bump_marks_older_revisions_as_compacted() {
 fn an_empty_key_and_a_revision_overflow_are_refused() {
     let dir = TempDir::new("etcd-refused");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
-    let snapshot = save(&etcd, &dir.join("snapshot.db"));
+    let snapshot = save_snapshot(&etcd, &dir.join("snapshot.db"));
     let index = Index::latest(&snapshot).unwrap();
     let run = |key: &[u8], bump| {
         let changes = BTreeMap::from([(key.to_vec(), KeyChange::Put(b"value"))]);

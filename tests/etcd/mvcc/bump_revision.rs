@@ -8,7 +8,7 @@ use crate::common::fixture::Fixture;
 use crate::common::mount::{BOLTFS, boltfs};
 use crate::common::process::{run, sh};
 use crate::common::{Etcd, Mount, TempDir};
-use crate::support::keys::{save, served, start_restored, unpack};
+use crate::support::keys::{save_snapshot, served_state, start_restored, unpack};
 
 const BY: i64 = 1_000_000_000;
 const BUMP: [&str; 3] = ["--bump-revision", "1000000000", "--mark-compacted"];
@@ -20,9 +20,9 @@ fn a_mount_raises_the_revision_once() {
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "/a", "1"]);
     etcd.ask(&["put", "/a", "2"]);
-    let (before, revision) = served(&etcd);
+    let (before, revision) = served_state(&etcd);
     let saved = dir.join("snapshot.db");
-    save(&etcd, &saved);
+    save_snapshot(&etcd, &saved);
     drop(etcd);
     // Nothing is edited, or one key before each of two commits.
     for (name, edits) in [("alone", 0), ("edited", 2)] {
@@ -32,8 +32,8 @@ fn a_mount_raises_the_revision_once() {
         for edit in 0..edits {
             fs::write(mount.join(".etcd/b"), edit.to_string()).unwrap();
             let commit = boltfs().arg("commit").arg(mount.path()).run();
-            let made = format!("revision {}", revision + BY + edit + 1);
-            assert!(commit.expect_success().stderr.contains(&made));
+            let expected = format!("revision {}", revision + BY + edit + 1);
+            assert!(commit.expect_success().stderr.contains(&expected));
         }
         let report = mount.umount();
         let last = revision + BY + edits;
@@ -45,11 +45,11 @@ fn a_mount_raises_the_revision_once() {
         }
 
         let etcd = start_restored(&dir, name, &file);
-        let (mut keys, now) = served(&etcd);
+        let (mut keys, now) = served_state(&etcd);
         keys.remove(&b""[..]);
         let edited = keys.remove(&b"/b"[..]);
         assert_eq!(
-            edited.map(|seen| seen.version),
+            edited.map(|key_state| key_state.version),
             (edits > 0).then_some(edits)
         );
         assert_eq!((keys, now), (before.clone(), last), "{name}");

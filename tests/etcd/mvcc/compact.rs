@@ -7,28 +7,30 @@ use boltfs::etcd::check::check;
 use boltfs::etcd::mvcc::compact::{CompactError, plan};
 use boltfs::etcd::mvcc::index::Index;
 
-use crate::commands::status_and_get::boltfs;
+use crate::commands::status_and_get::run_etcd_command;
 use crate::common::etcd::restore;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{free_port, run};
 use crate::common::{Etcd, Rng, TempDir};
 use crate::support::keys::{
-    change, open, save, served, served_keys_at, served_revision, shown, start_restored, unpack,
+    indexed_keys, open, save_snapshot, send_random_changes, served_keys_at, served_revision,
+    served_state, start_restored, unpack,
 };
 
 // Proves K5.
 #[test]
 fn compaction_keeps_the_visible_records_and_drops_the_rest() {
-    let (dir, mut rng) = (TempDir::new("etcd-compact"), Rng::new(3));
+    let dir = TempDir::new("etcd-compact");
+    let mut rng = Rng::new(3);
     let etcd = Etcd::start_new(&dir.join("data"), "one");
-    change(&etcd, &mut rng, 60);
+    send_random_changes(&etcd, &mut rng, 60);
     etcd.ask(&["put", "/last", "1"]);
     etcd.ask(&["del", "/last"]);
-    let (keys, latest) = served(&etcd);
+    let (keys, latest) = served_state(&etcd);
     let middle = latest - 25;
     let old_keys = served_keys_at(&etcd, middle);
     let file = dir.join("snapshot.db");
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     for (name, revision) in [("middle", Some(middle)), ("latest", None)] {
         let compacted = dir.join(&format!("{name}.db"));
         std::fs::copy(&file, &compacted).unwrap();
@@ -39,17 +41,17 @@ fn compaction_keeps_the_visible_records_and_drops_the_rest() {
         assert_eq!(plan.dropped + plan.kept, before);
         drop(snapshot);
         let at = plan.revision.to_string();
-        boltfs(&["compact", "--revision", &at], &compacted).expect_success();
+        run_etcd_command(&["compact", "--revision", &at], &compacted).expect_success();
 
         let snapshot = open(&compacted);
         let index = Index::latest(&snapshot).unwrap();
         assert_eq!((index.records(), index.revision()), (plan.kept, latest));
-        assert_eq!(shown(&snapshot, &index), keys, "{name}");
+        assert_eq!(indexed_keys(&snapshot, &index), keys, "{name}");
         check(&snapshot, &mut |finding| panic!("{finding:?}"));
         assert!(Index::at(&snapshot, plan.revision - 1).is_err());
 
         let etcd = start_restored(&dir, name, &compacted);
-        assert_eq!(served(&etcd), (keys.clone(), latest), "{name}");
+        assert_eq!(served_state(&etcd), (keys.clone(), latest), "{name}");
         if let Some(revision) = revision {
             assert_eq!(served_keys_at(&etcd, revision), old_keys);
         } else {
@@ -77,9 +79,9 @@ fn a_deletion_at_the_revision_itself_is_still_seen_by_a_watch() {
     etcd.ask(&["del", "/b", "/d"]);
     let revision = served_revision(&etcd);
     let file = dir.join("snapshot.db");
-    save(&etcd, &file);
-    boltfs(&["compact"], &file).expect_success();
-    let output = boltfs(&["compact"], &file).expect_success();
+    save_snapshot(&etcd, &file);
+    run_etcd_command(&["compact"], &file).expect_success();
+    let output = run_etcd_command(&["compact"], &file).expect_success();
     assert!(output.stderr.contains("nothing to compact"), "{output}");
 
     let etcd = start_restored(&dir, "compacted", &file);
@@ -97,7 +99,7 @@ fn a_compacted_or_future_revision_is_refused() {
         etcd.ask(&["put", "a", value]);
     }
     etcd.ask(&["compact", "3"]);
-    let snapshot = save(&etcd, &dir.join("snapshot.db"));
+    let snapshot = save_snapshot(&etcd, &dir.join("snapshot.db"));
     assert!(matches!(
         plan(&snapshot, Some(2)),
         Err(CompactError::Done { .. })
@@ -119,13 +121,13 @@ fn compacting_a_snapshot_clears_the_nospace_alarm() {
     assert!(full, "etcd never ran out of space");
     assert!(etcd.ask(&["alarm", "list"]).contains("NOSPACE"));
     let file = dir.join("db");
-    save(&etcd, &file);
-    let (keys, revision) = served(&etcd);
+    save_snapshot(&etcd, &file);
+    let (keys, revision) = served_state(&etcd);
     drop(etcd);
 
-    let output = boltfs(&["status"], &file).expect_success().text();
+    let output = run_etcd_command(&["status"], &file).expect_success().text();
     assert!(output.contains("NOSPACE"), "{output}");
-    let output = boltfs(&["compact"], &file).expect_success();
+    let output = run_etcd_command(&["compact"], &file).expect_success();
     assert!(
         output.stderr.contains("the NOSPACE alarm is cleared"),
         "{output}"
@@ -134,7 +136,7 @@ fn compacting_a_snapshot_clears_the_nospace_alarm() {
     let (data, peer) = (dir.join("new"), format!("http://127.0.0.1:{}", free_port()));
     restore(&file, &data, "one", &peer);
     let etcd = Etcd::start_existing_with(&data, "one", &peer, &[QUOTA]);
-    assert_eq!(served(&etcd), (keys, revision));
+    assert_eq!(served_state(&etcd), (keys, revision));
     for _ in 0..5 {
         etcd.ask(&["put", "/app/config", &value]);
     }
@@ -144,18 +146,20 @@ fn compacting_a_snapshot_clears_the_nospace_alarm() {
 // Proves K177.
 #[test]
 fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
-    let (dir, mut rng) = (TempDir::new("etcd-compact-command"), Rng::new(41));
+    let dir = TempDir::new("etcd-compact-command");
+    let mut rng = Rng::new(41);
     let etcd = Etcd::start_new(&dir.join("data"), "one");
-    change(&etcd, &mut rng, 30);
-    let (keys, revision) = served(&etcd);
+    send_random_changes(&etcd, &mut rng, 30);
+    let (keys, revision) = served_state(&etcd);
     let file = dir.join("snapshot.db");
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     let before = std::fs::read(&file).unwrap();
     let path = |name: &str| dir.join(name).to_str().unwrap().to_owned();
 
-    let output = boltfs(&["compact", "--dry-run"], &file).expect_success();
+    let output = run_etcd_command(&["compact", "--dry-run"], &file).expect_success();
     assert!(output.stderr.contains("dry run: would compact"), "{output}");
-    let output = boltfs(&["compact", "--output", &path("copy.db")], &file).expect_success();
+    let output =
+        run_etcd_command(&["compact", "--output", &path("copy.db")], &file).expect_success();
     assert!(
         output.stderr.contains("all live keys are as they were"),
         "{output}"
@@ -164,7 +168,7 @@ fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
         std::fs::read(&file).unwrap() == before,
         "the file was written to"
     );
-    assert!(!boltfs(&["compact", "--output", &path("copy.db")], &file).is_success());
+    assert!(!run_etcd_command(&["compact", "--output", &path("copy.db")], &file).is_success());
 
     let middle = (revision - 5).to_string();
     let arguments = [
@@ -174,7 +178,7 @@ fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
         "--backup",
         &path("backup.db"),
     ];
-    boltfs(&arguments, &file).expect_success();
+    run_etcd_command(&arguments, &file).expect_success();
     assert!(std::fs::read(path("backup.db")).unwrap() == before);
     // The hash is valid again, so a restore needs no --skip-hash-check.
     let checked = run(Command::new(BOLTFS).arg("check").arg(&file)).expect_success();
@@ -183,16 +187,16 @@ fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
         let snapshot = open(&dir.join(name));
         let index = Index::latest(&snapshot).unwrap();
         assert_eq!(
-            (shown(&snapshot, &index), index.revision()),
+            (indexed_keys(&snapshot, &index), index.revision()),
             (keys.clone(), revision)
         );
     }
-    let again = boltfs(&["compact", "--revision", &middle], &file).expect_success();
+    let again = run_etcd_command(&["compact", "--revision", &middle], &file).expect_success();
     assert!(again.stderr.contains("nothing to compact"), "{again}");
-    let earlier = boltfs(&["compact", "--revision", "2"], &file);
+    let earlier = run_etcd_command(&["compact", "--revision", "2"], &file);
     assert_eq!(earlier.code(), Some(1));
     assert!(earlier.stderr.contains("compacted already"), "{earlier}");
-    let later = boltfs(&["compact", "--revision", "999999"], &file).expect_failure();
+    let later = run_etcd_command(&["compact", "--revision", "999999"], &file).expect_failure();
     assert!(later.stderr.contains("the latest is"), "{later}");
 }
 
@@ -213,7 +217,7 @@ fn a_damaged_database_is_not_compacted() {
     let disk = std::fs::File::options().write(true).open(&file).unwrap();
     disk.write_all_at(&[0xff; 64], page * snapshot.page_size() as u64 + 16)
         .unwrap();
-    let refused = boltfs(&["compact"], &file).expect_failure();
+    let refused = run_etcd_command(&["compact"], &file).expect_failure();
     assert!(refused.stderr.contains("is damaged"), "{refused}");
     assert!(refused.stderr.contains("boltfs check"), "{refused}");
 }

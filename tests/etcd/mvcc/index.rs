@@ -11,7 +11,10 @@ use boltfs::keyspace::names::{self, KeyKind};
 use boltfs::view::name::Style;
 
 use crate::common::{Etcd, Fixture, Rng, TempDir};
-use crate::support::keys::{change, open, save, served, served_keys_at, served_revision, shown};
+use crate::support::keys::{
+    indexed_keys, open, save_snapshot, send_random_changes, served_keys_at, served_revision,
+    served_state,
+};
 
 /// Returns every path of the tree with the position of its key, and checks that a lookup finds each
 /// listed name.
@@ -57,25 +60,30 @@ fn assert_tree(snapshot: &Snapshot, index: &Index) {
 // Proves K2.
 #[test]
 fn the_index_matches_etcd_at_every_revision() {
-    let (dir, mut rng) = (TempDir::new("etcd-index"), Rng::new(7));
+    let dir = TempDir::new("etcd-index");
+    let mut rng = Rng::new(7);
     let etcd = Etcd::start_new(&dir.join("data"), "one");
-    change(&etcd, &mut rng, 60);
+    send_random_changes(&etcd, &mut rng, 60);
     let middle = served_revision(&etcd);
     etcd.ask(&["compact", &(middle - 20).to_string()]);
-    change(&etcd, &mut rng, 40);
-    let snapshot = save(&etcd, &dir.join("snapshot.db"));
+    send_random_changes(&etcd, &mut rng, 40);
+    let snapshot = save_snapshot(&etcd, &dir.join("snapshot.db"));
     assert!(is_etcd(&snapshot));
 
-    let (keys, latest) = served(&etcd);
+    let (keys, latest) = served_state(&etcd);
     let index = Index::latest(&snapshot).unwrap();
     assert_eq!(index.revision(), latest);
     assert_eq!(index.damaged(), 0);
-    assert_eq!(shown(&snapshot, &index), keys);
+    assert_eq!(indexed_keys(&snapshot, &index), keys);
     assert_tree(&snapshot, &index);
     for revision in (middle - 20..=latest).step_by(7).chain([latest]) {
         let index = Index::at(&snapshot, revision).unwrap();
         let keys = served_keys_at(&etcd, revision);
-        assert_eq!(shown(&snapshot, &index), keys, "at revision {revision}");
+        assert_eq!(
+            indexed_keys(&snapshot, &index),
+            keys,
+            "at revision {revision}"
+        );
         assert_tree(&snapshot, &index);
     }
     let error = Index::at(&snapshot, middle - 21).unwrap_err();

@@ -17,7 +17,7 @@ use crate::support::data_dirs::WalSpan::{Recent, Whole};
 use crate::support::gateway::Gateway;
 
 #[track_caller]
-fn json_of(case: &Case, status: i32, arguments: &str) -> Value {
+fn run_json(case: &Case, status: i32, arguments: &str) -> Value {
     let output = boltfs(case, &format!("{arguments} --json"));
     assert_eq!(output.code(), Some(status), "{output}");
     serde_json::from_slice(&output.stdout).expect("JSON")
@@ -118,7 +118,7 @@ fn a_snapshot_that_is_newer_than_the_directory_is_used() {
     dirs.exits(0, "repair d --from old.snapshot");
 
     MemberFiles(dirs.case.join("d")).zero_meta_pages();
-    let result = json_of(
+    let result = run_json(
         &dirs.case,
         1,
         "repair d --from live.snapshot --from old.snapshot",
@@ -169,7 +169,7 @@ fn a_second_repair_exceeds_the_revisions_served_after_the_first() {
 fn check_repair_and_salvage_report_one_plan() {
     let (dirs, _, d) = small_etcd(Recent);
     let outcome = |status, arguments: &str| {
-        let result = json_of(&dirs.case, status, &format!("repair {arguments}"));
+        let result = run_json(&dirs.case, status, &format!("repair {arguments}"));
         result["outcome"].as_str().expect("a word").to_owned()
     };
     assert_eq!(outcome(0, "d"), "nothing_to_repair");
@@ -180,7 +180,7 @@ fn check_repair_and_salvage_report_one_plan() {
         "repaired_exactly"
     );
 
-    let plan = json_of(&dirs.case, 1, "check d")["data_directory"]["plan"].take();
+    let plan = run_json(&dirs.case, 1, "check d")["data_directory"]["plan"].take();
     assert_ne!(plan["missing_revisions"], json!([]));
     dirs.sh("chmod 600 d/member/snap/db");
     dirs.exits(1, "salvage d saved --report report");
@@ -189,13 +189,13 @@ fn check_repair_and_salvage_report_one_plan() {
     assert_eq!(report["plan"], plan);
     assert_eq!(report["missing"][0]["bucket"], json!(["key"]));
     dirs.copy("d", "repaired");
-    let result = json_of(&dirs.case, 1, "repair repaired");
+    let result = run_json(&dirs.case, 1, "repair repaired");
     assert_eq!(result["outcome"], "repaired_with_losses");
     assert_eq!(result["plan"], plan);
     assert_eq!(plan["keys"], dirs.keys_served("repaired").len());
 
     remove(&d.db());
-    let result = json_of(&dirs.case, 1, "repair d");
+    let result = run_json(&dirs.case, 1, "repair d");
     assert_eq!(result["outcome"], "refused");
     assert_eq!(result["plan"]["refusals"][0]["reason"], "lost_database");
 }
@@ -225,7 +225,7 @@ fn other_members_prove_a_repair_and_supply_its_last_writes() {
     drop((first, second));
     let case = &cluster.case;
     MemberFiles(case.join("m0")).zero_meta_pages();
-    let plan = json_of(case, 1, "check m0")["data_directory"].take();
+    let plan = run_json(case, 1, "check m0")["data_directory"].take();
     assert_eq!(plan["repair_is_exact"], false);
 
     // A member that has lost its WAL proves nothing.

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::common::Etcd;
 use crate::common::process::{free_port, wait_until};
-use crate::datadir::cluster::{Cluster, under_load};
+use crate::datadir::cluster::{Cluster, run_under_load};
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::Gateway;
@@ -26,13 +26,13 @@ fn assert_all_healthy(cluster: &Cluster) {
 fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
     let cluster = Cluster::new(&["--snapshot-count=500"]);
     let members = cluster.grow(cluster.start(0));
-    under_load(&Gateway::new(&members[0]), 200, || drop(members));
+    run_under_load(&Gateway::new(&members[0]), 200, || drop(members));
     assert_all_healthy(&cluster);
 
     let [first, second] = [0, 1].map(|n| cluster.launch(n));
     first.wait_until_healthy();
     // A leader keeps 5,000 entries for followers; after that it sends its database.
-    under_load(&Gateway::new(&first), 5700, || {});
+    run_under_load(&Gateway::new(&first), 5700, || {});
     let third = cluster.start(2);
     assert_contains(&third.log(), "restored snapshot");
     third.kill();

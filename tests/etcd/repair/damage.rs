@@ -74,10 +74,12 @@ impl MemberFiles {
     /// Returns the records of the last WAL segment.
     pub fn records(&self) -> Vec<WalRecord> {
         let file = File::open(self.wal()).expect("the segment opens");
-        let (mut records, mut at, mut head) = (Vec::new(), 0, [0; 8]);
+        let mut records = Vec::new();
+        let mut at = 0;
+        let mut head = [0; 8];
         while file.read_exact_at(&mut head, at as u64).is_ok() && head != [0; 8] {
             // The top byte of the length field describes the padding.
-            let length = (u64::from_le_bytes(head) << 8 >> 8) as usize;
+            let length = (u64::from_le_bytes(head) & (u64::MAX >> 8)) as usize;
             let mut record = vec![0; 8 + length.next_multiple_of(8)];
             let read = file.read_exact_at(&mut record, at as u64);
             read.expect("a whole record");
@@ -146,8 +148,12 @@ impl MemberFiles {
     /// Zeroes each page of the database, used or free, that contains `text`.
     pub fn zero_pages_with(&self, text: &str) {
         let mut bytes = fs::read(self.db()).expect("the database is readable");
-        let pages = bytes.chunks_mut(PAGE).filter(|page| contains(page, text));
-        assert_ne!(pages.map(|page| page.fill(0)).count(), 0, "no {text}");
+        let mut zeroed = 0;
+        for page in bytes.chunks_mut(PAGE).filter(|page| contains(page, text)) {
+            page.fill(0);
+            zeroed += 1;
+        }
+        assert_ne!(zeroed, 0, "no {text}");
         fs::write(self.db(), bytes).expect("the database is writable");
     }
 

@@ -13,7 +13,7 @@ use crate::support::keys::{Keys, open};
 
 /// Runs `boltfs repair --json` with `arguments`. Returns the plan, which must not be exact.
 #[track_caller]
-fn repair(dirs: &DataDirs, arguments: &str) -> Value {
+fn repair_with_losses(dirs: &DataDirs, arguments: &str) -> Value {
     let output = boltfs(&dirs.case, &format!("repair --json {arguments}"));
     assert_eq!(output.code(), Some(1), "{output}");
     let mut result: Value = serde_json::from_str(&output.text()).unwrap();
@@ -50,11 +50,11 @@ fn create_restored(dirs: &DataDirs, count: usize) {
     dirs.restore("first.db", "d");
 }
 
-fn up_to(keys: &Keys, revision: i64) -> Keys {
+fn keys_up_to(keys: &Keys, revision: i64) -> Keys {
     let keys = keys
         .iter()
-        .filter(|(_, seen)| seen.mod_revision <= revision);
-    keys.map(|(key, seen)| (key.clone(), seen.clone()))
+        .filter(|(_, key_state)| key_state.mod_revision <= revision);
+    keys.map(|(key, key_state)| (key.clone(), key_state.clone()))
         .collect()
 }
 
@@ -70,27 +70,28 @@ fn a_repair_stops_before_the_first_hole_unless_later_writes_are_asked_for() {
     d.zero_pages_with("value100-");
     lose_wal_from(&d, "value080-");
 
-    let mixed = repair(&dirs, "d --keep-later --output mixed");
+    let mixed = repair_with_losses(&dirs, "d --keep-later --output mixed");
     let hole = &mixed["missing_revisions"][0];
-    let [first, end] = ["first", "last"].map(|bound| hole[bound].as_i64().unwrap());
+    let first = hole["first"].as_i64().unwrap();
+    let end = hole["last"].as_i64().unwrap();
     assert!((82..=102).contains(&first) && end >= 102, "{mixed}");
     assert_eq!(mixed["is_mixture"], true);
     let mut surviving = truth.clone();
-    surviving.retain(|_, seen| !(first..=end).contains(&seen.mod_revision));
+    surviving.retain(|_, key_state| !(first..=end).contains(&key_state.mod_revision));
     assert_exact(&surviving, &dirs.keys_served("mixed"));
 
     let keys = |option| dirs.exits(1, &format!("etcd get d -o keys {option}"));
     assert!(!keys("").lines().any(|key| key == "/app/k129"));
     assert!(keys("--keep-later").lines().any(|key| key == "/app/k129"));
 
-    let plan = repair(&dirs, "d");
+    let plan = repair_with_losses(&dirs, "d");
     assert_eq!(plan["revision"], first - 1);
     assert_eq!(plan["is_mixture"], false);
     assert_eq!(plan["later_writes"]["lost"], last - first + 1);
     let fragments = plan["later_writes"]["fragments"].as_array().unwrap();
     assert_eq!(fragments.len() as i64, last - end);
     assert_eq!(plan["losses"], serde_json::json!([]));
-    assert_exact(&up_to(&truth, first - 1), &dirs.keys_served("d"));
+    assert_exact(&keys_up_to(&truth, first - 1), &dirs.keys_served("d"));
 }
 
 // Proves K78.
@@ -108,10 +109,10 @@ fn a_repair_stops_before_a_gap_in_the_wal_that_no_page_fills() {
     d.roll_back(&dirs.case.join("earlier"));
     d.corrupt_record("value090-");
 
-    let plan = repair(&dirs, "d");
+    let plan = repair_with_losses(&dirs, "d");
     assert_eq!(plan["revision"], 91);
     assert_eq!(plan["later_writes"]["fragments"][0]["key"], "/app/k091");
-    assert_exact(&up_to(&truth, 91), &dirs.keys_served("d"));
+    assert_exact(&keys_up_to(&truth, 91), &dirs.keys_served("d"));
 }
 
 // Proves K79.
@@ -129,8 +130,11 @@ fn a_backup_supplies_old_keys_although_the_end_of_the_wal_is_lost() {
     d.zero_pages_with("value050-");
     lose_wal_from(&d, "value128-");
 
-    assert_eq!(repair(&dirs, "d --output without")["is_mixture"], true);
-    let plan = repair(&dirs, "d --from backup.db");
+    assert_eq!(
+        repair_with_losses(&dirs, "d --output without")["is_mixture"],
+        true
+    );
+    let plan = repair_with_losses(&dirs, "d --from backup.db");
     assert_eq!(plan["input"], "backup.db");
     assert_eq!(plan["is_mixture"], false);
     assert_exact(&truth, &dirs.keys_served("d"));
@@ -159,7 +163,7 @@ fn a_backup_that_the_wal_does_not_reach_gets_the_newer_values_on_top() {
     fs::remove_file(&d.segments()[0]).unwrap();
     fs::remove_file(d.db()).unwrap();
 
-    let plan = repair(&dirs, "d --from nightly.db");
+    let plan = repair_with_losses(&dirs, "d --from nightly.db");
     assert_eq!(plan["is_mixture"], true);
     assert_contains(&plan["doubts"].to_string(), "does not reach back");
     // Only the purged segment had these writes.
@@ -181,7 +185,7 @@ fn a_last_leaf_in_place_of_the_top_page_loses_no_key() {
     make_stale(&d, last_leaf, top);
     lose_wal_from(&d, "value198-");
 
-    repair(&dirs, "d");
+    repair_with_losses(&dirs, "d");
     assert_exact(&truth, &dirs.keys_served("d"));
 }
 
@@ -209,7 +213,7 @@ fn a_compacted_leaf_in_place_of_the_top_page_is_found_if_all_writes_are_conditio
     make_stale(&d, first_leaf, top);
 
     assert_contains(&dirs.exits(1, "check d"), "stale page");
-    repair(&dirs, "d");
+    repair_with_losses(&dirs, "d");
     assert_exact(&truth, &dirs.keys_served("d"));
 }
 
@@ -232,7 +236,7 @@ fn the_keys_below_a_lost_top_page_are_not_called_doubtful() {
     database[top..top + PAGE].fill(0);
     fs::write(d.db(), database).unwrap();
 
-    let plan = repair(&dirs, "d");
+    let plan = repair_with_losses(&dirs, "d");
     assert_eq!(plan["doubtful_keys"], serde_json::json!([]));
     assert_contains(&plan["doubts"].to_string(), "its earlier version");
     assert_exact(&truth, &dirs.keys_served("d"));
@@ -273,7 +277,7 @@ fn a_backup_of_another_cluster_causes_no_reported_loss() {
     etcd.stop();
     lose_wal_from(&MemberFiles(dirs.case.join("d")), "value015-");
 
-    let plan = repair(&dirs, "d --from other.db");
+    let plan = repair_with_losses(&dirs, "d --from other.db");
     assert_eq!(plan["losses"], serde_json::json!([]));
     assert_eq!(plan["keys"], 20);
 }

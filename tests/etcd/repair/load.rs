@@ -70,17 +70,18 @@ impl Source {
         let version = if is_old { "3.4" } else { "3.5" };
         let root = env!("CARGO_MANIFEST_DIR");
         let fixture = format!("'{root}/tests/fixtures/etcd/load-{version}.tar.xz'");
-        let updates = env::var_os("UPDATE").is_some();
-        if updates || env::var_os("LIVE").is_some() {
+        let is_update = env::var_os("UPDATE").is_some();
+        if is_update || env::var_os("LIVE").is_some() {
             let source = Load::new(&mut Rng::new(seed)).with_recent_wal(dirs);
-            if !updates {
+            if !is_update {
                 return source;
             }
             let options = "--sparse --numeric-owner --exclude='*.tmp'";
             dirs.sh(&format!("tar {options} -cJf {fixture} recent recent.db-*"));
         }
         dirs.sh(&format!("tar --no-same-owner -xJf {fixture}"));
-        let (name, (keys, revision)) = ("recent", dirs.serve("recent"));
+        let name = "recent";
+        let (keys, revision) = dirs.serve(name);
         Source {
             name,
             keys,
@@ -179,8 +180,8 @@ impl<'r> Load<'r> {
             _ => {
                 let kind = self.rng.pick(&["pods", "maps", "secrets"]);
                 let key = format!("/app/{kind}/o{}", self.rng.below(250));
-                let deletes = self.mod_revisions.contains_key(&key) && self.rng.one_in(3);
-                let size = (!deletes).then(|| self.rng.range(200, 3000));
+                let is_deletion = self.mod_revisions.contains_key(&key) && self.rng.one_in(3);
+                let size = (!is_deletion).then(|| self.rng.range(200, 3000));
                 self.write(gateway, key, size, 0);
             }
         }

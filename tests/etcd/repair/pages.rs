@@ -16,14 +16,12 @@ use crate::support::keys::open;
 const PAGE: usize = 4096;
 
 /// Returns the database and the WAL of an etcd whose last put is `last`, to the key `/last`.
-fn files(last: &str) -> (Vec<u8>, Vec<u8>) {
+fn write_database_and_wal(last: &str) -> (Vec<u8>, Vec<u8>) {
     let dirs = DataDirs::new();
     let etcd = dirs.start("d");
     for number in 0..30 {
-        let (key, value) = (
-            format!("/k{}", number % 12),
-            format!("{number}-").repeat(number * 20),
-        );
+        let key = format!("/k{}", number % 12);
+        let value = format!("{number}-").repeat(number * 20);
         etcd.ask(&["put", &key, &value]);
     }
     etcd.ask(&["del", "--prefix", "/k1"]);
@@ -38,7 +36,7 @@ fn files(last: &str) -> (Vec<u8>, Vec<u8>) {
 
 #[test]
 fn arbitrary_damage_never_makes_a_rebuild_panic() {
-    let (database, wal) = files("value");
+    let (database, wal) = write_database_and_wal("value");
     let mut with_keys = 0;
     seeded(600, |_, rng| {
         let (mut database, mut bytes) = (database.clone(), wal.clone());
@@ -85,7 +83,7 @@ fn arbitrary_damage_never_makes_a_rebuild_panic() {
 #[test]
 fn a_stale_last_overflow_page_with_shorter_content_is_not_trusted() {
     let value = "0123456789".repeat(500) + "the-end";
-    let (mut database, _) = files(&value);
+    let (mut database, _) = write_database_and_wal(&value);
     let wal = Wal::default();
     let is_undamaged = |database: &[u8]| {
         let map = Map::from(database.to_vec());
@@ -137,10 +135,8 @@ fn an_old_leaf_in_place_of_the_root_of_bucket_key_is_found() {
         .unwrap()
         .root_page()
         .unwrap();
-    let (from, to) = (
-        root.child(0).unwrap().pgid as usize * PAGE,
-        root.offset() as usize,
-    );
+    let from = root.child(0).unwrap().pgid as usize * PAGE;
+    let to = root.offset() as usize;
     database.copy_within(from + 8..from + PAGE, to + 8);
     drop(state);
     fs::write(d.db(), database).unwrap();

@@ -26,7 +26,7 @@ fn edit_database(dirs: &DataDirs, lines: &str) {
 }
 
 /// Returns the path of the MVCC record of a put.
-fn record(revision: i64) -> String {
+fn record_path(revision: i64) -> String {
     format!("key/0x{revision:016x}5f{:016x}", 0)
 }
 
@@ -57,7 +57,7 @@ fn a_lost_write_is_found_with_authentication_and_after_an_alarm() {
         etcd.stop();
         edit_database(
             &dirs,
-            &format!("boltfs rm --force one {}", record(revision)),
+            &format!("boltfs rm --force one {}", record_path(revision)),
         );
         assert_contains(&dirs.exits(1, "check d"), "lacks writes");
         dirs.exits(0, "repair d");
@@ -95,7 +95,8 @@ fn an_earlier_version_of_the_bucket_lease_is_found_and_repaired() {
     fill(&gateway, 3..6);
     let source = Source::killed("d", etcd);
     dirs.copy("d", "intact");
-    let [granted, revoked] = [1, 2].map(|id| format!("lease/0x{id:016x}"));
+    let granted = format!("lease/0x{:016x}", 1);
+    let revoked = format!("lease/0x{:016x}", 2);
     for edit in [
         format!("boltfs rm --force one {granted}"),
         format!(
@@ -142,7 +143,7 @@ fn a_key_that_returns_from_before_the_compaction_is_found() {
     call(&gateway, "kv/compaction", request);
     let source = Source::killed("d", etcd);
     dirs.copy("d", "intact");
-    for record in (first..first + 4).map(record) {
+    for record in (first..first + 4).map(record_path) {
         dirs.copy("intact", "d");
         let cat = format!("boltfs cat --raw early.snapshot {record}");
         edit_database(

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::gateway::number;
-use super::keys::{Keys, served};
+use super::keys::{Keys, served_state};
 use crate::common::Etcd;
 
 /// The state of a cluster that clients can observe.
@@ -26,7 +26,7 @@ impl ClusterState {
             let arguments = [arguments, &["-w", "json"]].concat();
             serde_json::from_str(&etcd.ask(&arguments)).expect("etcdctl prints JSON")
         };
-        let (keys, revision) = served(etcd);
+        let (keys, revision) = served_state(etcd);
         let hash = json(&["endpoint", "hashkv"]);
         let hash = number(&hash[0]["HashKV"]["hash"]);
         let leases = json(&["lease", "list"]);

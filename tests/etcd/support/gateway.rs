@@ -58,9 +58,9 @@ impl Gateway {
         let (head, body) = answer
             .split_once("\r\n\r\n")
             .ok_or(io::ErrorKind::UnexpectedEof)?;
-        let is_done = head.split(' ').nth(1) == Some("200");
+        let is_accepted = head.split(' ').nth(1) == Some("200");
         let body = serde_json::from_str(body).map_err(|_| io::ErrorKind::UnexpectedEof)?;
-        Ok(is_done.then_some(body))
+        Ok(is_accepted.then_some(body))
     }
 
     /// Waits until the writes of other clients have brought etcd to `revision`.

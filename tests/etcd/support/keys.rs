@@ -29,21 +29,21 @@ pub type Keys = BTreeMap<Vec<u8>, KeyState>;
 
 /// Returns all keys of a running etcd, and its revision.
 #[track_caller]
-pub fn served(etcd: &Etcd) -> (Keys, i64) {
+pub fn served_state(etcd: &Etcd) -> (Keys, i64) {
     get_all(etcd, 0)
 }
 
 /// Returns all keys of a running etcd.
 #[track_caller]
 pub fn served_keys(etcd: &Etcd) -> Keys {
-    let (keys, _) = served(etcd);
+    let (keys, _) = served_state(etcd);
     keys
 }
 
 /// Returns the current revision of a running etcd.
 #[track_caller]
 pub fn served_revision(etcd: &Etcd) -> i64 {
-    let (_, revision) = served(etcd);
+    let (_, revision) = served_state(etcd);
     revision
 }
 
@@ -62,21 +62,21 @@ fn get_all(etcd: &Etcd, revision: i64) -> (Keys, i64) {
     let answer: Value = serde_json::from_str(&text).expect("etcdctl prints JSON");
     let number = |kv: &Value, name: &str| kv[name].as_i64().unwrap_or(0);
     let keys = answer["kvs"].as_array().into_iter().flatten().map(|kv| {
-        let seen = KeyState {
+        let key_state = KeyState {
             value: from_base64(kv["value"].as_str().unwrap_or("")),
             create_revision: number(kv, "create_revision"),
             mod_revision: number(kv, "mod_revision"),
             version: number(kv, "version"),
             lease: number(kv, "lease"),
         };
-        (from_base64(kv["key"].as_str().expect("a key")), seen)
+        (from_base64(kv["key"].as_str().expect("a key")), key_state)
     });
     (keys.collect(), number(&answer["header"], "revision"))
 }
 
 /// Returns all keys of an index.
-pub fn shown(snapshot: &Snapshot, index: &Index) -> Keys {
-    let seen = |kv: KeyValue<'_>| KeyState {
+pub fn indexed_keys(snapshot: &Snapshot, index: &Index) -> Keys {
+    let key_state = |kv: KeyValue<'_>| KeyState {
         value: kv.value.to_vec(),
         create_revision: kv.create_revision,
         mod_revision: kv.mod_revision,
@@ -87,7 +87,7 @@ pub fn shown(snapshot: &Snapshot, index: &Index) -> Keys {
     assert!(keys.is_sorted(), "the index is in the order of keys");
     index
         .iter(snapshot)
-        .map(|kv| (kv.key.to_vec(), seen(kv)))
+        .map(|kv| (kv.key.to_vec(), key_state(kv)))
         .collect()
 }
 
@@ -105,7 +105,9 @@ pub fn live_values(file: &Path) -> BTreeMap<String, Vec<u8>> {
 /// Decodes standard base64, in which etcd's JSON encodes bytes.
 pub fn from_base64(text: &str) -> Vec<u8> {
     let digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let (mut out, mut bits, mut count) = (Vec::new(), 0u32, 0);
+    let mut out = Vec::new();
+    let mut bits = 0u32;
+    let mut count = 0;
     for digit in text.bytes().filter(|&b| b != b'=') {
         let digit = digits.bytes().position(|d| d == digit).expect("base64");
         bits = bits << 6 | digit as u32;
@@ -131,7 +133,7 @@ pub fn open(file: &Path) -> Snapshot {
 
 /// Opens a database for a commit.
 #[track_caller]
-pub fn writable(file: &Path) -> DbFile {
+pub fn open_writable(file: &Path) -> DbFile {
     let writable = true;
     DbFile::open(file, writable).expect("the file can be written")
 }
@@ -156,7 +158,7 @@ pub fn start_restored(dir: &TempDir, name: &str, file: &Path) -> Etcd {
 }
 
 /// Returns a random key. Some keys are prefixes of others, or are no valid file names.
-pub fn some_key(rng: &mut Rng) -> String {
+pub fn random_key(rng: &mut Rng) -> String {
     let parts = ["a", "b", "registry", "", "a-b", "ü", "%", "x.y", "0x1"];
     let depth = rng.range(1, 3);
     let path: Vec<_> = (0..depth).map(|_| *rng.pick(&parts)).collect();
@@ -168,7 +170,7 @@ pub fn some_key(rng: &mut Rng) -> String {
 }
 
 /// Sends `count` random requests: puts with or without a lease, and deletions of keys or prefixes.
-pub fn change(etcd: &Etcd, rng: &mut Rng, count: usize) {
+pub fn send_random_changes(etcd: &Etcd, rng: &mut Rng, count: usize) {
     let gateway = Gateway::new(etcd);
     let send = |path: &str, request: Value| {
         let answer = gateway.call(path, &request).expect("etcd answers");
@@ -176,7 +178,7 @@ pub fn change(etcd: &Etcd, rng: &mut Rng, count: usize) {
     };
     let lease = send("lease/grant", json!({"TTL": 3600}))["ID"].take();
     for number in 0..count {
-        let name = some_key(rng);
+        let name = random_key(rng);
         let (key, value) = (text(&name), text(format!("value {number}")));
         match rng.below(8) {
             0 => send("kv/deleterange", json!({"key": key})),
@@ -203,7 +205,7 @@ fn prefix_end(prefix: &str) -> Value {
 
 /// Saves a snapshot of a running etcd.
 #[track_caller]
-pub fn save(etcd: &Etcd, file: &Path) -> Snapshot {
+pub fn save_snapshot(etcd: &Etcd, file: &Path) -> Snapshot {
     etcd.ask(&["snapshot", "save", file.to_str().expect("a UTF-8 path")]);
     open(file)
 }

@@ -18,9 +18,9 @@ pub struct Random<'r> {
     revision: i64,
     /// The current transaction has a deletion. etcd crashes if such a transaction then keeps the
     /// value or the lease of a deleted key.
-    deletes: bool,
+    has_deletion: bool,
     /// A range can end before its start.
-    reverses: bool,
+    may_reverse_ranges: bool,
 }
 
 impl<'r> Random<'r> {
@@ -30,21 +30,21 @@ impl<'r> Random<'r> {
             rng,
             leases: Vec::new(),
             revision: 1,
-            deletes: false,
-            reverses: true,
+            has_deletion: false,
+            may_reverse_ranges: true,
         }
     }
 
     /// Sends no reversed range. etcd's permission check of one depends on the shape of a tree.
     pub fn without_reversed_ranges(mut self) -> Random<'r> {
-        self.reverses = false;
+        self.may_reverse_ranges = false;
         self
     }
 
     fn range_end(&mut self, start: &Value) -> Value {
         let end = self.key();
         let bytes = |key: &Value| from_base64(key.as_str().expect("a key"));
-        if self.reverses || bytes(start) <= bytes(&end) {
+        if self.may_reverse_ranges || bytes(start) <= bytes(&end) {
             end
         } else {
             start.clone()
@@ -54,7 +54,7 @@ impl<'r> Random<'r> {
     /// Sends `count` requests. Fails if etcd no longer answers.
     pub fn send(&mut self, count: usize) -> io::Result<()> {
         for _ in 0..count {
-            self.deletes = false;
+            self.has_deletion = false;
             let (path, request) = match self.rng.below(100) {
                 0..30 => ("kv/put", self.put()),
                 30..40 => ("kv/deleterange", self.delete()),
@@ -93,12 +93,12 @@ impl<'r> Random<'r> {
     fn put(&mut self) -> Value {
         let mut put = json!({"key": self.key()});
         match self.rng.below(100) {
-            0..12 if !self.deletes => put["ignore_value"] = true.into(),
+            0..12 if !self.has_deletion => put["ignore_value"] = true.into(),
             0..95 => put["value"] = text(format!("v{}", self.rng.below(5))),
             _ => {}
         }
         match self.rng.below(100) {
-            0..15 if !self.deletes => put["ignore_lease"] = true.into(),
+            0..15 if !self.has_deletion => put["ignore_lease"] = true.into(),
             15..50 if !self.leases.is_empty() => put["lease"] = self.rng.pick(&self.leases).clone(),
             50..53 => put["lease"] = "12345".into(),
             _ => {}
@@ -107,7 +107,7 @@ impl<'r> Random<'r> {
     }
 
     fn delete(&mut self) -> Value {
-        self.deletes = true;
+        self.has_deletion = true;
         let mut delete = json!({"key": self.key()});
         match self.rng.below(50) {
             0..10 => delete["range_end"] = self.range_end(&delete["key"]),
@@ -150,14 +150,14 @@ impl<'r> Random<'r> {
 
     fn operations(&mut self, depth: usize) -> Vec<Value> {
         let count = self.rng.below(4);
-        let one = |_| match self.rng.below(100) {
+        let random_operation = |_| match self.rng.below(100) {
             0..50 => json!({"request_put": self.put()}),
             50..75 => json!({"request_delete_range": self.delete()}),
             75..85 => json!({"request_range": {"key": self.key()}}),
             _ if depth > 1 => json!({"request_range": {"key": self.key(), "revision": "1"}}),
             _ => json!({"request_txn": self.transaction(depth + 1)}),
         };
-        (0..count).map(one).collect()
+        (0..count).map(random_operation).collect()
     }
 
     fn transaction(&mut self, depth: usize) -> Value {
@@ -187,7 +187,7 @@ impl Writers {
         let threads = (0..count).map(|namespace| {
             let gateway = gateway.clone();
             let mut rng = Rng::new(seed ^ namespace as u64);
-            thread::spawn(move || kubernetes(&gateway, namespace, &mut rng))
+            thread::spawn(move || write_like_apiserver(&gateway, namespace, &mut rng))
         });
         Writers(threads.collect())
     }
@@ -203,10 +203,10 @@ impl Writers {
 
 /// Creates, updates and deletes objects as kube-apiserver does, until etcd no longer answers.
 /// Returns the writes that etcd has confirmed.
-fn kubernetes(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> Vec<Confirmed> {
+fn write_like_apiserver(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> Vec<Confirmed> {
     let mut confirmed = Vec::new();
-    let mut known = vec![0; 50];
-    let mut earlier = vec![0; 50];
+    let mut mod_revisions = vec![0; 50];
+    let mut stale_revisions = vec![0; 50];
     let mut lease = Value::Null;
     for step in 0.. {
         if step % 40 == 0 {
@@ -215,10 +215,10 @@ fn kubernetes(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> Vec<Confirm
                 Err(_) => break,
             }
         }
-        let index = rng.below(known.len());
+        let index = rng.below(mod_revisions.len());
         let name = format!("/registry/pods/ns{namespace}/pod-{index}");
         let key = text(&name);
-        let is_deletion = known[index] != 0 && rng.one_in(5);
+        let is_deletion = mod_revisions[index] != 0 && rng.one_in(5);
         let length = rng.range(50, 800);
         let mut put = json!({"key": key, "value": text(rng.bytes(length))});
         if rng.one_in(10) {
@@ -226,9 +226,9 @@ fn kubernetes(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> Vec<Confirm
         }
         // A stale revision imitates a conflict with another client.
         let expected = if rng.one_in(30) {
-            earlier[index]
+            stale_revisions[index]
         } else {
-            known[index]
+            mod_revisions[index]
         };
         let operation = if is_deletion {
             json!({"request_delete_range": {"key": key}})
@@ -255,12 +255,12 @@ fn kubernetes(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> Vec<Confirm
                 key: name,
                 is_deletion,
             });
-            earlier[index] = known[index];
-            known[index] = if is_deletion { 0 } else { revision };
+            stale_revisions[index] = mod_revisions[index];
+            mod_revisions[index] = if is_deletion { 0 } else { revision };
         } else {
             // The failure branch has read the current revision.
             let found = &answer["responses"][0]["response_range"]["kvs"][0];
-            known[index] = number(&found["mod_revision"]);
+            mod_revisions[index] = number(&found["mod_revision"]);
         }
     }
     confirmed

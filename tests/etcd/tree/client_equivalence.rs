@@ -7,8 +7,10 @@ use boltfs::keyspace::names::{self, KeyKind};
 use serde_json::Value;
 
 use crate::common::{Etcd, Mount, Rng, TempDir};
-use crate::mvcc::append::{Edits, expected, random_edits};
-use crate::support::keys::{Keys, change, save, served, served_keys_at, start_restored};
+use crate::mvcc::append::{Edits, expected_state, random_edits};
+use crate::support::keys::{
+    Keys, save_snapshot, send_random_changes, served_keys_at, served_state, start_restored,
+};
 
 /// Returns the path of `key` in the mount, if the database has `keys`.
 fn path_of(mount: &Mount, keys: &Keys, key: &[u8]) -> PathBuf {
@@ -19,7 +21,7 @@ fn path_of(mount: &Mount, keys: &Keys, key: &[u8]) -> PathBuf {
 }
 
 /// Writes or removes a file. Returns false if the key needs a directory where a file is.
-fn edit(path: &Path, value: Option<&[u8]>) -> bool {
+fn try_edit_file(path: &Path, value: Option<&[u8]>) -> bool {
     let Some(value) = value else {
         fs::remove_file(path).expect("a key can be removed");
         return true;
@@ -32,11 +34,11 @@ fn edit(path: &Path, value: Option<&[u8]>) -> bool {
 fn edit_as_client(etcd: &Etcd, before: &Keys, edits: &Edits) {
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("UTF-8 text");
     for (key, value) in edits {
-        let seen = before.get(key);
+        let key_state = before.get(key);
         let key = text(key);
         match value {
-            Some(value) if seen.is_some_and(|seen| seen.value == *value) => {}
-            Some(value) if seen.is_some() => {
+            Some(value) if key_state.is_some_and(|key_state| key_state.value == *value) => {}
+            Some(value) if key_state.is_some() => {
                 etcd.ask(&["put", "--ignore-lease", &key, &text(value)]);
             }
             Some(value) => {
@@ -51,7 +53,7 @@ fn edit_as_client(etcd: &Etcd, before: &Keys, edits: &Edits) {
 
 /// Returns etcd's hash of all records, and the compact revision.
 #[track_caller]
-fn hash(etcd: &Etcd) -> (Value, Value) {
+fn hash_kv(etcd: &Etcd) -> (Value, Value) {
     let answer = etcd.ask(&["endpoint", "hashkv", "-w", "json"]);
     let mut answer: Value = serde_json::from_str(&answer).expect("valid JSON");
     let mut hash = answer[0]["HashKV"].take();
@@ -63,45 +65,45 @@ fn hash(etcd: &Etcd) -> (Value, Value) {
 #[test]
 fn edits_in_a_mount_are_indistinguishable_from_client_writes() {
     for seed in [17, 18, 19] {
-        let (dir, mut rng) = (TempDir::new("etcd-as-client"), Rng::new(seed));
+        let dir = TempDir::new("etcd-as-client");
+        let mut rng = Rng::new(seed);
         let etcd = Etcd::start_new(&dir.join("data"), "one");
-        change(&etcd, &mut rng, 50);
-        let (before, revision) = served(&etcd);
+        send_random_changes(&etcd, &mut rng, 50);
+        let (before, revision) = served_state(&etcd);
         let file = dir.join("snapshot.db");
-        save(&etcd, &file);
+        save_snapshot(&etcd, &file);
 
         let mount = Mount::new(&file, &["--etcd"]);
-        let wanted = random_edits(&mut rng, &before);
-        let count = wanted.len();
-        let made: Edits = wanted
+        let attempted = random_edits(&mut rng, &before);
+        let count = attempted.len();
+        let applied: Edits = attempted
             .into_iter()
-            .filter(|(key, value)| edit(&path_of(&mount, &before, key), value.as_deref()))
+            .filter(|(key, value)| try_edit_file(&path_of(&mount, &before, key), value.as_deref()))
             .collect();
-        assert!(made.len() + 5 > count, "{} of {count}", made.len());
+        assert!(applied.len() + 5 > count, "{} of {count}", applied.len());
         let report = mount.umount();
-        let (keys, last) = expected(&before, revision, &made);
+        let (keys, last) = expected_state(&before, revision, &applied);
         let revisions = format!("revisions {} to {last}", revision + 1);
         assert!(report.contains(&revisions), "{report}");
-        edit_as_client(&etcd, &before, &made);
+        edit_as_client(&etcd, &before, &applied);
 
         let restored = start_restored(&dir, "restored", &file);
         let both = [&etcd, &restored];
         for etcd in both {
-            assert_eq!(served(etcd), (keys.clone(), last));
+            assert_eq!(served_state(etcd), (keys.clone(), last));
             assert_eq!(served_keys_at(etcd, revision), before);
             etcd.ask(&["put", "/end", "1"]);
         }
-        let [one, other] = both.map(|etcd| etcd.watch_lines(revision - 5, "/end"));
-        assert!(one.len() > 3 * made.len(), "{one:?}");
-        assert_eq!(one, other);
-        let [one, other] = both.map(hash);
-        assert_eq!(one, other);
+        let events = etcd.watch_lines(revision - 5, "/end");
+        assert!(events.len() > 3 * applied.len(), "{events:?}");
+        assert_eq!(events, restored.watch_lines(revision - 5, "/end"));
+        assert_eq!(hash_kv(&etcd), hash_kv(&restored));
         // Both stay equal after a compaction between the edits, and a defragmentation.
         let [one, other] = both.map(|etcd| {
             etcd.ask(&["compact", "--physical", &(revision + 2).to_string()]);
             etcd.ask(&["defrag"]);
             etcd.ask(&["put", "/after", "1"]);
-            (hash(etcd), served(etcd))
+            (hash_kv(etcd), served_state(etcd))
         });
         assert_eq!(one, other);
         let ((_, compact_revision), _) = one;

@@ -12,7 +12,7 @@ use boltfs::k8s::object::{ENCRYPTED, MAGIC};
 use boltfs::k8s::placement::Misplaced;
 
 use crate::common::TempDir;
-use crate::support::keys::{commit_to, open, unpack, writable};
+use crate::support::keys::{commit_to, open, open_writable, unpack};
 
 /// Returns the concerns about one change, fatal or not.
 fn concerns(snapshot: &Snapshot, key: &str, value: &[u8]) -> Vec<Concern> {
@@ -26,13 +26,13 @@ fn concerns(snapshot: &Snapshot, key: &str, value: &[u8]) -> Vec<Concern> {
         .collect()
 }
 
-fn value(snapshot: &Snapshot, key: &str) -> Vec<u8> {
+fn stored_value(snapshot: &Snapshot, key: &str) -> Vec<u8> {
     let index = Index::latest(snapshot).unwrap();
     let position = index.find(snapshot, key.as_bytes()).unwrap();
     index.get(snapshot, position).unwrap().value.to_vec()
 }
 
-fn edited(stored: &[u8], edit: impl Fn(&str) -> String) -> Vec<u8> {
+fn edit_as_yaml(stored: &[u8], edit: impl Fn(&str) -> String) -> Vec<u8> {
     let Shown::Object(text) = Shown::of(stored, Form::Yaml) else {
         panic!("not shown as an object");
     };
@@ -49,13 +49,11 @@ fn edited(stored: &[u8], edit: impl Fn(&str) -> String) -> Vec<u8> {
 fn an_object_under_another_name_or_without_a_uid_has_a_warning() {
     let dir = TempDir::new("reviewed");
     let snapshot = open(&unpack("k136.snap.db", &dir));
-    let app = value(&snapshot, "/registry/configmaps/default/cm-1");
+    let app = stored_value(&snapshot, "/registry/configmaps/default/cm-1");
     let found = concerns(&snapshot, "/registry/configmaps/default/copy", &app);
     let misplaced = |field, found: &str| {
-        let (found, key) = (
-            found.to_owned(),
-            "/registry/configmaps/default/cm-1".to_owned(),
-        );
+        let found = found.to_owned();
+        let key = "/registry/configmaps/default/cm-1".to_owned();
         [Concern::Misplaced(Misplaced::OtherName {
             field,
             found,
@@ -80,12 +78,12 @@ fn an_edit_that_breaks_an_object_or_removes_its_identity_has_a_warning() {
     let dir = TempDir::new("reviewed-changed");
     let snapshot = open(&unpack("k136.snap.db", &dir));
     let key = "/registry/configmaps/default/cm-1";
-    let cut = edited(&value(&snapshot, key), |text| {
+    let cut = edit_as_yaml(&stored_value(&snapshot, key), |text| {
         text.split("metadata:").next().unwrap().to_owned()
     });
     let lost = Concern::Misplaced(Misplaced::Missing("metadata.name"));
     assert_eq!(concerns(&snapshot, key, &cut), [lost]);
-    let no_uid = edited(&value(&snapshot, key), |text| {
+    let no_uid = edit_as_yaml(&stored_value(&snapshot, key), |text| {
         text.replace("\n  uid:", "\n  #")
     });
     assert_eq!(
@@ -98,7 +96,7 @@ fn an_edit_that_breaks_an_object_or_removes_its_identity_has_a_warning() {
         panic!("{broken:?}");
     };
     assert!(why.contains("a colon is missing"), "{why}");
-    let other = String::from_utf8(value(&snapshot, widget)).unwrap();
+    let other = String::from_utf8(stored_value(&snapshot, widget)).unwrap();
     let other = other.replace("\"Widget\"", "\"Gadget\"");
     let found = concerns(&snapshot, widget, other.as_bytes());
     assert!(
@@ -118,14 +116,19 @@ fn harmless_edits_have_no_warning() {
     let changed: Vec<(&[u8], Vec<u8>)> = objects
         // The allocated ranges of ports have no metadata.
         .filter(|kv| !kv.key.starts_with(b"/registry/ranges/"))
-        .map(|kv| (kv.key, edited(kv.value, |text| text.replacen(from, to, 1))))
+        .map(|kv| {
+            (
+                kv.key,
+                edit_as_yaml(kv.value, |text| text.replacen(from, to, 1)),
+            )
+        })
         .collect();
-    let changes = changes_of(&changed);
+    let changes = to_changes(&changed);
     assert!(changes.len() > 200);
     assert_eq!(review(&snapshot, &index, &changes), []);
 }
 
-fn changes_of<'a>(changed: &'a [(&[u8], Vec<u8>)]) -> BTreeMap<Vec<u8>, KeyChange<'a>> {
+fn to_changes<'a>(changed: &'a [(&[u8], Vec<u8>)]) -> BTreeMap<Vec<u8>, KeyChange<'a>> {
     let changes = changed.iter();
     changes
         .map(|(key, value)| (key.to_vec(), KeyChange::Put(value)))
@@ -140,17 +143,20 @@ fn a_pod_that_is_being_deleted_and_loses_a_finalizer_has_a_warning() {
     let finalizers = "  finalizers:\n  - example.com/stuck\n";
     let without = |text: &str| text.replacen(finalizers, "", 1);
     let snapshot = open(&file);
-    let running = value(&snapshot, key);
-    assert_eq!(concerns(&snapshot, key, &edited(&running, without)), []);
+    let running = stored_value(&snapshot, key);
+    assert_eq!(
+        concerns(&snapshot, key, &edit_as_yaml(&running, without)),
+        []
+    );
 
     let deleted = format!("  deletionTimestamp: \"2026-11-28T12:00:00Z\"\n{finalizers}");
-    let terminating = edited(&running, |text| text.replacen(finalizers, &deleted, 1));
+    let terminating = edit_as_yaml(&running, |text| text.replacen(finalizers, &deleted, 1));
     let changes = [(key.as_bytes(), terminating.clone())];
     let (index, none) = (Index::latest(&snapshot).unwrap(), Appended::default());
     let options = AppendOptions::default();
-    let appended = append(&snapshot, &index, &changes_of(&changes), options, &none).unwrap();
-    commit_to(&writable(&file), &snapshot, appended.edits());
-    let found = concerns(&open(&file), key, &edited(&terminating, without));
+    let appended = append(&snapshot, &index, &to_changes(&changes), options, &none).unwrap();
+    commit_to(&open_writable(&file), &snapshot, appended.edits());
+    let found = concerns(&open(&file), key, &edit_as_yaml(&terminating, without));
     assert_eq!(found, [Concern::Finalizer]);
 }
 

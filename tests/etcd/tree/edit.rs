@@ -8,10 +8,11 @@ use std::process::Command;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{Form, Shown};
 
+use crate::common::case::Running;
 use crate::common::mount::{BOLTFS, boltfs};
 use crate::common::process::run;
 use crate::common::{Etcd, Mount, TempDir};
-use crate::support::keys::{live_values, open, save, served_keys, start_restored, unpack};
+use crate::support::keys::{live_values, open, save_snapshot, served_keys, start_restored, unpack};
 
 fn yaml(value: &[u8]) -> String {
     match Shown::of(value, Form::Yaml) {
@@ -21,7 +22,7 @@ fn yaml(value: &[u8]) -> String {
 }
 
 /// Unpacks and mounts a snapshot of a real cluster.
-fn cluster(dir: &TempDir) -> (PathBuf, Mount) {
+fn mount_cluster(dir: &TempDir) -> (PathBuf, Mount) {
     let file = unpack("k136.snap.db", dir);
     let mount = Mount::new(&file, &[]);
     (file, mount)
@@ -33,8 +34,8 @@ pub const CONFIG: &str = "/registry/configmaps/default/cm-1";
 #[test]
 fn objects_are_edited_with_ordinary_tools() {
     let dir = TempDir::new("etcd-mount-tools");
-    let (file, mount) = cluster(&dir);
-    let mut wanted = live_values(&file);
+    let (file, mount) = mount_cluster(&dir);
+    let mut expected = live_values(&file);
     // Saving a file without a change is no edit.
     mount.sh("cd .etcd/registry/configmaps/default && ex -sc x immutable && touch immutable");
     mount.sh("sed -i s/10.0.0.99/10.0.0.11/ .etcd/registry/configmaps/default/cm-1");
@@ -57,7 +58,7 @@ fn objects_are_edited_with_ordinary_tools() {
     let config = yaml(&found[CONFIG]);
     assert_eq!(
         config,
-        yaml(&wanted[CONFIG]).replace("10.0.0.99", "10.0.0.11")
+        yaml(&expected[CONFIG]).replace("10.0.0.99", "10.0.0.11")
     );
     let copied = &found["/registry/configmaps/shop/cm-1"];
     let shop: Vec<_> = config
@@ -66,14 +67,14 @@ fn objects_are_edited_with_ordinary_tools() {
         .collect();
     assert_eq!(yaml(copied).lines().collect::<Vec<_>>(), shop);
     // Everything else is as it was, byte for byte.
-    let moved = wanted
+    let moved = expected
         .remove("/registry/configmaps/default/immutable")
         .unwrap();
-    wanted.insert("/registry/configmaps/shop/immutable".to_owned(), moved);
-    wanted.insert("/registry/configmaps/shop/cm-1".to_owned(), copied.clone());
-    wanted.insert(CONFIG.to_owned(), found[CONFIG].clone());
-    wanted.retain(|key, _| !key.contains("/validatingwebhookconfigurations/"));
-    assert_eq!(found, wanted);
+    expected.insert("/registry/configmaps/shop/immutable".to_owned(), moved);
+    expected.insert("/registry/configmaps/shop/cm-1".to_owned(), copied.clone());
+    expected.insert(CONFIG.to_owned(), found[CONFIG].clone());
+    expected.retain(|key, _| !key.contains("/validatingwebhookconfigurations/"));
+    assert_eq!(found, expected);
 }
 
 /// `boltfs put` and `rm` do to the database what the tools do in a mount.
@@ -81,7 +82,7 @@ fn objects_are_edited_with_ordinary_tools() {
 #[test]
 fn objects_are_edited_without_a_mount_too() {
     let dir = TempDir::new("etcd-direct");
-    let (file, mount) = cluster(&dir);
+    let (file, mount) = mount_cluster(&dir);
     let copy = dir.join("copy");
     fs::copy(&file, &copy).unwrap();
     mount.sh(&format!("sed -i s/10.0.0.99/10.0.0.11/ .etcd{CONFIG}"));
@@ -89,18 +90,18 @@ fn objects_are_edited_without_a_mount_too() {
     mount.umount();
 
     let path = format!(".etcd{CONFIG}");
-    let line = |line: &str| {
+    let run_script = |line: &str| {
         let script = format!("set -euo pipefail; boltfs() {{ {BOLTFS} \"$@\"; }}; {line}");
         let mut bash = Command::new("bash");
         run(bash.args(["-c", &script]).current_dir(dir.path()))
     };
-    line(&format!(
+    run_script(&format!(
         "boltfs cat copy {path} | sed s/10.0.0.99/10.0.0.11/ | boltfs put copy {path}
          boltfs rm copy '.etcd/registry/validatingwebhookconfigurations/*'"
     ))
     .expect_success();
     assert_eq!(live_values(&copy), live_values(&file));
-    line(&format!(
+    run_script(&format!(
         "boltfs export --etcd copy files; sed -i s/10.0.0.11/10.0.0.12/ files{CONFIG}
          boltfs apply files"
     ))
@@ -112,7 +113,7 @@ fn objects_are_edited_without_a_mount_too() {
     );
     // An object that kube-apiserver could not decode is refused here too.
     let before = fs::read(&copy).unwrap();
-    let refused = line(&format!(
+    let refused = run_script(&format!(
         "boltfs cat copy {path} | sed 's/^data:/data: 5/' | boltfs put copy {path}"
     ))
     .expect_failure();
@@ -132,8 +133,8 @@ fn objects_are_edited_without_a_mount_too() {
 #[test]
 fn the_last_of_several_edits_is_stored_whatever_was_listed_between_them() {
     let dir = TempDir::new("etcd-mount-again");
-    let (file, mount) = cluster(&dir);
-    let was = yaml(&live_values(&file)[CONFIG]);
+    let (file, mount) = mount_cluster(&dir);
+    let original = yaml(&live_values(&file)[CONFIG]);
     let mut before = "10.0.0.99".to_owned();
     for number in 11..15 {
         let after = format!("10.0.0.{number}");
@@ -143,13 +144,13 @@ fn the_last_of_several_edits_is_stored_whatever_was_listed_between_them() {
         before = after;
     }
     mount.umount();
-    let wanted = was.replace("10.0.0.99", &before);
-    assert_ne!(wanted, was);
-    assert_eq!(yaml(&live_values(&file)[CONFIG]), wanted);
+    let expected = original.replace("10.0.0.99", &before);
+    assert_ne!(expected, original);
+    assert_eq!(yaml(&live_values(&file)[CONFIG]), expected);
 }
 
 /// Returns the command of docs/kubernetes.md that removes an object's finalizers, for `key`.
-fn without_finalizers(key: &str) -> String {
+fn remove_finalizers_command(key: &str) -> String {
     let page = include_str!("../../../docs/kubernetes.md");
     let mut rows = page
         .lines()
@@ -164,11 +165,9 @@ fn without_finalizers(key: &str) -> String {
 #[test]
 fn the_documented_recipes_remove_a_finalizer_and_undelete_an_object() {
     let dir = TempDir::new("etcd-mount-recipes");
-    let (file, mount) = cluster(&dir);
-    let (was, revision) = (
-        live_values(&file),
-        Index::latest(&open(&file)).unwrap().revision(),
-    );
+    let (file, mount) = mount_cluster(&dir);
+    let original = live_values(&file);
+    let revision = Index::latest(&open(&file)).unwrap().revision();
     let volumes = mount.sh("ls .etcd/registry/persistentvolumes");
     let volume = volumes
         .lines()
@@ -176,7 +175,7 @@ fn the_documented_recipes_remove_a_finalizer_and_undelete_an_object() {
         .expect("there is a volume")
         .to_owned();
     let key = format!("/registry/persistentvolumes/{volume}");
-    let before = yaml(&was[&key]);
+    let before = yaml(&original[&key]);
     assert!(before.contains("\n  finalizers:\n"), "{before}");
     // An attached volume has two.
     mount.sh(&format!(
@@ -185,7 +184,7 @@ fn the_documented_recipes_remove_a_finalizer_and_undelete_an_object() {
     mount.sh(&format!(
         "grep -A 1 example.com/attached .etcd{key} | grep -q pv-protection"
     ));
-    mount.sh(&without_finalizers(&key));
+    mount.sh(&remove_finalizers_command(&key));
     mount.sh(&format!("rm .etcd{CONFIG}"));
     boltfs()
         .arg("commit")
@@ -205,14 +204,14 @@ fn the_documented_recipes_remove_a_finalizer_and_undelete_an_object() {
     let (start, rest) = before.split_once("  finalizers:\n").unwrap();
     let (_, rest) = rest.split_once('\n').unwrap();
     assert_eq!(yaml(&now[&key]), [start, rest].concat());
-    assert_eq!(yaml(&now[CONFIG]), yaml(&was[CONFIG]));
+    assert_eq!(yaml(&now[CONFIG]), yaml(&original[CONFIG]));
 }
 
 // Proves K10.
 #[test]
 fn an_undecodable_object_is_refused_before_the_unmount() {
     let dir = TempDir::new("etcd-mount-refused");
-    let (file, mount) = cluster(&dir);
+    let (file, mount) = mount_cluster(&dir);
     let before = fs::read(&file).unwrap();
     mount.sh("sed -i 's/^data:/dota:/' .etcd/registry/configmaps/default/cm-1");
     let refused = mount.umount_with(&[]).expect_failure();
@@ -259,14 +258,13 @@ fn an_undecodable_object_is_refused_before_the_unmount() {
 #[test]
 fn a_failed_forced_unmount_does_not_force_a_later_commit() {
     let dir = TempDir::new("etcd-mount-force");
-    let (file, mount) = cluster(&dir);
+    let (file, mount) = mount_cluster(&dir);
     let before = fs::read(&file).unwrap();
     mount.sh("sed -i 's/^data:/dota:/' .etcd/registry/configmaps/default/cm-1");
-    let mut user = Command::new("sleep");
-    let mut user = user.arg("1000").current_dir(mount.path()).spawn().unwrap();
+    let user = Running::start(Command::new("sleep").arg("1000").current_dir(mount.path()));
     let refused = mount.umount_with(&["--force"]).expect_failure();
     assert!(refused.stderr.contains("in use"), "{refused}");
-    user.kill().and_then(|()| user.wait()).unwrap();
+    drop(user);
     let refused = boltfs().arg("commit").arg(mount.path()).run();
     let refused = refused.expect_failure();
     assert!(refused.stderr.contains("no such field"), "{refused}");
@@ -305,7 +303,7 @@ fn encrypted_values_are_not_copied_and_not_mixed_with_others() {
 #[test]
 fn a_later_commit_keeps_the_revisions_of_an_earlier_one() {
     let dir = TempDir::new("etcd-mount-commits");
-    let (file, mount) = cluster(&dir);
+    let (file, mount) = mount_cluster(&dir);
     let first = {
         let snapshot = open(&file);
         Index::latest(&snapshot).unwrap().revision() + 1
@@ -340,7 +338,7 @@ fn a_later_commit_keeps_the_revisions_of_an_earlier_one() {
 #[test]
 fn edits_of_a_killed_mount_are_recovered() {
     let dir = TempDir::new("etcd-mount-killed");
-    let (file, mount) = cluster(&dir);
+    let (file, mount) = mount_cluster(&dir);
     let before = live_values(&file);
     mount.sh("sed -i s/8080/8081/ .etcd/registry/configmaps/default/cm-1");
     mount.sh("rm -r .etcd/registry/events && mkdir .etcd/registry/new && sync .");
@@ -371,13 +369,13 @@ fn edits_of_a_killed_mount_are_recovered() {
 #[test]
 fn records_and_the_tree_are_not_edited_in_one_mount() {
     let dir = TempDir::new("etcd-mount-views");
-    let (file, mount) = cluster(&dir);
-    let fails = |mount: &Mount, line| {
+    let (file, mount) = mount_cluster(&dir);
+    let assert_read_only = |mount: &Mount, line| {
         let output = crate::common::process::sh(mount.path(), line).expect_failure();
         assert!(output.stderr.contains("Read-only file system"), "{output}");
     };
     mount.sh("rm .etcd/registry/configmaps/default/cm-1");
-    fails(&mount, "rm key/$(ls key | head -1)");
+    assert_read_only(&mount, "rm key/$(ls key | head -1)");
     boltfs()
         .arg("discard")
         .arg(mount.path())
@@ -389,7 +387,7 @@ fn records_and_the_tree_are_not_edited_in_one_mount() {
             .exists()
     );
     mount.sh("rm key/$(ls key | head -1)");
-    fails(&mount, "rm .etcd/registry/configmaps/default/cm-1");
+    assert_read_only(&mount, "rm .etcd/registry/configmaps/default/cm-1");
     mount.umount_with(&["--discard"]).expect_success();
     assert_eq!(
         live_values(&file).len(),
@@ -403,7 +401,7 @@ fn records_and_the_tree_are_not_edited_in_one_mount() {
 #[test]
 fn a_refused_change_of_a_mapped_file_is_reported() {
     let dir = TempDir::new("etcd-mount-mapped");
-    let (_, mount) = cluster(&dir);
+    let (_, mount) = mount_cluster(&dir);
     mount.sh("python3 - <<'end'
 import mmap, os
 record = open('key/' + os.listdir('key')[0], 'r+b')
@@ -448,7 +446,7 @@ fn a_file_takes_the_place_of_a_directory() {
         etcd.ask(&["put", key, "old"]);
     }
     let file = dir.join("snapshot.db");
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     drop(etcd);
     let mount = Mount::new(&file, &["--etcd"]);
     // Both names stand for the key `/a`.
@@ -458,7 +456,7 @@ fn a_file_takes_the_place_of_a_directory() {
     mount.sh("rm -r e && printf new > e && rm g && mkdir g && printf new > g/h");
     mount.sh("rm -r n*");
     let pending = mount.sh("cut -f 1,2 .boltfs/pending");
-    let wanted = [
+    let expected = [
         "changed\ta",
         "deleted\ta/b",
         "changed\tc/d",
@@ -467,14 +465,14 @@ fn a_file_takes_the_place_of_a_directory() {
         "deleted\tg",
         "added\tg/h",
     ];
-    assert_eq!(pending.lines().take(7).collect::<Vec<_>>(), wanted);
+    assert_eq!(pending.lines().take(7).collect::<Vec<_>>(), expected);
     assert_eq!(pending.lines().count(), 9, "{pending}");
     mount.umount();
     let keys = served_keys(&start_restored(&dir, "restored", &file));
     let keys: Vec<_> = keys
         .iter()
-        .map(|(key, seen)| (&key[..], &seen.value[..]))
+        .map(|(key, key_state)| (&key[..], &key_state.value[..]))
         .collect();
-    let wanted: [&[u8]; 4] = [b"/a", b"/c/d", b"/e", b"/g/h"];
-    assert_eq!(keys, wanted.map(|key| (key, &b"new"[..])));
+    let expected: [&[u8]; 4] = [b"/a", b"/c/d", b"/e", b"/g/h"];
+    assert_eq!(keys, expected.map(|key| (key, &b"new"[..])));
 }

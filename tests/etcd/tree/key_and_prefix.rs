@@ -7,11 +7,11 @@ use std::process::Command;
 use crate::common::mount::boltfs;
 use crate::common::process::run;
 use crate::common::{Etcd, Mount, TempDir};
-use crate::support::keys::{live_values, save};
+use crate::support::keys::{live_values, save_snapshot};
 
 /// Creates a database in which `/p` lost the key below it and got another value. Revision 5 has
 /// both keys, and revision 2 only `/p`.
-fn database(dir: &TempDir) -> PathBuf {
+fn create_database(dir: &TempDir) -> PathBuf {
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "/p", "first"]);
     etcd.ask(&["put", "/p", "{\"a\":1}"]);
@@ -20,7 +20,7 @@ fn database(dir: &TempDir) -> PathBuf {
     etcd.ask(&["del", "/p/c"]);
     etcd.ask(&["put", "/p", "{\"a\":2}"]);
     let file = dir.join("snapshot.db");
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     file
 }
 
@@ -39,9 +39,9 @@ fn keys_after(file: &Path, lines: &[&str]) -> BTreeMap<String, String> {
         .collect()
 }
 
-fn keys(wanted: &[(&str, &str)]) -> BTreeMap<String, String> {
-    let wanted = wanted.iter();
-    wanted
+fn key_map(expected: &[(&str, &str)]) -> BTreeMap<String, String> {
+    let expected = expected.iter();
+    expected
         .map(|&(key, value)| (key.to_owned(), value.to_owned()))
         .collect()
 }
@@ -50,8 +50,8 @@ fn keys(wanted: &[(&str, &str)]) -> BTreeMap<String, String> {
 #[test]
 fn a_prefix_is_restored_over_a_live_key() {
     let dir = TempDir::new("etcd-twins-back");
-    let file = database(&dir);
-    let both = keys(&[("/p", "{\"a\":1}"), ("/p/c", "child"), ("/q", "other")]);
+    let file = create_database(&dir);
+    let both = key_map(&[("/p", "{\"a\":1}"), ("/p/c", "child"), ("/q", "other")]);
     let lines = [
         "tar -C .etcd@5 -c . | tar -C .etcd -x",
         "tar -C .etcd@5 -c p p% q | tar -C .etcd -x",
@@ -67,7 +67,7 @@ fn a_prefix_is_restored_over_a_live_key() {
             assert_eq!(keys_after(&file, &[first, line]), both, "{first}; {line}");
         }
     }
-    let alone = keys(&[("/p", "first")]);
+    let alone = key_map(&[("/p", "first")]);
     let lines = [
         "cp .etcd@2/p .etcd/p",
         "cp -a .etcd@2/p .etcd/",
@@ -84,7 +84,7 @@ fn a_prefix_is_restored_over_a_live_key() {
 #[test]
 fn the_last_write_to_either_name_wins() {
     let dir = TempDir::new("etcd-twins-latest");
-    let file = database(&dir);
+    let file = create_database(&dir);
     let cases = [
         ("mv .etcd/p .etcd/p%", "{\"a\":2}"),
         ("mv .etcd/p .etcd/p% && mv .etcd/p% .etcd/p", "{\"a\":2}"),
@@ -99,8 +99,8 @@ fn the_last_write_to_either_name_wins() {
         ),
     ];
     for (line, value) in cases {
-        let wanted = keys(&[("/p", value), ("/q", "other")]);
-        assert_eq!(keys_after(&file, &[line]), wanted, "{line}");
+        let expected = key_map(&[("/p", value), ("/q", "other")]);
+        assert_eq!(keys_after(&file, &[line]), expected, "{line}");
     }
 }
 
@@ -108,7 +108,7 @@ fn the_last_write_to_either_name_wins() {
 #[test]
 fn discard_restores_the_original_name() {
     let dir = TempDir::new("etcd-twins-discard");
-    let mount = Mount::new(&database(&dir), &["--etcd"]);
+    let mount = Mount::new(&create_database(&dir), &["--etcd"]);
     mount.sh("cat p && printf 1 > p% && test ! -e p && mkdir p && printf 1 > p/c");
     let discarded = boltfs().arg("discard").arg(mount.path()).run();
     discarded.expect_success();
@@ -122,8 +122,8 @@ fn discard_restores_the_original_name() {
 #[test]
 fn a_killed_mount_finds_the_key_under_either_name() {
     let dir = TempDir::new("etcd-twins-killed");
-    let file = database(&dir);
-    let wanted = keys(&[
+    let file = create_database(&dir);
+    let expected = key_map(&[
         ("/empty/x", "new"),
         ("/p", "12"),
         ("/p/c", "new"),
@@ -149,7 +149,7 @@ fn a_killed_mount_finds_the_key_under_either_name() {
         Mount::new(&copy, &["--recover"]).umount();
         let found = live_values(&copy).into_iter();
         let found = found.map(|(key, value)| (key, String::from_utf8(value).unwrap()));
-        assert_eq!(found.collect::<BTreeMap<_, _>>(), wanted, "{commits}");
+        assert_eq!(found.collect::<BTreeMap<_, _>>(), expected, "{commits}");
     }
 }
 
@@ -157,7 +157,7 @@ fn a_killed_mount_finds_the_key_under_either_name() {
 #[test]
 fn an_open_file_is_stale_once_the_other_name_replaces_it() {
     let dir = TempDir::new("etcd-twins-stale");
-    let mount = Mount::new(&database(&dir), &["--etcd"]);
+    let mount = Mount::new(&create_database(&dir), &["--etcd"]);
     let report = mount.sh("exec 3>>p; printf 1 > p%; not /usr/bin/printf 2 2>&1 >&3");
     assert!(report.contains("Stale file handle"), "{report}");
     assert_eq!(mount.sh("cat p%"), "1");

@@ -2,54 +2,59 @@
 
 use std::fs;
 
-use super::read::mounted;
+use super::read::mounted_keys;
 use crate::common::fixture::Fixture;
 use crate::common::mount::boltfs;
 use crate::common::process::{run, sh};
 use crate::common::{Etcd, Mount, Rng, TempDir};
-use crate::support::keys::{change, save, served, served_keys, start_restored, unpack};
+use crate::support::keys::{
+    save_snapshot, send_random_changes, served_keys, served_state, start_restored, unpack,
+};
 
 // Proves K15, K139.
 #[test]
 fn the_mount_point_has_the_keys_that_etcd_serves() {
-    let (dir, mut rng) = (TempDir::new("etcd-alone"), Rng::new(19));
+    let dir = TempDir::new("etcd-alone");
+    let mut rng = Rng::new(19);
     let etcd = Etcd::start_new(&dir.join("data"), "one");
-    change(&etcd, &mut rng, 30);
-    let (old, middle) = served(&etcd);
-    change(&etcd, &mut rng, 30);
+    send_random_changes(&etcd, &mut rng, 30);
+    let (old, middle) = served_state(&etcd);
+    send_random_changes(&etcd, &mut rng, 30);
     etcd.ask(&["put", "/.boltfs", "a key of this name"]);
-    let (keys, latest) = served(&etcd);
+    let (keys, latest) = served_state(&etcd);
     let file = dir.join("snapshot.db");
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
 
     let mount = Mount::new(&file, &["--etcd"]);
-    assert_eq!(mounted(mount.path()), keys);
-    assert_eq!(mounted(&mount.join(".boltfs/base")), keys);
-    assert_eq!(mounted(&mount.join(&format!(".etcd@{middle}"))), old);
+    assert_eq!(mounted_keys(mount.path()), keys);
+    assert_eq!(mounted_keys(&mount.join(".boltfs/base")), keys);
+    assert_eq!(mounted_keys(&mount.join(&format!(".etcd@{middle}"))), old);
     for none in [".etcd".to_owned(), format!(".etcd@{}", latest + 1)] {
         assert!(!mount.join(&none).exists(), "{none}");
     }
 
     // Delete all keys, and add one in the root and one in a directory.
     mount.sh("rm -r ./* && printf 1 > top && mkdir -p a/b && printf 2 > a/b/c");
-    let edited = mounted(mount.path());
+    let edited = mounted_keys(mount.path());
     assert_eq!(edited.len(), 2, "{edited:?}");
     assert!(mount.sh("cat .boltfs/pending").contains("added\ttop\t"));
-    assert_eq!(mounted(&mount.join(".boltfs/base")), keys);
+    assert_eq!(mounted_keys(&mount.join(".boltfs/base")), keys);
     boltfs()
         .arg("discard")
         .arg(mount.path())
         .run()
         .expect_success();
-    assert_eq!(mounted(mount.path()), keys);
+    assert_eq!(mounted_keys(mount.path()), keys);
 
     mount.sh("rm -r ./* && printf 1 > top && mkdir -p a/b && printf 2 > a/b/c");
     mount.umount();
     drop(etcd);
     let keys = served_keys(&start_restored(&dir, "restored", &file));
-    let found = keys.iter().map(|(key, seen)| (&key[..], &seen.value[..]));
-    let wanted: [(&[u8], &[u8]); 2] = [(b"/a/b/c", b"2"), (b"/top", b"1")];
-    assert!(found.eq(wanted), "{keys:?}");
+    let found = keys
+        .iter()
+        .map(|(key, key_state)| (&key[..], &key_state.value[..]));
+    let expected: [(&[u8], &[u8]); 2] = [(b"/a/b/c", b"2"), (b"/top", b"1")];
+    assert!(found.eq(expected), "{keys:?}");
 }
 
 // Proves K15, K139.

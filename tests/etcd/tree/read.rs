@@ -10,7 +10,8 @@ use std::path::Path;
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, Mount, Rng, TempDir, process};
 use crate::support::keys::{
-    KeyState, Keys, change, live_values, save, served, served_keys_at, served_revision, unpack,
+    KeyState, Keys, live_values, save_snapshot, send_random_changes, served_keys_at,
+    served_revision, served_state, unpack,
 };
 
 /// Returns an extended attribute of a file, or `None` if it is not set.
@@ -23,7 +24,7 @@ fn attribute(file: &Path, name: &str) -> Option<Vec<u8>> {
 
 /// Returns the files below a directory of a mount as etcd keys.
 #[track_caller]
-pub fn mounted(root: &Path) -> Keys {
+pub fn mounted_keys(root: &Path) -> Keys {
     let (mut keys, mut directories) = (Keys::new(), vec![root.to_path_buf()]);
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(&directory).expect("a directory can be listed") {
@@ -37,7 +38,7 @@ pub fn mounted(root: &Path) -> Keys {
                 let text = String::from_utf8(value).expect("a number is text");
                 i64::from_str_radix(&text, radix).unwrap_or(0)
             };
-            let seen = KeyState {
+            let key_state = KeyState {
                 value: fs::read(&path).expect("a file can be read"),
                 create_revision: number("create_revision", 10),
                 mod_revision: number("mod_revision", 10),
@@ -46,7 +47,7 @@ pub fn mounted(root: &Path) -> Keys {
             };
             let key = attribute(&path, "user.etcd.key")
                 .expect("each file has the attribute user.etcd.key");
-            let twice = keys.insert(key, seen);
+            let twice = keys.insert(key, key_state);
             assert_eq!(twice, None, "{} is there twice", path.display());
         }
     }
@@ -56,26 +57,27 @@ pub fn mounted(root: &Path) -> Keys {
 // Proves K7, K132.
 #[test]
 fn the_mounted_tree_matches_etcd_at_every_revision() {
-    let (dir, mut rng) = (TempDir::new("etcd-mounted"), Rng::new(13));
+    let dir = TempDir::new("etcd-mounted");
+    let mut rng = Rng::new(13);
     let etcd = Etcd::start_new(&dir.join("data"), "one");
-    change(&etcd, &mut rng, 60);
+    send_random_changes(&etcd, &mut rng, 60);
     let middle = served_revision(&etcd);
     etcd.ask(&["compact", &(middle - 10).to_string()]);
-    change(&etcd, &mut rng, 20);
+    send_random_changes(&etcd, &mut rng, 20);
     let file = dir.join("snapshot.db");
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     let mount = Mount::new(&file, &["-r"]);
 
     let listed = fs::read_dir(mount.path()).unwrap();
     let mut listed = listed.map(|entry| entry.unwrap().file_name());
     assert!(!listed.any(|name| name.as_bytes().starts_with(b".etcd")));
-    let (keys, latest) = served(&etcd);
-    assert_eq!(mounted(&mount.join(".etcd")), keys);
-    assert_eq!(mounted(&mount.join(".boltfs/base/.etcd")), keys);
+    let (keys, latest) = served_state(&etcd);
+    assert_eq!(mounted_keys(&mount.join(".etcd")), keys);
+    assert_eq!(mounted_keys(&mount.join(".boltfs/base/.etcd")), keys);
     for revision in (middle - 10..=latest).step_by(9).chain([latest]) {
         let keys = served_keys_at(&etcd, revision);
         let root = mount.join(&format!(".etcd@{revision}"));
-        assert_eq!(mounted(&root), keys, "at revision {revision}");
+        assert_eq!(mounted_keys(&root), keys, "at revision {revision}");
     }
     for gone in [middle - 11, latest + 1] {
         assert!(fs::read_dir(mount.join(&format!(".etcd@{gone}"))).is_err());
@@ -111,13 +113,14 @@ fn the_root_of_the_tree_cannot_be_moved_or_removed() {
     let file = unpack("k136.snap.db", &dir);
     let mount = Mount::new(&file, &[]);
     assert!(mount.join(".etcd").is_dir());
-    let refuse = |line: &str| assert!(!process::sh(mount.path(), line).is_success(), "{line}");
+    let assert_fails =
+        |line: &str| assert!(!process::sh(mount.path(), line).is_success(), "{line}");
     for line in ["mv .etcd etcd", "rmdir .etcd", "mkdir .etcd"] {
-        refuse(line);
+        assert_fails(line);
     }
     // Nor can it be removed once it is empty.
     mount.sh("rm -r .etcd/registry");
-    refuse("rmdir .etcd");
+    assert_fails("rmdir .etcd");
     assert!(mount.join(".etcd").is_dir());
     mount.umount_with(&["--discard"]).expect_success();
 }

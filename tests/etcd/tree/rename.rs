@@ -10,7 +10,7 @@ use super::edit::CONFIG;
 use crate::common::mount::boltfs;
 use crate::common::process::run;
 use crate::common::{Etcd, Mount, TempDir};
-use crate::support::keys::{live_values, save, start_restored, unpack};
+use crate::support::keys::{live_values, save_snapshot, start_restored, unpack};
 
 /// Undoes an accidental `etcdctl del --prefix` with `cp`, `tar` and `rsync`.
 // Proves K135.
@@ -27,10 +27,12 @@ fn keys_that_are_also_prefixes_are_restored_in_any_order() {
         etcd.ask(&["put", &key, &format!("of {key}")]);
     }
     let file = dir.join("snapshot.db");
-    let revision = Index::latest(&save(&etcd, &file)).unwrap().revision();
-    let wanted = live_values(&file);
+    let revision = Index::latest(&save_snapshot(&etcd, &file))
+        .unwrap()
+        .revision();
+    let expected = live_values(&file);
     etcd.ask(&["del", "--prefix", "/s/"]);
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     drop(etcd);
     let old = format!(".etcd@{revision}/s");
     let lines = [
@@ -56,7 +58,7 @@ fn keys_that_are_also_prefixes_are_restored_in_any_order() {
     }
     mount.sh(&format!("cp -r {old} .etcd/"));
     mount.umount();
-    assert_eq!(live_values(&file), wanted);
+    assert_eq!(live_values(&file), expected);
 }
 
 /// Values with different bytes can be shown as the same text.
@@ -82,9 +84,11 @@ fn moved_and_restored_keys_keep_their_bytes() {
         etcd.ask(&["put", "--", &format!("/gone/{name}"), value]);
     }
     let file = dir.join("snapshot.db");
-    let revision = Index::latest(&save(&etcd, &file)).unwrap().revision();
+    let revision = Index::latest(&save_snapshot(&etcd, &file))
+        .unwrap()
+        .revision();
     etcd.ask(&["del", "--prefix", "/gone/"]);
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     drop(etcd);
     let mount = Mount::new(&file, &[]);
     mount.sh("mv .etcd/app/cfg .etcd/app/cfg2");
@@ -131,10 +135,12 @@ fn a_moved_key_keeps_its_lease_if_that_still_exists() {
     etcd.ask(&["put", "/old", "value", "--lease", &ended]);
     etcd.ask(&["put", "/live", "value"]);
     let file = dir.join("snapshot.db");
-    let revision = Index::latest(&save(&etcd, &file)).unwrap().revision();
+    let revision = Index::latest(&save_snapshot(&etcd, &file))
+        .unwrap()
+        .revision();
     etcd.ask(&["del", "/gone"]);
     etcd.ask(&["lease", "revoke", &ended]);
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     drop(etcd);
     let mount = Mount::new(&file, &["--etcd"]);
     mount.sh("mv a a2 && sed -i s/value/new/ a2 && mv b live && mv d d2 && cp c plain");

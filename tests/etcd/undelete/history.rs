@@ -6,21 +6,21 @@ use serde_json::Value;
 
 use super::{Cluster, assert_contains_all};
 use crate::support::keys::from_base64;
-use crate::wal::history::begin_later;
+use crate::wal::history::purge_wal_before;
 
 // Proves K109.
 #[test]
 fn a_diff_shows_plaintext_with_the_key_file_and_never_ciphertext() {
     let mut cluster = Cluster::new();
-    cluster.client("secret shop s YQ==; secret shop s Yg==; del secrets/shop/s");
+    cluster.run_online("secret shop s YQ==; secret shop s Yg==; del secrets/shop/s");
     for line in [
         "boltfs etcd log d -p --encryption-config enc.yaml",
         "BOLTFS_ENCRYPTION_CONFIG=enc.yaml boltfs etcd log d -p",
     ] {
-        let diff = cluster.offline(0, line).text();
+        let diff = cluster.run_offline(0, line).text();
         assert_contains_all(&diff, &["\n-  p: YQ==\n+  p: Yg==\n", "\n-  p: Yg==\n"]);
     }
-    let diff = cluster.offline(0, "boltfs etcd log d -p").text();
+    let diff = cluster.run_offline(0, "boltfs etcd log d -p").text();
     let notes = diff
         .lines()
         .filter(|line| line.contains("add --encryption-config"));
@@ -32,7 +32,7 @@ fn a_diff_shows_plaintext_with_the_key_file_and_never_ciphertext() {
 #[test]
 fn changes_are_selected_by_kind_name_and_namespace() {
     let mut cluster = Cluster::new();
-    cluster.client(
+    cluster.run_online(
         "ns shop; cm shop app a; cm ci app b; cm shop apple c; del configmaps/shop/app; put cms 4",
     );
     for (arguments, revisions) in [
@@ -45,7 +45,7 @@ fn changes_are_selected_by_kind_name_and_namespace() {
         ("deploy/web", ""),
     ] {
         let line = format!("boltfs etcd log d {arguments} --json | jq .revision | xargs");
-        let listed = cluster.offline(0, &line);
+        let listed = cluster.run_offline(0, &line);
         assert_eq!(listed.text().trim(), revisions, "{arguments}");
         assert_eq!(listed.stderr.contains("no change"), revisions.is_empty());
     }
@@ -55,21 +55,21 @@ fn changes_are_selected_by_kind_name_and_namespace() {
 #[test]
 fn a_hint_names_a_revision_that_has_the_value_or_the_old_member() {
     let mut cluster = Cluster::new();
-    cluster.client("put /app/a value; ns shop");
-    cluster
-        .start_new_wal()
-        .client("put /app/c c; etcdctl del /app/a; terminate shop; del namespaces/shop; compact");
-    let hint = cluster.offline(1, "boltfs etcd get d /app/a").stderr;
+    cluster.run_online("put /app/a value; ns shop");
+    cluster.start_new_wal().run_online(
+        "put /app/c c; etcdctl del /app/a; terminate shop; del namespaces/shop; compact",
+    );
+    let hint = cluster.run_offline(1, "boltfs etcd get d /app/a").stderr;
     assert!(!hint.contains("--revision"), "{hint}");
     let (_, command) = hint.split_once("last edit: ").expect("a command");
     let command = command.lines().next().unwrap().replace('…', "/app/a");
-    assert_eq!(cluster.offline(0, &command).text(), "value");
+    assert_eq!(cluster.run_offline(0, &command).text(), "value");
 
     // Only the update that marks the namespace is in the WAL.
-    let hint = cluster.offline(1, "boltfs etcd get d ns/shop").stderr;
+    let hint = cluster.run_offline(1, "boltfs etcd get d ns/shop").stderr;
     let (_, rest) = hint.split_once("--revision ").expect("a revision");
     let revision = rest.split(' ').next().unwrap();
-    let shown = cluster.offline(
+    let shown = cluster.run_offline(
         0,
         &format!("boltfs etcd get d ns/shop --revision {revision}"),
     );
@@ -77,8 +77,8 @@ fn a_hint_names_a_revision_that_has_the_value_or_the_old_member() {
 }
 
 /// Returns the keys and values of the writes that `boltfs etcd log` lists as not applied.
-fn unapplied(cluster: &mut Cluster) -> Vec<String> {
-    let listed = cluster.offline(1, "boltfs etcd log d --json -p").text();
+fn unapplied_writes(cluster: &mut Cluster) -> Vec<String> {
+    let listed = cluster.run_offline(1, "boltfs etcd log d --json -p").text();
     let changes = listed.lines().map(|line| line.parse::<Value>().unwrap());
     let changes = changes.filter(|change| change["unappliedEntry"].is_u64());
     let describe = |change: Value| {
@@ -96,14 +96,14 @@ fn unapplied(cluster: &mut Cluster) -> Vec<String> {
 #[test]
 fn writes_behind_a_gap_in_the_wal_are_listed_as_uncertain() {
     let mut cluster = Cluster::new();
-    cluster.client("put /old/a 1");
-    cluster.offline(0, "cp d/member/snap/db old.db");
-    cluster.client(
+    cluster.run_online("put /old/a 1");
+    cluster.run_offline(0, "cp d/member/snap/db old.db");
+    cluster.run_online(
         r#"put /before 2; put /spoiled spoiled-value; etcdctl get /spoiled -w json >spoiled
         etcdctl endpoint status -w json | jq '.[0].Status.raftIndex' >index; put /after 3
         printf 'mod("/t") = "0"\n\nput /t 4\n\n\n' | etcdctl txn; etcdctl del --prefix /old/"#,
     );
-    cluster.offline(
+    cluster.run_offline(
         0,
         "cp old.db d/member/snap/db; cp -a --sparse=always d intact",
     );
@@ -116,18 +116,20 @@ fn writes_behind_a_gap_in_the_wal_are_listed_as_uncertain() {
         .position(|window| window == b"spoiled-value");
     bytes[at.unwrap()] = b'#';
     fs::write(cluster.case.join(segment), bytes).unwrap();
-    assert_eq!(unapplied(&mut cluster), expected);
+    assert_eq!(unapplied_writes(&mut cluster), expected);
     let diff = cluster
-        .offline(1, "boltfs etcd log d -p /after /old/a")
+        .run_offline(1, "boltfs etcd log d -p /after /old/a")
         .text();
     assert_contains_all(&diff, &["~", "not applied", "\n+3\n", "/old/ up to /old0"]);
     assert!(!diff.contains("/t"), "{diff}");
 
     // The segment with the entries after the database's last one was purged.
-    let index = cluster.offline(0, "rm -r d; mv intact d; cat index").text();
-    begin_later(
+    let index = cluster
+        .run_offline(0, "rm -r d; mv intact d; cat index")
+        .text();
+    purge_wal_before(
         &cluster.case.join("d"),
         index.trim().parse::<u64>().unwrap() + 1,
     );
-    assert_eq!(unapplied(&mut cluster), expected);
+    assert_eq!(unapplied_writes(&mut cluster), expected);
 }

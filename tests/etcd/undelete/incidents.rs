@@ -27,25 +27,25 @@ released=', annotations: {meta.helm.sh/release-name: web, meta.helm.sh/release-n
 "#;
 
 impl Cluster {
-    /// Like [`Cluster::client`], with [`OBJECTS`].
+    /// Like [`Cluster::run_online`], with [`OBJECTS`].
     #[track_caller]
-    fn objects(&mut self, lines: &str) -> &mut Cluster {
-        self.client(&format!("{OBJECTS}{lines}"))
+    fn run_online_with_objects(&mut self, lines: &str) -> &mut Cluster {
+        self.run_online(&format!("{OBJECTS}{lines}"))
     }
 
     /// Returns the entries of the list, newest first.
     #[track_caller]
     pub(super) fn incidents(&mut self, options: &str) -> Vec<String> {
-        let list = self.offline(0, &format!("boltfs etcd undelete d {options}"));
+        let list = self.run_offline(0, &format!("boltfs etcd undelete d {options}"));
         let list = list.text();
         list.split_terminator("\n\n").map(str::to_owned).collect()
     }
 
     /// Runs the command in an entry of the list, which must exit with `status`.
     #[track_caller]
-    fn follow(&mut self, status: i32, entry: &str) -> String {
+    fn run_undo_command(&mut self, status: i32, entry: &str) -> String {
         let (_, command) = entry.split_once("undo:").expect("a command");
-        self.offline(status, command).stderr
+        self.run_offline(status, command).stderr
     }
 }
 
@@ -53,7 +53,7 @@ impl Cluster {
 #[test]
 fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
     let mut cluster = Cluster::new();
-    cluster.objects(
+    cluster.run_online_with_objects(
         r#"ns shop; ns ci; for name in a b c late; do cm shop $name 1x; done; cm ci revoked x
         thing db; cm shop child x "$(owner example.com/v1 Thing db db)"
         cm shop grandchild x "$(owner v1 ConfigMap child shop-child)"
@@ -61,7 +61,7 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
     );
     let mut expected = cluster.values();
     expected.retain(|key, _| !key.ends_with("/replaced") && !key.contains("/leases/"));
-    cluster.objects(
+    cluster.run_online_with_objects(
         r#"del pods/shop/replaced leases/shop/l $things/db; put /busy 1
         del configmaps/shop/child; put /busy 2; del configmaps/shop/grandchild
         del configmaps/ci/revoked; cm shop between x
@@ -73,7 +73,7 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
         expected.entry(key).or_insert(value);
     }
     let list = cluster.incidents("");
-    cluster.offline(0, "test $(ls d) = member");
+    cluster.run_offline(0, "test $(ls d) = member");
     let [late, sweep, revoked, owner] = &list[..] else {
         panic!("{list:#?}");
     };
@@ -90,12 +90,12 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
 
     // Each commit starts a new WAL, and only the first WAL has the compacted values.
     for entry in [late, owner, sweep] {
-        cluster.follow(0, entry);
+        cluster.run_undo_command(0, entry);
     }
     assert_eq!(cluster.incidents("").len(), 1);
     assert_contains_all(&cluster.undelete(2, "--incident 2"), &["no incident"]);
     assert_contains_all(&cluster.undelete(2, "--output x"), &["need a NAME"]);
-    cluster.offline(0, "boltfs etcd get d cm/c >c; not grep deletion c");
+    cluster.run_offline(0, "boltfs etcd get d cm/c >c; not grep deletion c");
     let mut after = cluster.values();
     for values in [&mut expected, &mut after] {
         values.remove("/registry/configmaps/ci/revoked");
@@ -107,7 +107,7 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
 #[test]
 fn a_name_selects_from_its_incident_with_its_dependents() {
     let mut cluster = Cluster::new();
-    cluster.objects(
+    cluster.run_online_with_objects(
         r#"ns shop; thing db; thing other; cm shop child x "$(owner example.com/v1 Thing db db)"
         for name in a b earlier; do cm shop $name x; done; secret shop s YQ==
         etcdctl snapshot save backup.db
@@ -118,7 +118,7 @@ fn a_name_selects_from_its_incident_with_its_dependents() {
     );
     let mut added = |status, arguments: &str| {
         let line = format!("boltfs etcd undelete {arguments} --dry-run");
-        let output = cluster.offline(status, &line);
+        let output = cluster.run_offline(status, &line);
         let lines = output.text();
         let names = lines.lines().filter_map(|line| line.rsplit('/').next());
         (names.collect::<Vec<_>>().join(" "), output.stderr)
@@ -142,13 +142,13 @@ fn a_name_selects_from_its_incident_with_its_dependents() {
     let line = "cp late.db twice.db
         for run in 1 2; do boltfs etcd undelete twice.db /registry/configmaps/shop; done
         not boltfs etcd get twice.db cm/earlier";
-    cluster.offline(0, line);
+    cluster.run_offline(0, line);
 
     // Without any trace of the deletion, the backup shows the dependents.
-    cluster.offline(0, "boltfs etcd compact late.db");
+    cluster.run_offline(0, "boltfs etcd compact late.db");
     let line = "boltfs etcd undelete late.db thing/db --from backup.db --encryption-config enc.yaml
         boltfs etcd get late.db thing/db cm/child; not boltfs etcd get late.db cm/earlier";
-    cluster.offline(0, line);
+    cluster.run_offline(0, line);
 }
 
 // Proves K183, K187.
@@ -160,25 +160,25 @@ fn a_helm_release_comes_back_as_deployed() {
         "record 2 uninstalled",
     ] {
         let mut cluster = Cluster::new();
-        cluster.objects(
+        cluster.run_online_with_objects(
             r#"ns shop; record 0 superseded; del secrets/shop/sh.helm.release.v1.web.v0
             record 1 superseded; record 2 pending-upgrade; cm shop app a "$released"
             record 2 deployed"#,
         );
         let before = cluster.values();
-        cluster.objects(&format!(
+        cluster.run_online_with_objects(&format!(
             "record 2 uninstalling; del configmaps/shop/app; {end}"
         ));
         if end.starts_with("del") {
             let list = cluster.incidents("");
-            let report = cluster.follow(1, &format!("{} --dry-run", list[0].trim_end()));
+            let report = cluster.run_undo_command(1, &format!("{} --dry-run", list[0].trim_end()));
             assert_contains_all(&list[0], &["add --encryption-config"]);
             assert_contains_all(&report, &["may have the status uninstalling"]);
         }
         let list = cluster.incidents("--encryption-config enc.yaml");
         assert_eq!(list.len(), 1, "{list:#?}");
         assert_contains_all(&list[0], &["Helm release web in shop\n"]);
-        cluster.follow(0, &list[0]);
+        cluster.run_undo_command(0, &list[0]);
         assert_eq!(cluster.values(), before);
     }
 }
@@ -189,17 +189,17 @@ fn a_backup_supplies_only_the_values_that_the_history_lacks() {
     // Also after a first attempt without the backup, whose commit has started a new WAL.
     for first_attempt in [false, true] {
         let mut cluster = Cluster::new();
-        cluster.client(
+        cluster.run_online(
             "ns shop; for name in old changed revoked gone; do cm shop $name a; done
              etcdctl snapshot save backup.db; del configmaps/shop/gone; compact",
         );
-        cluster.start_new_wal().client(
+        cluster.start_new_wal().run_online(
             "put /first 1; cm shop changed b; cm shop later b; del configmaps/shop/revoked",
         );
         // The WAL is all that is left.
-        cluster.offline(0, "rm -r d/member.old-*");
+        cluster.run_offline(0, "rm -r d/member.old-*");
         let mut before = cluster.values();
-        cluster.client(
+        cluster.run_online(
             "terminate shop; del configmaps/shop/{old,changed,later} namespaces/shop; compact",
         );
         assert_contains_all(&cluster.incidents("")[0], &["1 value is older"]);
@@ -223,8 +223,9 @@ fn a_backup_supplies_only_the_values_that_the_history_lacks() {
 #[test]
 fn an_earlier_deletion_that_the_wal_cannot_prove_is_no_loss() {
     let mut cluster = Cluster::new();
-    cluster.client("ns shop; cm shop revoked a; cm shop kept a; etcdctl snapshot save backup.db");
-    cluster.start_new_wal().client(
+    cluster
+        .run_online("ns shop; cm shop revoked a; cm shop kept a; etcdctl snapshot save backup.db");
+    cluster.start_new_wal().run_online(
         r#"delete() { printf 'value("%s") != "x"\n\ndel %s\n\n\n' $1 $1 | etcdctl txn; }
         delete /never; delete /registry/configmaps/shop/revoked; delete /neither
         terminate shop; del configmaps/shop/kept namespaces/shop; compact"#,
@@ -232,7 +233,7 @@ fn an_earlier_deletion_that_the_wal_cannot_prove_is_no_loss() {
     let line = "rm -r d/member.old-*; boltfs etcd log d cm/revoked | grep '~.*delete'
         boltfs etcd undelete d ns/shop --from backup.db || test $? = 1
         boltfs etcd get d cm/kept; not boltfs etcd get d cm/revoked 2>error";
-    let report = cluster.offline(0, line).stderr;
+    let report = cluster.run_offline(0, line).stderr;
     assert!(!report.contains("shop/revoked"), "{report}");
 }
 
@@ -240,16 +241,16 @@ fn an_earlier_deletion_that_the_wal_cannot_prove_is_no_loss() {
 #[test]
 fn a_backup_names_the_keys_of_a_deleted_range() {
     let mut cluster = Cluster::new();
-    cluster.client("put /app/old 1; put /app/new 1; etcdctl snapshot save backup.db; compact");
-    cluster.start_new_wal().client("put /app/new 2");
-    cluster.offline(0, "rm -r d/member.old-*");
+    cluster.run_online("put /app/old 1; put /app/new 1; etcdctl snapshot save backup.db; compact");
+    cluster.start_new_wal().run_online("put /app/new 2");
+    cluster.run_offline(0, "rm -r d/member.old-*");
     let before = cluster.values();
-    cluster.client("etcdctl del --prefix /app/; compact");
+    cluster.run_online("etcdctl del --prefix /app/; compact");
     let entry = cluster.incidents("").remove(0);
-    let report = cluster.follow(1, &format!("{} --dry-run", entry.trim_end()));
+    let report = cluster.run_undo_command(1, &format!("{} --dry-run", entry.trim_end()));
     assert_contains_all(&report, &["cannot name"]);
     let entry = cluster.incidents("--from backup.db").remove(0);
-    cluster.follow(0, &entry);
+    cluster.run_undo_command(0, &entry);
     assert_eq!(cluster.values(), before);
 }
 
@@ -257,7 +258,7 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
 #[test]
 fn a_directory_that_does_not_come_back_whole_is_not_called_complete() {
     let mut cluster = Cluster::new();
-    cluster.client(
+    cluster.run_online(
         "lease=$(etcdctl lease grant 100000 | cut -d' ' -f2); etcdctl put /lock/a 1 --lease $lease
          etcdctl lease revoke $lease; etcdctl snapshot save locks.db
          for key in a b c; do put /app/$key 1; done; etcdctl snapshot save backup.db
@@ -265,21 +266,22 @@ fn a_directory_that_does_not_come_back_whole_is_not_called_complete() {
          etcdctl compact --physical $(etcdctl get /app/c -w json | jq .header.revision)
          etcdctl del /app/c; etcdctl snapshot save late.db",
     );
-    let report = cluster.offline(1, "boltfs etcd undelete locks.db /lock");
+    let report = cluster.run_offline(1, "boltfs etcd undelete locks.db /lock");
     assert_contains_all(&report.stderr, &["have ended", "/lock/a"]);
-    let report = cluster.offline(1, "boltfs etcd undelete late.db /app --dry-run");
+    let report = cluster.run_offline(1, "boltfs etcd undelete late.db /app --dry-run");
     assert_contains_all(&report.stderr, &["began before the oldest revision"]);
     let line = "boltfs etcd undelete late.db /app --from backup.db
         boltfs etcd get late.db /app/{a,b,c}";
-    cluster.offline(0, line);
+    cluster.run_offline(0, line);
 }
 
 // Proves K189.
 #[test]
 fn the_member_that_a_restore_has_replaced_is_no_part_of_the_history() {
     let mut cluster = Cluster::new();
-    cluster.client("put /a 1; put /b 1; compact; etcdctl snapshot save backup.db; etcdctl del /a");
-    cluster.client("put /c 1; etcdctl del /c");
-    cluster.offline(0, "boltfs etcd restore backup.db d");
+    cluster
+        .run_online("put /a 1; put /b 1; compact; etcdctl snapshot save backup.db; etcdctl del /a");
+    cluster.run_online("put /c 1; etcdctl del /c");
+    cluster.run_offline(0, "boltfs etcd restore backup.db d");
     assert_eq!(cluster.incidents(""), [""; 0]);
 }

@@ -16,7 +16,7 @@ service() {
 
 /// Returns what each incident has deleted, oldest first.
 #[track_caller]
-fn deleted(cluster: &mut Cluster) -> Vec<String> {
+fn deleted_per_incident(cluster: &mut Cluster) -> Vec<String> {
     let list = cluster.incidents("");
     let lines = list.iter().rev().flat_map(|entry| entry.lines());
     let names = lines.filter_map(|line| line.strip_prefix("  deleted: "));
@@ -25,7 +25,7 @@ fn deleted(cluster: &mut Cluster) -> Vec<String> {
 
 /// Returns the rest of the line that follows `words`.
 #[track_caller]
-fn after<'r>(report: &'r str, words: &str) -> &'r str {
+fn rest_of_line<'r>(report: &'r str, words: &str) -> &'r str {
     let found = report.lines().find_map(|line| line.split_once(words));
     let (_, rest) = found.unwrap_or_else(|| panic!("{words:?} is not in:\n{report}"));
     rest
@@ -35,7 +35,7 @@ fn after<'r>(report: &'r str, words: &str) -> &'r str {
 #[test]
 fn the_time_of_one_other_write_or_another_namespace_separates_deletions() {
     let mut cluster = Cluster::new();
-    cluster.client(&format!(
+    cluster.run_online(&format!(
         "{WRITES} ns blog; ns shop; for name in a b c old old2 x z; do cm blog $name v; done
          cm shop a v; cm shop old v
          tick 10; del configmaps/shop/old configmaps/blog/old
@@ -50,32 +50,32 @@ fn the_time_of_one_other_write_or_another_namespace_separates_deletions() {
         "x in blog, z in blog, a in shop",
         "b in blog, a in blog",
     ];
-    assert_eq!(deleted(&mut cluster), expected);
+    assert_eq!(deleted_per_incident(&mut cluster), expected);
     let report = cluster.undelete(1, "/registry/configmaps/blog");
     assert_contains_all(&report, &["2 keys to bring back", "/blog/old\n"]);
-    cluster.offline(
+    cluster.run_offline(
         0,
         "boltfs etcd get d cm/b; not boltfs etcd get d cm/old -n blog",
     );
-    let revision = after(&report, "add --revision ");
+    let revision = rest_of_line(&report, "add --revision ");
     cluster.undelete(
         0,
         &format!("/registry/configmaps/blog --revision {revision}"),
     );
-    cluster.offline(0, "boltfs etcd get d cm/{old,c,x,z} -n blog");
+    cluster.run_offline(0, "boltfs etcd get d cm/{old,c,x,z} -n blog");
 }
 
 // Proves K195.
 #[test]
 fn an_unreadable_dependent_in_the_next_incident_is_named() {
     let mut cluster = Cluster::new();
-    cluster.client(&format!(
+    cluster.run_online(&format!(
         "{WRITES} ns shop; secret shop s YQ==
          object controllerrevisions/shop/r apps/v1 ControllerRevision \
              'name: r, namespace: shop, uid: r' 'revision: 1'
          tick 10; del controllerrevisions/shop/r; tick 19; del secrets/shop/s"
     ));
-    assert_eq!(deleted(&mut cluster).len(), 2);
+    assert_eq!(deleted_per_incident(&mut cluster).len(), 2);
     let report = cluster.undelete(1, "controllerrevision/r --dry-run");
     assert_contains_all(&report, &["may be dependents", "/secrets/shop/s\n"]);
 }
@@ -85,22 +85,22 @@ fn an_unreadable_dependent_in_the_next_incident_is_named() {
 fn a_request_that_deletes_a_range_is_an_incident_of_its_own() {
     let mut cluster = Cluster::new();
     let before = cluster
-        .client(
+        .run_online(
             "for key in /app/{0,a,b} flat{1,2} /loop/{a,b/c} /two/{a,b}/{1,2}
                  do put $key v; done",
         )
         .values();
-    cluster.client(
+    cluster.run_online(
         "etcdctl del /app/0; etcdctl del --prefix /app/; etcdctl del --prefix flat
          etcdctl del /loop/a; etcdctl del /loop/b/c
          etcdctl del --prefix /two/a/; etcdctl del --prefix /two/b/",
     );
-    assert_eq!(deleted(&mut cluster).len(), 6);
+    assert_eq!(deleted_per_incident(&mut cluster).len(), 6);
     assert_contains_all(&cluster.undelete(1, "/two --dry-run"), &["/two/a/1\n"]);
     assert_contains_all(&cluster.undelete(0, "/loop --dry-run"), &["2 keys to"]);
     let report = cluster.undelete(0, "/app");
     assert!(cluster.values().keys().eq(["/app/a", "/app/b"]));
-    cluster.offline(0, after(&report, "To undo those too: "));
+    cluster.run_offline(0, rest_of_line(&report, "To undo those too: "));
     assert_eq!(cluster.values(), before);
     let report = cluster.undelete(0, "-n nope");
     assert_contains_all(&report, &["no deletion to undo in namespace nope"]);
@@ -110,7 +110,7 @@ fn a_request_that_deletes_a_range_is_an_incident_of_its_own() {
 #[test]
 fn the_command_for_a_refused_value_runs_whichever_source_has_the_value() {
     let mut cluster = Cluster::new();
-    cluster.client(&format!(
+    cluster.run_online(&format!(
         "{WRITES} ns shop; service web; put '/app/a b' old; put /app/c 1; put /app/d 1
          cm shop child v ', ownerReferences: [{{apiVersion: v1,
              kind: Service, name: web, uid: web}}]'
@@ -127,8 +127,8 @@ fn the_command_for_a_refused_value_runs_whichever_source_has_the_value() {
         ("d svc/web", "name: web"),
     ] {
         let line = format!("boltfs etcd undelete {arguments}");
-        let report = cluster.offline(1, &line).stderr;
-        let shown = cluster.offline(0, after(&report, "to see an old value: "));
+        let report = cluster.run_offline(1, &line).stderr;
+        let shown = cluster.run_offline(0, rest_of_line(&report, "to see an old value: "));
         assert_contains_all(&shown.text(), &[value]);
         assert!(!report.contains("undelete the owners"), "{report}");
         let has_orphan = report.contains("owners cannot be brought back");

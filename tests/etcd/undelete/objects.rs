@@ -31,9 +31,9 @@ fn a_namespace_comes_back_exactly_and_nothing_else_changes() {
         ("cm ci other x", "compact", "--encryption-config enc.yaml"),
     ] {
         let mut cluster = Cluster::new();
-        let mut expected = cluster.client(SHOP).values();
+        let mut expected = cluster.run_online(SHOP).values();
         expected.retain(|key, _| key.contains("/shop/") || key == "/registry/namespaces/shop");
-        cluster.client(&format!(
+        cluster.run_online(&format!(
             "{begin}; del configmaps/shop/{{app,late}} clusterrolebindings/shop secrets/shop/s
              del namespaces/shop; cm ci shop new; {end}"
         ));
@@ -41,9 +41,9 @@ fn a_namespace_comes_back_exactly_and_nothing_else_changes() {
         expected.extend(deleted.clone());
 
         let dry = format!("boltfs etcd undelete d namespace/shop --dry-run {options}");
-        let listed = cluster.offline(0, &dry).text();
+        let listed = cluster.run_offline(0, &dry).text();
         assert_eq!(listed.lines().count(), 3, "{listed}");
-        cluster.offline(0, "test $(ls d) = member");
+        cluster.run_offline(0, "test $(ls d) = member");
         let report = cluster.undelete(0, &format!("namespace/shop {options}"));
         assert_contains_all(
             &report,
@@ -57,7 +57,7 @@ fn a_namespace_comes_back_exactly_and_nothing_else_changes() {
 #[test]
 fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
     let mut cluster = Cluster::new();
-    cluster.client(
+    cluster.run_online(
         r#"ns shop; cm shop app a; cm shop held a ', finalizers: [a.io/one, a.io/two]'
         cm shop reborn old; terminate shop; del configmaps/shop/{app,reborn}
         cm shop held newer "$marked, finalizers: [a.io/two, foregroundDeletion]"
@@ -73,7 +73,7 @@ fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
         &["exist again", "\n    /registry/configmaps/shop/reborn"],
     );
     let shown = cluster
-        .offline(0, "boltfs etcd get d ns/shop cm/held")
+        .run_offline(0, "boltfs etcd get d ns/shop cm/held")
         .text();
     assert!(
         !shown.contains("deletion") && !shown.contains("foreground"),
@@ -93,13 +93,13 @@ fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
 #[test]
 fn claims_bring_their_volumes_and_no_others() {
     let mut cluster = Cluster::new();
-    cluster.client(&format!(
+    cluster.run_online(&format!(
         "{STORAGE} ns shop; volume other unrelated Bound Delete
          for name in kept erased taken; do claim $name; volume $name $name Bound Retain; done
          volume erased erased Bound Delete; claim lost"
     ));
     let before = cluster.values();
-    cluster.client(&format!(
+    cluster.run_online(&format!(
         "{STORAGE} terminate shop; del persistentvolumeclaims/shop/{{kept,erased,taken,lost}}
          volume kept kept Released Retain; volume erased erased Released Delete
          volume taken another Bound Retain
@@ -120,10 +120,10 @@ fn claims_bring_their_volumes_and_no_others() {
 #[test]
 fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
     let mut cluster = Cluster::new();
-    cluster.client("ns shop; cm shop old a; secret shop s YQ==");
-    cluster.start_new_wal().client("cm shop new b");
+    cluster.run_online("ns shop; cm shop old a; secret shop s YQ==");
+    cluster.start_new_wal().run_online("cm shop new b");
     let before = cluster.values();
-    cluster.client(
+    cluster.run_online(
         "terminate shop; del configmaps/shop/{old,new} secrets/shop/s namespaces/shop; compact",
     );
     let report = cluster.undelete(1, "namespace/shop");
@@ -131,7 +131,7 @@ fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
     assert_contains_all(&report, &["not found", missing, "--from", "member.old-"]);
     // The namespace itself is only in the WAL with its mark.
     let shown = cluster
-        .offline(0, "boltfs etcd get d ns/shop cm/new")
+        .run_offline(0, "boltfs etcd get d ns/shop cm/new")
         .text();
     assert!(
         shown.contains("phase: Active") && !shown.contains("deletion"),
@@ -149,7 +149,7 @@ fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
 #[test]
 fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
     let mut cluster = Cluster::new();
-    cluster.client(
+    cluster.run_online(
         "ns kube-system; ns shop; cm shop first a; cm shop second b; etcdctl snapshot save backup.db
          terminate shop; del configmaps/shop/first; compact
          del configmaps/shop/second namespaces/shop; etcdctl snapshot save late.db
@@ -157,13 +157,13 @@ fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
          object namespaces/kube-system v1 Namespace 'name: kube-system, uid: other'",
     );
     let report = cluster
-        .offline(1, "boltfs etcd undelete late.db ns/shop")
+        .run_offline(1, "boltfs etcd undelete late.db ns/shop")
         .stderr;
     assert_contains_all(
         &report,
         &["2 keys to bring back", "began before the oldest revision"],
     );
-    cluster.offline(
+    cluster.run_offline(
         0,
         "boltfs etcd undelete late.db ns/shop --from backup.db
          boltfs etcd get late.db cm/first cm/second; boltfs check late.db",
@@ -176,7 +176,7 @@ fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
 #[test]
 fn objects_are_named_as_in_kubectl_and_checked_against_the_cluster() {
     let mut cluster = Cluster::new();
-    cluster.client(
+    cluster.run_online(
         r#"ns shop; ns ci; cm shop app a; cm ci app b; cm shop live c
         cm shop owned d ', ownerReferences: [{apiVersion: v1, kind: Pod, name: w, uid: w}]'
         service() { object services/specs/shop/$1 v1 Service "name: $1, namespace: shop, uid: $1" \
@@ -202,7 +202,7 @@ fn objects_are_named_as_in_kubectl_and_checked_against_the_cluster() {
     ] {
         assert_contains_all(&cluster.undelete(2, arguments), &[words]);
     }
-    cluster.offline(0, "test $(ls d) = member");
+    cluster.run_offline(0, "test $(ls d) = member");
     let report = cluster.undelete(1, "cm/app cm/owned svc/web svc/db -n shop");
     assert_contains_all(
         &report,
@@ -228,15 +228,15 @@ fn a_definition_comes_back_with_its_custom_resources() {
         )
     };
     let mut cluster = Cluster::new();
-    cluster.client(&definition("")).client(
+    cluster.run_online(&definition("")).run_online(
         "ns shop; object example.com/widgets/shop/a example.com/v1 Widget \
          'name: a, namespace: shop, uid: a' 'spec: {size: 1.50}'",
     );
     let before = cluster.values();
-    cluster.client(&definition(
+    cluster.run_online(&definition(
         r#","deletionTimestamp":"2026-01-01T00:00:00Z""#,
     ));
-    cluster.client(&format!("del example.com/widgets/shop/a {DEFINITION}"));
+    cluster.run_online(&format!("del example.com/widgets/shop/a {DEFINITION}"));
     let report = cluster.undelete(1, "/registry/example.com/widgets/shop/a --dry-run");
     assert_contains_all(&report, &["undelete crd/widgets.example.com"]);
     cluster.undelete(0, "crd/widgets.example.com");
@@ -247,19 +247,19 @@ fn a_definition_comes_back_with_its_custom_resources() {
 #[test]
 fn encrypted_objects_need_the_key_only_to_show_a_deletion_mark() {
     let mut cluster = Cluster::new();
-    cluster.client(
+    cluster.run_online(
         "sed -i 's/\\[secrets\\]/[secrets, namespaces]/' enc.yaml
          sed 's/key1/key2/' enc.yaml >other.yaml; ns shop; secret shop s YQ==",
     );
     let before = cluster.values();
-    cluster.client("terminate shop; del secrets/shop/s namespaces/shop; compact");
+    cluster.run_online("terminate shop; del secrets/shop/s namespaces/shop; compact");
     let report = cluster.undelete(2, "ns/shop");
     assert_contains_all(&report, &["--encryption-config FILE, or --revision"]);
     let report = cluster.undelete(2, "ns/shop --revision 3 --encryption-config other.yaml");
     assert_contains_all(&report, &["the key file has only"]);
     cluster.undelete(0, "ns/shop --revision 3 --output keyless.db");
     cluster.undelete(0, "ns/shop --encryption-config enc.yaml");
-    cluster.offline(
+    cluster.run_offline(
         0,
         "cmp <(boltfs etcd get keyless.db -o raw secret/s) \
          <(boltfs etcd get d -o raw secret/s)",
@@ -271,19 +271,19 @@ fn encrypted_objects_need_the_key_only_to_show_a_deletion_mark() {
 #[test]
 fn a_ciphertext_is_copied_back_from_a_compacted_revision_to_its_own_key_only() {
     let mut cluster = Cluster::new();
-    let before = cluster.client("ns shop; secret shop s YQ==").values();
-    cluster.client("del secrets/shop/s; compact");
+    let before = cluster.run_online("ns shop; secret shop s YQ==").values();
+    cluster.run_online("del secrets/shop/s; compact");
     let copy = |directory, name| {
         format!(
             "boltfs {directory} -- sh -c 'cd $BOLTFS_MOUNT; mkdir -p .etcd/registry/secrets/shop
              cp .etcd@3/registry/secrets/shop/s .etcd/registry/secrets/shop/{name}'"
         )
     };
-    let refused = cluster.offline(
+    let refused = cluster.run_offline(
         125,
         &format!("cp -a --sparse=always d e; {}", copy("e", "other")),
     );
     assert_contains_all(&refused.stderr, &["never at this key"]);
-    cluster.offline(0, &copy("d", "s"));
+    cluster.run_offline(0, &copy("d", "s"));
     assert_eq!(cluster.values(), before);
 }

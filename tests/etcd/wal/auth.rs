@@ -1,10 +1,13 @@
 //! Replay with authentication enabled permits and denies what etcd did.
 
+use std::path::Path;
+
 use boltfs::codec::protobuf::Fields;
 use serde_json::{Value, json};
 
 use super::recovery::{
-    Content, accepts, bucket, crash_back_to, database, recover, snapshot, status,
+    Content, crash_back_to, database_path, read_bucket, read_status, recover, save_backup,
+    try_request,
 };
 use crate::common::mount::boltfs;
 use crate::common::rng::seeded;
@@ -15,18 +18,18 @@ use crate::support::traffic::Random;
 const ROOT: &[&str] = &["--user", "root:pw"];
 const FAST: &[&str] = &["--bcrypt-cost=4"];
 
-fn enable(etcd: &Etcd) {
+fn enable_auth(etcd: &Etcd) {
     etcd.ask(&["user", "add", "root:pw"]);
     etcd.ask(&["user", "grant-role", "root", "root"]);
     etcd.ask(&["auth", "enable"]);
 }
 
-fn key(rng: &mut Rng) -> Value {
+fn random_key(rng: &mut Rng) -> Value {
     text(format!("k{:02}", rng.below(5) * 10))
 }
 
 /// Returns a random change of users and roles, which etcd may refuse.
-fn auth_change(rng: &mut Rng) -> (&'static str, Value) {
+fn random_auth_change(rng: &mut Rng) -> (&'static str, Value) {
     let (user, role) = (*rng.pick(&["u", "v"]), *rng.pick(&["q", "r", "s"]));
     let start = rng.below(4);
     let end = match rng.below(5) {
@@ -73,53 +76,67 @@ fn replay_enforces_the_permissions_of_changing_roles() {
     seeded(2, |_, rng| {
         let dir = TempDir::new("etcd-wal-auth");
         let etcd = Etcd::start_new_with(&dir.join("data"), "one", FAST);
-        let backup = snapshot(&dir, &etcd, "backup.db", &[]);
+        let backup = save_backup(&dir, &etcd, "backup.db", &[]);
         for (user, role) in [("u", "q"), ("v", "r")] {
             etcd.ask(&["user", "add", &format!("{user}:pw")]);
             etcd.ask(&["role", "add", role]);
             etcd.ask(&["user", "grant-role", user, role]);
         }
-        enable(&etcd);
+        enable_auth(&etcd);
         let nobody = Gateway::new(&etcd);
         let root = nobody.log_in("root", "pw").expect("root logs in");
-        let (mut middle, mut outcomes) = (None, [0, 0]);
+        let mut middle = None;
+        let (mut permitted, mut denied) = (0, 0);
         for round in 0..30 {
             for _ in 0..3 {
-                let (path, request) = auth_change(rng);
-                accepts(&root, path, request);
+                let (path, request) = random_auth_change(rng);
+                try_request(&root, path, request);
             }
             let name = *rng.pick(&["u", "u", "v", "v", "root"]);
             let user = nobody.log_in(name, "pw").expect("the user logs in");
             let mut traffic = Random::new(user.clone(), rng).without_reversed_ranges();
             traffic.send(25).unwrap();
-            let put = json!({"key": key(rng), "prev_kv": rng.one_in(2)});
-            outcomes[usize::from(accepts(&user, "kv/put", put))] += 1;
-            let is_added = accepts(&user, "auth/role/add", json!({"name": format!("x{round}")}));
+            let put = json!({"key": random_key(rng), "prev_kv": rng.one_in(2)});
+            if try_request(&user, "kv/put", put) {
+                permitted += 1;
+            } else {
+                denied += 1;
+            }
+            let is_added =
+                try_request(&user, "auth/role/add", json!({"name": format!("x{round}")}));
             assert_eq!(is_added, name == "root");
-            assert!(!accepts(&nobody, "kv/put", json!({"key": key(rng)})));
+            assert!(!try_request(
+                &nobody,
+                "kv/put",
+                json!({"key": random_key(rng)})
+            ));
             if round == 15 {
-                middle = Some(snapshot(&dir, &etcd, "middle.db", ROOT));
+                middle = Some(save_backup(&dir, &etcd, "middle.db", ROOT));
             }
         }
-        assert!(!outcomes.contains(&0), "denied and permitted: {outcomes:?}");
-        assert!(accepts(&root, "kv/put", json!({"key": text("last")})));
-        assert!(accepts(&root, "auth/disable", json!({})));
-        let wanted = snapshot(&dir, &etcd, "wanted.db", &[]);
+        assert!(permitted > 0 && denied > 0, "{permitted}, {denied}");
+        assert!(try_request(&root, "kv/put", json!({"key": text("last")})));
+        assert!(try_request(&root, "auth/disable", json!({})));
+        let expected = save_backup(&dir, &etcd, "wanted.db", &[]);
         let peer = etcd.peer().to_owned();
-        let data = crash_back_to(etcd, &wanted);
+        let data = crash_back_to(etcd, &expected);
 
         for (name, backup) in [("new", backup), ("newer", middle.unwrap())] {
             recover(&backup, &data, &dir.join(name), &[]).expect_success();
-            let found = database(&dir.join(name));
+            let found = database_path(&dir.join(name));
             for name in ["auth", "authRoles", "lease"] {
-                assert_eq!(bucket(&found, name), bucket(&wanted, name), "{name}");
+                assert_eq!(
+                    read_bucket(&found, name),
+                    read_bucket(&expected, name),
+                    "{name}"
+                );
             }
-            let users = [&found, &wanted].map(|file| without_hashes(bucket(file, "authUsers")));
-            assert_eq!(users[0], users[1]);
-            let (found, wanted) = (bucket(&found, "key"), bucket(&wanted, "key"));
+            let users = |file: &Path| without_hashes(read_bucket(file, "authUsers"));
+            assert_eq!(users(&found), users(&expected));
+            let (found, expected) = (read_bucket(&found, "key"), read_bucket(&expected, "key"));
             // A replay leaves compactions to etcd, so it keeps more records.
-            assert_eq!(found.last_key_value(), wanted.last_key_value());
-            assert!(wanted.iter().all(|(key, kv)| found.get(key) == Some(kv)));
+            assert_eq!(found.last_key_value(), expected.last_key_value());
+            assert!(expected.iter().all(|(key, kv)| found.get(key) == Some(kv)));
         }
         let etcd = Etcd::start_existing(&dir.join("new"), "one", &peer);
         etcd.ask(&["auth", "enable"]);
@@ -137,24 +154,35 @@ fn a_lease_needs_permission_for_its_keys() {
     etcd.ask(&["role", "add", "r"]);
     etcd.ask(&["role", "grant-permission", "r", "write", "mine"]);
     etcd.ask(&["user", "grant-role", "u", "r"]);
-    enable(&etcd);
+    enable_auth(&etcd);
     let root = Gateway::new(&etcd).log_in("root", "pw").unwrap();
     let user = Gateway::new(&etcd).log_in("u", "pw").unwrap();
     let put = |key, lease| json!({"key": text(key), "lease": lease});
-    assert!(accepts(&user, "lease/grant", json!({"ID": 1, "TTL": 9000})));
-    assert!(accepts(&root, "kv/put", put("secret", 1)));
-    let backup = snapshot(&dir, &etcd, "backup.db", ROOT);
-    assert!(!accepts(&user, "kv/put", put("mine", 1)));
-    assert!(accepts(&user, "lease/grant", json!({"ID": 2, "TTL": 9000})));
-    assert!(accepts(&user, "kv/put", put("mine", 2)));
-    assert!(accepts(&root, "kv/put", put("other", 2)));
-    assert!(!accepts(&user, "lease/revoke", json!({"ID": 2})));
-    let wanted = snapshot(&dir, &etcd, "wanted.db", ROOT);
+    assert!(try_request(
+        &user,
+        "lease/grant",
+        json!({"ID": 1, "TTL": 9000})
+    ));
+    assert!(try_request(&root, "kv/put", put("secret", 1)));
+    let backup = save_backup(&dir, &etcd, "backup.db", ROOT);
+    assert!(!try_request(&user, "kv/put", put("mine", 1)));
+    assert!(try_request(
+        &user,
+        "lease/grant",
+        json!({"ID": 2, "TTL": 9000})
+    ));
+    assert!(try_request(&user, "kv/put", put("mine", 2)));
+    assert!(try_request(&root, "kv/put", put("other", 2)));
+    assert!(!try_request(&user, "lease/revoke", json!({"ID": 2})));
+    let expected = save_backup(&dir, &etcd, "wanted.db", ROOT);
     let data = crash_back_to(etcd, &backup);
 
     let keys = boltfs().args(&["etcd", "get", "-o", "keys"]).arg(&data);
     assert_eq!(keys.run().expect_success().text(), "mine\nother\nsecret\n");
-    assert_eq!(status(&data)["revision"], status(&wanted)["revision"]);
+    assert_eq!(
+        read_status(&data)["revision"],
+        read_status(&expected)["revision"]
+    );
 }
 
 #[cfg(mounts)]
@@ -164,8 +192,8 @@ fn a_denied_last_write_does_not_block_the_recipe_for_a_lost_password() {
     let etcd = Etcd::start_new_with(&dir.join("data"), "one", FAST);
     etcd.ask(&["put", "a", "1"]);
     etcd.ask(&["user", "add", "u:pw"]);
-    enable(&etcd);
-    let before = snapshot(&dir, &etcd, "before.db", ROOT);
+    enable_auth(&etcd);
+    let before = save_backup(&dir, &etcd, "before.db", ROOT);
     let denied = etcd.ctl(&["--user", "u:pw", "put", "denied", "1"]);
     denied.expect_failure();
     let peer = etcd.peer().to_owned();

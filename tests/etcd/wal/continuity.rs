@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::recovery::{accepts, bucket, crash_back_to, database, recover, snapshot};
+use super::recovery::{
+    crash_back_to, database_path, read_bucket, recover, save_backup, try_request,
+};
 use crate::common::mount::boltfs;
 use crate::common::process::{free_port, wait_until};
 use crate::common::rng::seeded;
@@ -17,18 +19,18 @@ use crate::common::{Etcd, TempDir, etcd};
 use crate::support::gateway::{Gateway, text};
 use crate::support::traffic::Random;
 
-fn puts(etcd: &Etcd, keys: impl IntoIterator<Item = String>) {
+fn put_keys(etcd: &Etcd, keys: impl IntoIterator<Item = String>) {
     let gateway = Gateway::new(etcd);
     for key in keys {
-        assert!(accepts(&gateway, "kv/put", json!({"key": text(key)})));
+        assert!(try_request(&gateway, "kv/put", json!({"key": text(key)})));
     }
 }
 
-fn numbered(prefix: &str, count: usize) -> impl Iterator<Item = String> {
+fn numbered_keys(prefix: &str, count: usize) -> impl Iterator<Item = String> {
     (0..count).map(move |number| format!("{prefix}{number}"))
 }
 
-fn keys(path: &Path) -> String {
+fn list_keys(path: &Path) -> String {
     let keys = boltfs().args(&["etcd", "get", "-o", "keys"]).arg(path);
     keys.run().expect_success().text()
 }
@@ -40,20 +42,23 @@ fn the_wal_of_another_generation_is_refused() {
     let dir = TempDir::new("etcd-wal-generations");
     let heartbeats = |count| vec!["leader".to_owned(); count];
     let first = Etcd::start_new(&dir.join("first"), "one");
-    puts(&first, numbered("a", 10).chain(heartbeats(2)));
-    let backup = snapshot(&dir, &first, "backup.db", &[]);
-    puts(&first, numbered("b", 30));
+    put_keys(&first, numbered_keys("a", 10).chain(heartbeats(2)));
+    let backup = save_backup(&dir, &first, "backup.db", &[]);
+    put_keys(&first, numbered_keys("b", 30));
     let (old, peer) = (first.data.clone(), first.peer().to_owned());
     first.kill();
     let assert_refused = |backup: &Path, data: &Path| {
         // The WAL alone must reveal the mismatch.
-        fs::remove_file(database(data)).unwrap();
+        fs::remove_file(database_path(data)).unwrap();
         let output = recover(backup, data, &dir.join("x"), &[]).expect_failure();
         assert!(output.stderr.contains("does not continue"), "{output}");
         assert!(!dir.join("x").exists());
     };
 
-    let mixed = heartbeats(1).into_iter().chain(numbered("c", 20)).collect();
+    let mixed = heartbeats(1)
+        .into_iter()
+        .chain(numbered_keys("c", 20))
+        .collect();
     let elsewhere = format!("http://127.0.0.1:{}", free_port());
     let generations = [
         ("mixed", &peer, mixed),
@@ -64,8 +69,8 @@ fn the_wal_of_another_generation_is_refused() {
     for (name, peer, writes) in generations {
         etcd::restore(&backup, &dir.join(name), "one", peer);
         let later = Etcd::start_existing(&dir.join(name), "one", peer);
-        puts(&later, writes);
-        snapshot(&dir, &later, &format!("{name}.db"), &[]);
+        put_keys(&later, writes);
+        save_backup(&dir, &later, &format!("{name}.db"), &[]);
         later.kill();
         assert_refused(&backup, &dir.join(name));
     }
@@ -77,18 +82,18 @@ fn the_wal_of_another_generation_is_refused() {
 fn a_backup_from_before_the_first_write_of_a_generation_is_continued() {
     let dir = TempDir::new("etcd-wal-own");
     let first = Etcd::start_new(&dir.join("first"), "one");
-    puts(&first, numbered("a", 1));
-    let backup = snapshot(&dir, &first, "backup.db", &[]);
+    put_keys(&first, numbered_keys("a", 1));
+    let backup = save_backup(&dir, &first, "backup.db", &[]);
     let (data, peer) = (dir.join("data"), first.peer().to_owned());
     first.kill();
     let restore = boltfs().args(&["etcd", "restore"]).arg(&backup).arg(&data);
     restore.run().expect_success();
     let etcd = Etcd::start_existing(&data, "one", &peer);
-    let backup = snapshot(&dir, &etcd, "second.db", &[]);
-    puts(&etcd, numbered("b", 1));
+    let backup = save_backup(&dir, &etcd, "second.db", &[]);
+    put_keys(&etcd, numbered_keys("b", 1));
     etcd.kill();
     recover(&backup, &data, &dir.join("new"), &[]).expect_success();
-    assert_eq!(keys(&dir.join("new")), "a0\nb0\n");
+    assert_eq!(list_keys(&dir.join("new")), "a0\nb0\n");
 }
 
 // Proves K31.
@@ -100,17 +105,18 @@ fn every_backup_is_continued_by_its_own_wal() {
         let mut clients = Random::new(Gateway::new(&etcd), rng);
         let backups = (0..10).map(|number| {
             clients.send(number * 12).expect("etcd answers");
-            snapshot(&dir, &etcd, &format!("{number}.db"), &[])
+            save_backup(&dir, &etcd, &format!("{number}.db"), &[])
         });
         let backups: Vec<_> = backups.collect();
-        puts(&etcd, numbered("last", 1));
-        let wanted = snapshot(&dir, &etcd, "wanted.db", &[]);
-        let data = crash_back_to(etcd, &wanted);
+        put_keys(&etcd, numbered_keys("last", 1));
+        let expected = save_backup(&dir, &etcd, "wanted.db", &[]);
+        let data = crash_back_to(etcd, &expected);
         for backup in backups {
             let new = backup.with_extension("new");
             recover(&backup, &data, &new, &[]).expect_success();
-            let [found, wanted] = [&database(&new), &wanted].map(|file| bucket(file, "key"));
-            assert_eq!(found.last_key_value(), wanted.last_key_value());
+            let found = read_bucket(&database_path(&new), "key");
+            let expected = read_bucket(&expected, "key");
+            assert_eq!(found.last_key_value(), expected.last_key_value());
         }
     });
 }
@@ -123,15 +129,15 @@ fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
     // The leader must outlast the loss of its follower, to append an entry without a quorum.
     let patient = ["--heartbeat-interval=100", "--election-timeout=5000"];
     let first = Etcd::start_new_with(&dir.join("one"), "one", &patient);
-    puts(&first, numbered("a", 1));
-    let backup = snapshot(&dir, &first, "backup.db", &[]);
+    put_keys(&first, numbered_keys("a", 1));
+    let backup = save_backup(&dir, &first, "backup.db", &[]);
     let peer = format!("http://127.0.0.1:{}", free_port());
     first.ask(&["member", "add", "two", "--peer-urls", &peer]);
     let cluster = format!("--initial-cluster=one={},two={peer}", first.peer());
     let options = [["--initial-cluster-state=existing", &cluster], patient].concat();
     let second = Etcd::start_existing_with(&dir.join("two"), "two", &peer, &options);
-    puts(&second, numbered("b", 1));
-    let last = snapshot(&dir, &second, "last.db", &[]);
+    put_keys(&second, numbered_keys("b", 1));
+    let last = save_backup(&dir, &second, "last.db", &[]);
     let follower = crash_back_to(second, &last);
     let gateway = Gateway::new(&first);
     let lost = thread::spawn(move || gateway.call("kv/put", &json!({"key": text("uncommitted")})));
@@ -151,7 +157,7 @@ fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
     let recovered = |data: &Path, name: &str, options: &[&str]| {
         let options = [&["--name", "one"], options].concat();
         let output = recover(&backup, data, &dir.join(name), &options).expect_success();
-        (keys(&dir.join(name)), output.stderr)
+        (list_keys(&dir.join(name)), output.stderr)
     };
     assert_eq!(recovered(&follower, "x", &[]).0, "a0\nb0\n");
     let (found, output) = recovered(&leader, "y", &[]);

@@ -15,7 +15,7 @@ use super::history::clients::Words;
 use crate::common::Rng;
 use crate::common::rng::seeded;
 
-fn words(rng: &mut Rng) -> Words {
+fn random_words(rng: &mut Rng) -> Words {
     let mut words = Words::new();
     words.random_values = *rng.pick(&[4, 30, 1000]);
     words
@@ -26,7 +26,7 @@ fn words(rng: &mut Rng) -> Words {
 fn an_exact_rebuild_equals_the_replay() {
     let (mut damaged, mut exact) = (0, 0);
     seeded(150, |_, rng| {
-        let words = words(rng);
+        let words = random_words(rng);
         let member = Member::random(&words, rng);
         for _ in 0..8 {
             let mut segment = member.wal_from(member.random_start(rng));
@@ -64,7 +64,7 @@ fn an_exact_rebuild_equals_the_replay() {
 fn a_changed_value_is_found_and_an_intact_one_is_not_reported() {
     let (mut changed, mut found) = (0, 0);
     seeded(100, |_, rng| {
-        let words = words(rng);
+        let words = random_words(rng);
         let member = Member::random(&words, rng);
         for _ in 0..8 {
             let first = member.random_start(rng);
@@ -98,7 +98,7 @@ fn a_changed_value_is_found_and_an_intact_one_is_not_reported() {
 fn a_state_without_doubtful_keys_is_one_that_the_member_had() {
     let (mut cuts, mut with_base) = (0, 0);
     seeded(150, |_, rng| {
-        let words = words(rng);
+        let words = random_words(rng);
         let member = Member::random(&words, rng);
         let database_at = |entry, revision| member.database_at(ReplayLimit { entry, revision });
         for _ in 0..8 {

@@ -13,7 +13,7 @@ use crate::common::{Etcd, Mount, Rng, TempDir};
 use crate::support::add_second_member;
 use crate::support::data_dirs::{RARE_COMMITS, copy_directory};
 use crate::support::gateway::Gateway;
-use crate::support::keys::{Keys, served, served_keys, served_revision};
+use crate::support::keys::{Keys, served_keys, served_revision, served_state};
 use crate::support::traffic::Random;
 
 /// Kills an etcd whose database lacks the last writes. Returns its data directory, its peer URL and
@@ -25,9 +25,9 @@ fn killed_etcd(dir: &TempDir, rng: &mut Rng) -> (PathBuf, String, Keys) {
     etcd.ask(&["put", "/registry/a/wrong", "1"]);
     etcd.ask(&["put", "/registry/a/right", "2"]);
     let keys = served_keys(&etcd);
-    let found = (etcd.data.clone(), etcd.peer().to_owned(), keys);
+    let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
     etcd.kill();
-    found
+    (data, peer, keys)
 }
 
 fn backups(data: &Path) -> Vec<PathBuf> {
@@ -59,7 +59,7 @@ fn etcd_serves_the_edits_of_a_mounted_data_directory() {
 
         let etcd = Etcd::start_existing(&data, "one", &peer);
         keys.remove(&b"/registry/a/wrong"[..]);
-        let (found, revision) = served(&etcd);
+        let (found, revision) = served_state(&etcd);
         assert!(found.keys().eq(keys.keys()));
         assert_eq!(found[&b"/registry/a/right"[..]].value, b"4");
         etcd.ask(&["put", "/registry/a/new", "5"]);
@@ -77,7 +77,8 @@ fn etcd_serves_the_edits_of_a_mounted_data_directory() {
 // Proves K204.
 #[test]
 fn commands_without_a_mount_accept_a_data_directory() {
-    let (dir, mut rng) = (TempDir::new("etcd-wal-commands"), Rng::new(3));
+    let dir = TempDir::new("etcd-wal-commands");
+    let mut rng = Rng::new(3);
     let (data, peer, keys) = killed_etcd(&dir, &mut rng);
     let before = dir.join("before");
     copy_directory(&data, &before);
@@ -191,7 +192,7 @@ fn a_missing_or_damaged_wal_is_not_ignored() {
     bytes[last.unwrap()] ^= 0xff;
     fs::write(&file, bytes).unwrap();
     remove().expect_success();
-    let (keys, revision) = served(&Etcd::start_existing(&data, "one", &peer));
+    let (keys, revision) = served_state(&Etcd::start_existing(&data, "one", &peer));
     assert!(revision > 1_000_000_000, "{revision}");
     assert!(!keys.contains_key(&b"/a"[..]));
 }

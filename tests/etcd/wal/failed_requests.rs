@@ -11,21 +11,23 @@ use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use serde_json::{Value, json};
 
-use super::recovery::{accepts, bucket, crash_back_to, database, recover, snapshot, status};
+use super::recovery::{
+    crash_back_to, database_path, read_bucket, read_status, recover, save_backup, try_request,
+};
 use crate::common::mount::boltfs;
 use crate::common::process::{free_port, wait_until};
 use crate::common::{Etcd, TempDir};
 use crate::support::gateway::{Gateway, text};
 use crate::support::keys::open;
 
-fn put(key: &str) -> Value {
+fn put_operation(key: &str) -> Value {
     json!({"request_put": {"key": text(key)}})
 }
 
 /// A transaction that puts a key and reads at a revision.
-fn reading(revision: i64) -> Value {
+fn txn_reading_at(revision: i64) -> Value {
     let read = json!({"request_range": {"key": text("k"), "revision": revision}});
-    json!({"success": [read, put(&format!("read {revision}"))]})
+    json!({"success": [read, put_operation(&format!("read {revision}"))]})
 }
 
 // Proves K30, K212.
@@ -38,16 +40,17 @@ fn a_transaction_that_reads_an_unavailable_revision_writes_nothing() {
         etcd.ask(&["put", "k", "v"]);
     }
     etcd.ask(&["compact", "--physical", "4"]);
-    let backup = snapshot(&dir, &etcd, "backup.db", &[]);
-    let outcomes = [2, 99, 4].map(|revision| accepts(&gateway, "kv/txn", reading(revision)));
+    let backup = save_backup(&dir, &etcd, "backup.db", &[]);
+    let outcomes =
+        [2, 99, 4].map(|revision| try_request(&gateway, "kv/txn", txn_reading_at(revision)));
     assert_eq!(outcomes, [false, false, true]);
-    let wanted = snapshot(&dir, &etcd, "wanted.db", &[]);
+    let expected = save_backup(&dir, &etcd, "wanted.db", &[]);
     let data = crash_back_to(etcd, &backup);
 
     let output = recover(&backup, &data, &dir.join("new"), &[]).expect_success();
     assert!(output.stderr.contains("because of a read"), "{output}");
-    let found = database(&dir.join("new"));
-    assert_eq!(bucket(&found, "key"), bucket(&wanted, "key"));
+    let found = database_path(&dir.join("new"));
+    assert_eq!(read_bucket(&found, "key"), read_bucket(&expected, "key"));
 }
 
 /// After a restart, etcd up to 3.6 applies the transaction that it has refused before.
@@ -57,17 +60,21 @@ fn the_database_next_to_the_wal_decides_whether_a_restart_applied_a_request() {
     let dir = TempDir::new("etcd-wal-refused-restart");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "k", "v"]);
-    let backup = snapshot(&dir, &etcd, "backup.db", &[]);
-    assert!(!accepts(&Gateway::new(&etcd), "kv/txn", reading(99)));
+    let backup = save_backup(&dir, &etcd, "backup.db", &[]);
+    assert!(!try_request(
+        &Gateway::new(&etcd),
+        "kv/txn",
+        txn_reading_at(99)
+    ));
     let peer = etcd.peer().to_owned();
     let etcd = Etcd::start_existing(&crash_back_to(etcd, &backup), "one", &peer);
     etcd.ask(&["put", "later", "v"]);
-    let wanted = snapshot(&dir, &etcd, "wanted.db", &[]);
-    let data = crash_back_to(etcd, &wanted);
+    let expected = save_backup(&dir, &etcd, "wanted.db", &[]);
+    let data = crash_back_to(etcd, &expected);
 
     recover(&backup, &data, &dir.join("new"), &[]).expect_success();
-    let found = database(&dir.join("new"));
-    assert_eq!(bucket(&found, "key"), bucket(&wanted, "key"));
+    let found = database_path(&dir.join("new"));
+    assert_eq!(read_bucket(&found, "key"), read_bucket(&expected, "key"));
 }
 
 // Proves K212.
@@ -77,27 +84,39 @@ fn a_nested_put_without_space_is_not_guessed() {
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     let gateway = Gateway::new(&etcd);
     etcd.ask(&["put", "k", "v"]);
-    let backup = snapshot(&dir, &etcd, "backup.db", &[]);
+    let backup = save_backup(&dir, &etcd, "backup.db", &[]);
     let alarm = |action| json!({"action": action, "memberID": 1, "alarm": "NOSPACE"});
-    assert!(accepts(&gateway, "maintenance/alarm", alarm("ACTIVATE")));
-    assert!(!accepts(&gateway, "kv/txn", json!({"success": [put("a")]})));
-    let nested = json!({"success": [{"request_txn": {"success": [put("nested")]}}]});
-    accepts(&gateway, "kv/txn", nested);
-    assert!(accepts(&gateway, "maintenance/alarm", alarm("DEACTIVATE")));
+    assert!(try_request(
+        &gateway,
+        "maintenance/alarm",
+        alarm("ACTIVATE")
+    ));
+    assert!(!try_request(
+        &gateway,
+        "kv/txn",
+        json!({"success": [put_operation("a")]})
+    ));
+    let nested = json!({"success": [{"request_txn": {"success": [put_operation("nested")]}}]});
+    try_request(&gateway, "kv/txn", nested);
+    assert!(try_request(
+        &gateway,
+        "maintenance/alarm",
+        alarm("DEACTIVATE")
+    ));
     etcd.ask(&["put", "later", "v"]);
-    let wanted = snapshot(&dir, &etcd, "wanted.db", &[]);
-    let data = crash_back_to(etcd, &wanted);
-    let keys = |name| bucket(&database(&dir.join(name)), "key");
+    let expected = save_backup(&dir, &etcd, "wanted.db", &[]);
+    let data = crash_back_to(etcd, &expected);
+    let keys = |name| read_bucket(&database_path(&dir.join(name)), "key");
 
     recover(&backup, &data, &dir.join("new"), &[]).expect_success();
-    assert_eq!(keys("new"), bucket(&wanted, "key"));
+    assert_eq!(keys("new"), read_bucket(&expected, "key"));
 
     // Without that database only 3.4 is certain: all its releases apply the put.
-    fs::copy(&backup, database(&data)).unwrap();
+    fs::copy(&backup, database_path(&data)).unwrap();
     let output = recover(&backup, &data, &dir.join("newer"), &[]);
     if Cluster::read(&open(&backup)).cluster_version.unwrap() == "3.4.0" {
         output.expect_success();
-        assert_eq!(keys("newer"), bucket(&wanted, "key"));
+        assert_eq!(keys("newer"), read_bucket(&expected, "key"));
     } else {
         let output = output.expect_failure().stderr;
         assert!(output.contains("--revision 2"), "{output}");
@@ -112,7 +131,7 @@ fn membership_changes_are_validated() {
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     let gateway = Gateway::new(&etcd);
     etcd.ask(&["put", "k", "v"]);
-    let backup = snapshot(&dir, &etcd, "backup.db", &[]);
+    let backup = save_backup(&dir, &etcd, "backup.db", &[]);
     let urls = [(); 3].map(|()| format!("http://127.0.0.1:{}", free_port()));
     let add = |url: &str| {
         let request = json!({"peerURLs": [url], "isLearner": true});
@@ -122,19 +141,25 @@ fn membership_changes_are_validated() {
     let added = add(&urls[0]).expect("the first learner is added");
     assert!(add(&urls[1]).is_none());
     let update = json!({"ID": added["header"]["member_id"], "peerURLs": [urls[0]]});
-    assert!(!accepts(&gateway, "cluster/member/update", update));
+    assert!(!try_request(&gateway, "cluster/member/update", update));
     let remove = json!({"ID": added["member"]["ID"]});
-    assert!(accepts(&gateway, "cluster/member/remove", remove));
+    assert!(try_request(&gateway, "cluster/member/remove", remove));
     assert!(add(&urls[2]).is_some());
-    let wanted = snapshot(&dir, &etcd, "wanted.db", &[]);
+    let expected = save_backup(&dir, &etcd, "wanted.db", &[]);
 
     let data = crash_back_to(etcd, &backup);
-    assert_eq!(status(&data)["members"], status(&wanted)["members"]);
+    assert_eq!(
+        read_status(&data)["members"],
+        read_status(&expected)["members"]
+    );
     // The database of 3.4 holds membership changes from after its consistent_index.
-    let mut bytes = fs::read(&wanted).unwrap();
+    let mut bytes = fs::read(&expected).unwrap();
     bytes.truncate(bytes.len() / 512 * 512);
-    fs::write(database(&data), bytes).unwrap();
-    assert_eq!(status(&data)["members"], status(&wanted)["members"]);
+    fs::write(database_path(&data), bytes).unwrap();
+    assert_eq!(
+        read_status(&data)["members"],
+        read_status(&expected)["members"]
+    );
 }
 
 // Proves K213.
@@ -143,20 +168,18 @@ fn the_members_from_before_a_restore_are_not_counted() {
     let dir = TempDir::new("etcd-wal-former-members");
     let etcd = Etcd::start_new(&dir.join("data"), "former");
     etcd.ask(&["put", "k", "v"]);
-    let backup = snapshot(&dir, &etcd, "backup.db", &[]);
-    let (data, peer) = (
-        dir.join("second"),
-        format!("http://127.0.0.1:{}", free_port()),
-    );
+    let backup = save_backup(&dir, &etcd, "backup.db", &[]);
+    let data = dir.join("second");
+    let peer = format!("http://127.0.0.1:{}", free_port());
     crate::common::etcd::restore(&backup, &data, "one", &peer);
     let etcd = Etcd::start_existing_with(&data, "one", &peer, &["--snapshot-count=3"]);
     for _ in 0..8 {
         etcd.ask(&["put", "k", "w"]);
     }
-    let last = snapshot(&dir, &etcd, "last.db", &[]);
+    let last = save_backup(&dir, &etcd, "last.db", &[]);
     crash_back_to(etcd, &last);
     let names = || {
-        let members = status(&data)["members"].take();
+        let members = read_status(&data)["members"].take();
         let members = members.as_array().expect("a list").iter();
         members
             .map(|member| member["name"].clone())
@@ -164,7 +187,7 @@ fn the_members_from_before_a_restore_are_not_counted() {
     };
     assert_eq!(names(), ["one"]);
     // Once the first entries are purged, the .snap file has the members.
-    super::history::begin_later(&data, 4);
+    super::history::purge_wal_before(&data, 4);
     assert_eq!(names(), ["one"]);
     let restore = boltfs().args(&["etcd", "restore"]).arg(&data);
     restore.arg(dir.join("third")).run().expect_success();
@@ -176,9 +199,9 @@ fn lease_checkpoints_are_kept() {
     let dir = TempDir::new("etcd-wal-checkpoint");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     let grant = json!({"ID": 7, "TTL": 9000});
-    assert!(accepts(&Gateway::new(&etcd), "lease/grant", grant));
+    assert!(try_request(&Gateway::new(&etcd), "lease/grant", grant));
     etcd.ask(&["put", "k", "v"]);
-    let backup = snapshot(&dir, &etcd, "backup.db", &[]);
+    let backup = save_backup(&dir, &etcd, "backup.db", &[]);
     let peer = etcd.peer().to_owned();
     let data = crash_back_to(etcd, &backup);
     // etcd writes a checkpoint every five minutes, and no flag shortens that.
@@ -200,7 +223,7 @@ fn lease_checkpoints_are_kept() {
 }
 
 /// Returns a protobuf message with these numbers in the fields 1, 2 and so on.
-fn numbers(numbers: &[u64]) -> Vec<u8> {
+fn encode_numbers(numbers: &[u64]) -> Vec<u8> {
     let mut message = Vec::new();
     for (field, &number) in (1..).zip(numbers) {
         put_number(&mut message, field, number);
@@ -213,8 +236,8 @@ fn append_checkpoint(data: &Path, lease: u64, remaining: u64) {
     let file = data.join("member/wal/0000000000000000-0000000000000000.wal");
     let bytes = &fs::read(&file).unwrap()[..];
     let wal = Wal::read(vec![Segment { name: "", bytes }]);
-    let (mut checkpoints, mut request) = (Vec::new(), numbers(&[1]));
-    put_bytes(&mut checkpoints, 1, &numbers(&[lease, remaining]));
+    let (mut checkpoints, mut request) = (Vec::new(), encode_numbers(&[1]));
+    put_bytes(&mut checkpoints, 1, &encode_numbers(&[lease, remaining]));
     put_bytes(&mut request, 11, &checkpoints);
     let last = RaftEntry {
         index: wal.range().unwrap().last + 1,
@@ -222,19 +245,19 @@ fn append_checkpoint(data: &Path, lease: u64, remaining: u64) {
         content: EntryData::Request(&request),
     };
     let mut writer = WalWriter::after(0);
-    let metadata = numbers(&[wal.metadata.member, wal.metadata.cluster]);
+    let metadata = encode_numbers(&[wal.metadata.member, wal.metadata.cluster]);
     writer.record(RecordType::Metadata, &metadata);
-    writer.record(RecordType::Snapshot, &numbers(&[0, 0]));
+    writer.record(RecordType::Snapshot, &encode_numbers(&[0, 0]));
     for entry in wal.after(0).chain([last]) {
         let (kind, data) = match entry.content {
             EntryData::Request(data) => (0, data),
             EntryData::ConfChange(data) => (1, data),
         };
-        let mut record = numbers(&[kind, entry.term, entry.index]);
+        let mut record = encode_numbers(&[kind, entry.term, entry.index]);
         put_bytes(&mut record, 4, data);
         writer.record(RecordType::Entry, &record);
     }
-    let state = numbers(&[last.term, wal.hard_state.vote, last.index]);
+    let state = encode_numbers(&[last.term, wal.hard_state.vote, last.index]);
     writer.record(RecordType::HardState, &state);
     fs::write(file, writer.into_bytes()).unwrap();
 }

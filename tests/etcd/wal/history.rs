@@ -85,7 +85,7 @@ fn read_history(file: &Path) -> History {
 
 /// Replaces the WAL of a data directory with one that begins at entry `first`, as if etcd had
 /// purged its old segments.
-pub fn begin_later(data: &Path, first: u64) {
+pub fn purge_wal_before(data: &Path, first: u64) {
     let wal = data.join("member/wal");
     let mut files: Vec<_> = fs::read_dir(&wal)
         .unwrap()

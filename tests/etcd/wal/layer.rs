@@ -30,9 +30,9 @@ fn killed_etcd(dir: &TempDir) -> (PathBuf, String) {
     for name in ["a", "b"] {
         etcd.ask(&["put", &format!("/small/{name}"), name]);
     }
-    let found = (etcd.data.clone(), etcd.peer().to_owned());
+    let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
     etcd.kill();
-    found
+    (data, peer)
 }
 
 /// Returns the allocated size of the unlinked files that the mount's processes have open.
@@ -89,10 +89,10 @@ fn backups_and_outputs_include_the_replayed_writes() {
     mount.umount();
     let edit = boltfs().arg("rm").arg(&backup).arg(".etcd/small/b");
     edit.arg("--output").arg(&output).run().expect_success();
-    for (file, wanted) in [(&data, "abc"), (&backup, "ab"), (&output, "a")] {
+    for (file, expected) in [(&data, "abc"), (&backup, "ab"), (&output, "a")] {
         boltfs().arg("check").arg(file).run().expect_success();
         let mount = Mount::new(file, &["-r"]);
-        assert_eq!(mount.sh("cat .etcd/small/*"), wanted);
+        assert_eq!(mount.sh("cat .etcd/small/*"), expected);
         assert_eq!(
             mount.sh("cat .etcd/large/* | wc -c").trim(),
             (LARGE_LEN * LARGE_COUNT).to_string()

@@ -4,13 +4,13 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::history::{History, Watch, begin_later};
+use super::history::{History, Watch, purge_wal_before};
 use crate::common::mount::boltfs;
 use crate::common::rng::seeded;
 use crate::common::{Etcd, TempDir};
 use crate::support::data_dirs::copy_directory;
 use crate::support::gateway::Gateway;
-use crate::support::keys::{served, served_revision};
+use crate::support::keys::{served_revision, served_state};
 use crate::support::traffic::{Confirmed, Writers};
 
 /// Deletes a key, and compacts at that revision, which makes etcd 3.4 drop the tombstone.
@@ -36,7 +36,7 @@ fn log_lists_every_write_across_compactions() {
         let gateway = Gateway::new(&etcd);
         let writers = Writers::start(&gateway, 3, seed);
         gateway.wait_for_revision(500);
-        let (old, middle) = served(&etcd);
+        let (old, middle) = served_state(&etcd);
         gateway.wait_for_revision(middle + 500);
         let last = compact_at_a_deletion(&etcd);
         let compacted = last.revision;
@@ -87,10 +87,10 @@ fn log_lists_every_write_across_compactions() {
             keys.stderr.contains("is compacted in the database"),
             "{keys}"
         );
-        let wanted = old
+        let expected = old
             .keys()
             .map(|key| String::from_utf8(key.clone()).unwrap());
-        assert!(keys.text().lines().eq(wanted), "{keys}");
+        assert!(keys.text().lines().eq(expected), "{keys}");
     });
 }
 
@@ -132,7 +132,7 @@ fn log_lists_correct_revisions_wherever_the_wal_begins() {
         for first in [60, 400, 900] {
             let copy = dir.join(&format!("from-{first}"));
             copy_directory(&data, &copy);
-            begin_later(&copy, first);
+            purge_wal_before(&copy, first);
             let log = boltfs().args(&["etcd", "log", "--json"]).arg(&copy).run();
             let mut listed = History::new();
             let (mut uncertain, mut last_uncertain) = (0, None);
@@ -267,7 +267,7 @@ fn only_a_lease_that_is_older_than_the_wal_can_hide_keys() {
     etcd.ask(&["compact", "--physical", "8"]);
     let data = etcd.data.clone();
     etcd.kill();
-    begin_later(&data, last_old + 1);
+    purge_wal_before(&data, last_old + 1);
     let warns = |revision: &str| {
         let get = boltfs().args(&["etcd", "get", "--revision", revision]);
         let got = get.arg(&data).arg("/a").run().expect_success();

@@ -10,7 +10,7 @@ use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use boltfs::etcd::wal::replay::{ReplayLimit, replay};
 
-use super::recovery::snapshot;
+use super::recovery::save_backup;
 use crate::common::rng::seeded;
 use crate::common::{Etcd, Rng, TempDir};
 use crate::support::keys::open;
@@ -21,20 +21,20 @@ const REQUESTS: &[u32] = &[
 ];
 const TEXTS: &[&str] = &["", "\0", "a", "root", "{}", r#"{"peerURLs":["a"]}"#];
 
-fn message(rng: &mut Rng, depth: usize) -> Vec<u8> {
+fn random_message(rng: &mut Rng, depth: usize) -> Vec<u8> {
     let mut message = Vec::new();
     for _ in 0..rng.below(4) {
         let field = rng.range(1, 5) as u32;
         match rng.below(4) {
             0 => put_number(&mut message, field, *rng.pick(&[0, 1, 2, 3, u64::MAX])),
-            1 if depth > 0 => put_bytes(&mut message, field, &self::message(rng, depth - 1)),
+            1 if depth > 0 => put_bytes(&mut message, field, &self::random_message(rng, depth - 1)),
             _ => put_bytes(&mut message, field, rng.pick(TEXTS).as_bytes()),
         }
     }
     message
 }
 
-fn entry(rng: &mut Rng, index: u64) -> Vec<u8> {
+fn random_entry(rng: &mut Rng, index: u64) -> Vec<u8> {
     let (mut entry, mut data) = (Vec::new(), Vec::new());
     if rng.one_in(5) {
         put_number(&mut entry, 1, 1);
@@ -46,7 +46,7 @@ fn entry(rng: &mut Rng, index: u64) -> Vec<u8> {
         put_bytes(&mut header, 2, rng.pick(TEXTS).as_bytes());
         put_number(&mut header, 3, *rng.pick(&[0, u64::MAX]));
         put_bytes(&mut data, 100, &header);
-        put_bytes(&mut data, *rng.pick(REQUESTS), &message(rng, 3));
+        put_bytes(&mut data, *rng.pick(REQUESTS), &random_message(rng, 3));
     }
     put_number(&mut entry, 2, 2);
     put_number(&mut entry, 3, index);
@@ -61,7 +61,7 @@ fn arbitrary_entries_are_applied_refused_or_reported() {
     etcd.ask(&["put", "a", "root"]);
     etcd.ask(&["user", "add", "root:pw"]);
     etcd.ask(&["auth", "enable"]);
-    let base = open(&snapshot(&dir, &etcd, "db", &["--user", "root:pw"]));
+    let base = open(&save_backup(&dir, &etcd, "db", &["--user", "root:pw"]));
     let (index, cluster) = (Index::latest(&base).unwrap(), Cluster::read(&base));
     let applied = cluster.consistent_index.unwrap();
     let mut completed = 0;
@@ -71,9 +71,9 @@ fn arbitrary_entries_are_applied_refused_or_reported() {
         put_number(&mut metadata, 1, cluster.members[0].id);
         writer.record(RecordType::Metadata, &metadata);
         for index in rng.range(1, 3) as u64..applied + 6 {
-            writer.record(RecordType::Entry, &entry(rng, index));
+            writer.record(RecordType::Entry, &random_entry(rng, index));
         }
-        let (bytes, snap_file) = (&writer.into_bytes()[..], message(rng, 3));
+        let (bytes, snap_file) = (&writer.into_bytes()[..], random_message(rng, 3));
         let mut wal = Wal::read(vec![Segment { name: "", bytes }]);
         wal.snap_file = Some(&snap_file);
         let _ = continuity::check(&base, &index, &wal);

@@ -17,7 +17,7 @@ use crate::support::keys::open;
 /// The keys and values of a bucket.
 pub type Content = BTreeMap<Vec<u8>, Vec<u8>>;
 
-pub fn bucket(file: &Path, name: &str) -> Content {
+pub fn read_bucket(file: &Path, name: &str) -> Content {
     let snapshot = open(file);
     let bucket = boltfs::etcd::buckets::bucket(&snapshot, name.as_bytes());
     let bucket = bucket.expect("an intact root bucket").expect("a bucket");
@@ -30,7 +30,7 @@ pub fn bucket(file: &Path, name: &str) -> Content {
 }
 
 /// Saves a snapshot as `name`, once it records the cluster version. `options` are etcdctl's.
-pub fn snapshot(dir: &TempDir, etcd: &Etcd, name: &str, options: &[&str]) -> PathBuf {
+pub fn save_backup(dir: &TempDir, etcd: &Etcd, name: &str, options: &[&str]) -> PathBuf {
     let file = dir.join(name);
     let save = [options, &["snapshot", "save", file.to_str().unwrap()]].concat();
     wait_until("etcd has a version", Duration::from_secs(60), || {
@@ -42,7 +42,7 @@ pub fn snapshot(dir: &TempDir, etcd: &Etcd, name: &str, options: &[&str]) -> Pat
 }
 
 /// Sends a request, and returns true if etcd accepts it.
-pub fn accepts(gateway: &Gateway, path: &str, request: Value) -> bool {
+pub fn try_request(gateway: &Gateway, path: &str, request: Value) -> bool {
     let answer = gateway.call(path, &request);
     answer.expect("etcd answers").is_some()
 }
@@ -54,7 +54,7 @@ pub fn recover(backup: &Path, data: &Path, new: &Path, options: &[&str]) -> Outp
     restore.args(options).run()
 }
 
-pub fn database(data: &Path) -> PathBuf {
+pub fn database_path(data: &Path) -> PathBuf {
     data.join("member/snap/db")
 }
 
@@ -65,12 +65,12 @@ pub fn crash_back_to(etcd: Etcd, earlier: &Path) -> PathBuf {
     etcd.kill();
     let mut bytes = fs::read(earlier).unwrap();
     bytes.truncate(bytes.len() / 512 * 512); // without the hash of a snapshot
-    fs::write(database(&data), bytes).unwrap();
+    fs::write(database_path(&data), bytes).unwrap();
     data
 }
 
 /// Returns the output of `boltfs etcd status --json`.
-pub fn status(path: &Path) -> Value {
+pub fn read_status(path: &Path) -> Value {
     let status = boltfs().args(&["etcd", "status", "--json"]).arg(path).run();
     serde_json::from_str(&status.expect_success().text()).expect("valid JSON")
 }

@@ -49,7 +49,7 @@ fn kill_and_compare(dir: &TempDir, etcd: Etcd) -> ClusterState {
     etcd.kill();
     let copy = dir.join("copy");
     copy_directory(&data, &copy);
-    let wanted = {
+    let expected = {
         let etcd = Etcd::start_existing(&copy, "one", &peer);
         ClusterState::of(&etcd)
     };
@@ -63,6 +63,6 @@ fn kill_and_compare(dir: &TempDir, etcd: Etcd) -> ClusterState {
         .run()
         .expect_success();
     let found = ClusterState::of(&Etcd::start_existing(&restored, "one", &peer));
-    assert_eq!(found, wanted);
+    assert_eq!(found, expected);
     found
 }

@@ -14,7 +14,9 @@ use crate::common::{Etcd, Rng, TempDir};
 use crate::support::add_second_member;
 use crate::support::cluster_state::ClusterState;
 use crate::support::data_dirs::copy_directory;
-use crate::support::keys::{change, save, served, served_keys, served_revision};
+use crate::support::keys::{
+    save_snapshot, send_random_changes, served_keys, served_revision, served_state,
+};
 
 fn restore(arguments: &[&str], source: &Path, directory: &Path) -> Output {
     let restore = boltfs()
@@ -27,17 +29,18 @@ fn restore(arguments: &[&str], source: &Path, directory: &Path) -> Output {
 // Proves K20, K269.
 #[test]
 fn a_snapshot_becomes_a_cluster_that_others_can_join() {
-    let (dir, mut rng) = (TempDir::new("etcd-restore"), Rng::new(5));
+    let dir = TempDir::new("etcd-restore");
+    let mut rng = Rng::new(5);
     let file = dir.join("snapshot.db");
     let (keys, revision, peer) = {
         let etcd = Etcd::start_new(&dir.join("data"), "one");
-        change(&etcd, &mut rng, 40);
-        save(&etcd, &file);
-        let (keys, revision) = served(&etcd);
+        send_random_changes(&etcd, &mut rng, 40);
+        save_snapshot(&etcd, &file);
+        let (keys, revision) = served_state(&etcd);
         (keys, revision, etcd.peer().to_owned())
     };
     let data = dir.join("new");
-    let report = restore(&[], &file, &data).expect_success().stderr.clone();
+    let report = restore(&[], &file, &data).expect_success().stderr;
     assert!(
         report.contains(&format!("data directory of one ({peer}), the only member")),
         "{report}"
@@ -54,7 +57,7 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
     assert_eq!(mode("member/snap/db"), 0o600);
 
     let etcd = Etcd::start_existing_with(&data, "one", &peer, &DEFAULT_ELECTION);
-    let (found, raised) = served(&etcd);
+    let (found, raised) = served_state(&etcd);
     assert_eq!(found, keys);
     assert!(raised > revision + 1_000_000, "{raised}");
     // A client that asks for an old revision gets a compaction error.
@@ -75,11 +78,12 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
 // Proves K20, K206.
 #[test]
 fn several_members_start_from_one_snapshot() {
-    let (dir, mut rng) = (TempDir::new("etcd-restore-three"), Rng::new(6));
+    let dir = TempDir::new("etcd-restore-three");
+    let mut rng = Rng::new(6);
     let file = dir.join("snapshot.db");
     let etcd = Etcd::start_new(&dir.join("data"), "old");
-    change(&etcd, &mut rng, 20);
-    save(&etcd, &file);
+    send_random_changes(&etcd, &mut rng, 20);
+    save_snapshot(&etcd, &file);
     let keys = served_keys(&etcd);
     drop(etcd);
     let members = ["a", "b"].map(|name| (name, format!("http://127.0.0.1:{}", free_port())));
@@ -130,10 +134,10 @@ fn assert_a_killed_member_shows_the_committed_writes(first: Etcd, second: Etcd) 
         .arg(&data)
         .run();
     let shown = shown.expect_success().text();
-    let wanted = keys
+    let expected = keys
         .keys()
         .map(|key| String::from_utf8_lossy(key).into_owned());
-    assert!(shown.lines().eq(wanted), "{shown}");
+    assert!(shown.lines().eq(expected), "{shown}");
     let status = boltfs()
         .args(&["etcd", "status", "--json"])
         .arg(&data)
@@ -158,7 +162,7 @@ fn restore_keeps_the_old_member_and_refuses_a_running_etcd() {
     let file = dir.join("snapshot.db");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "a", "1"]);
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     let data = etcd.data.clone();
     let refused = restore(&[], &file, &data);
     let refused = refused.expect_failure().stderr;
@@ -207,13 +211,14 @@ fn restore_keeps_the_old_member_and_refuses_a_running_etcd() {
 // Proves K31.
 #[test]
 fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
-    let (dir, mut rng) = (TempDir::new("etcd-restore-until"), Rng::new(8));
+    let dir = TempDir::new("etcd-restore-until");
+    let mut rng = Rng::new(8);
     let file = dir.join("yesterday.db");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
-    change(&etcd, &mut rng, 30);
-    save(&etcd, &file);
-    change(&etcd, &mut rng, 30);
-    let (keys, revision) = served(&etcd);
+    send_random_changes(&etcd, &mut rng, 30);
+    save_snapshot(&etcd, &file);
+    send_random_changes(&etcd, &mut rng, 30);
+    let (keys, revision) = served_state(&etcd);
     etcd.ask(&["del", "", "--from-key"]);
     let last = served_revision(&etcd);
     etcd.ask(&["compact", &last.to_string()]);
@@ -223,9 +228,9 @@ fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
     let wal = data.to_str().expect("a UTF-8 path");
     let until =
         |revision: i64| ["--wal", wal, "--revision", &revision.to_string()].map(str::to_owned);
-    let refused = until(last + 1);
+    let options = until(last + 1);
     let refused = restore(
-        &refused.each_ref().map(String::as_str),
+        &options.each_ref().map(String::as_str),
         &file,
         &dir.join("x"),
     );
@@ -248,11 +253,12 @@ fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
 // Proves K271.
 #[test]
 fn a_kill_leaves_the_old_directory_or_the_restored_one() {
-    let (dir, mut rng) = (TempDir::new("etcd-restore-kill"), Rng::new(9));
+    let dir = TempDir::new("etcd-restore-kill");
+    let mut rng = Rng::new(9);
     let file = dir.join("snapshot.db");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "a", "1"]);
-    save(&etcd, &file);
+    save_snapshot(&etcd, &file);
     etcd.ask(&["put", "b", "1"]);
     let data = etcd.data.clone();
     etcd.kill();

@@ -33,14 +33,14 @@ fn killed_etcd(dir: &TempDir) -> (PathBuf, String, i64) {
     }
     etcd.ask(&["put", SERVICE_KEY, SERVICE_VALUE]);
     let before = revision_after(&etcd, &["put", "/registry/configmaps/other/a", "1"]);
-    revision_after(&etcd, &["del", SHOP, "--prefix"]);
-    revision_after(&etcd, &["del", SERVICE_KEY]);
+    etcd.ask(&["del", SHOP, "--prefix"]);
+    etcd.ask(&["del", SERVICE_KEY]);
     let compacted = revision_after(&etcd, &["put", "/registry/configmaps/other/a", "2"]);
     etcd.ask(&["compact", &compacted.to_string()]);
     etcd.ask(&["put", "/registry/configmaps/other/b", "1"]);
-    let found = (etcd.data.clone(), etcd.peer().to_owned(), before);
+    let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
     etcd.kill();
-    found
+    (data, peer, before)
 }
 
 // Proves K116.

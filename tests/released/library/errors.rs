@@ -9,37 +9,37 @@ use boltfs::bolt::{CommitError, Damage, EditError, Error, Limit, OpenError, Resu
 fn every_error_can_be_told_apart() {
     let look = |e: io::Error| -> Result<()> { Err(Error::io("look", e)) };
     let found = look(io::ErrorKind::NotFound.into());
-    assert!(found.is_err_and(|e| of_error(&e) == "io"));
-    assert_eq!(of_error(&Error::lost()), "io");
-    assert_eq!(of_error(&Error::other("mine")), "other");
-    assert_eq!(of_error(&Error::page(7, Damage::Zeroed)), "damage");
-    assert_eq!(of_error(&Error::edit(b"k", EditError::EmptyKey)), "edit");
-    assert_eq!(of_error(&OpenError::Empty.into()), "open");
+    assert!(found.is_err_and(|e| error_kind(&e) == "io"));
+    assert_eq!(error_kind(&Error::lost()), "io");
+    assert_eq!(error_kind(&Error::other("mine")), "other");
+    assert_eq!(error_kind(&Error::page(7, Damage::Zeroed)), "damage");
+    assert_eq!(error_kind(&Error::edit(b"k", EditError::EmptyKey)), "edit");
+    assert_eq!(error_kind(&OpenError::Empty.into()), "open");
     let error = CommitError::from(Error::Limit(Limit::FileSize));
-    assert_eq!(of_commit(&error), "limit");
+    assert_eq!(commit_error_kind(&error), "limit");
 }
 
-fn of_commit(error: &CommitError) -> &'static str {
+fn commit_error_kind(error: &CommitError) -> &'static str {
     match error {
-        CommitError::NotCommitted(why) => of_error(why),
+        CommitError::NotCommitted(why) => error_kind(why),
         CommitError::Changed { what: _ } => "changed",
         CommitError::Unknown {
             why,
             shows: None | Some(_),
             txid: _,
-        } => of_error(why),
+        } => error_kind(why),
     }
 }
 
-fn of_error(error: &Error) -> &'static str {
+fn error_kind(error: &Error) -> &'static str {
     match error {
         Error::Io {
             doing: _,
             source: _,
         } => "io",
-        Error::Open(why) => of_open(why),
-        Error::Page { pgid: _, damage } => of_damage(damage),
-        Error::Edit { key: _, why } => of_edit(why),
+        Error::Open(why) => open_error_kind(why),
+        Error::Page { pgid: _, damage } => damage_kind(damage),
+        Error::Edit { key: _, why } => edit_error_kind(why),
         Error::LostEdit { what: _, source: _ } => "lost edit",
         Error::Limit(Limit::Transactions | Limit::FileSize | Limit::PageSize { len: _ }) => "limit",
         Error::Contradiction(_) => "contradiction",
@@ -47,7 +47,7 @@ fn of_error(error: &Error) -> &'static str {
     }
 }
 
-fn of_edit(why: &EditError) -> &'static str {
+fn edit_error_kind(why: &EditError) -> &'static str {
     match why {
         EditError::EmptyKey
         | EditError::KeyTooLong { len: _, most: _ }
@@ -59,7 +59,7 @@ fn of_edit(why: &EditError) -> &'static str {
     }
 }
 
-fn of_open(why: &OpenError) -> &'static str {
+fn open_error_kind(why: &OpenError) -> &'static str {
     match why {
         OpenError::Empty
         | OpenError::NeverInitialised
@@ -81,7 +81,7 @@ fn of_open(why: &OpenError) -> &'static str {
     }
 }
 
-fn of_damage(damage: &Damage) -> &'static str {
+fn damage_kind(damage: &Damage) -> &'static str {
     match damage {
         Damage::OutOfRange { hwm: _ }
         | Damage::PastEndOfFile

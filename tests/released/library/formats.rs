@@ -14,7 +14,7 @@ use boltfs::bolt::page::{
 use boltfs::bolt::text::{escaped_head, is_mostly_text, is_text, push_escaped};
 use boltfs::bolt::{FreePages, Meta, Metas, PageSet, empty_database};
 
-use super::{database, snapshot};
+use super::{create_database, open_snapshot};
 
 #[test]
 fn a_file_is_read_by_hand() {
@@ -91,14 +91,14 @@ fn a_key_is_text_or_not() {
 
 #[test]
 fn a_check_reports_its_findings() {
-    let (_directory, path) = database();
+    let (_directory, path) = create_database();
     let described: DescribeTrailing = |_state| Some((Kind::Trailing, "something".to_owned()));
     let options = boltfs::bolt::check::Options {
         other_meta: true,
         trailing: Some(described),
         ..Default::default()
     };
-    let report = check(&snapshot(&path), options, &mut |_| ());
+    let report = check(&open_snapshot(&path), options, &mut |_| ());
     assert!(report.is_sound() && report.worst() == Some(Severity::Note));
     let Report {
         findings,

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use boltfs::bolt::page::{Child, Page};
 use boltfs::bolt::{Bucket, BucketMut, BucketRef, Cursor, Db, Element, Map, survive_lost_bytes};
 
-use super::{database, snapshot};
+use super::{create_database, open_snapshot};
 
 #[test]
 fn a_database_is_changed_and_read() {
-    let (_directory, path) = database();
+    let (_directory, path) = create_database();
     let mut db = Db::open(&path).unwrap();
     db.update(|root: &mut BucketMut<'_, '_>| {
         let mut bucket = root.create_bucket_if_missing(b"b")?;
@@ -37,8 +37,8 @@ fn a_database_is_changed_and_read() {
 
 #[test]
 fn a_state_is_read_bucket_by_bucket() {
-    let (_directory, path) = database();
-    let state = snapshot(&path);
+    let (_directory, path) = create_database();
+    let state = open_snapshot(&path);
     assert!(state.newer().is_none() && !state.is_cut());
     assert_eq!((state.page_size(), state.pgid_at(4096)), (4096, 1));
     assert_eq!(state.file_len(), state.map().len() as u64);
@@ -108,7 +108,7 @@ fn check_page(page: &Page<'_>) {
 #[test]
 fn a_file_is_mapped() {
     survive_lost_bytes();
-    let (_directory, path) = database();
+    let (_directory, path) = create_database();
     let file = Arc::new(File::open(&path).unwrap());
     let mut map = Map::shared(file).unwrap();
     assert_eq!(map.steady(|| map[0]), map[0]);

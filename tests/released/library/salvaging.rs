@@ -10,11 +10,11 @@ use boltfs::bolt::salvage::{
 };
 use boltfs::bolt::{DbFile, Map};
 
-use super::{database, snapshot};
+use super::{create_database, open_snapshot};
 
 #[test]
 fn a_database_without_metas_is_salvaged() {
-    let (_directory, path) = database();
+    let (_directory, path) = create_database();
     let mut bytes = fs::read(&path).unwrap();
     bytes[..2 * 4096].fill(0);
     let map = Map::from(bytes);
@@ -48,7 +48,7 @@ fn a_database_without_metas_is_salvaged() {
     let write = true;
     let file = DbFile::open(&copy, write).unwrap();
     salvage.write(&file, &mut || ()).unwrap();
-    let saved = snapshot(&copy);
+    let saved = open_snapshot(&copy);
     assert!(
         saved
             .root()

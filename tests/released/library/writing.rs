@@ -15,9 +15,9 @@ use boltfs::bolt::{
     Snapshot, Source, commit,
 };
 
-use super::{database, open, snapshot};
+use super::{create_database, open_snapshot, open_writable};
 
-fn checked(state: &Snapshot) -> check::Report {
+fn run_check(state: &Snapshot) -> check::Report {
     let options = check::Options {
         threads: 1,
         other_meta: true,
@@ -30,9 +30,9 @@ fn checked(state: &Snapshot) -> check::Report {
 
 #[test]
 fn a_commit_is_made_of_its_parts() {
-    let (_directory, path) = database();
-    let (file, base) = (open(&path), snapshot(&path));
-    let report = checked(&base);
+    let (_directory, path) = create_database();
+    let (file, base) = (open_writable(&path), open_snapshot(&path));
+    let report = run_check(&base);
     let before: &BeforeMeta<'_> = &|meta: &Meta| {
         assert!(meta.txid > 0);
         Ok(())
@@ -101,8 +101,8 @@ fn a_commit_is_made_of_its_parts() {
 
 #[test]
 fn a_database_is_written_anew() {
-    let (_directory, path) = database();
-    let state = snapshot(&path);
+    let (_directory, path) = create_database();
+    let state = open_snapshot(&path);
     let copy = path.with_extension("copy");
     let empty = || DbFile::from_file(fs::File::create(&copy).unwrap(), &copy);
     let writable = || {
@@ -111,10 +111,10 @@ fn a_database_is_written_anew() {
         DbFile::open(&copy, write).unwrap()
     };
     compact(&state, &writable(), 90, &mut || ()).unwrap();
-    assert_eq!(checked(&snapshot(&copy)).counts.keys, 3);
+    assert_eq!(run_check(&open_snapshot(&copy)).counts.keys, 3);
     let wanted = [vec![b"b".to_vec(), b"inner".to_vec()]];
     compact_some(&state, &writable(), &wanted, &mut || ()).unwrap();
-    assert_eq!(checked(&snapshot(&copy)).counts.keys, 0);
+    assert_eq!(run_check(&open_snapshot(&copy)).counts.keys, 0);
     let shape = Shape {
         page_size: 4096,
         txid: 9,
@@ -127,9 +127,9 @@ fn a_database_is_written_anew() {
 
 #[test]
 fn a_database_is_repaired_and_wiped() {
-    let (_directory, path) = database();
-    let (file, state) = (open(&path), snapshot(&path));
-    let report = checked(&state);
+    let (_directory, path) = create_database();
+    let (file, state) = (open_writable(&path), open_snapshot(&path));
+    let report = run_check(&state);
     assert!(is_quick(&state) && other_meta(&state, &mut |_| ()).is_sound());
     let plan = Plan::of(&state, &report).unwrap();
     assert!(plan.is_empty());
@@ -140,20 +140,20 @@ fn a_database_is_repaired_and_wiped() {
         buckets: vec![vec![b"b".to_vec()]],
     };
     plan.commit(&file, &state, &report).unwrap();
-    let state = snapshot(&path);
-    let report = checked(&state);
+    let state = open_snapshot(&path);
+    let report = run_check(&state);
     let len = file.size().unwrap();
     let Unused { free, slack } = Unused::find(&file, &state, &report, len, &mut |_| ()).unwrap();
     assert!(free > 0 && slack == 0);
     let done = renew(&file, &state, &report).unwrap();
     assert!(overwrite(&file, &state, &report, &done, &mut |_| ()).unwrap() > 0);
-    assert_eq!(checked(&snapshot(&path)).counts.keys, 3);
+    assert_eq!(run_check(&open_snapshot(&path)).counts.keys, 3);
 }
 
 #[test]
 fn a_bucket_is_measured() {
-    let (_directory, path) = database();
-    let state = snapshot(&path);
+    let (_directory, path) = create_database();
+    let state = open_snapshot(&path);
     let Stats {
         total,
         own,

@@ -9,7 +9,7 @@ use super::{Cluster, WAIT_LIMIT};
 use crate::common::Etcd;
 use crate::common::etcd::etcdctl;
 use crate::common::process::{run, wait_until};
-use crate::datadir::{keys, put};
+use crate::datadir::{key_names, put_keys};
 use crate::support::assert_contains;
 use crate::support::data_dirs::RARE_COMMITS;
 use crate::support::gateway::{Gateway, text};
@@ -50,7 +50,7 @@ impl Cluster {
 
     /// Verifies that `boltfs check` refuses `arguments` with a message that has `words`.
     #[track_caller]
-    fn refuses(&self, arguments: &str, words: &str) {
+    fn assert_check_refuses(&self, arguments: &str, words: &str) {
         let output = self.case.sh(&format!("boltfs check {arguments}"));
         assert_eq!((output.code(), &*output.text()), (Some(2), ""), "{output}");
         assert_contains(&output.stderr, words);
@@ -85,9 +85,9 @@ fn write_without_quorum(cluster: &Cluster, leader: Etcd) {
 fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     let mut cluster = Cluster::new(&[]);
     let [first, leader, third] = cluster.start_with_stable_leader();
-    put(&leader, "/a", 2);
+    put_keys(&leader, "/a", 2);
     for follower in [&first, &third] {
-        assert_eq!(keys(follower).len(), 2);
+        assert_eq!(key_names(follower).len(), 2);
     }
     drop((first, third));
     write_without_quorum(&cluster, leader);
@@ -105,7 +105,7 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     cluster.flags = RARE_COMMITS.to_vec();
     let majority = [0, 2].map(|n| cluster.launch(n));
     majority.iter().for_each(Etcd::wait_until_healthy);
-    put(&majority[0], "/b", 3);
+    put_keys(&majority[0], "/b", 3);
     drop(majority);
 
     let (message, report) = cluster.compare("m0 m1 m2", 0);
@@ -133,17 +133,17 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
 }
 
 /// Returns a stopped cluster in which `m2` lags: it lacks the last writes and a compaction.
-fn with_a_lagging_member() -> Cluster {
+fn cluster_with_lagging_member() -> Cluster {
     let cluster = Cluster::new(&["--snapshot-count=5"]);
     let [first, leader, lagging] = cluster.start_with_stable_leader();
     first.ask(&["put", "/kept", "the-first-value"]);
-    put(&first, "/a", 3);
+    put_keys(&first, "/a", 3);
     first.ask(&["del", "/a/3"]);
-    put(&lagging, "/a", 2);
+    put_keys(&lagging, "/a", 2);
     lagging.stop();
-    put(&first, "/a", 1);
+    put_keys(&first, "/a", 1);
     leader.ask(&["compact", "--physical", "8"]);
-    put(&first, "/b", 2);
+    put_keys(&first, "/b", 2);
     first.stop();
     leader.kill();
     cluster
@@ -152,18 +152,18 @@ fn with_a_lagging_member() -> Cluster {
 // Proves K231.
 #[test]
 fn check_accepts_lag_and_reports_divergence_and_damage() {
-    let cluster = with_a_lagging_member();
+    let cluster = cluster_with_lagging_member();
     let (message, report) = cluster.compare("m2 m1/member m0", 0);
     assert_eq!(report["differences"], json!([]), "{message}");
     assert_contains(&message, "Continue with m1/member");
     assert_contains(&message, "The sound members are a quorum");
-    different_records_are_found(&cluster);
-    damage_hides_no_other_member(&cluster);
-    separate_histories_are_found(&cluster);
-    other_paths_are_refused(&cluster);
+    assert_different_records_are_found(&cluster);
+    assert_damage_hides_no_other_member(&cluster);
+    assert_separate_histories_are_found(&cluster);
+    assert_other_paths_are_refused(&cluster);
 }
 
-fn different_records_are_found(cluster: &Cluster) {
+fn assert_different_records_are_found(cluster: &Cluster) {
     cluster.sh("cp -a m0 rotten");
     cluster.sh("LC_ALL=C sed -i s/the-first-value/the-wrong-value/g rotten/member/snap/db");
     let (message, report) = cluster.compare("rotten m1 m2", 1);
@@ -182,7 +182,7 @@ fn different_records_are_found(cluster: &Cluster) {
     assert!(!message.contains("--from rotten"), "{message}");
 }
 
-fn damage_hides_no_other_member(cluster: &Cluster) {
+fn assert_damage_hides_no_other_member(cluster: &Cluster) {
     for damage in ["rm snap/db", ": >snap/db", "rm -r wal"] {
         cluster.sh(&format!(
             "rm -rf broken; cp -a m0 broken; cd broken/member; {damage}"
@@ -205,11 +205,11 @@ fn damage_hides_no_other_member(cluster: &Cluster) {
 }
 
 /// etcd's `--force-new-cluster` keeps the cluster ID.
-fn separate_histories_are_found(cluster: &Cluster) {
+fn assert_separate_histories_are_found(cluster: &Cluster) {
     cluster.sh("cp -a m2 forced");
     let (forced, flags) = (cluster.case.join("forced"), ["--force-new-cluster"]);
     let etcd = Etcd::start_existing_with(&forced, "m2", &cluster.peers[2], &flags);
-    put(&etcd, "/other", 1);
+    put_keys(&etcd, "/other", 1);
     etcd.stop();
     let (message, report) = cluster.compare("m1 forced", 1);
     let kinds = column(&report["differences"], "kind");
@@ -217,16 +217,16 @@ fn separate_histories_are_found(cluster: &Cluster) {
     assert_contains(&message, "forced has /other/1, m1 has /a/1");
 }
 
-fn other_paths_are_refused(cluster: &Cluster) {
+fn assert_other_paths_are_refused(cluster: &Cluster) {
     cluster.sh("mkdir empty; boltfs etcd restore m1/member/snap/db restored");
-    cluster.refuses("m0 restored", "different cluster IDs");
+    cluster.assert_check_refuses("m0 restored", "different cluster IDs");
     cluster.sh("rm -r restored/member/wal");
-    cluster.refuses("m0 restored", "no member in common");
-    cluster.refuses("m0 m1 rotten", "m0 and rotten are both member");
-    cluster.refuses("broken broken/member", "the same directory");
-    cluster.refuses("m0 m1/member/snap/db", "is not a directory");
-    cluster.refuses("m0 empty", "not an etcd data directory");
-    cluster.refuses("m0 absent", "absent: No such file");
-    cluster.refuses("m0 m1 --wal-dir m0/member/wal", "the WAL of one member");
-    cluster.refuses("m0 m1 --meta 0", "cannot be used with");
+    cluster.assert_check_refuses("m0 restored", "no member in common");
+    cluster.assert_check_refuses("m0 m1 rotten", "m0 and rotten are both member");
+    cluster.assert_check_refuses("broken broken/member", "the same directory");
+    cluster.assert_check_refuses("m0 m1/member/snap/db", "is not a directory");
+    cluster.assert_check_refuses("m0 empty", "not an etcd data directory");
+    cluster.assert_check_refuses("m0 absent", "absent: No such file");
+    cluster.assert_check_refuses("m0 m1 --wal-dir m0/member/wal", "the WAL of one member");
+    cluster.assert_check_refuses("m0 m1 --meta 0", "cannot be used with");
 }

@@ -1,7 +1,7 @@
 //! Every command, on a database whose storage version is newer than the tested ones: each warns,
 //! and none writes without `--force`.
 
-use super::Expected::{Copies, Leaves, Prints, Serves, Unconcerned};
+use super::Expected::{Copies, OmitsWal, OpensNoDatabase, Prints, Serves};
 use super::TABLE;
 use crate::datadir::{ALL_KEYS, killed_etcd};
 use crate::support::assert_contains;
@@ -58,7 +58,7 @@ fn every_command_warns_and_only_a_forced_one_writes() {
                 let found = dirs.sh(&format!("boltfs etcd get {path} -o keys 2>/dev/null"));
                 assert!(found.lines().eq(ALL_KEYS), "{lines}: {found}");
             }
-            Leaves | Unconcerned => {}
+            OmitsWal | OpensNoDatabase => {}
         }
     }
 }

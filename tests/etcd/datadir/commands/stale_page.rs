@@ -6,7 +6,7 @@ use std::fs;
 
 use super::all_commands;
 use crate::common::Etcd;
-use crate::datadir::{keys, killed_etcd};
+use crate::datadir::{key_names, killed_etcd};
 use crate::support::assert_contains;
 use crate::support::data_dirs::{DataDirs, WalSpan};
 
@@ -139,7 +139,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("value", "", Other),
 ];
 
-fn fill(etcd: &Etcd, numbers: std::ops::Range<usize>) {
+fn put_large_values(etcd: &Etcd, numbers: std::ops::Range<usize>) {
     for n in numbers {
         let value = format!("value-{n}-{}", "x".repeat(900));
         etcd.ask(&["put", &format!("/k{n:02}"), &value]);
@@ -149,12 +149,12 @@ fn fill(etcd: &Etcd, numbers: std::ops::Range<usize>) {
 /// Creates `intact`, and `damaged`, in which the top page of bucket `key` has the content of its
 /// first leaf. With a recent WAL, only free pages have most of the other keys.
 fn with_stale_page(wal: WalSpan) -> DataDirs {
-    let dirs = DataDirs::stopped_after(&[], |etcd| fill(etcd, 0..20));
+    let dirs = DataDirs::stopped_after(&[], |etcd| put_large_values(etcd, 0..20));
     if wal == WalSpan::Recent {
         dirs.sh("boltfs etcd restore d d --keep-revisions; rm -r d/member.old-*");
     }
     let etcd = dirs.start("d");
-    fill(&etcd, 20..KEYS);
+    put_large_values(&etcd, 20..KEYS);
     etcd.stop();
     dirs.sh("cp -a --sparse=always d intact; mv d damaged");
     let path = dirs.case.join("damaged/member/snap/db");
@@ -170,7 +170,7 @@ fn with_stale_page(wal: WalSpan) -> DataDirs {
 
 /// Runs `line` on a fresh copy `d` of the damaged directory. Returns true if it succeeds, and its
 /// output.
-fn run(dirs: &DataDirs, line: &str) -> (bool, String) {
+fn run_on_damaged_copy(dirs: &DataDirs, line: &str) -> (bool, String) {
     dirs.sh("rm -rf d new out files; cp -a --sparse=always damaged d");
     let report = dirs.sh(&format!("if ({line}); then echo status=0; fi"));
     (report.ends_with("status=0\n"), report)
@@ -185,14 +185,14 @@ fn run_table(wal: WalSpan) {
     let dirs = with_stale_page(wal);
     let listed: BTreeSet<_> = TABLE.iter().map(|(name, ..)| name.to_string()).collect();
     assert_eq!(listed, all_commands(&dirs), "each command needs a row");
-    let (is_exact, report) = run(&dirs, "boltfs repair d");
+    let (is_exact, report) = run_on_damaged_copy(&dirs, "boltfs repair d");
     assert_eq!(is_exact, wal == WalSpan::Whole, "{report}");
-    assert_eq!(keys(&dirs.start("d")).len(), KEYS);
+    assert_eq!(key_names(&dirs.start("d")).len(), KEYS);
 
     for (_, template, expected) in TABLE.iter().filter(|(_, line, _)| !line.is_empty()) {
         let line = template.replace("{}", "");
         println!("{line}");
-        let (is_done, report) = run(&dirs, &line);
+        let (is_done, report) = run_on_damaged_copy(&dirs, &line);
         dirs.sh("cmp d/member/snap/db damaged/member/snap/db; test $(ls d) = member");
         match expected {
             Shows(words) => {
@@ -210,7 +210,7 @@ fn run_table(wal: WalSpan) {
                 assert!(!is_done, "{report}");
                 assert_contains(&report, "A repair saves 24 keys: boltfs repair");
                 dirs.sh("test ! -e out; test ! -e new");
-                let (_, forced) = run(&dirs, &template.replace("{}", "--force"));
+                let (_, forced) = run_on_damaged_copy(&dirs, &template.replace("{}", "--force"));
                 assert_contains(&forced, "is damaged");
                 assert!(!forced.contains("A repair saves"), "{forced}");
             }

@@ -2,16 +2,16 @@
 
 use serde_json::{Value, json as value};
 
-use super::{json, read, unpack};
+use super::{read_keys, run_json, unpack};
 use crate::common::Etcd;
 use crate::common::process::{free_port, run};
-use crate::datadir::put;
+use crate::datadir::put_keys;
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
-use crate::support::keys::served;
+use crate::support::keys::served_state;
 
 fn blockers(dirs: &DataDirs, directory: &str) -> Vec<Value> {
-    let check = json(dirs, &format!("check {directory}"));
+    let check = run_json(dirs, &format!("check {directory}"));
     let blockers = check["data_directory"]["upgrade_blockers"].as_array();
     assert_eq!(check["warnings"], blockers.unwrap().len(), "{check}");
     blockers.unwrap().clone()
@@ -40,11 +40,11 @@ fn each_upgrade_blocker_is_reported_and_the_printed_command_removes_it() {
         let found = found.map(|one| value!([one["kind"], one["release"], one["command"]]));
         assert_eq!(Vec::from_iter(found), [value!([kind, release, command])]);
 
-        let keys_before = read(&dirs, name);
-        let status_before = json(&dirs, &format!("etcd status {name}"));
+        let keys_before = read_keys(&dirs, name);
+        let status_before = run_json(&dirs, &format!("etcd status {name}"));
         dirs.sh(command);
         assert!(blockers(&dirs, name).is_empty());
-        let (keys, revision) = served(&dirs.start(name));
+        let (keys, revision) = served_state(&dirs.start(name));
         assert_eq!(keys, keys_before);
         assert_eq!(status_before["revision"], revision);
     }
@@ -62,7 +62,7 @@ fn etcd_itself_removes_the_blockers_of_a_multi_member_cluster() {
     let dirs = DataDirs::stopped_after(&["--enable-v2"], |etcd| {
         let url = format!("--peer-urls=http://127.0.0.1:{}", free_port());
         etcd.ask(&["member", "add", "two", "--learner", &url]);
-        put(etcd, "/old", 1);
+        put_keys(etcd, "/old", 1);
         v2(etcd, "set /network/config x");
     });
     let restart = |flags: &[&str], requests: &[&str]| {

@@ -2,24 +2,24 @@
 
 use boltfs::k8s::encryption::{EncryptionKeys, KeyFileError};
 
-use super::{fixture, keys};
+use super::{read_fixture, read_key_file};
 use crate::common::rng::seeded;
 
 const SECRET: &str = "dGVzdCBrZXksIG5vdCBzZWNyZXQ6IGJveCAuLi4uLi4=";
 
-fn names(keys: &EncryptionKeys) -> Vec<String> {
+fn key_names(keys: &EncryptionKeys) -> Vec<String> {
     keys.all().iter().map(|key| format!("{key:?}")).collect()
 }
 
-fn read(text: &str) -> Result<Vec<String>, String> {
+fn parse_key_names(text: &str) -> Result<Vec<String>, String> {
     let keys = EncryptionKeys::read(text.as_bytes());
-    keys.map(|keys| names(&keys)).map_err(|e| e.to_string())
+    keys.map(|keys| key_names(&keys)).map_err(|e| e.to_string())
 }
 
 #[test]
 fn text_encoding_and_formatting_do_not_change_the_keys() {
-    let file = String::from_utf8(fixture("providers.keys.yaml")).expect("text");
-    let expected = keys("providers.keys.yaml");
+    let file = String::from_utf8(read_fixture("providers.keys.yaml")).expect("text");
+    let expected = read_key_file("providers.keys.yaml");
     let utf16 = |of: fn(u16) -> [u8; 2]| {
         let text = format!("\u{feff}{file}");
         text.encode_utf16().flat_map(of).collect::<Vec<u8>>()
@@ -52,31 +52,34 @@ fn keys_are_read_from_talos_configurations() {
          {SECRET}\n  aescbcEncryptionSecret: \"\"\n---\napiVersion: v1alpha1\nkind: \
          HostnameConfig\nhostname: a\n"
     );
-    assert_eq!(read(&machine), expected);
+    assert_eq!(parse_key_names(&machine), expected);
     let bundle = format!("secrets:\n    secretboxencryptionsecret: {SECRET}\n");
-    assert_eq!(read(&bundle), expected);
+    assert_eq!(parse_key_names(&bundle), expected);
     let own = format!(
         "version: v1alpha1\n---\napiVersion: v1alpha1\nkind: KubeEtcdEncryptionConfig\nconfig:\n  \
          resources:\n  - resources: [secrets]\n    providers:\n    - secretbox: {{keys: [{{name: \
          key2, secret: {SECRET}}}]}}\n"
     );
-    assert_eq!(read(&own), expected);
+    assert_eq!(parse_key_names(&own), expected);
     // The server's EncryptionConfiguration in such a cluster has the same keys.
     let old = machine.replace("\"\"", "dGVzdCBrZXksIG5vdCBzZWNyZXQ6IHRhbG9zIDEgLi4=");
     let old = old.replace(SECRET, "dGVzdCBrZXksIG5vdCBzZWNyZXQ6IHRhbG9zIDIgLi4=");
     assert_eq!(
         EncryptionKeys::read(old.as_bytes()),
-        Ok(keys("talos.keys.yaml"))
+        Ok(read_key_file("talos.keys.yaml"))
     );
 }
 
 // Proves K21.
 #[test]
 fn several_files_are_one_set_of_keys() {
-    let mut all = keys("providers.wrong.keys.yaml");
-    all.add(keys("providers.keys.yaml"));
-    all.add(keys("providers.keys.yaml"));
-    assert_eq!(all.all().len(), 2 * keys("providers.keys.yaml").all().len());
+    let mut all = read_key_file("providers.wrong.keys.yaml");
+    all.add(read_key_file("providers.keys.yaml"));
+    all.add(read_key_file("providers.keys.yaml"));
+    assert_eq!(
+        all.all().len(),
+        2 * read_key_file("providers.keys.yaml").all().len()
+    );
     assert!(
         !format!("{all:?}").contains("116, 101, 115, 116"),
         "{all:?}"
@@ -101,15 +104,15 @@ fn a_file_without_keys_is_refused_with_the_cause() {
             "line 1: it lists no resources",
         ),
     ] {
-        let report = read(text).unwrap_err();
+        let report = parse_key_names(text).unwrap_err();
         assert!(report.contains(expected), "{text:?}: {report}");
     }
     assert_eq!(
         EncryptionKeys::read(b"\x80\x81"),
         Err(KeyFileError::NotText)
     );
-    let file = String::from_utf8(fixture("providers.keys.yaml")).expect("text");
-    for (was, is, expected) in [
+    let file = String::from_utf8(read_fixture("providers.keys.yaml")).expect("text");
+    for (from, to, expected) in [
         (
             "dGVzdCBrZXkgY2JjMTYgLg==",
             "dGVz",
@@ -126,15 +129,15 @@ fn a_file_without_keys_is_refused_with_the_cause() {
             "line 21: there is no provider \"future\"",
         ),
     ] {
-        let report = read(&file.replace(was, is)).unwrap_err();
+        let report = parse_key_names(&file.replace(from, to)).unwrap_err();
         assert!(report.contains(expected), "{report}");
     }
 }
 
 #[test]
 fn a_damaged_key_file_never_causes_a_panic() {
-    let files = ["providers.keys.yaml", "k3s.keys.json", "kms.keys.yaml"].map(fixture);
-    let mut read = 0;
+    let files = ["providers.keys.yaml", "k3s.keys.json", "kms.keys.yaml"].map(read_fixture);
+    let mut accepted = 0;
     seeded(1000, |_, rng| {
         let mut file = files[rng.below(files.len())].clone();
         for _ in 0..rng.range(1, 4) {
@@ -148,7 +151,7 @@ fn a_damaged_key_file_never_causes_a_panic() {
                 _ => file[at] = rng.next() as u8,
             }
         }
-        read += usize::from(EncryptionKeys::read(&file).is_ok());
+        accepted += usize::from(EncryptionKeys::read(&file).is_ok());
     });
-    assert!(read > 10, "{read}");
+    assert!(accepted > 10, "{accepted}");
 }

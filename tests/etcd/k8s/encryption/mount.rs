@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::{fixture, keys};
+use super::{read_fixture, read_key_file};
 use crate::common::case::signal;
 use crate::common::mount::{Boltfs, boltfs};
 use crate::common::process;
@@ -21,12 +21,12 @@ struct Cluster {
 }
 
 /// Unpacks a database and copies its key file.
-fn cluster(name: &str, keys: &str) -> Cluster {
+fn unpack_cluster(name: &str, keys: &str) -> Cluster {
     let dir = TempDir::new("sealed-mount");
     fs::create_dir(dir.join("sealed")).expect("the directory can be created");
     let database = unpack(&format!("sealed/{name}.db"), &dir);
     let file = dir.join("keys");
-    fs::write(&file, fixture(keys)).expect("a file can be written");
+    fs::write(&file, read_fixture(keys)).expect("a file can be written");
     Cluster {
         dir,
         database,
@@ -36,7 +36,7 @@ fn cluster(name: &str, keys: &str) -> Cluster {
 
 impl Cluster {
     fn providers() -> Cluster {
-        cluster("providers", "providers.keys.yaml")
+        unpack_cluster("providers", "providers.keys.yaml")
     }
 
     fn option(&self) -> String {
@@ -76,7 +76,7 @@ fn encrypted_objects_are_edited_as_yaml_and_encrypted_again() {
     );
     mount.umount();
     let after = live_values(&cluster.database);
-    let keys = keys("providers.keys.yaml");
+    let keys = read_key_file("providers.keys.yaml");
     let text = |key: &str| {
         let text = keys
             .decrypt(key.as_bytes(), &after[key])
@@ -115,14 +115,14 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
     drop(mount);
     let journal = cluster.dir.join("sealed/providers.db.boltfs-journal");
     let bytes = fs::read(&journal).expect("there is a journal");
-    let has = |text: &str| {
+    let contains = |text: &str| {
         bytes
             .windows(text.len())
             .any(|part| part == text.as_bytes())
     };
-    assert!(has("db-password"), "the journal lacks the key name");
+    assert!(contains("db-password"), "the journal lacks the key name");
     for text in [PASSWORD, "c2hvcDI=", "kind: Secret", "password:"] {
-        assert!(!has(text), "{text}");
+        assert!(!contains(text), "{text}");
     }
     let refused = Mount::try_new(&cluster.database, &["--recover"]);
     let refused = refused.err().expect("recovery needs the key file");
@@ -131,7 +131,7 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
         "{refused}"
     );
     let other = cluster.dir.join("other");
-    fs::write(&other, fixture("providers.wrong.keys.yaml")).expect("a file can be written");
+    fs::write(&other, read_fixture("providers.wrong.keys.yaml")).expect("a file can be written");
     let option = format!("-oencryption-config={}", other.display());
     let refused = Mount::try_new(&cluster.database, &["--recover", &option]);
     let refused = refused.err().expect("recovery needs the same key file");
@@ -186,17 +186,15 @@ fn commands_without_a_mount_accept_the_key_file() {
     assert_eq!(output.text(), text);
 
     // An exported directory knows its key file.
-    let (files, edited) = (
-        cluster.dir.join("files"),
-        text.replace("c2hvcA==", "c2hvcDI="),
-    );
+    let files = cluster.dir.join("files");
+    let edited = text.replace("c2hvcA==", "c2hvcDI=");
     let export = boltfs().args(&["export", "--etcd", &option]);
     export.arg(database).arg(&files).run().expect_success();
     let file = files.join(SECRET.trim_start_matches('/'));
     assert_eq!(fs::read_to_string(&file).expect("a file"), text);
     let kept = fs::read(files.join(".boltfs/base")).expect("a copy of the database");
-    let has = |text: &str| kept.windows(text.len()).any(|part| part == text.as_bytes());
-    assert!(!has("correct horse"), "the copy has plaintext");
+    let contains = |text: &str| kept.windows(text.len()).any(|part| part == text.as_bytes());
+    assert!(!contains("correct horse"), "the copy has plaintext");
     fs::write(&file, &edited).expect("a file can be written");
     boltfs().arg("apply").arg(&files).run().expect_success();
     assert_eq!(cat(boltfs().args(&["cat", &option])), edited.as_bytes());
@@ -220,8 +218,8 @@ fn an_edit_without_the_key_file_is_refused_and_names_the_option() {
 // Proves K202.
 #[test]
 fn an_object_that_only_a_plugin_could_encrypt_is_refused() {
-    let cluster = cluster("kms", "kms.keys.yaml");
-    let only = String::from_utf8(fixture("kms.keys.yaml")).expect("text");
+    let cluster = unpack_cluster("kms", "kms.keys.yaml");
+    let only = String::from_utf8(read_fixture("kms.keys.yaml")).expect("text");
     fs::write(&cluster.keys, only.replace("  - identity: {}\n", ""))
         .expect("the file can be written");
     let mount = cluster.mount();
@@ -240,7 +238,7 @@ fn an_object_that_only_a_plugin_could_encrypt_is_refused() {
 // Proves K106.
 #[test]
 fn check_finds_values_that_the_server_cannot_decrypt() {
-    let cluster = cluster("damaged", "providers.keys.yaml");
+    let cluster = unpack_cluster("damaged", "providers.keys.yaml");
     let check = |options: &[&str]| {
         boltfs()
             .arg("check")
@@ -271,7 +269,7 @@ fn check_finds_values_that_the_server_cannot_decrypt() {
             .unwrap_or_else(|| panic!("{output}"));
         assert!(line.starts_with("error: ") && line.contains(why), "{line}");
     }
-    let sound = self::cluster("providers", "providers.keys.yaml");
+    let sound = Cluster::providers();
     let output = boltfs()
         .args(&["check", &sound.option()])
         .arg(&sound.database)
@@ -300,11 +298,11 @@ fn a_secret_is_changed_and_compared_without_a_mount() {
     let changed: Vec<_> = lines
         .filter(|line| line.starts_with(['+', '-']) && !line.contains("/registry/"))
         .collect();
-    let wanted = [
+    let expected = [
         format!("-  password: {PASSWORD}"),
         "+  password: bmV3".to_owned(),
     ];
-    assert_eq!(changed, wanted, "{report}");
+    assert_eq!(changed, expected, "{report}");
     let stored = fs::read(database).expect("the database can be read");
     assert!(!stored.windows(4).any(|bytes| bytes == b"bmV3"));
 }

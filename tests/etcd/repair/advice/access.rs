@@ -8,7 +8,7 @@ use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::Gateway;
 
 /// Creates Debian's layout: the data directory `lib/default`, and `old.db` next to `lib`.
-fn debian() -> DataDirs {
+fn debian_layout() -> DataDirs {
     let dirs = DataDirs::new();
     let etcd = dirs.start_with("d", &["--snapshot-count=5"]);
     fill(&Gateway::new(&etcd), 0..10);
@@ -21,7 +21,7 @@ fn debian() -> DataDirs {
 
 /// Returns the number of keys that etcd serves from `lib/default` as an ordinary user; `None` if
 /// it exits.
-fn served_to_user(dirs: &DataDirs) -> Option<usize> {
+fn count_keys_served_to_user(dirs: &DataDirs) -> Option<usize> {
     let client = format!("http://127.0.0.1:{}", crate::common::process::free_port());
     let report = dirs.sh(&format!(
         "ETCD_UNSUPPORTED_ARCH=$(dpkg --print-architecture) {} $(type -p etcd) --name one \
@@ -54,7 +54,7 @@ const COMMANDS: [&str; 8] = [
 // Proves K53.
 #[test]
 fn commands_on_the_parent_of_a_data_directory_suggest_the_right_path() {
-    let dirs = debian();
+    let dirs = debian_layout();
     for command in COMMANDS.into_iter().chain(["etcd restore old.db {}"]) {
         let report = dirs.sh(&format!("not boltfs {}", command.replace("{}", "lib")));
         assert_contains(&report, "lib/default\n");
@@ -66,7 +66,7 @@ fn commands_on_the_parent_of_a_data_directory_suggest_the_right_path() {
 // Proves K254.
 #[test]
 fn an_unreadable_directory_is_reported_as_permission_denied() {
-    let dirs = debian();
+    let dirs = debian_layout();
     for closed in ["lib", "lib/default", "lib/default/member"] {
         for command in COMMANDS {
             let (user, command) = (as_ordinary_user(), command.replace("{}", "lib/default"));
@@ -83,7 +83,7 @@ fn an_unreadable_directory_is_reported_as_permission_denied() {
 #[test]
 fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
     needs_root!();
-    let dirs = debian();
+    let dirs = debian_layout();
     dirs.sh("chown -R 65534:65534 lib; cp -a lib sound");
     dirs.exits(0, "check lib/default");
     for mistake in [
@@ -99,7 +99,7 @@ fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
         ));
         let report = exits_unchanged(&dirs.case, "lib", 1, "check lib/default");
         exits_unchanged(&dirs.case, "lib", 0, "repair lib/default --dry-run");
-        assert_eq!(served_to_user(&dirs), None);
+        assert_eq!(count_keys_served_to_user(&dirs), None);
         let log = dirs.sh("cat user.log");
         assert!(
             quoted(&report).iter().any(|quote| log.contains(quote)),
@@ -107,7 +107,7 @@ fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
         );
         dirs.sh(printed_command(&report, "boltfs repair"));
         dirs.exits(0, "check lib/default");
-        assert_eq!(served_to_user(&dirs), Some(20));
+        assert_eq!(count_keys_served_to_user(&dirs), Some(20));
     }
 }
 
@@ -115,7 +115,7 @@ fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
 #[test]
 fn a_new_member_belongs_to_etcds_user_as_root() {
     needs_root!();
-    let dirs = debian();
+    let dirs = debian_layout();
     dirs.sh("chown -R 65534:65534 lib; cp -a lib sound");
     for (lines, keys) in [
         (
@@ -128,7 +128,7 @@ fn a_new_member_belongs_to_etcds_user_as_root() {
         dirs.sh(&format!(
             "rm -r lib; cp -a sound lib; d=lib/default; {lines}"
         ));
-        assert_eq!(served_to_user(&dirs), Some(keys), "{lines}");
+        assert_eq!(count_keys_served_to_user(&dirs), Some(keys), "{lines}");
     }
 }
 
@@ -136,7 +136,7 @@ fn a_new_member_belongs_to_etcds_user_as_root() {
 #[test]
 fn repair_does_not_change_the_owner_of_a_link_target_as_root() {
     needs_root!();
-    let dirs = debian();
+    let dirs = debian_layout();
     dirs.sh("chown -R 65534:65534 lib; touch private; chmod 600 private");
     for option in ["-s", ""] {
         dirs.sh(&format!(
@@ -144,7 +144,7 @@ fn repair_does_not_change_the_owner_of_a_link_target_as_root() {
              not boltfs repair lib/default; test $(stat -c %u private) = 0"
         ));
     }
-    // A root-run container with a person's directory as its volume is in order.
+    // A container that runs as root, with a user's directory as its volume, is no error.
     dirs.sh("rm lib/default/member/snap/planted.snap; chown -R 0:0 lib; chown 1000 lib/default");
     dirs.exits(0, "check lib/default");
 }

@@ -25,7 +25,7 @@ fn start_restored(dirs: &DataDirs, flags: &[&str]) -> Etcd {
 
 /// Runs lines of bash that must fail. Returns all that they print.
 #[track_caller]
-fn refused(dirs: &DataDirs, line: &str) -> String {
+fn run_expecting_failure(dirs: &DataDirs, line: &str) -> String {
     dirs.sh(&format!("not {line}"))
 }
 
@@ -43,7 +43,7 @@ fn the_printed_command_saves_every_write() {
         let dirs = DataDirs::new();
         let etcd = start_restored(&dirs, &[]);
         dirs.sh(&format!("cd {QUOTED}; {deletion}"));
-        let report = refused(&dirs, &format!("boltfs check {QUOTED}"));
+        let report = run_expecting_failure(&dirs, &format!("boltfs check {QUOTED}"));
         // etcd goes on while the operator reads.
         fill(&Gateway::new(&etcd), 30..40);
         let truth = read_keys(&Gateway::new(&etcd));
@@ -112,7 +112,7 @@ fn no_command_advises_to_stop_etcd_or_replaces_its_directory() {
             assert!(is_right, "{deleted}: {command}: {output}");
         }
         assert_eq!(dirs.sh("find d"), before);
-        // Another directory is not concerned.
+        // A restore to another directory is unaffected.
         dirs.exits(0, "etcd restore old.db other");
     }
 }

@@ -11,7 +11,7 @@ use crate::support::gateway::Gateway;
 use crate::support::keys::Keys;
 
 /// Creates `m0` and `m1` with 35 keys, and `m2`, which went down after 5. Keeps them in `saved`.
-fn with_a_stale_member() -> (Cluster, Keys) {
+fn cluster_with_stale_member() -> (Cluster, Keys) {
     let cluster = Cluster::new(&["--snapshot-count=20"]);
     let [first, second, stale] = cluster.grow(cluster.start(0));
     fill(&Gateway::new(&first), 0..5);
@@ -37,7 +37,7 @@ fn sh(cluster: &Cluster, lines: &str) -> String {
 
 /// Runs the printed repair, and returns its exit status and the keys that etcd then serves.
 #[track_caller]
-fn follow(cluster: &Cluster, report: &str) -> (i32, Keys) {
+fn run_printed_repair(cluster: &Cluster, report: &str) -> (i32, Keys) {
     let command = printed_command(report, "boltfs repair");
     let output = cluster.case.sh(command);
     assert_contains(&output.text(), "Repaired");
@@ -49,7 +49,7 @@ fn follow(cluster: &Cluster, report: &str) -> (i32, Keys) {
 // Proves K67, K231, K232.
 #[test]
 fn check_chooses_the_member_with_the_latest_recoverable_state() {
-    let (cluster, truth) = with_a_stale_member();
+    let (cluster, truth) = cluster_with_stale_member();
     for (damage, directories, status) in [
         ("", "m2 m1 m0", 0),
         ("rm m0/member/snap/db m1/member/snap/db", "m2 m1 m0", 0),
@@ -76,7 +76,7 @@ fn check_chooses_the_member_with_the_latest_recoverable_state() {
             json["continue_with"]["command"],
             printed_command(&report, "boltfs repair")
         );
-        let (exited, served) = follow(&cluster, &report);
+        let (exited, served) = run_printed_repair(&cluster, &report);
         assert_exact(&truth, &served);
         assert_eq!(exited, status, "{report}");
     }
@@ -117,6 +117,6 @@ fn the_command_for_the_last_directory_keeps_the_last_acknowledged_write() {
     sh(&cluster, "rm m0/member/snap/db");
     let report = exits(&cluster.case, 1, "check m0");
     assert_contains(&report, "has 5 keys");
-    let (_, served) = follow(&cluster, &report);
+    let (_, served) = run_printed_repair(&cluster, &report);
     assert_exact(&truth, &served);
 }

@@ -20,7 +20,7 @@ use boltfs::etcd::wal::request::Request;
 use crate::common::Rng;
 use crate::common::disk::MemDisk;
 use crate::wal::history::clients::{Clients, Words};
-use crate::wal::history::model::{Model, bytes, number};
+use crate::wal::history::model::{Model, bytes_field, number_field};
 
 pub const PAGE: usize = 1024;
 
@@ -71,7 +71,9 @@ struct Traffic<'a> {
 impl<'a> Traffic<'a> {
     fn random(words: &'a Words, rng: &mut Rng) -> Traffic<'a> {
         let mut model = Model::new();
-        model.wal.push((1, bytes(1300, &bytes(1, b"3.4.0"))));
+        model
+            .wal
+            .push((1, bytes_field(1300, &bytes_field(1, b"3.4.0"))));
         let (has_auth, has_alarms) = (rng.one_in(8), rng.one_in(8));
         let (compacts, kubernetes) = (rng.one_in(2), *rng.pick(&[0, 30, 70, 100]));
         let (mut denied, mut compactions) = (HashSet::new(), BTreeMap::new());
@@ -83,8 +85,12 @@ impl<'a> Traffic<'a> {
                 0..2 if compacts => {
                     let last = compactions.values().last().map_or(1, |last| last + 1);
                     let at = rng.range(last as usize, revision.max(last) as usize) as i64;
-                    model.wal.push((revision, bytes(7, &number(1, at))));
-                    compactions.extend((at <= revision).then_some((model.wal.len(), at)));
+                    model
+                        .wal
+                        .push((revision, bytes_field(7, &number_field(1, at))));
+                    if at <= revision {
+                        compactions.insert(model.wal.len(), at);
+                    }
                 }
                 2..6 if has_alarms => clients.toggle_alarm(),
                 6..16 if has_auth => {
@@ -98,10 +104,11 @@ impl<'a> Traffic<'a> {
                     }
                 }
                 16..20 => {
-                    let checkpoint = [number(1, lease), number(2, rng.below(3) as i64)].concat();
+                    let checkpoint =
+                        [number_field(1, lease), number_field(2, rng.below(3) as i64)].concat();
                     model
                         .wal
-                        .push((revision, bytes(11, &bytes(1, &checkpoint))));
+                        .push((revision, bytes_field(11, &bytes_field(1, &checkpoint))));
                 }
                 20..24 => {
                     let ttl = *rng.pick(&[1, 7, 10_000_000_000]);
@@ -112,8 +119,8 @@ impl<'a> Traffic<'a> {
                         model.deny(&grant);
                     }
                 }
-                _ if rng.below(100) < kubernetes => clients.kubernetes(),
-                _ => clients.random(),
+                _ if rng.below(100) < kubernetes => clients.act_as_apiserver(),
+                _ => clients.send_random(),
             }
         }
         if has_auth {
@@ -231,8 +238,8 @@ impl Member {
         let start = self.database.map().as_ptr().addr();
         let puts = records(&self.database)
             .into_iter()
-            .filter(|one| !one.key.is_tombstone);
-        puts.map(|one| (one, one.kv.value.as_ptr().addr() - start))
+            .filter(|record| !record.key.is_tombstone);
+        puts.map(|record| (record, record.kv.value.as_ptr().addr() - start))
             .collect()
     }
 }
@@ -251,25 +258,27 @@ fn compact(file: &MemDisk, model: &Model<'_>, revision: i64, rng: &mut Rng) {
     let kept: HashSet<_> = model
         .compact(revision, done)
         .iter()
-        .map(|one| one.key)
+        .map(|record| record.key)
         .collect();
     let base = file.snapshot();
     let dropped = records(&base)
         .into_iter()
-        .filter(|one| !kept.contains(&one.key));
-    edit(
+        .filter(|record| !kept.contains(&record.key));
+    edit_bucket(
         file,
         KEY_BUCKET,
-        dropped.map(|one| (one.key.to_bytes(), None)).collect(),
+        dropped
+            .map(|record| (record.key.to_bytes(), None))
+            .collect(),
     );
     if done == revision {
         let finished = Revision::first_of(revision).to_bytes().to_vec();
-        edit(file, META_BUCKET, vec![(FINISHED.to_vec(), Some(finished))]);
+        edit_bucket(file, META_BUCKET, vec![(FINISHED.to_vec(), Some(finished))]);
     }
 }
 
 /// Commits changes, in key order, to one root bucket. `None` deletes a key.
-fn edit(file: &MemDisk, name: &'static [u8], changes: Vec<(Vec<u8>, Option<Vec<u8>>)>) {
+fn edit_bucket(file: &MemDisk, name: &'static [u8], changes: Vec<(Vec<u8>, Option<Vec<u8>>)>) {
     let edits = changes.into_iter().map(|(key, value)| {
         let edit = value.map_or(Edit::Delete, |value| Edit::Put(value.into()));
         Ok((Cow::Owned(key), edit))

@@ -31,14 +31,14 @@ fn put(etcd: &Etcd, object: &Value) {
     etcd.ask(&["put", &format!("{PREFIX}{name}"), &object.to_string()]);
 }
 
-fn snapshot(etcd: &Etcd, dir: &TempDir) -> PathBuf {
+fn save_snapshot(etcd: &Etcd, dir: &TempDir) -> PathBuf {
     let file = dir.join("snapshot");
     etcd.ask(&["snapshot", "save", file.to_str().expect("a UTF-8 path")]);
     file
 }
 
 /// Returns the lines of `boltfs etcd log`, oldest first, from the object's name on.
-fn log(database: &Path, arguments: &[&str]) -> Vec<String> {
+fn log_lines(database: &Path, arguments: &[&str]) -> Vec<String> {
     let log = boltfs().args(&["etcd", "log"]).arg(database);
     let text = log.args(arguments).run().expect_success().text();
     let lines = text.lines().rev();
@@ -73,7 +73,7 @@ fn only_a_change_that_sets_a_timestamp_has_a_manager_and_a_time() {
     let managers = new["metadata"]["managedFields"].as_array_mut().unwrap();
     managers.push(edit);
     put(&etcd, &new);
-    let file = snapshot(&etcd, &dir);
+    let file = save_snapshot(&etcd, &dir);
 
     let expected = [
         format!("old {OLD} kubectl-create"),
@@ -86,16 +86,19 @@ fn only_a_change_that_sets_a_timestamp_has_a_manager_and_a_time() {
         format!("old after {latest}"),
         format!("new {latest} kubectl-edit"),
     ];
-    assert_eq!(log(&file, &[]), expected);
-    assert_eq!(log(&file, &["--since", "1h"]), expected[2..]);
-    assert_eq!(log(&file, &["--since", "1h", "-n", "2"]), expected[7..]);
+    assert_eq!(log_lines(&file, &[]), expected);
+    assert_eq!(log_lines(&file, &["--since", "1h"]), expected[2..]);
+    assert_eq!(
+        log_lines(&file, &["--since", "1h", "-n", "2"]),
+        expected[7..]
+    );
     let key = format!("{PREFIX}restored");
-    assert_eq!(log(&file, &["--since", "1h", &key]), expected[4..5]);
-    assert_eq!(log(&file, &["--since", "2m", &key]), [""; 0]);
+    assert_eq!(log_lines(&file, &["--since", "1h", &key]), expected[4..5]);
+    assert_eq!(log_lines(&file, &["--since", "2m", &key]), [""; 0]);
 
     // Without the previous value, nothing shows whether the last change has set the timestamp.
     etcd.ask(&["compact", "--physical", "10"]);
-    let compacted = log(&snapshot(&etcd, &dir), &["-n", "1"]);
+    let compacted = log_lines(&save_snapshot(&etcd, &dir), &["-n", "1"]);
     assert_eq!(compacted, [format!("new after {latest} kubectl-edit?")]);
 }
 
@@ -109,9 +112,9 @@ fn a_damaged_page_is_reported() {
         etcd.ask(&["put", &format!("{PREFIX}{number}"), &value]);
     }
     let file = dir.join("db");
-    let compact = boltfs().arg("compact").arg(snapshot(&etcd, &dir));
+    let compact = boltfs().arg("compact").arg(save_snapshot(&etcd, &dir));
     compact.arg(&file).run().expect_success();
-    assert_eq!(log(&file, &[]).len(), 20);
+    assert_eq!(log_lines(&file, &[]).len(), 20);
     let mut bytes = fs::read(&file).unwrap();
     let at = bytes.windows(9).position(|some| some == b"value-10-");
     let page = at.expect("the value is stored") / 4096 * 4096;

@@ -4,7 +4,7 @@ use boltfs::etcd::wal::request::{
     Compare, CompareOperator, CompareTarget, KeyRange, Operation, Put, Request, Txn,
 };
 
-use super::model::{GENERATED, Model, one};
+use super::model::{GENERATED, Model, single_key};
 use crate::common::Rng;
 
 /// The keys and values that requests borrow.
@@ -48,9 +48,9 @@ impl<'a> Clients<'a, '_> {
     }
 
     /// Sends Kubernetes' form of Txn.
-    pub fn guarded(&mut self, key: &'a [u8], revision: i64, operation: Operation<'a>) -> bool {
+    pub fn send_guarded(&mut self, key: &'a [u8], revision: i64, operation: Operation<'a>) -> bool {
         let compare = Compare {
-            keys: one(key),
+            keys: single_key(key),
             operator: CompareOperator::Equal,
             with: CompareTarget::Modified(revision),
         };
@@ -64,7 +64,7 @@ impl<'a> Clients<'a, '_> {
         }))
     }
 
-    pub fn object(&mut self, key: &'a [u8], lease: i64) -> Operation<'a> {
+    pub fn random_put_of(&mut self, key: &'a [u8], lease: i64) -> Operation<'a> {
         Operation::Put(Put {
             key,
             value: &self.rng.pick(&self.words.values)[..],
@@ -74,7 +74,7 @@ impl<'a> Clients<'a, '_> {
     }
 
     /// Acts once as kube-apiserver: renews a leader lease, writes an object, or manages a lease.
-    pub fn kubernetes(&mut self) {
+    pub fn act_as_apiserver(&mut self) {
         let newest = self.model.leases.iter().copied().max();
         let newest = newest.filter(|&id| id >= GENERATED);
         let key = match self.rng.below(100) {
@@ -95,9 +95,9 @@ impl<'a> Clients<'a, '_> {
         let current = self.model.mod_revision(key);
         let lease = newest.filter(|_| is_object && self.rng.one_in(10));
         let operation = if is_object && current != 0 && self.rng.one_in(6) {
-            Operation::Delete(one(key))
+            Operation::Delete(single_key(key))
         } else {
-            self.object(key, lease.unwrap_or(0))
+            self.random_put_of(key, lease.unwrap_or(0))
         };
         if self.rng.one_in(12) {
             // The watch cache is behind, or another client has created the object.
@@ -105,27 +105,27 @@ impl<'a> Clients<'a, '_> {
             let mut older = records.filter(|record| record.kv.key == key);
             let stale = older.nth(self.rng.range(1, 3));
             let stale = stale.map_or(0, |record| record.kv.mod_revision);
-            let other = self.object(key, 0);
-            if self.guarded(key, stale, other) || self.rng.one_in(3) {
+            let other = self.random_put_of(key, 0);
+            if self.send_guarded(key, stale, other) || self.rng.one_in(3) {
                 return;
             }
         }
-        self.guarded(key, current, operation.clone());
+        self.send_guarded(key, current, operation.clone());
         if self.rng.one_in(30) {
             // Two controllers send the same request.
-            self.guarded(key, current, operation);
+            self.send_guarded(key, current, operation);
         }
     }
 
     /// Sends one request of any kind, on few keys and values so that they collide.
-    pub fn random(&mut self) {
+    pub fn send_random(&mut self) {
         let lease = self.rng.range(1, 3) as i64;
         let request = match self.rng.below(100) {
-            0..40 => Request::Put(self.put(true)),
-            40..52 => Request::Delete(self.range()),
+            0..40 => Request::Put(self.random_put(true)),
+            40..52 => Request::Delete(self.random_range()),
             52..88 => {
                 let has_deletions = self.rng.one_in(2);
-                Request::Transaction(self.txn(0, has_deletions))
+                Request::Transaction(self.random_txn(0, has_deletions))
             }
             88..96 => Request::Grant { id: lease, ttl: 60 },
             _ => Request::Revoke(lease),
@@ -140,40 +140,40 @@ impl<'a> Clients<'a, '_> {
         self.model.apply(&Request::Alarm { on, member, kind });
     }
 
-    fn key(&mut self) -> &'a [u8] {
+    fn random_key(&mut self) -> &'a [u8] {
         &self.rng.pick(&self.words.plain)[..]
     }
 
-    fn value(&mut self) -> &'a [u8] {
+    fn random_value(&mut self) -> &'a [u8] {
         &self
             .rng
             .pick(&self.words.values[..self.words.random_values])[..]
     }
 
-    fn range(&mut self) -> KeyRange<'a> {
+    fn random_range(&mut self) -> KeyRange<'a> {
         let end = match self.rng.below(20) {
-            0..3 => self.key(),
+            0..3 => self.random_key(),
             3 => &[0],
             _ => &[],
         };
-        let key = self.key();
+        let key = self.random_key();
         KeyRange { key, end }
     }
 
-    fn put(&mut self, may_keep: bool) -> Put<'a> {
+    fn random_put(&mut self, may_keep: bool) -> Put<'a> {
         let ignore_lease = may_keep && self.rng.one_in(12);
         let has_lease = !ignore_lease && self.rng.one_in(5);
         Put {
-            key: self.key(),
-            value: self.value(),
+            key: self.random_key(),
+            value: self.random_value(),
             lease: i64::from(has_lease) * self.rng.range(1, 3) as i64,
             ignore_value: may_keep && self.rng.one_in(12),
             ignore_lease,
         }
     }
 
-    fn compare(&mut self) -> Compare<'a> {
-        let keys = self.range();
+    fn random_comparison(&mut self) -> Compare<'a> {
+        let keys = self.random_range();
         let any = self.rng.below(self.model.revision as usize + 5) as i64;
         let current = self.model.mod_revision(keys.key);
         let operand = *self.rng.pick(&[0, 1, 2, any, current, current]);
@@ -185,7 +185,7 @@ impl<'a> Clients<'a, '_> {
             CompareTarget::Lease,
         ];
         let with = if self.rng.one_in(6) {
-            CompareTarget::Value(self.value())
+            CompareTarget::Value(self.random_value())
         } else {
             self.rng.pick(&sides)(operand)
         };
@@ -201,27 +201,29 @@ impl<'a> Clients<'a, '_> {
     }
 
     /// etcd crashes if a Txn deletes a key and then keeps its value, so a Txn never does both.
-    fn txn(&mut self, depth: usize, has_deletions: bool) -> Txn<'a> {
+    fn random_txn(&mut self, depth: usize, has_deletions: bool) -> Txn<'a> {
         let count = *self.rng.pick(&[0, 1, 1, 1, 2]);
-        let comparisons = (0..count).map(|_| self.compare()).collect();
+        let comparisons = (0..count).map(|_| self.random_comparison()).collect();
         let mut taken = Vec::new();
         let [success, failure] = [(); 2].map(|()| {
             let count = *self.rng.pick(&[0, 1, 1, 2, 3]);
             taken.clear();
             for _ in 0..count {
                 let operation = match self.rng.below(20) {
-                    0..5 if has_deletions => Operation::Delete(self.range()),
-                    0..14 => Operation::Put(self.put(!has_deletions)),
+                    0..5 if has_deletions => Operation::Delete(self.random_range()),
+                    0..14 => Operation::Put(self.random_put(!has_deletions)),
                     14..17 if depth < 2 => {
-                        Operation::Transaction(self.txn(depth + 1, has_deletions))
+                        Operation::Transaction(self.random_txn(depth + 1, has_deletions))
                     }
                     17 => Operation::Read(self.model.revision + self.rng.below(2) as i64),
                     _ => Operation::Read(0),
                 };
                 // etcd rejects a branch that puts a key twice before it reaches the WAL.
-                let mut keys = puts(&taken);
-                keys.retain(|key| puts(std::slice::from_ref(&operation)).contains(key));
-                taken.extend(keys.is_empty().then_some(operation));
+                let mut keys = put_keys(&taken);
+                keys.retain(|key| put_keys(std::slice::from_ref(&operation)).contains(key));
+                if keys.is_empty() {
+                    taken.push(operation);
+                }
             }
             taken.clone()
         });
@@ -233,10 +235,12 @@ impl<'a> Clients<'a, '_> {
     }
 }
 
-fn puts<'a>(operations: &[Operation<'a>]) -> Vec<&'a [u8]> {
+fn put_keys<'a>(operations: &[Operation<'a>]) -> Vec<&'a [u8]> {
     let keys = operations.iter().flat_map(|operation| match operation {
         Operation::Put(put) => vec![put.key],
-        Operation::Transaction(nested) => [puts(&nested.success), puts(&nested.failure)].concat(),
+        Operation::Transaction(nested) => {
+            [put_keys(&nested.success), put_keys(&nested.failure)].concat()
+        }
         _ => Vec::new(),
     });
     keys.collect()

@@ -43,13 +43,14 @@ impl<'a> Model<'a> {
             self.disable_auth();
         } else {
             self.auth = true;
-            self.wal.push((self.revision, bytes(AUTH_ENABLE, &[])));
+            self.wal
+                .push((self.revision, bytes_field(AUTH_ENABLE, &[])));
         }
     }
 
     pub fn disable_auth(&mut self) {
         self.auth = false;
-        let request = bytes(AUTH_DISABLE, &[]);
+        let request = bytes_field(AUTH_DISABLE, &[]);
         self.wal.push((self.revision, request));
     }
 
@@ -60,7 +61,7 @@ impl<'a> Model<'a> {
 
     /// Writes `request` to the WAL and applies it. Returns true if it created a revision.
     pub fn apply(&mut self, request: &Request<'a>) -> bool {
-        self.deny(request);
+        self.wal.push((self.revision, encode(request)));
         let mut operations = Vec::new();
         let is_put = |operation: &Operation<'_>| matches!(operation, Operation::Put(_));
         match *request {
@@ -69,7 +70,7 @@ impl<'a> Model<'a> {
             Request::Delete(range) => operations.push(Operation::Delete(range)),
             Request::Transaction(ref txn) => {
                 if !(self.has_no_space && txn.success.iter().chain(&txn.failure).any(is_put)) {
-                    self.choose(txn, &mut operations);
+                    self.choose_operations(txn, &mut operations);
                 }
             }
             Request::Grant { id, .. } => {
@@ -78,25 +79,31 @@ impl<'a> Model<'a> {
             Request::Revoke(id) => {
                 self.leases.remove(&id);
                 let keys = self.keys.values().filter(|kv| kv.lease == id);
-                operations.extend(keys.map(|kv| Operation::Delete(one(kv.key))));
+                operations.extend(keys.map(|kv| Operation::Delete(single_key(kv.key))));
             }
             Request::Alarm { on, .. } => self.has_no_space = on,
             _ => unreachable!("no client sends {request:?}"),
         }
-        operations.iter().all(|one| self.allows(one)) && self.write(&operations)
+        operations
+            .iter()
+            .all(|operation| self.is_allowed(operation))
+            && self.write(&operations)
     }
 
-    fn choose(&self, txn: &Txn<'a>, chosen: &mut Vec<Operation<'a>>) {
-        let succeeds = txn.comparisons.iter().all(|compare| self.holds(compare));
+    fn choose_operations(&self, txn: &Txn<'a>, chosen: &mut Vec<Operation<'a>>) {
+        let succeeds = txn
+            .comparisons
+            .iter()
+            .all(|compare| self.is_satisfied(compare));
         for operation in if succeeds { &txn.success } else { &txn.failure } {
             match operation {
-                Operation::Transaction(nested) => self.choose(nested, chosen),
+                Operation::Transaction(nested) => self.choose_operations(nested, chosen),
                 other => chosen.push(other.clone()),
             }
         }
     }
 
-    fn holds(&self, compare: &Compare<'_>) -> bool {
+    fn is_satisfied(&self, compare: &Compare<'_>) -> bool {
         let found = self.keys.values().copied();
         let mut found: Vec<_> = found.filter(|kv| compare.keys.contains(kv.key)).collect();
         if found.is_empty() {
@@ -123,7 +130,7 @@ impl<'a> Model<'a> {
         })
     }
 
-    fn allows(&self, operation: &Operation<'_>) -> bool {
+    fn is_allowed(&self, operation: &Operation<'_>) -> bool {
         match operation {
             Operation::Put(put) => {
                 (put.lease == 0 || self.leases.contains(&put.lease))
@@ -216,20 +223,20 @@ pub fn state_at<'a>(
     keys
 }
 
-pub fn one(key: &[u8]) -> KeyRange<'_> {
+pub fn single_key(key: &[u8]) -> KeyRange<'_> {
     KeyRange { key, end: &[] }
 }
 
 /// Lease IDs from this one on are encoded as if etcd had generated them.
 pub const GENERATED: i64 = 1 << 40;
 
-pub fn bytes(field: u32, bytes: &[u8]) -> Vec<u8> {
+pub fn bytes_field(field: u32, bytes: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     put_bytes(&mut out, field, bytes);
     out
 }
 
-pub fn number(field: u32, number: i64) -> Vec<u8> {
+pub fn number_field(field: u32, number: i64) -> Vec<u8> {
     let mut out = Vec::new();
     put_number(&mut out, field, number as u64);
     out
@@ -237,18 +244,21 @@ pub fn number(field: u32, number: i64) -> Vec<u8> {
 
 fn encode(request: &Request<'_>) -> Vec<u8> {
     match *request {
-        Request::Put(put) => bytes(4, &encode_put(put)),
-        Request::Delete(range) => bytes(5, &encode_range(range)),
-        Request::Transaction(ref txn) => bytes(6, &encode_txn(txn)),
+        Request::Put(put) => bytes_field(4, &encode_put(put)),
+        Request::Delete(range) => bytes_field(5, &encode_range(range)),
+        Request::Transaction(ref txn) => bytes_field(6, &encode_txn(txn)),
         Request::Grant { id, ttl } => {
-            let header = number(1, if id >= GENERATED { id + 1 } else { 1 << 50 });
-            let grant = [number(1, ttl), number(2, id)].concat();
-            [bytes(8, &grant), bytes(100, &header)].concat()
+            let header = number_field(1, if id >= GENERATED { id + 1 } else { 1 << 50 });
+            let grant = [number_field(1, ttl), number_field(2, id)].concat();
+            [bytes_field(8, &grant), bytes_field(100, &header)].concat()
         }
-        Request::Revoke(id) => bytes(9, &number(1, id)),
+        Request::Revoke(id) => bytes_field(9, &number_field(1, id)),
         Request::Alarm { on, .. } => {
-            let action = number(1, if on { 1 } else { 2 });
-            bytes(10, &[action, number(2, 1), number(3, 1)].concat())
+            let action = number_field(1, if on { 1 } else { 2 });
+            bytes_field(
+                10,
+                &[action, number_field(2, 1), number_field(3, 1)].concat(),
+            )
         }
         _ => unreachable!("no client sends {request:?}"),
     }
@@ -256,11 +266,11 @@ fn encode(request: &Request<'_>) -> Vec<u8> {
 
 fn encode_put(put: Put<'_>) -> Vec<u8> {
     let flags = [(5, put.ignore_value), (6, put.ignore_lease)];
-    let flags = flags.map(|(field, flag)| number(field, flag.into()));
-    let lease = number(3, put.lease);
+    let flags = flags.map(|(field, flag)| number_field(field, flag.into()));
+    let lease = number_field(3, put.lease);
     [
-        bytes(1, put.key),
-        bytes(2, put.value),
+        bytes_field(1, put.key),
+        bytes_field(2, put.value),
         lease,
         flags.concat(),
     ]
@@ -268,35 +278,38 @@ fn encode_put(put: Put<'_>) -> Vec<u8> {
 }
 
 fn encode_range(range: KeyRange<'_>) -> Vec<u8> {
-    [bytes(1, range.key), bytes(2, range.end)].concat()
+    [bytes_field(1, range.key), bytes_field(2, range.end)].concat()
 }
 
 fn encode_txn(txn: &Txn<'_>) -> Vec<u8> {
     let mut out = Vec::new();
     for compare in &txn.comparisons {
         let (target, operand) = match compare.with {
-            CompareTarget::Version(operand) => (0, number(4, operand)),
-            CompareTarget::Created(operand) => (1, number(5, operand)),
-            CompareTarget::Modified(operand) => (2, number(6, operand)),
-            CompareTarget::Value(operand) => (3, bytes(7, operand)),
-            CompareTarget::Lease(operand) => (4, number(8, operand)),
+            CompareTarget::Version(operand) => (0, number_field(4, operand)),
+            CompareTarget::Created(operand) => (1, number_field(5, operand)),
+            CompareTarget::Modified(operand) => (2, number_field(6, operand)),
+            CompareTarget::Value(operand) => (3, bytes_field(7, operand)),
+            CompareTarget::Lease(operand) => (4, number_field(8, operand)),
         };
-        let (key, end) = (bytes(3, compare.keys.key), bytes(64, compare.keys.end));
-        let result = number(1, compare.operator as i64);
-        out.extend(bytes(
+        let (key, end) = (
+            bytes_field(3, compare.keys.key),
+            bytes_field(64, compare.keys.end),
+        );
+        let result = number_field(1, compare.operator as i64);
+        out.extend(bytes_field(
             1,
-            &[result, number(2, target), key, operand, end].concat(),
+            &[result, number_field(2, target), key, operand, end].concat(),
         ));
     }
     for (field, branch) in [(2, &txn.success), (3, &txn.failure)] {
         for operation in branch {
             let operation = match operation {
-                Operation::Read(revision) => bytes(1, &number(4, *revision)),
-                Operation::Put(put) => bytes(2, &encode_put(*put)),
-                Operation::Delete(range) => bytes(3, &encode_range(*range)),
-                Operation::Transaction(nested) => bytes(4, &encode_txn(nested)),
+                Operation::Read(revision) => bytes_field(1, &number_field(4, *revision)),
+                Operation::Put(put) => bytes_field(2, &encode_put(*put)),
+                Operation::Delete(range) => bytes_field(3, &encode_range(*range)),
+                Operation::Transaction(nested) => bytes_field(4, &encode_txn(nested)),
             };
-            out.extend(bytes(field, &operation));
+            out.extend(bytes_field(field, &operation));
         }
     }
     out

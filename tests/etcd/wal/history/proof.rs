@@ -8,7 +8,7 @@ use boltfs::etcd::wal::history::{RebuiltRevisions, Requests};
 use boltfs::etcd::wal::request::{KeyRange, Operation};
 
 use super::clients::{Clients, Words};
-use super::model::{Model, one, state_at};
+use super::model::{Model, single_key, state_at};
 use crate::common::Rng;
 use crate::common::rng::seeded;
 use crate::support::data_dirs::WalSpan::{self, Recent, Whole};
@@ -22,14 +22,14 @@ struct Share {
 
 impl Share {
     #[track_caller]
-    fn expect_percent(&self, least: usize) {
+    fn assert_percent_at_least(&self, least: usize) {
         println!("{} of {} revisions are certain", self.certain, self.all);
         assert!(self.certain * 100 >= self.all * least, "{self:?}");
     }
 }
 
 /// Rebuilds the history from request `first` on, and compares it with the model.
-fn check<'a>(
+fn check_rebuild<'a>(
     model: &'a Model<'a>,
     first: usize,
     compacted: i64,
@@ -60,7 +60,7 @@ fn check<'a>(
             real.key.revision.main == main
                 && (real.key.revision.sub == sub || sub >= UNORDERED_SUB)
                 && real.key.is_tombstone == record.key.is_tombstone
-                && agrees(&record.kv, &real.kv)
+                && is_consistent(&record.kv, &real.kv)
         };
         let from = model
             .records
@@ -100,7 +100,7 @@ fn check_state(
     }
     for (key, kv) in shown {
         let real = real.remove(key);
-        let is_right = real.is_some_and(|real| agrees(&kv, &real));
+        let is_right = real.is_some_and(|real| is_consistent(&kv, &real));
         assert!(is_right, "at {revision}: {kv:?} instead of {real:?}");
     }
     for kv in real.values() {
@@ -113,18 +113,18 @@ fn check_state(
 }
 
 /// A rebuilt version or create revision of 0 is unknown.
-fn agrees(rebuilt: &KeyValue<'_>, real: &KeyValue<'_>) -> bool {
-    let or = |rebuilt: i64, real: i64| if rebuilt == 0 { real } else { rebuilt };
+fn is_consistent(rebuilt: &KeyValue<'_>, real: &KeyValue<'_>) -> bool {
+    let or_real = |rebuilt: i64, real: i64| if rebuilt == 0 { real } else { rebuilt };
     let completed = KeyValue {
-        version: or(rebuilt.version, real.version),
-        create_revision: or(rebuilt.create_revision, real.create_revision),
+        version: or_real(rebuilt.version, real.version),
+        create_revision: or_real(rebuilt.create_revision, real.create_revision),
         ..*rebuilt
     };
     completed == *real
 }
 
 /// Runs `act` `length` times for each seed, and checks a few WAL starts and compactions.
-fn run(cases: usize, length: usize, wal: WalSpan, act: fn(&mut Clients<'_, '_>)) -> Share {
+fn run_cases(cases: usize, length: usize, wal: WalSpan, act: fn(&mut Clients<'_, '_>)) -> Share {
     let (words, mut share) = (Words::new(), Share::default());
     seeded(cases, |_, rng| {
         let (model, words) = (Model::new(), &words);
@@ -138,45 +138,45 @@ fn run(cases: usize, length: usize, wal: WalSpan, act: fn(&mut Clients<'_, '_>))
             };
             let compacted = rng.range(1, model.revision as usize) as i64;
             let compacted = *rng.pick(&[compacted, model.revision]);
-            check(&model, first, compacted, rng, &mut share);
+            check_rebuild(&model, first, compacted, rng, &mut share);
         }
     });
     share
 }
 
-fn anything(clients: &mut Clients<'_, '_>) {
+fn send_any_request(clients: &mut Clients<'_, '_>) {
     match clients.rng.below(200) {
         0 => clients.model.toggle_auth(),
         1 => clients.toggle_alarm(),
         2..20 if clients.model.has_no_space => clients.toggle_alarm(),
-        2..70 => clients.random(),
-        _ => clients.kubernetes(),
+        2..70 => clients.send_random(),
+        _ => clients.act_as_apiserver(),
     }
 }
 
 // Proves K110, K115.
 #[test]
 fn kubernetes_history_is_mostly_certain() {
-    run(30, 600, Recent, |clients| clients.kubernetes()).expect_percent(85);
+    run_cases(30, 600, Recent, |clients| clients.act_as_apiserver()).assert_percent_at_least(85);
 }
 
 #[test]
 fn a_whole_wal_makes_most_revisions_certain() {
-    run(10, 400, Whole, |clients| clients.kubernetes()).expect_percent(100);
-    run(100, 100, Whole, |clients| clients.random()).expect_percent(80);
+    run_cases(10, 400, Whole, |clients| clients.act_as_apiserver()).assert_percent_at_least(100);
+    run_cases(100, 100, Whole, |clients| clients.send_random()).assert_percent_at_least(80);
 }
 
 // Proves K110, K115.
 #[test]
 fn random_requests_are_never_certain_and_wrong() {
-    run(800, 40, Recent, |clients| clients.random()).expect_percent(55);
+    run_cases(800, 40, Recent, |clients| clients.send_random()).assert_percent_at_least(55);
 }
 
 // Proves K110.
 #[test]
 fn alarms_and_denied_requests_are_never_certain_and_wrong() {
-    run(60, 300, Recent, anything).expect_percent(50);
-    run(40, 300, Whole, anything).expect_percent(55);
+    run_cases(60, 300, Recent, send_any_request).assert_percent_at_least(50);
+    run_cases(40, 300, Whole, send_any_request).assert_percent_at_least(55);
 }
 
 // Proves K110.
@@ -187,22 +187,22 @@ fn a_deleted_namespace_is_rebuilt_from_a_wal_that_begins_later() {
     seeded(40, |_, rng| {
         let (model, words) = (Model::new(), &words);
         let mut clients = Clients { model, rng, words };
-        (0..200).for_each(|_| clients.kubernetes());
+        (0..200).for_each(|_| clients.act_as_apiserver());
         let first = clients.model.wal.len();
         // After a restore, the watch cache still has revisions of the history that was lost.
         for key in &words.objects[..5] {
-            let (lost, put) = (clients.rng.range(300, 900), clients.object(key, 0));
-            clients.guarded(key, lost as i64, put);
+            let (lost, put) = (clients.rng.range(300, 900), clients.random_put_of(key, 0));
+            clients.send_guarded(key, lost as i64, put);
         }
-        (0..400).for_each(|_| clients.kubernetes());
+        (0..400).for_each(|_| clients.act_as_apiserver());
         let (before, live) = (clients.model.revision, clients.model.keys.clone());
         for key in &words.objects {
             let current = clients.model.mod_revision(key);
-            clients.guarded(key, current, Operation::Delete(one(key)));
+            clients.send_guarded(key, current, Operation::Delete(single_key(key)));
         }
-        (0..50).for_each(|_| clients.kubernetes());
+        (0..50).for_each(|_| clients.act_as_apiserver());
         let Clients { model, rng, .. } = clients;
-        let rebuilt = check(&model, first, model.revision, rng, &mut Share::default());
+        let rebuilt = check_rebuild(&model, first, model.revision, rng, &mut Share::default());
         objects += live.len();
         if rebuilt.uncertainty.around(before).is_none() {
             restored += live.len() - rebuilt.uncertainty.unknown_keys(before).count();
@@ -219,7 +219,7 @@ fn a_wal_of_another_database_is_only_guessed() {
         let [wal, other] = [(); 2].map(|()| {
             let (model, words) = (Model::new(), &words);
             let mut clients = Clients { model, rng, words };
-            (0..300).for_each(|_| clients.kubernetes());
+            (0..300).for_each(|_| clients.act_as_apiserver());
             clients.model
         });
         let requests = Requests {
