@@ -186,8 +186,9 @@ fn edits_are_refused_while_a_journal_exists() {
 #[test]
 fn common_options_of_ls_and_rm_are_accepted() {
     let case = Case::rich();
-    let output = case.sh("boltfs ls -lah db b/text; boltfs rm -rf db b/none c; boltfs ls db -1");
-    let output = output.expect_success();
+    let output = case
+        .sh("boltfs ls -lah db b/text; boltfs rm -rf db b/none c; boltfs ls db -1")
+        .expect_success();
     assert!(output.text().starts_with("     9 bytes  b/text\nb/\n"));
     assert!(output.stderr.contains("committed transaction"));
 }

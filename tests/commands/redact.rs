@@ -183,8 +183,11 @@ fn the_report_names_the_paths_that_redact_the_rest() {
         .boltfs(&["redact", "db", "out"])
         .expect_success()
         .stderr;
-    let listed = report.lines().filter_map(|line| line.strip_prefix("  "));
-    let listed: Vec<_> = listed.filter_map(|line| line.split_once(": ")).collect();
+    let listed: Vec<_> = report
+        .lines()
+        .filter_map(|line| line.strip_prefix("  "))
+        .filter_map(|line| line.split_once(": "))
+        .collect();
     let expected = [
         ("env values and arguments", "/t/registry/pods"),
         ("ConfigMaps", "/registry/configmaps"),

@@ -96,8 +96,11 @@ fn every_suggestion_runs_and_has_the_intended_effect() {
 // Proves U15.
 #[test]
 fn unmatched_operands_suggest_an_existing_help_page() {
-    let words = GUESSES.iter().flat_map(|guess| guess.words.split(' '));
-    let mut words: Vec<_> = words.chain(ONLY_HELP.iter().map(|only| only.0)).collect();
+    let mut words: Vec<_> = GUESSES
+        .iter()
+        .flat_map(|guess| guess.words.split(' '))
+        .chain(ONLY_HELP.iter().map(|only| only.0))
+        .collect();
     words.sort_unstable();
     words.dedup();
     let lines = format!(

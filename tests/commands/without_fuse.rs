@@ -26,8 +26,8 @@ fn a_command_works_on_plain_files() {
         "no_mount boltfs db -- sh -c 'cd $BOLTFS_MOUNT; cat b/text; rm b/line; exit 3' \
          || [ $? = 3 ]; no_mount boltfs --dry-run db -- sh -c 'rm $BOLTFS_MOUNT/b/text'
          no_mount boltfs -r db -- sh -c 'cat $BOLTFS_MOUNT/b/text'; [ -z \"$(ls tmp)\" ]",
-    );
-    let output = output.expect_success();
+    )
+    .expect_success();
     assert!(output.text().starts_with("some text"), "{output}");
     assert!(
         output.stderr.contains("nothing can be mounted here"),

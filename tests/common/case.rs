@@ -324,8 +324,7 @@ impl Running {
             rest.is_some_and(|(_, rest)| rest.split(' ').nth(2) == Some(&group))
         };
         wait_until(&format!("{name} runs"), WAIT_LIMIT, || {
-            let mut all = fs::read_dir("/proc").unwrap().flatten();
-            all.any(is_program)
+            fs::read_dir("/proc").unwrap().flatten().any(is_program)
         });
     }
 
@@ -380,8 +379,11 @@ pub fn signal(name: &str, pid: &str) {
 /// Runs `act` while the database is locked, as if by another program. The lock is released
 /// explicitly, because a child that another test is forking shares the descriptor.
 pub fn while_in_use<T>(database: &Path, act: impl FnOnce() -> T) -> T {
-    let holder = File::options().read(true).write(true).open(database);
-    let holder = holder.unwrap();
+    let holder = File::options()
+        .read(true)
+        .write(true)
+        .open(database)
+        .unwrap();
     holder.lock().unwrap();
     let result = act();
     holder.unlock().unwrap();

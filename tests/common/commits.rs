@@ -16,9 +16,11 @@ pub fn findings(snapshot: &Snapshot) -> (Report, Vec<String>) {
         ..check::Options::default()
     };
     let report = check::check(snapshot, options, &mut |_| {});
-    let texts = report.findings.iter();
-    let texts = texts.map(|f| format!("{:?} {} {:?}: {}", f.kind, f.place, f.pgid, f.text));
-    let texts = texts.collect();
+    let texts = report
+        .findings
+        .iter()
+        .map(|f| format!("{:?} {} {:?}: {}", f.kind, f.place, f.pgid, f.text))
+        .collect();
     (report, texts)
 }
 
@@ -160,8 +162,8 @@ impl Db {
             self.disk.guard(&live, self.page_size);
 
             let changes = staged.changes(&base, &self.tree);
-            let committed = commit(&self.disk, &base, prior.as_ref(), changes, &options);
-            let committed = committed.unwrap_or_else(|e| panic!("commit: {e}"));
+            let committed = commit(&self.disk, &base, prior.as_ref(), changes, &options)
+                .unwrap_or_else(|e| panic!("commit: {e}"));
             let after = self.disk.snapshot();
             assert_eq!(
                 (*after.meta(), after.slot()),

@@ -30,8 +30,9 @@ impl Fixture {
 
     /// Returns the fixture whose file name, without `.gz`, is `name`.
     pub fn named(name: &str) -> Fixture {
-        let found = Fixture::all().find(|fixture| fixture.name() == name);
-        found.unwrap_or_else(|| panic!("there is no fixture {name}"))
+        Fixture::all()
+            .find(|fixture| fixture.name() == name)
+            .unwrap_or_else(|| panic!("there is no fixture {name}"))
     }
 
     /// Returns the file name without `.gz`.

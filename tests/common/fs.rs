@@ -125,11 +125,13 @@ impl Fs {
             let meta = recovered.vfs.snapshot().meta();
             let raw = self.vfs.options().view.raw;
             assert_eq!(reader.origin(), Origin::of(meta, raw));
-            let replayed = recovered.vfs.replay(&mut reader);
-            replayed.unwrap_or_else(|(number, e)| {
-                let op = reader.again().nth(number as usize - 1);
-                panic!("operation {number} of the journal, {op:?}: {e:?}")
-            });
+            recovered
+                .vfs
+                .replay(&mut reader)
+                .unwrap_or_else(|(number, e)| {
+                    let op = reader.again().nth(number as usize - 1);
+                    panic!("operation {number} of the journal, {op:?}: {e:?}")
+                });
             assert_eq!(reader.rest(), 0, "all of the journal was read");
         }
         recovered
@@ -348,12 +350,11 @@ impl Fs {
         let copy = MemDisk::new(self.disk.bytes());
         let left_out = FileSet::default();
         let prior = self.prior.as_ref();
-        let done = self
-            .vfs
+        self.vfs
             .copy(&copy, Some(&left_out), |disk, base, changes| {
                 commit(disk, base, prior, changes, &options)
-            });
-        done.unwrap_or_else(|e: CommitError| panic!("salvage: {e}"));
+            })
+            .unwrap_or_else(|e: CommitError| panic!("salvage: {e}"));
         (verified_content(&copy), self.vfs.paths(&left_out.all()))
     }
 
@@ -362,10 +363,11 @@ impl Fs {
     pub fn would_commit(&self) -> Tree {
         let copy = MemDisk::new(self.disk.bytes());
         let options = CommitOptions::default();
-        let done = self.vfs.copy(&copy, None, |disk, base, changes| {
-            commit(disk, base, self.prior.as_ref(), changes, &options)
-        });
-        done.unwrap_or_else(|e: CommitError| panic!("commit to a copy: {e}"));
+        self.vfs
+            .copy(&copy, None, |disk, base, changes| {
+                commit(disk, base, self.prior.as_ref(), changes, &options)
+            })
+            .unwrap_or_else(|e: CommitError| panic!("commit to a copy: {e}"));
         super::read::read(&copy.snapshot()).tree
     }
 

@@ -232,9 +232,9 @@ impl Oracle {
             "buckets": bulk.buckets, "depth": bulk.depth, "keys": bulk.keys, "key": bulk.key,
             "value": bulk.value, "kind": bulk.kind, "seed": bulk.seed,
         });
-        self.request(
-            json!({"op": "create", "file": path_text(file), "bulk": bulk, "options": options.json()}),
-        )
+        self.request(json!({
+            "op": "create", "file": path_text(file), "bulk": bulk, "options": options.json(),
+        }))
         .map(|_| ())
     }
 

@@ -88,8 +88,10 @@ pub fn seeded_from(first_seed: u64, cases: usize, mut case: impl FnMut(u64, &mut
     let base = match std::env::var("BOLTFS_SEED").as_deref() {
         Err(_) => first_seed,
         Ok("random") => {
-            let now = SystemTime::now().duration_since(UNIX_EPOCH);
-            let now = now.expect("the clock is past 1970").as_nanos() as u64;
+            let now = SystemTime::now()
+                .duration_since(UNIX_EPOCH)
+                .expect("the clock is past 1970")
+                .as_nanos() as u64;
             Rng::new(now).next() >> 16
         }
         Ok(seed) => return run(parse_variable("BOLTFS_SEED", seed)),

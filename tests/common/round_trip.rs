@@ -175,8 +175,9 @@ impl RoundTrip<'_> {
         };
         self.history.push(format!("others: {edit:?}"));
         self.stored.apply(&edit).unwrap();
-        let done = Oracle::shared().edit(&self.case.db(), &[vec![edit]], Options::default());
-        done.unwrap();
+        Oracle::shared()
+            .edit(&self.case.db(), &[vec![edit]], Options::default())
+            .unwrap();
     }
 
     /// Makes one random edit in the directory.
@@ -372,13 +373,15 @@ impl RoundTrip<'_> {
             if bucket.seq == NEW {
                 // The replaced bucket may have been moved here with its parent.
                 let is_of_replaced_bucket = |found_seq: &u64| {
-                    let buckets = self.synced.bucket_paths().into_iter();
-                    let mut same_name = buckets.filter(|old| old.last() == path.last());
-                    same_name.any(|old| {
-                        self.synced
-                            .bucket(&old)
-                            .is_some_and(|old| old.seq == *found_seq)
-                    })
+                    self.synced
+                        .bucket_paths()
+                        .into_iter()
+                        .filter(|old| old.last() == path.last())
+                        .any(|old| {
+                            self.synced
+                                .bucket(&old)
+                                .is_some_and(|old| old.seq == *found_seq)
+                        })
                 };
                 let found_seq = found_seq.filter(|found_seq| {
                     *found_seq == synced_seq || is_of_replaced_bucket(found_seq)
@@ -436,21 +439,21 @@ fn remove(tree: &mut Tree, path: &[Vec<u8>]) {
 
 /// Returns the paths at which two trees differ. A bucket's sequence counts as a child of the
 /// bucket.
-fn changed_paths(old: &Tree, is: &Tree) -> BTreeSet<Path> {
-    fn compare(old: &Tree, is: &Tree, at: &mut Path, changed: &mut BTreeSet<Path>) {
-        let names: BTreeSet<_> = old.nodes.keys().chain(is.nodes.keys()).collect();
+fn changed_paths(old: &Tree, current: &Tree) -> BTreeSet<Path> {
+    fn compare(old: &Tree, current: &Tree, at: &mut Path, changed: &mut BTreeSet<Path>) {
+        let names: BTreeSet<_> = old.nodes.keys().chain(current.nodes.keys()).collect();
         for name in names {
             at.push(name.clone());
-            match (old.nodes.get(name), is.nodes.get(name)) {
-                (Some(Node::Bucket(old)), Some(Node::Bucket(is))) => {
-                    if old.seq != is.seq {
+            match (old.nodes.get(name), current.nodes.get(name)) {
+                (Some(Node::Bucket(old)), Some(Node::Bucket(current))) => {
+                    if old.seq != current.seq {
                         at.push(b"(number)".to_vec());
                         changed.insert(at.clone());
                         at.pop();
                     }
-                    compare(old, is, at, changed);
+                    compare(old, current, at, changed);
                 }
-                (old, is) if old == is => {}
+                (old, current) if old == current => {}
                 _ => {
                     changed.insert(at.clone());
                 }
@@ -459,7 +462,7 @@ fn changed_paths(old: &Tree, is: &Tree) -> BTreeSet<Path> {
         }
     }
     let mut changed = BTreeSet::new();
-    compare(old, is, &mut Vec::new(), &mut changed);
+    compare(old, current, &mut Vec::new(), &mut changed);
     changed
 }
 

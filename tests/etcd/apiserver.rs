@@ -69,22 +69,27 @@ fn all_objects(server: &ApiServer) -> BTreeMap<String, Value> {
         let labels = &object["metadata"]["labels"];
         labels["kube-aggregator.kubernetes.io/automanaged"] == "true"
     };
-    let objects = list["items"].as_array().expect("a list").iter();
-    let objects = objects.filter(|object| !is_recreated(object));
-    let objects = objects.map(|object| {
-        let mut object = object.clone();
-        let metadata = object["metadata"].as_object_mut();
-        metadata.expect("metadata").remove("resourceVersion");
-        let name = |name: &str| object["metadata"][name].as_str().unwrap_or("");
-        let path = format!(
-            "{}/{}/{}",
-            object["kind"].as_str().unwrap(),
-            name("namespace"),
-            name("name")
-        );
-        (path, object)
-    });
-    objects.collect()
+    list["items"]
+        .as_array()
+        .expect("a list")
+        .iter()
+        .filter(|object| !is_recreated(object))
+        .map(|object| {
+            let mut object = object.clone();
+            object["metadata"]
+                .as_object_mut()
+                .expect("metadata")
+                .remove("resourceVersion");
+            let name = |name: &str| object["metadata"][name].as_str().unwrap_or("");
+            let path = format!(
+                "{}/{}/{}",
+                object["kind"].as_str().unwrap(),
+                name("namespace"),
+                name("name")
+            );
+            (path, object)
+        })
+        .collect()
 }
 
 /// A row of `kubectl api-resources`.
@@ -99,19 +104,21 @@ struct Resource {
 /// Returns the resources that a server serves and stores.
 fn served_resources(server: &ApiServer) -> Vec<Resource> {
     let table = server.ask(&["api-resources", "--verbs=list,create", "--no-headers"]);
-    let rows = table.lines().map(|row| {
-        // Short names may be missing.
-        let words: Vec<&str> = row.split_whitespace().collect();
-        let [name, .., version, _, kind] = words[..] else {
-            panic!("{row}");
-        };
-        Resource {
-            api_version: version.to_owned(),
-            kind: kind.to_owned(),
-            name: name.to_owned(),
-        }
-    });
-    rows.collect()
+    table
+        .lines()
+        .map(|row| {
+            // Short names may be missing.
+            let words: Vec<&str> = row.split_whitespace().collect();
+            let [name, .., version, _, kind] = words[..] else {
+                panic!("{row}");
+            };
+            Resource {
+                api_version: version.to_owned(),
+                kind: kind.to_owned(),
+                name: name.to_owned(),
+            }
+        })
+        .collect()
 }
 
 /// Returns the objects of a stream whose kinds the server has, in the versions that it serves.
@@ -186,8 +193,9 @@ fn every_kind_is_edited_as_yaml_and_served() {
 
     let edited = edit_every_object(&file);
     // The new widget has the same encoding as the existing ones.
-    let widgets = live_values(&file).into_iter();
-    let mut widgets = widgets.filter(|(key, _)| key.contains("/widgets/shop/"));
+    let mut widgets = live_values(&file)
+        .into_iter()
+        .filter(|(key, _)| key.contains("/widgets/shop/"));
     assert!(widgets.all(|(_, value)| value.starts_with(cbor::MAGIC) == (minor >= 32)));
     let server = start_from_snapshot(&dir, &file);
     let mut served = all_objects(&server);

@@ -53,10 +53,11 @@ fn recipe(heading: &str) -> String {
     let (_, section) = page
         .split_once(&format!("\n## {heading}\n"))
         .expect("the section");
-    let block = section
+    section
         .split("\n\n")
-        .find(|block| block.starts_with("    "));
-    block.expect("a recipe").replace("/var/lib/etcd", "d")
+        .find(|block| block.starts_with("    "))
+        .expect("a recipe")
+        .replace("/var/lib/etcd", "d")
 }
 
 /// Returns the command that a report prints after `words`, up to the end of the line.

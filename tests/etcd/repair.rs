@@ -113,8 +113,9 @@ fn quoted(report: &str) -> Vec<&str> {
     let lines = report
         .lines()
         .filter(|line| line.contains("will not start"));
-    let quotes = lines.flat_map(|line| line.split('"').skip(1).step_by(2));
-    quotes.collect()
+    lines
+        .flat_map(|line| line.split('"').skip(1).step_by(2))
+        .collect()
 }
 
 /// Runs boltfs with arguments that spaces separate. `check` and `repair` must be brief, whatever
@@ -172,8 +173,10 @@ fn assert_healthy(case: &Case, arguments: &str) {
 /// Sends a request that etcd must accept.
 #[track_caller]
 fn call(gateway: &Gateway, path: &str, request: Value) -> Value {
-    let answer = gateway.call(path, &request).expect("etcd answers");
-    answer.unwrap_or_else(|| panic!("etcd refuses {path}"))
+    gateway
+        .call(path, &request)
+        .expect("etcd answers")
+        .unwrap_or_else(|| panic!("etcd refuses {path}"))
 }
 
 /// Writes a key, and returns the new revision.
@@ -229,17 +232,21 @@ fn try_read_state(gateway: &Gateway) -> Option<(Keys, i64)> {
 /// Returns the keys of a range response.
 fn keys_in_response(answer: &Value) -> Keys {
     let bytes = |value: &Value| from_base64(value.as_str().unwrap_or(""));
-    let keys = answer["kvs"].as_array().into_iter().flatten().map(|kv| {
-        let key_state = KeyState {
-            value: bytes(&kv["value"]),
-            create_revision: number(&kv["create_revision"]),
-            mod_revision: number(&kv["mod_revision"]),
-            version: number(&kv["version"]),
-            lease: number(&kv["lease"]),
-        };
-        (bytes(&kv["key"]), key_state)
-    });
-    keys.collect()
+    answer["kvs"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(|kv| {
+            let key_state = KeyState {
+                value: bytes(&kv["value"]),
+                create_revision: number(&kv["create_revision"]),
+                mod_revision: number(&kv["mod_revision"]),
+                version: number(&kv["version"]),
+                lease: number(&kv["lease"]),
+            };
+            (bytes(&kv["key"]), key_state)
+        })
+        .collect()
 }
 
 /// Returns the keys that only one side has, or that `is_same` finds different.

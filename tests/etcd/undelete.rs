@@ -76,8 +76,9 @@ impl Cluster {
 
     /// Returns the values that etcd serves, except for the key that `compact` writes.
     fn values(&mut self) -> Values {
-        let keys = served_keys(self.etcd()).into_iter();
-        let keys = keys.map(|(key, kv)| (String::from_utf8(key).unwrap(), kv.value));
+        let keys = served_keys(self.etcd())
+            .into_iter()
+            .map(|(key, kv)| (String::from_utf8(key).unwrap(), kv.value));
         keys.filter(|(key, _)| key != "/tick").collect()
     }
 

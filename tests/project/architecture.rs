@@ -178,7 +178,7 @@ fn absolute_path(path: &[String], module: &Module) -> Option<Module> {
     Some(from)
 }
 
-fn has_cfg_test(attributes: &[syn::Attribute]) -> bool {
+fn is_test(attributes: &[syn::Attribute]) -> bool {
     attributes.iter().any(|attribute| {
         let list = attribute.meta.require_list();
         list.is_ok_and(|list| list.path.is_ident("cfg") && list.tokens.to_string() == "test")
@@ -192,25 +192,25 @@ struct Declarations<'a> {
 }
 
 impl Declarations<'_> {
-    fn add_use_tree(&mut self, tree: &syn::UseTree, prefix: &mut Vec<String>, is_exported: bool) {
+    fn add_tree(&mut self, tree: &syn::UseTree, prefix: &mut Vec<String>, exported: bool) {
         match tree {
             syn::UseTree::Path(path) => {
                 prefix.push(path.ident.to_string());
-                self.add_use_tree(&path.tree, prefix, is_exported);
+                self.add_tree(&path.tree, prefix, exported);
                 prefix.pop();
             }
             syn::UseTree::Group(group) => {
                 for tree in &group.items {
-                    self.add_use_tree(tree, prefix, is_exported);
+                    self.add_tree(tree, prefix, exported);
                 }
             }
             syn::UseTree::Name(name) => {
                 let name = name.ident.to_string();
-                self.add_name(name.clone(), name, prefix, is_exported);
+                self.add_name(name.clone(), name, prefix, exported);
             }
             syn::UseTree::Rename(rename) => {
                 let (name, alias) = (rename.ident.to_string(), rename.rename.to_string());
-                self.add_name(name, alias, prefix, is_exported);
+                self.add_name(name, alias, prefix, exported);
             }
             syn::UseTree::Glob(_) => {
                 let path = [prefix.as_slice(), &["*".to_owned()]].concat();
@@ -219,7 +219,7 @@ impl Declarations<'_> {
         }
     }
 
-    fn add_name(&mut self, name: String, mut alias: String, prefix: &[String], is_exported: bool) {
+    fn add_name(&mut self, name: String, mut alias: String, prefix: &[String], exported: bool) {
         let mut path = prefix.to_vec();
         if name == "self" {
             alias = prefix.last().cloned().unwrap_or(alias);
@@ -234,7 +234,7 @@ impl Declarations<'_> {
             is_module.then(|| [self.module.as_slice(), &path].concat())
         });
         let Some(target) = target else { return };
-        if is_exported {
+        if exported {
             self.source.exports.insert(alias.clone(), target.clone());
         } else {
             self.source.paths.insert(target.clone());
@@ -245,16 +245,16 @@ impl Declarations<'_> {
 
 impl<'ast> Visit<'ast> for Declarations<'_> {
     fn visit_item_use(&mut self, item: &'ast syn::ItemUse) {
-        let is_exported = !matches!(item.vis, syn::Visibility::Inherited);
-        self.add_use_tree(
+        let exported = !matches!(item.vis, syn::Visibility::Inherited);
+        self.add_tree(
             &item.tree,
             &mut Vec::new(),
-            is_exported && !has_cfg_test(&item.attrs),
+            exported && !is_test(&item.attrs),
         );
     }
 
     fn visit_item_mod(&mut self, item: &'ast syn::ItemMod) {
-        if has_cfg_test(&item.attrs) {
+        if is_test(&item.attrs) {
             return;
         }
         let name = item.ident.to_string();
@@ -294,7 +294,7 @@ impl<'ast> Visit<'ast> for Paths<'_> {
     }
 
     fn visit_item_mod(&mut self, item: &'ast syn::ItemMod) {
-        if !has_cfg_test(&item.attrs) {
+        if !is_test(&item.attrs) {
             visit::visit_item_mod(self, item);
         }
     }

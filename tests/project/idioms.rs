@@ -106,8 +106,9 @@ fn is_bool_pattern(pattern: &Pat) -> bool {
 /// Returns true for a path such as `Mutex::new`, whose argument is the content of the cell.
 fn is_cell_constructor(path: &syn::Path) -> bool {
     const CELLS: [&str; 4] = ["AtomicBool", "Cell", "Mutex", "RwLock"];
-    let mut segments = path.segments.iter();
-    segments.any(|segment| CELLS.iter().any(|cell| segment.ident == cell))
+    path.segments
+        .iter()
+        .any(|segment| CELLS.iter().any(|cell| segment.ident == cell))
 }
 
 /// Returns true for a call such as `flag.store(true, Ordering::Relaxed)`.
@@ -115,8 +116,10 @@ fn is_atomic_operation(call: &syn::ExprMethodCall) -> bool {
     let Some(Expr::Path(last)) = call.args.last() else {
         return false;
     };
-    let mut segments = last.path.segments.iter();
-    segments.any(|segment| segment.ident == "Ordering")
+    last.path
+        .segments
+        .iter()
+        .any(|segment| segment.ident == "Ordering")
 }
 
 /// Returns true for `drop(f())`. `drop(name)` ends a lifetime, which is the purpose of `drop`.

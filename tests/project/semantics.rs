@@ -112,8 +112,11 @@ fn labels_count_up() {
 #[test]
 fn no_statement_has_more_than_five_lines() {
     let statements = statements();
-    let long = statements.iter().filter(|text| text.lines().count() > 5);
-    let long: Vec<_> = long.map(|statement| label_of(statement)).collect();
+    let long: Vec<_> = statements
+        .iter()
+        .filter(|text| text.lines().count() > 5)
+        .map(|statement| label_of(statement))
+        .collect();
     assert!(long.is_empty(), "split {long:?}");
 }
 

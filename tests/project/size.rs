@@ -19,18 +19,19 @@ fn functions(text: &str) -> Vec<(usize, usize)> {
         };
         words.find(|word| !is_qualifier(word)) == Some("fn")
     });
-    let lengths = starts.map(|(start, first)| {
-        let indent = &first[..first.len() - first.trim_start().len()];
-        let is_last = |line: &&str| {
-            let ends = line.ends_with(['}', ';']);
-            ends && line
-                .strip_prefix(indent)
-                .is_some_and(|line| !line.starts_with(' '))
-        };
-        let more = lines[start..].iter().position(is_last);
-        (start + 1, more.map_or(0, |more| more + 1))
-    });
-    lengths.collect()
+    starts
+        .map(|(start, first)| {
+            let indent = &first[..first.len() - first.trim_start().len()];
+            let is_last = |line: &&str| {
+                let ends = line.ends_with(['}', ';']);
+                ends && line
+                    .strip_prefix(indent)
+                    .is_some_and(|line| !line.starts_with(' '))
+            };
+            let more = lines[start..].iter().position(is_last);
+            (start + 1, more.map_or(0, |more| more + 1))
+        })
+        .collect()
 }
 
 #[test]
@@ -50,8 +51,9 @@ fn no_file_and_no_function_is_too_long() {
         if count > MAX_FILE_LINES {
             violations.push(format!("{path} has {count} lines"));
         }
-        let functions = functions(&text).into_iter();
-        let long = functions.filter(|&(_, count)| count > MAX_FUNCTION_LINES);
+        let long = functions(&text)
+            .into_iter()
+            .filter(|&(_, count)| count > MAX_FUNCTION_LINES);
         violations.extend(long.map(|(line, count)| format!("{path}:{line} has {count} lines")));
     }
     assert!(

@@ -43,8 +43,10 @@ fn assert_recovers_all_edits(option: &str) {
     let moved = case.boltfs(&["cat", "db", "b/new/key"]);
     assert_eq!(moved.expect_success().text(), "moved");
 
-    let object = case.boltfs(&["etcd", "get", "db", "/registry/configmaps/shop/app"]);
-    let object = object.expect_success().text();
+    let object = case
+        .boltfs(&["etcd", "get", "db", "/registry/configmaps/shop/app"])
+        .expect_success()
+        .text();
     assert!(object.contains("database: 10.0.0.11"), "{object}");
 }
 

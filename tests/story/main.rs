@@ -123,11 +123,14 @@ fn members_of(database: &Path) -> Vec<(String, String)> {
         .bucket(&[b"members".to_vec()])
         .expect("etcd has a bucket members");
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("members are text");
-    let values = members.nodes.iter().map(|(id, node)| match node {
-        common::Node::Value(value) => (text(id), text(value)),
-        common::Node::Bucket(_) => panic!("a bucket in members"),
-    });
-    values.collect()
+    members
+        .nodes
+        .iter()
+        .map(|(id, node)| match node {
+            common::Node::Value(value) => (text(id), text(value)),
+            common::Node::Bucket(_) => panic!("a bucket in members"),
+        })
+        .collect()
 }
 
 #[test]

@@ -44,8 +44,10 @@ fn random_json(rng: &mut Rng, depth: usize, space: &str) -> String {
         0 => ('[', String::new(), ']'),
         _ => ('{', format!("\"a\":{space}"), '}'),
     };
-    let members = (0..rng.below(4)).map(|_| name.clone() + &random_json(rng, depth - 1, space));
-    let members = members.collect::<Vec<_>>().join(&format!(",{space}"));
+    let members = (0..rng.below(4))
+        .map(|_| name.clone() + &random_json(rng, depth - 1, space))
+        .collect::<Vec<_>>()
+        .join(&format!(",{space}"));
     format!("{open}{members}{close}")
 }
 

@@ -46,8 +46,10 @@ fn line_endings_and_blank_lines_do_not_affect_a_load() {
 #[test]
 fn the_order_of_the_lines_does_not_matter() {
     let case = Case::rich();
-    let dump = case.sh("boltfs sequence db c 9; boltfs dump db");
-    let dump = dump.expect_success().text();
+    let dump = case
+        .sh("boltfs sequence db c 9; boltfs dump db")
+        .expect_success()
+        .text();
     seeded(12, |seed, rng| {
         let mut lines: Vec<_> = dump.lines().collect();
         for _ in 0..rng.range(1, 6) {

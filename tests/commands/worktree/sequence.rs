@@ -26,24 +26,28 @@ fn case_with_sequences() -> Case {
             seq: 0,
             nodes: nodes.into(),
         };
-        let created = Oracle::shared().create(db, &tree, Options::default());
-        created.unwrap();
+        Oracle::shared()
+            .create(db, &tree, Options::default())
+            .unwrap();
     })
 }
 
 /// Lists all buckets as `PATH=SEQUENCE`, ordered by path.
 fn sequences(case: &Case) -> String {
     let content = case.content();
-    let paths = content.bucket_paths().into_iter();
-    let shown = paths.map(|path| {
-        let bucket = content.bucket(&path).unwrap();
-        let name = String::from_utf8(path.join(&b'/')).unwrap();
-        if let Some(Node::Value(key)) = bucket.nodes.get(&b"n"[..]) {
-            assert_eq!(key, bucket.seq.to_string().as_bytes(), "{name}");
-        }
-        format!("{name}={}", bucket.seq)
-    });
-    shown.collect::<Vec<_>>().join(" ")
+    content
+        .bucket_paths()
+        .into_iter()
+        .map(|path| {
+            let bucket = content.bucket(&path).unwrap();
+            let name = String::from_utf8(path.join(&b'/')).unwrap();
+            if let Some(Node::Value(key)) = bucket.nodes.get(&b"n"[..]) {
+                assert_eq!(key, bucket.seq.to_string().as_bytes(), "{name}");
+            }
+            format!("{name}={}", bucket.seq)
+        })
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 // Proves U35, U36.
@@ -102,8 +106,9 @@ fn a_sequence_changed_on_both_sides_is_a_conflict() {
             path: vec![b"b".to_vec()],
             seq: number,
         };
-        let done = Oracle::shared().edit(&case.db(), &[vec![edit]], Options::default());
-        done.unwrap();
+        Oracle::shared()
+            .edit(&case.db(), &[vec![edit]], Options::default())
+            .unwrap();
     };
     case.sh("boltfs export db out; rm out/b/n").expect_success();
     set_sequence(40);

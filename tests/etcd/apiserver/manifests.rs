@@ -97,19 +97,24 @@ fn controlled_objects(server: &ApiServer, namespace: &str) -> BTreeMap<String, V
     let kinds = "pods,services,endpoints,pvc,pdb,quota,secrets,deploy,sts,ds,rs,rc";
     let list = server.ask(&["get", kinds, "-n", namespace, "-o", "json"]);
     let list: Value = serde_json::from_str(&list).unwrap();
-    let objects = list["items"].as_array().unwrap().iter().map(|object| {
-        let (kind, name) = (&object["kind"], &object["metadata"]["name"]);
-        let path = format!("{}/{}", kind.as_str().unwrap(), name.as_str().unwrap());
-        (path, object.clone())
-    });
-    objects.collect()
+    list["items"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|object| {
+            let (kind, name) = (&object["kind"], &object["metadata"]["name"]);
+            let path = format!("{}/{}", kind.as_str().unwrap(), name.as_str().unwrap());
+            (path, object.clone())
+        })
+        .collect()
 }
 
 /// Returns true if the controllers have acted on every object.
 fn is_reconciled(objects: &BTreeMap<String, Value>) -> bool {
     let pods = objects.values().filter(|object| object["kind"] == "Pod");
-    let apps = pods.filter_map(|pod| pod["metadata"]["labels"]["app"].as_str());
-    let mut apps: Vec<_> = apps.collect();
+    let mut apps: Vec<_> = pods
+        .filter_map(|pod| pod["metadata"]["labels"]["app"].as_str())
+        .collect();
     apps.sort_unstable();
     let is_observed = |object: &Value| {
         let generation = &object["metadata"]["generation"];
@@ -155,8 +160,9 @@ fn await_endpoints(server: &ApiServer, controllers: &mut ControllerManager, name
             let name = path.strip_prefix("Service/")?;
             service["spec"]["selector"].is_object().then_some(name)
         });
-        let mut endpoints = services.map(|name| objects.get(&format!("Endpoints/{name}")));
-        endpoints.all(|found| found.is_some_and(|found| found.to_string().contains("10.244.0.2")))
+        services
+            .map(|name| objects.get(&format!("Endpoints/{name}")))
+            .all(|found| found.is_some_and(|found| found.to_string().contains("10.244.0.2")))
     });
 }
 

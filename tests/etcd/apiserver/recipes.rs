@@ -16,8 +16,9 @@ const APP: &str = "/registry/configmaps/shop/app";
 #[track_caller]
 fn recipe(start: &str) -> String {
     let page = PAGE.replace("\\|", "|").replace('\n', " ");
-    let code = page.split('`').find(|code| code.starts_with(start));
-    code.unwrap_or_else(|| panic!("the page has no {start}"))
+    page.split('`')
+        .find(|code| code.starts_with(start))
+        .unwrap_or_else(|| panic!("the page has no {start}"))
         .to_owned()
 }
 

@@ -192,11 +192,11 @@ fn kubectl(directory: &Path, arguments: &[&str]) -> Output {
 fn minor_version(program: &OsStr) -> u32 {
     let output = run(Command::new(program).arg("--version")).expect_success();
     let output = output.text();
-    let minor = output
+    output
         .split('.')
         .nth(1)
-        .and_then(|minor| minor.parse().ok());
-    minor.unwrap_or_else(|| panic!("Kubernetes v1.N.N, not {output}"))
+        .and_then(|minor| minor.parse().ok())
+        .unwrap_or_else(|| panic!("Kubernetes v1.N.N, not {output}"))
 }
 
 impl Drop for ApiServer {

@@ -71,10 +71,10 @@ fn without_ages(text: &str) -> Vec<String> {
             && !(word.ends_with("00m"))
     };
     let line = |line: &str| {
-        let words = line
-            .split_whitespace()
-            .map(|word| if is_age(word) { "AGE" } else { word });
-        words.collect::<Vec<_>>().join(" ")
+        line.split_whitespace()
+            .map(|word| if is_age(word) { "AGE" } else { word })
+            .collect::<Vec<_>>()
+            .join(" ")
     };
     // Releases before 1.20 derive the link from the URL.
     let lines = text.lines().filter(|line| !line.contains("Self Link:"));
@@ -164,6 +164,28 @@ fn create_objects(server: &ApiServer) {
         .expect_success();
 }
 
+/// Returns the resources to compare. Their names include the version, because the database does not
+/// record which kinds a version of a group had.
+fn versioned_resource_names(server: &ApiServer) -> Vec<String> {
+    served_resources(server)
+        .into_iter()
+        .filter(|resource| !CHANGING.contains(&resource.name.as_str()))
+        // Before 1.22 this group repeats the Ingresses of networking.k8s.io.
+        .filter(|resource| !resource.api_version.starts_with("extensions/"))
+        .map(|resource| {
+            let Resource {
+                api_version, name, ..
+            } = resource;
+            match api_version.split_once('/') {
+                // Older releases store v1, which boltfs does not convert.
+                Some(("autoscaling", _)) if server.minor < 34 => format!("{name}.v1.autoscaling"),
+                Some((group, version)) => format!("{name}.{version}.{group}"),
+                None => name,
+            }
+        })
+        .collect()
+}
+
 // Proves K46.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
@@ -171,22 +193,7 @@ fn kubectl_prints_the_same_through_the_shell() {
     let dir = TempDir::new("apiserver-shell");
     let server = start_new(&dir, "real");
     create_objects(&server);
-    // With their versions: the database does not record which kinds a version of a group had.
-    let kinds = served_resources(&server).into_iter();
-    let kinds = kinds.filter(|resource| !CHANGING.contains(&resource.name.as_str()));
-    // Before 1.22 this group repeats the Ingresses of networking.k8s.io.
-    let kinds = kinds.filter(|resource| !resource.api_version.starts_with("extensions/"));
-    let kinds = kinds.map(
-        |Resource {
-             api_version, name, ..
-         }| match api_version.split_once('/') {
-            // Older releases store v1, which boltfs does not convert.
-            Some(("autoscaling", _)) if server.minor < 34 => format!("{name}.v1.autoscaling"),
-            Some((group, version)) => format!("{name}.{version}.{group}"),
-            None => name,
-        },
-    );
-    let kinds = kinds.collect::<Vec<_>>().join(",");
+    let kinds = versioned_resource_names(&server).join(",");
     let everything = format!("get -A -o json --show-managed-fields {kinds}");
     let mut commands = vec![everything];
     commands.extend(COMMANDS.map(str::to_owned));
@@ -197,8 +204,10 @@ fn kubectl_prints_the_same_through_the_shell() {
         commands.push("get -n shop events.events.k8s.io -o yaml".to_owned());
         commands.push("events -n shop".to_owned());
     }
-    let lines = commands.iter().enumerate();
-    let lines = lines.map(|(n, command)| format!("{{ kubectl {command}; }} >$1.{n}\n"));
+    let lines = commands
+        .iter()
+        .enumerate()
+        .map(|(n, command)| format!("{{ kubectl {command}; }} >$1.{n}\n"));
     fs::write(dir.join("ask"), lines.collect::<String>()).unwrap();
     let bash = |line: &str| server.bash(dir.path(), line);
     bash("bash -e ask real && etcdctl snapshot save db").expect_success();

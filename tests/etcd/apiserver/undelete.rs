@@ -78,15 +78,19 @@ fn objects(server: &ApiServer) -> BTreeMap<String, Value> {
         .ask(&["get", "-A", "-o", "json", KINDS])
         .parse()
         .unwrap();
-    let objects = list["items"].as_array().unwrap().iter().map(|object| {
-        let metadata = &object["metadata"];
-        let names = [&object["kind"], &metadata["namespace"], &metadata["name"]];
-        let fields = ["uid", "finalizers", "ownerReferences", "deletionTimestamp"];
-        let content = [&object["spec"], &object["data"], &object["status"]["phase"]];
-        let path = names.map(|name| name.as_str().unwrap_or("")).join("/");
-        (path, json!([fields.map(|field| &metadata[field]), content]))
-    });
-    objects.collect()
+    list["items"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|object| {
+            let metadata = &object["metadata"];
+            let names = [&object["kind"], &metadata["namespace"], &metadata["name"]];
+            let fields = ["uid", "finalizers", "ownerReferences", "deletionTimestamp"];
+            let content = [&object["spec"], &object["data"], &object["status"]["phase"]];
+            let path = names.map(|name| name.as_str().unwrap_or("")).join("/");
+            (path, json!([fields.map(|field| &metadata[field]), content]))
+        })
+        .collect()
 }
 
 /// Waits until `kubectl get -n shop ARGUMENTS` prints `expected` for the `field` of each object.
@@ -185,8 +189,10 @@ fn a_namespace_comes_back_with_its_volumes_bound() {
         let report = undelete.arg("namespace/shop").run().expect_success();
         println!("{report}");
         assert!(report.stderr.contains("reclaim policy"), "{report}");
-        let get = boltfs().args(&["etcd", "get"]).arg(database);
-        let get = get.args(&["-n", "shop", KINDS]);
+        let get = boltfs()
+            .args(&["etcd", "get"])
+            .arg(database)
+            .args(&["-n", "shop", KINDS]);
         get.run().expect_success().text()
     });
     assert_eq!(from_records, from_wal);
@@ -266,8 +272,12 @@ fn incidents_are_undone_with_the_listed_commands_and_stay_undone() {
     let peer = server.etcd.peer().to_owned();
     drop(server);
 
-    let list = boltfs().args(&["etcd", "undelete"]).arg(&data).run();
-    let list = list.expect_success().text();
+    let list = boltfs()
+        .args(&["etcd", "undelete"])
+        .arg(&data)
+        .run()
+        .expect_success()
+        .text();
     println!("{list}");
     let deleted = [
         "release web",

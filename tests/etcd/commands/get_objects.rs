@@ -55,20 +55,25 @@ fn get(case: &Case, line: &str) -> Output {
 
 /// Returns the objects of `-o json`.
 fn printed_objects(output: &Output) -> Vec<Value> {
-    let stream = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
-    stream.map(|object| object.expect("JSON")).collect()
+    serde_json::Deserializer::from_slice(&output.stdout)
+        .into_iter()
+        .map(|object| object.expect("JSON"))
+        .collect()
 }
 
 /// Returns the sorted names of the objects that a command has printed in `format`.
 fn printed_names(output: &Output, format: &str) -> Vec<String> {
     let text = output.text();
-    let names = text.lines().filter_map(|line| match format {
-        "yaml" => line.strip_prefix("  name: "),
-        "json" => line.trim().strip_prefix("\"name\": \"")?.split('"').next(),
-        _ => line.split_whitespace().next()?.rsplit('/').next(),
-    });
-    let names = names.filter(|name| *name != "NAME");
-    let mut names: Vec<String> = names.map(str::to_owned).collect();
+    let mut names: Vec<String> = text
+        .lines()
+        .filter_map(|line| match format {
+            "yaml" => line.strip_prefix("  name: "),
+            "json" => line.trim().strip_prefix("\"name\": \"")?.split('"').next(),
+            _ => line.split_whitespace().next()?.rsplit('/').next(),
+        })
+        .filter(|name| *name != "NAME")
+        .map(str::to_owned)
+        .collect();
     names.sort();
     names
 }
@@ -295,8 +300,8 @@ fn sample_case() -> Case {
 #[test]
 fn namespaces_and_definitions_come_first_and_webhooks_last() {
     let text = get(&sample_case(), "--apply").text();
-    let lines = text.lines();
-    let mut kinds: Vec<_> = lines
+    let mut kinds: Vec<_> = text
+        .lines()
         .filter_map(|line| line.strip_prefix("kind: "))
         .collect();
     kinds.dedup();

@@ -90,11 +90,11 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
     }
     // `--freeze` has not left etcd stopped.
     wait_until("etcd takes writes again", WAIT_LIMIT, || {
-        let output = run(Command::new(BOLTFS)
+        run(Command::new(BOLTFS)
             .args(["snapshot", "--wait", "300"])
             .arg(etcd.database())
-            .arg(&copy));
-        output.expect_success();
+            .arg(&copy))
+        .expect_success();
         let now = verified_revision(&copy);
         fs::remove_file(&copy).unwrap();
         now > last

@@ -159,8 +159,10 @@ fn du_reports_usage_by_resource_and_by_key() {
     let json: Value = serde_json::from_str(&json).expect("valid JSON");
     let live = live_values(&file).len();
     assert_eq!(json["total"]["live"], live);
-    let groups = json["groups"].as_array().expect("a list").iter();
-    let sum: u64 = groups
+    let sum: u64 = json["groups"]
+        .as_array()
+        .expect("a list")
+        .iter()
         .map(|group| group["live"].as_u64().expect("a number"))
         .sum();
     assert_eq!(sum, live as u64);

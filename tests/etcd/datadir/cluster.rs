@@ -79,16 +79,18 @@ pub fn run_under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> V
     let done = AtomicUsize::new(0);
     let stop = AtomicBool::default();
     let write = |client: usize| {
-        let keys = (0..).map(|number| format!("/load/{client}/{number}"));
-        let keys = keys.take_while(|_| !stop.load(Ordering::Relaxed));
+        let keys = (0..)
+            .map(|number| format!("/load/{client}/{number}"))
+            .take_while(|_| !stop.load(Ordering::Relaxed));
         let acknowledged = keys.filter(|key| {
             let answer = gateway.call("kv/put", &json!({"key": text(key)}));
             matches!(answer, Ok(Some(_)))
         });
-        let counted = acknowledged.inspect(|_| {
-            done.fetch_add(1, Ordering::Relaxed);
-        });
-        counted.collect::<Vec<_>>()
+        acknowledged
+            .inspect(|_| {
+                done.fetch_add(1, Ordering::Relaxed);
+            })
+            .collect::<Vec<_>>()
     };
     /// Stops the clients, also if the test fails.
     struct Stop<'a>(&'a AtomicBool);

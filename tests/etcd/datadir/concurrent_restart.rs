@@ -14,11 +14,11 @@ use crate::support::data_dirs::DataDirs;
 fn start_blocked_etcd(dirs: &DataDirs) -> Etcd {
     let (etcd, database) = (dirs.launch("d"), dirs.case.join("d/member/snap/db"));
     wait_until("etcd opens its database", Duration::from_secs(60), || {
-        let open = fs::read_dir(format!("/proc/{}/fd", etcd.pid())).expect("etcd runs");
-        let mut open = open
+        fs::read_dir(format!("/proc/{}/fd", etcd.pid()))
+            .expect("etcd runs")
             .flatten()
-            .filter_map(|fd| fs::read_link(fd.path()).ok());
-        open.any(|path| path == database)
+            .filter_map(|fd| fs::read_link(fd.path()).ok())
+            .any(|path| path == database)
     });
     etcd
 }

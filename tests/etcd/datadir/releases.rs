@@ -48,19 +48,23 @@ fn run_json(dirs: &DataDirs, arguments: &str) -> Value {
 fn expected_state(dirs: &DataDirs, name: &str) -> (Value, Keys) {
     let file = fs::read(dirs.case.join(&format!("{name}.expected.json"))).unwrap();
     let state: Value = serde_json::from_slice(&file).unwrap();
-    let keys = state["keys"].as_array().unwrap().iter().map(|kv| {
-        let bytes = |name: &str| kv[name].as_str().unwrap().as_bytes().to_vec();
-        let number = |name: &str| kv[name].as_i64().unwrap();
-        let key_state = KeyState {
-            value: bytes("value"),
-            create_revision: number("create_revision"),
-            mod_revision: number("mod_revision"),
-            version: number("version"),
-            lease: number("lease"),
-        };
-        (bytes("key"), key_state)
-    });
-    let keys = keys.collect();
+    let keys = state["keys"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|kv| {
+            let bytes = |name: &str| kv[name].as_str().unwrap().as_bytes().to_vec();
+            let number = |name: &str| kv[name].as_i64().unwrap();
+            let key_state = KeyState {
+                value: bytes("value"),
+                create_revision: number("create_revision"),
+                mod_revision: number("mod_revision"),
+                version: number("version"),
+                lease: number("lease"),
+            };
+            (bytes("key"), key_state)
+        })
+        .collect();
     (state, keys)
 }
 
@@ -108,8 +112,11 @@ fn readers_show_what_each_release_served() {
             assert_eq!(status["revision"], state["revision"]);
             assert_eq!(status["leases"], state["leases"].as_array().unwrap().len());
             let members = |list: &Value, learner: &str| {
-                let all = list["members"].as_array().unwrap().iter();
-                let all = all.map(|one| format!("{} {} {}", one["id"], one["name"], one[learner]));
+                let all = list["members"]
+                    .as_array()
+                    .unwrap()
+                    .iter()
+                    .map(|one| format!("{} {} {}", one["id"], one["name"], one[learner]));
                 std::collections::BTreeSet::from_iter(all)
             };
             assert_eq!(members(&status, "isLearner"), members(&state, "learner"));

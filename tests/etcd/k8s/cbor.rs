@@ -22,12 +22,13 @@ const GADGETS: &str = "/registry/example.com/gadgets/shop/";
 
 /// Returns the stored gadgets by name.
 fn gadgets() -> BTreeMap<String, Vec<u8>> {
-    let values = fixture_values("k134-cbor.db").into_iter();
-    let gadgets = values.filter_map(|(key, value)| {
-        let name = key.strip_prefix(GADGETS)?.to_owned();
-        Some((name, value))
-    });
-    gadgets.collect()
+    fixture_values("k134-cbor.db")
+        .into_iter()
+        .filter_map(|(key, value)| {
+            let name = key.strip_prefix(GADGETS)?.to_owned();
+            Some((name, value))
+        })
+        .collect()
 }
 
 fn shown_text(stored: &[u8], form: Form) -> String {
@@ -107,8 +108,11 @@ fn cbor_objects_are_edited_as_yaml_and_new_ones_are_stored_as_cbor() {
         r#"{"apiVersion": "example.com/v1", "kind": "Gadget", "metadata": {"labels": {"a": "b"}}}"#,
     )
     .unwrap();
-    let put = boltfs().arg("put").arg(&file);
-    let put = put.arg(format!(".etcd{GADGETS}put")).arg(&manifest);
+    let put = boltfs()
+        .arg("put")
+        .arg(&file)
+        .arg(format!(".etcd{GADGETS}put"))
+        .arg(&manifest);
     put.run().expect_success();
     let after = live_values(&file);
     for (key, value) in &after {
@@ -210,8 +214,9 @@ fn invalid_cbor_is_found() {
 fn random_node(rng: &mut Rng, depth: usize) -> Node {
     let name = |rng: &mut Rng| {
         let length = *rng.pick(&[0, 1, 5, 23, 24, 300]);
-        let letters = (0..length).map(|_| *rng.pick(&['a', 'é', '\n', '0', '😀']));
-        letters.collect::<String>()
+        (0..length)
+            .map(|_| *rng.pick(&['a', 'é', '\n', '0', '😀']))
+            .collect::<String>()
     };
     Node::new(match rng.below(if depth > 4 { 5 } else { 7 }) {
         0 => Value::Null,

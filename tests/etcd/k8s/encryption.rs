@@ -46,11 +46,13 @@ fn recorded_values(name: &str) -> Vec<Value> {
     let snapshot = open_database(name);
     let bucket = bucket(&snapshot, KEY_BUCKET).expect("an intact page");
     let elements: Vec<_> = bucket.expect("the bucket `key` exists").iter().collect();
-    let records = elements.iter().map(|element| {
-        let element = element.as_ref().expect("an intact page");
-        Record::read(element).expect("a record")
-    });
-    let records: Vec<Record<'_>> = records.collect();
+    let records: Vec<Record<'_>> = elements
+        .iter()
+        .map(|element| {
+            let element = element.as_ref().expect("an intact page");
+            Record::read(element).expect("a record")
+        })
+        .collect();
     let table = String::from_utf8(read_fixture(&format!("{name}.values.tsv"))).expect("text");
     let value = |line: &str| {
         let columns: Vec<&str> = line.split('\t').collect();
@@ -58,8 +60,9 @@ fn recorded_values(name: &str) -> Vec<Value> {
             panic!("six columns: {line}");
         };
         let revision: i64 = revision.parse().expect("a number");
-        let mut records = records.iter();
-        let found = records.find(|record| record.kv.mod_revision == revision);
+        let found = records
+            .iter()
+            .find(|record| record.kv.mod_revision == revision);
         let kv = found.expect("the fixture has the value").kv;
         assert_eq!(kv.key, key.as_bytes());
         Value {
@@ -187,13 +190,20 @@ fn a_missing_or_wrong_key_is_named_with_its_usual_location() {
         .filter(|value| value.provider == "kms")
     {
         let error = read_key_file("kms.keys.yaml").decrypt(value.key.as_bytes(), &value.stored);
-        let plugin = ["vault-kms", "old-kms"].into_iter();
-        let plugins: Vec<_> = plugin
+        let plugins: Vec<_> = ["vault-kms", "old-kms"]
+            .into_iter()
             .map(|name| Err(DecryptError::Plugin(name.to_owned())))
             .collect();
         assert!(plugins.contains(&error), "{error:?}");
     }
 }
+
+/// A key file whose entries select resources with wildcards.
+const WILDCARD_KEY_FILE: &[u8] =
+    b"kind: EncryptionConfiguration\nresources:\n- resources: ['*.*']\n  providers:\n  - kms: \
+       {name: vault}\n- resources: ['*.apps']\n  providers:\n  - secretbox: {keys: [{name: a, \
+       secret: dGVzdCBrZXksIG5vdCBzZWNyZXQ6IGJveCAuLi4uLi4=}]}\n- resources: ['*.', pods]\n  \
+       providers: [identity: {}]\n";
 
 // Proves K200.
 #[test]
@@ -242,13 +252,7 @@ fn a_new_object_is_encrypted_with_the_key_that_the_server_would_use() {
         "/registry/secrets/shop/new",
         "{",
     );
-    let all = EncryptionKeys::read(
-        b"kind: EncryptionConfiguration\nresources:\n- resources: ['*.*']\n  providers:\n  - kms: \
-          {name: vault}\n- resources: ['*.apps']\n  providers:\n  - secretbox: {keys: [{name: a, \
-          secret: dGVzdCBrZXksIG5vdCBzZWNyZXQ6IGJveCAuLi4uLi4=}]}\n- resources: ['*.', pods]\n  \
-          providers: [identity: {}]\n",
-    )
-    .expect("a key file");
+    let all = EncryptionKeys::read(WILDCARD_KEY_FILE).expect("a key file");
     assert_prefix(&all, "/registry/minions/one", "{");
     assert_prefix(
         &all,

@@ -62,8 +62,9 @@ fn a_redacted_object_stays_decodable_and_keeps_only_its_names() {
                 let is_left = |text: &&String| text.bytes().any(|byte| byte != b'x');
                 let left = redacted.texts.iter().filter(is_left);
                 // Amounts keep their units.
-                let left = left.filter(|text| original.texts.contains(text) && !is_quantity(text));
-                let left: Vec<_> = left.collect();
+                let left: Vec<_> = left
+                    .filter(|text| original.texts.contains(text) && !is_quantity(text))
+                    .collect();
                 assert_eq!(left, [""; 0], "{key}");
             }
             for name in ["name", "namespace", "uid"] {

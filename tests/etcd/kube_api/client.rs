@@ -194,8 +194,10 @@ pub fn basic_authorization(credentials: &str) -> String {
 /// Returns the names of the objects of a list.
 #[track_caller]
 pub fn names(list: &Value) -> Vec<String> {
-    let items = list["items"].as_array().expect("a list").iter();
-    items
+    list["items"]
+        .as_array()
+        .expect("a list")
+        .iter()
         .map(|item| item["metadata"]["name"].as_str().unwrap().to_owned())
         .collect()
 }

@@ -20,8 +20,8 @@ fn every_object_is_reached_through_discovery_in_a_list_and_by_name() {
     let groups = shell.get("/apis")["groups"].as_array().unwrap().clone();
     let versions = groups
         .iter()
-        .flat_map(|group| group["versions"].as_array().unwrap());
-    let versions = versions.map(|it| format!("/apis/{}", it["groupVersion"].as_str().unwrap()));
+        .flat_map(|group| group["versions"].as_array().unwrap())
+        .map(|it| format!("/apis/{}", it["groupVersion"].as_str().unwrap()));
     let mut found = std::collections::BTreeSet::new();
     for base in versions.chain(["/api/v1".to_owned()]) {
         for resource in shell.get(&base)["resources"].as_array().unwrap() {
@@ -50,9 +50,10 @@ fn every_object_is_reached_through_discovery_in_a_list_and_by_name() {
             }
         }
     }
-    let stored = live_values(&file).into_iter();
-    let stored = stored.filter_map(|(key, value)| Some((key, boltfs::k8s::object::read(&value)?)));
-    let stored = stored.map(|(key, object)| (key, object.text_at(&["metadata", "uid"]).to_owned()));
+    let stored = live_values(&file)
+        .into_iter()
+        .filter_map(|(key, value)| Some((key, boltfs::k8s::object::read(&value)?)))
+        .map(|(key, object)| (key, object.text_at(&["metadata", "uid"]).to_owned()));
     let missing: Vec<_> = stored
         .filter(|(_, uid)| !uid.is_empty() && !found.contains(uid))
         .collect();

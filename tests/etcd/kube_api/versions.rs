@@ -18,8 +18,12 @@ fn api_service(name: &str) -> Vec<u8> {
 fn offered_versions(shell: &Shell, group: &str) -> Vec<Value> {
     let group = shell.get(&format!("/apis/{group}"));
     assert_eq!(group["preferredVersion"], group["versions"][0]);
-    let versions = group["versions"].as_array().unwrap().iter();
-    versions.map(|version| version["version"].clone()).collect()
+    group["versions"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|version| version["version"].clone())
+        .collect()
 }
 
 // Proves K49.

@@ -15,14 +15,16 @@ use crate::support::keys::{
 pub type Edits = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 fn to_changes(edits: &Edits) -> BTreeMap<Vec<u8>, KeyChange<'_>> {
-    let changes = edits.iter().map(|(key, value)| {
-        let change = match value {
-            Some(value) => KeyChange::Put(value),
-            None => KeyChange::Delete,
-        };
-        (key.clone(), change)
-    });
-    changes.collect()
+    edits
+        .iter()
+        .map(|(key, value)| {
+            let change = match value {
+                Some(value) => KeyChange::Put(value),
+                None => KeyChange::Delete,
+            };
+            (key.clone(), change)
+        })
+        .collect()
 }
 
 /// Returns the keys and the revision that clients must see after `edits`.

@@ -66,8 +66,7 @@ fn a_bump_needs_both_options_an_etcd_database_and_unedited_records() {
     let before = fs::read(&file).unwrap();
     let mount = Mount::new(&file, &BUMP);
     // Edited records would conflict with the record that the bump appends.
-    let refused = sh(mount.path(), "rm key/$(ls key | head -1)");
-    let refused = refused.expect_failure();
+    let refused = sh(mount.path(), "rm key/$(ls key | head -1)").expect_failure();
     assert!(
         refused.stderr.contains("Read-only file system"),
         "{refused}"
@@ -108,12 +107,19 @@ fn the_bump_of_a_killed_mount_is_recovered_once() {
     }
     drop(mount);
     let mount = Mount::new(&file, &["--recover"]);
-    let status = boltfs().arg("status").arg(mount.path()).run();
-    let status = status.expect_success().text();
+    let status = boltfs()
+        .arg("status")
+        .arg(mount.path())
+        .run()
+        .expect_success()
+        .text();
     let raises = format!("the commit raises its revision by {BY} ");
     assert!(status.contains(&raises), "{status}");
-    let commit = boltfs().arg("commit").arg(mount.path()).run();
-    let commit = commit.expect_success();
+    let commit = boltfs()
+        .arg("commit")
+        .arg(mount.path())
+        .run()
+        .expect_success();
     assert!(commit.stderr.contains("revision 10000"), "{commit}");
     assert_eq!(mount.sh("cat .boltfs/pending"), "");
     // The bump is committed, so a later journal does not repeat it.

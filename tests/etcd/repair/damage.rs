@@ -64,9 +64,10 @@ impl MemberFiles {
 
     fn files(&self, directory: &str, extension: &str) -> Vec<PathBuf> {
         let entries = fs::read_dir(self.0.join(directory)).expect("the directory exists");
-        let paths = entries.map(|entry| entry.expect("an entry").path());
-        let paths = paths.filter(|path| path.extension().is_some_and(|e| e == extension));
-        let mut paths: Vec<_> = paths.collect();
+        let mut paths: Vec<_> = entries
+            .map(|entry| entry.expect("an entry").path())
+            .filter(|path| path.extension().is_some_and(|e| e == extension))
+            .collect();
         paths.sort();
         paths
     }
@@ -81,8 +82,8 @@ impl MemberFiles {
             // The top byte of the length field describes the padding.
             let length = (u64::from_le_bytes(head) & (u64::MAX >> 8)) as usize;
             let mut record = vec![0; 8 + length.next_multiple_of(8)];
-            let read = file.read_exact_at(&mut record, at as u64);
-            read.expect("a whole record");
+            file.read_exact_at(&mut record, at as u64)
+                .expect("a whole record");
             let next = at + record.len();
             records.push(WalRecord {
                 offset: at,
@@ -124,9 +125,10 @@ impl MemberFiles {
 
     /// Returns the first WAL record that contains `text`.
     pub fn record_with(&self, text: &str) -> WalRecord {
-        let mut records = self.records().into_iter();
-        let found = records.find(|record| contains(&record.bytes, text));
-        found.expect("the WAL has the text")
+        self.records()
+            .into_iter()
+            .find(|record| contains(&record.bytes, text))
+            .expect("the WAL has the text")
     }
 
     /// Changes one byte of the first WAL record that contains `text`.
@@ -173,8 +175,9 @@ impl MemberFiles {
         let mut old = fs::read(earlier).expect("the copy is readable");
         old.resize(new.len(), 0);
         let pages = (2..new.len() / PAGE).map(|page| page * PAGE..(page + 1) * PAGE);
-        let changed = pages.filter(|page| new[page.clone()] != old[page.clone()]);
-        let mut changed: Vec<_> = changed.collect();
+        let mut changed: Vec<_> = pages
+            .filter(|page| new[page.clone()] != old[page.clone()])
+            .collect();
         for _ in 0..(changed.len() * percent).div_ceil(100) {
             let page = changed.swap_remove(rng.below(changed.len()));
             match lost {
@@ -192,27 +195,33 @@ pub fn contains(bytes: &[u8], part: impl AsRef<[u8]>) -> bool {
 }
 
 fn open(path: &Path) -> File {
-    let file = File::options().read(true).write(true).open(path);
-    file.expect("the file is writable")
+    File::options()
+        .read(true)
+        .write(true)
+        .open(path)
+        .expect("the file is writable")
 }
 
 /// Overwrites a part of a file.
 pub fn overwrite(path: &Path, at: usize, bytes: &[u8]) {
-    let written = open(path).write_all_at(bytes, at as u64);
-    written.expect("the file is writable");
+    open(path)
+        .write_all_at(bytes, at as u64)
+        .expect("the file is writable");
 }
 
 /// Inverts one byte of a file.
 pub fn flip(path: &Path, at: usize) {
     let mut byte = [0];
-    let read = open(path).read_exact_at(&mut byte, at as u64);
-    read.expect("the file has the byte");
+    open(path)
+        .read_exact_at(&mut byte, at as u64)
+        .expect("the file has the byte");
     overwrite(path, at, &[!byte[0]]);
 }
 
 pub fn truncate(path: &Path, length: usize) {
-    let truncated = open(path).set_len(length as u64);
-    truncated.expect("the file is writable");
+    open(path)
+        .set_len(length as u64)
+        .expect("the file is writable");
 }
 
 pub fn remove(path: &Path) {

@@ -22,18 +22,20 @@ fn each_recorded_directory_is_repaired_to_a_state_that_the_cluster_had() {
         assert_eq!(output.code(), Some(1), "{name}: {output}");
 
         let keys = dirs.keys_served(&directory);
-        let served = keys.iter().map(|(key, key_state)| {
-            format!(
-                "{} {:08x} {} {} {} {}",
-                String::from_utf8_lossy(key),
-                crc32fast::hash(&key_state.value),
-                key_state.mod_revision,
-                key_state.create_revision,
-                key_state.version,
-                key_state.lease
-            )
-        });
-        let served: Vec<_> = served.collect();
+        let served: Vec<_> = keys
+            .iter()
+            .map(|(key, key_state)| {
+                format!(
+                    "{} {:08x} {} {} {} {}",
+                    String::from_utf8_lossy(key),
+                    crc32fast::hash(&key_state.value),
+                    key_state.mod_revision,
+                    key_state.create_revision,
+                    key_state.version,
+                    key_state.lease
+                )
+            })
+            .collect();
         let expected = dirs.case.join(&format!("cuts/{name}/expected.txt"));
         let expected = fs::read_to_string(expected).unwrap();
         let first_difference = expected

@@ -268,8 +268,9 @@ fn the_entries_that_etcd_has_discarded_can_be_put_back() {
     let sector = d.record_with("value010-").offset.next_multiple_of(512);
     // The zeros must start inside a record: etcd takes a zeroed length for the end.
     let is_inside = |at: &usize| {
-        let mut records = d.records().into_iter();
-        records.any(|wal_record| (wal_record.offset + 16..wal_record.end()).contains(at))
+        d.records()
+            .into_iter()
+            .any(|wal_record| (wal_record.offset + 16..wal_record.end()).contains(at))
     };
     let sector = (sector..).step_by(512).find(is_inside).expect("a sector");
     overwrite(&d.wal(), sector, &[0; 512]);

@@ -30,15 +30,18 @@ impl ClusterState {
         let hash = json(&["endpoint", "hashkv"]);
         let hash = number(&hash[0]["HashKV"]["hash"]);
         let leases = json(&["lease", "list"]);
-        let leases = leases["leases"].as_array().into_iter().flatten();
-        let leases = leases.map(|lease| {
-            let id = format!("{:x}", number(&lease["id"]));
-            let about = json(&["lease", "timetolive", &id, "--keys"]);
-            let mut attached: Vec<_> = about["keys"].as_array().into_iter().flatten().collect();
-            attached.sort_by_key(|key| key.to_string());
-            let attached = attached.into_iter().map(Value::to_string).collect();
-            (id, (number(&about["granted-ttl"]), attached))
-        });
+        let leases = leases["leases"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|lease| {
+                let id = format!("{:x}", number(&lease["id"]));
+                let about = json(&["lease", "timetolive", &id, "--keys"]);
+                let mut attached: Vec<_> = about["keys"].as_array().into_iter().flatten().collect();
+                attached.sort_by_key(|key| key.to_string());
+                let attached = attached.into_iter().map(Value::to_string).collect();
+                (id, (number(&about["granted-ttl"]), attached))
+            });
         ClusterState {
             revision,
             hash,

@@ -30,8 +30,9 @@ impl Gateway {
     /// Returns a gateway that sends its requests as this user; `None` if etcd refuses the password.
     pub fn log_in(&self, name: &str, password: &str) -> Option<Gateway> {
         let request = json!({"name": name, "password": password});
-        let answer = self.call("auth/authenticate", &request);
-        let answer = answer.expect("etcd answers")?;
+        let answer = self
+            .call("auth/authenticate", &request)
+            .expect("etcd answers")?;
         Some(Gateway {
             address: self.address.clone(),
             authorization: format!("Authorization: {}\r\n", answer["token"].as_str()?),

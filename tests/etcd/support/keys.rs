@@ -173,8 +173,10 @@ pub fn random_key(rng: &mut Rng) -> String {
 pub fn send_random_changes(etcd: &Etcd, rng: &mut Rng, count: usize) {
     let gateway = Gateway::new(etcd);
     let send = |path: &str, request: Value| {
-        let answer = gateway.call(path, &request).expect("etcd answers");
-        answer.unwrap_or_else(|| panic!("etcd refuses {request}"))
+        gateway
+            .call(path, &request)
+            .expect("etcd answers")
+            .unwrap_or_else(|| panic!("etcd refuses {request}"))
     };
     let lease = send("lease/grant", json!({"TTL": 3600}))["ID"].take();
     for number in 0..count {

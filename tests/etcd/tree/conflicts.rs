@@ -111,8 +111,9 @@ fn harmless_edits_have_no_warning() {
     let snapshot = open(&unpack("k136.snap.db", &dir));
     let index = Index::latest(&snapshot).unwrap();
     let (from, to) = ("\nmetadata:\n", "\nmetadata:\n  selfLink: /x\n");
-    let objects = index.iter(&snapshot);
-    let objects = objects.filter(|kv| kv.value.starts_with(MAGIC));
+    let objects = index
+        .iter(&snapshot)
+        .filter(|kv| kv.value.starts_with(MAGIC));
     let changed: Vec<(&[u8], Vec<u8>)> = objects
         // The allocated ranges of ports have no metadata.
         .filter(|kv| !kv.key.starts_with(b"/registry/ranges/"))
@@ -129,8 +130,8 @@ fn harmless_edits_have_no_warning() {
 }
 
 fn to_changes<'a>(changed: &'a [(&[u8], Vec<u8>)]) -> BTreeMap<Vec<u8>, KeyChange<'a>> {
-    let changes = changed.iter();
-    changes
+    changed
+        .iter()
         .map(|(key, value)| (key.to_vec(), KeyChange::Put(value)))
         .collect()
 }
@@ -166,10 +167,10 @@ fn values_that_kube_apiserver_could_not_read_are_fatal() {
     let dir = TempDir::new("reviewed-encrypted");
     let snapshot = open(&unpack("k136-encrypted.db", &dir));
     let index = Index::latest(&snapshot).unwrap();
-    let secrets = index
+    let secrets: Vec<_> = index
         .iter(&snapshot)
-        .filter(|kv| kv.value.starts_with(ENCRYPTED));
-    let secrets: Vec<_> = secrets.collect();
+        .filter(|kv| kv.value.starts_with(ENCRYPTED))
+        .collect();
     let (first, second) = (secrets[0], secrets[1]);
     let key = |kv: &[u8]| String::from_utf8(kv.to_vec()).unwrap();
     let found = concerns(&snapshot, &key(first.key), second.value);

@@ -265,8 +265,11 @@ fn a_failed_forced_unmount_does_not_force_a_later_commit() {
     let refused = mount.umount_with(&["--force"]).expect_failure();
     assert!(refused.stderr.contains("in use"), "{refused}");
     drop(user);
-    let refused = boltfs().arg("commit").arg(mount.path()).run();
-    let refused = refused.expect_failure();
+    let refused = boltfs()
+        .arg("commit")
+        .arg(mount.path())
+        .run()
+        .expect_failure();
     assert!(refused.stderr.contains("no such field"), "{refused}");
     mount.umount_with(&["--discard"]).expect_success();
     assert_eq!(fs::read(&file).unwrap(), before);
@@ -277,8 +280,9 @@ fn a_failed_forced_unmount_does_not_force_a_later_commit() {
 fn encrypted_values_are_not_copied_and_not_mixed_with_others() {
     let dir = TempDir::new("etcd-mount-encrypted");
     let file = unpack("k136-encrypted.db", &dir);
-    let encrypted = live_values(&file).into_iter();
-    let mut encrypted = encrypted.filter(|(_, value)| value.starts_with(b"k8s:enc:"));
+    let mut encrypted = live_values(&file)
+        .into_iter()
+        .filter(|(_, value)| value.starts_with(b"k8s:enc:"));
     let (key, _) = encrypted.next().expect("an encrypted value");
     let mount = Mount::new(&file, &[]);
     let path = format!(".etcd{key}");
@@ -346,8 +350,9 @@ fn edits_of_a_killed_mount_are_recovered() {
         run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
     }
     drop(mount);
-    let refused = Mount::try_new(&file, &["--recover", "-o", "k8s=json"]).err();
-    let refused = refused.expect("the edits were made in YAML");
+    let refused = Mount::try_new(&file, &["--recover", "-o", "k8s=json"])
+        .err()
+        .expect("the edits were made in YAML");
     assert!(refused.stderr.contains("k8s=yaml"), "{refused}");
     let mount = Mount::new(&file, &["--recover"]);
     let report = mount.umount();
@@ -355,8 +360,9 @@ fn edits_of_a_killed_mount_are_recovered() {
     let after = live_values(&file);
     assert!(yaml(&after[CONFIG]).contains("port = 8081"));
     let events = |values: &BTreeMap<String, Vec<u8>>| {
-        let keys = values.keys();
-        keys.filter(|key| key.starts_with("/registry/events/"))
+        values
+            .keys()
+            .filter(|key| key.starts_with("/registry/events/"))
             .count()
     };
     assert_eq!(

@@ -33,15 +33,15 @@ fn keys_after(file: &Path, lines: &[&str]) -> BTreeMap<String, String> {
         mount.sh(line);
     }
     mount.umount();
-    let found = live_values(&copy).into_iter();
-    found
+    live_values(&copy)
+        .into_iter()
         .map(|(key, value)| (key, String::from_utf8(value).unwrap()))
         .collect()
 }
 
 fn key_map(expected: &[(&str, &str)]) -> BTreeMap<String, String> {
-    let expected = expected.iter();
     expected
+        .iter()
         .map(|&(key, value)| (key.to_owned(), value.to_owned()))
         .collect()
 }
@@ -110,8 +110,11 @@ fn discard_restores_the_original_name() {
     let dir = TempDir::new("etcd-twins-discard");
     let mount = Mount::new(&create_database(&dir), &["--etcd"]);
     mount.sh("cat p && printf 1 > p% && test ! -e p && mkdir p && printf 1 > p/c");
-    let discarded = boltfs().arg("discard").arg(mount.path()).run();
-    discarded.expect_success();
+    boltfs()
+        .arg("discard")
+        .arg(mount.path())
+        .run()
+        .expect_success();
     assert_eq!(mount.sh("ls"), "p\nq\n");
     assert_eq!(mount.sh("tr -d ' \\n' < p"), "{\"a\":2}");
     mount.sh("printf 3 > p && test \"$(cat p)\" = 3");
@@ -137,8 +140,11 @@ fn a_killed_mount_finds_the_key_under_either_name() {
             .sh("printf 0 > .etcd/p%; printf 0 > .etcd/x; mv .etcd/x .etcd/p; printf 1 > .etcd/p%");
         mount.sh("mkdir .etcd/empty");
         if commits {
-            let committed = boltfs().arg("commit").arg(mount.path()).run();
-            committed.expect_success();
+            boltfs()
+                .arg("commit")
+                .arg(mount.path())
+                .run()
+                .expect_success();
         }
         mount.sh("printf 2 >> .etcd/p%; mkdir .etcd/p; printf new > .etcd/p/c");
         mount.sh("printf new > .etcd/empty/x; sync .");
@@ -147,8 +153,9 @@ fn a_killed_mount_finds_the_key_under_either_name() {
         }
         drop(mount);
         Mount::new(&copy, &["--recover"]).umount();
-        let found = live_values(&copy).into_iter();
-        let found = found.map(|(key, value)| (key, String::from_utf8(value).unwrap()));
+        let found = live_values(&copy)
+            .into_iter()
+            .map(|(key, value)| (key, String::from_utf8(value).unwrap()));
         assert_eq!(found.collect::<BTreeMap<_, _>>(), expected, "{commits}");
     }
 }

@@ -76,8 +76,12 @@ fn tools_status_and_recovery_work_as_in_any_mount() {
     }
     mount.sh("sed -i s/10.0.0.99/10.0.0.11/ registry/configmaps/default/cm-1");
     mount.sh("not diff -r .boltfs/base/registry/configmaps registry/configmaps");
-    let status = boltfs().arg("status").arg(mount.path()).run();
-    let status = status.expect_success().text();
+    let status = boltfs()
+        .arg("status")
+        .arg(mount.path())
+        .run()
+        .expect_success()
+        .text();
     let place = format!("etcd's keys are in {}/: ", mount.path().display());
     assert!(status.contains(&place), "{status}");
     assert!(
@@ -110,8 +114,9 @@ fn the_option_is_refused_for_other_databases() {
     let other = Fixture::named("json.db").copy_to(dir.path());
     let before = fs::read(&other).unwrap();
     for options in [&["--etcd"][..], &["-o", "etcd"]] {
-        let refused = Mount::try_new(&other, options).err();
-        let refused = refused.expect("the mount is refused");
+        let refused = Mount::try_new(&other, options)
+            .err()
+            .expect("the mount is refused");
         assert!(
             refused.stderr.contains("is not an etcd database"),
             "{refused}"

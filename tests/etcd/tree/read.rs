@@ -68,8 +68,9 @@ fn the_mounted_tree_matches_etcd_at_every_revision() {
     save_snapshot(&etcd, &file);
     let mount = Mount::new(&file, &["-r"]);
 
-    let listed = fs::read_dir(mount.path()).unwrap();
-    let mut listed = listed.map(|entry| entry.unwrap().file_name());
+    let mut listed = fs::read_dir(mount.path())
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name());
     assert!(!listed.any(|name| name.as_bytes().starts_with(b".etcd")));
     let (keys, latest) = served_state(&etcd);
     assert_eq!(mounted_keys(&mount.join(".etcd")), keys);
@@ -130,8 +131,11 @@ fn the_root_of_the_tree_cannot_be_moved_or_removed() {
 fn a_compacted_or_future_revision_gives_erange() {
     let dir = TempDir::new("etcd-mounted-revision");
     let file = unpack("k136.snap.db", &dir);
-    let compact = boltfs().args(&["etcd", "compact"]).arg(&file).run();
-    compact.expect_success();
+    boltfs()
+        .args(&["etcd", "compact"])
+        .arg(&file)
+        .run()
+        .expect_success();
     for (revision, why) in [
         (
             "1",
@@ -163,8 +167,8 @@ fn listing_a_damaged_database_fails_instead_of_omitting_keys() {
     let get = boltfs()
         .args(&["etcd", "get", "-o", "keys"])
         .arg(&file)
-        .run();
-    let get = get.expect_failure();
+        .run()
+        .expect_failure();
     assert!(get.stderr.contains("keys may be missing"), "{get}");
     assert!(get.stdout.len() > 1000, "{get}");
     let mount = Mount::new(&file, &["-r"]);

@@ -19,8 +19,8 @@ fn keys_that_are_also_prefixes_are_restored_in_any_order() {
     let dir = TempDir::new("etcd-mount-beside");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     let long = "n".repeat(255);
-    let keys = ["/s/q", "/s/q/f", "/s/q/g/h", "/s/q/g", "/s/%", "/s/r"].map(str::to_owned);
-    let keys = keys
+    let keys = ["/s/q", "/s/q/f", "/s/q/g/h", "/s/q/g", "/s/%", "/s/r"]
+        .map(str::to_owned)
         .into_iter()
         .chain([format!("/s/{long}"), format!("/s/{long}/x")]);
     for key in keys {
@@ -182,8 +182,12 @@ fn a_directory_of_keys_is_moved_without_a_mount() {
     let [from, to] = ["default", "other"].map(|name| format!(".etcd/registry/configmaps/{name}"));
     // The objects still name their old namespace.
     let arguments = [&from, &to, "--force"];
-    let moved = boltfs().arg("mv").arg(&file).args(&arguments).run();
-    moved.expect_success();
+    boltfs()
+        .arg("mv")
+        .arg(&file)
+        .args(&arguments)
+        .run()
+        .expect_success();
     let after = live_values(&file);
     assert_eq!(after.len(), before.len());
     let new = CONFIG.replace("/default/", "/other/");

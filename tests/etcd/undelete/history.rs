@@ -79,8 +79,10 @@ fn a_hint_names_a_revision_that_has_the_value_or_the_old_member() {
 /// Returns the keys and values of the writes that `boltfs etcd log` lists as not applied.
 fn unapplied_writes(cluster: &mut Cluster) -> Vec<String> {
     let listed = cluster.run_offline(1, "boltfs etcd log d --json -p").text();
-    let changes = listed.lines().map(|line| line.parse::<Value>().unwrap());
-    let changes = changes.filter(|change| change["unappliedEntry"].is_u64());
+    let changes = listed
+        .lines()
+        .map(|line| line.parse::<Value>().unwrap())
+        .filter(|change| change["unappliedEntry"].is_u64());
     let describe = |change: Value| {
         assert_eq!(change["revisionIsCertain"], false);
         let value = change["value"].as_str().map(from_base64);

@@ -70,6 +70,23 @@ fn without_hashes(mut users: Content) -> Content {
     users
 }
 
+/// Asserts that the replayed database `found` has the users, roles, leases and keys of `expected`.
+fn assert_same_state(found: &Path, expected: &Path) {
+    for name in ["auth", "authRoles", "lease"] {
+        assert_eq!(
+            read_bucket(found, name),
+            read_bucket(expected, name),
+            "{name}"
+        );
+    }
+    let users = |file: &Path| without_hashes(read_bucket(file, "authUsers"));
+    assert_eq!(users(found), users(expected));
+    let (found, expected) = (read_bucket(found, "key"), read_bucket(expected, "key"));
+    // A replay leaves compactions to etcd, so it keeps more records.
+    assert_eq!(found.last_key_value(), expected.last_key_value());
+    assert!(expected.iter().all(|(key, kv)| found.get(key) == Some(kv)));
+}
+
 // Proves K30, K211.
 #[test]
 fn replay_enforces_the_permissions_of_changing_roles() {
@@ -123,20 +140,7 @@ fn replay_enforces_the_permissions_of_changing_roles() {
 
         for (name, backup) in [("new", backup), ("newer", middle.unwrap())] {
             recover(&backup, &data, &dir.join(name), &[]).expect_success();
-            let found = database_path(&dir.join(name));
-            for name in ["auth", "authRoles", "lease"] {
-                assert_eq!(
-                    read_bucket(&found, name),
-                    read_bucket(&expected, name),
-                    "{name}"
-                );
-            }
-            let users = |file: &Path| without_hashes(read_bucket(file, "authUsers"));
-            assert_eq!(users(&found), users(&expected));
-            let (found, expected) = (read_bucket(&found, "key"), read_bucket(&expected, "key"));
-            // A replay leaves compactions to etcd, so it keeps more records.
-            assert_eq!(found.last_key_value(), expected.last_key_value());
-            assert!(expected.iter().all(|(key, kv)| found.get(key) == Some(kv)));
+            assert_same_state(&database_path(&dir.join(name)), &expected);
         }
         let etcd = Etcd::start_existing(&dir.join("new"), "one", &peer);
         etcd.ask(&["auth", "enable"]);
@@ -194,8 +198,8 @@ fn a_denied_last_write_does_not_block_the_recipe_for_a_lost_password() {
     etcd.ask(&["user", "add", "u:pw"]);
     enable_auth(&etcd);
     let before = save_backup(&dir, &etcd, "before.db", ROOT);
-    let denied = etcd.ctl(&["--user", "u:pw", "put", "denied", "1"]);
-    denied.expect_failure();
+    etcd.ctl(&["--user", "u:pw", "put", "denied", "1"])
+        .expect_failure();
     let peer = etcd.peer().to_owned();
     let data = crash_back_to(etcd, &before);
 

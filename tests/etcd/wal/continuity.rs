@@ -103,11 +103,12 @@ fn every_backup_is_continued_by_its_own_wal() {
         let dir = TempDir::new("etcd-wal-backups");
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         let mut clients = Random::new(Gateway::new(&etcd), rng);
-        let backups = (0..10).map(|number| {
-            clients.send(number * 12).expect("etcd answers");
-            save_backup(&dir, &etcd, &format!("{number}.db"), &[])
-        });
-        let backups: Vec<_> = backups.collect();
+        let backups: Vec<_> = (0..10)
+            .map(|number| {
+                clients.send(number * 12).expect("etcd answers");
+                save_backup(&dir, &etcd, &format!("{number}.db"), &[])
+            })
+            .collect();
         put_keys(&etcd, numbered_keys("last", 1));
         let expected = save_backup(&dir, &etcd, "wanted.db", &[]);
         let data = crash_back_to(etcd, &expected);

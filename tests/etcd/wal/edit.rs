@@ -92,12 +92,12 @@ fn commands_without_a_mount_accept_a_data_directory() {
     // Read-only commands change nothing.
     run(Command::new("diff").arg("-r").args([&before, &data])).expect_success();
 
-    let removed = boltfs()
+    boltfs()
         .arg("rm")
         .arg(&data)
         .arg(".etcd/registry/a/wrong")
-        .run();
-    removed.expect_success();
+        .run()
+        .expect_success();
     let etcd = Etcd::start_existing(&data, "one", &peer);
     assert_eq!(served_keys(&etcd).len(), keys.len() - 1);
 
@@ -107,8 +107,9 @@ fn commands_without_a_mount_accept_a_data_directory() {
         .arg("rm")
         .arg(&data)
         .arg(".etcd/registry/a/right")
-        .run();
-    let refused = refused.expect_failure().stderr;
+        .run()
+        .expect_failure()
+        .stderr;
     assert!(
         refused.contains(&format!("etcd (pid {})", etcd.pid())),
         "{refused}"
@@ -136,8 +137,11 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
             let found = boltfs()
                 .args(&["etcd", "get", "-o", "keys"])
                 .arg(&work)
-                .run();
-            let found = found.expect_success().text().lines().count();
+                .run()
+                .expect_success()
+                .text()
+                .lines()
+                .count();
             assert!([keys.len(), keys.len() - 1].contains(&found), "{found}");
             let count = if found < keys.len() {
                 &mut new_count

@@ -180,8 +180,10 @@ fn the_members_from_before_a_restore_are_not_counted() {
     crash_back_to(etcd, &last);
     let names = || {
         let members = read_status(&data)["members"].take();
-        let members = members.as_array().expect("a list").iter();
         members
+            .as_array()
+            .expect("a list")
+            .iter()
             .map(|member| member["name"].clone())
             .collect::<Vec<_>>()
     };

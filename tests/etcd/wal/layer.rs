@@ -41,10 +41,10 @@ fn unlinked_bytes(mount: &Mount) -> u64 {
         .processes()
         .into_iter()
         .map(|pid| format!("/proc/{pid}/fd"));
-    let files =
-        directories.flat_map(|directory| fs::read_dir(directory).expect("the mount daemon runs"));
-    let files = files.filter_map(|entry| fs::metadata(entry.ok()?.path()).ok());
-    let files = files.filter(|file| file.is_file() && file.nlink() == 0);
+    let files = directories
+        .flat_map(|directory| fs::read_dir(directory).expect("the mount daemon runs"))
+        .filter_map(|entry| fs::metadata(entry.ok()?.path()).ok())
+        .filter(|file| file.is_file() && file.nlink() == 0);
     files.map(|file| file.blocks() * 512).sum()
 }
 

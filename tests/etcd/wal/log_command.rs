@@ -47,17 +47,23 @@ fn log_lists_every_write_across_compactions() {
         confirmed.push(last);
         confirmed.sort();
 
-        let log = boltfs().args(&["etcd", "log", "--json"]).arg(&data).run();
-        let log = log.expect_success().text();
-        let listed = log.lines().map(|line| {
-            let change: Value = serde_json::from_str(line).expect("a line is an object");
-            Confirmed {
-                revision: change["revision"].as_i64().expect("a revision"),
-                key: change["key"].as_str().expect("a key").to_owned(),
-                is_deletion: change["type"] == "delete",
-            }
-        });
-        let mut listed: Vec<_> = listed.collect();
+        let log = boltfs()
+            .args(&["etcd", "log", "--json"])
+            .arg(&data)
+            .run()
+            .expect_success()
+            .text();
+        let mut listed: Vec<_> = log
+            .lines()
+            .map(|line| {
+                let change: Value = serde_json::from_str(line).expect("a line is an object");
+                Confirmed {
+                    revision: change["revision"].as_i64().expect("a revision"),
+                    key: change["key"].as_str().expect("a key").to_owned(),
+                    is_deletion: change["type"] == "delete",
+                }
+            })
+            .collect();
         assert!(
             listed.is_sorted_by(|one, other| one >= other),
             "newest first"
@@ -81,8 +87,8 @@ fn log_lists_every_write_across_compactions() {
         let keys = boltfs()
             .args(&["etcd", "get", "-o", "keys", &at])
             .arg(&data)
-            .run();
-        let keys = keys.expect_success();
+            .run()
+            .expect_success();
         assert!(
             keys.stderr.contains("is compacted in the database"),
             "{keys}"
@@ -203,8 +209,12 @@ fn get_finds_keys_that_were_deleted_before_a_compaction() {
 
 /// Returns the changes that `boltfs etcd log` calls certain, as revision, type and key.
 fn certain_changes(data: &Path) -> Vec<String> {
-    let log = boltfs().args(&["etcd", "log", "--json"]).arg(data).run();
-    let log = log.expect_success().text();
+    let log = boltfs()
+        .args(&["etcd", "log", "--json"])
+        .arg(data)
+        .run()
+        .expect_success()
+        .text();
     let changes = log.lines().rev().map(|line| line.parse::<Value>().unwrap());
     let certain = changes.filter(|change| change["revisionIsCertain"] == true);
     let words = |change: Value| {
@@ -227,8 +237,12 @@ fn deleting_a_missing_key_is_no_certain_change() {
     let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
     etcd.kill();
     // The commit starts a new WAL, whose first entry is not the start of the keys' history.
-    let removed = boltfs().arg("rm").arg(&data).arg(".etcd/old").run();
-    removed.expect_success();
+    boltfs()
+        .arg("rm")
+        .arg(&data)
+        .arg(".etcd/old")
+        .run()
+        .expect_success();
     let etcd = Etcd::start_existing(&data, "one", &peer);
     let start = served_revision(&etcd);
     let requests = "put /a 1,put /b 1,del /c,del /c,put /a 2,del /c,del /a,put /d 1";

@@ -19,8 +19,9 @@ pub type Content = BTreeMap<Vec<u8>, Vec<u8>>;
 
 pub fn read_bucket(file: &Path, name: &str) -> Content {
     let snapshot = open(file);
-    let bucket = boltfs::etcd::buckets::bucket(&snapshot, name.as_bytes());
-    let bucket = bucket.expect("an intact root bucket").expect("a bucket");
+    let bucket = boltfs::etcd::buckets::bucket(&snapshot, name.as_bytes())
+        .expect("an intact root bucket")
+        .expect("a bucket");
     let elements = bucket
         .iter()
         .map(|element| element.expect("an intact page"));
@@ -43,14 +44,20 @@ pub fn save_backup(dir: &TempDir, etcd: &Etcd, name: &str, options: &[&str]) -> 
 
 /// Sends a request, and returns true if etcd accepts it.
 pub fn try_request(gateway: &Gateway, path: &str, request: Value) -> bool {
-    let answer = gateway.call(path, &request);
-    answer.expect("etcd answers").is_some()
+    gateway
+        .call(path, &request)
+        .expect("etcd answers")
+        .is_some()
 }
 
 /// Runs `boltfs etcd restore BACKUP NEW --wal DATA`.
 pub fn recover(backup: &Path, data: &Path, new: &Path, options: &[&str]) -> Output {
-    let restore = boltfs().args(&["etcd", "restore", "--keep-revisions"]);
-    let restore = restore.arg(backup).arg(new).arg("--wal").arg(data);
+    let restore = boltfs()
+        .args(&["etcd", "restore", "--keep-revisions"])
+        .arg(backup)
+        .arg(new)
+        .arg("--wal")
+        .arg(data);
     restore.args(options).run()
 }
 

@@ -31,8 +31,12 @@ fn no_confirmed_write_is_missing_after_a_kill() {
         let writers = Writers::start(&gateway, 4, seed);
         gateway.wait_for_revision(1000);
         let state = kill_and_compare(&dir, etcd);
-        let last = writers.join().into_iter().map(|write| write.revision).max();
-        let last = last.expect("writes were confirmed");
+        let last = writers
+            .join()
+            .into_iter()
+            .map(|write| write.revision)
+            .max()
+            .expect("writes were confirmed");
         assert!(
             last > 100 && state.revision >= last,
             "{last}, {}",

@@ -61,8 +61,10 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
     assert_eq!(found, keys);
     assert!(raised > revision + 1_000_000, "{raised}");
     // A client that asks for an old revision gets a compaction error.
-    let old = etcd.ctl(&["get", "", "--from-key", &format!("--rev={revision}")]);
-    let old = old.expect_failure().stderr;
+    let old = etcd
+        .ctl(&["get", "", "--from-key", &format!("--rev={revision}")])
+        .expect_failure()
+        .stderr;
     assert!(old.contains("compacted"), "{old}");
 
     // A member that joins gets all keys, although no WAL entry has them.
@@ -91,8 +93,9 @@ fn several_members_start_from_one_snapshot() {
         .each_ref()
         .map(|(name, url)| format!("{name}={url}"))
         .join(",");
-    let refused = restore(&["--initial-cluster", &cluster], &file, &dir.join("x"));
-    let refused = refused.expect_failure().stderr;
+    let refused = restore(&["--initial-cluster", &cluster], &file, &dir.join("x"))
+        .expect_failure()
+        .stderr;
     assert!(
         refused.contains("several members: a, b. Say whose directory this is"),
         "{refused}"
@@ -132,8 +135,9 @@ fn assert_a_killed_member_shows_the_committed_writes(first: Etcd, second: Etcd) 
     let shown = boltfs()
         .args(&["etcd", "get", "-o", "keys"])
         .arg(&data)
-        .run();
-    let shown = shown.expect_success().text();
+        .run()
+        .expect_success()
+        .text();
     let expected = keys
         .keys()
         .map(|key| String::from_utf8_lossy(key).into_owned());
@@ -164,8 +168,7 @@ fn restore_keeps_the_old_member_and_refuses_a_running_etcd() {
     etcd.ask(&["put", "a", "1"]);
     save_snapshot(&etcd, &file);
     let data = etcd.data.clone();
-    let refused = restore(&[], &file, &data);
-    let refused = refused.expect_failure().stderr;
+    let refused = restore(&[], &file, &data).expect_failure().stderr;
     assert!(
         refused.contains(&format!("etcd (pid {})", etcd.pid())),
         "{refused}"
@@ -176,10 +179,11 @@ fn restore_keeps_the_old_member_and_refuses_a_running_etcd() {
     drop(etcd);
 
     restore(&[], &file, &data).expect_success();
-    let kept = fs::read_dir(&data)
+    let mut kept: Vec<_> = fs::read_dir(&data)
         .unwrap()
-        .map(|entry| entry.unwrap().file_name());
-    let mut kept: Vec<_> = kept.map(|name| name.into_string().unwrap()).collect();
+        .map(|entry| entry.unwrap().file_name())
+        .map(|name| name.into_string().unwrap())
+        .collect();
     kept.sort();
     assert_eq!(kept.len(), 2, "{kept:?}");
     assert!(kept[1].starts_with("member.old-"), "{kept:?}");
@@ -201,8 +205,7 @@ fn restore_keeps_the_old_member_and_refuses_a_running_etcd() {
     let last = bytes.len() - 1;
     bytes[last] ^= 1;
     fs::write(&file, bytes).unwrap();
-    let refused = restore(&[], &file, &dir.join("x"));
-    let refused = refused.expect_failure().stderr;
+    let refused = restore(&[], &file, &dir.join("x")).expect_failure().stderr;
     assert!(refused.contains("--skip-hash-check"), "{refused}");
     assert!(!dir.join("x").exists());
     restore(&["--skip-hash-check"], &file, &dir.join("x")).expect_success();
@@ -233,8 +236,9 @@ fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
         &options.each_ref().map(String::as_str),
         &file,
         &dir.join("x"),
-    );
-    let refused = refused.expect_failure().stderr;
+    )
+    .expect_failure()
+    .stderr;
     assert!(
         refused.contains(&format!("the WAL ends at revision {last}")),
         "{refused}"
@@ -278,13 +282,15 @@ fn a_kill_leaves_the_old_directory_or_the_restored_one() {
         let keys = boltfs()
             .args(&["etcd", "get", "-o", "keys"])
             .arg(&work)
-            .run();
-        let keys = keys.expect_success().text();
+            .run()
+            .expect_success()
+            .text();
         assert!(["a\n", "a\nb\n"].contains(&&keys[..]), "{keys}");
         // The next restore removes the temporary files of the killed one.
         restore(&[], &file, &work).expect_success();
-        let names = fs::read_dir(&work).unwrap();
-        let mut names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        let mut names = fs::read_dir(&work)
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap());
         assert!(
             names.all(|name| name.starts_with("member")),
             "{}",

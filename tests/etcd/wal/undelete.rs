@@ -50,8 +50,12 @@ fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
     let (data, peer, before) = killed_etcd(&dir);
     let mount = Mount::new(&data, &[]);
     // The first change of etcd makes revision 2.
-    let status = boltfs().arg("status").arg(mount.path()).run();
-    let status = status.expect_success().text();
+    let status = boltfs()
+        .arg("status")
+        .arg(mount.path())
+        .run()
+        .expect_success()
+        .text();
     assert!(status.contains("the oldest is .etcd@2/"), "{status}");
     assert_eq!(mount.sh("ls .etcd@2/registry/configmaps/shop"), "a\n");
     let e = fs::read_dir(mount.join(".etcd@1")).unwrap_err();
@@ -62,8 +66,11 @@ fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
 
     // A commit starts a new WAL, which has no history.
     mount.sh("printf 3 > .etcd/registry/configmaps/other/a");
-    let commit = boltfs().arg("commit").arg(mount.path()).run();
-    commit.expect_success();
+    boltfs()
+        .arg("commit")
+        .arg(mount.path())
+        .run()
+        .expect_success();
 
     let old = format!(".etcd@{before}/registry");
     let copies = [
@@ -72,8 +79,11 @@ fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
         format!("cd .etcd@{before} && cp -r --parents registry/*/shop registry/*/*/shop ../.etcd/"),
     ];
     for copy in copies {
-        let discard = boltfs().arg("discard").arg(mount.path()).run();
-        discard.expect_success();
+        boltfs()
+            .arg("discard")
+            .arg(mount.path())
+            .run()
+            .expect_success();
         mount.sh(&copy);
         mount.sh(&format!(
             "diff -r {old}/configmaps/shop .etcd/registry/configmaps/shop"
@@ -101,10 +111,12 @@ fn an_old_revision_of_a_truncated_database_gives_eio() {
     let mount = Mount::new(&data, &["-r", "-o", "noprefetch"]);
     let shop = mount.join(&format!(".etcd@{before}/registry/configmaps/shop"));
     assert_eq!(fs::read(shop.join("b")).unwrap(), b"text");
-    let database = File::options()
+    File::options()
         .write(true)
-        .open(data.join("member/snap/db"));
-    database.unwrap().set_len(8192).unwrap();
+        .open(data.join("member/snap/db"))
+        .unwrap()
+        .set_len(8192)
+        .unwrap();
     let e = fs::read(shop.join("a")).unwrap_err();
     assert_eq!(e.raw_os_error(), Some(rustix::io::Errno::IO.raw_os_error()));
     assert_eq!(mount.processes().len(), 1);

@@ -59,8 +59,11 @@ impl Cluster {
 
 /// Returns one field of each element of a JSON array.
 fn column(rows: &Value, field: &str) -> Value {
-    let rows = rows.as_array().expect("an array").iter();
-    rows.map(|row| row[field].clone()).collect()
+    rows.as_array()
+        .expect("an array")
+        .iter()
+        .map(|row| row[field].clone())
+        .collect()
 }
 
 /// Sends 30 writes to a leader without a quorum, and kills it when its WAL has them all.

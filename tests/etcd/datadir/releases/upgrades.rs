@@ -31,13 +31,16 @@ fn each_upgrade_blocker_is_reported_and_the_printed_command_removes_it() {
         let report = dirs.sh(&format!("boltfs check {name}"));
         assert_contains(&report, "etcd will start");
         assert!(!report.contains("only with quorum"), "{report}");
-        let warning = report.lines().find(|line| line.starts_with("warning"));
-        let warning = warning.expect("a warning");
+        let warning = report
+            .lines()
+            .find(|line| line.starts_with("warning"))
+            .expect("a warning");
         assert_contains(warning, &format!("etcd {release} "));
         assert_contains(warning, words);
         let command = &warning[warning.find("boltfs ").expect("a command")..];
-        let found = blockers(&dirs, name).into_iter();
-        let found = found.map(|one| value!([one["kind"], one["release"], one["command"]]));
+        let found = blockers(&dirs, name)
+            .into_iter()
+            .map(|one| value!([one["kind"], one["release"], one["command"]]));
         assert_eq!(Vec::from_iter(found), [value!([kind, release, command])]);
 
         let keys_before = read_keys(&dirs, name);

@@ -263,8 +263,8 @@ fn check_finds_values_that_the_server_cannot_decrypt() {
         ("secrets/shop/other", "a different secret"),
         ("secrets/shop/noname", "the aescbc key \"gone\""),
     ] {
-        let mut lines = text.lines();
-        let line = lines
+        let line = text
+            .lines()
             .find(|line| line.contains(name))
             .unwrap_or_else(|| panic!("{output}"));
         assert!(line.starts_with("error: ") && line.contains(why), "{line}");
@@ -294,8 +294,8 @@ fn a_secret_is_changed_and_compared_without_a_mount() {
     fs::write(&new, text.replace(PASSWORD, "bmV3")).expect("a file can be written");
     run("put", &[database, key, &new]).expect_success();
     let report = run("diff", &[&before, database]).text();
-    let lines = report.lines();
-    let changed: Vec<_> = lines
+    let changed: Vec<_> = report
+        .lines()
         .filter(|line| line.starts_with(['+', '-']) && !line.contains("/registry/"))
         .collect();
     let expected = [

@@ -31,8 +31,11 @@ fn cluster_with_stale_member() -> (Cluster, Keys) {
 
 #[track_caller]
 fn sh(cluster: &Cluster, lines: &str) -> String {
-    let output = cluster.case.sh(&format!("exec 2>&1; {lines}"));
-    output.expect_success().text()
+    cluster
+        .case
+        .sh(&format!("exec 2>&1; {lines}"))
+        .expect_success()
+        .text()
 }
 
 /// Runs the printed repair, and returns its exit status and the keys that etcd then serves.

@@ -196,8 +196,11 @@ fn repair_on_a_full_disk_reports_the_needed_space_and_two_remedies_as_root() {
              $(sed -n 's/.*another disk: //; s,/OTHER/DISK/etcd,new,p' errors) >/dev/null"
         ));
         let report = output.expect_success().text();
-        let needed = printed_command(&report, "needs up to ").split(' ').nth(3);
-        let needed: u64 = needed.and_then(|mib| mib.parse().ok()).expect(&report);
+        let needed: u64 = printed_command(&report, "needs up to ")
+            .split(' ')
+            .nth(3)
+            .and_then(|mib| mib.parse().ok())
+            .expect(&report);
         assert!((62..128).contains(&needed), "{report}");
         assert_contains(&report, "0.tmp (61 MiB) is safe to delete");
         assert_exact(&source.keys, &dirs.keys_served("new"));

@@ -245,8 +245,10 @@ impl Member {
 }
 
 fn records(database: &Snapshot) -> Vec<Record<'_>> {
-    let elements = bucket(database, KEY_BUCKET).unwrap().unwrap().iter();
-    elements
+    bucket(database, KEY_BUCKET)
+        .unwrap()
+        .unwrap()
+        .iter()
         .map(|element| Record::read(&element.unwrap()).unwrap())
         .collect()
 }

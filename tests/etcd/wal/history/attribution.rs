@@ -120,8 +120,11 @@ fn a_damaged_page_is_reported() {
     let page = at.expect("the value is stored") / 4096 * 4096;
     bytes[page..page + 4096].fill(0);
     fs::write(&file, bytes).unwrap();
-    let listed = boltfs().args(&["etcd", "log"]).arg(&file).run();
-    let listed = listed.expect_failure();
+    let listed = boltfs()
+        .args(&["etcd", "log"])
+        .arg(&file)
+        .run()
+        .expect_failure();
     assert!(listed.stderr.contains("changes are missing"), "{listed}");
     assert!(
         (10..20).contains(&listed.text().lines().count()),

@@ -19,8 +19,9 @@ pub struct Words {
 impl Words {
     pub fn new() -> Words {
         let words = |prefix: &str, count| {
-            let words = (0..count).map(|number| format!("{prefix}{number:02}").into_bytes());
-            words.collect()
+            (0..count)
+                .map(|number| format!("{prefix}{number:02}").into_bytes())
+                .collect()
         };
         Words {
             objects: words("/registry/pods/shop/", 30),
@@ -75,8 +76,13 @@ impl<'a> Clients<'a, '_> {
 
     /// Acts once as kube-apiserver: renews a leader lease, writes an object, or manages a lease.
     pub fn act_as_apiserver(&mut self) {
-        let newest = self.model.leases.iter().copied().max();
-        let newest = newest.filter(|&id| id >= GENERATED);
+        let newest = self
+            .model
+            .leases
+            .iter()
+            .copied()
+            .max()
+            .filter(|&id| id >= GENERATED);
         let key = match self.rng.below(100) {
             0..2 => {
                 let id = GENERATED + self.model.wal.len() as i64;
@@ -236,12 +242,14 @@ impl<'a> Clients<'a, '_> {
 }
 
 fn put_keys<'a>(operations: &[Operation<'a>]) -> Vec<&'a [u8]> {
-    let keys = operations.iter().flat_map(|operation| match operation {
-        Operation::Put(put) => vec![put.key],
-        Operation::Transaction(nested) => {
-            [put_keys(&nested.success), put_keys(&nested.failure)].concat()
-        }
-        _ => Vec::new(),
-    });
-    keys.collect()
+    operations
+        .iter()
+        .flat_map(|operation| match operation {
+            Operation::Put(put) => vec![put.key],
+            Operation::Transaction(nested) => {
+                [put_keys(&nested.success), put_keys(&nested.failure)].concat()
+            }
+            _ => Vec::new(),
+        })
+        .collect()
 }

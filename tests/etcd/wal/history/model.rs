@@ -104,8 +104,12 @@ impl<'a> Model<'a> {
     }
 
     fn is_satisfied(&self, compare: &Compare<'_>) -> bool {
-        let found = self.keys.values().copied();
-        let mut found: Vec<_> = found.filter(|kv| compare.keys.contains(kv.key)).collect();
+        let mut found: Vec<_> = self
+            .keys
+            .values()
+            .copied()
+            .filter(|kv| compare.keys.contains(kv.key))
+            .collect();
         if found.is_empty() {
             if matches!(compare.with, CompareTarget::Value(_)) {
                 return false;

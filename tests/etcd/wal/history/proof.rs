@@ -52,8 +52,10 @@ fn check_rebuild<'a>(
     let rebuilt = RebuiltRevisions::new(model.database(stored.clone(), compacted), &requests);
     let mut shown: BTreeMap<_, _> = rebuilt.records.clone();
     shown.extend(stored.iter().map(|record| (record.key, record.kv)));
-    let shown = shown.into_iter().map(|(key, kv)| Record { key, kv });
-    let shown: Vec<_> = shown.collect();
+    let shown: Vec<_> = shown
+        .into_iter()
+        .map(|(key, kv)| Record { key, kv })
+        .collect();
     for record in shown.iter().filter(|record| !is_guess(record.key.revision)) {
         let (main, sub) = (record.key.revision.main, record.key.revision.sub);
         let is_original = |real: &Record<'_>| {
