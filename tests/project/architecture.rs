@@ -245,12 +245,8 @@ impl Declarations<'_> {
 
 impl<'ast> Visit<'ast> for Declarations<'_> {
     fn visit_item_use(&mut self, item: &'ast syn::ItemUse) {
-        let exported = !matches!(item.vis, syn::Visibility::Inherited);
-        self.add_tree(
-            &item.tree,
-            &mut Vec::new(),
-            exported && !is_test(&item.attrs),
-        );
+        let exported = !matches!(item.vis, syn::Visibility::Inherited) && !is_test(&item.attrs);
+        self.add_tree(&item.tree, &mut Vec::new(), exported);
     }
 
     fn visit_item_mod(&mut self, item: &'ast syn::ItemMod) {
