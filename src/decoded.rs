@@ -41,7 +41,7 @@ pub fn decoded(value: &[u8]) -> Cow<'_, [u8]> {
 }
 
 /// Renders a binary `value` that has fields or is compressed. Returns `None` for any other value.
-pub fn structure(value: &[u8]) -> Option<String> {
+pub fn render_structure(value: &[u8]) -> Option<String> {
     let mut out = Out::default();
     if is_passed_through(value) {
         return None;

@@ -140,14 +140,14 @@ fn parse(content: &[u8]) -> Result<Node, ValidationError> {
     if content.trim_ascii().is_empty() {
         return refuse("the file is empty; expected the JSON of a binary value");
     }
-    json::read(&text_encoding::of(content)?)
+    json::read(&text_encoding::decode(content)?)
 }
 
 /// Returns true if `content` is neither text nor an attempt at JSON in another character set.
 fn is_binary(content: &[u8]) -> bool {
     let begins_like_json = matches!(content.trim_ascii_start(), [b'{' | b'[', rest @ ..]
         if rest.first().is_some_and(|next| next.is_ascii_whitespace() || *next == b'"'));
-    !begins_like_json && !text_encoding::of(content).is_ok_and(|text| is_text(text.as_bytes()))
+    !begins_like_json && !text_encoding::decode(content).is_ok_and(|text| is_text(text.as_bytes()))
 }
 
 /// Returns true if `content`, which is not valid JSON, begins as the JSON of a binary value does.

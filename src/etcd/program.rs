@@ -94,7 +94,7 @@ impl Program for Etcd {
     fn render_object(&self, value: &[u8], objects: ObjectFormat) -> Option<Vec<u8>> {
         let form = match objects {
             ObjectFormat::Raw => return None,
-            ObjectFormat::Apply => return apply_form::shown(value),
+            ObjectFormat::Apply => return apply_form::render(value),
             ObjectFormat::Yaml => Form::Yaml,
             ObjectFormat::Json => Form::Json,
         };

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::convert::{convert, join, rank, split};
+use super::convert::{convert, join_api_version, split_api_version, version_priority};
 use super::format::protobuf_decode::UNKNOWN;
 use super::format::{json, yaml_write};
 use super::node::{Member, Node, Value};
@@ -67,15 +67,15 @@ impl fmt::Display for NotApplicable {
     }
 }
 
-/// Returns the result of [`applied`] as YAML, or `None` if the value is not an object. An object
+/// Returns the result of [`to_manifest`] as YAML, or `None` if the value is not an object. An object
 /// that cannot be applied, or would run again, becomes a document that gives the reason; kubectl
 /// rejects that document and names its file.
-pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
+pub fn render(value: &[u8]) -> Option<Vec<u8>> {
     let object = read(value)?;
     let manifest = if has_finished(&object) {
         Err("it has finished, and would run again".to_owned())
     } else {
-        applied(object, None).map_err(|why| why.to_string())
+        to_manifest(object, None).map_err(|why| why.to_string())
     };
     let manifest = manifest.unwrap_or_else(|why| {
         let why = format!("{why}; -o k8s=yaml shows it as it is stored");
@@ -122,17 +122,17 @@ pub fn needs_server_side(manifest: &Node) -> bool {
 ///
 /// # Errors
 /// The conversion would lose fields.
-pub fn applied(object: Node, served: Option<&[&str]>) -> Result<Node, NotApplicable> {
+pub fn to_manifest(object: Node, served: Option<&[&str]>) -> Result<Node, NotApplicable> {
     if has_unknown(&object) {
         return Err(NotApplicable::UnknownFields);
     }
     let stored = object.text_at(&["apiVersion"]).to_owned();
-    let (group, version) = split(&stored);
+    let (group, version) = split_api_version(&stored);
     let mut versions: Vec<&str> = match served {
         Some(served) => served.to_vec(),
         None => {
             let used = object.items_at(&["metadata", "managedFields"]).iter();
-            let used = used.map(|entry| split(entry.text_at(&["apiVersion"])));
+            let used = used.map(|entry| split_api_version(entry.text_at(&["apiVersion"])));
             let used = used
                 .filter(|(of, _)| *of == group)
                 .map(|(_, version)| version);
@@ -145,10 +145,10 @@ pub fn applied(object: Node, served: Option<&[&str]>) -> Result<Node, NotApplica
     if built_in_kind(&object) == "CustomResourceDefinition" {
         versions.push("v1");
     }
-    versions.sort_by_key(|version| std::cmp::Reverse(rank(version)));
+    versions.sort_by_key(|version| std::cmp::Reverse(version_priority(version)));
     let converted = versions
         .iter()
-        .find_map(|version| convert(Schema::get(), &object, &join(group, version)));
+        .find_map(|version| convert(Schema::get(), &object, &join_api_version(group, version)));
 
     converted
         .map(strip)

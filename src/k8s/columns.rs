@@ -91,7 +91,7 @@ struct Layout {
 /// Formats pairs of key and value as one table per resource. `is_one_namespace` omits the NAMESPACE
 /// column. If there are several tables, each name is prefixed with its resource. Keys outside of a
 /// resource directory have no row.
-pub fn rows<'a>(
+pub fn format_tables<'a>(
     found: impl IntoIterator<Item = (&'a [u8], &'a [u8])>,
     roots: &Roots,
     is_one_namespace: bool,

@@ -114,12 +114,12 @@ fn definition(object: &mut Node) {
 }
 
 /// Splits an apiVersion into group and version.
-pub fn split(api_version: &str) -> (&str, &str) {
+pub fn split_api_version(api_version: &str) -> (&str, &str) {
     api_version.split_once('/').unwrap_or(("", api_version))
 }
 
 /// Joins group and version to an apiVersion.
-pub fn join(group: &str, version: &str) -> String {
+pub fn join_api_version(group: &str, version: &str) -> String {
     if group.is_empty() {
         version.to_owned()
     } else {
@@ -128,7 +128,7 @@ pub fn join(group: &str, version: &str) -> String {
 }
 
 /// Returns the priority of a version: `v1` > `v1beta2` > `v1beta1` > `v2alpha1`.
-pub fn rank(version: &str) -> (u8, u32, u32) {
+pub fn version_priority(version: &str) -> (u8, u32, u32) {
     let number = |text: &str| text.parse().unwrap_or(0);
     let rest = version.strip_prefix('v').unwrap_or(version);
     for (stage, word) in [(1, "beta"), (0, "alpha")] {

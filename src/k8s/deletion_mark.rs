@@ -39,7 +39,7 @@ pub fn has_lost_content(value: &[u8]) -> bool {
 
 /// Returns the stored object `marked` without the mark. `earlier` is a previous value of the same
 /// object, whose finalizers are put back. Returns `None` if the object cannot be decoded.
-pub fn unmarked(marked: &[u8], earlier: Option<&[u8]>) -> Option<Vec<u8>> {
+pub fn without_mark(marked: &[u8], earlier: Option<&[u8]>) -> Option<Vec<u8>> {
     let mut node = object::read(marked)?;
     let earlier = earlier.and_then(object::read);
     let mut finalizers: Vec<Node> = Vec::new();

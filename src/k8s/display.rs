@@ -70,7 +70,7 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
     let was = stored.and_then(|stored| Some((stored, object::read(stored)?)));
     let Some((stored, before)) = was else {
         // No object is stored here. Only content with apiVersion and kind becomes one.
-        let node = text_encoding::of(content).and_then(|text| read(&text));
+        let node = text_encoding::decode(content).and_then(|text| read(&text));
         return match node {
             Ok(node) if stored.is_none() && is_named(&node) => {
                 object::encode(schema, &node, None).map(Saved::Changed)
@@ -78,7 +78,7 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
             _ => Ok(Saved::AsWritten),
         };
     };
-    let text = text_encoding::of(content)?;
+    let text = text_encoding::decode(content)?;
     // Saving the shown text is not a change, even if the stored object is invalid.
     let form = if is_json(&text) {
         Form::Json

@@ -11,7 +11,7 @@ use super::validation_error::{Reason, ValidationError};
 /// # Errors
 /// The content is not text, or not valid YAML or JSON.
 pub fn read(content: &[u8]) -> Result<Vec<Node>, ValidationError> {
-    let text = text_encoding::of(content)?;
+    let text = text_encoding::decode(content)?;
     let mut objects = Vec::new();
     for document in parse(&text)? {
         flatten(document, &mut objects);

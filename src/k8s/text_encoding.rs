@@ -10,7 +10,7 @@ use super::validation_error::{FieldPath, Reason, ValidationError};
 ///
 /// # Errors
 /// The content is neither UTF-8 nor UTF-16.
-pub fn of(content: &[u8]) -> Result<Cow<'_, str>, ValidationError> {
+pub fn decode(content: &[u8]) -> Result<Cow<'_, str>, ValidationError> {
     let units = |read: fn([u8; 2]) -> u16, bytes: &[u8]| -> Option<Cow<'static, str>> {
         let (pairs, rest) = bytes.as_chunks();
         let text = char::decode_utf16(pairs.iter().map(|&pair| read(pair)));
@@ -57,15 +57,15 @@ mod tests {
             (b"\xfe\xff", &big),
         ];
         for (mark, content) in contents {
-            assert_eq!(of(&[mark, content].concat()).unwrap(), text, "{mark:?}");
+            assert_eq!(decode(&[mark, content].concat()).unwrap(), text, "{mark:?}");
         }
-        assert_eq!(of(b"").unwrap(), "");
+        assert_eq!(decode(b"").unwrap(), "");
     }
 
     #[test]
     fn invalid_text_is_rejected_with_its_line() {
-        let error = of(b"a: b\nc: \xe4\n").unwrap_err();
+        let error = decode(b"a: b\nc: \xe4\n").unwrap_err();
         assert_eq!((error.line, error.reason), (2, Reason::NotText));
-        assert!(of(b"\xff\xfea").is_err());
+        assert!(decode(b"\xff\xfea").is_err());
     }
 }

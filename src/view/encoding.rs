@@ -6,7 +6,7 @@ const MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Converts text that starts with a byte order mark to UTF-8 without one. Returns `None` if
 /// `content` has no such mark, or is binary.
-pub fn plain(content: &[u8]) -> Option<Vec<u8>> {
+pub fn to_plain_utf8(content: &[u8]) -> Option<Vec<u8>> {
     let text = match content {
         [0xff, 0xfe, units @ ..] => utf16(units, u16::from_le_bytes)?,
         [0xfe, 0xff, units @ ..] => utf16(units, u16::from_be_bytes)?,
@@ -55,7 +55,7 @@ pub fn is_text(bytes: &[u8]) -> bool {
 
 /// Returns true if `content` is text that starts with a byte order mark.
 pub fn is_marked(content: &[u8]) -> bool {
-    plain(content).is_some_and(|text| !text.is_empty())
+    to_plain_utf8(content).is_some_and(|text| !text.is_empty())
 }
 
 /// Returns true if `content` may be text in a legacy code page, such as Latin-1. Binary values can
@@ -85,12 +85,12 @@ mod tests {
                 .collect();
             for content in [little, big, [MARK, text.as_bytes()].concat()] {
                 assert_eq!(
-                    plain(&content).as_deref(),
+                    to_plain_utf8(&content).as_deref(),
                     Some(text.as_bytes()),
                     "{content:?}"
                 );
             }
-            assert_eq!(plain(text.as_bytes()), None);
+            assert_eq!(to_plain_utf8(text.as_bytes()), None);
         }
         let no_text: [&[u8]; 4] = [
             b"\xff\xfea",
@@ -99,7 +99,7 @@ mod tests {
             b"\xef\xbb\xbf\0",
         ];
         for content in no_text {
-            assert_eq!(plain(content), None, "{content:?}");
+            assert_eq!(to_plain_utf8(content), None, "{content:?}");
         }
     }
 

@@ -125,8 +125,8 @@ pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>) -> Stored<'a> {
 
 /// Converts `content` to the encoding and line endings of `previous`, if they differ.
 fn in_form_of(previous: &[u8], content: &[u8]) -> Option<(Vec<u8>, Note)> {
-    let text = encoding::plain(content)
-        .filter(|_| is_text(previous) && encoding::plain(previous).is_none());
+    let text = encoding::to_plain_utf8(content)
+        .filter(|_| is_text(previous) && encoding::to_plain_utf8(previous).is_none());
     match (text, json::inspect(previous)) {
         // In JSON the ends of lines are white space.
         (text, Some(_)) => text.map(|text| (text, Note::EncodingKept)),

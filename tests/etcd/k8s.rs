@@ -162,10 +162,10 @@ fn fields_that_the_schema_lacks_are_preserved() {
     assert!(bytes.windows(extra.len()).any(|part| part == extra));
     // Applying the object without these fields would change it.
     assert_eq!(
-        apply_form::applied(decode(&newer), None),
+        apply_form::to_manifest(decode(&newer), None),
         Err(apply_form::NotApplicable::UnknownFields)
     );
-    let report = String::from_utf8(apply_form::shown(&newer).unwrap()).unwrap();
+    let report = String::from_utf8(apply_form::render(&newer).unwrap()).unwrap();
     assert!(report.starts_with("leftOut: "), "{report}");
 }
 
@@ -179,7 +179,7 @@ fn a_definition_is_applied_in_the_version_that_is_served() {
         stored.text_at(&["apiVersion"]),
         "apiextensions.k8s.io/v1beta1"
     );
-    let applied = apply_form::applied(stored, Some(&["v1"])).unwrap();
+    let applied = apply_form::to_manifest(stored, Some(&["v1"])).unwrap();
     assert_eq!(applied.text_at(&["apiVersion"]), "apiextensions.k8s.io/v1");
     assert_eq!(applied.get("spec").unwrap().get("validation"), None);
     for version in applied.items_at(&["spec", "versions"]) {
@@ -197,7 +197,7 @@ fn an_endpoint_slice_is_applied_in_the_version_that_is_served() {
     let Ok(Saved::Changed(stored)) = save(text.as_bytes(), None) else {
         panic!("not shown as an object");
     };
-    let applied = apply_form::applied(decode(&stored), Some(&["v1"])).unwrap();
+    let applied = apply_form::to_manifest(decode(&stored), Some(&["v1"])).unwrap();
     let endpoint = &applied.items_at(&["endpoints"])[0];
     assert_eq!(endpoint.text_at(&["zone"]), "z");
     assert_eq!(endpoint.text_at(&["nodeName"]), "n1");

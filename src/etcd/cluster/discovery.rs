@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
-use crate::k8s::convert::{join, rank};
+use crate::k8s::convert::{join_api_version, version_priority};
 use crate::k8s::custom_resources;
 use crate::k8s::node::{Node, Value};
 
@@ -108,7 +108,7 @@ impl Discovery {
             |of: &str, definition: &Definition| of == group && definition.plural == plural;
         let ((_, kind), definition) = all.find(|((of, _), definition)| is_match(of, definition))?;
         let version = definition.versions.first()?;
-        Some((join(group, &version.name), kind))
+        Some((join_api_version(group, &version.name), kind))
     }
 
     /// Returns the CRD of a kind.
@@ -132,7 +132,7 @@ impl Discovery {
                 served.into_iter().flatten().map(String::as_str).collect()
             }
         };
-        versions.sort_by_key(|version| std::cmp::Reverse(rank(version)));
+        versions.sort_by_key(|version| std::cmp::Reverse(version_priority(version)));
         Some(versions)
     }
 }

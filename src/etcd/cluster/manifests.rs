@@ -12,7 +12,7 @@ use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::k8s::apply_form::{self, NotApplicable};
-use crate::k8s::convert::split;
+use crate::k8s::convert::split_api_version;
 use crate::k8s::node::{Node, Value};
 use crate::k8s::object::{self, ENCRYPTED, built_in_kind};
 use crate::k8s::object_key::Roots;
@@ -202,7 +202,7 @@ impl Manifests {
         let served = self
             .api
             .served(group_of(&object), object.text_at(&["kind"]));
-        apply_form::applied(object, served.as_deref())
+        apply_form::to_manifest(object, served.as_deref())
     }
 
     /// Returns the rank of an object in the apply order. kube-apiserver rejects an object whose
@@ -244,7 +244,7 @@ impl Manifests {
 
 /// Returns the API group of an object.
 fn group_of(object: &Node) -> &str {
-    let (group, _) = split(object.text_at(&["apiVersion"]));
+    let (group, _) = split_api_version(object.text_at(&["apiVersion"]));
     group
 }
 

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::discovery::Discovery;
 use crate::codec::protobuf::{Fields, Payload, put_bytes};
-use crate::k8s::convert::join;
+use crate::k8s::convert::join_api_version;
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::format::protobuf_decode::UNKNOWN;
 use crate::k8s::node::{Member, Node, Value};
@@ -74,7 +74,7 @@ impl RedactionContext {
     /// Builds a placeholder object from an etcd key alone.
     fn placeholder(&self, object_key: &ObjectKey<'_>) -> Option<Vec<u8>> {
         let (version, kind) = match (object_key.known, object_key.directory.split_once('/')) {
-            (Some(known), _) => (join(&known.group, "v1"), &*known.kind),
+            (Some(known), _) => (join_api_version(&known.group, "v1"), &*known.kind),
             (None, Some((group, plural))) => self.api.defined(group, plural)?,
             (None, None) => return None,
         };

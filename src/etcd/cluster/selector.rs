@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::layout::default_roots;
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
-use crate::k8s::convert::join;
+use crate::k8s::convert::join_api_version;
 use crate::k8s::object_key::Roots;
 use crate::k8s::resources::{ROOTS, Resource};
 use crate::k8s::schema::Schema;
@@ -19,7 +19,7 @@ const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions/";
 
 /// Returns true if a built-in resource has left alpha and beta.
 fn is_stable(resource: &Resource) -> bool {
-    let version = join(&resource.group, "v1");
+    let version = join_api_version(&resource.group, "v1");
     Schema::get().kind(&version, &resource.kind).is_some()
 }
 

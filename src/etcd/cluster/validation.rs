@@ -16,7 +16,7 @@ use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::append::KeyChange;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::Record;
-use crate::k8s::convert::{join, split};
+use crate::k8s::convert::{join_api_version, split_api_version};
 use crate::k8s::encryption::ENCRYPTED;
 use crate::k8s::format::cbor;
 use crate::k8s::node::Node;
@@ -278,7 +278,7 @@ impl Validator<'_> {
             return None;
         }
         let api = self.layout.api(root);
-        let (group, version) = split(api_version);
+        let (group, version) = split_api_version(api_version);
         let served = match api.definition(group, kind) {
             // A CRD version is valid for storage even if it is not served.
             Some(found) => found.versions.iter().map(|one| &*one.name).collect(),
@@ -286,7 +286,10 @@ impl Validator<'_> {
         };
         (!served.contains(&version)).then(|| Concern::OtherVersion {
             found: api_version.to_owned(),
-            served: served.iter().map(|version| join(group, version)).collect(),
+            served: served
+                .iter()
+                .map(|version| join_api_version(group, version))
+                .collect(),
         })
     }
 }
@@ -317,7 +320,7 @@ fn unreadable(value: &[u8], before: Option<&[u8]>, must_be_object: bool) -> Opti
         Err(error) => Some(error.to_string()),
         Ok(_) if !must_be_object => None,
         Ok(_) => Some(
-            match text_encoding::of(value).and_then(|text| display::read(&text)) {
+            match text_encoding::decode(value).and_then(|text| display::read(&text)) {
                 Err(error) => error.to_string(),
                 Ok(_) => "expected an object with apiVersion, kind and metadata".to_owned(),
             },

@@ -4,7 +4,7 @@ use similar::ChangeTag;
 
 use super::lines::compare;
 use crate::decoded::editable::{FieldLine, fields};
-use crate::decoded::structure;
+use crate::decoded::render_structure;
 
 /// A field that only one of two values has.
 pub enum Changed {
@@ -31,7 +31,7 @@ fn decoded_lines(value: &[u8]) -> Option<Vec<FieldLine>> {
         text: text.to_owned(),
         identity: text.to_owned(),
     };
-    Some(structure(value)?.lines().map(line).collect())
+    Some(render_structure(value)?.lines().map(line).collect())
 }
 
 fn diff_field_lines(old: &[FieldLine], new: &[FieldLine]) -> Vec<Changed> {

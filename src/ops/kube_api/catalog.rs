@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::objects::Objects;
 use crate::etcd::cluster::discovery::Discovery;
 use crate::k8s::api::table::Columns;
-use crate::k8s::convert::{convert, join, rank, split};
+use crate::k8s::convert::{convert, join_api_version, split_api_version, version_priority};
 use crate::k8s::node::{Node, Value};
 use crate::k8s::object;
 use crate::k8s::object_key::ObjectKey;
@@ -159,14 +159,15 @@ impl Entry {
     fn choose_versions(&self, mut served: Vec<String>, samples: &[Node]) -> Vec<String> {
         let group = &self.resource.group;
         let fits = |sample: &Node, version: &str| {
-            self.convert(sample.clone(), &join(group, version)).is_ok()
+            self.convert(sample.clone(), &join_api_version(group, version))
+                .is_ok()
         };
-        served.sort_by_key(|version| Reverse(rank(version)));
+        served.sort_by_key(|version| Reverse(version_priority(version)));
         let is_usable = |version: &String| samples.iter().any(|sample| fits(sample, version));
         let unusable = served.iter().position(is_usable).unwrap_or(served.len());
         let mut offered = served.split_off(if samples.is_empty() { 0 } else { unusable });
         for sample in samples {
-            let (stored_group, stored) = split(sample.text_at(&["apiVersion"]));
+            let (stored_group, stored) = split_api_version(sample.text_at(&["apiVersion"]));
             if stored_group == group && !offered.first().is_some_and(|best| fits(sample, best)) {
                 offered.push(stored.to_owned());
             }
@@ -208,8 +209,12 @@ fn built_in_entry(objects: &Objects, resource: Resource, discovery: &Discovery) 
     }
     // The schema has only the kinds that are stored as protobuf.
     let is_json = entry.resource.directory.starts_with(&format!("{group}/"));
-    let has_kind =
-        |version: &&str| is_json || Schema::get().kind(&join(group, version), kind).is_some();
+    let has_kind = |version: &&str| {
+        is_json
+            || Schema::get()
+                .kind(&join_api_version(group, version), kind)
+                .is_some()
+    };
     let served = discovery.served(group, kind).unwrap_or_else(|| vec!["v1"]);
     let served = served
         .into_iter()
@@ -319,7 +324,7 @@ fn undeclared_entries(objects: &Objects, declared: &[Entry]) -> Vec<Entry> {
 /// which kube-apiserver uses for itself.
 fn entry_from_object(object: &Node, key: &ObjectKey<'_>, prefix: String) -> Option<Entry> {
     let (api_version, kind) = (object.text_at(&["apiVersion"]), object.text_at(&["kind"]));
-    let (group, version) = split(api_version);
+    let (group, version) = split_api_version(api_version);
     if group.is_empty() || Resource::of_kind(api_version, kind).is_some() {
         return None;
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::catalog::Entry;
-use crate::k8s::convert::{join, rank};
+use crate::k8s::convert::{join_api_version, version_priority};
 
 /// Returns the document at a path, or `None` if there is none.
 pub fn document(entries: &[Arc<Entry>], path: &[&str]) -> Option<Value> {
@@ -40,9 +40,10 @@ fn group_document(entries: &[Arc<Entry>], name: &str) -> Option<Value> {
         .filter(|entry| entry.resource.group == name)
         .flat_map(|entry| entry.versions.keys())
         .collect();
-    versions.sort_by_key(|version| (Reverse(rank(version)), *version));
+    versions.sort_by_key(|version| (Reverse(version_priority(version)), *version));
     versions.dedup();
-    let describe = |version| json!({"groupVersion": join(name, version), "version": version});
+    let describe =
+        |version| json!({"groupVersion": join_api_version(name, version), "version": version});
     let versions: Vec<Value> = versions
         .into_iter()
         .map(|version| describe(version.as_str()))
@@ -63,6 +64,6 @@ fn resource_list(entries: &[Arc<Entry>], group: &str, version: &str) -> Option<V
     let resources: Vec<Value> = resources.collect();
     (!resources.is_empty()).then(|| {
         json!({"kind": "APIResourceList", "apiVersion": "v1",
-               "groupVersion": join(group, version), "resources": resources})
+               "groupVersion": join_api_version(group, version), "resources": resources})
     })
 }

@@ -16,7 +16,7 @@ use super::listing::{Listing, Shape};
 use super::objects::Objects;
 use super::request::{Query, Target, table_version};
 use super::status::Status;
-use crate::k8s::convert::{join, split};
+use crate::k8s::convert::{join_api_version, split_api_version};
 use crate::k8s::format::json::write;
 use crate::k8s::object;
 use crate::view::visible;
@@ -223,9 +223,9 @@ impl Api {
             return Reply::of(listing);
         }
         // A typed client would read another version as an empty object, so this is an error.
-        let object = entry.convert(stored, &join(target.group, target.version)).map_err(|stored| {
+        let object = entry.convert(stored, &join_api_version(target.group, target.version)).map_err(|stored| {
             let api_version = stored.text_at(&["apiVersion"]);
-            let (group, version) = split(api_version);
+            let (group, version) = split_api_version(api_version);
             let scope = target
                 .namespace
                 .map_or(String::new(), |name| format!(" -n {name}"));

@@ -14,7 +14,7 @@ use super::status::Status;
 use crate::k8s::api::field_selector::FieldSelector;
 use crate::k8s::api::label_selector::LabelSelector;
 use crate::k8s::api::table::Columns;
-use crate::k8s::convert::join;
+use crate::k8s::convert::join_api_version;
 use crate::k8s::format::json::write;
 use crate::k8s::node::Node;
 
@@ -74,7 +74,7 @@ impl Listing {
         shape: Shape,
         table: Option<&'static str>,
     ) -> Result<Listing, Status> {
-        let api_version = join(&entry.resource.group, version);
+        let api_version = join_api_version(&entry.resource.group, version);
         // The index never changes, so a position serves as the token of the next page.
         if let Some(next) = query.number("continue")? {
             if !positions.contains(&next) {

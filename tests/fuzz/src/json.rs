@@ -10,7 +10,7 @@ use std::time::UNIX_EPOCH;
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use boltfs::overlay::{Form, Ino};
 use boltfs::vfs::{Vfs, VfsOptions};
-use boltfs::view::encoding::plain as plain_text;
+use boltfs::view::encoding::to_plain_utf8 as plain_text;
 use boltfs::view::json::{MAX_SHOWN, Separators, Style, collapse, inspect, render};
 use boltfs::view::number::rounded;
 use boltfs::view::text::{Note, is_text, shown, shown_len, stored, stored_raw};

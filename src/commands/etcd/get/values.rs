@@ -27,7 +27,7 @@ pub(super) fn print_table(
     is_one_namespace: bool,
 ) -> Result<bool> {
     let pairs = found.iter().map(|kv| (kv.key, kv.value));
-    let text = columns::rows(pairs, roots, is_one_namespace, Timestamp::now());
+    let text = columns::format_tables(pairs, roots, is_one_namespace, Timestamp::now());
     let mut out = io::stdout().lock();
     printed(out.write_all(text.as_bytes()).and_then(|()| out.flush()))?;
     let others = found

@@ -7,7 +7,7 @@ use super::history::{History, Start, State};
 use super::incidents::Incidents;
 use super::plan::{Finding, Plan, PlanError, Put};
 use super::sources::Change;
-use crate::k8s::deletion_mark::unmarked;
+use crate::k8s::deletion_mark::without_mark;
 use crate::k8s::encryption::DecryptError;
 use crate::k8s::object::{self, ENCRYPTED};
 
@@ -195,7 +195,7 @@ impl<'h, 'a> Planner<'h, 'a> {
     /// Removes the deletion mark from a stored value, and encrypts the result as the value was.
     fn without_mark(&self, key: &[u8], marked: &[u8], earlier: Option<&[u8]>) -> Option<Vec<u8>> {
         let earlier = earlier.and_then(|earlier| self.history.plaintext(key, earlier));
-        let value = unmarked(&self.history.plaintext(key, marked)?, earlier.as_deref())?;
+        let value = without_mark(&self.history.plaintext(key, marked)?, earlier.as_deref())?;
         let keys = self.history.databases.index.keys();
         Some(keys.encrypt(key, &value, Some(marked)).ok()?.into_owned())
     }
