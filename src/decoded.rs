@@ -32,10 +32,10 @@ pub fn decoded(value: &[u8]) -> Cow<'_, [u8]> {
         return text::shown(value);
     }
     let mut out = Out::default();
-    readings(&mut out, value, 0);
+    write_readings(&mut out, value, 0);
     if out.is_empty() {
         out.line(format_args!("{} bytes in an unknown format:", value.len()));
-        out.inside(|out| hex_lines(out, value));
+        out.indented(|out| write_hex_dump(out, value));
     }
     Cow::Owned(out.into_bytes())
 }
@@ -50,9 +50,9 @@ pub fn render_structure(value: &[u8]) -> Option<String> {
         || msgpack::is_structure(value)
         || packed::decompress(value).is_some()
     {
-        readings(&mut out, value, 0);
+        write_readings(&mut out, value, 0);
     } else if protobuf::is_likely(value) || protobuf::has_text(value) {
-        protobuf::reading(&mut out, value, 0, inner);
+        protobuf::write_reading(&mut out, value, 0, write_field);
     }
     let text = String::from_utf8(out.into_bytes()).ok();
     text.filter(|text| !text.is_empty())
@@ -61,7 +61,7 @@ pub fn render_structure(value: &[u8]) -> Option<String> {
 /// Returns the likeliest reading of a binary `key`, such as "a number: 14". Returns `None` for
 /// text, and if there is no reading.
 pub fn decoded_key(key: &[u8]) -> Option<String> {
-    numbers::key(key).filter(|_| !text::is_text(key))
+    numbers::describe_key(key).filter(|_| !text::is_text(key))
 }
 
 /// Returns [`decoded_key`] as the line that follows the readings of a value.
@@ -75,7 +75,7 @@ pub fn is_passed_through(value: &[u8]) -> bool {
 }
 
 /// Writes all readings of `value`, the likeliest first.
-fn readings(out: &mut Out, value: &[u8], depth: usize) {
+fn write_readings(out: &mut Out, value: &[u8], depth: usize) {
     if depth > MAX_DEPTH {
         return;
     }
@@ -84,16 +84,16 @@ fn readings(out: &mut Out, value: &[u8], depth: usize) {
             "can be {kind}, {} bytes uncompressed:",
             content.len()
         ));
-        out.inside(|out| {
+        out.indented(|out| {
             if text::is_text(&content) {
                 out.text(&text::shown(&content));
             } else {
-                readings(out, &content, depth + 1);
+                write_readings(out, &content, depth + 1);
             }
         });
         return;
     }
-    if let Some(time) = numbers::go_time(value) {
+    if let Some(time) = numbers::parse_go_time(value) {
         out.line(format_args!("can be a time, as Go stores it: {time}"));
     }
     if let Some(key) = packed::vault_key(value) {
@@ -101,49 +101,51 @@ fn readings(out: &mut Out, value: &[u8], depth: usize) {
             "can be encrypted by Vault, with key {key} of its keyring"
         ));
     }
-    prefixed_json(out, value);
-    if gob::reading(out, value, depth, inner) {
+    write_prefixed_json(out, value);
+    if gob::write_reading(out, value, depth, write_field) {
         return;
     }
-    msgpack::reading(out, value, depth, inner);
-    if let Some(uuid) = numbers::uuid(value) {
+    msgpack::write_reading(out, value, depth, write_field);
+    if let Some(uuid) = numbers::format_uuid(value) {
         out.line(format_args!("can be a UUID: {uuid}"));
     }
     // A short integer can parse as protobuf by chance.
     let is_short = matches!(value.len(), 1..=4 | 8);
     let is_likely = protobuf::is_likely(value);
     if is_likely {
-        protobuf::reading(out, value, depth, inner);
+        protobuf::write_reading(out, value, depth, write_field);
     }
     if is_short {
-        numbers::fixed_width(out, value);
+        numbers::write_fixed_width(out, value);
     }
     if !is_likely {
-        protobuf::reading(out, value, depth, inner);
+        protobuf::write_reading(out, value, depth, write_field);
     }
-    numbers::varints(out, value);
+    numbers::write_varint(out, value);
 }
 
 /// Writes JSON that follows an 8-byte index, as libkv stores it, or a 1-byte type tag.
-fn prefixed_json(out: &mut Out, value: &[u8]) {
+fn write_prefixed_json(out: &mut Out, value: &[u8]) {
     for len in [8, 1] {
         let Some((prefix, rest)) = value.split_at_checked(len) else {
             continue;
         };
         let mut shown = Vec::new();
         if json::render(rest, &mut shown).is_some() {
-            let bytes = prefix.iter().rev();
-            let number = bytes.fold(0u64, |number, &byte| number << 8 | u64::from(byte));
+            let number = prefix
+                .iter()
+                .rev()
+                .fold(0u64, |number, &byte| number << 8 | u64::from(byte));
             out.line(format_args!("can be JSON after the prefix {number}:"));
-            out.inside(|out| out.text(&shown));
+            out.indented(|out| out.text(&shown));
             return;
         }
     }
 }
 
 /// Writes a nested value: the field `name` of a structure.
-fn inner(out: &mut Out, name: &str, value: &[u8], depth: usize) {
-    if !out.enters(name, value) {
+fn write_field(out: &mut Out, name: &str, value: &[u8], depth: usize) {
+    if !out.enter_field(name, value) {
         return;
     }
     let mut shown = Vec::new();
@@ -153,21 +155,27 @@ fn inner(out: &mut Out, name: &str, value: &[u8], depth: usize) {
     } else if text::is_text(value) && (is_line || !protobuf::is_message(value)) {
         let quoted = serde_json::Value::from(String::from_utf8_lossy(value));
         out.value(name, format_args!("{quoted}"));
-    } else if let Some(time) = numbers::go_time(value) {
+    } else if let Some(time) = numbers::parse_go_time(value) {
         out.value(name, format_args!("{time}"));
     } else if depth < MAX_DEPTH && gob::is_structure(value) {
-        out.block(name, |out| gob::structure(out, value, depth + 1, inner));
+        out.block(name, |out| {
+            gob::write_structure(out, value, depth + 1, write_field)
+        });
     } else if depth < MAX_DEPTH && msgpack::is_structure(value) {
-        out.block(name, |out| msgpack::reading(out, value, depth + 1, inner));
+        out.block(name, |out| {
+            msgpack::write_reading(out, value, depth + 1, write_field)
+        });
     } else if depth < MAX_DEPTH && protobuf::is_message(value) {
-        out.block(name, |out| protobuf::fields(out, value, depth + 1, inner));
+        out.block(name, |out| {
+            protobuf::write_fields(out, value, depth + 1, write_field)
+        });
     } else {
         out.value(name, format_args!("{}", hex(value)));
     }
 }
 
 /// Writes a hex dump of the first bytes, in the style of `xxd`.
-fn hex_lines(out: &mut Out, value: &[u8]) {
+fn write_hex_dump(out: &mut Out, value: &[u8]) {
     const SHOWN: usize = 1024;
     for (index, line) in value.chunks(16).take(SHOWN / 16).enumerate() {
         let digits: String = line.iter().map(|byte| format!("{byte:02x} ")).collect();

@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use super::out::{Out, Part};
-use super::{MAX_INPUT, gob, inner, msgpack, protobuf};
+use super::{MAX_INPUT, gob, msgpack, protobuf, write_field};
 use crate::view::text::is_text;
 use crate::view::warning::Lengths;
 
@@ -30,7 +30,7 @@ enum Format {
 
 impl Format {
     /// Detects the format of `value`, conservatively: short data can parse as protobuf by chance.
-    fn of(value: &[u8]) -> Option<Format> {
+    fn detect(value: &[u8]) -> Option<Format> {
         if gob::is_structure(value) {
             Some(Format::Gob)
         } else if msgpack::is_structure(value) {
@@ -48,7 +48,7 @@ impl Format {
         }
     }
 
-    fn can_be(self, value: &[u8]) -> bool {
+    fn can_parse(self, value: &[u8]) -> bool {
         match self {
             Format::Gob => gob::is_structure(value),
             Format::MessagePack => msgpack::is_structure(value),
@@ -57,11 +57,11 @@ impl Format {
     }
 
     /// Returns the string field of `value` that contains offset `at` or ends there.
-    fn part(self, value: &[u8], at: usize) -> Option<Part> {
-        Out::part(value, at, |out| match self {
-            Format::Gob => gob::structure(out, value, 0, inner),
-            Format::MessagePack => msgpack::reading(out, value, 0, inner),
-            Format::Protobuf => protobuf::fields(out, value, 0, inner),
+    fn field_at(self, value: &[u8], at: usize) -> Option<Part> {
+        Out::locate_field(value, at, |out| match self {
+            Format::Gob => gob::write_structure(out, value, 0, write_field),
+            Format::MessagePack => msgpack::write_reading(out, value, 0, write_field),
+            Format::Protobuf => protobuf::write_fields(out, value, 0, write_field),
         })
     }
 }
@@ -72,9 +72,9 @@ pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
     if old.len() > MAX_INPUT || old == new {
         return None;
     }
-    let format = Format::of(old)?;
-    let changed = changed(old, new);
-    let part = format.part(old, changed.start);
+    let format = Format::detect(old)?;
+    let changed = changed_range(old, new);
+    let part = format.field_at(old, changed.start);
     // The length prefix is unchanged, but the string is longer or shorter.
     let part = part.filter(|part| {
         let is_inside = part.bytes.start <= changed.start && changed.end <= part.bytes.end;
@@ -82,10 +82,12 @@ pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
     });
     let is_valid = match (&part, format) {
         // Shifted bytes can parse as other fields by chance.
-        (Some(_), Format::Protobuf) => format.can_be(new) && differ_by_fields(old, new, &changed),
+        (Some(_), Format::Protobuf) => {
+            format.can_parse(new) && differ_by_fields(old, new, &changed)
+        }
         // Additional values would need a different count before them.
         (Some(_), _) => false,
-        (None, _) => format.can_be(new),
+        (None, _) => format.can_parse(new),
     };
     (!is_valid).then(|| Broken {
         format: format.name(),
@@ -106,20 +108,20 @@ pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
 /// Returns true if `value` is valid gob, MessagePack or protobuf.
 pub fn is_structure(value: &[u8]) -> bool {
     let formats = [Format::Gob, Format::MessagePack, Format::Protobuf];
-    value.len() <= MAX_INPUT && formats.iter().any(|format| format.can_be(value))
+    value.len() <= MAX_INPUT && formats.iter().any(|format| format.can_parse(value))
 }
 
 /// Returns true if `old` was a protobuf message and `new` is empty, as after `sed s/a/b/ f > f`.
 /// An empty message is valid, so the application would silently read a default for every field.
 pub fn is_emptied_message(old: &[u8], new: &[u8]) -> bool {
-    new.is_empty() && old.len() <= MAX_INPUT && Format::of(old) == Some(Format::Protobuf)
+    new.is_empty() && old.len() <= MAX_INPUT && Format::detect(old) == Some(Format::Protobuf)
 }
 
 /// Returns true if one message is the other with whole fields inserted at `changed`. The insertion
 /// can start earlier if its first bytes equal the first bytes of the next field.
 fn differ_by_fields(old: &[u8], new: &[u8], changed: &Range<usize>) -> bool {
     /// The number of start offsets that are tried.
-    const TRIED: usize = 1000;
+    const MAX_STARTS: usize = 1000;
     let (longer, shorter) = if old.len() < new.len() {
         (new, old)
     } else {
@@ -129,18 +131,25 @@ fn differ_by_fields(old: &[u8], new: &[u8], changed: &Range<usize>) -> bool {
     let is_one_piece = |start: &usize| longer.get(start + len..) == shorter.get(*start..);
     let starts = (0..=changed.start)
         .rev()
-        .take(TRIED)
+        .take(MAX_STARTS)
         .take_while(is_one_piece);
-    let mut pieces = starts.filter_map(|start| longer.get(start..start + len));
-    pieces.any(|piece| protobuf::is_message(piece) && !is_text(piece))
+    starts
+        .filter_map(|start| longer.get(start..start + len))
+        .any(|piece| protobuf::is_message(piece) && !is_text(piece))
 }
 
 /// Returns the range of `old` that differs in `new`; it is empty for a pure insertion.
-fn changed(old: &[u8], new: &[u8]) -> Range<usize> {
-    let same = old.iter().zip(new).take_while(|(a, b)| a == b).count();
-    let rest = old.len().min(new.len()) - same;
-    let ends = old.iter().rev().zip(new.iter().rev()).take(rest);
-    same..old.len() - ends.take_while(|(a, b)| a == b).count()
+fn changed_range(old: &[u8], new: &[u8]) -> Range<usize> {
+    let prefix_len = old.iter().zip(new).take_while(|(a, b)| a == b).count();
+    let rest = old.len().min(new.len()) - prefix_len;
+    let suffix_len = old
+        .iter()
+        .rev()
+        .zip(new.iter().rev())
+        .take(rest)
+        .take_while(|(a, b)| a == b)
+        .count();
+    prefix_len..old.len() - suffix_len
 }
 
 #[cfg(test)]

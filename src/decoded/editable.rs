@@ -47,8 +47,8 @@ pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
     if !text.ends_with(b"\n") {
         text.push(b'\n');
     }
-    let again = encode::value(&part, &parse(&text).ok()?).ok()?;
-    (again == value).then_some(text)
+    let encoded = encode::value(&part, &parse(&text).ok()?).ok()?;
+    (encoded == value).then_some(text)
 }
 
 /// The meaning of saved content.
@@ -86,12 +86,12 @@ pub fn save(content: &[u8], previous: Option<&[u8]>, search: &Search<'_>) -> Out
     // An earlier commit may have removed the only text by which a message is recognized.
     let message = || read::message(previous?).filter(|_| catalog::is_numbered(&node));
     match pattern.or_else(message) {
-        Some(pattern) => over_pattern(&pattern, &node, search),
-        None => without_pattern(content, &node, previous, search),
+        Some(pattern) => save_over_pattern(&pattern, &node, search),
+        None => save_without_pattern(content, &node, previous, search),
     }
 }
 
-fn over_pattern(pattern: &Part<'_>, node: &Node, search: &Search<'_>) -> Outcome {
+fn save_over_pattern(pattern: &Part<'_>, node: &Node, search: &Search<'_>) -> Outcome {
     // JSON with other fields may be another value that was copied over this one, with an encoding
     // of its own.
     if align::shape(&pattern.node()) != align::shape(node)
@@ -100,10 +100,10 @@ fn over_pattern(pattern: &Part<'_>, node: &Node, search: &Search<'_>) -> Outcome
     {
         return Outcome::Encoded(original.raw.to_vec());
     }
-    encoded(pattern, node, Outcome::Encoded)
+    encode_over(pattern, node, Outcome::Encoded)
 }
 
-fn without_pattern(
+fn save_without_pattern(
     content: &[u8],
     node: &Node,
     previous: Option<&[u8]>,
@@ -116,18 +116,18 @@ fn without_pattern(
     }
     let refused = || Outcome::Refused(NO_PATTERN.to_owned());
     let over = |pattern: &[u8], outcome| {
-        read::value(pattern).map_or_else(refused, |pattern| encoded(&pattern, node, outcome))
+        read::value(pattern).map_or_else(refused, |pattern| encode_over(&pattern, node, outcome))
     };
     match search(Query(node)) {
         Lookup::Copy(original) => over(&original, Outcome::Encoded),
         Lookup::Alike(similar) => over(&similar, Outcome::EncodedAlike),
         Lookup::Binary => refused(),
-        Lookup::Unknown if replaced.is_none() && is_as_shown(content, node) => refused(),
+        Lookup::Unknown if replaced.is_none() && has_mount_layout(content, node) => refused(),
         Lookup::Unknown | Lookup::Plain => Outcome::Other,
     }
 }
 
-fn encoded(pattern: &Part<'_>, node: &Node, outcome: fn(Vec<u8>) -> Outcome) -> Outcome {
+fn encode_over(pattern: &Part<'_>, node: &Node, outcome: fn(Vec<u8>) -> Outcome) -> Outcome {
     encode::value(pattern, node).map_or_else(|e| Outcome::Refused(e.to_string()), outcome)
 }
 
@@ -162,6 +162,6 @@ fn is_broken_copy(content: &[u8], search: &Search<'_>) -> bool {
 }
 
 /// Returns true if `content` is laid out as a mount shows it, and so may come from another mount.
-fn is_as_shown(content: &[u8], node: &Node) -> bool {
+fn has_mount_layout(content: &[u8], node: &Node) -> bool {
     display::write(node, Form::Json) == content
 }

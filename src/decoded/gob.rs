@@ -15,13 +15,13 @@ use std::collections::HashMap;
 use std::rc::Rc;
 
 use super::numbers;
-use super::out::{Inner, MAX_DEPTH, Out};
+use super::out::{FieldWriter, MAX_DEPTH, Out};
 
 /// The deepest nesting that is parsed.
 const MAX_NESTING: usize = 64;
 
 /// The size of a 64-bit integer. Values up to this size can parse as gob by chance.
-const NUMBER: usize = 8;
+const INTEGER_LEN: usize = 8;
 
 /// The IDs of the predefined types.
 const BOOL: i64 = 1;
@@ -78,60 +78,68 @@ struct Stream<'a> {
 
 /// Returns true if all of `value` is gob and defines a type.
 pub(super) fn is_structure(value: &[u8]) -> bool {
-    value.len() > NUMBER && kind(value).is_some_and(|kind| kind.defines)
+    value.len() > INTEGER_LEN && type_info(value).is_some_and(|info| info.defines_types)
 }
 
 /// The type information of a gob value.
-struct Kind {
+struct TypeInfo {
     /// The name of the type, if it is a struct.
     name: String,
     /// True if the stream defines types.
-    defines: bool,
+    defines_types: bool,
 }
 
 /// Returns the type information of `value`, if all of it is gob.
-fn kind(value: &[u8]) -> Option<Kind> {
+fn type_info(value: &[u8]) -> Option<TypeInfo> {
     read(value, &mut Out::silent(), 0, |_, _, _, _| {})
 }
 
 /// Writes `value` as gob, if it parses. Returns true if that rules out other readings.
-pub(super) fn reading(out: &mut Out, value: &[u8], depth: usize, inner: Inner) -> bool {
-    let Some(kind) = kind(value) else {
+pub(super) fn write_reading(
+    out: &mut Out,
+    value: &[u8],
+    depth: usize,
+    write_field: FieldWriter,
+) -> bool {
+    let Some(info) = type_info(value) else {
         return false;
     };
-    match &*kind.name {
+    match &*info.name {
         "" => out.line(format_args!("can be gob:")),
         name => out.line(format_args!("can be gob, Go type {name}:")),
     }
-    out.inside(|out| structure(out, value, depth, inner));
-    value.len() > NUMBER
+    out.indented(|out| write_structure(out, value, depth, write_field));
+    value.len() > INTEGER_LEN
 }
 
 /// Writes the content of the gob `value`.
-pub(super) fn structure(out: &mut Out, value: &[u8], depth: usize, inner: Inner) {
-    let _ = read(value, out, depth, inner);
+pub(super) fn write_structure(out: &mut Out, value: &[u8], depth: usize, write_field: FieldWriter) {
+    let _ = read(value, out, depth, write_field);
 }
 
-fn read(value: &[u8], out: &mut Out, depth: usize, inner: Inner) -> Option<Kind> {
+fn read(value: &[u8], out: &mut Out, depth: usize, write_field: FieldWriter) -> Option<TypeInfo> {
     let mut stream = Stream {
         rest: value,
         message: &[],
         types: HashMap::new(),
     };
-    let id = stream.type_of_next(Position::TopLevel)?;
+    let id = stream.read_type_id(Position::TopLevel)?;
     let name = match stream.types.get(&id).cloned().as_deref() {
         Some(Type::Struct(name, _)) => name.clone(),
         // Any other type is encoded as the only field of a struct.
-        _ if stream.number()? == 0 => String::new(),
+        _ if stream.read_unsigned()? == 0 => String::new(),
         _ => return None,
     };
-    stream.value(out, "", id, depth, inner)?;
-    let defines = !stream.types.is_empty();
-    (stream.message.is_empty() && stream.rest.is_empty()).then_some(Kind { name, defines })
+    stream.write_value(out, "", id, depth, write_field)?;
+    let defines_types = !stream.types.is_empty();
+    (stream.message.is_empty() && stream.rest.is_empty()).then_some(TypeInfo {
+        name,
+        defines_types,
+    })
 }
 
 /// Consumes an unsigned integer.
-fn number(bytes: &mut &[u8]) -> Option<u64> {
+fn read_unsigned(bytes: &mut &[u8]) -> Option<u64> {
     let (&first, rest) = bytes.split_first()?;
     let len = usize::from(first.wrapping_neg());
     let (number, rest) = match first {
@@ -139,70 +147,70 @@ fn number(bytes: &mut &[u8]) -> Option<u64> {
         _ if len > 8 => return None,
         _ => {
             let (digits, rest) = rest.split_at_checked(len)?;
-            let digits = digits.iter();
-            (digits.fold(0, |n, &byte| n << 8 | u64::from(byte)), rest)
+            let number = digits.iter().fold(0, |n, &byte| n << 8 | u64::from(byte));
+            (number, rest)
         }
     };
     *bytes = rest;
     Some(number)
 }
 
-fn bytes<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let len = usize::try_from(number(from)?).ok()?;
+fn read_bytes<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let len = usize::try_from(read_unsigned(from)?).ok()?;
     let (bytes, rest) = from.split_at_checked(len)?;
     *from = rest;
     Some(bytes)
 }
 
 impl<'a> Stream<'a> {
-    fn number(&mut self) -> Option<u64> {
-        number(&mut self.message)
+    fn read_unsigned(&mut self) -> Option<u64> {
+        read_unsigned(&mut self.message)
     }
 
-    fn signed(&mut self) -> Option<i64> {
-        let number = self.number()?;
+    fn read_signed(&mut self) -> Option<i64> {
+        let number = self.read_unsigned()?;
         let inverted = -(number & 1).cast_signed();
         Some((number >> 1).cast_signed() ^ inverted)
     }
 
-    fn float(&mut self) -> Option<f64> {
-        Some(f64::from_bits(self.number()?.swap_bytes()))
+    fn read_float(&mut self) -> Option<f64> {
+        Some(f64::from_bits(self.read_unsigned()?.swap_bytes()))
     }
 
-    fn bytes(&mut self) -> Option<&'a [u8]> {
-        bytes(&mut self.message)
+    fn read_bytes(&mut self) -> Option<&'a [u8]> {
+        read_bytes(&mut self.message)
     }
 
-    fn text(&mut self) -> Option<String> {
-        let text = std::str::from_utf8(self.bytes()?).ok()?;
+    fn read_text(&mut self) -> Option<String> {
+        let text = std::str::from_utf8(self.read_bytes()?).ok()?;
         Some(text.escape_debug().to_string())
     }
 
     /// Consumes type definitions, and returns the type ID of the value that follows them.
-    fn type_of_next(&mut self, position: Position) -> Option<i64> {
+    fn read_type_id(&mut self, position: Position) -> Option<i64> {
         loop {
             if self.message.is_empty() {
-                self.message = bytes(&mut self.rest)?;
+                self.message = read_bytes(&mut self.rest)?;
             }
-            let id = self.signed()?;
+            let id = self.read_signed()?;
             if id >= 0 {
                 return Some(id);
             }
-            self.define(id.checked_neg()?)?;
+            self.define_type(id.checked_neg()?)?;
             if !self.message.is_empty() {
                 if position == Position::TopLevel {
                     return None;
                 }
-                let _len = self.number()?;
+                let _len = self.read_unsigned()?;
             }
         }
     }
 
     /// Calls `each` with the number of each field of a struct. `each` consumes the field's value.
-    fn fields(&mut self, each: &mut dyn FnMut(&mut Self, u64) -> Option<()>) -> Option<()> {
+    fn for_each_field(&mut self, each: &mut dyn FnMut(&mut Self, u64) -> Option<()>) -> Option<()> {
         let mut next = 0u64;
         loop {
-            match self.number()? {
+            match self.read_unsigned()? {
                 0 => return Some(()),
                 step => next = next.checked_add(step)?,
             }
@@ -211,33 +219,33 @@ impl<'a> Stream<'a> {
     }
 
     /// Consumes the definition of type `id`.
-    fn define(&mut self, id: i64) -> Option<()> {
+    fn define_type(&mut self, id: i64) -> Option<()> {
         let mut defined = None;
-        self.fields(&mut |stream, kind| {
-            defined = Some(stream.definition(kind)?);
+        self.for_each_field(&mut |stream, kind| {
+            defined = Some(stream.read_definition(kind)?);
             Some(())
         })?;
         self.types.insert(id, Rc::new(defined?));
         Some(())
     }
 
-    /// Consumes an `arrayType`, `sliceType`, `structType`, `mapType` or `gobEncoderType` (three
-    /// kinds).
-    fn definition(&mut self, kind: u64) -> Option<Type> {
+    /// Consumes an `arrayType`, `sliceType`, `structType`, `mapType` or `gobEncoderType`. Three
+    /// kinds of definitions share the last one.
+    fn read_definition(&mut self, kind: u64) -> Option<Type> {
         let mut name = String::new();
         let mut members = Vec::new();
         // The element type of a list, or the key and value types of a map.
         let mut types = [0, 0];
-        self.fields(&mut |stream, field| {
+        self.for_each_field(&mut |stream, field| {
             match (kind, field) {
-                (_, 0) => name = stream.named()?.name,
+                (_, 0) => name = stream.read_named()?.name,
                 (STRUCT_TYPE, 1) => {
-                    for _ in 0..stream.number()? {
-                        members.push(stream.named()?);
+                    for _ in 0..stream.read_unsigned()? {
+                        members.push(stream.read_named()?);
                     }
                 }
-                (ARRAY_TYPE | SLICE_TYPE | MAP_TYPE, 1) => types[0] = stream.signed()?,
-                (ARRAY_TYPE | MAP_TYPE, 2) => types[1] = stream.signed()?,
+                (ARRAY_TYPE | SLICE_TYPE | MAP_TYPE, 1) => types[0] = stream.read_signed()?,
+                (ARRAY_TYPE | MAP_TYPE, 2) => types[1] = stream.read_signed()?,
                 _ => return None,
             }
             Some(())
@@ -252,12 +260,12 @@ impl<'a> Stream<'a> {
     }
 
     /// Consumes a struct of a name and a type ID.
-    fn named(&mut self) -> Option<Named> {
+    fn read_named(&mut self) -> Option<Named> {
         let mut named = Named::default();
-        self.fields(&mut |stream, field| {
+        self.for_each_field(&mut |stream, field| {
             match field {
-                0 => named.name = stream.text()?,
-                1 => named.id = stream.signed()?,
+                0 => named.name = stream.read_text()?,
+                1 => named.id = stream.read_signed()?,
                 _ => return None,
             }
             Some(())
@@ -267,98 +275,104 @@ impl<'a> Stream<'a> {
 
     /// Consumes and writes a value of type `id`. Returns `None` if it is malformed or the output is
     /// full.
-    fn value(
+    fn write_value(
         &mut self,
         out: &mut Out,
         name: &str,
         id: i64,
         depth: usize,
-        inner: Inner,
+        write_field: FieldWriter,
     ) -> Option<()> {
         if depth > MAX_NESTING || out.is_full() {
             return None;
         }
         if depth == MAX_DEPTH && id >= INTERFACE {
             out.value(name, format_args!("…"));
-            return out.silently(|out| self.value(out, name, id, depth + 1, inner));
+            return out.silently(|out| self.write_value(out, name, id, depth + 1, write_field));
         }
         match id {
             BOOL => {
-                let is_true = self.number().filter(|&n| n <= 1)? == 1;
+                let is_true = self.read_unsigned().filter(|&n| n <= 1)? == 1;
                 out.value(name, format_args!("{is_true}"));
             }
-            INT => match self.signed()? {
+            INT => match self.read_signed()? {
                 negative @ ..0 => out.value(name, format_args!("{negative}")),
-                n => out.value(name, format_args!("{}", numbers::with_time(n as u64))),
+                n => out.value(
+                    name,
+                    format_args!("{}", numbers::format_with_nano_time(n as u64)),
+                ),
             },
             UINT => {
-                let n = self.number()?;
-                out.value(name, format_args!("{}", numbers::with_time(n)));
+                let n = self.read_unsigned()?;
+                out.value(name, format_args!("{}", numbers::format_with_nano_time(n)));
             }
             FLOAT => {
-                let n = self.float()?;
+                let n = self.read_float()?;
                 out.value(name, format_args!("{n}"));
             }
             COMPLEX => {
-                let (real, imaginary) = (self.float()?, self.float()?);
+                let (real, imaginary) = (self.read_float()?, self.read_float()?);
                 out.value(name, format_args!("{real} + {imaginary}i"));
             }
-            BYTES | TEXT => inner(out, name, self.bytes()?, depth + 1),
+            BYTES | TEXT => write_field(out, name, self.read_bytes()?, depth + 1),
             INTERFACE => {
-                if self.bytes()?.is_empty() {
+                if self.read_bytes()?.is_empty() {
                     out.value(name, format_args!("nil"));
                     return Some(());
                 }
-                let id = self.type_of_next(Position::InInterface)?;
-                let _len = self.number()?;
+                let id = self.read_type_id(Position::InInterface)?;
+                let _len = self.read_unsigned()?;
                 if !self
                     .types
                     .get(&id)
                     .is_some_and(|kind| matches!(**kind, Type::Struct(..)))
                 {
-                    self.number().filter(|&n| n == 0)?;
+                    self.read_unsigned().filter(|&n| n == 0)?;
                 }
-                self.value(out, name, id, depth + 1, inner)?;
+                self.write_value(out, name, id, depth + 1, write_field)?;
             }
             _ => {
                 let kind = Rc::clone(self.types.get(&id)?);
-                self.defined(out, name, &kind, depth, inner)?;
+                self.write_defined_value(out, name, &kind, depth, write_field)?;
             }
         }
         Some(())
     }
 
-    fn defined(
+    fn write_defined_value(
         &mut self,
         out: &mut Out,
         name: &str,
         kind: &Type,
         depth: usize,
-        inner: Inner,
+        write_field: FieldWriter,
     ) -> Option<()> {
         match *kind {
-            Type::Opaque => inner(out, name, self.bytes()?, depth + 1),
+            Type::Opaque => write_field(out, name, self.read_bytes()?, depth + 1),
             Type::Struct(..) if self.message.first() == Some(&0) => {
-                self.number()?;
+                self.read_unsigned()?;
                 out.value(name, format_args!("{{}}"));
             }
             Type::Struct(_, ref members) => out.block(name, |out| {
-                self.fields(&mut |stream, field| {
+                self.for_each_field(&mut |stream, field| {
                     let Named { name, id } = members.get(usize::try_from(field).ok()?)?;
-                    stream.value(out, name, *id, depth + 1, inner)
+                    stream.write_value(out, name, *id, depth + 1, write_field)
                 })
             })?,
-            Type::List(id) => match self.number()? {
+            Type::List(id) => match self.read_unsigned()? {
                 0 => out.value(name, format_args!("[]")),
                 len => out.block(name, |out| {
-                    (0..len)
-                        .try_for_each(|_| out.item(|out| self.value(out, "", id, depth + 1, inner)))
+                    (0..len).try_for_each(|_| {
+                        out.item(|out| self.write_value(out, "", id, depth + 1, write_field))
+                    })
                 })?,
             },
-            Type::Map(key, id) => match self.number()? {
+            Type::Map(key, id) => match self.read_unsigned()? {
                 0 => out.value(name, format_args!("{{}}")),
                 len => out.block(name, |out| {
-                    (0..len).try_for_each(|_| self.pair(out, key, id, depth + 1, inner))
+                    (0..len).try_for_each(|_| {
+                        self.write_map_entry(out, key, id, depth + 1, write_field)
+                    })
                 })?,
             },
         }
@@ -366,28 +380,28 @@ impl<'a> Stream<'a> {
     }
 
     /// Consumes and writes a key and its value in a map.
-    fn pair(
+    fn write_map_entry(
         &mut self,
         out: &mut Out,
-        key: i64,
-        value: i64,
+        key_type: i64,
+        value_type: i64,
         depth: usize,
-        inner: Inner,
+        write_field: FieldWriter,
     ) -> Option<()> {
-        let name = match key {
-            INT => self.signed()?.to_string(),
-            UINT => self.number()?.to_string(),
-            TEXT => self.text()?,
+        let name = match key_type {
+            INT => self.read_signed()?.to_string(),
+            UINT => self.read_unsigned()?.to_string(),
+            TEXT => self.read_text()?,
             _ => {
                 return out.item(|out| {
-                    self.value(out, "key", key, depth, inner)?;
-                    self.value(out, "value", value, depth, inner)
+                    self.write_value(out, "key", key_type, depth, write_field)?;
+                    self.write_value(out, "value", value_type, depth, write_field)
                 });
             }
         };
         // An empty name would look like a list item.
         let name = if name.is_empty() { "\"\"" } else { &name };
-        self.value(out, name, value, depth, inner)
+        self.write_value(out, name, value_type, depth, write_field)
     }
 }
 

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use rmp::Marker;
 
 use super::numbers;
-use super::out::{Inner, MAX_DEPTH, Out, hex};
+use super::out::{FieldWriter, MAX_DEPTH, Out, hex};
 use crate::view::text::is_text;
 
 /// The extension type of a timestamp.
@@ -25,16 +25,15 @@ pub(super) enum Item<'a> {
 
 impl Item<'_> {
     /// Formats a scalar other than a string.
-    fn plain(&self) -> Option<String> {
+    fn format_scalar(&self) -> Option<String> {
         Some(match *self {
             Item::Nil => "null".to_owned(),
             Item::Bool(value) => value.to_string(),
-            Item::Integer(number) => {
-                u64::try_from(number).map_or_else(|_| number.to_string(), numbers::with_time)
-            }
+            Item::Integer(number) => u64::try_from(number)
+                .map_or_else(|_| number.to_string(), numbers::format_with_nano_time),
             Item::Float32(number) => number.to_string(),
             Item::Float64(number) => number.to_string(),
-            Item::Extension { kind, data } => match numbers::msgpack_time(data) {
+            Item::Extension { kind, data } => match numbers::parse_msgpack_time(data) {
                 Some(time) if kind == TIMESTAMP => time.to_string(),
                 _ => format!("type {kind}: {}", hex(data)),
             },
@@ -44,7 +43,7 @@ impl Item<'_> {
 }
 
 /// Consumes a big-endian integer of `len` bytes.
-fn number(rest: &mut &[u8], len: usize) -> Option<u64> {
+fn read_unsigned(rest: &mut &[u8], len: usize) -> Option<u64> {
     let (bytes, after) = rest.split_at_checked(len)?;
     *rest = after;
     Some(
@@ -54,72 +53,78 @@ fn number(rest: &mut &[u8], len: usize) -> Option<u64> {
     )
 }
 
-fn signed(rest: &mut &[u8], len: usize) -> Option<i64> {
+fn read_signed(rest: &mut &[u8], len: usize) -> Option<i64> {
     let unused = 64 - 8 * len as u32;
-    Some((number(rest, len)? << unused).cast_signed() >> unused)
+    Some((read_unsigned(rest, len)? << unused).cast_signed() >> unused)
 }
 
-fn bytes<'a>(rest: &mut &'a [u8], len: u64) -> Option<Item<'a>> {
+fn read_bytes<'a>(rest: &mut &'a [u8], len: u64) -> Option<Item<'a>> {
     let (bytes, after) = rest.split_at_checked(usize::try_from(len).ok()?)?;
     *rest = after;
     Some(Item::Bytes(bytes))
 }
 
 /// Consumes one item.
-pub(super) fn next<'a>(rest: &mut &'a [u8]) -> Option<Item<'a>> {
+pub(super) fn read_item<'a>(rest: &mut &'a [u8]) -> Option<Item<'a>> {
     let integer = |number: i128| Some(Item::Integer(number));
     let count = |len: Option<u64>| usize::try_from(len?).ok();
-    match Marker::from_u8(number(rest, 1)? as u8) {
+    match Marker::from_u8(read_unsigned(rest, 1)? as u8) {
         Marker::FixPos(n) => integer(n.into()),
         Marker::FixNeg(n) => integer(n.into()),
         Marker::Null => Some(Item::Nil),
         Marker::True => Some(Item::Bool(true)),
         Marker::False => Some(Item::Bool(false)),
-        Marker::U8 => integer(number(rest, 1)?.into()),
-        Marker::U16 => integer(number(rest, 2)?.into()),
-        Marker::U32 => integer(number(rest, 4)?.into()),
-        Marker::U64 => integer(number(rest, 8)?.into()),
-        Marker::I8 => integer(signed(rest, 1)?.into()),
-        Marker::I16 => integer(signed(rest, 2)?.into()),
-        Marker::I32 => integer(signed(rest, 4)?.into()),
-        Marker::I64 => integer(signed(rest, 8)?.into()),
-        Marker::F32 => Some(Item::Float32(f32::from_bits(number(rest, 4)? as u32))),
-        Marker::F64 => Some(Item::Float64(f64::from_bits(number(rest, 8)?))),
-        Marker::FixStr(len) => bytes(rest, len.into()),
-        Marker::Str8 | Marker::Bin8 => number(rest, 1).and_then(|len| bytes(rest, len)),
-        Marker::Str16 | Marker::Bin16 => number(rest, 2).and_then(|len| bytes(rest, len)),
-        Marker::Str32 | Marker::Bin32 => number(rest, 4).and_then(|len| bytes(rest, len)),
+        Marker::U8 => integer(read_unsigned(rest, 1)?.into()),
+        Marker::U16 => integer(read_unsigned(rest, 2)?.into()),
+        Marker::U32 => integer(read_unsigned(rest, 4)?.into()),
+        Marker::U64 => integer(read_unsigned(rest, 8)?.into()),
+        Marker::I8 => integer(read_signed(rest, 1)?.into()),
+        Marker::I16 => integer(read_signed(rest, 2)?.into()),
+        Marker::I32 => integer(read_signed(rest, 4)?.into()),
+        Marker::I64 => integer(read_signed(rest, 8)?.into()),
+        Marker::F32 => Some(Item::Float32(
+            f32::from_bits(read_unsigned(rest, 4)? as u32),
+        )),
+        Marker::F64 => Some(Item::Float64(f64::from_bits(read_unsigned(rest, 8)?))),
+        Marker::FixStr(len) => read_bytes(rest, len.into()),
+        Marker::Str8 | Marker::Bin8 => read_unsigned(rest, 1).and_then(|len| read_bytes(rest, len)),
+        Marker::Str16 | Marker::Bin16 => {
+            read_unsigned(rest, 2).and_then(|len| read_bytes(rest, len))
+        }
+        Marker::Str32 | Marker::Bin32 => {
+            read_unsigned(rest, 4).and_then(|len| read_bytes(rest, len))
+        }
         Marker::FixArray(len) => Some(Item::Array(len.into())),
-        Marker::Array16 => count(number(rest, 2)).map(Item::Array),
-        Marker::Array32 => count(number(rest, 4)).map(Item::Array),
+        Marker::Array16 => count(read_unsigned(rest, 2)).map(Item::Array),
+        Marker::Array32 => count(read_unsigned(rest, 4)).map(Item::Array),
         Marker::FixMap(len) => Some(Item::Map(len.into())),
-        Marker::Map16 => count(number(rest, 2)).map(Item::Map),
-        Marker::Map32 => count(number(rest, 4)).map(Item::Map),
-        Marker::FixExt1 => extension(rest, 1),
-        Marker::FixExt2 => extension(rest, 2),
-        Marker::FixExt4 => extension(rest, 4),
-        Marker::FixExt8 => extension(rest, 8),
-        Marker::FixExt16 => extension(rest, 16),
-        Marker::Ext8 => number(rest, 1).and_then(|len| extension(rest, len)),
-        Marker::Ext16 => number(rest, 2).and_then(|len| extension(rest, len)),
-        Marker::Ext32 => number(rest, 4).and_then(|len| extension(rest, len)),
+        Marker::Map16 => count(read_unsigned(rest, 2)).map(Item::Map),
+        Marker::Map32 => count(read_unsigned(rest, 4)).map(Item::Map),
+        Marker::FixExt1 => read_extension(rest, 1),
+        Marker::FixExt2 => read_extension(rest, 2),
+        Marker::FixExt4 => read_extension(rest, 4),
+        Marker::FixExt8 => read_extension(rest, 8),
+        Marker::FixExt16 => read_extension(rest, 16),
+        Marker::Ext8 => read_unsigned(rest, 1).and_then(|len| read_extension(rest, len)),
+        Marker::Ext16 => read_unsigned(rest, 2).and_then(|len| read_extension(rest, len)),
+        Marker::Ext32 => read_unsigned(rest, 4).and_then(|len| read_extension(rest, len)),
         Marker::Reserved => None,
     }
 }
 
-fn extension<'a>(rest: &mut &'a [u8], len: u64) -> Option<Item<'a>> {
-    let kind = i8::try_from(signed(rest, 1)?).ok()?;
+fn read_extension<'a>(rest: &mut &'a [u8], len: u64) -> Option<Item<'a>> {
+    let kind = i8::try_from(read_signed(rest, 1)?).ok()?;
     let data = rest.split_off(..usize::try_from(len).ok()?)?;
     Some(Item::Extension { kind, data })
 }
 
 /// Consumes a whole value of any depth. Returns `None` if it is malformed.
-fn skip(rest: &mut &[u8]) -> Option<()> {
+fn skip_value(rest: &mut &[u8]) -> Option<()> {
     // Each item takes at least one byte, so the loop ends with the input.
     let mut left = 1usize;
     while left > 0 {
         left -= 1;
-        left = left.checked_add(match next(rest)? {
+        left = left.checked_add(match read_item(rest)? {
             Item::Array(len) => len,
             Item::Map(len) => len.checked_mul(2)?,
             _ => 0,
@@ -133,31 +138,31 @@ fn skip(rest: &mut &[u8]) -> Option<()> {
 
 /// Returns the offset of the structure that fills the rest of `value`: a map whose first key is a
 /// string, or an array of such maps.
-pub(super) fn start(value: &[u8]) -> Option<usize> {
+pub(super) fn structure_offset(value: &[u8]) -> Option<usize> {
     let starts_with_map = |mut rest: &[u8]| {
-        let mut item = next(&mut rest);
+        let mut item = read_item(&mut rest);
         if let Some(Item::Array(1..)) = item {
-            item = next(&mut rest);
+            item = read_item(&mut rest);
         }
         if !matches!(item, Some(Item::Map(1..))) {
             return false;
         }
-        matches!(next(&mut rest), Some(Item::Bytes(key)) if !key.is_empty() && key.is_ascii())
+        matches!(read_item(&mut rest), Some(Item::Bytes(key)) if !key.is_empty() && key.is_ascii())
     };
     [0, 1].into_iter().find(|&at| {
         let mut rest = value.get(at..).unwrap_or_default();
-        starts_with_map(rest) && skip(&mut rest).is_some() && rest.is_empty()
+        starts_with_map(rest) && skip_value(&mut rest).is_some() && rest.is_empty()
     })
 }
 
 /// Returns true if all of `value` is a MessagePack structure, after an optional type byte.
 pub(super) fn is_structure(value: &[u8]) -> bool {
-    start(value).is_some()
+    structure_offset(value).is_some()
 }
 
 /// Writes `value` as MessagePack, if it parses as a structure.
-pub(super) fn reading(out: &mut Out, value: &[u8], depth: usize, inner: Inner) {
-    let (Some(start), Some(kind)) = (start(value), value.first()) else {
+pub(super) fn write_reading(out: &mut Out, value: &[u8], depth: usize, write_field: FieldWriter) {
+    let (Some(start), Some(kind)) = (structure_offset(value), value.first()) else {
         return;
     };
     match start {
@@ -167,47 +172,54 @@ pub(super) fn reading(out: &mut Out, value: &[u8], depth: usize, inner: Inner) {
         )),
     }
     let mut rest = value.get(start..).unwrap_or_default();
-    let _ = out.inside(|out| item(out, "", &mut rest, depth, inner));
+    let _ = out.indented(|out| write_item(out, "", &mut rest, depth, write_field));
 }
 
 /// Writes the next item as the field `name`, which is empty for a list item.
-fn item(out: &mut Out, name: &str, rest: &mut &[u8], depth: usize, inner: Inner) -> Option<()> {
+fn write_item(
+    out: &mut Out,
+    name: &str,
+    rest: &mut &[u8],
+    depth: usize,
+    write_field: FieldWriter,
+) -> Option<()> {
     if depth > MAX_DEPTH {
         out.value(name, format_args!("…"));
-        return skip(rest);
+        return skip_value(rest);
     }
     if out.is_full() {
         return None;
     }
-    match next(rest)? {
-        Item::Bytes(bytes) => match time(name, bytes) {
+    match read_item(rest)? {
+        Item::Bytes(bytes) => match parse_time_field(name, bytes) {
             Some(time) => out.value(name, format_args!("{time}")),
-            None => inner(out, name, bytes, depth + 1),
+            None => write_field(out, name, bytes, depth + 1),
         },
         Item::Array(0) => out.value(name, format_args!("[]")),
         Item::Map(0) => out.value(name, format_args!("{{}}")),
         Item::Array(len) => out.block(name, |out| {
-            (0..len).try_for_each(|_| out.item(|out| item(out, "", rest, depth + 1, inner)))
+            (0..len)
+                .try_for_each(|_| out.item(|out| write_item(out, "", rest, depth + 1, write_field)))
         })?,
         Item::Map(len) => out.block(name, |out| {
             (0..len).try_for_each(|_| {
-                let key = match next(rest)? {
+                let key = match read_item(rest)? {
                     Item::Bytes(key) => String::from_utf8_lossy(key).escape_debug().to_string(),
-                    key => key.plain()?,
+                    key => key.format_scalar()?,
                 };
-                item(out, &key, rest, depth + 1, inner)
+                write_item(out, &key, rest, depth + 1, write_field)
             })
         })?,
-        scalar => out.value(name, format_args!("{}", scalar.plain()?)),
+        scalar => out.value(name, format_args!("{}", scalar.format_scalar()?)),
     }
     Some(())
 }
 
 /// Parses a field whose name suggests a timestamp. HashiCorp's raft log stores it as plain bytes.
-fn time(name: &str, value: &[u8]) -> Option<Timestamp> {
+fn parse_time_field(name: &str, value: &[u8]) -> Option<Timestamp> {
     let is_time = (name.ends_with("At") || name.ends_with("Time")) && !is_text(value);
     if !is_time {
         return None;
     }
-    numbers::msgpack_time(value)
+    numbers::parse_msgpack_time(value)
 }

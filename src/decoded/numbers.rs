@@ -11,7 +11,7 @@ pub(super) const YEAR_1_TO_1970: i64 = 62_135_596_800;
 
 /// Parses the output of Go's `time.Time.MarshalBinary`: version, seconds, nanoseconds, and the zone
 /// offset in minutes; version 2 adds the offset's seconds.
-pub(super) fn go_time(value: &[u8]) -> Option<Timestamp> {
+pub(super) fn parse_go_time(value: &[u8]) -> Option<Timestamp> {
     if !matches!((value.first()?, value.len()), (1, 15) | (2, 16)) {
         return None;
     }
@@ -23,7 +23,7 @@ pub(super) fn go_time(value: &[u8]) -> Option<Timestamp> {
 
 /// Parses a MessagePack timestamp: Unix seconds in 4 bytes; nanoseconds in 30 bits and seconds in
 /// 34; or nanoseconds in 4 bytes and seconds in 8.
-pub(super) fn msgpack_time(value: &[u8]) -> Option<Timestamp> {
+pub(super) fn parse_msgpack_time(value: &[u8]) -> Option<Timestamp> {
     let (seconds, nanos) = match value.len() {
         4 => (u32::from_be_bytes(value.try_into().ok()?).into(), 0),
         8 => {
@@ -44,7 +44,7 @@ pub(super) fn msgpack_time(value: &[u8]) -> Option<Timestamp> {
 }
 
 /// Formats `value` as a UUID if it has a valid version and variant.
-pub(super) fn uuid(value: &[u8]) -> Option<String> {
+pub(super) fn format_uuid(value: &[u8]) -> Option<String> {
     let bytes: &[u8; 16] = value.try_into().ok()?;
     let is_known = matches!(bytes[6] >> 4, 1..=8) && bytes[8] >> 6 == 0b10;
     let digits = hex::encode(bytes);
@@ -62,12 +62,12 @@ pub(super) fn uuid(value: &[u8]) -> Option<String> {
 }
 
 /// Writes the readings of a value of one to eight bytes as a number, the likeliest first.
-pub(super) fn fixed_width(out: &mut Out, value: &[u8]) {
+pub(super) fn write_fixed_width(out: &mut Out, value: &[u8]) {
     use ByteOrder::{BigEndian, LittleEndian};
     let guess = Layout::guess(value);
     let mut orders = [(BigEndian, "big-endian"), (LittleEndian, "little-endian")];
     orders.sort_by_key(|&(order, _)| guess.is_some_and(|guess| guess.order != order));
-    let floats = |out: &mut Out| {
+    let write_floats = |out: &mut Out| {
         for (order, name) in orders {
             if let Some(float) = order.read_float(value) {
                 out.line(format_args!("can be a float64, {name}: {float}"));
@@ -76,36 +76,37 @@ pub(super) fn fixed_width(out: &mut Out, value: &[u8]) {
     };
     let is_float = guess.is_some_and(|guess| guess.is_float);
     if is_float {
-        floats(out);
+        write_floats(out);
     }
     // Among one or two bytes, small negative numbers are common by chance.
     let is_signed_likely = value.len() >= 4;
     if is_signed_likely {
-        negative(out, value, orders);
+        write_negative(out, value, orders);
     }
     let bits = value.len() * 8;
-    let [(first, first_order), (second, second_order)] =
-        orders.map(|(order, name)| (order.read(value), name));
+    let [(likelier, first_order), (other, second_order)] = orders;
+    let first = likelier.read(value);
+    let second = other.read(value);
     if first == second {
         out.line(format_args!("can be a uint{bits}: {first}"));
     } else {
         // The second reading is a time only by chance.
-        let first = with_any_time(first);
+        let first = format_with_time(first);
         out.line(format_args!("can be a uint{bits}, {first_order}: {first}"));
         out.line(format_args!(
             "can be a uint{bits}, {second_order}: {second}"
         ));
     }
     if !is_signed_likely {
-        negative(out, value, orders);
+        write_negative(out, value, orders);
     }
     if !is_float {
-        floats(out);
+        write_floats(out);
     }
 }
 
 /// Writes the signed reading of `value` if that is a small negative number.
-fn negative(out: &mut Out, value: &[u8], orders: [(ByteOrder, &str); 2]) {
+fn write_negative(out: &mut Out, value: &[u8], orders: [(ByteOrder, &str); 2]) {
     let bits = value.len() * 8;
     let has_order = value.iter().ne(value.iter().rev());
     for (order, name) in orders {
@@ -132,12 +133,12 @@ fn small_negative(bytes: &[u8], order: ByteOrder) -> Option<i64> {
 }
 
 /// Returns the likeliest reading of a binary key.
-pub(super) fn key(key: &[u8]) -> Option<String> {
-    let number = |bytes| with_any_time(ByteOrder::BigEndian.read(bytes));
-    if let Some(time) = go_time(key) {
+pub(super) fn describe_key(key: &[u8]) -> Option<String> {
+    let number = |bytes| format_with_time(ByteOrder::BigEndian.read(bytes));
+    if let Some(time) = parse_go_time(key) {
         return Some(format!("a time, as Go stores it: {time}"));
     }
-    if let Some(uuid) = uuid(key) {
+    if let Some(uuid) = format_uuid(key) {
         return Some(format!("a UUID: {uuid}"));
     }
     // A timestamp with a counter, or a pair of IDs.
@@ -155,7 +156,7 @@ pub(super) fn key(key: &[u8]) -> Option<String> {
         }
         order @ ByteOrder::LittleEndian if !layout.is_float => format!(
             "a number, little-endian: {}",
-            with_any_time(order.read(key))
+            format_with_time(order.read(key))
         ),
         _ => match small_negative(key, ByteOrder::BigEndian).filter(|_| key.len() >= 4) {
             Some(negative) => format!("a number: {} ({negative})", number(key)),
@@ -165,29 +166,29 @@ pub(super) fn key(key: &[u8]) -> Option<String> {
 }
 
 /// Reads a number as a recent Unix time, in any unit from seconds to nanoseconds.
-fn time(number: u64) -> Option<Timestamp> {
+fn as_unix_time(number: u64) -> Option<Timestamp> {
     let nanos = number.checked_mul(1_000_000_000 / timestamp_unit(number)?)?;
     Timestamp::from_nanosecond(nanos.into()).ok()
 }
 
 /// Formats a number, followed by the time if it is a plausible Unix time in any unit.
-fn with_any_time(number: u64) -> String {
-    match time(number) {
+fn format_with_time(number: u64) -> String {
+    match as_unix_time(number) {
         Some(time) => format!("{number} ({time})"),
         None => number.to_string(),
     }
 }
 
 /// Formats a nested number, followed by the time if it is a plausible Unix time in nanoseconds.
-pub(super) fn with_time(number: u64) -> String {
+pub(super) fn format_with_nano_time(number: u64) -> String {
     match timestamp_unit(number) {
-        Some(1_000_000_000) => with_any_time(number),
+        Some(1_000_000_000) => format_with_time(number),
         _ => number.to_string(),
     }
 }
 
 /// Writes the reading as a varint: unsigned as in protobuf, and zigzag as in Go's `PutVarint`.
-pub(super) fn varints(out: &mut Out, value: &[u8]) {
+pub(super) fn write_varint(out: &mut Out, value: &[u8]) {
     let mut rest = value;
     if let Some(number) = varint::take(&mut rest)
         && rest.is_empty()

@@ -16,7 +16,7 @@ pub(super) const MAX_OUTPUT: usize = 4 << 20;
 pub(super) const MAX_DEPTH: usize = 16;
 
 /// A function that writes a nested value, given its field name, its bytes and the depth.
-pub(super) type Inner = fn(&mut Out, &str, &[u8], usize);
+pub(super) type FieldWriter = fn(&mut Out, &str, &[u8], usize);
 
 /// The purpose of a decoding pass.
 #[derive(Default)]
@@ -71,7 +71,7 @@ impl Out {
 
     /// Returns the innermost field of `value` that contains offset `at` or ends there. `read`
     /// decodes the value.
-    pub fn part(value: &[u8], at: usize, read: impl FnOnce(&mut Out)) -> Option<Part> {
+    pub fn locate_field(value: &[u8], at: usize, read: impl FnOnce(&mut Out)) -> Option<Part> {
         let start = value.as_ptr().addr();
         let mut out = Out {
             mode: Mode::Locate(start.wrapping_add(at)),
@@ -85,9 +85,9 @@ impl Out {
         })
     }
 
-    /// Returns true if the decoder should descend into `value`, the field `name`. Must be called
-    /// before any part of the field is written.
-    pub fn enters(&mut self, name: &str, value: &[u8]) -> bool {
+    /// Returns true if the decoder should descend into `value`, the field `name`, and records a
+    /// match in [`Mode::Locate`]. Must be called before any part of the field is written.
+    pub fn enter_field(&mut self, name: &str, value: &[u8]) -> bool {
         let at = match self.mode {
             Mode::Text => return true,
             Mode::Validate => return false,
@@ -120,13 +120,13 @@ impl Out {
             Mode::Validate => Mode::Validate,
             Mode::Locate(at) => Mode::Locate(at),
         };
-        let done = read(self);
+        let result = read(self);
         self.mode = mode;
-        done
+        result
     }
 
     /// Runs `write` with `name` appended to the path.
-    fn at<T>(&mut self, name: String, write: impl FnOnce(&mut Out) -> T) -> T {
+    fn with_path_step<T>(&mut self, name: String, write: impl FnOnce(&mut Out) -> T) -> T {
         self.path.push(Step { name, items: 0 });
         let written = write(self);
         self.path.pop();
@@ -176,10 +176,10 @@ impl Out {
             return write(self);
         }
         if let Mode::Locate(_) = self.mode {
-            return self.at(name.to_owned(), write);
+            return self.with_path_step(name.to_owned(), write);
         }
         self.line(format_args!("{name}:"));
-        self.inside(write)
+        self.indented(write)
     }
 
     /// Adds a list item through `write`.
@@ -187,14 +187,14 @@ impl Out {
         if let (Mode::Locate(_), Some(list)) = (&self.mode, self.path.last_mut()) {
             let name = format!("[{}]", list.items);
             list.items += 1;
-            return self.at(name, write);
+            return self.with_path_step(name, write);
         }
         self.dashes += 1;
-        self.inside(write)
+        self.indented(write)
     }
 
     /// Runs `write` with one more level of indentation.
-    pub fn inside<T>(&mut self, write: impl FnOnce(&mut Out) -> T) -> T {
+    pub fn indented<T>(&mut self, write: impl FnOnce(&mut Out) -> T) -> T {
         self.level += 1;
         let written = write(self);
         self.level -= 1;

@@ -11,20 +11,20 @@ const MAX_SIZE: usize = 4 << 20;
 /// Returns the name of the compression format and the decompressed content.
 pub(super) fn decompress(value: &[u8]) -> Option<(&'static str, Vec<u8>)> {
     match value {
-        [0x1f, 0x8b, 8, ..] => gzip(value).map(|content| ("gzip", content)),
+        [0x1f, 0x8b, 8, ..] => decompress_gzip(value).map(|content| ("gzip", content)),
         [0x78, 0x01 | 0x5e | 0x9c | 0xda, ..] => decompress_to_vec_zlib_with_limit(value, MAX_SIZE)
             .ok()
             .map(|content| ("zlib", content)),
-        [0x28, 0xb5, 0x2f, 0xfd, ..] => zstd(value).map(|content| ("zstd", content)),
+        [0x28, 0xb5, 0x2f, 0xfd, ..] => decompress_zstd(value).map(|content| ("zstd", content)),
         [0xff, 6, 0, 0, b's', b'N', b'a', b'P', b'p', b'Y', ..] => {
             let decoder = snap::read::FrameDecoder::new(value);
-            limited(decoder).map(|content| ("snappy", content))
+            read_limited(decoder).map(|content| ("snappy", content))
         }
-        _ => snappy(value).map(|content| ("snappy", content)),
+        _ => decompress_snappy(value).map(|content| ("snappy", content)),
     }
 }
 
-fn limited(decoder: impl Read) -> Option<Vec<u8>> {
+fn read_limited(decoder: impl Read) -> Option<Vec<u8>> {
     let mut content = Vec::new();
     let limit = MAX_SIZE as u64 + 1;
     decoder.take(limit).read_to_end(&mut content).ok()?;
@@ -32,7 +32,7 @@ fn limited(decoder: impl Read) -> Option<Vec<u8>> {
 }
 
 /// Decompresses RFC 1952: a 10-byte header, the optional parts that its flags name, then the data.
-fn gzip(value: &[u8]) -> Option<Vec<u8>> {
+fn decompress_gzip(value: &[u8]) -> Option<Vec<u8>> {
     const CHECKSUM: u8 = 2;
     const EXTRA: u8 = 4;
     const NAME: u8 = 8;
@@ -43,8 +43,8 @@ fn gzip(value: &[u8]) -> Option<Vec<u8>> {
         let (len, after) = rest.split_first_chunk()?;
         rest = after.get(usize::from(u16::from_le_bytes(*len))..)?;
     }
-    for text in [NAME, COMMENT] {
-        if flags & text != 0 {
+    for string_flag in [NAME, COMMENT] {
+        if flags & string_flag != 0 {
             let end = rest.iter().position(|&byte| byte == 0)?;
             rest = rest.get(end + 1..)?;
         }
@@ -55,14 +55,14 @@ fn gzip(value: &[u8]) -> Option<Vec<u8>> {
     decompress_to_vec_with_limit(rest, MAX_SIZE).ok()
 }
 
-fn zstd(value: &[u8]) -> Option<Vec<u8>> {
+fn decompress_zstd(value: &[u8]) -> Option<Vec<u8>> {
     let decoder = StreamingDecoder::new_with_max_window_size(value, MAX_SIZE as u64).ok()?;
-    limited(decoder)
+    read_limited(decoder)
 }
 
 /// Decompresses raw snappy. It has no magic number, so a value counts as snappy only if it
 /// decompresses to more bytes than it has.
-fn snappy(value: &[u8]) -> Option<Vec<u8>> {
+fn decompress_snappy(value: &[u8]) -> Option<Vec<u8>> {
     let len = snap::raw::decompress_len(value).ok()?;
     let is_likely = len > value.len() && len <= MAX_SIZE && len / 64 <= value.len();
     if !is_likely {

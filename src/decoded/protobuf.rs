@@ -1,7 +1,7 @@
 //! Decodes protobuf messages without a schema: field numbers and their possible values.
 
 use super::numbers;
-use super::out::{Inner, MAX_DEPTH, Out};
+use super::out::{FieldWriter, MAX_DEPTH, Out};
 use crate::codec::protobuf::{Fields, Payload};
 use crate::view::text::is_text;
 
@@ -46,15 +46,15 @@ pub(super) fn has_text(value: &[u8]) -> bool {
 }
 
 /// Writes `value` as a message, if it parses as one.
-pub(super) fn reading(out: &mut Out, value: &[u8], depth: usize, inner: Inner) {
+pub(super) fn write_reading(out: &mut Out, value: &[u8], depth: usize, write_field: FieldWriter) {
     if is_message(value) {
         out.line(format_args!("can be a protobuf message:"));
-        out.inside(|out| fields(out, value, depth, inner));
+        out.indented(|out| write_fields(out, value, depth, write_field));
     }
 }
 
 /// Writes the fields of a message.
-pub(super) fn fields(out: &mut Out, message: &[u8], depth: usize, inner: Inner) {
+pub(super) fn write_fields(out: &mut Out, message: &[u8], depth: usize, write_field: FieldWriter) {
     for field in Fields::new(message).flatten() {
         if out.is_full() {
             return;
@@ -63,7 +63,10 @@ pub(super) fn fields(out: &mut Out, message: &[u8], depth: usize, inner: Inner) 
         match field.payload {
             Payload::Varint(value) => match value.cast_signed() {
                 negative @ ..0 => out.line(format_args!("{number}: {value} ({negative})")),
-                _ => out.line(format_args!("{number}: {}", numbers::with_time(value))),
+                _ => out.line(format_args!(
+                    "{number}: {}",
+                    numbers::format_with_nano_time(value)
+                )),
             },
             Payload::Fixed64(bits) => {
                 let double = f64::from_bits(bits);
@@ -73,7 +76,7 @@ pub(super) fn fields(out: &mut Out, message: &[u8], depth: usize, inner: Inner) 
                 let float = f32::from_bits(bits);
                 out.line(format_args!("{number}: {bits} (as a float: {float:e})"));
             }
-            Payload::Bytes(bytes) => inner(out, &number.to_string(), bytes, depth),
+            Payload::Bytes(bytes) => write_field(out, &number.to_string(), bytes, depth),
         }
     }
 }

@@ -2,25 +2,25 @@ use super::*;
 use crate::codec::{hex, varint};
 
 #[track_caller]
-fn check(value: &[u8], wanted: &str) {
+fn assert_decodes_to(value: &[u8], expected: &str) {
     assert_eq!(
         String::from_utf8_lossy(&decoded(value)),
-        wanted,
+        expected,
         "{value:?}"
     );
 }
 
 #[test]
 fn text_is_shown_as_in_a_mount() {
-    check(b"text", "text");
-    check(b"", "");
-    check(br#"{"a":1}"#, "{\n  \"a\": 1\n}\n");
+    assert_decodes_to(b"text", "text");
+    assert_decodes_to(b"", "");
+    assert_decodes_to(br#"{"a":1}"#, "{\n  \"a\": 1\n}\n");
 }
 
 // Proves C9.
 #[test]
 fn numbers_and_times() {
-    check(
+    assert_decodes_to(
         &14u64.to_be_bytes(),
         "can be a uint64, big-endian: 14\ncan be a uint64, little-endian: \
          1008806316530991104\n",
@@ -37,11 +37,11 @@ fn numbers_and_times() {
         shown.starts_with("can be a time, as Go stores it: 2024-01-02T03:04:05.000000006Z\n"),
         "{shown}"
     );
-    check(
+    assert_decodes_to(
         &hex::decode("9b2e6f3c1a4b4c5d8e7f001122334455").unwrap(),
         "can be a UUID: 9b2e6f3c-1a4b-4c5d-8e7f-001122334455\n",
     );
-    check(
+    assert_decodes_to(
         b"\x80\x80\x80\x80\x01",
         "can be a varint: 268435456; signed (zigzag): 134217728\n",
     );
@@ -80,18 +80,18 @@ fn floats() {
         let shown = String::from_utf8_lossy(&decoded(value)).into_owned();
         shown.lines().next().unwrap().to_owned()
     };
-    let wanted = "can be a float64, big-endian: 21.5";
-    assert_eq!(first(&21.5f64.to_be_bytes()), wanted);
-    let wanted = "can be a float64, little-endian: -0.1";
-    assert_eq!(first(&(-0.1f64).to_le_bytes()), wanted);
+    let expected = "can be a float64, big-endian: 21.5";
+    assert_eq!(first(&21.5f64.to_be_bytes()), expected);
+    let expected = "can be a float64, little-endian: -0.1";
+    assert_eq!(first(&(-0.1f64).to_le_bytes()), expected);
 }
 
 // Proves C20.
 #[test]
 fn keys() {
     for id in 0..100_000u64 {
-        let wanted = format!("a number: {id}");
-        assert_eq!(decoded_key(&id.to_be_bytes()), Some(wanted));
+        let expected = format!("a number: {id}");
+        assert_eq!(decoded_key(&id.to_be_bytes()), Some(expected));
     }
     let millis = 1_700_000_000_500u64.to_be_bytes();
     let time = "1700000000500 (2023-11-14T22:13:20.5Z)";
@@ -108,7 +108,7 @@ fn keys() {
 #[test]
 fn protobuf_without_a_schema() {
     // authpb.User { name: "root", password: "x\x01", roles: ["root"] }
-    check(
+    assert_decodes_to(
         b"\n\x04root\x12\x02x\xff\x1a\x04root",
         "can be a protobuf message:\n  1: \"root\"\n  2: 0x78ff\n  3: \"root\"\n",
     );
@@ -116,7 +116,7 @@ fn protobuf_without_a_schema() {
     let inside = [b"\n\x24".as_slice(), &[b'a'; 36]].concat();
     let outside = [b"\n\x26".as_slice(), &inside, b"\x10\x05"].concat();
     let a = "a".repeat(36);
-    check(
+    assert_decodes_to(
         &outside,
         &format!("can be a protobuf message:\n  1:\n    1: \"{a}\"\n  2: 5\n"),
     );
@@ -127,8 +127,8 @@ fn msgpack_after_a_type_byte() {
     // {"Index": 5, "Data": bin(0x00 0x01), "Tags": ["a", -1, nil]}
     let value = b"\x83\xa5Index\x05\xa4Data\xc4\x02\x00\x01\xa4Tags\x93\xa1a\xff\xc0";
     let inside = "  Index: 5\n  Data: 0x0001\n  Tags:\n    - \"a\"\n    - -1\n    - null\n";
-    check(value, &format!("can be MessagePack:\n{inside}"));
-    check(
+    assert_decodes_to(value, &format!("can be MessagePack:\n{inside}"));
+    assert_decodes_to(
         &[b"\x03", &value[..]].concat(),
         &format!("can be MessagePack after the type byte 3:\n{inside}"),
     );
@@ -137,25 +137,25 @@ fn msgpack_after_a_type_byte() {
 #[test]
 fn msgpack_lists_and_times() {
     // {"L": [{"a": 1, "b": [[2]]}, {}, []]}
-    check(
+    assert_decodes_to(
         b"\x81\xa1L\x93\x82\xa1a\x01\xa1b\x91\x91\x02\x80\x90",
         "can be MessagePack:\n  L:\n    - a: 1\n      b:\n        - - 2\n    - {}\n    - []\n",
     );
     // As Vault 2.0 and Nomad 1.11 store them, and with the type that the standard has for them.
     let time = "2026-12-22T21:55:02.072052955Z";
-    check(
+    assert_decodes_to(
         b"\x81\xaaAppendedAt\xa8\x11\x2d\xc3\x6c\x6b\x2a\xf1\xb6",
         &format!("can be MessagePack:\n  AppendedAt: {time}\n"),
     );
-    check(
+    assert_decodes_to(
         b"\x81\xa9DelayTime\xa43m0s",
         "can be MessagePack:\n  DelayTime: \"3m0s\"\n",
     );
-    check(
+    assert_decodes_to(
         b"\x81\xa1a\xd7\xff\x11\x2d\xc3\x6c\x6b\x2a\xf1\xb6",
         &format!("can be MessagePack:\n  a: {time}\n"),
     );
-    check(
+    assert_decodes_to(
         b"\x81\xa1a\xcf\x18\xf3\xb2\x33\x80\xf8\xf7\xce",
         "can be MessagePack:\n  a: 1797976610527836110 (2026-12-22T21:56:50.52783611Z)\n",
     );
@@ -175,7 +175,7 @@ fn a_short_message() {
 #[test]
 fn json_after_a_numeric_prefix() {
     let value = [&7u64.to_le_bytes()[..], br#"{"a":1}"#].concat();
-    check(
+    assert_decodes_to(
         &value,
         "can be JSON after the prefix 7:\n  {\n    \"a\": 1\n  }\n",
     );
@@ -202,7 +202,7 @@ fn compressed_values_are_decompressed() {
         ("snappy", snappy),
         ("zstd", zstd),
     ] {
-        check(
+        assert_decodes_to(
             &value,
             &format!("can be {kind}, 300 bytes uncompressed:\n{lines}"),
         );
@@ -214,7 +214,7 @@ fn compressed_values_are_decompressed() {
 fn vault_ciphertext_is_recognized() {
     let secret: Vec<u8> = (0..40u8).map(|n| n.wrapping_mul(151) | 0x80).collect();
     let value = [&[0, 0, 0, 3, 2][..], &secret].concat();
-    check(
+    assert_decodes_to(
         &value,
         "can be encrypted by Vault, with key 3 of its keyring\n",
     );
@@ -227,7 +227,7 @@ fn an_unknown_format_is_shown_in_hex() {
         "  00000000: {full} {dots}\n  00000010: {:<48} ..\n",
         "ff ff"
     );
-    check(
+    assert_decodes_to(
         &[0xff; 18],
         &format!("18 bytes in an unknown format:\n{lines}"),
     );

@@ -12,7 +12,7 @@ use super::schema::Schema;
 
 /// Fields of `metadata` that only the server sets. Owner references contain UIDs that do not exist
 /// in another cluster, so the garbage collector would delete the object there.
-const METADATA: [&str; 10] = [
+const SERVER_METADATA: [&str; 10] = [
     "uid",
     "resourceVersion",
     "creationTimestamp",
@@ -26,7 +26,7 @@ const METADATA: [&str; 10] = [
 ];
 
 /// Annotations that the server, kubectl and controllers keep their own state in.
-const ANNOTATIONS: [&str; 6] = [
+const STATE_ANNOTATIONS: [&str; 6] = [
     "kubernetes.io/service-account.uid",
     "kubectl.kubernetes.io/last-applied-configuration",
     "deployment.kubernetes.io/revision",
@@ -67,9 +67,9 @@ impl fmt::Display for NotApplicable {
     }
 }
 
-/// Returns the result of [`to_manifest`] as YAML, or `None` if the value is not an object. An object
-/// that cannot be applied, or would run again, becomes a document that gives the reason; kubectl
-/// rejects that document and names its file.
+/// Returns the result of [`to_manifest`] as YAML, or `None` if the value is not an object.
+/// An object that cannot be applied, or would run again, becomes a document that gives the reason;
+/// kubectl rejects that document and names its file.
 pub fn render(value: &[u8]) -> Option<Vec<u8>> {
     let object = read(value)?;
     let manifest = if has_finished(&object) {
@@ -123,21 +123,21 @@ pub fn needs_server_side(manifest: &Node) -> bool {
 /// # Errors
 /// The conversion would lose fields.
 pub fn to_manifest(object: Node, served: Option<&[&str]>) -> Result<Node, NotApplicable> {
-    if has_unknown(&object) {
+    if has_unknown_fields(&object) {
         return Err(NotApplicable::UnknownFields);
     }
     let stored = object.text_at(&["apiVersion"]).to_owned();
     let (group, version) = split_api_version(&stored);
     let mut versions: Vec<&str> = match served {
         Some(served) => served.to_vec(),
-        None => {
-            let used = object.items_at(&["metadata", "managedFields"]).iter();
-            let used = used.map(|entry| split_api_version(entry.text_at(&["apiVersion"])));
-            let used = used
-                .filter(|(of, _)| *of == group)
-                .map(|(_, version)| version);
-            used.chain([version]).collect()
-        }
+        None => object
+            .items_at(&["metadata", "managedFields"])
+            .iter()
+            .map(|entry| split_api_version(entry.text_at(&["apiVersion"])))
+            .filter(|(used_group, _)| *used_group == group)
+            .map(|(_, version)| version)
+            .chain([version])
+            .collect(),
     };
     if served.is_some_and(|served| served.contains(&version)) {
         versions = vec![version];
@@ -160,9 +160,9 @@ pub fn strip(mut object: Node) -> Node {
     let kind = built_in_kind(&object).to_owned();
     object.remove(&["status"]);
     if let Some(metadata) = object.get_mut("metadata") {
-        metadata.remove(&METADATA);
+        metadata.remove(&SERVER_METADATA);
         if let Some(annotations) = metadata.get_mut("annotations") {
-            annotations.remove(&ANNOTATIONS);
+            annotations.remove(&STATE_ANNOTATIONS);
         }
         drop_if_empty(metadata, "annotations");
     }
@@ -235,12 +235,12 @@ fn drop_if_empty(node: &mut Node, name: &str) {
 }
 
 /// Returns true if `node` has unknown fields at any depth.
-fn has_unknown(node: &Node) -> bool {
+fn has_unknown_fields(node: &Node) -> bool {
     match &node.value {
         Value::Map(members) => members
             .iter()
-            .any(|member| member.name == UNKNOWN || has_unknown(&member.node)),
-        Value::List(items) => items.iter().any(has_unknown),
+            .any(|member| member.name == UNKNOWN || has_unknown_fields(&member.node)),
+        Value::List(items) => items.iter().any(has_unknown_fields),
         _ => false,
     }
 }

@@ -18,18 +18,22 @@ use crate::view::visible::line;
 
 /// The columns of the common built-in kinds: their headers, and a function that returns their
 /// cells.
-const COLUMNS: [(&str, &str, Fill); 19] = [
-    ("Pod", "READY STATUS RESTARTS NODE", pod),
+const COLUMNS: [(&str, &str, CellsFn); 19] = [
+    ("Pod", "READY STATUS RESTARTS NODE", pod_row),
     ("Node", "STATUS VERSION INTERNAL-IP", |object, _| {
-        node(object)
+        node_row(object)
     }),
-    ("Namespace", "STATUS", |object, _| vec![state(object)]),
+    ("Namespace", "STATUS", |object, _| vec![phase(object)]),
     ("Deployment", "READY AVAILABLE", |object, _| {
         let available = number(object, &["status", "availableReplicas"]);
-        vec![ready(object), available.to_string()]
+        vec![ready_replicas(object), available.to_string()]
     }),
-    ("StatefulSet", "READY", |object, _| vec![ready(object)]),
-    ("ReplicaSet", "READY", |object, _| vec![ready(object)]),
+    ("StatefulSet", "READY", |object, _| {
+        vec![ready_replicas(object)]
+    }),
+    ("ReplicaSet", "READY", |object, _| {
+        vec![ready_replicas(object)]
+    }),
     ("DaemonSet", "READY", |object, _| {
         let desired = &["status", "desiredNumberScheduled"];
         vec![ratio(object, &["status", "numberReady"], desired)]
@@ -39,23 +43,25 @@ const COLUMNS: [(&str, &str, Fill); 19] = [
         vec![pods("succeeded"), pods("failed")]
     }),
     ("CronJob", "SCHEDULE SUSPEND", |object, _| {
-        both(object, &["spec", "schedule"], &["spec", "suspend"])
+        two_cells(object, &["spec", "schedule"], &["spec", "suspend"])
     }),
     ("Service", "TYPE CLUSTER-IP", |object, _| {
-        both(object, &["spec", "type"], &["spec", "clusterIP"])
+        two_cells(object, &["spec", "type"], &["spec", "clusterIP"])
     }),
-    ("Ingress", "CLASS HOSTS", |object, _| ingress(object)),
+    ("Ingress", "CLASS HOSTS", |object, _| ingress_row(object)),
     ("PersistentVolume", "CAPACITY STATUS CLAIM", |object, _| {
-        volume(object)
+        volume_row(object)
     }),
     ("PersistentVolumeClaim", "STATUS VOLUME", |object, _| {
-        vec![state(object), cell(object, &["spec", "volumeName"])]
+        vec![phase(object), cell(object, &["spec", "volumeName"])]
     }),
     ("Secret", "TYPE DATA", |object, _| {
         vec![cell(object, &["type"]), data(object)]
     }),
     ("ConfigMap", "DATA", |object, _| vec![data(object)]),
-    ("Event", "TYPE REASON MESSAGE", |object, _| event(object)),
+    ("Event", "TYPE REASON MESSAGE", |object, _| {
+        event_row(object)
+    }),
     ("Lease", "HOLDER", |object, _| {
         vec![cell(object, &["spec", "holderIdentity"])]
     }),
@@ -63,12 +69,12 @@ const COLUMNS: [(&str, &str, Fill); 19] = [
         vec![cell(object, &["provisioner"])]
     }),
     ("CustomResourceDefinition", "GROUP KIND", |object, _| {
-        both(object, &["spec", "group"], &["spec", "names", "kind"])
+        two_cells(object, &["spec", "group"], &["spec", "names", "kind"])
     }),
 ];
 
 /// A function that returns the cells of an object at the given time.
-type Fill = fn(&Node, Timestamp) -> Vec<String>;
+type CellsFn = fn(&Node, Timestamp) -> Vec<String>;
 
 /// The objects of one resource.
 #[derive(Default)]
@@ -92,13 +98,13 @@ struct Layout {
 /// column. If there are several tables, each name is prefixed with its resource. Keys outside of a
 /// resource directory have no row.
 pub fn format_tables<'a>(
-    found: impl IntoIterator<Item = (&'a [u8], &'a [u8])>,
+    pairs: impl IntoIterator<Item = (&'a [u8], &'a [u8])>,
     roots: &Roots,
     is_one_namespace: bool,
     now: Timestamp,
 ) -> String {
     let mut tables: BTreeMap<&str, Table<'_>> = BTreeMap::new();
-    for (key, value) in found {
+    for (key, value) in pairs {
         let Some(key) = roots.split(key) else {
             continue;
         };
@@ -107,7 +113,7 @@ pub fn format_tables<'a>(
             if table.kind.is_empty() {
                 built_in_kind(&object).clone_into(&mut table.kind);
             }
-            cells(&object, now)
+            object_cells(&object, now)
         });
         table.rows.push((key, cells));
     }
@@ -115,17 +121,22 @@ pub fn format_tables<'a>(
         omits_namespace: is_one_namespace,
         qualifies_names: tables.len() > 1,
     };
-    let tables = tables.into_values();
-    let tables = tables.map(|table| table.format(layout));
-    tables.collect::<Vec<_>>().join("\n")
+    tables
+        .into_values()
+        .map(|table| table.format(layout))
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 impl Table<'_> {
     fn format(self, layout: Layout) -> String {
         let has_namespace =
             !layout.omits_namespace && self.rows.iter().any(|(key, _)| key.namespace.is_some());
-        let first = has_namespace.then_some("NAMESPACE").into_iter();
-        let head = first.chain(["NAME"]).chain(headers(&self.kind));
+        let head = has_namespace
+            .then_some("NAMESPACE")
+            .into_iter()
+            .chain(["NAME"])
+            .chain(headers(&self.kind));
         let mut rows: Vec<Vec<String>> = vec![head.map(str::to_owned).collect()];
         for (key, cells) in self.rows {
             let (plural, group) = key.plural_and_group();
@@ -145,48 +156,56 @@ impl Table<'_> {
 
 /// Returns the headers that follow NAME for a result of [`built_in_kind`]. The last one is AGE.
 fn headers(kind: &str) -> Vec<&'static str> {
-    let known = COLUMNS.iter().find(|(known, ..)| *known == kind);
-    let own = known.into_iter().flat_map(|(_, own, _)| own.split(' '));
+    let own = COLUMNS
+        .iter()
+        .find(|(known, ..)| *known == kind)
+        .into_iter()
+        .flat_map(|(_, own, _)| own.split(' '));
     own.chain(["AGE"]).collect()
 }
 
 /// Returns the cells of an object, one for each of its [`headers`].
-fn cells(object: &Node, now: Timestamp) -> Vec<String> {
+fn object_cells(object: &Node, now: Timestamp) -> Vec<String> {
     let kind = built_in_kind(object);
-    let known = COLUMNS.iter().find(|(known, ..)| *known == kind);
-    let mut cells = known.map_or_else(Vec::new, |(.., fill)| fill(object, now));
+    let mut cells = COLUMNS
+        .iter()
+        .find(|(known, ..)| *known == kind)
+        .map_or_else(Vec::new, |(.., fill)| fill(object, now));
     cells.push(age(&cell(object, &["metadata", "creationTimestamp"]), now));
     cells
 }
 
-fn both(object: &Node, one: &[&str], other: &[&str]) -> Vec<String> {
-    vec![cell(object, one), cell(object, other)]
+fn two_cells(object: &Node, first: &[&str], second: &[&str]) -> Vec<String> {
+    vec![cell(object, first), cell(object, second)]
 }
 
 /// Counts the entries of a ConfigMap or a Secret.
 pub fn data(object: &Node) -> String {
-    let parts = ["data", "binaryData"].into_iter();
-    let entries = parts.filter_map(|part| object.get(part)?.members());
-    entries.map(<[_]>::len).sum::<usize>().to_string()
+    ["data", "binaryData"]
+        .into_iter()
+        .filter_map(|part| object.get(part)?.members())
+        .map(<[_]>::len)
+        .sum::<usize>()
+        .to_string()
 }
 
 /// Returns the phase of an object, or `Terminating`.
-fn state(object: &Node) -> String {
+fn phase(object: &Node) -> String {
     match object.at(&["metadata", "deletionTimestamp"]) {
         Some(_) => "Terminating".to_owned(),
         None => cell(object, &["status", "phase"]),
     }
 }
 
-fn ratio(object: &Node, some: &[&str], all: &[&str]) -> String {
-    format!("{}/{}", number(object, some), number(object, all))
+fn ratio(object: &Node, part: &[&str], total: &[&str]) -> String {
+    format!("{}/{}", number(object, part), number(object, total))
 }
 
-fn ready(object: &Node) -> String {
+fn ready_replicas(object: &Node) -> String {
     ratio(object, &["status", "readyReplicas"], &["spec", "replicas"])
 }
 
-fn pod(object: &Node, now: Timestamp) -> Vec<String> {
+fn pod_row(object: &Node, now: Timestamp) -> Vec<String> {
     let PodCells {
         ready,
         status,
@@ -212,7 +231,7 @@ pub fn pod_cells(object: &Node, now: Timestamp) -> PodCells {
         pod::Restarts {
             count: count @ 1..,
             last: Some(last),
-        } => format!("{count} ({} ago)", since(last, now)),
+        } => format!("{count} ({} ago)", format_elapsed(last, now)),
         restarts => restarts.count.to_string(),
     };
     let ready = format!("{}/{}", summary.ready, summary.containers);
@@ -224,14 +243,16 @@ pub fn pod_cells(object: &Node, now: Timestamp) -> PodCells {
 }
 
 /// Returns the first item of the list `status.LIST` that has this `type`.
-fn of_type<'n>(object: &'n Node, list: &str, wanted: &str) -> Option<&'n Node> {
-    let mut items = object.items_at(&["status", list]).iter();
-    items.find(|item| item.text_at(&["type"]) == wanted)
+fn find_by_type<'n>(object: &'n Node, list: &str, wanted: &str) -> Option<&'n Node> {
+    object
+        .items_at(&["status", list])
+        .iter()
+        .find(|item| item.text_at(&["type"]) == wanted)
 }
 
 /// Returns the cell STATUS of a Node.
 pub fn node_status(object: &Node) -> String {
-    let ready = of_type(object, "conditions", "Ready").map(|ready| cell(ready, &["status"]));
+    let ready = find_by_type(object, "conditions", "Ready").map(|ready| cell(ready, &["status"]));
     let mut state = match ready.as_deref() {
         Some("True") => "Ready".to_owned(),
         Some(_) => "NotReady".to_owned(),
@@ -243,9 +264,9 @@ pub fn node_status(object: &Node) -> String {
     state
 }
 
-fn node(object: &Node) -> Vec<String> {
-    let address = of_type(object, "addresses", "InternalIP");
-    let address = address.map_or("-".to_owned(), |address| cell(address, &["address"]));
+fn node_row(object: &Node) -> Vec<String> {
+    let address = find_by_type(object, "addresses", "InternalIP")
+        .map_or("-".to_owned(), |address| cell(address, &["address"]));
     vec![
         node_status(object),
         cell(object, &["status", "nodeInfo", "kubeletVersion"]),
@@ -253,10 +274,13 @@ fn node(object: &Node) -> Vec<String> {
     ]
 }
 
-fn ingress(object: &Node) -> Vec<String> {
-    let rules = object.items_at(&["spec", "rules"]).iter();
-    let hosts = rules.map(|rule| rule.text_at(&["host"]));
-    let hosts: Vec<&str> = hosts.filter(|host| !host.is_empty()).collect();
+fn ingress_row(object: &Node) -> Vec<String> {
+    let hosts: Vec<&str> = object
+        .items_at(&["spec", "rules"])
+        .iter()
+        .map(|rule| rule.text_at(&["host"]))
+        .filter(|host| !host.is_empty())
+        .collect();
     let hosts = if hosts.is_empty() {
         "*".to_owned()
     } else {
@@ -265,7 +289,7 @@ fn ingress(object: &Node) -> Vec<String> {
     vec![cell(object, &["spec", "ingressClassName"]), hosts]
 }
 
-fn volume(object: &Node) -> Vec<String> {
+fn volume_row(object: &Node) -> Vec<String> {
     let namespace = &["spec", "claimRef", "namespace"];
     let name = &["spec", "claimRef", "name"];
     let claim = match object.at(name) {
@@ -274,12 +298,12 @@ fn volume(object: &Node) -> Vec<String> {
     };
     vec![
         cell(object, &["spec", "capacity", "storage"]),
-        state(object),
+        phase(object),
         claim,
     ]
 }
 
-fn event(object: &Node) -> Vec<String> {
+fn event_row(object: &Node) -> Vec<String> {
     ["type", "reason", "message"]
         .map(|name| cell(object, &[name]))
         .to_vec()
@@ -287,12 +311,13 @@ fn event(object: &Node) -> Vec<String> {
 
 /// Formats the time since `created`, or returns `-` if `created` is not an RFC 3339 time.
 pub fn age(created: &str, now: Timestamp) -> String {
-    let created = created.parse();
-    created.map_or_else(|_| "-".to_owned(), |created| since(created, now))
+    created
+        .parse()
+        .map_or_else(|_| "-".to_owned(), |created| format_elapsed(created, now))
 }
 
 /// Formats the time from `then` to `now` in one or two units, as kubectl does.
-fn since(then: Timestamp, now: Timestamp) -> String {
+fn format_elapsed(then: Timestamp, now: Timestamp) -> String {
     let seconds = now.duration_since(then).as_secs().max(0);
     let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
     let two_units = |large: i64, unit: &str, small: i64, other: &str| match small {

@@ -18,7 +18,7 @@ pub fn convert(schema: &Schema, object: &Node, api_version: &str) -> Option<Node
     }
     if (kind, from) == ("CustomResourceDefinition", "apiextensions.k8s.io/v1beta1") {
         return (api_version == "apiextensions.k8s.io/v1").then(|| {
-            definition(&mut converted);
+            upgrade_definition(&mut converted);
             converted
         });
     }
@@ -26,11 +26,11 @@ pub fn convert(schema: &Schema, object: &Node, api_version: &str) -> Option<Node
         && let Some(endpoints) = converted.get_mut("endpoints")
         && let Value::List(endpoints) = &mut endpoints.value
     {
-        endpoints.iter_mut().for_each(endpoint);
+        endpoints.iter_mut().for_each(upgrade_endpoint);
     }
     if let Some(id) = schema.kind(api_version, kind) {
         let names = &["apiVersion", "kind"];
-        let encoded = Encoder { schema }.message(id, &converted, &FieldPath::Object, names);
+        let encoded = Encoder { schema }.encode_message(id, &converted, &FieldPath::Object, names);
         return encoded.is_ok().then_some(converted);
     }
     // Without a conversion webhook, the versions of a custom resource differ only in apiVersion.
@@ -39,7 +39,7 @@ pub fn convert(schema: &Schema, object: &Node, api_version: &str) -> Option<Node
 
 /// Converts an endpoint from v1beta1 to v1, where node and zone are fields instead of `topology`
 /// entries.
-fn endpoint(endpoint: &mut Node) {
+fn upgrade_endpoint(endpoint: &mut Node) {
     let Some(mut topology) = endpoint.take("topology") else {
         return;
     };
@@ -60,7 +60,7 @@ fn endpoint(endpoint: &mut Node) {
 
 /// Converts a CustomResourceDefinition from v1beta1 to v1, where each version repeats the shared
 /// settings.
-fn definition(object: &mut Node) {
+fn upgrade_definition(object: &mut Node) {
     let Some(spec) = object.get_mut("spec") else {
         return;
     };
@@ -127,7 +127,8 @@ pub fn join_api_version(group: &str, version: &str) -> String {
     }
 }
 
-/// Returns the priority of a version: `v1` > `v1beta2` > `v1beta1` > `v2alpha1`.
+/// Returns the priority of a version: `v1` > `v1beta2` > `v1beta1` > `v2alpha1`. The tuple
+/// holds the stability, the major and the minor version, and is meant to be compared.
 pub fn version_priority(version: &str) -> (u8, u32, u32) {
     let number = |text: &str| text.parse().unwrap_or(0);
     let rest = version.strip_prefix('v').unwrap_or(version);

@@ -31,20 +31,20 @@ pub fn read(stored: &[u8]) -> Option<Node> {
     (is_named("apiVersion") && is_named("kind")).then_some(node)
 }
 
-/// Encodes an object as CBOR if `was`, the previous value, is CBOR, and otherwise as JSON. Members
-/// keep the order that they have in `was`, or are sorted as Kubernetes sorts them.
+/// Encodes an object as CBOR if the `previous` value is CBOR, and otherwise as JSON. Members
+/// keep the order that they have in `previous`, or are sorted as Kubernetes sorts them.
 ///
 /// # Errors
 /// kube-apiserver could not decode the object.
 pub fn encode(
     schema: &Schema,
     node: &Node,
-    was: Option<&[u8]>,
+    previous: Option<&[u8]>,
 ) -> Result<Vec<u8>, ValidationError> {
     let mut node = scalar::resolve(node, &FieldPath::Object)?;
     if let Some((id, metadata)) = metadata_type(schema).zip(node.get("metadata")) {
         let place = FieldPath::Field(&FieldPath::Object, "metadata");
-        let checked = Encoder { schema }.message(id, metadata, &place, &[]);
+        let checked = Encoder { schema }.encode_message(id, metadata, &place, &[]);
         // The server prunes unknown metadata fields of a custom resource.
         if let Err(error) = checked
             && error.reason != Reason::UnknownField
@@ -52,14 +52,16 @@ pub fn encode(
             return Err(error);
         }
     }
-    if was.is_some_and(|was| was.starts_with(cbor::MAGIC)) {
+    if previous.is_some_and(|previous| previous.starts_with(cbor::MAGIC)) {
         return cbor::write(&node);
     }
-    arrange(&mut node, was.and_then(read).as_ref());
+    restore_order(&mut node, previous.and_then(read).as_ref());
     let mut compact = String::new();
     json::write(&mut compact, &node);
-    let style = was.and_then(view::json::inspect).map(|shown| shown.style);
-    let styled = style.and_then(|style| view::json::collapse(compact.as_bytes(), style));
+    let styled = previous
+        .and_then(view::json::inspect)
+        .map(|shown| shown.style)
+        .and_then(|style| view::json::collapse(compact.as_bytes(), style));
     Ok(styled.unwrap_or_else(|| {
         compact.push('\n');
         compact.into_bytes()
@@ -81,26 +83,27 @@ pub fn metadata_type(schema: &Schema) -> Option<MessageId> {
 
 /// Returns true if two objects are equal, ignoring the order of members.
 pub fn is_same(one: &Node, other: &Node) -> bool {
-    let [one, other] = [one, other].map(|node| {
+    let sorted_json = |node: &Node| {
         let mut sorted = node.clone();
         json::sort(&mut sorted);
         let mut text = String::new();
         json::write(&mut text, &sorted);
         text
-    });
-    one == other
+    };
+    sorted_json(one) == sorted_json(other)
 }
 
 /// Sorts the members of each map into their previous order.
-fn arrange(node: &mut Node, before: Option<&Node>) {
+fn restore_order(node: &mut Node, before: Option<&Node>) {
     match (&mut node.value, before.map(|before| &before.value)) {
         (Value::Map(members), before) => {
             let before: &[Member] = match before {
                 Some(Value::Map(before)) => before,
                 _ => &[],
             };
-            let places = before.iter().enumerate();
-            let places: HashMap<&str, usize> = places
+            let places: HashMap<&str, usize> = before
+                .iter()
+                .enumerate()
                 .map(|(place, member)| (&*member.name, place))
                 .collect();
             if before.is_sorted_by(|one, other| one.name <= other.name) {
@@ -114,7 +117,7 @@ fn arrange(node: &mut Node, before: Option<&Node>) {
                 let before = places
                     .get(&*member.name)
                     .and_then(|&place| before.get(place));
-                arrange(&mut member.node, before.map(|member| &member.node));
+                restore_order(&mut member.node, before.map(|member| &member.node));
             }
         }
         (Value::List(items), before) => {
@@ -123,7 +126,7 @@ fn arrange(node: &mut Node, before: Option<&Node>) {
                 _ => &[],
             };
             for (index, item) in items.iter_mut().enumerate() {
-                arrange(item, before.get(index));
+                restore_order(item, before.get(index));
             }
         }
         _ => {}

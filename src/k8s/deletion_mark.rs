@@ -20,8 +20,9 @@ const ADDED_FINALIZERS: [&str; 3] = [
 pub fn is_marked(value: &[u8]) -> bool {
     // This also works for a kind or a field that the schema lacks.
     if let Some((_, metadata)) = object::metadata(value) {
-        let mut fields = Fields::new(metadata).flatten();
-        return fields.any(|field| field.number == DELETION_TIMESTAMP);
+        return Fields::new(metadata)
+            .flatten()
+            .any(|field| field.number == DELETION_TIMESTAMP);
     }
     object::read(value).is_some_and(|node| {
         let time = node.at(&["metadata", "deletionTimestamp"]);

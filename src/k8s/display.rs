@@ -64,15 +64,15 @@ pub fn write(node: &Node, form: Form) -> Vec<u8> {
 pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationError> {
     let prefixes = [MAGIC, ENCRYPTED, cbor::MAGIC];
     if prefixes.iter().any(|prefix| content.starts_with(prefix)) {
-        return Ok(Saved::AsWritten); // bytes that were copied
+        return Ok(Saved::AsWritten); // a copy of a stored value
     }
     let schema = Schema::get();
-    let was = stored.and_then(|stored| Some((stored, object::read(stored)?)));
-    let Some((stored, before)) = was else {
+    let previous = stored.and_then(|stored| Some((stored, object::read(stored)?)));
+    let Some((stored, before)) = previous else {
         // No object is stored here. Only content with apiVersion and kind becomes one.
         let node = text_encoding::decode(content).and_then(|text| read(&text));
         return match node {
-            Ok(node) if stored.is_none() && is_named(&node) => {
+            Ok(node) if stored.is_none() && has_kind_and_version(&node) => {
                 object::encode(schema, &node, None).map(Saved::Changed)
             }
             _ => Ok(Saved::AsWritten),
@@ -104,7 +104,7 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
 }
 
 /// Returns true if `node` has an apiVersion and a kind.
-fn is_named(node: &Node) -> bool {
+fn has_kind_and_version(node: &Node) -> bool {
     let has_text = |name| node.get(name).and_then(Node::as_text).is_some();
     has_text("apiVersion") && has_text("kind")
 }

@@ -60,8 +60,10 @@ impl Node {
 
     /// Returns the member `name` of a map.
     pub fn get(&self, name: &str) -> Option<&Node> {
-        let found = self.members()?.iter().find(|member| member.name == name);
-        found.map(|member| &member.node)
+        self.members()?
+            .iter()
+            .find(|member| member.name == name)
+            .map(|member| &member.node)
     }
 
     /// Like [`get`](Self::get), but mutable.
@@ -69,14 +71,16 @@ impl Node {
         let Value::Map(members) = &mut self.value else {
             return None;
         };
-        let found = members.iter_mut().find(|member| member.name == name);
-        found.map(|member| &mut member.node)
+        members
+            .iter_mut()
+            .find(|member| member.name == name)
+            .map(|member| &mut member.node)
     }
 
     /// Adds or replaces a member of a map.
     pub fn set(&mut self, name: &str, node: Node) {
-        if let Some(there) = self.get_mut(name) {
-            *there = node;
+        if let Some(existing) = self.get_mut(name) {
+            *existing = node;
         } else if let Value::Map(members) = &mut self.value {
             members.push(Member::new(name, node));
         }

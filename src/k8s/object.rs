@@ -57,7 +57,7 @@ pub fn open(stored: &[u8]) -> Result<Envelope<'_>, DecodeError> {
         kind: "",
         message: b"",
     };
-    let name = |bytes| {
+    let as_text = |bytes| {
         std::str::from_utf8(bytes).map_err(|_| DecodeError::Uncertain("its kind is not UTF-8"))
     };
     let mut numbers = Vec::with_capacity(4);
@@ -70,8 +70,8 @@ pub fn open(stored: &[u8]) -> Result<Envelope<'_>, DecodeError> {
                 for field in Fields::new(bytes) {
                     let field = field?;
                     match field.number {
-                        1 => envelope.api_version = name(field.bytes()?)?,
-                        2 => envelope.kind = name(field.bytes()?)?,
+                        1 => envelope.api_version = as_text(field.bytes()?)?,
+                        2 => envelope.kind = as_text(field.bytes()?)?,
                         _ => return Err(DecodeError::Uncertain("its TypeMeta has unknown fields")),
                     }
                 }
@@ -104,7 +104,7 @@ pub fn decode(schema: &Schema, stored: &[u8]) -> Result<Node, DecodeError> {
             kind: envelope.kind.to_owned(),
         });
     };
-    let node = Decoder { schema }.message(id, envelope.message, 0)?;
+    let node = Decoder { schema }.decode_message(id, envelope.message, 0)?;
     let mut members = vec![
         Member::new("kind", Node::text(envelope.kind)),
         Member::new("apiVersion", Node::text(envelope.api_version)),
@@ -125,8 +125,8 @@ pub fn read(stored: &[u8]) -> Option<Node> {
 
 /// Returns true if the schema has the apiVersion and kind of `node`.
 pub fn is_known(schema: &Schema, node: &Node) -> bool {
-    let name = |name| node.get(name).and_then(Node::as_text);
-    match (name("apiVersion"), name("kind")) {
+    let text_member = |name| node.get(name).and_then(Node::as_text);
+    match (text_member("apiVersion"), text_member("kind")) {
         (Some(api_version), Some(kind)) => schema.kind(api_version, kind).is_some(),
         _ => false,
     }
@@ -149,53 +149,55 @@ pub fn built_in_kind(node: &Node) -> &str {
     }
 }
 
-/// Encodes an object for storage, in the encoding of `was`, the previous value of the key. A new
+/// Encodes an object for storage, in the encoding of the `previous` value of the key. A new
 /// object is encoded as protobuf if the schema has its kind, and otherwise as JSON.
 ///
 /// # Errors
-/// kube-apiserver could not decode the object, or `was` has a different kind.
+/// kube-apiserver could not decode the object, or `previous` has a different kind.
 pub fn encode(
     schema: &Schema,
     node: &Node,
-    was: Option<&[u8]>,
+    previous: Option<&[u8]>,
 ) -> Result<Vec<u8>, ValidationError> {
     let object = FieldPath::Object;
     if node.members().is_none() {
-        return Err(scalar::wanted("an object", node, &object));
+        return Err(scalar::type_error("an object", node, &object));
     }
-    let name = |name| {
-        let found = node.get(name).filter(|node| !scalar::is_null(node));
-        let found = found.ok_or_else(|| object.refuse(node.line, Reason::NoKind))?;
+    let text_member = |name| {
+        let found = node
+            .get(name)
+            .filter(|node| !scalar::is_null(node))
+            .ok_or_else(|| object.refuse(node.line, Reason::NoKind))?;
         scalar::text(found, &FieldPath::Field(&object, name)).map(|text| (text, found.line))
     };
-    let (api_version, _) = name("apiVersion")?;
-    let (kind, line) = name("kind")?;
+    let (api_version, _) = text_member("apiVersion")?;
+    let (kind, line) = text_member("kind")?;
     if kind == "List" && node.get("items").is_some() {
         return Err(object.refuse(line, Reason::List));
     }
     // Another version of the same kind is the same object.
-    if let Some((was_version, was_kind)) = was.and_then(kind_of)
+    if let Some((was_version, was_kind)) = previous.and_then(kind_of)
         && was_kind != kind
     {
         let was = format!("{was_kind} of {was_version}");
         let is = format!("{kind} of {api_version}");
         return Err(object.refuse(line, Reason::OtherKind { was, is }));
     }
-    let is_custom = was.is_some_and(|was| !was.starts_with(MAGIC));
+    let is_custom = previous.is_some_and(|previous| !previous.starts_with(MAGIC));
     let Some(id) = schema.kind(api_version, kind).filter(|_| !is_custom) else {
-        if was.is_some() && !is_custom {
+        if previous.is_some() && !is_custom {
             let wanted = "a version that boltfs knows of this kind";
             let found = format!("{kind} of {api_version}");
             return Err(object.refuse(line, Reason::Wanted { wanted, found }));
         }
-        return custom_resources::encode(schema, node, was);
+        return custom_resources::encode(schema, node, previous);
     };
-    let message = Encoder { schema }.message(id, node, &object, &["apiVersion", "kind"])?;
-    let mut names = Vec::new();
-    put_bytes(&mut names, 1, api_version.as_bytes());
-    put_bytes(&mut names, 2, kind.as_bytes());
+    let message = Encoder { schema }.encode_message(id, node, &object, &["apiVersion", "kind"])?;
+    let mut type_meta = Vec::new();
+    put_bytes(&mut type_meta, 1, api_version.as_bytes());
+    put_bytes(&mut type_meta, 2, kind.as_bytes());
     let mut out = MAGIC.to_vec();
-    put_bytes(&mut out, 1, &names);
+    put_bytes(&mut out, 1, &type_meta);
     put_bytes(&mut out, 2, &message);
     put_bytes(&mut out, 3, b"");
     put_bytes(&mut out, 4, b"");
@@ -208,6 +210,6 @@ pub fn kind_of(stored: &[u8]) -> Option<(String, String)> {
         return Some((envelope.api_version.to_owned(), envelope.kind.to_owned()));
     }
     let node = custom_resources::read(stored)?;
-    let name = |name| Some(node.get(name)?.as_text()?.to_owned());
-    Some((name("apiVersion")?, name("kind")?))
+    let text_member = |name| Some(node.get(name)?.as_text()?.to_owned());
+    Some((text_member("apiVersion")?, text_member("kind")?))
 }

@@ -31,8 +31,12 @@ impl<'k> ObjectKey<'k> {
     /// Splits any key that lies in a resource directory. The name may be empty or contain slashes.
     /// The root is the first segment; [`Roots`] knows longer ones.
     pub fn split(key: &'k [u8]) -> Option<ObjectKey<'k>> {
-        let mut rest = key.strip_prefix(b"/")?.iter();
-        ObjectKey::split_at(key, rest.position(|&byte| byte == b'/')? + 2)
+        let segment_len = key
+            .strip_prefix(b"/")?
+            .iter()
+            .position(|&byte| byte == b'/')?;
+        // The root includes the slashes before and after its segment.
+        ObjectKey::split_at(key, segment_len + 2)
     }
 
     /// Like [`split`](Self::split), for a root of `root_len` bytes.
@@ -53,14 +57,15 @@ impl<'k> ObjectKey<'k> {
             Some((namespace, name)) => (Some(namespace), name),
             None => (None, object),
         };
-        let mut built_in = Resource::built_in().iter();
         Some(ObjectKey {
             root,
             directory,
             resource: key.get(..=root.len() + length)?,
             namespace,
             name,
-            known: built_in.find(|known| known.directory == directory),
+            known: Resource::built_in()
+                .iter()
+                .find(|known| known.directory == directory),
         })
     }
 
@@ -103,8 +108,11 @@ pub struct Roots(Vec<String>);
 impl Roots {
     /// Finds the clusters among `keys`.
     pub fn find<'k>(keys: impl IntoIterator<Item = &'k [u8]>) -> Roots {
-        let roots = keys.into_iter().filter_map(Roots::marked_by);
-        let mut roots: Vec<_> = roots.map(str::to_owned).collect();
+        let mut roots: Vec<_> = keys
+            .into_iter()
+            .filter_map(Roots::marked_by)
+            .map(str::to_owned)
+            .collect();
         roots.sort_unstable();
         roots.dedup();
         Roots(roots)
@@ -125,7 +133,9 @@ impl Roots {
     pub fn cluster_of(&self, key: &[u8]) -> Option<&str> {
         let mut slashes = (0..key.len()).rev().filter(|&at| key[at] == b'/');
         let find = |prefix| self.0.binary_search_by_key(&prefix, String::as_bytes).ok();
-        Some(&self.0[slashes.find_map(|at| find(&key[..=at]))?])
+        // The longest prefix wins.
+        let index = slashes.find_map(|at| find(&key[..=at]))?;
+        Some(&self.0[index])
     }
 
     /// Splits a key like [`ObjectKey::split`], below the prefix of its cluster.
@@ -159,9 +169,10 @@ impl Roots {
 /// and for that of a built-in resource, which may have a namespace of that name.
 pub fn may_be_root(prefix: &str) -> bool {
     let is_resource = |below: &str| {
-        let mut built_in = Resource::built_in().iter();
         below.contains('.')
-            || built_in.any(|known| below.strip_suffix('/') == Some(&known.directory))
+            || Resource::built_in()
+                .iter()
+                .any(|known| below.strip_suffix('/') == Some(&known.directory))
     };
     let below = ROOTS.iter().find_map(|root| prefix.strip_prefix(root));
     prefix.ends_with('/') && !below.is_some_and(is_resource)
@@ -233,22 +244,22 @@ mod tests {
 
     #[test]
     fn a_key_gives_the_plural_and_the_group() {
-        let of = |key: &'static str| ObjectKey::split(key.as_bytes()).expect(key);
+        let split = |key: &'static str| ObjectKey::split(key.as_bytes()).expect(key);
         assert_eq!(
-            of("/registry/minions/a").plural_and_group(),
+            split("/registry/minions/a").plural_and_group(),
             ("nodes", Some(""))
         );
-        let custom = of("/registry/ex.example.com/gadgets/a");
+        let custom = split("/registry/ex.example.com/gadgets/a");
         assert_eq!(
             custom.plural_and_group(),
             ("gadgets", Some("ex.example.com"))
         );
         assert_eq!(
-            of("/registry/widgets/a").plural_and_group(),
+            split("/registry/widgets/a").plural_and_group(),
             ("widgets", None)
         );
         // `clients` is a resource, not a namespace.
-        let client = of("/openshift.io/oauth/clients/console");
+        let client = split("/openshift.io/oauth/clients/console");
         assert_eq!(
             (client.directory, client.namespace),
             ("oauth/clients", None)

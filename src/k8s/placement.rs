@@ -40,10 +40,9 @@ impl<'o> Identity<'o> {
     /// Returns the built-in resource of the object, also for the second API group of a resource.
     pub fn resource(&self) -> Option<&'static Resource> {
         match group_of(self.api_version) {
-            "extensions" | "events.k8s.io" => {
-                let mut all = Resource::built_in().iter();
-                all.find(|known| known.kind == self.kind)
-            }
+            "extensions" | "events.k8s.io" => Resource::built_in()
+                .iter()
+                .find(|known| known.kind == self.kind),
             _ => Resource::of_kind(self.api_version, self.kind),
         }
     }
@@ -236,8 +235,9 @@ pub fn check(
 /// Returns the key at which an object belongs. `below`, its present key without the prefix,
 /// supplies a missing name or namespace.
 fn intended_key(below: &str, root: &str, identity: &Identity<'_>, location: &Location) -> String {
-    let inside = below.strip_prefix(&format!("{}/", location.directory));
-    let inside = inside.or_else(|| below.split_once('/').map(|(_, rest)| rest));
+    let inside = below
+        .strip_prefix(&format!("{}/", location.directory))
+        .or_else(|| below.split_once('/').map(|(_, rest)| rest));
     let mut segments = inside.unwrap_or(below).rsplit('/');
     let mut or_segment = |field: &str, placeholder: &str| match (field, segments.next()) {
         ("", segment) => segment.unwrap_or(placeholder).to_owned(),
@@ -260,8 +260,8 @@ fn check_end(key: &str, identity: &Identity<'_>) -> Result<(), Misplaced> {
         ("metadata.name", name, format!("{above}/{name}"))
     } else if !namespace.is_empty() && parent != namespace {
         // A key without a namespace ends in GROUP/RESOURCE/NAME.
-        let has_none = directory.ends_with(&format!("/{}", group_of(identity.api_version)));
-        let directory = if has_none { above } else { directory };
+        let lacks_namespace = directory.ends_with(&format!("/{}", group_of(identity.api_version)));
+        let directory = if lacks_namespace { above } else { directory };
         let key = format!("{directory}/{namespace}/{name}");
         ("metadata.namespace", namespace, key)
     } else {

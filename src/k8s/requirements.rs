@@ -35,7 +35,7 @@ pub enum Unmet {
 }
 
 /// The default of etcd's `--max-request-bytes`: 1.5 MiB.
-const MAX_REQUEST: usize = 3 << 19;
+const MAX_REQUEST: usize = 1536 * 1024;
 
 impl fmt::Display for Unmet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -131,8 +131,10 @@ pub fn has_requirements(kind: &str) -> bool {
 /// replaces: a fault that `before` already has does not count, so that such an object can still be
 /// edited.
 pub fn check(object: &Node, before: Option<&Node>) -> Option<Unmet> {
-    let known = before.map(faults).unwrap_or_default();
-    let new = faults(object).into_iter().find(|new| !known.contains(new));
+    let known = before.map(unmet_conditions).unwrap_or_default();
+    let new = unmet_conditions(object)
+        .into_iter()
+        .find(|new| !known.contains(new));
     let uid = ["metadata", "uid"];
     let before = before.filter(|before| before.text_at(&uid) == object.text_at(&uid));
     new.or_else(|| changed_immutable(object, before?).map(Unmet::Immutable))
@@ -158,36 +160,36 @@ pub fn changed_immutable(object: &Node, before: &Node) -> Option<&'static str> {
         "Service" => "spec.clusterIP",
         _ => return None,
     };
-    let (now, was) = (value(object, field)?, value(before, field)?);
+    let (now, was) = (nonempty_at(object, field)?, nonempty_at(before, field)?);
     (!is_same(now, was)).then_some(field)
 }
 
-fn faults(object: &Node) -> Vec<Unmet> {
+fn unmet_conditions(object: &Node) -> Vec<Unmet> {
     let kind = built_in_kind(object);
-    let mut found = Vec::new();
+    let mut unmet = Vec::new();
     for path in required_fields(kind).split_whitespace() {
-        require(object, path, &mut found);
+        require(object, path, &mut unmet);
     }
     if let Some(spec) = pod_spec(kind) {
         for field in ["containers", "containers[].name"] {
-            require(object, &format!("{spec}.{field}"), &mut found);
+            require(object, &format!("{spec}.{field}"), &mut unmet);
         }
-        check_workload(object, kind, spec, &mut found);
+        check_workload(object, kind, spec, &mut unmet);
     }
-    let is_missing = |path| value(object, path).is_none();
+    let is_missing = |path| nonempty_at(object, path).is_none();
     let unassigned = |field: &str| Unmet::Unassigned(field.to_owned());
     match kind {
         "CertificateSigningRequest" if is_missing("spec.username") && is_missing("spec.groups") => {
-            found.push(unassigned("spec.username"));
+            unmet.push(unassigned("spec.username"));
         }
-        "CustomResourceDefinition" => check_definition(object, &mut found),
-        "HorizontalPodAutoscaler" => check_metrics(object, &mut found),
-        "Job" => check_job(object, &mut found),
+        "CustomResourceDefinition" => check_definition(object, &mut unmet),
+        "HorizontalPodAutoscaler" => check_metrics(object, &mut unmet),
+        "Job" => check_job(object, &mut unmet),
         "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration"
             if object.text_at(&["apiVersion"]).ends_with("/v1") =>
         {
-            require(object, "webhooks[].admissionReviewVersions", &mut found);
-            require(object, "webhooks[].sideEffects", &mut found);
+            require(object, "webhooks[].admissionReviewVersions", &mut unmet);
+            require(object, "webhooks[].sideEffects", &mut unmet);
         }
         // Admission chooses the default class. A stored claim has a phase, and may have no class.
         "PersistentVolumeClaim"
@@ -195,27 +197,27 @@ fn faults(object: &Node) -> Vec<Unmet> {
                 && is_missing("spec.volumeName")
                 && object.at(&["spec", "storageClassName"]).is_none() =>
         {
-            found.push(unassigned("the default spec.storageClassName"));
+            unmet.push(unassigned("the default spec.storageClassName"));
         }
-        "Pod" if is_missing("status.phase") => found.push(Unmet::Admission),
+        "Pod" if is_missing("status.phase") => unmet.push(Unmet::Admission),
         "PriorityLevelConfiguration" if object.text_at(&["spec", "type"]) == "Limited" => {
-            require(object, "spec.limited.limitResponse.type", &mut found);
+            require(object, "spec.limited.limitResponse.type", &mut unmet);
         }
         "Route"
             if is_missing("spec.host")
                 && is_missing("spec.subdomain")
                 && is_missing("status.ingress") =>
         {
-            found.push(unassigned("spec.host"));
+            unmet.push(unassigned("spec.host"));
         }
-        "Service" => check_service(object, &mut found),
+        "Service" => check_service(object, &mut unmet),
         _ => {}
     }
-    found
+    unmet
 }
 
 /// Returns the value at a dotted path, unless it is null, zero or empty.
-fn value<'n>(object: &'n Node, path: &str) -> Option<&'n Node> {
+fn nonempty_at<'n>(object: &'n Node, path: &str) -> Option<&'n Node> {
     fn is_empty(node: &Node) -> bool {
         match &node.value {
             Value::List(items) => items.is_empty(),
@@ -224,24 +226,25 @@ fn value<'n>(object: &'n Node, path: &str) -> Option<&'n Node> {
             _ => scalar::is_null(node) || node.as_text() == Some(""),
         }
     }
-    let found = path.split('.').try_fold(object, Node::get);
-    found.filter(|node| !is_empty(node))
+    path.split('.')
+        .try_fold(object, Node::get)
+        .filter(|node| !is_empty(node))
 }
 
-fn items<'n>(object: &'n Node, path: &str) -> &'n [Node] {
-    value(object, path).map_or(&[], |list| list.items_at(&[]))
+fn items_at<'n>(object: &'n Node, path: &str) -> &'n [Node] {
+    nonempty_at(object, path).map_or(&[], |list| list.items_at(&[]))
 }
 
-fn require(object: &Node, path: &str, found: &mut Vec<Unmet>) {
+fn require(object: &Node, path: &str, unmet: &mut Vec<Unmet>) {
     let Some((list, field)) = path.split_once("[].") else {
-        if value(object, path).is_none() {
-            found.push(Unmet::Required(path.to_owned()));
+        if nonempty_at(object, path).is_none() {
+            unmet.push(Unmet::Required(path.to_owned()));
         }
         return;
     };
-    for (index, item) in items(object, list).iter().enumerate() {
-        if value(item, field).is_none() {
-            found.push(Unmet::Required(format!("{list}[{index}].{field}")));
+    for (index, item) in items_at(object, list).iter().enumerate() {
+        if nonempty_at(item, field).is_none() {
+            unmet.push(Unmet::Required(format!("{list}[{index}].{field}")));
         }
     }
 }
@@ -252,47 +255,47 @@ fn invalid(field: &str, rule: &'static str) -> Unmet {
 }
 
 /// Checks an object that creates pods. `spec` is the path of its pod spec.
-fn check_workload(object: &Node, kind: &str, spec: &str, found: &mut Vec<Unmet>) {
+fn check_workload(object: &Node, kind: &str, spec: &str, unmet: &mut Vec<Unmet>) {
     for field in ["spec.replicas", "spec.completions", "spec.parallelism"] {
-        if let Some(Value::Number(count)) = value(object, field).map(|node| &node.value)
+        if let Some(Value::Number(count)) = nonempty_at(object, field).map(|node| &node.value)
             && count.starts_with('-')
         {
-            found.push(invalid(field, "must not be negative"));
+            unmet.push(invalid(field, "must not be negative"));
         }
     }
     let restart = format!("{spec}.restartPolicy");
-    let policy = value(object, &restart).and_then(Node::as_text);
+    let policy = nonempty_at(object, &restart).and_then(Node::as_text);
     match (kind, policy) {
         ("CronJob" | "Job", Some("Never" | "OnFailure")) | ("Pod", _) => {}
-        ("CronJob" | "Job", _) => found.push(invalid(&restart, "must be Never or OnFailure")),
+        ("CronJob" | "Job", _) => unmet.push(invalid(&restart, "must be Never or OnFailure")),
         (_, None | Some("Always")) => {}
-        _ => found.push(invalid(&restart, "must be Always")),
+        _ => unmet.push(invalid(&restart, "must be Always")),
     }
     if kind == "Job" && job::has_manual_selector(object) {
-        require(object, "spec.selector", found);
+        require(object, "spec.selector", unmet);
     } else if kind == "Job" && !job::has_generated_labels(object) {
         let rule = "must be omitted, unless spec.manualSelector is true";
-        found.push(match value(object, "spec.selector") {
+        unmet.push(match nonempty_at(object, "spec.selector") {
             Some(_) => invalid("spec.selector", rule),
             None => Unmet::Unassigned("spec.selector".to_owned()),
         });
     }
-    let labels = value(object, "spec.template.metadata.labels");
-    let is_match = match (kind, value(object, "spec.selector")) {
+    let labels = nonempty_at(object, "spec.template.metadata.labels");
+    let is_match = match (kind, nonempty_at(object, "spec.selector")) {
         // The selector of a ReplicationController is a plain map, and defaults to the labels.
         ("ReplicationController", selector) => labels.is_some() && has_labels(labels, selector),
-        (_, Some(selector)) => selects(selector, labels),
+        (_, Some(selector)) => selector_matches(selector, labels),
         (_, None) => true,
     };
     // A controller that does not recognize its own pods creates new ones without end.
     if !is_match {
         let rule = "must match spec.template.metadata.labels";
-        found.push(invalid("spec.selector", rule));
+        unmet.push(invalid("spec.selector", rule));
     }
 }
 
 /// Checks the fields that the Job controller dereferences without a test.
-fn check_job(job: &Node, found: &mut Vec<Unmet>) {
+fn check_job(job: &Node, unmet: &mut Vec<Unmet>) {
     // Zero is a valid number here.
     let has = |name| {
         job.at(&["spec", name])
@@ -301,13 +304,13 @@ fn check_job(job: &Node, found: &mut Vec<Unmet>) {
     if job.text_at(&["spec", "completionMode"]) == "Indexed" {
         // The default of one completion applies only if `parallelism` is missing too.
         if !has("completions") && has("parallelism") {
-            found.push(Unmet::Required("spec.completions".to_owned()));
+            unmet.push(Unmet::Required("spec.completions".to_owned()));
         }
     } else {
         let per_index = ["backoffLimitPerIndex", "maxFailedIndexes", "successPolicy"];
         for name in per_index.into_iter().filter(|name| has(name)) {
             let rule = "needs `completionMode: Indexed`";
-            found.push(invalid(&format!("spec.{name}"), rule));
+            unmet.push(invalid(&format!("spec.{name}"), rule));
         }
     }
 }
@@ -317,44 +320,47 @@ fn label<'n>(labels: Option<&'n Node>, name: &str) -> Option<&'n str> {
 }
 
 fn has_labels(labels: Option<&Node>, wanted: Option<&Node>) -> bool {
-    let mut wanted = wanted.and_then(Node::members).unwrap_or_default().iter();
-    wanted.all(|wanted| label(labels, &wanted.name) == wanted.node.as_text())
+    wanted
+        .and_then(Node::members)
+        .unwrap_or_default()
+        .iter()
+        .all(|wanted| label(labels, &wanted.name) == wanted.node.as_text())
 }
 
 /// Returns true if a `LabelSelector` is valid and matches `labels`.
-fn selects(selector: &Node, labels: Option<&Node>) -> bool {
+fn selector_matches(selector: &Node, labels: Option<&Node>) -> bool {
     let mut expressions = selector.items_at(&["matchExpressions"]).iter();
     has_labels(labels, selector.get("matchLabels"))
         && expressions.all(|expression| {
-            let found = label(labels, expression.text_at(&["key"]));
+            let actual = label(labels, expression.text_at(&["key"]));
             let mut values = expression.items_at(&["values"]).iter();
-            let is_listed = found.is_some() && values.any(|value| value.as_text() == found);
+            let is_listed = actual.is_some() && values.any(|value| value.as_text() == actual);
             match expression.text_at(&["operator"]) {
                 "In" => is_listed,
                 "NotIn" => !is_listed,
-                "Exists" => found.is_some(),
-                "DoesNotExist" => found.is_none(),
+                "Exists" => actual.is_some(),
+                "DoesNotExist" => actual.is_none(),
                 _ => false,
             }
         })
 }
 
-fn check_service(object: &Node, found: &mut Vec<Unmet>) {
-    found.extend(service::unallocated(object).map(Unmet::Unassigned));
+fn check_service(object: &Node, unmet: &mut Vec<Unmet>) {
+    unmet.extend(service::unallocated(object).map(Unmet::Unassigned));
     let address = service::cluster_ip(object);
     if !service::needs_cluster_ip(object) {
-        require(object, "spec.externalName", found);
+        require(object, "spec.externalName", unmet);
     } else if !matches!(address, "" | "None") {
-        require(object, "spec.ports", found);
+        require(object, "spec.ports", unmet);
         if address.parse::<IpAddr>().is_err() {
-            found.push(invalid("spec.clusterIP", "must be an IP address or None"));
+            unmet.push(invalid("spec.clusterIP", "must be an IP address or None"));
         }
     }
 }
 
 /// Checks that each metric of a HorizontalPodAutoscaler has the member that its type names.
-fn check_metrics(object: &Node, found: &mut Vec<Unmet>) {
-    for (index, metric) in items(object, "spec.metrics").iter().enumerate() {
+fn check_metrics(object: &Node, unmet: &mut Vec<Unmet>) {
+    for (index, metric) in items_at(object, "spec.metrics").iter().enumerate() {
         let member = match metric.text_at(&["type"]) {
             "ContainerResource" => "containerResource",
             "External" => "external",
@@ -363,8 +369,8 @@ fn check_metrics(object: &Node, found: &mut Vec<Unmet>) {
             "Resource" => "resource",
             _ => "type",
         };
-        if value(metric, member).is_none() {
-            found.push(Unmet::Required(format!("spec.metrics[{index}].{member}")));
+        if nonempty_at(metric, member).is_none() {
+            unmet.push(Unmet::Required(format!("spec.metrics[{index}].{member}")));
         }
         // The controller dereferences this quantity without a test.
         let quantity = match (member, metric.text_at(&[member, "target", "type"])) {
@@ -373,32 +379,32 @@ fn check_metrics(object: &Node, found: &mut Vec<Unmet>) {
             _ => continue,
         };
         let path = format!("{member}.target.{quantity}");
-        if metric.at(&[member, "target"]).is_some() && value(metric, &path).is_none() {
-            found.push(Unmet::Required(format!("spec.metrics[{index}].{path}")));
+        if metric.at(&[member, "target"]).is_some() && nonempty_at(metric, &path).is_none() {
+            unmet.push(Unmet::Required(format!("spec.metrics[{index}].{path}")));
         }
     }
 }
 
-fn check_definition(object: &Node, found: &mut Vec<Unmet>) {
+fn check_definition(object: &Node, unmet: &mut Vec<Unmet>) {
     let plural = object.text_at(&["spec", "names", "plural"]);
     let name = format!("{plural}.{}", object.text_at(&["spec", "group"]));
     if object.text_at(&["metadata", "name"]) != name {
-        found.push(invalid("metadata.name", "must be PLURAL.GROUP"));
+        unmet.push(invalid("metadata.name", "must be PLURAL.GROUP"));
     }
     let is_true =
-        |node: &Node, path| value(node, path).is_some_and(|on| on.value == Value::Bool(true));
-    let versions = items(object, "spec.versions");
+        |node: &Node, path| nonempty_at(node, path).is_some_and(|on| on.value == Value::Bool(true));
+    let versions = items_at(object, "spec.versions");
     let stored = versions
         .iter()
         .filter(|version| is_true(version, "storage"));
-    if stored.count() != 1 && value(object, "spec.version").is_none() {
+    if stored.count() != 1 && nonempty_at(object, "spec.version").is_none() {
         let rule = "must have exactly one version with `storage: true`";
-        found.push(invalid("spec.versions", rule));
+        unmet.push(invalid("spec.versions", rule));
     }
     // A definition that was created as v1beta1 may have no schema, and then does not prune.
     if object.text_at(&["apiVersion"]).ends_with("/v1")
         && !is_true(object, "spec.preserveUnknownFields")
     {
-        require(object, "spec.versions[].schema.openAPIV3Schema", found);
+        require(object, "spec.versions[].schema.openAPIV3Schema", unmet);
     }
 }

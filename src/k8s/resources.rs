@@ -73,7 +73,8 @@ static ROWS: LazyLock<Vec<[&str; 4]>> = LazyLock::new(|| {
     lines.filter_map(columns).collect()
 });
 
-static ALL: LazyLock<Vec<Resource>> = LazyLock::new(|| ROWS.iter().map(built_in).collect());
+static ALL: LazyLock<Vec<Resource>> =
+    LazyLock::new(|| ROWS.iter().map(resource_from_row).collect());
 
 /// A resource that kube-apiserver stores in etcd.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,12 +91,12 @@ pub struct Resource {
     pub directory: String,
 }
 
-fn built_in(row: &[&str; 4]) -> Resource {
+fn resource_from_row(row: &[&str; 4]) -> Resource {
     let [name, kind, group, _] = *row;
     let group = if group == "-" { "" } else { group };
-    let short = SHORT_NAMES.iter().filter(|(of, _)| *of == name);
-    let mut known = DIRECTORIES.iter().filter(|(of, _)| *of == name);
-    let directory = match (known.next(), group) {
+    let short = SHORT_NAMES.iter().filter(|(plural, _)| *plural == name);
+    let special = DIRECTORIES.iter().find(|(plural, _)| *plural == name);
+    let directory = match (special, group) {
         (Some((_, directory)), _) => (*directory).to_owned(),
         // These two are stored below their group, like custom resources.
         (None, "apiextensions.k8s.io" | "apiregistration.k8s.io") => format!("{group}/{name}"),

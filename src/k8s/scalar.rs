@@ -1,7 +1,7 @@
 //! Reads a scalar as the type of its field: string, number or boolean.
 
 use super::format::json;
-use super::format::yaml_read::{Plain, whole_number};
+use super::format::yaml_read::{Plain, parse_integer};
 use super::node::{Member, Node, Value};
 use super::schema::IntType;
 use super::validation_error::{FieldPath, Reason, ValidationError};
@@ -9,11 +9,11 @@ use super::validation_error::{FieldPath, Reason, ValidationError};
 type Result<T> = std::result::Result<T, ValidationError>;
 
 /// The maximum number of characters of a value that a message shows.
-const SHOWN: usize = 60;
+const MAX_SHOWN: usize = 60;
 
 /// Describes a value for an error message.
 pub fn describe(node: &Node) -> String {
-    let shorten = |text: &str| match text.char_indices().nth(SHOWN) {
+    let shorten = |text: &str| match text.char_indices().nth(MAX_SHOWN) {
         Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),
         None => text.to_owned(),
     };
@@ -30,7 +30,11 @@ pub fn describe(node: &Node) -> String {
 }
 
 /// Returns the error for a value of the wrong type.
-pub(super) fn wanted(wanted: &'static str, node: &Node, path: &FieldPath<'_>) -> ValidationError {
+pub(super) fn type_error(
+    wanted: &'static str,
+    node: &Node,
+    path: &FieldPath<'_>,
+) -> ValidationError {
     let found = describe(node);
     path.refuse(node.line, Reason::Wanted { wanted, found })
 }
@@ -62,10 +66,10 @@ pub fn text<'n>(node: &'n Node, path: &FieldPath<'_>) -> Result<&'n str> {
         Value::Text(text) => Ok(text),
         Value::Plain(text) => match Plain::of(text) {
             Plain::Text => Ok(text),
-            Plain::Null => Err(wanted("a string", node, path)),
+            Plain::Null => Err(type_error("a string", node, path)),
             _ => Err(path.refuse(node.line, Reason::Quotes(text.clone()))),
         },
-        _ => Err(wanted("a string", node, path)),
+        _ => Err(type_error("a string", node, path)),
     }
 }
 
@@ -78,9 +82,9 @@ pub fn boolean(node: &Node, path: &FieldPath<'_>) -> Result<bool> {
         Value::Bool(value) => Ok(*value),
         Value::Plain(text) => match Plain::of(text) {
             Plain::Bool(value) => Ok(value),
-            _ => Err(wanted("true or false", node, path)),
+            _ => Err(type_error("true or false", node, path)),
         },
-        _ => Err(wanted("true or false", node, path)),
+        _ => Err(type_error("true or false", node, path)),
     }
 }
 
@@ -91,11 +95,11 @@ pub fn boolean(node: &Node, path: &FieldPath<'_>) -> Result<bool> {
 pub fn int(node: &Node, path: &FieldPath<'_>, int_type: IntType) -> Result<u64> {
     let number = match &node.value {
         Value::Number(text) => text.parse::<i128>().ok(),
-        Value::Plain(text) => whole_number(text),
+        Value::Plain(text) => parse_integer(text),
         _ => None,
     };
     let Some(number) = number else {
-        return Err(wanted("an integer without quotes", node, path));
+        return Err(type_error("an integer without quotes", node, path));
     };
     let (low, high) = match int_type {
         IntType::I32 => (i128::from(i32::MIN), i128::from(i32::MAX)),
@@ -125,7 +129,7 @@ pub fn double(node: &Node, path: &FieldPath<'_>) -> Result<f64> {
     };
     match number {
         Some(number) if f64::is_finite(number) => Ok(number),
-        _ => Err(wanted("a number", node, path)),
+        _ => Err(type_error("a number", node, path)),
     }
 }
 
@@ -142,7 +146,7 @@ pub fn resolve(node: &Node, path: &FieldPath<'_>) -> Result<Node> {
             Plain::Number if json::is_number(text) => Value::Number(text.clone()),
             // YAML 1.1 reads `12:30` as a number in base 60; kubectl reads it as a string.
             Plain::Number if text.contains(':') => Value::Text(text.clone()),
-            Plain::Number => match (whole_number(text), text.replace('_', "").parse::<f64>()) {
+            Plain::Number => match (parse_integer(text), text.replace('_', "").parse::<f64>()) {
                 (Some(number), _) => Value::Number(number.to_string()),
                 (None, Ok(number)) if number.is_finite() => Value::Number(number.to_string()),
                 _ => return Err(path.refuse(line, Reason::Quotes(text.clone()))),
@@ -150,8 +154,10 @@ pub fn resolve(node: &Node, path: &FieldPath<'_>) -> Result<Node> {
             Plain::Text => Value::Text(text.clone()),
         },
         Value::List(items) => {
-            let items = items.iter().enumerate();
-            let items = items.map(|(index, item)| resolve(item, &FieldPath::Item(path, index)));
+            let items = items
+                .iter()
+                .enumerate()
+                .map(|(index, item)| resolve(item, &FieldPath::Item(path, index)));
             Value::List(items.collect::<Result<_>>()?)
         }
         Value::Map(members) => {

@@ -13,8 +13,9 @@ static COMPRESSED: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/kubernetes-
 const MAX_TEXT_LEN: usize = 16 << 20;
 
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-    let text = miniz_oxide::inflate::decompress_to_vec_zlib_with_limit(COMPRESSED, MAX_TEXT_LEN);
-    let text = text.ok().and_then(|text| String::from_utf8(text).ok());
+    let text = miniz_oxide::inflate::decompress_to_vec_zlib_with_limit(COMPRESSED, MAX_TEXT_LEN)
+        .ok()
+        .and_then(|text| String::from_utf8(text).ok());
     // Tests verify that the schema parses. With an empty one, values are shown as stored.
     let schema = text.and_then(|text: String| Schema::parse(&text));
     schema.unwrap_or_default()

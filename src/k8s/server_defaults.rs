@@ -45,33 +45,33 @@ pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, sibling: Option<&
     let Some(parts) = KeyParts::of(key, &Identity::of(&written)) else {
         return Finished::AsWritten;
     };
-    let was = before.and_then(object::read);
-    if let Some(was) = &was
-        && lost_last_finalizer(was, &written)
+    let old = before.and_then(object::read);
+    if let Some(old) = &old
+        && has_lost_last_finalizer(old, &written)
     {
         return Finished::Removed;
     }
-    let node = completed(&written, was.as_ref(), &parts, || new_uid(key, value));
+    let node = complete_object(&written, old.as_ref(), &parts, || new_uid(key, value));
     // Use the encoding of the other objects, JSON or CBOR: every server version reads those.
-    let like = before
+    let encoding_model = before
         .or(sibling)
-        .filter(|like| is_json_and_cbor(value, like) || is_json_and_cbor(like, value));
-    if node == written && like.is_none() {
+        .filter(|other| is_json_and_cbor(value, other) || is_json_and_cbor(other, value));
+    if node == written && encoding_model.is_none() {
         return Finished::AsWritten;
     }
     let schema = Schema::get();
-    let was = before.zip(was.as_ref());
+    let old = before.zip(old.as_ref());
     let finished = if value.starts_with(MAGIC) {
         let encode = |node| object::encode(schema, node, None).ok();
         let finished = encode(&node);
-        match was {
-            Some((before, was)) if encode(was) == finished => Some(before.to_vec()),
+        match old {
+            Some((before, old)) if encode(old) == finished => Some(before.to_vec()),
             _ => finished,
         }
     } else {
-        match was {
-            Some((before, was)) if custom_resources::is_same(was, &node) => Some(before.to_vec()),
-            _ => custom_resources::encode(schema, &node, like.or(Some(value))).ok(),
+        match old {
+            Some((before, old)) if custom_resources::is_same(old, &node) => Some(before.to_vec()),
+            _ => custom_resources::encode(schema, &node, encoding_model.or(Some(value))).ok(),
         }
     };
     finished.map_or(Finished::AsWritten, Finished::Value)
@@ -93,10 +93,10 @@ fn uid(object: &Node) -> &str {
     object.text_at(&["metadata", "uid"])
 }
 
-/// Returns the object that the server would store for `written`, which replaces `was`.
-fn completed(
+/// Returns the object that the server would store for `written`, which replaces `old`.
+fn complete_object(
     written: &Node,
-    was: Option<&Node>,
+    old: Option<&Node>,
     key: &KeyParts<'_>,
     new_uid: impl Fn() -> String,
 ) -> Node {
@@ -105,53 +105,53 @@ fn completed(
     // No server has stored an object without a UID.
     let is_manifest = uid(written).is_empty();
     // An earlier object of the same name, or one from another cluster.
-    let is_copy = !is_manifest && was.is_some_and(|was| uid(was) != uid(written));
-    let was = was.filter(|was| !(is_copy && must_be_recreated(written, was)));
+    let is_copy = !is_manifest && old.is_some_and(|old| uid(old) != uid(written));
+    let old = old.filter(|old| !(is_copy && must_be_recreated(written, old)));
     // The creation time of its original would let a copy pass for a restored Service, which may
     // share an address: see `is_from_manifest`.
-    let is_new_service = kind == "Service" && is_manifest && was.is_none();
+    let is_new_service = kind == "Service" && is_manifest && old.is_none();
     if is_new_service && let Some(metadata) = node.map_at(&["metadata"]) {
         metadata.remove(&["creationTimestamp"]);
     }
-    set_metadata(&mut node, key, was, new_uid);
-    match was {
+    set_metadata(&mut node, key, old, new_uid);
+    match old {
         None => created::complete(&mut node, is_manifest),
-        Some(was) if is_manifest => replaced::inherit(&mut node, was),
+        Some(old) if is_manifest => replaced::inherit(&mut node, old),
         Some(_) => {}
     }
     // kubectl prints objects with a resourceVersion and without managedFields. Only an edit of the
     // stored object, which has no resourceVersion, removes them on purpose.
     let is_from_kubectl = !written.text_at(&["metadata", "resourceVersion"]).is_empty();
-    if let Some(was) = was.filter(|_| is_manifest || is_copy || is_from_kubectl) {
-        replaced::keep_managed_fields(&mut node, was);
+    if let Some(old) = old.filter(|_| is_manifest || is_copy || is_from_kubectl) {
+        replaced::keep_managed_fields(&mut node, old);
     }
-    match (kind, was) {
-        ("Job", _) => job::set_selector(&mut node, was),
+    match (kind, old) {
+        ("Job", _) => job::set_selector(&mut node, old),
         ("Secret", _) => merge_string_data(&mut node),
-        ("Service", Some(was)) => {
-            if is_copy && !service::cluster_ip(was).is_empty() {
+        ("Service", Some(old)) => {
+            if is_copy && !service::cluster_ip(old).is_empty() {
                 service::remove_addresses(&mut node);
             }
-            service::keep_allocations(&mut node, was);
+            service::keep_allocations(&mut node, old);
         }
         _ => {}
     }
-    if let Some(was) = was.filter(|_| is_manifest) {
-        replaced::advance_generation(&mut node, was);
+    if let Some(old) = old.filter(|_| is_manifest) {
+        replaced::advance_generation(&mut node, old);
     }
     node
 }
 
-/// Returns true if `copy` cannot become an update of `was`, and so keeps its own UID, as if `was`
+/// Returns true if `copy` cannot become an update of `old`, and so keeps its own UID, as if `old`
 /// had been deleted first.
-fn must_be_recreated(copy: &Node, was: &Node) -> bool {
+fn must_be_recreated(copy: &Node, old: &Node) -> bool {
     let is_headless = |object| service::cluster_ip(object) == "None";
     match built_in_kind(copy) {
-        "Service" => is_headless(copy) != is_headless(was),
-        "Job" if !job::has_manual_selector(copy) => job::has_manual_selector(was),
+        "Service" => is_headless(copy) != is_headless(old),
+        "Job" if !job::has_manual_selector(copy) => job::has_manual_selector(old),
         // A claim with another UID would release the volume that is bound now.
         "PersistentVolumeClaim" => false,
-        _ => requirements::changed_immutable(copy, was).is_some(),
+        _ => requirements::changed_immutable(copy, old).is_some(),
     }
 }
 
@@ -180,22 +180,25 @@ fn is_complete(value: &[u8], before: &[u8]) -> bool {
     const RESOURCE_VERSION: u32 = 6;
     const CREATION_TIMESTAMP: u32 = 8;
 
-    let (Some((kind, metadata)), Some(had)) = (object::metadata(value), object::metadata(before))
+    let (Some((kind, metadata)), Some(previous)) =
+        (object::metadata(value), object::metadata(before))
     else {
         return false;
     };
     let is_set = |number| {
-        let mut fields = Fields::new(metadata).flatten();
-        fields.any(|field| field.number == number && field.bytes().is_ok_and(|b| !b.is_empty()))
+        Fields::new(metadata)
+            .flatten()
+            .any(|field| field.number == number && field.bytes().is_ok_and(|b| !b.is_empty()))
     };
     let is_namespaced = || {
-        let mut built_in = Resource::built_in().iter();
-        let resource = built_in.find(|resource| resource.kind == kind);
+        let resource = Resource::built_in()
+            .iter()
+            .find(|resource| resource.kind == kind);
         resource.is_none_or(Resource::is_namespaced)
     };
 
     // These kinds also have fields outside of their metadata that the server changes.
-    (kind, metadata) == had
+    (kind, metadata) == previous
         && !matches!(kind, "Job" | "Namespace" | "Secret" | "Service")
         && is_set(NAME)
         && is_set(UID)
@@ -206,13 +209,13 @@ fn is_complete(value: &[u8], before: &[u8]) -> bool {
 }
 
 /// Sets the metadata that the server controls, regardless of what the client wrote.
-fn set_metadata(node: &mut Node, key: &KeyParts<'_>, was: Option<&Node>, uid: impl Fn() -> String) {
+fn set_metadata(node: &mut Node, key: &KeyParts<'_>, old: Option<&Node>, uid: impl Fn() -> String) {
     let resource = Identity::of(node).resource();
     let Some(metadata) = node.map_at(&["metadata"]) else {
         return;
     };
-    let had = |name| {
-        was?.get("metadata")?
+    let previous = |name| {
+        old?.get("metadata")?
             .get(name)
             .filter(|node| !scalar::is_null(node))
     };
@@ -229,30 +232,30 @@ fn set_metadata(node: &mut Node, key: &KeyParts<'_>, was: Option<&Node>, uid: im
             creation_timestamp().unwrap_or_default(),
         ),
     ] {
-        match had(name) {
-            Some(had) => metadata.set(name, had.clone()),
+        match previous(name) {
+            Some(previous) => metadata.set(name, previous.clone()),
             None => set_missing(metadata, name, Some(&Node::text(new))),
         }
     }
-    set_missing(metadata, "generation", had("generation"));
+    set_missing(metadata, "generation", previous("generation"));
     metadata.remove(&["resourceVersion", "selfLink"]);
 }
 
 /// Returns true if a terminating object has lost its last finalizer. An object with a grace period,
 /// such as a pod, still waits for its containers. Only an edit of the object itself, with its
 /// UID, removes finalizers.
-fn lost_last_finalizer(was: &Node, now: &Node) -> bool {
+fn has_lost_last_finalizer(old: &Node, now: &Node) -> bool {
     let metadata = |name| {
-        was.get("metadata")?
+        old.get("metadata")?
             .get(name)
             .filter(|node| !scalar::is_null(node))
     };
     let grace = metadata("deletionGracePeriodSeconds");
     let has_grace = grace.is_some_and(|grace| grace.value != Value::Number("0".to_owned()));
     metadata("deletionTimestamp").is_some()
-        && uid(now) == uid(was)
+        && uid(now) == uid(old)
         && !has_grace
-        && finalizer_count(was) > 0
+        && finalizer_count(old) > 0
         && finalizer_count(now) == 0
 }
 
@@ -268,8 +271,10 @@ fn new_uid(key: &[u8], value: &[u8]) -> String {
     let length = (key.len() as u64).to_le_bytes();
     let hash = Sha256::new()
         .chain_update(NOW.to_le_bytes())
-        .chain_update(length);
-    let hash = hash.chain_update(key).chain_update(value).finalize();
+        .chain_update(length)
+        .chain_update(key)
+        .chain_update(value)
+        .finalize();
     let hex: String = hash
         .iter()
         .take(16)

@@ -57,11 +57,12 @@ pub fn unallocated(service: &Node) -> Option<String> {
 
 /// Returns the cluster IPs of a Service. The first one is usually listed twice.
 pub fn addresses(service: &Node) -> impl Iterator<Item = &str> {
-    let listed = service.items_at(&["spec", "clusterIPs"]).iter();
-    let all = listed
+    service
+        .items_at(&["spec", "clusterIPs"])
+        .iter()
         .filter_map(Node::as_text)
-        .chain([cluster_ip(service)]);
-    all.filter(|address| !matches!(*address, "" | "None"))
+        .chain([cluster_ip(service)])
+        .filter(|address| !matches!(*address, "" | "None"))
 }
 
 /// Returns true if `cidr`, such as `10.96.0.0/12`, is valid and contains `address`.
@@ -87,14 +88,16 @@ pub fn allocations(service: &Node) -> Vec<String> {
         return Vec::new();
     };
     let addresses = addresses(service);
-    let ports = spec.items_at(&["ports"]).iter();
-    let ports = ports.filter_map(|port| port_number(port, "nodePort"));
-    let ports = ports.chain(port_number(spec, HEALTH_CHECK_PORT));
-    let mut all: Vec<_> = addresses.map(|ip| format!("cluster IP {ip}")).collect();
-    all.extend(ports.map(|port| format!("node port {port}")));
-    all.sort_unstable();
-    all.dedup();
-    all
+    let ports = spec
+        .items_at(&["ports"])
+        .iter()
+        .filter_map(|port| port_number(port, "nodePort"))
+        .chain(port_number(spec, HEALTH_CHECK_PORT));
+    let mut allocations: Vec<_> = addresses.map(|ip| format!("cluster IP {ip}")).collect();
+    allocations.extend(ports.map(|port| format!("node port {port}")));
+    allocations.sort_unstable();
+    allocations.dedup();
+    allocations
 }
 
 /// Removes the cluster IPs, so that [`keep_allocations`] supplies those of the replaced Service.
@@ -104,16 +107,16 @@ pub fn remove_addresses(service: &mut Node) {
     }
 }
 
-/// Gives `service` the allocations of `was` that it omits, and removes those that its new type does
+/// Gives `service` the allocations of `old` that it omits, and removes those that its new type does
 /// not allow, as the server does in an update.
-pub fn keep_allocations(service: &mut Node, was: &Node) {
-    let has_lost = |needs: fn(&Node) -> bool| needs(was) && !needs(service);
+pub fn keep_allocations(service: &mut Node, old: &Node) {
+    let has_lost = |needs: fn(&Node) -> bool| needs(old) && !needs(service);
     let is_balancer = |service: &Node| service_type(service) == "LoadBalancer";
     let mut dropped = Vec::new();
     let mut kept = Vec::new();
     if has_lost(needs_cluster_ip) {
         dropped.extend(ADDRESS_FIELDS);
-    } else if ["", cluster_ip(was)].contains(&cluster_ip(service)) {
+    } else if ["", cluster_ip(old)].contains(&cluster_ip(service)) {
         kept.extend(ADDRESS_FIELDS);
     }
     if has_lost(needs_health_check_port) {
@@ -131,12 +134,12 @@ pub fn keep_allocations(service: &mut Node, was: &Node) {
         dropped.push("externalTrafficPolicy");
     }
     let keeps_ports = may_have_node_ports(service);
-    let (Some(spec), Some(had)) = (service.get_mut("spec"), was.get("spec")) else {
+    let (Some(spec), Some(old_spec)) = (service.get_mut("spec"), old.get("spec")) else {
         return;
     };
     spec.remove(&dropped);
     for name in kept {
-        if let (None, Some(value)) = (spec.get(name), had.get(name)) {
+        if let (None, Some(value)) = (spec.get(name), old_spec.get(name)) {
             spec.set(name, value.clone());
         }
     }
@@ -144,7 +147,7 @@ pub fn keep_allocations(service: &mut Node, was: &Node) {
         if drops_ports {
             ports.iter_mut().for_each(|port| port.remove(&["nodePort"]));
         } else if keeps_ports {
-            keep_node_ports(ports, had.items_at(&["ports"]));
+            keep_node_ports(ports, old_spec.items_at(&["ports"]));
         }
     }
 }
@@ -152,10 +155,11 @@ pub fn keep_allocations(service: &mut Node, was: &Node) {
 /// Gives each port without a node port that of the former port with the same name, unless another
 /// port asks for that number.
 fn keep_node_ports(ports: &mut [Node], former: &[Node]) {
-    let taken = ports
+    let taken: Vec<String> = ports
         .iter()
-        .filter_map(|port| port_number(port, "nodePort"));
-    let taken: Vec<String> = taken.map(str::to_owned).collect();
+        .filter_map(|port| port_number(port, "nodePort"))
+        .map(str::to_owned)
+        .collect();
     for port in ports {
         let is_same = |old: &&Node| old.text_at(&["name"]) == port.text_at(&["name"]);
         let old = former.iter().find(is_same);

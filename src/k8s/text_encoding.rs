@@ -11,25 +11,25 @@ use super::validation_error::{FieldPath, Reason, ValidationError};
 /// # Errors
 /// The content is neither UTF-8 nor UTF-16.
 pub fn decode(content: &[u8]) -> Result<Cow<'_, str>, ValidationError> {
-    let units = |read: fn([u8; 2]) -> u16, bytes: &[u8]| -> Option<Cow<'static, str>> {
+    let decode_utf16 = |read: fn([u8; 2]) -> u16, bytes: &[u8]| -> Option<Cow<'static, str>> {
         let (pairs, rest) = bytes.as_chunks();
-        let text = char::decode_utf16(pairs.iter().map(|&pair| read(pair)));
-        let text: Result<String, _> = text.collect();
+        let text: Result<String, _> =
+            char::decode_utf16(pairs.iter().map(|&pair| read(pair))).collect();
         text.ok().filter(|_| rest.is_empty()).map(Cow::Owned)
     };
     let text = match content {
         [0xef, 0xbb, 0xbf, rest @ ..] => std::str::from_utf8(rest).ok().map(Cow::Borrowed),
-        [0xff, 0xfe, rest @ ..] => units(u16::from_le_bytes, rest),
-        [0xfe, 0xff, rest @ ..] => units(u16::from_be_bytes, rest),
-        [first, 0, ..] if first.is_ascii_graphic() => units(u16::from_le_bytes, content),
-        [0, first, ..] if first.is_ascii_graphic() => units(u16::from_be_bytes, content),
+        [0xff, 0xfe, rest @ ..] => decode_utf16(u16::from_le_bytes, rest),
+        [0xfe, 0xff, rest @ ..] => decode_utf16(u16::from_be_bytes, rest),
+        [first, 0, ..] if first.is_ascii_graphic() => decode_utf16(u16::from_le_bytes, content),
+        [0, first, ..] if first.is_ascii_graphic() => decode_utf16(u16::from_be_bytes, content),
         _ => std::str::from_utf8(content).ok().map(Cow::Borrowed),
     };
-    text.ok_or_else(|| FieldPath::Object.refuse(bad_line(content), Reason::NotText))
+    text.ok_or_else(|| FieldPath::Object.refuse(first_invalid_line(content), Reason::NotText))
 }
 
 /// Returns the line of the first byte that is not valid UTF-8.
-fn bad_line(content: &[u8]) -> usize {
+fn first_invalid_line(content: &[u8]) -> usize {
     let end = match std::str::from_utf8(content) {
         Ok(_) => return 0,
         Err(e) => e.valid_up_to(),

@@ -55,15 +55,15 @@ pub fn read_time(text: &str, precision: Precision) -> Option<(i64, i64)> {
     let (date, clock) = text.split_once('T')?;
     let (clock, offset) = split_zone(clock)?;
     let (clock, fraction) = clock.split_once('.').unwrap_or((clock, "0"));
-    let [year, month, day] = numbers(date, '-', [4, 2, 2])?;
-    let [hour, minute, second] = numbers(clock, ':', [2, 2, 2])?;
+    let [year, month, day] = parse_numbers(date, '-', [4, 2, 2])?;
+    let [hour, minute, second] = parse_numbers(clock, ':', [2, 2, 2])?;
     let [nanos] = match fraction {
         "" => return None,
-        digits => numbers(&format!("{digits:0<9}"), '.', [9])?,
+        digits => parse_numbers(&format!("{digits:0<9}"), '.', [9])?,
     };
-    let small = |number: i64| i8::try_from(number).ok();
-    let date = Date::new(i16::try_from(year).ok()?, small(month)?, small(day)?).ok()?;
-    let clock = Time::new(small(hour)?, small(minute)?, small(second)?, 0).ok()?;
+    let to_i8 = |number: i64| i8::try_from(number).ok();
+    let date = Date::new(i16::try_from(year).ok()?, to_i8(month)?, to_i8(day)?).ok()?;
+    let clock = Time::new(to_i8(hour)?, to_i8(minute)?, to_i8(second)?, 0).ok()?;
     let seconds = date.to_datetime(clock).duration_since(EPOCH).as_secs() - offset;
     // Reject a time that could not be shown again.
     let is_exact = precision == Precision::Seconds || nanos % 1000 == 0;
@@ -82,18 +82,22 @@ fn split_zone(clock: &str) -> Option<(&str, i64)> {
         "-" => -1,
         _ => return None,
     };
-    let [hours, minutes] = numbers(zone.get(1..)?, ':', [2, 2])?;
+    let [hours, minutes] = parse_numbers(zone.get(1..)?, ':', [2, 2])?;
     if hours >= 24 || minutes >= 60 {
         return None;
     }
     Some((clock, sign * (hours * 3600 + minutes * 60)))
 }
 
-/// Parses fixed-width decimal numbers that are separated by `between`.
-fn numbers<const N: usize>(text: &str, between: char, digits: [usize; N]) -> Option<[i64; N]> {
-    let mut found = [0; N];
-    let mut parts = text.split(between);
-    for (number, digits) in found.iter_mut().zip(digits) {
+/// Parses fixed-width decimal numbers that are separated by `separator`.
+fn parse_numbers<const N: usize>(
+    text: &str,
+    separator: char,
+    digits: [usize; N],
+) -> Option<[i64; N]> {
+    let mut numbers = [0; N];
+    let mut parts = text.split(separator);
+    for (number, digits) in numbers.iter_mut().zip(digits) {
         let part = parts.next()?;
         let is_number = part.len() == digits && part.bytes().all(|byte| byte.is_ascii_digit());
         if !is_number {
@@ -101,22 +105,22 @@ fn numbers<const N: usize>(text: &str, between: char, digits: [usize; N]) -> Opt
         }
         *number = part.parse().ok()?;
     }
-    parts.next().is_none().then_some(found)
+    parts.next().is_none().then_some(numbers)
 }
 
 /// Formats nanoseconds as Go's `Duration.String` does: `1h0m0s`, `1.5s`, `100ms`.
 pub fn write_duration(nanos: i64) -> String {
     let sign = if nanos < 0 { "-" } else { "" };
-    let size = nanos.unsigned_abs();
+    let magnitude = nanos.unsigned_abs();
     const SECOND: u64 = super::well_known_types::SECOND.unsigned_abs();
-    let text = match size {
+    let text = match magnitude {
         0 => return "0s".to_owned(),
-        1..1_000 => format!("{size}ns"),
-        1_000..1_000_000 => format!("{}µs", fraction(size, 1_000)),
-        1_000_000..SECOND => format!("{}ms", fraction(size, 1_000_000)),
+        1..1_000 => format!("{magnitude}ns"),
+        1_000..1_000_000 => format!("{}µs", format_decimal(magnitude, 1_000)),
+        1_000_000..SECOND => format!("{}ms", format_decimal(magnitude, 1_000_000)),
         _ => {
-            let minutes = size / (60 * SECOND);
-            let seconds = fraction(size % (60 * SECOND), SECOND);
+            let minutes = magnitude / (60 * SECOND);
+            let seconds = format_decimal(magnitude % (60 * SECOND), SECOND);
             match (minutes / 60, minutes % 60) {
                 (0, 0) => format!("{seconds}s"),
                 (0, minutes) => format!("{minutes}m{seconds}s"),
@@ -128,7 +132,7 @@ pub fn write_duration(nanos: i64) -> String {
 }
 
 /// Formats `size / unit` without trailing zeros. `unit` is a power of ten.
-fn fraction(size: u64, unit: u64) -> String {
+fn format_decimal(size: u64, unit: u64) -> String {
     let (whole, rest) = (size / unit, size % unit);
     if rest == 0 {
         return whole.to_string();

@@ -101,8 +101,9 @@ const SECONDS: std::ops::Range<u64> = 1_000_000_000..4_000_000_000;
 /// Returns how many units make a second if `number` is a recent Unix time in seconds, milliseconds,
 /// microseconds or nanoseconds.
 pub fn timestamp_unit(number: u64) -> Option<u64> {
-    let mut units = [1, 1_000, 1_000_000, 1_000_000_000].into_iter();
-    units.find(|unit| SECONDS.contains(&(number / unit)))
+    [1, 1_000, 1_000_000, 1_000_000_000]
+        .into_iter()
+        .find(|unit| SECONDS.contains(&(number / unit)))
 }
 
 fn is_timestamp(number: u64) -> bool {
@@ -124,7 +125,7 @@ pub fn typed_number(value: &[u8]) -> Option<&str> {
 
 /// Returns the layout of `old` if it is a binary number and `new` cannot be one in the same layout:
 /// `new` is typed in decimal, or has another length.
-pub fn replaced(old: &[u8], new: &[u8]) -> Option<Layout> {
+pub fn broken_layout(old: &[u8], new: &[u8]) -> Option<Layout> {
     let layout = Layout::guess(old)?;
     // Short variable-length encodings, such as protobuf, have these lengths by chance.
     let number = layout.order.read(old);
@@ -139,7 +140,7 @@ mod tests {
     use super::*;
 
     fn advice(old: &[u8], new: &[u8]) -> Option<String> {
-        replaced(old, new).map(|layout| layout.command("N").replace("boltfs value ", ""))
+        broken_layout(old, new).map(|layout| layout.command("N").replace("boltfs value ", ""))
     }
 
     #[test]

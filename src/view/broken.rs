@@ -9,7 +9,7 @@ use serde_json::error::Category;
 const TYPOGRAPHIC_QUOTES: [char; 8] = ['“', '”', '„', '‟', '‘', '’', '«', '»'];
 
 /// Returns the line and the cause of the first syntax error; `None` for valid JSON.
-pub fn why(text: &[u8]) -> Option<String> {
+pub fn describe_syntax_error(text: &[u8]) -> Option<String> {
     if let Err(e) = str::from_utf8(text) {
         let before = text.get(..e.valid_up_to()).unwrap_or(text);
         let line = 1 + before.iter().filter(|&&byte| byte == b'\n').count();
@@ -39,14 +39,17 @@ pub fn why(text: &[u8]) -> Option<String> {
 
 /// Returns the byte offset of the error.
 fn error_offset(text: &[u8], e: &serde_json::Error) -> usize {
-    let lines = text.split_inclusive(|&byte| byte == b'\n');
-    let before = lines.take(e.line().saturating_sub(1)).map(<[u8]>::len);
-    before.sum::<usize>() + e.column().saturating_sub(1)
+    let line_start: usize = text
+        .split_inclusive(|&byte| byte == b'\n')
+        .take(e.line().saturating_sub(1))
+        .map(<[u8]>::len)
+        .sum();
+    line_start + e.column().saturating_sub(1)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::why;
+    use super::describe_syntax_error;
 
     // Proves V6.
     #[test]
@@ -67,11 +70,15 @@ mod tests {
             ),
             ("[1]\nx", "line 2: trailing characters"),
         ] {
-            assert_eq!(why(text.as_bytes()).as_deref(), Some(wanted), "{text}");
+            assert_eq!(
+                describe_syntax_error(text.as_bytes()).as_deref(),
+                Some(wanted),
+                "{text}"
+            );
         }
         let latin = b"[1,\n\"Gr\xfc\xdfe\"]";
         let wanted = "line 2 has a letter that is not UTF-8";
-        assert_eq!(why(latin).as_deref(), Some(wanted));
-        assert_eq!(why(b"{\"a\": [1, null]}"), None);
+        assert_eq!(describe_syntax_error(latin).as_deref(), Some(wanted));
+        assert_eq!(describe_syntax_error(b"{\"a\": [1, null]}"), None);
     }
 }

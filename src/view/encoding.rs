@@ -2,20 +2,20 @@
 //! line endings.
 
 /// The byte order mark in UTF-8.
-const MARK: &[u8] = b"\xef\xbb\xbf";
+const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 /// Converts text that starts with a byte order mark to UTF-8 without one. Returns `None` if
 /// `content` has no such mark, or is binary.
 pub fn to_plain_utf8(content: &[u8]) -> Option<Vec<u8>> {
     let text = match content {
-        [0xff, 0xfe, units @ ..] => utf16(units, u16::from_le_bytes)?,
-        [0xfe, 0xff, units @ ..] => utf16(units, u16::from_be_bytes)?,
-        _ => content.strip_prefix(MARK)?.to_vec(),
+        [0xff, 0xfe, units @ ..] => decode_utf16(units, u16::from_le_bytes)?,
+        [0xfe, 0xff, units @ ..] => decode_utf16(units, u16::from_be_bytes)?,
+        _ => content.strip_prefix(UTF8_BOM)?.to_vec(),
     };
     is_text(&text).then_some(text)
 }
 
-fn utf16(units: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {
+fn decode_utf16(units: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {
     let (units, rest) = units.as_chunks::<2>();
     if !rest.is_empty() {
         return None;
@@ -39,8 +39,11 @@ pub fn with_line_feeds(content: &[u8], previous: &[u8]) -> Option<Vec<u8>> {
     let pairs = content.windows(2).filter(|pair| pair == b"\r\n").count();
     let is_all_crlf = pairs == count(b'\n') && pairs == count(b'\r');
     is_all_crlf.then(|| {
-        let bytes = content.iter().copied();
-        bytes.filter(|&byte| byte != b'\r').collect()
+        content
+            .iter()
+            .copied()
+            .filter(|&byte| byte != b'\r')
+            .collect()
     })
 }
 
@@ -83,7 +86,7 @@ mod tests {
                 .chunks(2)
                 .flat_map(|unit| [unit[1], unit[0]])
                 .collect();
-            for content in [little, big, [MARK, text.as_bytes()].concat()] {
+            for content in [little, big, [UTF8_BOM, text.as_bytes()].concat()] {
                 assert_eq!(
                     to_plain_utf8(&content).as_deref(),
                     Some(text.as_bytes()),

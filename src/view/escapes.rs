@@ -3,18 +3,19 @@
 //! Go writes `<`, `>` and `&` as `\u003c` and so on; `jq` writes them as they are. A program that
 //! reads the JSON sees no difference, but the bytes differ.
 
-/// A byte outside of strings, or a quote; or a UTF-16 unit of a string. JSON's escapes stand for
-/// UTF-16 units.
+/// A unit of JSON text in which escapes are resolved.
 #[derive(PartialEq, Eq)]
 enum Unit {
+    /// A quote, or a byte outside of strings.
     Outside(u8),
+    /// A UTF-16 code unit of a string, which is what an escape of JSON stands for.
     Inside(u16),
 }
 
 /// Returns true if the JSON texts `a` and `b` differ, but only in the escapes in their strings.
 ///
 /// The result has no meaning for texts that are not JSON.
-pub fn alone_differ(a: &[u8], b: &[u8]) -> bool {
+pub fn are_only_difference(a: &[u8], b: &[u8]) -> bool {
     if a == b || !(a.contains(&b'\\') || b.contains(&b'\\')) {
         return false;
     }
@@ -62,9 +63,9 @@ mod tests {
     use super::*;
 
     fn check(a: &str, b: &str) -> bool {
-        let one = alone_differ(a.as_bytes(), b.as_bytes());
-        assert_eq!(one, alone_differ(b.as_bytes(), a.as_bytes()));
-        one
+        let result = are_only_difference(a.as_bytes(), b.as_bytes());
+        assert_eq!(result, are_only_difference(b.as_bytes(), a.as_bytes()));
+        result
     }
 
     #[test]

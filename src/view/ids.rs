@@ -10,9 +10,9 @@ use super::binary_number::ByteOrder;
 use super::text::is_text;
 use super::warning::{IntendedKey, Warning};
 
-/// An ID further above the sequence than this is not reached soon. It is more likely a timestamp, a
-/// hash, or chosen to stay out of the application's way.
-const REACH: u64 = 1 << 24;
+/// The sequence will not soon reach an ID that is further above it than this. Such an ID is more
+/// likely a timestamp or a hash, or was chosen to avoid the application's IDs.
+const MAX_DISTANCE: u64 = 1 << 24;
 
 /// An application's encoding of an ID as a key.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -45,20 +45,22 @@ impl Encoding {
     /// Returns the ID in `key` if the sequence has yet to reach it.
     fn ahead_of(self, sequence: u64, key: &[u8]) -> Option<u64> {
         let id = self.read(key)?;
-        (id > sequence && id - sequence <= REACH).then_some(id)
+        (id > sequence && id - sequence <= MAX_DISTANCE).then_some(id)
     }
 }
 
 /// Returns the ID in `key`, in any common encoding, if a sequence at `sequence` will assign it.
 pub fn ahead_of(sequence: u64, key: &[u8]) -> Option<u64> {
-    let mut encodings = ENCODINGS.into_iter();
-    encodings.find_map(|encoding| encoding.ahead_of(sequence, key))
+    ENCODINGS
+        .into_iter()
+        .find_map(|encoding| encoding.ahead_of(sequence, key))
 }
 
 /// Returns true if `key` is `id` in any common encoding.
 pub fn is_key_of(id: u64, key: &[u8]) -> bool {
-    let mut encodings = ENCODINGS.into_iter();
-    encodings.any(|encoding| encoding.read(key) == Some(id))
+    ENCODINGS
+        .into_iter()
+        .any(|encoding| encoding.read(key) == Some(id))
 }
 
 /// Finds the highest ID among all keys of a bucket, if they seem to come from a sequence.
@@ -92,7 +94,7 @@ impl IdSurvey {
     /// Adds one key.
     pub fn add(&mut self, key: &[u8]) {
         self.keys += 1;
-        let limit = self.sequence.saturating_add(REACH);
+        let limit = self.sequence.saturating_add(MAX_DISTANCE);
         for (encoding, tally) in ENCODINGS.iter().zip(&mut self.tallies) {
             if let Some(id) = encoding.read(key).filter(|id| *id <= limit) {
                 tally.ids += 1;
@@ -149,23 +151,23 @@ pub fn check_new_key(
     sequence: u64,
     locate: impl FnOnce(u64) -> IntendedKey,
 ) -> Option<Warning> {
-    unlike_ids(key, sample, locate).or_else(|| above_sequence(key, sample, sequence))
+    check_key_form(key, sample, locate).or_else(|| check_sequence(key, sample, sequence))
 }
 
-fn unlike_ids(
+fn check_key_form(
     key: &[u8],
     sample: &[Vec<u8>],
     locate: impl FnOnce(u64) -> IntendedKey,
 ) -> Option<Warning> {
     /// Fewer keys can have the same length by chance.
-    const CONVINCING: usize = 3;
+    const MIN_SAMPLE: usize = 3;
     let width = sample.first()?.len();
     let is_id = |key: &Vec<u8>| key.len() == width && !is_text(key);
     if !matches!(width, 4 | 8) || !sample.iter().all(is_id) {
         return None;
     }
     let number = Encoding::Decimal.read(key);
-    let is_unlike = number.is_some() || (key.len() != width && sample.len() >= CONVINCING);
+    let is_unlike = number.is_some() || (key.len() != width && sample.len() >= MIN_SAMPLE);
     let is_usual = |key: &Vec<u8>| {
         width == 8 && ByteOrder::BigEndian.read(key) <= ByteOrder::LittleEndian.read(key)
     };
@@ -175,16 +177,21 @@ fn unlike_ids(
     })
 }
 
-fn above_sequence(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Warning> {
+fn check_sequence(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Warning> {
     if sequence == 0 {
         return None; // the application has never used it
     }
     let is_in_use = |encoding: &Encoding| {
-        let mut ids = sample.iter().filter_map(|key| encoding.read(key));
-        ids.any(|id| id <= sequence) || (sample.is_empty() && *encoding == USUAL)
+        let has_assigned_id = sample
+            .iter()
+            .filter_map(|key| encoding.read(key))
+            .any(|id| id <= sequence);
+        has_assigned_id || (sample.is_empty() && *encoding == USUAL)
     };
-    let mut encodings = ENCODINGS.into_iter().filter(is_in_use);
-    let id = encodings.find_map(|encoding| encoding.ahead_of(sequence, key))?;
+    let id = ENCODINGS
+        .into_iter()
+        .filter(is_in_use)
+        .find_map(|encoding| encoding.ahead_of(sequence, key))?;
     Some(Warning::AboveSequence { id, sequence })
 }
 

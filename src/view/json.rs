@@ -19,7 +19,7 @@
 mod walk;
 
 pub use walk::MAX_DEPTH;
-use walk::{Sink, Slot, Walked, skip_white, walk};
+use walk::{Sink, Slot, Walked, skip_space, walk};
 
 /// A value longer than this, in bytes, is shown as stored: it is too long to read by eye, and every
 /// `stat` would have to parse it.
@@ -80,11 +80,11 @@ pub fn render(value: &[u8], out: &mut Vec<u8>) -> Option<Shown> {
         out,
         copied: 0,
         limit: MAX_SHOWN as usize + start,
-        white: indented,
+        space: indented_space,
     };
     let shown = walk_stored(value, &mut rewrite).and_then(|style| {
         // A final newline, if there is one, is the last byte of the value and copied with it.
-        rewrite.finish(value.len(), if style.newline { b"" } else { b"\n" })?;
+        rewrite.copy_up_to(value.len(), if style.newline { b"" } else { b"\n" })?;
         Some(Shown {
             style,
             len: (rewrite.out.len() - start) as u64,
@@ -111,30 +111,30 @@ pub fn collapse(text: &[u8], style: Style) -> Option<Vec<u8>> {
 
 /// Returns true if `text` is a JSON object or array, with any white space.
 pub fn is_json(text: &[u8]) -> bool {
-    walk::<true, _>(text, &mut Nothing)
-        .is_some_and(|walked| skip_white(text, walked.end) == text.len())
+    walk::<true, _>(text, &mut NullSink)
+        .is_some_and(|walked| skip_space(text, walked.end) == text.len())
 }
 
 /// A sink that does nothing, for validation.
-struct Nothing;
+struct NullSink;
 
-impl Sink for Nothing {
+impl Sink for NullSink {
     fn slot(&mut self, _end: usize, _next: usize, _slot: Slot) -> Option<()> {
         Some(())
     }
 }
 
 /// A line feed, and the indentation of the deepest level.
-static BREAK: [u8; 1 + 2 * MAX_DEPTH] = {
+static LINE_BREAK: [u8; 1 + 2 * MAX_DEPTH] = {
     let mut bytes = [b' '; 1 + 2 * MAX_DEPTH];
     bytes[0] = b'\n';
     bytes
 };
 
 /// Returns the white space of a slot in indented text.
-fn indented(slot: Slot) -> &'static [u8] {
+fn indented_space(slot: Slot) -> &'static [u8] {
     match slot {
-        Slot::Edge(depth) | Slot::Comma(depth) => &BREAK[..1 + 2 * depth.min(MAX_DEPTH)],
+        Slot::Edge(depth) | Slot::Comma(depth) => &LINE_BREAK[..1 + 2 * depth.min(MAX_DEPTH)],
         Slot::Colon => b" ",
         Slot::Tight => b"",
     }
@@ -149,7 +149,7 @@ struct Measure {
 impl Sink for Measure {
     #[inline(always)]
     fn slot(&mut self, end: usize, next: usize, slot: Slot) -> Option<()> {
-        // Up to MAX_VALUE bytes and slots of up to BREAK.len() each: far from any overflow.
+        // Up to MAX_VALUE bytes and slots of up to LINE_BREAK.len() each cannot overflow.
         self.len += match slot {
             Slot::Edge(depth) | Slot::Comma(depth) => 1 + 2 * depth,
             Slot::Colon => 1,
@@ -169,15 +169,15 @@ struct Rewrite<'t, 'o, W> {
     /// `out` must not grow longer than this.
     limit: usize,
     /// Returns the new white space of a slot.
-    white: W,
+    space: W,
 }
 
 impl<W: Fn(Slot) -> &'static [u8]> Rewrite<'_, '_, W> {
     /// Copies the text up to `end`, and adds `white`.
     #[inline(always)]
-    fn finish(&mut self, end: usize, white: &[u8]) -> Option<()> {
+    fn copy_up_to(&mut self, end: usize, space: &[u8]) -> Option<()> {
         self.out.extend_from_slice(self.text.get(self.copied..end)?);
-        self.out.extend_from_slice(white);
+        self.out.extend_from_slice(space);
         (self.out.len() <= self.limit).then_some(())
     }
 }
@@ -185,9 +185,9 @@ impl<W: Fn(Slot) -> &'static [u8]> Rewrite<'_, '_, W> {
 impl<W: Fn(Slot) -> &'static [u8]> Sink for Rewrite<'_, '_, W> {
     #[inline(always)]
     fn slot(&mut self, end: usize, next: usize, slot: Slot) -> Option<()> {
-        let white = (self.white)(slot);
-        if !white.is_empty() || end != next {
-            self.finish(end, white)?;
+        let space = (self.space)(slot);
+        if !space.is_empty() || end != next {
+            self.copy_up_to(end, space)?;
             self.copied = next;
         }
         Some(())
@@ -197,7 +197,7 @@ impl<W: Fn(Slot) -> &'static [u8]> Sink for Rewrite<'_, '_, W> {
 fn rewrite_loose(
     text: &[u8],
     newline: bool,
-    white: impl Fn(Slot) -> &'static [u8],
+    space: impl Fn(Slot) -> &'static [u8],
 ) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     let mut rewrite = Rewrite {
@@ -205,13 +205,13 @@ fn rewrite_loose(
         out: &mut out,
         copied: 0,
         limit: usize::MAX,
-        white,
+        space,
     };
     let end = walk::<true, _>(text, &mut rewrite)?.end;
-    if skip_white(text, end) != text.len() {
+    if skip_space(text, end) != text.len() {
         return None;
     }
-    rewrite.finish(end, if newline { b"\n" } else { b"" })?;
+    rewrite.copy_up_to(end, if newline { b"\n" } else { b"" })?;
     Some(out)
 }
 

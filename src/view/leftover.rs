@@ -11,7 +11,7 @@ use super::name::Style;
 use super::warning::Warning;
 
 /// Suffixes of backup and temporary files.
-const BACKUPS: [&[u8]; 7] = [b"~", b".bak", b".old", b".orig", b".rej", b".save", b".tmp"];
+const BACKUP_SUFFIXES: [&[u8]; 7] = [b"~", b".bak", b".old", b".orig", b".rej", b".save", b".tmp"];
 
 /// Files and directories that version control systems, IDEs, file managers and shells create in a
 /// working directory.
@@ -59,10 +59,10 @@ fn is_editor_file(key: &[u8], names: Style) -> bool {
     if names.is_hex(key) {
         return false;
     }
-    let backup = |end: &&[u8]| key.len() > end.len() && key.ends_with(end);
+    let has_suffix = |suffix: &&[u8]| key.len() > suffix.len() && key.ends_with(suffix);
     // vim's test of whether a directory is writable
     key == b"4913"
-        || BACKUPS.iter().any(backup)
+        || BACKUP_SUFFIXES.iter().any(has_suffix)
         || is_swap_file(key)
         // emacs: lock file and auto-save file
         || (key.starts_with(b".#") && key.len() > 2)
@@ -70,9 +70,9 @@ fn is_editor_file(key: &[u8], names: Style) -> bool {
         // NFS: unlinked while it was open
         || (key.starts_with(b".nfs") && key.len() > 4)
         // sed -i, mktemp, gedit
-        || has_random_end(key, b"sed", 6)
-        || has_random_end(key, b"tmp.", 10)
-        || has_random_end(key, b".goutputstream-", 6)
+        || has_random_suffix(key, b"sed", 6)
+        || has_random_suffix(key, b"tmp.", 10)
+        || has_random_suffix(key, b".goutputstream-", 6)
         || is_partial_transfer(key)
 }
 
@@ -84,7 +84,7 @@ fn is_swap_file(key: &[u8]) -> bool {
     name.len() > 1 && name.starts_with(b".")
 }
 
-fn has_random_end(key: &[u8], start: &[u8], len: usize) -> bool {
+fn has_random_suffix(key: &[u8], start: &[u8], len: usize) -> bool {
     let end = key.strip_prefix(start);
     end.is_some_and(|end| end.len() == len && end.iter().all(u8::is_ascii_alphanumeric))
 }

@@ -4,13 +4,13 @@
 //! because JSON is indented in a file and compact in the database.
 
 /// The bytes that count at each end of a value.
-const END: usize = 512;
+const END_LEN: usize = 512;
 /// The size of a [`Sketch`] in 64-bit words: 16 bits for each byte that counts.
 const SKETCH_WORDS: usize = 256;
 
 fn ends(value: &[u8]) -> [&[u8]; 2] {
-    let (head, rest) = value.split_at(value.len().min(END));
-    let (_, tail) = rest.split_at(rest.len().saturating_sub(END));
+    let (head, rest) = value.split_at(value.len().min(END_LEN));
+    let (_, tail) = rest.split_at(rest.len().saturating_sub(END_LEN));
     [head, tail]
 }
 
@@ -19,12 +19,12 @@ fn ends(value: &[u8]) -> [&[u8]; 2] {
 pub fn words(value: &[u8]) -> impl Iterator<Item = &[u8]> {
     const SHORTEST: usize = 3;
     const LONGEST: usize = 14;
-    const WORDS_OF_END: usize = 32;
+    const WORDS_PER_END: usize = 32;
     ends(value).into_iter().flat_map(|end| {
         end.split(|byte| !byte.is_ascii_alphanumeric())
             .filter(|word| word.len() >= SHORTEST)
             .map(|word| word.get(..LONGEST).unwrap_or(word))
-            .take(WORDS_OF_END)
+            .take(WORDS_PER_END)
     })
 }
 

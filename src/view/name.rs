@@ -1,7 +1,7 @@
 //! Encodes keys as file names, and decodes them.
 //!
 //! A bbolt key is any string of 1 to 32,768 bytes; a file name is 1 to 255 bytes without `/` and
-//! NUL, and neither `.` nor `..`. The two are tied so that **each key has one name, and each name
+//! NUL, and neither `.` nor `..`. The mapping ensures that **each key has one name, and each name
 //! stands for one key or for none**:
 //!
 //! 1. A key that is *text* (valid UTF-8 without control characters) is shown as it is, but for `/`
@@ -52,7 +52,7 @@ const MAX_CUT: usize = MAX_NAME - HASH_LEN;
 /// has at most 4 bytes.
 const MIN_TEXT_CUT: usize = MAX_CUT - 3;
 
-/// The shown part of a long binary key has just this length: `0x` and whole pairs.
+/// The shown part of a long binary key has exactly this length: `0x` and whole pairs.
 const HEX_CUT: usize = MAX_CUT - (MAX_CUT - 2) % 2;
 
 /// Starts the name of a key that is not text.
@@ -188,23 +188,22 @@ impl Style {
         /// The first name has no slash before it.
         const LIMIT: usize = MAX_PATH + 1;
         // Counts the names at the end of the path that fit into `limit` bytes.
-        let fitting = |limit: usize| {
+        let count_fitting = |limit: usize| {
             let mut total = 0;
-            let names = keys.clone().enumerate().rev();
-            let fit = names.take_while(|&(depth, key)| {
+            let fit = keys.clone().enumerate().rev().take_while(|&(depth, key)| {
                 total += 1 + self.encode(key, Parent::at_depth(depth)).len();
                 total <= limit
             });
             fit.count()
         };
         let count = keys.len();
-        // Names are encoded for this test only if their number leaves it open.
+        // Encode the names only if their number alone does not decide.
         let is_long =
-            count > LIMIT / LONGEST && (count > LIMIT / SHORTEST || fitting(LIMIT) < count);
+            count > LIMIT / LONGEST && (count > LIMIT / SHORTEST || count_fitting(LIMIT) < count);
         let mut first = 0;
         let mut path = Vec::new();
         if is_long {
-            first = count - fitting(SHOWN);
+            first = count - count_fitting(SHOWN);
             path.extend_from_slice("…/".as_bytes());
         }
         for (depth, key) in keys.clone().enumerate().skip(first) {
@@ -254,12 +253,12 @@ impl Style {
     }
 }
 
-/// [`Style::encode`] by the default style.
+/// [`Style::encode`] with the default style.
 pub fn encode(key: &[u8], parent: Parent) -> Vec<u8> {
     Style::default().encode(key, parent)
 }
 
-/// [`Style::decode`] by the default style.
+/// [`Style::decode`] with the default style.
 ///
 /// # Errors
 /// [`NameError`] when no key has this name.
@@ -267,7 +266,7 @@ pub fn decode(name: &[u8], parent: Parent) -> Result<Decoded, NameError> {
     Style::default().decode(name, parent)
 }
 
-/// [`Style::path`] by the default style.
+/// [`Style::path`] with the default style.
 pub fn path<'a>(
     keys: impl DoubleEndedIterator<Item = &'a [u8]> + ExactSizeIterator + Clone,
 ) -> String {
@@ -311,12 +310,13 @@ fn is_derived(name: &[u8], parent: Parent, style: Style) -> bool {
     {
         return false;
     }
-    let mut splits = (1..name.len()).filter_map(|at| name.split_at_checked(at));
-    splits.any(|(stem, suffix)| {
-        matches!(suffix, [b'~', ..] | [b'.', _, ..])
-            && is_its_own_name(suffix, Parent::Other)
-            && matches!(decode_escaped(stem, parent, style), Ok(Decoded::Key(_)))
-    })
+    (1..name.len())
+        .filter_map(|at| name.split_at_checked(at))
+        .any(|(stem, suffix)| {
+            matches!(suffix, [b'~', ..] | [b'.', _, ..])
+                && is_its_own_name(suffix, Parent::Other)
+                && matches!(decode_escaped(stem, parent, style), Ok(Decoded::Key(_)))
+        })
 }
 
 /// Appends the name that rules 1 to 3 give to `key`.
@@ -340,8 +340,9 @@ fn decode_escaped(name: &[u8], parent: Parent, style: Style) -> Result<Decoded, 
     };
     // Encoding the key again is the whole test. It refuses text in hex, needless escapes, control
     // characters and all other names that no key has.
-    let key = key.filter(|key| !key.is_empty() && !is_its_own_name(key, parent));
-    let key = key.ok_or(NameError::NotCanonical)?;
+    let key = key
+        .filter(|key| !key.is_empty() && !is_its_own_name(key, parent))
+        .ok_or(NameError::NotCanonical)?;
     let mut encoded = Vec::with_capacity(name.len());
     encode_escaped(&mut encoded, &key, parent, style);
     if encoded != name {
@@ -417,7 +418,7 @@ fn split_hash(name: &[u8]) -> Option<(&[u8], u64)> {
 /// Decodes the shown part of a shortened name. Returns `None` if no long key is shown this way.
 fn decode_prefix(shown: &[u8], parent: Parent, style: Style) -> Option<Vec<u8>> {
     if let Some(digits) = shown.strip_prefix(HEX_PREFIX) {
-        // Any bytes are right: the part that makes the key binary may come after the cut.
+        // Any bytes are valid: the part that makes the key binary may come after the cut.
         return if shown.len() == HEX_CUT {
             hex::decode(digits)
         } else {

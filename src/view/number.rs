@@ -18,46 +18,47 @@ const MAX_DIGITS: usize = 40;
 /// For text that is not JSON the result may be wrong. It is used only for a warning.
 pub fn rounded<'a>(old: &'a [u8], new: &[u8]) -> Option<&'a str> {
     // The numbers that a double cannot hold, in text order and then indexed by that double.
-    let inexact: Vec<(&str, f64)> = numbers(old).filter_map(inexact).collect();
+    let inexact: Vec<(&str, f64)> = number_tokens(old).filter_map(parse_inexact).collect();
     if inexact.is_empty() {
         return None;
     }
     let by_double: HashMap<u64, &str> = inexact.iter().map(|&(n, d)| (d.to_bits(), n)).collect();
     let (mut kept, mut rounded_to) = (HashSet::new(), HashSet::new());
-    for token in numbers(new) {
+    for token in number_tokens(new) {
         let Ok(double) = token.parse::<f64>() else {
             continue;
         };
         let Some(old) = by_double.get(&double.to_bits()) else {
             continue;
         };
-        let short = digits(token) <= DOUBLE_DIGITS && digits(token) < digits(old);
-        let by_rounding = short || *token == format!("{double:.0}");
+        let is_shortened = significant_digits(token) <= DOUBLE_DIGITS
+            && significant_digits(token) < significant_digits(old);
+        let is_rounded = is_shortened || *token == format!("{double:.0}");
         kept.insert(token);
-        if by_rounding {
+        if is_rounded {
             rounded_to.insert(double.to_bits());
         }
     }
-    let lost = |&&(number, double): &&(&str, f64)| {
+    let is_lost = |&&(number, double): &&(&str, f64)| {
         rounded_to.contains(&double.to_bits()) && !kept.contains(number)
     };
-    inexact.iter().find(lost).map(|&(number, _)| number)
+    inexact.iter().find(is_lost).map(|&(number, _)| number)
 }
 
 /// Returns true if `text` has a number that could be the result of rounding a long integer.
 pub fn could_be_rounded(text: &[u8]) -> bool {
     /// A double holds every integer below this one.
     const EXACT: f64 = (1u64 << 53) as f64;
-    numbers(text).any(|token| {
+    number_tokens(text).any(|token| {
         token.parse::<f64>().is_ok_and(|double| {
             double.abs() >= EXACT
-                && (digits(token) <= DOUBLE_DIGITS || *token == format!("{double:.0}"))
+                && (significant_digits(token) <= DOUBLE_DIGITS || *token == format!("{double:.0}"))
         })
     })
 }
 
 /// Returns an integer with its nearest double, if the two differ.
-fn inexact(token: &str) -> Option<(&str, f64)> {
+fn parse_inexact(token: &str) -> Option<(&str, f64)> {
     let digits = token.strip_prefix('-').unwrap_or(token);
     let whole = digits.bytes().all(|b| b.is_ascii_digit());
     if !whole || !(MIN_DIGITS..=MAX_DIGITS).contains(&digits.len()) {
@@ -68,7 +69,7 @@ fn inexact(token: &str) -> Option<(&str, f64)> {
 }
 
 /// Counts the significant digits of a number.
-fn digits(token: &str) -> usize {
+fn significant_digits(token: &str) -> usize {
     let mantissa = token.split(['e', 'E']).next().unwrap_or(token);
     let digits: Vec<u8> = mantissa.bytes().filter(u8::is_ascii_digit).collect();
     let first = digits
@@ -83,18 +84,18 @@ fn digits(token: &str) -> usize {
 }
 
 /// Returns the number tokens of a JSON text.
-fn numbers(text: &[u8]) -> impl Iterator<Item = &str> {
+fn number_tokens(text: &[u8]) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
         loop {
             match rest.first()? {
-                b'"' => rest = after_string(rest),
+                b'"' => rest = skip_string(rest),
                 b'-' | b'0'..=b'9' => {
-                    let of_number =
+                    let is_number_byte =
                         |b: &u8| matches!(b, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
                     let len = rest
                         .iter()
-                        .position(|b| !of_number(b))
+                        .position(|b| !is_number_byte(b))
                         .unwrap_or(rest.len());
                     let (number, after) = rest.split_at(len);
                     rest = after;
@@ -107,7 +108,7 @@ fn numbers(text: &[u8]) -> impl Iterator<Item = &str> {
 }
 
 /// Returns the rest of `text` after the string literal that it starts with.
-fn after_string(text: &[u8]) -> &[u8] {
+fn skip_string(text: &[u8]) -> &[u8] {
     let mut escaped = false;
     let end = text.iter().skip(1).position(|&b| {
         let is_end = b == b'"' && !escaped;

@@ -66,8 +66,8 @@ mod tests {
     fn columns_are_aligned_by_characters() {
         let rows = [row(&["NAME", "AGE"]), row(&["ü", "1d"]), row(&["short"])];
         assert_eq!(left_aligned(&rows), "NAME    AGE\nü       1d\nshort\n");
-        let rows = [("keys", ""), ("7", "users")];
-        let rows = rows.map(|(number, name)| ([number.to_owned()], name.to_owned()));
+        let rows = [("keys", ""), ("7", "users")]
+            .map(|(number, name)| ([number.to_owned()], name.to_owned()));
         assert_eq!(right_aligned(&rows), "keys\n   7  users\n");
     }
 

@@ -7,15 +7,15 @@
 //!
 //! | previous value | content | stored | [`Note`] |
 //! | --- | --- | --- | --- |
-//! | any | equal to it | as before | `Unchanged` |
+//! | any | equal to it | old value | `Unchanged` |
 //! | text | text as UTF-16, or with a byte order mark | as for plain text | `EncodingKept` |
 //! | text with line feeds alone | text with `\r\n` alone | as for line feeds | `LineEndsKept` |
-//! | none: a new key | what is shown of a compact JSON value | that value | `JsonCompacted` |
+//! | none: a new key | compact JSON as a mount shows it | that value | `JsonCompacted` |
 //! | none: a new key | other | the content | `AsWritten` |
-//! | JSON that is shown indented | the same JSON but for white space | as before | `Unchanged` |
+//! | JSON that is shown indented | the same JSON but for white space | old value | `Unchanged` |
 //! | JSON that is shown indented | other JSON | in the style of the old value | `JsonStyleKept` |
 //! | JSON that is shown indented | not a JSON object or array | the content | `NoLongerJson` |
-//! | any without a final newline | that value and a newline | as before | `Unchanged` |
+//! | any without a final newline | that value and a newline | old value | `Unchanged` |
 //! | any | a newline alone | the content | `AsWritten` |
 //! | text without a final newline | other text with one | without that newline | `NewlineLeftOff` |
 //! | other | other | the content | `AsWritten` |
@@ -100,7 +100,7 @@ pub enum Note {
 /// See the module for the rules.
 pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>) -> Stored<'a> {
     let Some(previous) = previous else {
-        return match compacted(content) {
+        return match compact_original(content) {
             Some(value) => Stored::new(Cow::Owned(value), Note::JsonCompacted),
             None => Stored::new(Cow::Borrowed(content), Note::AsWritten),
         };
@@ -109,7 +109,7 @@ pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>) -> Stored<'a> {
     if content == previous {
         return unchanged;
     }
-    match in_form_of(previous, content) {
+    match convert_to_form_of(previous, content) {
         None => stored_plain(content, previous),
         Some((text, form)) => {
             let Stored { bytes, note, .. } = stored_plain(&text, previous);
@@ -124,7 +124,7 @@ pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>) -> Stored<'a> {
 }
 
 /// Converts `content` to the encoding and line endings of `previous`, if they differ.
-fn in_form_of(previous: &[u8], content: &[u8]) -> Option<(Vec<u8>, Note)> {
+fn convert_to_form_of(previous: &[u8], content: &[u8]) -> Option<(Vec<u8>, Note)> {
     let text = encoding::to_plain_utf8(content)
         .filter(|_| is_text(previous) && encoding::to_plain_utf8(previous).is_none());
     match (text, json::inspect(previous)) {
@@ -209,7 +209,7 @@ pub fn shown(value: &[u8]) -> Cow<'_, [u8]> {
 }
 
 /// Returns the compact JSON value whose shown text is exactly `content`, if there is one.
-fn compacted(content: &[u8]) -> Option<Vec<u8>> {
+fn compact_original(content: &[u8]) -> Option<Vec<u8>> {
     // Avoid parsing large files that cannot match.
     if !matches!(content, [b'{' | b'[', .., b'\n']) {
         return None;

@@ -61,7 +61,7 @@ pub enum Warning {
     OnlyEscapes,
     /// A tool has rounded this number of the old value.
     Rounded(String),
-    /// A bucket has a lower sequence than this one, which it or its original had.
+    /// The sequence of a bucket is lower than this one, which the bucket or its original had.
     SequenceLost(u64),
     /// A new bucket has IDs up to this one, and its sequence was never set.
     SequenceMissing(u64),
@@ -207,7 +207,7 @@ impl Warning {
                 return format!("other keys are {width}-byte numbers").into();
             }
             Warning::NoLongerNumber { layout, .. } => {
-                return format!("no longer a binary number of {}", bytes(layout.width)).into();
+                return format!("no longer a binary number of {}", byte_count(layout.width)).into();
             }
             Warning::Refused(why) => return format!("cannot be read: {why}").into(),
             Warning::Misread(why) | Warning::Doubtful(why) => return why.clone().into(),
@@ -229,7 +229,7 @@ impl Warning {
                 format,
                 place,
                 lengths,
-            } => return no_longer(format, place, *lengths).into(),
+            } => return broken_format_advice(format, place, *lengths).into(),
             Warning::EmptiedMessage => "was a protobuf message, and is empty now",
             Warning::EncodingKept => {
                 "was saved as UTF-16 or with a byte order mark; it is stored as plain UTF-8, as \
@@ -267,17 +267,17 @@ impl Warning {
                 "only escapes in its JSON strings differ, as jq rewrites \\u003c; restore the old \
                  value if you changed nothing else"
             }
-            Warning::Rounded(number) => return rounded(number).into(),
-            Warning::SequenceLost(was) => return sequence_lost(*was).into(),
-            Warning::SequenceMissing(id) => return sequence_missing(*id).into(),
+            Warning::Rounded(number) => return rounded_advice(number).into(),
+            Warning::SequenceLost(was) => return sequence_lost_advice(*was).into(),
+            Warning::SequenceMissing(id) => return sequence_missing_advice(*id).into(),
             Warning::AboveSequence { id, sequence } => {
-                return above_sequence(*id, *sequence).into();
+                return above_sequence_advice(*id, *sequence).into();
             }
             Warning::UnlikeIds { width, intended } => {
-                return unlike_ids(*width, intended.as_ref()).into();
+                return unlike_ids_advice(*width, intended.as_ref()).into();
             }
             Warning::NoLongerNumber { layout, typed } => {
-                return no_longer_number(*layout, typed.as_deref()).into();
+                return number_advice(*layout, typed.as_deref()).into();
             }
             Warning::Refused(why) | Warning::Misread(why) | Warning::Doubtful(why) => {
                 return why.clone().into();
@@ -286,11 +286,11 @@ impl Warning {
     }
 }
 
-fn bytes(width: usize) -> String {
+fn byte_count(width: usize) -> String {
     super::plural::count(width as u64, "byte")
 }
 
-fn no_longer(format: &str, place: &str, lengths: Option<Lengths>) -> String {
+fn broken_format_advice(format: &str, place: &str, lengths: Option<Lengths>) -> String {
     let editor = match format {
         "gob" => "its application",
         _ => "--values json",
@@ -304,31 +304,31 @@ fn no_longer(format: &str, place: &str, lengths: Option<Lengths>) -> String {
     format!("is no longer valid {format}: the error is at {place}{why}")
 }
 
-fn rounded(number: &str) -> String {
+fn rounded_advice(number: &str) -> String {
     format!("number {number} was rounded, as jq before 1.7 and JavaScript do; restore it")
 }
 
-fn sequence_lost(was: u64) -> String {
+fn sequence_lost_advice(was: u64) -> String {
     format!(
         "has lost its sequence, {was}: the application may assign IDs twice and overwrite records"
     )
 }
 
-fn sequence_missing(id: u64) -> String {
+fn sequence_missing_advice(id: u64) -> String {
     format!(
         "has IDs up to {id} but the sequence 0, as after a copy without extended attributes: the \
          application may assign these IDs again and overwrite the records"
     )
 }
 
-fn above_sequence(id: u64, sequence: u64) -> String {
+fn above_sequence_advice(id: u64, sequence: u64) -> String {
     format!(
         "ID {id} is above the bucket's sequence, {sequence}: the application may assign this ID \
          again and overwrite the record"
     )
 }
 
-fn unlike_ids(width: usize, intended: Option<&IntendedKey>) -> String {
+fn unlike_ids_advice(width: usize, intended: Option<&IntendedKey>) -> String {
     let next = match intended {
         Some(IntendedKey { id, path, exists }) => {
             let path = path.maybe_quote();
@@ -349,10 +349,10 @@ fn unlike_ids(width: usize, intended: Option<&IntendedKey>) -> String {
     )
 }
 
-fn no_longer_number(layout: Layout, typed: Option<&str>) -> String {
+fn number_advice(layout: Layout, typed: Option<&str>) -> String {
     format!(
         "was a binary number of {} and is not any more; write the output of: {}",
-        bytes(layout.width),
+        byte_count(layout.width),
         layout.command(typed.unwrap_or("NUMBER"))
     )
 }
@@ -360,7 +360,7 @@ fn no_longer_number(layout: Layout, typed: Option<&str>) -> String {
 /// Returns the warnings about a key whose value changes from `old` (`None` for a new key) to `new`.
 /// `note` is how `new` was derived from the saved content.
 pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
-    if let Some(layout) = old.and_then(|old| binary_number::replaced(old, new)) {
+    if let Some(layout) = old.and_then(|old| binary_number::broken_layout(old, new)) {
         let typed = binary_number::typed_number(new).map(str::to_owned);
         return vec![Warning::NoLongerNumber { layout, typed }];
     }
@@ -370,7 +370,7 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
     }
     let mut warnings = Vec::new();
     match note {
-        Note::NoLongerJson => warnings.push(no_json(new)),
+        Note::NoLongerJson => warnings.push(invalid_json_warning(new)),
         Note::NewlineLeftOff => warnings.push(Warning::NewlineLeftOff),
         Note::JsonCompacted if matches!(new, b"{}" | b"[]") => {
             warnings.push(Warning::EmptyJsonTrimmed)
@@ -392,7 +392,7 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
     // With these notes, the conversion has parsed the content already.
     let is_parsed = matches!(note, Note::NoLongerJson | Note::JsonStyleKept);
     if !is_parsed && looks_like_json(old) && json::is_json(old) && !json::is_json(new) {
-        warnings.push(no_json(new));
+        warnings.push(invalid_json_warning(new));
     }
     if only_line_ends_differ(old, new) {
         warnings.push(if was_text {
@@ -425,11 +425,11 @@ pub fn could_be_damaged_text(new: &[u8]) -> bool {
 }
 
 /// Returns the warning about `new`, which replaces JSON and is not JSON.
-fn no_json(new: &[u8]) -> Warning {
+fn invalid_json_warning(new: &[u8]) -> Warning {
     if !looks_like_json(new) {
         return Warning::NoLongerJson;
     }
-    broken::why(new).map_or(Warning::NoLongerJson, Warning::BrokenJson)
+    broken::describe_syntax_error(new).map_or(Warning::NoLongerJson, Warning::BrokenJson)
 }
 
 /// Returns true if `new` ends in a newline that `echo` or an editor may have added.
@@ -460,7 +460,7 @@ fn only_escapes_differ(old: &[u8], new: &[u8]) -> bool {
     // The cheap tests come first.
     looks_like_json(old)
         && looks_like_json(new)
-        && escapes::alone_differ(old, new)
+        && escapes::are_only_difference(old, new)
         && json::is_json(old)
         && json::is_json(new)
 }

@@ -4,9 +4,10 @@ use super::*;
 use crate::codec::varint;
 use crate::view::testing::Rng;
 
-/// The value of a struct field.
+/// The names and values of the fields of a struct.
 type Fields = Vec<(String, Item)>;
 
+/// The value of a field.
 enum Item {
     Text(String),
     Number(u8),
@@ -14,7 +15,7 @@ enum Item {
 }
 
 /// Returns random fields, and the path of the one that holds `text`.
-fn random(rng: &mut Rng, depth: usize, text: &str) -> (Fields, String) {
+fn random_fields(rng: &mut Rng, depth: usize, text: &str) -> (Fields, String) {
     let count = 1 + rng.below(5);
     let chosen = rng.below(count);
     let mut path = String::new();
@@ -22,7 +23,7 @@ fn random(rng: &mut Rng, depth: usize, text: &str) -> (Fields, String) {
         let name = format!("F{depth}x{n}");
         let item = match rng.below(3) {
             0 if n == chosen && depth < 3 => {
-                let (fields, below) = random(rng, depth + 1, text);
+                let (fields, below) = random_fields(rng, depth + 1, text);
                 path = format!("{name}.{below}");
                 Item::Fields(fields)
             }
@@ -32,7 +33,7 @@ fn random(rng: &mut Rng, depth: usize, text: &str) -> (Fields, String) {
             }
             0 => Item::Number(1 + rng.below(60) as u8),
             1 if depth < 3 => {
-                let (fields, _) = random(rng, depth + 1, "another text");
+                let (fields, _) = random_fields(rng, depth + 1, "another text");
                 Item::Fields(fields)
             }
             _ => Item::Text(format!("text {n}")),
@@ -42,7 +43,7 @@ fn random(rng: &mut Rng, depth: usize, text: &str) -> (Fields, String) {
     (fields.collect(), path)
 }
 
-fn msgpack_of(fields: &Fields) -> Vec<u8> {
+fn encode_msgpack(fields: &Fields) -> Vec<u8> {
     let mut out = vec![0x80 | fields.len() as u8];
     let text = |out: &mut Vec<u8>, text: &str| {
         out.extend([0xd9, text.len() as u8]);
@@ -53,13 +54,13 @@ fn msgpack_of(fields: &Fields) -> Vec<u8> {
         match item {
             Item::Text(value) => text(&mut out, value),
             Item::Number(number) => out.push(*number),
-            Item::Fields(fields) => out.extend(msgpack_of(fields)),
+            Item::Fields(fields) => out.extend(encode_msgpack(fields)),
         }
     }
     out
 }
 
-fn protobuf_of(fields: &Fields) -> Vec<u8> {
+fn encode_protobuf(fields: &Fields) -> Vec<u8> {
     let mut out = Vec::new();
     for (number, (_, item)) in (1..).zip(fields) {
         let bytes = match item {
@@ -68,7 +69,7 @@ fn protobuf_of(fields: &Fields) -> Vec<u8> {
                 out.extend([number << 3, *value]);
                 continue;
             }
-            Item::Fields(fields) => protobuf_of(fields),
+            Item::Fields(fields) => encode_protobuf(fields),
         };
         out.push(number << 3 | 2);
         varint::put(&mut out, bytes.len() as u64);
@@ -78,7 +79,7 @@ fn protobuf_of(fields: &Fields) -> Vec<u8> {
 }
 
 /// Encodes an unsigned integer in gob.
-fn gob_number(out: &mut Vec<u8>, number: usize) {
+fn put_gob_number(out: &mut Vec<u8>, number: usize) {
     match u8::try_from(number) {
         Ok(short @ ..0x80) => out.push(short),
         _ => {
@@ -88,60 +89,60 @@ fn gob_number(out: &mut Vec<u8>, number: usize) {
     }
 }
 
-fn gob_text(out: &mut Vec<u8>, text: &str) {
-    gob_number(out, text.len());
+fn put_gob_text(out: &mut Vec<u8>, text: &str) {
+    put_gob_number(out, text.len());
     out.extend(text.as_bytes());
 }
 
 /// Returns the type ID and the encoded value of `fields`, and adds the definition to `types`.
-fn gob_fields(types: &mut Vec<Vec<u8>>, fields: &Fields) -> (usize, Vec<u8>) {
+fn encode_gob_struct(types: &mut Vec<Vec<u8>>, fields: &Fields) -> (usize, Vec<u8>) {
     let (mut value, mut members) = (Vec::new(), Vec::new());
     for (name, item) in fields {
         value.push(1);
         let id = match item {
             Item::Text(text) => {
-                gob_text(&mut value, text);
+                put_gob_text(&mut value, text);
                 6
             }
             Item::Number(number) => {
-                gob_number(&mut value, usize::from(*number) * 2);
+                put_gob_number(&mut value, usize::from(*number) * 2);
                 2
             }
             Item::Fields(fields) => {
-                let (id, inside) = gob_fields(types, fields);
+                let (id, inside) = encode_gob_struct(types, fields);
                 value.extend(inside);
                 id
             }
         };
         members.push(1);
-        gob_text(&mut members, name);
+        put_gob_text(&mut members, name);
         members.push(1);
-        gob_number(&mut members, id * 2);
+        put_gob_number(&mut members, id * 2);
         members.push(0);
     }
     value.push(0);
     let id = 65 + types.len();
     let mut definition = Vec::new();
-    gob_number(&mut definition, (id - 1) * 2 + 1);
+    put_gob_number(&mut definition, (id - 1) * 2 + 1);
     // StructT: a name, and the members.
     definition.extend([3, 1, 1, 1, b'T', 0, 1]);
-    gob_number(&mut definition, fields.len());
+    put_gob_number(&mut definition, fields.len());
     definition.extend(members);
     definition.extend([0, 0]);
     types.push(definition);
     (id, value)
 }
 
-fn gob_of(fields: &Fields) -> Vec<u8> {
+fn encode_gob(fields: &Fields) -> Vec<u8> {
     let mut messages = Vec::new();
-    let (id, value) = gob_fields(&mut messages, fields);
+    let (id, value) = encode_gob_struct(&mut messages, fields);
     let mut last = Vec::new();
-    gob_number(&mut last, id * 2);
+    put_gob_number(&mut last, id * 2);
     last.extend(value);
     messages.push(last);
     let mut out = Vec::new();
     for message in messages {
-        gob_number(&mut out, message.len());
+        put_gob_number(&mut out, message.len());
         out.extend(message);
     }
     out
@@ -160,24 +161,24 @@ fn only_an_edit_that_leaves_the_lengths_breaks_a_value() {
     ];
     type Format = (&'static str, fn(&Fields) -> Vec<u8>);
     let formats: [Format; 3] = [
-        ("MessagePack", msgpack_of),
-        ("protobuf", protobuf_of),
-        ("gob", gob_of),
+        ("MessagePack", encode_msgpack),
+        ("protobuf", encode_protobuf),
+        ("gob", encode_gob),
     ];
     for seed in 0..300 {
-        let of = |text| random(&mut Rng::new(seed), 0, text);
-        let (before, path) = of(OLD);
+        let fields_with = |text| random_fields(&mut Rng::new(seed), 0, text);
+        let (before, path) = fields_with(OLD);
         for new in REPLACEMENTS {
-            let (after, _) = of(new);
+            let (after, _) = fields_with(new);
             for (format, write) in formats {
                 let value = write(&before);
                 let at = value
                     .windows(OLD.len())
-                    .position(|part| part == OLD.as_bytes());
-                let at = at.expect("the value contains the old text");
+                    .position(|part| part == OLD.as_bytes())
+                    .expect("the value contains the old text");
                 let by_sed = [&value[..at], new.as_bytes(), &value[at + OLD.len()..]].concat();
-                let found = broken(&value, &by_sed);
-                let found = found.unwrap_or_else(|| panic!("{format} {seed} {new:?} {value:?}"));
+                let found = broken(&value, &by_sed)
+                    .unwrap_or_else(|| panic!("{format} {seed} {new:?} {value:?}"));
                 assert_eq!(found.format, format);
                 assert_eq!(
                     found.lengths,

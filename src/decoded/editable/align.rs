@@ -6,7 +6,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use super::part::{Entry, Part, bytes_of, is_long_integer};
+use super::part::{Entry, Part, is_long_integer, parse_binary};
 use super::time::is_time;
 use crate::k8s::node::{Member, Node, Value};
 
@@ -33,7 +33,7 @@ impl Kind {
             Value::Bool(_) => Kind::Bool,
             Value::Number(_) => Kind::Number,
             Value::Text(text) if is_long_integer(text) => Kind::Number,
-            Value::Text(text) if bytes_of(text).is_some() => Kind::Hex,
+            Value::Text(text) if parse_binary(text).is_some() => Kind::Hex,
             Value::Text(text) if is_time(text) => Kind::Time,
             Value::Text(_) | Value::Plain(_) => Kind::Text,
             Value::List(_) => Kind::List,
@@ -70,9 +70,11 @@ pub fn shape(node: &Node) -> u64 {
     }
 }
 
-fn hash_members(members: &[Member], of: fn(&Node) -> u64) -> u64 {
-    let each = members.iter().map(|one| hash((&one.name, of(&one.node))));
-    hash((Kind::Map, BTreeSet::from_iter(each)))
+fn hash_members(members: &[Member], hash_node: fn(&Node) -> u64) -> u64 {
+    let hashes = members
+        .iter()
+        .map(|member| hash((&member.name, hash_node(&member.node))));
+    hash((Kind::Map, BTreeSet::from_iter(hashes)))
 }
 
 /// Returns the names of the members of a map, or of the first item of a list.
@@ -85,8 +87,10 @@ pub fn names(node: &Node) -> impl Iterator<Item = &str> {
 /// Returns true if `new` may be an edit of `old`: it has the same kind, and at least half of the
 /// names of the one with fewer names are in both.
 pub fn is_related(old: &Node, new: &Node) -> bool {
-    let [a, b] = [old, new].map(|node| names(node).take(WINDOW).collect::<HashSet<_>>());
-    Kind::of(old) == Kind::of(new) && 2 * a.intersection(&b).count() >= a.len().min(b.len())
+    let old_names: HashSet<_> = names(old).take(WINDOW).collect();
+    let new_names: HashSet<_> = names(new).take(WINDOW).collect();
+    let common = old_names.intersection(&new_names).count();
+    Kind::of(old) == Kind::of(new) && 2 * common >= old_names.len().min(new_names.len())
 }
 
 /// Scores how much `new` resembles `old`; 0 if their kinds differ.
@@ -94,7 +98,8 @@ fn similarity(old: &Node, new: &Node) -> usize {
     if Kind::of(old) != Kind::of(new) {
         return 0;
     }
-    let [old, new] = [old, new].map(|node| node.members().unwrap_or_default());
+    let old = old.members().unwrap_or_default();
+    let new = new.members().unwrap_or_default();
     let score = |new: &Member| {
         let old = old.iter().take(WINDOW).find(|old| old.name == new.name)?;
         let is_equal = match (&old.node.value, &new.node.value) {
@@ -108,25 +113,26 @@ fn similarity(old: &Node, new: &Node) -> usize {
 }
 
 /// Returns the first of the `candidates` in `old` that resemble `new` most.
-fn most_similar(
+fn find_most_similar(
     old: &[Node],
     candidates: impl Iterator<Item = usize>,
     new: &Node,
 ) -> Option<usize> {
-    let scored = candidates.filter_map(|index| Some((similarity(old.get(index)?, new), index)));
-    let best = scored.min_by_key(|&(score, _)| std::cmp::Reverse(score));
-    best.map(|(_, index)| index)
+    candidates
+        .filter_map(|index| Some((similarity(old.get(index)?, new), index)))
+        .min_by_key(|&(score, _)| std::cmp::Reverse(score))
+        .map(|(_, index)| index)
 }
 
 /// Returns the indexes of a list of `len` items that are near `index`.
-fn near(index: usize, len: usize) -> impl Iterator<Item = usize> {
+fn indexes_near(index: usize, len: usize) -> impl Iterator<Item = usize> {
     let start = index.min(len).saturating_sub(WINDOW / 2);
     (start..len).take(WINDOW)
 }
 
 /// Returns the pattern of each `new` item: an equal stored item, or else the most similar one,
 /// preferably one that was removed. There is none only if `old` is empty.
-pub fn items<'p, 'a>(old: &'p [Part<'a>], new: &[Node]) -> Vec<Option<&'p Part<'a>>> {
+pub fn match_items<'p, 'a>(old: &'p [Part<'a>], new: &[Node]) -> Vec<Option<&'p Part<'a>>> {
     let nodes: Vec<Node> = old.iter().map(Part::node).collect();
     let mut by_digest: HashMap<u64, VecDeque<usize>> = HashMap::new();
     for (index, node) in nodes.iter().enumerate() {
@@ -146,7 +152,11 @@ pub fn items<'p, 'a>(old: &'p [Part<'a>], new: &[Node]) -> Vec<Option<&'p Part<'
     for (position, (node, equal)) in new.iter().zip(equal).enumerate() {
         let index = equal.or_else(|| {
             let candidates = removed.iter().copied().take(WINDOW);
-            let index = most_similar(&nodes, candidates.chain(near(position, old.len())), node)?;
+            let index = find_most_similar(
+                &nodes,
+                candidates.chain(indexes_near(position, old.len())),
+                node,
+            )?;
             removed.remove(&index);
             Some(index)
         });
@@ -166,7 +176,10 @@ pub struct Aligned<'p, 'a, 'n> {
 
 /// Pairs the `new` members with the stored ones. If the names are the same, the result has the
 /// stored order, so that `jq --sort-keys` changes nothing.
-pub fn members<'p, 'a, 'n>(old: &'p [Entry<'a>], new: &'n [Member]) -> Vec<Aligned<'p, 'a, 'n>> {
+pub fn match_members<'p, 'a, 'n>(
+    old: &'p [Entry<'a>],
+    new: &'n [Member],
+) -> Vec<Aligned<'p, 'a, 'n>> {
     let positions: HashMap<&str, usize> = old.iter().map(|old| &*old.name).zip(0..).collect();
     let position = |member: &Member| positions.get(&*member.name).copied();
     let mut ordered: Vec<&Member> = new.iter().collect();
@@ -177,15 +190,18 @@ pub fn members<'p, 'a, 'n>(old: &'p [Entry<'a>], new: &'n [Member]) -> Vec<Align
         nodes.extend(old.iter().map(|old| old.part.node()));
     }
     let kept: HashSet<usize> = new.iter().filter_map(position).collect();
-    let removed = (0..old.len()).filter(|index| !kept.contains(index));
-    let removed: Vec<usize> = removed.take(WINDOW).collect();
+    let removed: Vec<usize> = (0..old.len())
+        .filter(|index| !kept.contains(index))
+        .take(WINDOW)
+        .collect();
     let mut aligned = Vec::new();
     for (index, member) in ordered.into_iter().enumerate() {
         let own = position(member).and_then(|position| old.get(position));
         let similar = || {
-            let siblings = near(index, old.len()).filter(|_| sibling_shows_encoding(&member.node));
+            let siblings =
+                indexes_near(index, old.len()).filter(|_| sibling_shows_encoding(&member.node));
             let candidates = removed.iter().copied().chain(siblings);
-            let best = most_similar(&nodes, candidates, &member.node)?;
+            let best = find_most_similar(&nodes, candidates, &member.node)?;
             old.get(best).filter(|_| {
                 nodes
                     .get(best)

@@ -44,9 +44,9 @@ pub struct Address<'a> {
 /// A hash by which values are found.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Signature {
-    /// Of the JSON, perhaps with the key.
+    /// A hash of the JSON, perhaps with the key.
     Content(u64),
-    /// Of the names and kinds of the fields, perhaps with the bucket or the key.
+    /// A hash of the names and kinds of the fields, perhaps with the bucket or the key.
     Shape(u64),
 }
 
@@ -115,7 +115,7 @@ impl<P: Clone> Catalog<P> {
         if let Some(part) = read::value(value) {
             let node = part.node();
             let bytes = hash(value);
-            let encodings = encodings(&part);
+            let encodings = hash_encodings(&part);
             self.binary_buckets.extend(address.bucket);
             self.binary_names.extend(names(&node).map(hash));
             for signature in Signature::all(address, &node) {
@@ -126,7 +126,7 @@ impl<P: Clone> Catalog<P> {
                 let first = place.clone();
                 self.insert(signature, Holders::Binary { first, identity });
             }
-        } else if let Some(node) = plain_json(value) {
+        } else if let Some(node) = parse_plain_json(value) {
             self.plain_buckets.extend(address.bucket);
             self.plain_names.extend(names(&node).map(hash));
             for signature in Signature::all(address, &node) {
@@ -169,7 +169,7 @@ impl<P: Clone> Catalog<P> {
             }
             Some((_, Holders::Plain)) => Lookup::Plain,
             Some((_, Holders::Mixed)) => Lookup::Binary,
-            None => self.by_names(node),
+            None => self.classify_by_names(node),
         }
     }
 
@@ -178,12 +178,14 @@ impl<P: Clone> Catalog<P> {
     }
 
     /// Classifies JSON by the values that have most of its names.
-    fn by_names<V>(&self, node: &Node) -> Lookup<V> {
-        let [binary, plain] = [&self.binary_names, &self.plain_names].map(|known| {
+    fn classify_by_names<V>(&self, node: &Node) -> Lookup<V> {
+        let count_in = |known: &HashSet<u64>| {
             names(node)
                 .filter(|name| known.contains(&hash(name)))
                 .count()
-        });
+        };
+        let binary = count_in(&self.binary_names);
+        let plain = count_in(&self.plain_names);
         if plain > binary {
             Lookup::Plain
         } else if binary > 0 || is_numbered(node) || Kind::of(node) == Kind::Time {
@@ -195,7 +197,7 @@ impl<P: Clone> Catalog<P> {
 }
 
 /// Parses a value that is stored as JSON, if a binary value could be shown like it.
-fn plain_json(value: &[u8]) -> Option<Node> {
+fn parse_plain_json(value: &[u8]) -> Option<Node> {
     let is_candidate = matches!(value.first(), Some(b'{' | b'[' | b'"'));
     if !is_candidate || value.len() > MAX_INPUT {
         return None;
@@ -216,14 +218,14 @@ pub fn is_numbered(node: &Node) -> bool {
 }
 
 /// Hashes everything about `part` that its JSON does not show: the encodings and the prefixes.
-fn encodings(part: &Part<'_>) -> u64 {
+fn hash_encodings(part: &Part<'_>) -> u64 {
     let inside: BTreeSet<u64> = match &part.view {
         View::Scalar(_) => BTreeSet::new(),
-        View::Inner(inner) => BTreeSet::from([encodings(inner)]),
-        View::List(items) => items.iter().map(encodings).collect(),
+        View::Inner(inner) => BTreeSet::from([hash_encodings(inner)]),
+        View::List(items) => items.iter().map(hash_encodings).collect(),
         View::Map(entries) => entries
             .iter()
-            .map(|entry| hash((&entry.name, encodings(&entry.part))))
+            .map(|entry| hash((&entry.name, hash_encodings(&entry.part))))
             .collect(),
     };
     hash((part.encoding, part.prefix(), inside))

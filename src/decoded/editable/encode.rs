@@ -11,7 +11,7 @@ use rmp::Marker;
 
 use super::align::{self, Kind};
 use super::pack::{self, Dialect};
-use super::part::{Encoding, Entry, Part, View, bytes_of};
+use super::part::{Encoding, Entry, Part, View, parse_binary};
 use super::{read, time};
 use crate::codec::protobuf::{self, MAX_FIELD_NUMBER};
 use crate::decoded::msgpack::{self, Item};
@@ -33,7 +33,7 @@ const HEX: &str = "bytes such as \"0x00ff\"";
 /// A field has a value that its encoding cannot hold, or a new field has no obvious encoding.
 pub fn value(pattern: &Part<'_>, node: &Node) -> Result<Vec<u8>> {
     let path = &FieldPath::Object;
-    content(pattern, Edited { node, path })
+    encode_content(pattern, Edited { node, path })
 }
 
 /// A node of the edited JSON, and its path for messages.
@@ -64,9 +64,15 @@ impl<'a> Edited<'a> {
     }
 
     /// Converts a string with `parse`.
-    fn parsed<T>(self, wanted: &'static str, parse: impl Fn(&'a str) -> Option<T>) -> Result<T> {
-        let parsed = self.node.as_text().and_then(parse);
-        parsed.ok_or_else(|| self.expected(wanted))
+    fn parse_text<T>(
+        self,
+        wanted: &'static str,
+        parse: impl Fn(&'a str) -> Option<T>,
+    ) -> Result<T> {
+        self.node
+            .as_text()
+            .and_then(parse)
+            .ok_or_else(|| self.expected(wanted))
     }
 
     /// Returns a string that has no pattern. Its form must not be that of a binary field.
@@ -77,7 +83,7 @@ impl<'a> Edited<'a> {
                  stored field shows which",
             )));
         }
-        self.parsed("a string", Some)
+        self.parse_text("a string", Some)
     }
 
     fn integer(self) -> Result<i128> {
@@ -106,13 +112,13 @@ impl<'a> Edited<'a> {
     }
 
     /// Calls `each` with each of `items` and its pattern among `stored`.
-    fn each_item(
+    fn for_each_item(
         self,
         stored: &[Part<'_>],
         items: &[Node],
         mut each: impl FnMut(Option<&Part<'_>>, Edited<'_>) -> Result<()>,
     ) -> Result<()> {
-        let patterns = align::items(stored, items);
+        let patterns = align::match_items(stored, items);
         for (index, (node, pattern)) in items.iter().zip(patterns).enumerate() {
             let path = &FieldPath::Item(self.path, index);
             each(pattern, Edited { node, path })?;
@@ -121,7 +127,11 @@ impl<'a> Edited<'a> {
     }
 
     /// Calls `each` with `member` of this node.
-    fn member(self, member: &Member, each: impl FnOnce(Edited<'_>) -> Result<()>) -> Result<()> {
+    fn with_member(
+        self,
+        member: &Member,
+        each: impl FnOnce(Edited<'_>) -> Result<()>,
+    ) -> Result<()> {
         let path = &FieldPath::Field(self.path, &member.name);
         each(Edited {
             node: &member.node,
@@ -145,7 +155,7 @@ fn stored_entries<'p, 'a>(pattern: Option<&'p Part<'a>>) -> &'p [Entry<'a>] {
 }
 
 /// Encodes a whole value, or the content of a string.
-fn content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
+fn encode_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
     if pattern.is_same(at.node) {
         return Ok(pattern.raw.to_vec());
     }
@@ -153,7 +163,7 @@ fn content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
     match (pattern.encoding, &pattern.view) {
         (Encoding::Prefixed, View::Inner(rest)) => {
             let prefix = pattern.prefix().unwrap_or_default();
-            let bytes = content(rest, at)?;
+            let bytes = encode_content(rest, at)?;
             if bytes.len() != rest.raw.len() && may_hold_length(prefix, rest.raw.len()) {
                 return Err(at.refuse(Reason::Form(
                     "the bytes before this data equal its length, and may be a length prefix: \
@@ -166,21 +176,21 @@ fn content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
             require_type_of(root, at)?;
             let style = inspect(pattern.raw).map(|shown| shown.style);
             let separators = style.map_or(Separators::Compact, |style| style.separators);
-            json_item(&mut out, Some(root), at, separators)?;
+            put_json_item(&mut out, Some(root), at, separators)?;
             if style.is_some_and(|style| style.newline) {
                 out.push(b'\n');
             }
         }
         (Encoding::MessagePack, View::Inner(root)) => {
             require_type_of(root, at)?;
-            item(&mut out, Some(root), at, Dialect::of(root))?;
+            put_msgpack_item(&mut out, Some(root), at, Dialect::of(root))?;
         }
-        (Encoding::Message, View::Map(entries)) => message(&mut out, entries, at)?,
+        (Encoding::Message, View::Map(entries)) => put_message(&mut out, entries, at)?,
         (Encoding::GoTime, _) => {
-            out = at.parsed(TIME, |text| time::encode_go(text, pattern.raw))?
+            out = at.parse_text(TIME, |text| time::encode_go(text, pattern.raw))?
         }
-        (Encoding::Binary, _) => out = at.parsed(HEX, bytes_of)?,
-        _ => out.extend(at.parsed("a string", Some)?.as_bytes()),
+        (Encoding::Binary, _) => out = at.parse_text(HEX, parse_binary)?,
+        _ => out.extend(at.parse_text("a string", Some)?.as_bytes()),
     }
     Ok(out)
 }
@@ -202,7 +212,7 @@ fn require_type_of(pattern: &Part<'_>, at: Edited<'_>) -> Result<()> {
 }
 
 /// Encodes the content of a string inside a value, whose format is only a guess.
-fn string_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
+fn encode_string_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
     let is_structure = !matches!(pattern.view, View::Scalar(_));
     match &at.node.value {
         // Text that was JSON, or a message by chance, can become other text.
@@ -213,14 +223,14 @@ fn string_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
         }
         // An earlier commit may have removed the only text by which a message is recognized.
         Value::Map(_) if pattern.encoding == Encoding::Binary => {
-            content(read::message(pattern.raw).as_ref().unwrap_or(pattern), at)
+            encode_content(read::message(pattern.raw).as_ref().unwrap_or(pattern), at)
         }
-        _ => content(pattern, at),
+        _ => encode_content(pattern, at),
     }
 }
 
 /// Appends a protobuf message. Its fields stay in ascending order, or else in the stored order.
-fn message(out: &mut Vec<u8>, stored: &[Entry<'_>], at: Edited<'_>) -> Result<()> {
+fn put_message(out: &mut Vec<u8>, stored: &[Entry<'_>], at: Edited<'_>) -> Result<()> {
     let members = at.node.members().ok_or_else(|| at.expected("an object"))?;
     let numbers = stored.iter().filter_map(|entry| field_number(&entry.name));
     let positions: HashMap<u32, usize> = numbers.clone().zip(0..).collect();
@@ -239,8 +249,8 @@ fn message(out: &mut Vec<u8>, stored: &[Entry<'_>], at: Edited<'_>) -> Result<()
     });
     for (number, position, member) in fields {
         let pattern = position.and_then(|position| stored.get(position));
-        at.member(member, |at| {
-            fields_of_number(out, number, pattern.map(|entry| &entry.part), at)
+        at.with_member(member, |at| {
+            put_fields(out, number, pattern.map(|entry| &entry.part), at)
         })?;
     }
     Ok(())
@@ -253,7 +263,7 @@ fn field_number(name: &str) -> Option<u32> {
 
 /// Appends all fields with one number. The wire format does not tell a single field from a list of
 /// one, so either can become the other.
-fn fields_of_number(
+fn put_fields(
     out: &mut Vec<u8>,
     number: u32,
     pattern: Option<&Part<'_>>,
@@ -265,19 +275,24 @@ fn fields_of_number(
     };
     let holds_array = matches!(stored, [single] if Kind::of(&single.node()) == Kind::List);
     match &at.node.value {
-        Value::List(items) if !holds_array => {
-            at.each_item(stored, items, |pattern, at| field(out, number, pattern, at))
-        }
+        Value::List(items) if !holds_array => at.for_each_item(stored, items, |pattern, at| {
+            put_field(out, number, pattern, at)
+        }),
         _ if stored.len() > 1 => {
-            let patterns = align::items(stored, std::slice::from_ref(at.node));
-            field(out, number, patterns.first().copied().flatten(), at)
+            let patterns = align::match_items(stored, std::slice::from_ref(at.node));
+            put_field(out, number, patterns.first().copied().flatten(), at)
         }
-        _ => field(out, number, stored.first(), at),
+        _ => put_field(out, number, stored.first(), at),
     }
 }
 
 /// Appends one protobuf field.
-fn field(out: &mut Vec<u8>, number: u32, pattern: Option<&Part<'_>>, at: Edited<'_>) -> Result<()> {
+fn put_field(
+    out: &mut Vec<u8>,
+    number: u32,
+    pattern: Option<&Part<'_>>,
+    at: Edited<'_>,
+) -> Result<()> {
     if let Some(same) = pattern.filter(|pattern| pattern.is_same(at.node)) {
         out.extend(same.raw);
         return Ok(());
@@ -299,22 +314,24 @@ fn field(out: &mut Vec<u8>, number: u32, pattern: Option<&Part<'_>>, at: Edited<
             protobuf::put_number(out, number, at.integer()? as u64);
         }
         (Some(Encoding::Fixed32), _) => {
-            let bytes = at.parsed("4 bytes in hex", |text| bytes_of(text)?.try_into().ok())?;
+            let bytes =
+                at.parse_text("4 bytes in hex", |text| parse_binary(text)?.try_into().ok())?;
             protobuf::put_fixed32(out, number, u32::from_le_bytes(bytes));
         }
         (Some(Encoding::Fixed64), _) => {
-            let bytes = at.parsed("8 bytes in hex", |text| bytes_of(text)?.try_into().ok())?;
+            let bytes =
+                at.parse_text("8 bytes in hex", |text| parse_binary(text)?.try_into().ok())?;
             protobuf::put_fixed64(out, number, u64::from_le_bytes(bytes));
         }
         // An empty message is shown as an empty string.
         (_, Value::Map(_)) if inner.is_none_or(|inner| inner.raw.is_empty()) => {
             let mut bytes = Vec::new();
-            message(&mut bytes, &[], at)?;
+            put_message(&mut bytes, &[], at)?;
             protobuf::put_bytes(out, number, &bytes);
         }
         (None, Value::List(_)) => return Err(at.expected("a string, an integer or an object")),
         _ => match inner {
-            Some(inner) => protobuf::put_bytes(out, number, &string_content(inner, at)?),
+            Some(inner) => protobuf::put_bytes(out, number, &encode_string_content(inner, at)?),
             None => protobuf::put_bytes(out, number, at.new_text()?.as_bytes()),
         },
     }
@@ -335,7 +352,7 @@ fn obvious_encoding(node: &Node) -> Encoding {
 }
 
 /// Appends one item of MessagePack.
-fn item(
+fn put_msgpack_item(
     out: &mut Vec<u8>,
     pattern: Option<&Part<'_>>,
     at: Edited<'_>,
@@ -351,7 +368,7 @@ fn item(
     let encoding = pattern.map_or_else(|| obvious_encoding(at.node), |old| old.encoding);
     let mut stored = pattern.map_or(&[][..], |pattern| pattern.raw);
     let bytes = || match pattern.map(|pattern| &pattern.view) {
-        Some(View::Inner(inner)) => string_content(inner, at),
+        Some(View::Inner(inner)) => encode_string_content(inner, at),
         _ => at.new_text().map(Vec::from),
     };
     match (encoding, value) {
@@ -359,7 +376,7 @@ fn item(
         (Encoding::Bool, Value::Bool(true)) => out.push(Marker::True.to_u8()),
         (Encoding::Bool, Value::Bool(false)) => out.push(Marker::False.to_u8()),
         (Encoding::Bool, _) => return Err(at.expected("true or false")),
-        (Encoding::Integer, _) => pack::integer(out, at.integer()?, stored),
+        (Encoding::Integer, _) => pack::put_integer(out, at.integer()?, stored),
         (Encoding::Float32, _) => {
             out.push(Marker::F32.to_u8());
             out.extend(at.float::<f32>()?.to_be_bytes());
@@ -369,53 +386,64 @@ fn item(
             out.extend(at.float::<f64>()?.to_be_bytes());
         }
         (Encoding::Timestamp, _) => {
-            let data = at.parsed(TIME, time::encode_msgpack)?;
-            pack::extension(out, msgpack::TIMESTAMP, &data);
+            let data = at.parse_text(TIME, time::encode_msgpack)?;
+            pack::put_extension(out, msgpack::TIMESTAMP, &data);
         }
         (Encoding::Extension, _) => {
-            let Some(Item::Extension { kind, .. }) = msgpack::next(&mut stored) else {
-                return Err(at.expected(HEX)); // never: the pattern was parsed as an extension
+            // The pattern was parsed as an extension, so this always matches.
+            let Some(Item::Extension { kind, .. }) = msgpack::read_item(&mut stored) else {
+                return Err(at.expected(HEX));
             };
-            pack::extension(out, kind, &at.parsed(HEX, bytes_of)?);
+            pack::put_extension(out, kind, &at.parse_text(HEX, parse_binary)?);
         }
         (Encoding::Array, Value::List(items)) => {
-            pack::array(out, items.len());
-            let each = |pattern: Option<&Part<'_>>, at: Edited<'_>| item(out, pattern, at, dialect);
-            at.each_item(stored_items(pattern), items, each)?;
+            pack::put_array_header(out, items.len());
+            let each = |pattern: Option<&Part<'_>>, at: Edited<'_>| {
+                put_msgpack_item(out, pattern, at, dialect)
+            };
+            at.for_each_item(stored_items(pattern), items, each)?;
         }
         (Encoding::Array, _) => return Err(at.expected("an array")),
-        (Encoding::Map, _) => map(out, stored_entries(pattern), at, dialect)?,
-        (Encoding::Bin, _) => pack::bin(out, &bytes()?),
-        _ => pack::string(out, &bytes()?, dialect),
+        (Encoding::Map, _) => put_msgpack_map(out, stored_entries(pattern), at, dialect)?,
+        (Encoding::Bin, _) => pack::put_bin(out, &bytes()?),
+        _ => pack::put_string(out, &bytes()?, dialect),
     }
     Ok(())
 }
 
 /// Appends a map of MessagePack. A new key is an integer if the stored keys are.
-fn map(out: &mut Vec<u8>, stored: &[Entry<'_>], at: Edited<'_>, dialect: Dialect) -> Result<()> {
+fn put_msgpack_map(
+    out: &mut Vec<u8>,
+    stored: &[Entry<'_>],
+    at: Edited<'_>,
+    dialect: Dialect,
+) -> Result<()> {
     let members = at.node.members().ok_or_else(|| at.expected("an object"))?;
     let first_key = stored.first().map_or(&[][..], |entry| entry.key);
-    let has_integer_keys = matches!(msgpack::next(&mut &first_key[..]), Some(Item::Integer(_)));
-    pack::map(out, members.len());
-    for aligned in align::members(stored, members) {
+    let has_integer_keys = matches!(
+        msgpack::read_item(&mut &first_key[..]),
+        Some(Item::Integer(_))
+    );
+    pack::put_map_header(out, members.len());
+    for aligned in align::match_members(stored, members) {
         let name = &aligned.member.name;
-        at.member(aligned.member, |at| {
+        at.with_member(aligned.member, |at| {
             match aligned.key {
                 Some(key) => out.extend(key),
                 None if has_integer_keys => {
                     let node = &Node::text(name);
-                    pack::integer(out, Edited { node, ..at }.integer()?, first_key);
+                    pack::put_integer(out, Edited { node, ..at }.integer()?, first_key);
                 }
-                None => pack::string(out, name.as_bytes(), dialect),
+                None => pack::put_string(out, name.as_bytes(), dialect),
             }
-            item(out, aligned.pattern, at, dialect)
+            put_msgpack_item(out, aligned.pattern, at, dialect)
         })?;
     }
     Ok(())
 }
 
 /// Appends one value of JSON. Unchanged strings keep their escapes, and numbers their spelling.
-fn json_item(
+fn put_json_item(
     out: &mut Vec<u8>,
     pattern: Option<&Part<'_>>,
     at: Edited<'_>,
@@ -437,34 +465,34 @@ fn json_item(
     match &at.node.value {
         Value::List(items) => {
             out.push(b'[');
-            at.each_item(stored_items(pattern), items, |pattern, at| {
+            at.for_each_item(stored_items(pattern), items, |pattern, at| {
                 separate(out);
-                json_item(out, pattern, at, separators)
+                put_json_item(out, pattern, at, separators)
             })?;
             out.push(b']');
         }
         Value::Map(members) => {
             out.push(b'{');
-            for aligned in align::members(stored_entries(pattern), members) {
+            for aligned in align::match_members(stored_entries(pattern), members) {
                 separate(out);
                 match aligned.key {
                     Some(key) => out.extend(key),
-                    None => json_scalar(out, &Node::text(&aligned.member.name)),
+                    None => put_json_scalar(out, &Node::text(&aligned.member.name)),
                 }
                 out.push(b':');
                 out.extend(space);
-                at.member(aligned.member, |at| {
-                    json_item(out, aligned.pattern, at, separators)
+                at.with_member(aligned.member, |at| {
+                    put_json_item(out, aligned.pattern, at, separators)
                 })?;
             }
             out.push(b'}');
         }
-        _ => json_scalar(out, at.node),
+        _ => put_json_scalar(out, at.node),
     }
     Ok(())
 }
 
-fn json_scalar(out: &mut Vec<u8>, node: &Node) {
+fn put_json_scalar(out: &mut Vec<u8>, node: &Node) {
     let mut text = String::new();
     json::write(&mut text, node);
     out.extend(text.as_bytes());

@@ -22,7 +22,7 @@ pub struct FieldLine {
 pub fn fields(value: &[u8]) -> Option<Vec<FieldLine>> {
     let mut lines = Lines::default();
     let root = &FieldPath::Object;
-    lines.part(&read::value(value)?, root, root)?;
+    lines.add_part(&read::value(value)?, root, root)?;
     Some(lines.all)
 }
 
@@ -35,31 +35,45 @@ struct Lines {
 impl Lines {
     /// Adds the fields of `part`. `names` is its `path` without indexes. Returns `None` past the
     /// limit.
-    fn part(&mut self, part: &Part<'_>, path: &FieldPath<'_>, names: &FieldPath<'_>) -> Option<()> {
+    fn add_part(
+        &mut self,
+        part: &Part<'_>,
+        path: &FieldPath<'_>,
+        names: &FieldPath<'_>,
+    ) -> Option<()> {
         if let Some(prefix) = part.prefix() {
-            let [path, names] = [path, names].map(|above| FieldPath::Field(above, "$prefix"));
-            self.add(binary(prefix), &path, &names)?;
+            let path = FieldPath::Field(path, "$prefix");
+            let names = FieldPath::Field(names, "$prefix");
+            self.add_line(binary(prefix), &path, &names)?;
         }
         match &part.view {
-            View::Inner(inner) => self.part(inner, path, names),
+            View::Inner(inner) => self.add_part(inner, path, names),
             View::List(items) if !items.is_empty() => (0..)
                 .zip(items)
-                .try_for_each(|(at, item)| self.part(item, &FieldPath::Item(path, at), names)),
+                .try_for_each(|(at, item)| self.add_part(item, &FieldPath::Item(path, at), names)),
             View::Map(entries) if !entries.is_empty() => entries.iter().try_for_each(|entry| {
-                let [path, names] = [path, names].map(|above| FieldPath::Field(above, &entry.name));
-                self.part(&entry.part, &path, &names)
+                let path = FieldPath::Field(path, &entry.name);
+                let names = FieldPath::Field(names, &entry.name);
+                self.add_part(&entry.part, &path, &names)
             }),
-            _ => self.add(part.node().value, path, names),
+            _ => self.add_line(part.node().value, path, names),
         }
     }
 
-    fn add(&mut self, value: Value, path: &FieldPath<'_>, names: &FieldPath<'_>) -> Option<()> {
+    fn add_line(
+        &mut self,
+        value: Value,
+        path: &FieldPath<'_>,
+        names: &FieldPath<'_>,
+    ) -> Option<()> {
         let mut shown = String::new();
         json::write(&mut shown, &Node::new(value));
-        let [text, identity] = [path, names].map(|path| match path {
+        let line_at = |path: &FieldPath<'_>| match path {
             FieldPath::Object => shown.clone(),
             _ => format!("{path}: {shown}"),
-        });
+        };
+        let text = line_at(path);
+        let identity = line_at(names);
         self.bytes += text.len();
         self.all.push(FieldLine { text, identity });
         (self.bytes <= MAX_OUTPUT).then_some(())

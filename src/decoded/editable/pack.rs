@@ -35,7 +35,7 @@ fn is_str8(item: &[u8]) -> bool {
 type Markers = [Option<Marker>; 3];
 
 /// Appends a header with the length `len`. The limit on the length of the JSON keeps it in 32 bits.
-fn header(out: &mut Vec<u8>, markers: Markers, len: usize) {
+fn put_header(out: &mut Vec<u8>, markers: Markers, len: usize) {
     let bytes = (len as u64).to_be_bytes();
     for (marker, width) in markers.into_iter().zip([1, 2, 4]) {
         let (high, low) = bytes.split_at(8 - width);
@@ -47,10 +47,10 @@ fn header(out: &mut Vec<u8>, markers: Markers, len: usize) {
     }
 }
 
-pub fn array(out: &mut Vec<u8>, len: usize) {
+pub fn put_array_header(out: &mut Vec<u8>, len: usize) {
     match u8::try_from(len) {
         Ok(len @ ..16) => out.push(Marker::FixArray(len).to_u8()),
-        _ => header(
+        _ => put_header(
             out,
             [None, Some(Marker::Array16), Some(Marker::Array32)],
             len,
@@ -58,30 +58,30 @@ pub fn array(out: &mut Vec<u8>, len: usize) {
     }
 }
 
-pub fn map(out: &mut Vec<u8>, len: usize) {
+pub fn put_map_header(out: &mut Vec<u8>, len: usize) {
     match u8::try_from(len) {
         Ok(len @ ..16) => out.push(Marker::FixMap(len).to_u8()),
-        _ => header(out, [None, Some(Marker::Map16), Some(Marker::Map32)], len),
+        _ => put_header(out, [None, Some(Marker::Map16), Some(Marker::Map32)], len),
     }
 }
 
-pub fn string(out: &mut Vec<u8>, bytes: &[u8], dialect: Dialect) {
+pub fn put_string(out: &mut Vec<u8>, bytes: &[u8], dialect: Dialect) {
     let str8 = (dialect == Dialect::New).then_some(Marker::Str8);
     let markers = [str8, Some(Marker::Str16), Some(Marker::Str32)];
     match u8::try_from(bytes.len()) {
         Ok(len @ ..32) => out.push(Marker::FixStr(len).to_u8()),
-        _ => header(out, markers, bytes.len()),
+        _ => put_header(out, markers, bytes.len()),
     }
     out.extend(bytes);
 }
 
-pub fn bin(out: &mut Vec<u8>, bytes: &[u8]) {
+pub fn put_bin(out: &mut Vec<u8>, bytes: &[u8]) {
     let markers = [Marker::Bin8, Marker::Bin16, Marker::Bin32].map(Some);
-    header(out, markers, bytes.len());
+    put_header(out, markers, bytes.len());
     out.extend(bytes);
 }
 
-pub fn extension(out: &mut Vec<u8>, kind: i8, data: &[u8]) {
+pub fn put_extension(out: &mut Vec<u8>, kind: i8, data: &[u8]) {
     let markers = [Marker::Ext8, Marker::Ext16, Marker::Ext32].map(Some);
     match data.len() {
         1 => out.push(Marker::FixExt1.to_u8()),
@@ -89,15 +89,15 @@ pub fn extension(out: &mut Vec<u8>, kind: i8, data: &[u8]) {
         4 => out.push(Marker::FixExt4.to_u8()),
         8 => out.push(Marker::FixExt8.to_u8()),
         16 => out.push(Marker::FixExt16.to_u8()),
-        len => header(out, markers, len),
+        len => put_header(out, markers, len),
     }
     out.push(kind.cast_unsigned());
     out.extend(data);
 }
 
-/// Appends an integer between `i64::MIN` and `u64::MAX`. It stays in the signed family if the item
-/// `stored`, which it replaces, was.
-pub fn integer(out: &mut Vec<u8>, number: i128, stored: &[u8]) {
+/// Appends an integer between `i64::MIN` and `u64::MAX`. If the replaced item `stored` has a
+/// signed type, a signed type is used again, provided that the number fits.
+pub fn put_integer(out: &mut Vec<u8>, number: i128, stored: &[u8]) {
     use Marker::{FixNeg, I8, I16, I32, I64, U8, U16, U32, U64};
     let bytes = number.to_be_bytes();
     let low = |width: usize| &bytes[bytes.len() - width..];

@@ -76,7 +76,7 @@ impl<'a> Part<'a> {
         }
     }
 
-    pub fn around(raw: &'a [u8], encoding: Encoding, inner: Part<'a>) -> Part<'a> {
+    pub fn wrapping(raw: &'a [u8], encoding: Encoding, inner: Part<'a>) -> Part<'a> {
         Part {
             raw,
             encoding,
@@ -157,6 +157,6 @@ pub fn binary(bytes: &[u8]) -> Value {
 }
 
 /// Parses the form of [`binary`], in either case.
-pub fn bytes_of(text: &str) -> Option<Vec<u8>> {
+pub fn parse_binary(text: &str) -> Option<Vec<u8>> {
     hex::decode(text.strip_prefix("0x")?.to_ascii_lowercase())
 }

@@ -26,7 +26,7 @@ const MAX_PARTS: usize = 250_000;
 
 /// Parses a binary value that can be shown as JSON.
 pub fn value(value: &[u8]) -> Option<Part<'_>> {
-    let format = Format::of(value, Place::Value).filter(|format| *format != Format::Json)?;
+    let format = Format::detect(value, Place::Value).filter(|format| *format != Format::Json)?;
     parse_value(value, format)
 }
 
@@ -43,7 +43,7 @@ fn parse_value(value: &[u8], format: Format) -> Option<Part<'_>> {
     let mut reader = Reader {
         parts_left: MAX_PARTS,
     };
-    let part = reader.structure(value, format, 0)?;
+    let part = reader.read_structure(value, format, 0)?;
     (reader.parts_left > 0).then_some(part)
 }
 
@@ -74,7 +74,7 @@ enum Format {
 }
 
 impl Format {
-    fn of(bytes: &[u8], place: Place) -> Option<Format> {
+    fn detect(bytes: &[u8], place: Place) -> Option<Format> {
         if bytes.len() > MAX_INPUT {
             return None;
         }
@@ -88,10 +88,10 @@ impl Format {
         if is_text(bytes) {
             return None;
         }
-        if time::show_go(bytes).is_some() {
+        if time::format_go(bytes).is_some() {
             return Some(Format::GoTime);
         }
-        match msgpack::start(bytes) {
+        match msgpack::structure_offset(bytes) {
             Some(0) => return Some(Format::MessagePack),
             Some(_) => return Some(Format::TypedMessagePack),
             None => {}
@@ -116,15 +116,15 @@ struct Reader {
 
 impl Reader {
     /// Accounts for one part at `depth`. Returns `None` past a limit.
-    fn count(&mut self, depth: usize) -> Option<()> {
+    fn count_part(&mut self, depth: usize) -> Option<()> {
         self.parts_left = self.parts_left.checked_sub(1)?;
         (depth <= MAX_DEPTH).then_some(())
     }
 
     /// Parses the content of a string or bytes field.
-    fn content<'a>(&mut self, bytes: &'a [u8], place: Place, depth: usize) -> Part<'a> {
-        let format = Format::of(bytes, place);
-        let structure = format.and_then(|format| self.structure(bytes, format, depth));
+    fn read_content<'a>(&mut self, bytes: &'a [u8], place: Place, depth: usize) -> Part<'a> {
+        let format = Format::detect(bytes, place);
+        let structure = format.and_then(|format| self.read_structure(bytes, format, depth));
         structure.unwrap_or_else(|| {
             if is_text(bytes) {
                 let text = String::from_utf8_lossy(bytes).into_owned();
@@ -135,49 +135,56 @@ impl Reader {
         })
     }
 
-    fn structure<'a>(&mut self, raw: &'a [u8], format: Format, depth: usize) -> Option<Part<'a>> {
+    fn read_structure<'a>(
+        &mut self,
+        raw: &'a [u8],
+        format: Format,
+        depth: usize,
+    ) -> Option<Part<'a>> {
         let mut prefixed = |len: usize, format| {
-            let rest = self.structure(raw.get(len..)?, format, depth)?;
-            Some(Part::around(raw, Encoding::Prefixed, rest))
+            let rest = self.read_structure(raw.get(len..)?, format, depth)?;
+            Some(Part::wrapping(raw, Encoding::Prefixed, rest))
         };
         match format {
             Format::PrefixedJson(len) => prefixed(len, Format::Json),
             Format::TypedMessagePack => prefixed(1, Format::MessagePack),
             Format::TypedMessage => prefixed(1, Format::Message),
             Format::GoTime => {
-                let time = Value::Text(time::show_go(raw)?);
+                let time = Value::Text(time::format_go(raw)?);
                 Some(Part::scalar(raw, Encoding::GoTime, time))
             }
             Format::Json => {
-                let root = self.json(&mut &raw[..], depth)?;
-                Some(Part::around(raw, Encoding::Json, root))
+                let root = self.read_json(&mut &raw[..], depth)?;
+                Some(Part::wrapping(raw, Encoding::Json, root))
             }
             Format::MessagePack => {
-                let root = self.item(&mut &raw[..], depth)?;
-                Some(Part::around(raw, Encoding::MessagePack, root))
+                let root = self.read_msgpack_item(&mut &raw[..], depth)?;
+                Some(Part::wrapping(raw, Encoding::MessagePack, root))
             }
-            Format::Message => self.message(raw, depth),
+            Format::Message => self.read_message(raw, depth),
         }
     }
 
     /// Parses a message as encoders write it: with the shortest varints, and with the fields of one
     /// number side by side.
-    fn message<'a>(&mut self, raw: &'a [u8], depth: usize) -> Option<Part<'a>> {
+    fn read_message<'a>(&mut self, raw: &'a [u8], depth: usize) -> Option<Part<'a>> {
         let mut fields = Fields::new(raw).peekable();
-        let (mut entries, mut rest) = (Vec::new(), raw);
+        let mut entries = Vec::new();
+        let mut rest = raw;
         while let Some(first) = fields.next() {
             let first = first.ok()?;
-            let mut items = vec![self.field(&first, depth + 1)?];
+            let mut items = vec![self.read_field(&first, depth + 1)?];
             while let Some(Ok(next)) =
                 fields.next_if(|next| next.is_ok_and(|next| next.number == first.number))
             {
-                items.push(self.field(&next, depth + 1)?);
+                items.push(self.read_field(&next, depth + 1)?);
             }
-            let all = rest.split_off(..items.iter().map(|item| item.raw.len()).sum::<usize>())?;
+            let repeated =
+                rest.split_off(..items.iter().map(|item| item.raw.len()).sum::<usize>())?;
             let part = match <[Part<'a>; 1]>::try_from(items) {
                 Ok([only]) => only,
                 Err(items) => Part {
-                    raw: all,
+                    raw: repeated,
                     encoding: Encoding::Repeated,
                     view: View::List(items),
                 },
@@ -191,12 +198,12 @@ impl Reader {
         Some(Part {
             raw,
             encoding: Encoding::Message,
-            view: map(entries)?,
+            view: map_view(entries)?,
         })
     }
 
-    fn field<'a>(&mut self, field: &Field<'a>, depth: usize) -> Option<Part<'a>> {
-        self.count(depth)?;
+    fn read_field<'a>(&mut self, field: &Field<'a>, depth: usize) -> Option<Part<'a>> {
+        self.count_part(depth)?;
         let raw = field.raw;
         let fixed = |encoding, bytes: &[u8]| Part::scalar(raw, encoding, binary(bytes));
         let (len, part) = match field.payload {
@@ -210,26 +217,26 @@ impl Reader {
             Payload::Fixed32(bits) => (4, fixed(Encoding::Fixed32, &bits.to_le_bytes())),
             Payload::Fixed64(bits) => (8, fixed(Encoding::Fixed64, &bits.to_le_bytes())),
             Payload::Bytes(bytes) => {
-                let content = self.content(bytes, Place::Field, depth);
+                let content = self.read_content(bytes, Place::Field, depth);
                 let len = varint_len(bytes.len() as u64) + bytes.len();
-                (len, Part::around(raw, Encoding::Delimited, content))
+                (len, Part::wrapping(raw, Encoding::Delimited, content))
             }
         };
         (varint_len(u64::from(field.number) << 3) + len == raw.len()).then_some(part)
     }
 
     /// Consumes one item of MessagePack.
-    fn item<'a>(&mut self, rest: &mut &'a [u8], depth: usize) -> Option<Part<'a>> {
-        self.count(depth)?;
+    fn read_msgpack_item<'a>(&mut self, rest: &mut &'a [u8], depth: usize) -> Option<Part<'a>> {
+        self.count_part(depth)?;
         let start = *rest;
         let scalar = |encoding, value| (encoding, View::Scalar(value));
-        let (encoding, view) = match msgpack::next(rest)? {
+        let (encoding, view) = match msgpack::read_item(rest)? {
             Item::Nil => scalar(Encoding::Nil, Value::Null),
             Item::Bool(value) => scalar(Encoding::Bool, Value::Bool(value)),
             Item::Integer(number) => scalar(Encoding::Integer, integer(number)),
-            Item::Float32(number) => scalar(Encoding::Float32, float(format!("{number:?}"))),
-            Item::Float64(number) => scalar(Encoding::Float64, float(format!("{number:?}"))),
-            Item::Extension { kind, data } => match numbers::msgpack_time(data) {
+            Item::Float32(number) => scalar(Encoding::Float32, float_value(format!("{number:?}"))),
+            Item::Float64(number) => scalar(Encoding::Float64, float_value(format!("{number:?}"))),
+            Item::Extension { kind, data } => match numbers::parse_msgpack_time(data) {
                 Some(time) if kind == msgpack::TIMESTAMP => {
                     scalar(Encoding::Timestamp, Value::Text(time.to_string()))
                 }
@@ -240,16 +247,16 @@ impl Reader {
                     Marker::Bin8 | Marker::Bin16 | Marker::Bin32 => Encoding::Bin,
                     _ => Encoding::Str,
                 };
-                let content = self.content(bytes, Place::Item, depth + 1);
+                let content = self.read_content(bytes, Place::Item, depth + 1);
                 (encoding, View::Inner(Box::new(content)))
             }
             Item::Array(len) => {
-                let items = (0..len).map(|_| self.item(rest, depth + 1));
+                let items = (0..len).map(|_| self.read_msgpack_item(rest, depth + 1));
                 (Encoding::Array, View::List(items.collect::<Option<_>>()?))
             }
             Item::Map(len) => {
-                let entries = (0..len).map(|_| self.entry(rest, depth + 1));
-                (Encoding::Map, map(entries.collect::<Option<_>>()?)?)
+                let entries = (0..len).map(|_| self.read_msgpack_entry(rest, depth + 1));
+                (Encoding::Map, map_view(entries.collect::<Option<_>>()?)?)
             }
         };
         Some(Part {
@@ -260,9 +267,9 @@ impl Reader {
     }
 
     /// Consumes a key and its value. The key must be text or an integer.
-    fn entry<'a>(&mut self, rest: &mut &'a [u8], depth: usize) -> Option<Entry<'a>> {
+    fn read_msgpack_entry<'a>(&mut self, rest: &mut &'a [u8], depth: usize) -> Option<Entry<'a>> {
         let start = *rest;
-        let name = match msgpack::next(rest)? {
+        let name = match msgpack::read_item(rest)? {
             Item::Bytes(name) => str::from_utf8(name).ok()?.to_owned(),
             Item::Integer(number) => number.to_string(),
             _ => return None,
@@ -270,36 +277,36 @@ impl Reader {
         Some(Entry {
             name,
             key: consumed(start, rest),
-            part: self.item(rest, depth)?,
+            part: self.read_msgpack_item(rest, depth)?,
         })
     }
 
     /// Consumes one value of JSON, which is known to be valid.
-    fn json<'a>(&mut self, rest: &mut &'a [u8], depth: usize) -> Option<Part<'a>> {
-        self.count(depth)?;
+    fn read_json<'a>(&mut self, rest: &mut &'a [u8], depth: usize) -> Option<Part<'a>> {
+        self.count_part(depth)?;
         let start = *rest;
         let view = match start.first()? {
             b'[' => {
                 let mut items = Vec::new();
-                while has_next(rest)? {
-                    items.push(self.json(rest, depth + 1)?);
+                while advance_to_item(rest)? {
+                    items.push(self.read_json(rest, depth + 1)?);
                 }
                 View::List(items)
             }
             b'{' => {
                 let mut entries = Vec::new();
-                while has_next(rest)? {
-                    let key = json_scalar(rest)?;
+                while advance_to_item(rest)? {
+                    let key = read_json_scalar(rest)?;
                     *rest = rest.strip_prefix(b":")?.trim_ascii_start();
                     entries.push(Entry {
                         name: serde_json::from_slice(key).ok()?,
                         key,
-                        part: self.json(rest, depth + 1)?,
+                        part: self.read_json(rest, depth + 1)?,
                     });
                 }
-                map(entries)?
+                map_view(entries)?
             }
-            _ => View::Scalar(match json_scalar(rest)? {
+            _ => View::Scalar(match read_json_scalar(rest)? {
                 b"null" => Value::Null,
                 b"true" => Value::Bool(true),
                 b"false" => Value::Bool(false),
@@ -317,7 +324,7 @@ impl Reader {
 
 /// Consumes the bracket or comma before the next item of a JSON array or object. At the end,
 /// consumes the closing bracket and returns false.
-fn has_next(rest: &mut &[u8]) -> Option<bool> {
+fn advance_to_item(rest: &mut &[u8]) -> Option<bool> {
     if let [b'[' | b'{' | b',', after @ ..] = *rest {
         *rest = after.trim_ascii_start();
     }
@@ -329,7 +336,7 @@ fn has_next(rest: &mut &[u8]) -> Option<bool> {
 }
 
 /// Consumes a JSON string, number or literal, and returns its text.
-fn json_scalar<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+fn read_json_scalar<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let mut values = serde_json::Deserializer::from_slice(rest).into_iter::<IgnoredAny>();
     values.next()?.ok()?;
     let len = values.byte_offset();
@@ -337,13 +344,13 @@ fn json_scalar<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 }
 
 /// Returns the view of a map; `None` if a name occurs twice, which JSON cannot show.
-fn map(entries: Vec<Entry<'_>>) -> Option<View<'_>> {
+fn map_view(entries: Vec<Entry<'_>>) -> Option<View<'_>> {
     let names: HashSet<&str> = entries.iter().map(|entry| &*entry.name).collect();
     (names.len() == entries.len()).then_some(View::Map(entries))
 }
 
 /// Returns a formatted float as JSON, which has no numbers for NaN and infinity.
-fn float(text: String) -> Value {
+fn float_value(text: String) -> Value {
     if text.ends_with(|last: char| last.is_ascii_digit()) {
         Value::Number(text)
     } else {

@@ -3,20 +3,20 @@
 use jiff::Timestamp;
 use jiff::tz::Offset;
 
-use crate::decoded::numbers::{YEAR_1_TO_1970, go_time};
+use crate::decoded::numbers::{YEAR_1_TO_1970, parse_go_time};
 
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
-/// The offset of the zone in a Go time, after the version, the seconds and the nanoseconds.
-const ZONE: usize = 13;
+/// The position of the zone in a Go time, after the version, the seconds and the nanoseconds.
+const ZONE_START: usize = 13;
 /// The zone offset that stands for UTC.
 const UTC: i16 = -1;
 const MINUTES_PER_DAY: u16 = 24 * 60;
 
 /// Formats the output of Go's `time.Time.MarshalBinary`. Version 2 has a zone offset with seconds,
 /// which RFC 3339 cannot express: such a time is shown in UTC.
-pub fn show_go(value: &[u8]) -> Option<String> {
-    let time = go_time(value)?;
-    let (minutes, seconds) = value.get(ZONE..)?.split_first_chunk()?;
+pub fn format_go(value: &[u8]) -> Option<String> {
+    let time = parse_go_time(value)?;
+    let (minutes, seconds) = value.get(ZONE_START..)?.split_first_chunk()?;
     let minutes = i16::from_be_bytes(*minutes);
     if minutes.unsigned_abs() >= MINUTES_PER_DAY {
         return None;
@@ -38,7 +38,7 @@ pub fn encode_go(text: &str, stored: &[u8]) -> Option<Vec<u8>> {
     if version == 1 {
         out.extend(zone(text)?.to_be_bytes());
     } else {
-        out.extend(stored.get(ZONE..)?);
+        out.extend(stored.get(ZONE_START..)?);
     }
     Some(out)
 }

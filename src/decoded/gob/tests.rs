@@ -4,11 +4,11 @@ use super::super::decoded;
 use crate::codec::hex;
 
 #[track_caller]
-fn check(value: &str, wanted: &str) {
+fn assert_decodes_to(value: &str, expected: &str) {
     let value = hex::decode(value).expect("hex");
     let shown = decoded(&value);
     let shown = String::from_utf8_lossy(&shown);
-    assert_eq!(shown, wanted, "{shown}");
+    assert_eq!(shown, expected, "{shown}");
     // No truncation or damage causes a panic.
     for at in 0..value.len() {
         decoded(&value[..at]);
@@ -23,7 +23,7 @@ fn check(value: &str, wanted: &str) {
 // Proves C9.
 #[test]
 fn a_struct_names_its_fields() {
-    check(
+    assert_decodes_to(
         "ffb1ff8103010103416c6c01ff820001120104466c616701020001054d696e7573010400010155010600010146\
          010800010143010e00010454657874010c000103526177010a0001044c69737401ff84000105466978656401ff\
          860001034d617001ff880001044279494401ff8c0001034f646401ff8e000102417401ff900001054c65616673\
@@ -77,7 +77,7 @@ fn a_struct_names_its_fields() {
 /// A type is defined inline at its first value, in the middle of other values.
 #[test]
 fn interfaces_in_interfaces() {
-    check(
+    assert_decodes_to(
         "1fff9303010105496e6e657201ff94000102010141011000010142011000000075ff94010a6d61696e2e496e6e\
          6572ff942601096d61696e2e4c656166ff89030102ff8a00010201044e616d65010c0001014e010400000016ff\
          8a090104646565700102000103696e740402000a0001176d61705b737472696e675d696e74657266616365207b\
@@ -102,11 +102,11 @@ fn interfaces_in_interfaces() {
 
 #[test]
 fn values_without_fields() {
-    check(
+    assert_decodes_to(
         "110c000e796f406578616d706c652e636f6d",
         "can be gob:\n  \"yo@example.com\"\n",
     );
-    check(
+    assert_decodes_to(
         "16ff83020101085b5d737472696e6701ff8400010c000008ff84000201610162",
         "can be gob:\n  - \"a\"\n  - \"b\"\n",
     );
@@ -116,9 +116,8 @@ fn values_without_fields() {
 #[test]
 fn decoding_of_deeply_nested_values_terminates() {
     // type L struct { L []L }, and a slice of it.
-    let types = "18ff810301014c01ff8200010101014c01ff840000000cff83020101025b5d01ff840001ff820000";
-    let mut types = hex::decode(types).expect("hex");
-    types[0] = 23;
+    let types = "17ff810301014c01ff8200010101014c01ff840000000cff83020101025b5d01ff840001ff820000";
+    let types = hex::decode(types).expect("hex");
     for depth in [3, 15, 40, 100_000] {
         let mut value = vec![0xff, 0x82];
         value.extend([1, 1].repeat(depth));

@@ -16,18 +16,21 @@ const IMAGES: Column = ("Images+", |row| cells::containers(row, "image"));
 const SELECTOR: Column = ("Selector+", |row| row.selector("spec.selector"));
 const LABELS: Column = ("Selector+", |row| or_none(row.labels("spec.selector")));
 const READY: Column = ("Ready", |row| {
-    let (ready, desired) = ("status.readyReplicas", "spec.replicas");
-    format!("{}/{}", row.or(ready, "0"), row.or(desired, "0"))
+    let ready = row.text_or("status.readyReplicas", "0");
+    let desired = row.text_or("spec.replicas", "0");
+    format!("{ready}/{desired}")
 });
-const DESIRED_REPLICAS: Column = ("Desired", |row| row.or("spec.replicas", "0"));
-const CURRENT_REPLICAS: Column = ("Current", |row| row.or("status.replicas", "0"));
-const READY_REPLICAS: Column = ("Ready", |row| row.or("status.readyReplicas", "0"));
+const DESIRED_REPLICAS: Column = ("Desired", |row| row.text_or("spec.replicas", "0"));
+const CURRENT_REPLICAS: Column = ("Current", |row| row.text_or("status.replicas", "0"));
+const READY_REPLICAS: Column = ("Ready", |row| row.text_or("status.readyReplicas", "0"));
 const VOLUME_STATUS: Column = ("Status", cells::volume_status);
 const STORAGE_CLASS: Column = ("StorageClass", cells::storage_class);
 const ATTRIBUTES_CLASS: Column = ("VolumeAttributesClass", |row| {
-    row.or("spec.volumeAttributesClassName", "<unset>")
+    row.text_or("spec.volumeAttributesClassName", "<unset>")
 });
-const VOLUME_MODE: Column = ("VolumeMode+", |row| row.or("spec.volumeMode", "<unset>"));
+const VOLUME_MODE: Column = ("VolumeMode+", |row| {
+    row.text_or("spec.volumeMode", "<unset>")
+});
 
 /// The columns after the name, for one or more kinds.
 #[rustfmt::skip]
@@ -37,15 +40,15 @@ const KINDS: &[(&[&str], &[Column])] = &[
         ("Status", |row| cells::pod(row).status),
         ("Restarts", |row| cells::pod(row).restarts),
         AGE,
-        ("IP+", |row| row.or("status.podIP", "<none>")),
-        ("Node+", |row| row.or("spec.nodeName", "<none>")),
-        ("Nominated Node+", |row| row.or("status.nominatedNodeName", "<none>")),
+        ("IP+", |row| row.text_or("status.podIP", "<none>")),
+        ("Node+", |row| row.text_or("spec.nodeName", "<none>")),
+        ("Nominated Node+", |row| row.text_or("status.nominatedNodeName", "<none>")),
         ("Readiness Gates+", cells::readiness_gates),
     ]),
     (&["Deployment"], &[
         READY,
-        ("Up-to-date", |row| row.or("status.updatedReplicas", "0")),
-        ("Available", |row| row.or("status.availableReplicas", "0")),
+        ("Up-to-date", |row| row.text_or("status.updatedReplicas", "0")),
+        ("Available", |row| row.text_or("status.availableReplicas", "0")),
         AGE, CONTAINERS, IMAGES, SELECTOR,
     ]),
     (&["ReplicaSet"], &[
@@ -56,11 +59,11 @@ const KINDS: &[(&[&str], &[Column])] = &[
     ]),
     (&["StatefulSet"], &[READY, AGE, CONTAINERS, IMAGES]),
     (&["DaemonSet"], &[
-        ("Desired", |row| row.or("status.desiredNumberScheduled", "0")),
-        ("Current", |row| row.or("status.currentNumberScheduled", "0")),
-        ("Ready", |row| row.or("status.numberReady", "0")),
-        ("Up-to-date", |row| row.or("status.updatedNumberScheduled", "0")),
-        ("Available", |row| row.or("status.numberAvailable", "0")),
+        ("Desired", |row| row.text_or("status.desiredNumberScheduled", "0")),
+        ("Current", |row| row.text_or("status.currentNumberScheduled", "0")),
+        ("Ready", |row| row.text_or("status.numberReady", "0")),
+        ("Up-to-date", |row| row.text_or("status.updatedNumberScheduled", "0")),
+        ("Available", |row| row.text_or("status.numberAvailable", "0")),
         ("Node Selector", |row| or_none(row.labels("spec.template.spec.nodeSelector"))),
         AGE, CONTAINERS, IMAGES, SELECTOR,
     ]),
@@ -72,7 +75,7 @@ const KINDS: &[(&[&str], &[Column])] = &[
     ]),
     (&["CronJob"], &[
         ("Schedule", |row| row.text("spec.schedule")),
-        ("Timezone", |row| row.or("spec.timeZone", "<none>")),
+        ("Timezone", |row| row.text_or("spec.timeZone", "<none>")),
         ("Suspend", |row| if row.text("spec.suspend") == "true" { "True" } else { "False" }.into()),
         ("Active", |row| row.count("status.active").to_string()),
         ("Last Schedule", |row| row.age("status.lastScheduleTime").replace("unknown", "none")),
@@ -81,14 +84,14 @@ const KINDS: &[(&[&str], &[Column])] = &[
     ]),
     (&["Service"], &[
         ("Type", |row| row.text("spec.type")),
-        ("Cluster-IP", |row| row.or("spec.clusterIP", "<none>")),
+        ("Cluster-IP", |row| row.text_or("spec.clusterIP", "<none>")),
         ("External-IP", cells::external_ips),
         ("Port(s)", cells::service_ports),
         AGE, LABELS,
     ]),
     (&["Endpoints"], &[("Endpoints", cells::endpoints), AGE]),
     (&["Ingress"], &[
-        ("Class", |row| row.or("spec.ingressClassName", "<none>")),
+        ("Class", |row| row.text_or("spec.ingressClassName", "<none>")),
         ("Hosts", cells::ingress_hosts),
         ("Address", |row| cells::load_balancers(row).join(",")),
         ("Ports", |row| if row.count("spec.tls") > 0 { "80, 443" } else { "80" }.to_owned()),
@@ -102,10 +105,10 @@ const KINDS: &[(&[&str], &[Column])] = &[
         ("Version", |row| row.text("status.nodeInfo.kubeletVersion")),
         ("Internal-IP+", |row| cells::node_address(row, "InternalIP")),
         ("External-IP+", |row| cells::node_address(row, "ExternalIP")),
-        ("OS-Image+", |row| row.or("status.nodeInfo.osImage", "<unknown>")),
-        ("Kernel-Version+", |row| row.or("status.nodeInfo.kernelVersion", "<unknown>")),
+        ("OS-Image+", |row| row.text_or("status.nodeInfo.osImage", "<unknown>")),
+        ("Kernel-Version+", |row| row.text_or("status.nodeInfo.kernelVersion", "<unknown>")),
         ("Container-Runtime+", |row| {
-            row.or("status.nodeInfo.containerRuntimeVersion", "<unknown>")
+            row.text_or("status.nodeInfo.containerRuntimeVersion", "<unknown>")
         }),
     ]),
     (&["Namespace"], &[("Status", |row| row.text("status.phase")), AGE]),
@@ -117,7 +120,7 @@ const KINDS: &[(&[&str], &[Column])] = &[
     (&["ConfigMap"], &[("Data", |row| columns::data(row.object)), AGE]),
     (&["ServiceAccount"], &[("Secrets", |row| row.count("secrets").to_string()), AGE]),
     (&["PersistentVolume"], &[
-        ("Capacity", |row| row.or("spec.capacity.storage", "0")),
+        ("Capacity", |row| row.text_or("spec.capacity.storage", "0")),
         ("Access Modes", |row| cells::access_modes(row, "spec.accessModes")),
         ("Reclaim Policy", |row| row.text("spec.persistentVolumeReclaimPolicy")),
         VOLUME_STATUS,
@@ -136,9 +139,9 @@ const KINDS: &[(&[&str], &[Column])] = &[
     (&["StorageClass"], &[
         ("Name", cells::storage_class_name),
         ("Provisioner", |row| row.text("provisioner")),
-        ("ReclaimPolicy", |row| row.or("reclaimPolicy", "Delete")),
-        ("VolumeBindingMode", |row| row.or("volumeBindingMode", "Immediate")),
-        ("AllowVolumeExpansion", |row| row.or("allowVolumeExpansion", "false")),
+        ("ReclaimPolicy", |row| row.text_or("reclaimPolicy", "Delete")),
+        ("VolumeBindingMode", |row| row.text_or("volumeBindingMode", "Immediate")),
+        ("AllowVolumeExpansion", |row| row.text_or("allowVolumeExpansion", "false")),
         AGE,
     ]),
     (&["Event"], &[
@@ -153,7 +156,7 @@ const KINDS: &[(&[&str], &[Column])] = &[
         ("Source+", cells::event_source),
         ("Message", |row| row.text("message").trim().to_owned()),
         ("First Seen+", |row| row.first_age(&["firstTimestamp", "eventTime"])),
-        ("Count+", |row| row.or("series.count", &row.or("count", "1"))),
+        ("Count+", |row| row.text_or("series.count", &row.text_or("count", "1"))),
         ("Name+", cells::name),
     ]),
     (&["Lease"], &[("Holder", |row| row.text("spec.holderIdentity")), AGE]),
@@ -169,9 +172,9 @@ const KINDS: &[(&[&str], &[Column])] = &[
         AGE,
     ]),
     (&["PodDisruptionBudget"], &[
-        ("Min Available", |row| row.or("spec.minAvailable", "N/A")),
-        ("Max Unavailable", |row| row.or("spec.maxUnavailable", "N/A")),
-        ("Allowed Disruptions", |row| row.or("status.disruptionsAllowed", "0")),
+        ("Min Available", |row| row.text_or("spec.minAvailable", "N/A")),
+        ("Max Unavailable", |row| row.text_or("spec.maxUnavailable", "N/A")),
+        ("Allowed Disruptions", |row| row.text_or("status.disruptionsAllowed", "0")),
         AGE,
     ]),
     (&["APIService"], &[
@@ -182,9 +185,11 @@ const KINDS: &[(&[&str], &[Column])] = &[
 ];
 
 /// Returns the columns of a kind. The name comes first, unless the kind has its own name column.
-pub fn of(kind: &str) -> Vec<Column> {
-    let known = KINDS.iter().find(|(kinds, _)| kinds.contains(&kind));
-    let mut columns = known.map_or(vec![AGE], |(_, columns)| columns.to_vec());
+pub fn for_kind(kind: &str) -> Vec<Column> {
+    let mut columns = KINDS
+        .iter()
+        .find(|(kinds, _)| kinds.contains(&kind))
+        .map_or(vec![AGE], |(_, columns)| columns.to_vec());
     let is_name = |(header, _): &Column| header.trim_end_matches(WIDE) == "Name";
     if !columns.iter().any(is_name) {
         columns.insert(0, NAME);

@@ -18,8 +18,9 @@ pub struct Row<'a> {
 
 impl<'a> Row<'a> {
     fn at(&self, path: &str) -> Option<&'a Node> {
-        let found = path.split('.').try_fold(self.object, Node::get);
-        found.filter(|node| node.value != Value::Null)
+        path.split('.')
+            .try_fold(self.object, Node::get)
+            .filter(|node| node.value != Value::Null)
     }
 
     /// Returns the items of a list.
@@ -31,17 +32,19 @@ impl<'a> Row<'a> {
 
     /// Returns the items of a list of strings.
     fn texts(&self, path: &str) -> Vec<String> {
-        let texts = self.items(path).filter_map(|item| item.object.as_text());
-        texts.map(str::to_owned).collect()
+        self.items(path)
+            .filter_map(|item| item.object.as_text())
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Returns the first item of a list that has this `type`.
-    fn of_type(&self, path: &str, wanted: &str) -> Option<Row<'a>> {
+    fn find_by_type(&self, path: &str, wanted: &str) -> Option<Row<'a>> {
         self.items(path).find(|item| item.text("type") == wanted)
     }
 
     fn has_condition(&self, condition: &str) -> bool {
-        let condition = self.of_type("status.conditions", condition);
+        let condition = self.find_by_type("status.conditions", condition);
         condition.is_some_and(|condition| condition.text("status") == "True")
     }
 
@@ -55,11 +58,11 @@ impl<'a> Row<'a> {
 
     /// Formats a scalar. Returns an empty string if there is none.
     pub fn text(&self, path: &str) -> String {
-        self.or(path, "")
+        self.text_or(path, "")
     }
 
     /// Formats a scalar. Returns `fallback` if it is missing or empty.
-    pub fn or(&self, path: &str, fallback: &str) -> String {
+    pub fn text_or(&self, path: &str, fallback: &str) -> String {
         match self.at(path).map(|node| &node.value) {
             Some(Value::Text(text) | Value::Number(text)) if !text.is_empty() => text.clone(),
             Some(Value::Bool(value)) => value.to_string(),
@@ -168,26 +171,32 @@ pub fn pod(row: &Row<'_>) -> PodCells {
 
 pub fn readiness_gates(row: &Row<'_>) -> String {
     let gates = row.items("spec.readinessGates");
-    let open = gates.filter(|gate| row.has_condition(&gate.text("conditionType")));
+    let passed = gates.filter(|gate| row.has_condition(&gate.text("conditionType")));
     match row.count("spec.readinessGates") {
         0 => "<none>".to_owned(),
-        all => format!("{}/{all}", open.count()),
+        total => format!("{}/{total}", passed.count()),
     }
 }
 
 pub fn job_status(row: &Row<'_>) -> String {
-    let first = |conditions: &[&'static str]| {
-        let mut conditions = conditions.iter().copied();
-        conditions.find(|condition| row.has_condition(condition))
+    let first_true = |conditions: &[&'static str]| {
+        conditions
+            .iter()
+            .copied()
+            .find(|condition| row.has_condition(condition))
     };
-    let status = first(&["Complete", "Failed"])
+    let status = first_true(&["Complete", "Failed"])
         .or(row.is_terminating().then_some("Terminating"))
-        .or(first(&["Suspended", "FailureTarget", "SuccessCriteriaMet"]));
+        .or(first_true(&[
+            "Suspended",
+            "FailureTarget",
+            "SuccessCriteriaMet",
+        ]));
     status.unwrap_or("Running").to_owned()
 }
 
 pub fn job_completions(row: &Row<'_>) -> String {
-    let succeeded = row.or("status.succeeded", "0");
+    let succeeded = row.text_or("status.succeeded", "0");
     match (
         &*row.text("spec.completions"),
         &*row.text("spec.parallelism"),
@@ -208,8 +217,10 @@ pub fn job_duration(row: &Row<'_>) -> String {
 
 /// Returns the addresses of the load balancers of a Service or an Ingress, sorted.
 pub fn load_balancers(row: &Row<'_>) -> Vec<String> {
-    let all = row.items("status.loadBalancer.ingress");
-    let mut addresses: Vec<_> = all.map(|one| one.or("ip", &one.text("hostname"))).collect();
+    let mut addresses: Vec<_> = row
+        .items("status.loadBalancer.ingress")
+        .map(|ingress| ingress.text_or("ip", &ingress.text("hostname")))
+        .collect();
     addresses.sort();
     addresses.dedup();
     addresses
@@ -220,8 +231,8 @@ pub fn external_ips(row: &Row<'_>) -> String {
     match &*row.text("spec.type") {
         "ExternalName" => row.text("spec.externalName"),
         "LoadBalancer" => match [load_balancers(row), external].concat() {
-            all if all.is_empty() => "<pending>".to_owned(),
-            all => all.join(","),
+            addresses if addresses.is_empty() => "<pending>".to_owned(),
+            addresses => addresses.join(","),
         },
         _ => or_none(external.join(",")),
     }
@@ -254,13 +265,13 @@ pub fn endpoints(row: &Row<'_>) -> String {
         }
         let ips: Vec<_> = subset
             .items("addresses")
-            .map(|one| one.text("ip"))
+            .map(|address| address.text("ip"))
             .collect();
         count = count.saturating_add(ports.len().saturating_mul(ips.len()));
         let pairs = ports
             .iter()
-            .flat_map(|port| ips.iter().map(move |ip| (ip, port)));
-        let pairs = pairs.take(MAX_LISTED - listed.len());
+            .flat_map(|port| ips.iter().map(move |ip| (ip, port)))
+            .take(MAX_LISTED - listed.len());
         listed.extend(pairs.map(|(ip, port)| match (ip, &**port) {
             (ip, "") => ip.clone(),
             (ip, port) if ip.contains(':') => format!("[{ip}]:{port}"),
@@ -271,8 +282,11 @@ pub fn endpoints(row: &Row<'_>) -> String {
 }
 
 pub fn ingress_hosts(row: &Row<'_>) -> String {
-    let hosts = row.items("spec.rules").map(|rule| rule.text("host"));
-    let hosts: Vec<_> = hosts.filter(|host| !host.is_empty()).collect();
+    let hosts: Vec<_> = row
+        .items("spec.rules")
+        .map(|rule| rule.text("host"))
+        .filter(|host| !host.is_empty())
+        .collect();
     match hosts.len() {
         0 => "*".to_owned(),
         count => abbreviate(&hosts, count),
@@ -295,8 +309,12 @@ pub fn node_roles(row: &Row<'_>) -> String {
 }
 
 pub fn node_address(row: &Row<'_>, address_type: &str) -> String {
-    let address = row.of_type("status.addresses", address_type);
-    or_none(address.map(|one| one.text("address")).unwrap_or_default())
+    let address = row.find_by_type("status.addresses", address_type);
+    or_none(
+        address
+            .map(|address| address.text("address"))
+            .unwrap_or_default(),
+    )
 }
 
 pub fn volume_status(row: &Row<'_>) -> String {
@@ -309,7 +327,7 @@ pub fn volume_status(row: &Row<'_>) -> String {
 
 pub fn claim_capacity(row: &Row<'_>) -> String {
     match row.at("spec.volumeName") {
-        Some(_) => row.or("status.capacity.storage", "0"),
+        Some(_) => row.text_or("status.capacity.storage", "0"),
         None => String::new(),
     }
 }
@@ -350,8 +368,8 @@ pub fn event_object(row: &Row<'_>) -> String {
 }
 
 pub fn event_source(row: &Row<'_>) -> String {
-    let component = row.or("source.component", &row.text("reportingComponent"));
-    match &*row.or("source.host", &row.text("reportingInstance")) {
+    let component = row.text_or("source.component", &row.text("reportingComponent"));
+    match &*row.text_or("source.host", &row.text("reportingInstance")) {
         "" => component,
         instance => format!("{component}, {instance}"),
     }
@@ -359,11 +377,13 @@ pub fn event_source(row: &Row<'_>) -> String {
 
 /// Lists the subjects of a role binding that have this kind.
 pub fn subjects(row: &Row<'_>, kind: &str) -> String {
-    let subjects = row.items("subjects").filter(|one| one.text("kind") == kind);
-    let names = subjects.map(|one| match kind {
-        "ServiceAccount" => format!("{}/{}", one.text("namespace"), one.text("name")),
-        _ => one.text("name"),
-    });
+    let names = row
+        .items("subjects")
+        .filter(|subject| subject.text("kind") == kind)
+        .map(|subject| match kind {
+            "ServiceAccount" => format!("{}/{}", subject.text("namespace"), subject.text("name")),
+            _ => subject.text("name"),
+        });
     join(names, ", ")
 }
 
@@ -375,7 +395,7 @@ pub fn api_service(row: &Row<'_>) -> String {
 }
 
 pub fn api_service_availability(row: &Row<'_>) -> String {
-    let Some(condition) = row.of_type("status.conditions", "Available") else {
+    let Some(condition) = row.find_by_type("status.conditions", "Available") else {
         return "Unknown".to_owned();
     };
     match (condition.text("status"), condition.text("reason")) {

@@ -55,9 +55,11 @@ impl FieldSelector {
             is_escaped = c == '\\' && !is_escaped;
             is_separator
         });
-        let terms = terms.filter(|term| !term.is_empty());
-        let terms = terms.map(|term| Term::parse(term, api_version, kind));
-        terms.collect::<Result<_, _>>().map(FieldSelector)
+        terms
+            .filter(|term| !term.is_empty())
+            .map(|term| Term::parse(term, api_version, kind))
+            .collect::<Result<_, _>>()
+            .map(FieldSelector)
     }
 
     /// Returns false if the namespace or the name alone rules an object out, so that the object
@@ -138,7 +140,7 @@ fn unescape(value: &str) -> Option<String> {
 fn zero_value(schema: &Schema, mut message: MessageId, path: &str) -> Option<&'static str> {
     let mut names = path.split('.');
     loop {
-        let field = field(schema, message, names.next()?).filter(|f| f.shape == Shape::One)?;
+        let field = find_field(schema, message, names.next()?).filter(|f| f.shape == Shape::One)?;
         let zero = match field.kind {
             FieldType::Message(inner) => {
                 message = inner;
@@ -154,10 +156,13 @@ fn zero_value(schema: &Schema, mut message: MessageId, path: &str) -> Option<&'s
 }
 
 /// Finds a field by its JSON name, also among the fields of inline messages.
-fn field<'s>(schema: &'s Schema, message: MessageId, name: &str) -> Option<&'s Field> {
-    let mut fields = schema.message(message)?.fields.iter();
-    fields.find_map(|candidate| match candidate.kind {
-        FieldType::Message(inner) if candidate.is_inline => field(schema, inner, name),
-        _ => (candidate.name == name).then_some(candidate),
-    })
+fn find_field<'s>(schema: &'s Schema, message: MessageId, name: &str) -> Option<&'s Field> {
+    schema
+        .message(message)?
+        .fields
+        .iter()
+        .find_map(|candidate| match candidate.kind {
+            FieldType::Message(inner) if candidate.is_inline => find_field(schema, inner, name),
+            _ => (candidate.name == name).then_some(candidate),
+        })
 }

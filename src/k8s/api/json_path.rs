@@ -47,12 +47,12 @@ impl JsonPath {
             // A filter ends at the first `)]`, so filters cannot nest and the recursion is bounded.
             (step, rest) = if let Some(filter) = rest.strip_prefix("[?(") {
                 let (filter, rest) = filter.split_once(")]")?;
-                (Step::filter(filter)?, rest)
+                (Step::parse_filter(filter)?, rest)
             } else if let Some(subscript) = rest.strip_prefix('[') {
                 let (subscript, rest) = subscript.split_once(']')?;
-                (Step::subscript(subscript.trim())?, rest)
+                (Step::parse_subscript(subscript.trim())?, rest)
             } else {
-                Step::member(rest.strip_prefix('.')?)?
+                Step::parse_member(rest.strip_prefix('.')?)?
             };
             steps.push(step);
         }
@@ -74,7 +74,7 @@ impl JsonPath {
 
 impl Step {
     /// Parses the name after a dot. Returns the step and the rest of the path.
-    fn member(text: &str) -> Option<(Step, &str)> {
+    fn parse_member(text: &str) -> Option<(Step, &str)> {
         let mut is_escaped = false;
         let end = text.find(|c| {
             let is_end = !is_escaped && (c == '.' || c == '[');
@@ -90,7 +90,7 @@ impl Step {
         }
     }
 
-    fn subscript(text: &str) -> Option<Step> {
+    fn parse_subscript(text: &str) -> Option<Step> {
         if let Some(name) = unquote(text) {
             return Some(Step::Member(name.replace('\\', "")));
         }
@@ -105,7 +105,7 @@ impl Step {
         }
     }
 
-    fn filter(text: &str) -> Option<Step> {
+    fn parse_filter(text: &str) -> Option<Step> {
         let text = text.trim().strip_prefix('@')?;
         let operand = |text: &str| unquote(text.trim()).unwrap_or(text.trim()).to_owned();
         let (path, condition) = if let Some((path, value)) = text.split_once("==") {
@@ -158,8 +158,9 @@ impl Step {
 }
 
 fn unquote(text: &str) -> Option<&str> {
-    let mut quotes = ['\'', '"'].into_iter();
-    quotes.find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote))
+    ['\'', '"']
+        .into_iter()
+        .find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote))
 }
 
 fn equals(node: &Node, text: &str) -> bool {

@@ -40,7 +40,7 @@ impl LabelSelector {
             if !requirements.is_empty() && !parser.consume(",") {
                 return Err(parser.expected("a comma"));
             }
-            requirements.push(parser.requirement()?);
+            requirements.push(parser.parse_requirement()?);
         }
         Ok(LabelSelector(requirements))
     }
@@ -48,8 +48,9 @@ impl LabelSelector {
     /// Returns true if the labels of `object` meet all requirements.
     pub fn matches(&self, object: &Node) -> bool {
         self.0.iter().all(|(key, requirement)| {
-            let label = object.at(&["metadata", "labels", key]);
-            let label = label.and_then(Node::as_text);
+            let label = object
+                .at(&["metadata", "labels", key])
+                .and_then(Node::as_text);
             let is_in = |values: &[String]| values.iter().any(|value| Some(&**value) == label);
             let number = || label?.parse::<i64>().ok();
             match requirement {
@@ -71,9 +72,9 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    fn requirement(&mut self) -> Result<(String, Requirement), LabelSelectorError> {
+    fn parse_requirement(&mut self) -> Result<(String, Requirement), LabelSelectorError> {
         let is_negated = self.consume("!");
-        let key = self.word()?;
+        let key = self.parse_word()?;
         if key.is_empty() {
             return Err(self.expected("a label key"));
         }
@@ -82,17 +83,17 @@ impl Parser<'_> {
         } else if self.rest.is_empty() || self.rest.starts_with(',') {
             Requirement::Exists
         } else if self.consume("==") || self.consume("=") {
-            Requirement::In(vec![self.word()?])
+            Requirement::In(vec![self.parse_word()?])
         } else if self.consume("!=") {
-            Requirement::NotIn(vec![self.word()?])
+            Requirement::NotIn(vec![self.parse_word()?])
         } else if self.consume(">") {
-            Requirement::Greater(self.number()?)
+            Requirement::Greater(self.parse_number()?)
         } else if self.consume("<") {
-            Requirement::Less(self.number()?)
+            Requirement::Less(self.parse_number()?)
         } else if self.consume("in") {
-            Requirement::In(self.set()?)
+            Requirement::In(self.parse_set()?)
         } else if self.consume("notin") {
-            Requirement::NotIn(self.set()?)
+            Requirement::NotIn(self.parse_set()?)
         } else {
             return Err(self.expected("one of =, !=, in, notin, < and >"));
         };
@@ -100,13 +101,13 @@ impl Parser<'_> {
     }
 
     /// Parses `(a, b)`. As in Kubernetes, `()` holds the empty value.
-    fn set(&mut self) -> Result<Vec<String>, LabelSelectorError> {
+    fn parse_set(&mut self) -> Result<Vec<String>, LabelSelectorError> {
         if !self.consume("(") {
             return Err(self.expected("an opening parenthesis"));
         }
-        let mut values = vec![self.word()?];
+        let mut values = vec![self.parse_word()?];
         while self.consume(",") {
-            values.push(self.word()?);
+            values.push(self.parse_word()?);
         }
         if self.consume(")") {
             Ok(values)
@@ -115,14 +116,15 @@ impl Parser<'_> {
         }
     }
 
-    fn number(&mut self) -> Result<i64, LabelSelectorError> {
+    fn parse_number(&mut self) -> Result<i64, LabelSelectorError> {
         let before = Parser { rest: self.rest };
-        let number = self.word()?.parse();
-        number.map_err(|_| before.expected("an integer"))
+        self.parse_word()?
+            .parse()
+            .map_err(|_| before.expected("an integer"))
     }
 
     /// Parses a key or a value, which may be empty.
-    fn word(&mut self) -> Result<String, LabelSelectorError> {
+    fn parse_word(&mut self) -> Result<String, LabelSelectorError> {
         let end = self
             .rest
             .find(|c: char| c.is_whitespace() || SYMBOLS.contains(&c));

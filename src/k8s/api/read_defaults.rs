@@ -2,7 +2,8 @@
 
 use crate::k8s::node::{Node, Value};
 
-/// Adjusts a stored object to what kube-apiserver returns for it.
+/// Adjusts a stored object to what kube-apiserver returns for it. Returns `None`, and changes
+/// nothing, if the object lacks a member that a default depends on.
 pub fn apply(object: &mut Node) -> Option<()> {
     match (object.text_at(&["apiVersion"]), object.text_at(&["kind"])) {
         ("v1", "PersistentVolume" | "PersistentVolumeClaim")
@@ -47,9 +48,10 @@ fn complete_service(spec: &mut Node) {
     };
     for port in ports {
         set_default(port, "protocol", "TCP");
-        let target = port.get("targetPort").map(|target| &target.value);
-        let is_unset =
-            target.is_none_or(|target| matches!(target, Value::Number(zero) if zero == "0"));
+        let is_unset = port
+            .get("targetPort")
+            .map(|target| &target.value)
+            .is_none_or(|target| matches!(target, Value::Number(zero) if zero == "0"));
         if let Some(number) = port.get("port").filter(|_| is_unset).cloned() {
             port.set("targetPort", number);
         }

@@ -25,7 +25,7 @@ enum TableColumn {
 impl Columns {
     /// Returns the columns of a built-in kind. An uncommon kind has only name and age.
     pub fn built_in(kind: &str) -> Columns {
-        let columns = built_in_columns::of(kind).into_iter();
+        let columns = built_in_columns::for_kind(kind).into_iter();
         Columns(columns.map(TableColumn::BuiltIn).collect())
     }
 

@@ -25,7 +25,7 @@ pub(super) struct Summary {
 /// The restarts of several containers.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Restarts {
-    /// Their sum.
+    /// The total number of restarts.
     pub count: i64,
     /// The time of the latest one.
     pub last: Option<Timestamp>,
@@ -47,10 +47,11 @@ impl Summary {
     /// Summarizes a Pod.
     pub fn of(pod: &Node) -> Summary {
         let declared = pod.items_at(&["spec", "initContainers"]);
-        let sidecars = declared
+        let sidecars: HashSet<&str> = declared
             .iter()
-            .filter(|container| container.text_at(&["restartPolicy"]) == "Always");
-        let sidecars: HashSet<&str> = sidecars.map(|sidecar| sidecar.text_at(&["name"])).collect();
+            .filter(|container| container.text_at(&["restartPolicy"]) == "Always")
+            .map(|sidecar| sidecar.text_at(&["name"]))
+            .collect();
         let is_sidecar = |status: &&Node| sidecars.contains(status.text_at(&["name"]));
         let is_started = |status: &&Node| is_sidecar(status) && is_true(status, &["started"]);
 
@@ -60,13 +61,16 @@ impl Summary {
             .iter()
             .position(|status| !has_succeeded(status) && !is_started(&status));
         let reached = &init[..blocked.map_or(init.len(), |blocked| blocked + 1)];
-        let mut status = blocked.map(|at| match problem(&init[at]) {
+        let mut status = blocked.map(|at| match container_reason(&init[at]) {
             Some(reason) if reason != "PodInitializing" => format!("Init:{reason}"),
             _ => format!("Init:{at}/{}", declared.len()),
         });
-        let running = reached.iter().filter(is_started);
-        let running = running.filter(|status| !has_succeeded(status));
-        let mut ready = running.filter(|status| is_true(status, &["ready"])).count();
+        let mut ready = reached
+            .iter()
+            .filter(is_started)
+            .filter(|status| !has_succeeded(status))
+            .filter(|status| is_true(status, &["ready"]))
+            .count();
 
         let mut restarts = Restarts::of(reached.iter());
         if blocked.is_none() || has_condition(pod, "Initialized") {
@@ -78,7 +82,9 @@ impl Summary {
         Summary {
             ready,
             containers: pod.items_at(&["spec", "containers"]).len() + sidecars.len(),
-            status: deletion(pod).or(status).unwrap_or_else(|| phase(pod)),
+            status: deletion_status(pod)
+                .or(status)
+                .unwrap_or_else(|| phase(pod)),
             restarts,
         }
     }
@@ -86,7 +92,7 @@ impl Summary {
 
 /// Returns the status that the regular containers give the Pod; `None` if all are running.
 fn main_status(pod: &Node, statuses: &[Node]) -> Option<String> {
-    let first = statuses.iter().find_map(problem)?;
+    let first = statuses.iter().find_map(container_reason)?;
     let is_partly_done = first == "Completed" && statuses.iter().any(is_ready);
     if !is_partly_done {
         return Some(first);
@@ -100,7 +106,7 @@ fn main_status(pod: &Node, statuses: &[Node]) -> Option<String> {
 }
 
 /// Returns the status of a Pod that is being deleted, unless the Pod had finished before.
-fn deletion(pod: &Node) -> Option<String> {
+fn deletion_status(pod: &Node) -> Option<String> {
     pod.at(&["metadata", "deletionTimestamp"])?;
     let status = |name| pod.text_at(&["status", name]);
     match (status("reason"), status("phase")) {
@@ -124,7 +130,7 @@ fn phase(pod: &Node) -> String {
 }
 
 /// Returns the reason why a container is waiting or has terminated.
-fn problem(status: &Node) -> Option<String> {
+fn container_reason(status: &Node) -> Option<String> {
     let waiting = status.text_at(&["state", "waiting", "reason"]);
     if !waiting.is_empty() {
         return Some(waiting.to_owned());
@@ -149,8 +155,9 @@ fn is_ready(status: &Node) -> bool {
 }
 
 fn condition<'a>(pod: &'a Node, name: &str) -> Option<&'a Node> {
-    let mut conditions = pod.items_at(&["status", "conditions"]).iter();
-    conditions.find(|condition| condition.text_at(&["type"]) == name)
+    pod.items_at(&["status", "conditions"])
+        .iter()
+        .find(|condition| condition.text_at(&["type"]) == name)
 }
 
 fn has_condition(pod: &Node, name: &str) -> bool {

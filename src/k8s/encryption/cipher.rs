@@ -18,10 +18,10 @@ use hmac::{Hmac, Mac};
 use salsa20::XSalsa20;
 use sha2::Sha256;
 
-const BLOCK: usize = 16;
-const GCM_NONCE: usize = 12;
-const BOX_NONCE: usize = 24;
-const TAG: usize = 16;
+const BLOCK_LEN: usize = 16;
+const GCM_NONCE_LEN: usize = 12;
+const SECRETBOX_NONCE_LEN: usize = 24;
+const TAG_LEN: usize = 16;
 
 /// An encryption provider whose keys are in the key file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -58,9 +58,9 @@ impl Provider {
     /// Returns the length in bytes of the shortest data that holds any plaintext.
     pub fn min_data_len(self) -> usize {
         match self {
-            Provider::AesCbc => 2 * BLOCK,
-            Provider::AesGcm => GCM_NONCE + TAG + 1,
-            Provider::SecretBox => BOX_NONCE + TAG + 1,
+            Provider::AesCbc => 2 * BLOCK_LEN,
+            Provider::AesGcm => GCM_NONCE_LEN + TAG_LEN + 1,
+            Provider::SecretBox => SECRETBOX_NONCE_LEN + TAG_LEN + 1,
         }
     }
 }
@@ -76,7 +76,7 @@ pub fn decrypt(provider: Provider, secret: &[u8], etcd_key: &[u8], data: &[u8]) 
         (Provider::AesGcm, 24) => decrypt_gcm::<Aes192>(secret, etcd_key, data),
         (Provider::AesGcm, _) => decrypt_gcm::<Aes256>(secret, etcd_key, data),
         (Provider::SecretBox, _) => {
-            let (nonce, ciphertext) = data.split_at_checked(BOX_NONCE)?;
+            let (nonce, ciphertext) = data.split_at_checked(SECRETBOX_NONCE_LEN)?;
             let cipher = XSalsa20Poly1305::new_from_slice(secret).ok()?;
             cipher.decrypt(nonce.into(), ciphertext).ok()
         }
@@ -91,7 +91,7 @@ pub fn encrypt(
     etcd_key: &[u8],
     plaintext: &[u8],
 ) -> Option<Vec<u8>> {
-    let nonce = nonce(secret, etcd_key, plaintext)?;
+    let nonce = derive_nonce(secret, etcd_key, plaintext)?;
     match (provider, secret.len()) {
         (Provider::AesCbc, 16) => encrypt_cbc::<Aes128>(secret, &nonce, plaintext),
         (Provider::AesCbc, 24) => encrypt_cbc::<Aes192>(secret, &nonce, plaintext),
@@ -100,7 +100,7 @@ pub fn encrypt(
         (Provider::AesGcm, 24) => encrypt_gcm::<Aes192>(secret, &nonce, etcd_key, plaintext),
         (Provider::AesGcm, _) => encrypt_gcm::<Aes256>(secret, &nonce, etcd_key, plaintext),
         (Provider::SecretBox, _) => {
-            let nonce = nonce.get(..BOX_NONCE)?;
+            let nonce = nonce.get(..SECRETBOX_NONCE_LEN)?;
             let cipher = XSalsa20Poly1305::new_from_slice(secret).ok()?;
             let ciphertext = cipher.encrypt(nonce.into(), plaintext).ok()?;
             Some([nonce, &ciphertext].concat())
@@ -112,15 +112,15 @@ pub fn encrypt(
 /// whole blocks are decrypted.
 pub fn decrypt_unverified(provider: Provider, secret: &[u8], data: &[u8]) -> Option<Vec<u8>> {
     match (provider, secret.len()) {
-        (Provider::AesCbc, 16) => blocks_of_cbc::<Aes128>(secret, data),
-        (Provider::AesCbc, 24) => blocks_of_cbc::<Aes192>(secret, data),
-        (Provider::AesCbc, _) => blocks_of_cbc::<Aes256>(secret, data),
-        (Provider::AesGcm, 16) => stream_of_gcm::<Aes128>(secret, data),
-        (Provider::AesGcm, 24) => stream_of_gcm::<Aes192>(secret, data),
-        (Provider::AesGcm, _) => stream_of_gcm::<Aes256>(secret, data),
+        (Provider::AesCbc, 16) => decrypt_cbc_unverified::<Aes128>(secret, data),
+        (Provider::AesCbc, 24) => decrypt_cbc_unverified::<Aes192>(secret, data),
+        (Provider::AesCbc, _) => decrypt_cbc_unverified::<Aes256>(secret, data),
+        (Provider::AesGcm, 16) => decrypt_gcm_unverified::<Aes128>(secret, data),
+        (Provider::AesGcm, 24) => decrypt_gcm_unverified::<Aes192>(secret, data),
+        (Provider::AesGcm, _) => decrypt_gcm_unverified::<Aes256>(secret, data),
         (Provider::SecretBox, _) => {
-            let (nonce, ciphertext) = data.split_at_checked(BOX_NONCE)?;
-            let mut plaintext = ciphertext.get(TAG..)?.to_vec();
+            let (nonce, ciphertext) = data.split_at_checked(SECRETBOX_NONCE_LEN)?;
+            let mut plaintext = ciphertext.get(TAG_LEN..)?.to_vec();
             let mut stream = XSalsa20::new_from_slices(secret, nonce).ok()?;
             stream.try_seek(32).ok()?; // the first 32 bytes are the Poly1305 key
             stream.try_apply_keystream(&mut plaintext).ok()?;
@@ -131,13 +131,13 @@ pub fn decrypt_unverified(provider: Provider, secret: &[u8], data: &[u8]) -> Opt
 
 /// Derives the nonce from the plaintext and the etcd key. The nonce is unpredictable without the
 /// secret, and differs for different plaintexts.
-fn nonce(secret: &[u8], etcd_key: &[u8], plaintext: &[u8]) -> Option<[u8; 32]> {
+fn derive_nonce(secret: &[u8], etcd_key: &[u8], plaintext: &[u8]) -> Option<[u8; 32]> {
     let len = (etcd_key.len() as u64).to_le_bytes();
     mac(secret, &[b"boltfs nonce", &len, etcd_key, plaintext])
 }
 
 /// Derives a secret for another purpose. The result does not reveal `secret`.
-pub fn derived(secret: &[u8], purpose: &[u8]) -> Option<[u8; 32]> {
+pub fn derive_secret(secret: &[u8], purpose: &[u8]) -> Option<[u8; 32]> {
     mac(secret, &[b"boltfs secret", purpose])
 }
 
@@ -152,7 +152,7 @@ where
     C: BlockDecryptMut + BlockCipher + KeyInit,
     cbc::Decryptor<C>: KeyIvInit,
 {
-    let (iv, ciphertext) = data.split_at_checked(BLOCK)?;
+    let (iv, ciphertext) = data.split_at_checked(BLOCK_LEN)?;
     let cipher = cbc::Decryptor::<C>::new_from_slices(secret, iv).ok()?;
     cipher.decrypt_padded_vec_mut::<Pkcs7>(ciphertext).ok()
 }
@@ -162,7 +162,7 @@ where
     C: BlockEncryptMut + BlockCipher + KeyInit,
     cbc::Encryptor<C>: KeyIvInit,
 {
-    let iv = nonce.get(..BLOCK)?;
+    let iv = nonce.get(..BLOCK_LEN)?;
     let cipher = cbc::Encryptor::<C>::new_from_slices(secret, iv).ok()?;
     Some([iv, &cipher.encrypt_padded_vec_mut::<Pkcs7>(plaintext)].concat())
 }
@@ -171,7 +171,7 @@ fn decrypt_gcm<C>(secret: &[u8], etcd_key: &[u8], data: &[u8]) -> Option<Vec<u8>
 where
     C: BlockCipher<BlockSize = U16> + BlockEncrypt + KeyInit,
 {
-    let (nonce, msg) = data.split_at_checked(GCM_NONCE)?;
+    let (nonce, msg) = data.split_at_checked(GCM_NONCE_LEN)?;
     let cipher = AesGcm::<C, U12>::new_from_slice(secret).ok()?;
     let payload = Payload { msg, aad: etcd_key };
     cipher.decrypt(Nonce::from_slice(nonce), payload).ok()
@@ -181,7 +181,7 @@ fn encrypt_gcm<C>(secret: &[u8], nonce: &[u8], etcd_key: &[u8], plaintext: &[u8]
 where
     C: BlockCipher<BlockSize = U16> + BlockEncrypt + KeyInit,
 {
-    let nonce = nonce.get(..GCM_NONCE)?;
+    let nonce = nonce.get(..GCM_NONCE_LEN)?;
     let cipher = AesGcm::<C, U12>::new_from_slice(secret).ok()?;
     let payload = Payload {
         msg: plaintext,
@@ -191,27 +191,27 @@ where
     Some([nonce, &ciphertext.ok()?].concat())
 }
 
-fn blocks_of_cbc<C>(secret: &[u8], data: &[u8]) -> Option<Vec<u8>>
+fn decrypt_cbc_unverified<C>(secret: &[u8], data: &[u8]) -> Option<Vec<u8>>
 where
     C: BlockDecryptMut + BlockCipher + KeyInit,
     cbc::Decryptor<C>: KeyIvInit,
 {
-    let (iv, ciphertext) = data.split_at_checked(BLOCK)?;
-    let whole = ciphertext.get(..ciphertext.len() - ciphertext.len() % BLOCK)?;
+    let (iv, ciphertext) = data.split_at_checked(BLOCK_LEN)?;
+    let whole = ciphertext.get(..ciphertext.len() - ciphertext.len() % BLOCK_LEN)?;
     let cipher = cbc::Decryptor::<C>::new_from_slices(secret, iv).ok()?;
     cipher.decrypt_padded_vec_mut::<NoPadding>(whole).ok()
 }
 
-fn stream_of_gcm<C>(secret: &[u8], data: &[u8]) -> Option<Vec<u8>>
+fn decrypt_gcm_unverified<C>(secret: &[u8], data: &[u8]) -> Option<Vec<u8>>
 where
     C: BlockCipher<BlockSize = U16> + BlockEncrypt + KeyInit,
     ctr::Ctr32BE<C>: KeyIvInit + StreamCipher,
 {
-    let (nonce, ciphertext) = data.split_at_checked(GCM_NONCE)?;
+    let (nonce, ciphertext) = data.split_at_checked(GCM_NONCE_LEN)?;
     // Counter block 1 is reserved for the tag.
     let block = [nonce, &[0, 0, 0, 2]].concat();
     let mut plaintext = ciphertext
-        .get(..ciphertext.len().checked_sub(TAG)?)?
+        .get(..ciphertext.len().checked_sub(TAG_LEN)?)?
         .to_vec();
     let mut stream = ctr::Ctr32BE::<C>::new_from_slices(secret, &block).ok()?;
     stream.try_apply_keystream(&mut plaintext).ok()?;

@@ -68,16 +68,19 @@ impl EncryptionKeys {
     /// # Errors
     /// The file is not a key file, or has an invalid entry.
     pub fn read(file: &[u8]) -> Result<EncryptionKeys> {
-        let text = text(file).ok_or(KeyFileError::NotText)?;
+        let text = decode_text(file).ok_or(KeyFileError::NotText)?;
         if let Some((_, path)) = text.split_once(FLAG) {
-            let path = path.lines().next().unwrap_or_default();
-            let path = path.trim_end_matches(['"', '\'', ',', ' ']);
+            let path = path
+                .lines()
+                .next()
+                .unwrap_or_default()
+                .trim_end_matches(['"', '\'', ',', ' ']);
             return Err(KeyFileError::Manifest(path.to_owned()));
         }
         let mut keys = EncryptionKeys::default();
         let mut syntax_error = None;
         let mut is_found = false;
-        for (line, document) in documents(&text) {
+        for (line, document) in split_documents(&text) {
             let node = match read_object(document) {
                 Ok(node) => node,
                 Err(mut error) => {
@@ -86,7 +89,7 @@ impl EncryptionKeys {
                     continue;
                 }
             };
-            let found = entries(&node).map_err(|e| with_file_line(e, line))?;
+            let found = read_entries(&node).map_err(|e| with_file_line(e, line))?;
             is_found |= found.is_some();
             keys.add(EncryptionKeys::new(found.unwrap_or_default()));
         }
@@ -97,7 +100,7 @@ impl EncryptionKeys {
     }
 }
 
-/// Converts the line of an error from a document to its file, in which `before` lines precede it.
+/// Makes the line of an error relative to the file, in which `before` lines precede the document.
 fn with_file_line(e: KeyFileError, before: usize) -> KeyFileError {
     match e {
         KeyFileError::Invalid { line, what } => {
@@ -109,15 +112,19 @@ fn with_file_line(e: KeyFileError, before: usize) -> KeyFileError {
 }
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark.
-fn text(file: &[u8]) -> Option<String> {
-    let units = |of: fn([u8; 2]) -> u16| {
-        let pairs = file.get(2..).unwrap_or_default().chunks_exact(2);
-        let units: Vec<u16> = pairs.map(|pair| of([pair[0], pair[1]])).collect();
+fn decode_text(file: &[u8]) -> Option<String> {
+    let decode_utf16 = |read_unit: fn([u8; 2]) -> u16| {
+        let units: Vec<u16> = file
+            .get(2..)
+            .unwrap_or_default()
+            .chunks_exact(2)
+            .map(|pair| read_unit([pair[0], pair[1]]))
+            .collect();
         String::from_utf16(&units).ok()
     };
     match file {
-        [0xff, 0xfe, ..] => units(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => units(u16::from_be_bytes),
+        [0xff, 0xfe, ..] => decode_utf16(u16::from_le_bytes),
+        [0xfe, 0xff, ..] => decode_utf16(u16::from_be_bytes),
         [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok(),
         _ => String::from_utf8(file.to_vec()).ok(),
     }
@@ -125,7 +132,7 @@ fn text(file: &[u8]) -> Option<String> {
 
 /// Splits a YAML file into documents, each with the number of lines before it. Every `---` line is
 /// a separator, whatever its context.
-fn documents(text: &str) -> Vec<(usize, &str)> {
+fn split_documents(text: &str) -> Vec<(usize, &str)> {
     let mut documents = Vec::new();
     // The offset of the current document, and the number of lines before it.
     let (mut start, mut before) = (0, 0);
@@ -150,19 +157,20 @@ fn documents(text: &str) -> Vec<(usize, &str)> {
 }
 
 /// Reads the resource entries of a document. Returns `None` if it is not about encryption.
-fn entries(document: &Node) -> Result<Option<Vec<ResourceConfig>>> {
+fn read_entries(document: &Node) -> Result<Option<Vec<ResourceConfig>>> {
     let kind = document.get("kind").and_then(Node::as_text);
     match (kind, document.get("config")) {
         (Some("EncryptionConfiguration" | "EncryptionConfig"), _) => {
-            return configuration(document).map(Some);
+            return read_configuration(document).map(Some);
         }
-        (Some("KubeEtcdEncryptionConfig"), Some(config)) => return configuration(config).map(Some),
+        (Some("KubeEtcdEncryptionConfig"), Some(config)) => {
+            return read_configuration(config).map(Some);
+        }
         _ => {}
     }
     let providers = ["cluster", "secrets"]
         .into_iter()
-        .filter_map(|name| document.get(name));
-    let providers = providers
+        .filter_map(|name| document.get(name))
         .map(talos_providers)
         .collect::<Result<Vec<_>>>()?
         .concat();
@@ -182,8 +190,11 @@ fn talos_providers(secrets: &Node) -> Result<Vec<ProviderConfig>> {
         (Provider::SecretBox, "secretboxEncryptionSecret", "key2"),
         (Provider::AesCbc, "aescbcEncryptionSecret", "key1"),
     ] {
-        let members = secrets.members().unwrap_or_default().iter();
-        let found = members.filter(|member| member.name.eq_ignore_ascii_case(secret));
+        let found = secrets
+            .members()
+            .unwrap_or_default()
+            .iter()
+            .filter(|member| member.name.eq_ignore_ascii_case(secret));
         for member in found.filter(|member| member.node.as_text() != Some("")) {
             let name = name.to_owned();
             let secret = read_secret(provider, &member.node)?;
@@ -209,11 +220,11 @@ fn items<'n>(node: &'n Node, name: &str) -> Result<&'n [Node]> {
     }
 }
 
-fn configuration(node: &Node) -> Result<Vec<ResourceConfig>> {
+fn read_configuration(node: &Node) -> Result<Vec<ResourceConfig>> {
     let mut entries = Vec::new();
     for entry in items(node, "resources")? {
-        let resources = items(entry, "resources")?.iter();
-        let resources = resources
+        let resources = items(entry, "resources")?
+            .iter()
             .filter_map(Node::as_text)
             .map(str::to_owned)
             .collect();
@@ -264,8 +275,11 @@ fn add_provider(name: &str, node: &Node, providers: &mut Vec<ProviderConfig>) ->
 }
 
 fn read_secret(provider: Provider, node: &Node) -> Result<Vec<u8>> {
-    let text = node.as_text().unwrap_or_default();
-    let text: String = text.split_whitespace().collect();
+    let text: String = node
+        .as_text()
+        .unwrap_or_default()
+        .split_whitespace()
+        .collect();
     let Ok(secret) = BASE64.decode(&text) else {
         return invalid(node, "the secret is not base64");
     };

@@ -40,16 +40,15 @@ impl Keyring for EncryptionKeys {
     }
 
     fn encrypt_edit(&self, content: &[u8]) -> Option<Vec<u8>> {
-        let secret = cipher::derived(&self.all().first()?.secret, PURPOSE)?;
+        let secret = cipher::derive_secret(&self.all().first()?.secret, PURPOSE)?;
         let ciphertext = cipher::encrypt(Provider::SecretBox, &secret, PURPOSE, content)?;
         Some([MARK, &ciphertext].concat())
     }
 
     fn decrypt_edit(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         let ciphertext = bytes.strip_prefix(MARK)?;
-        let mut keyring = self.all().iter();
-        keyring.find_map(|key| {
-            let secret = cipher::derived(&key.secret, PURPOSE)?;
+        self.all().iter().find_map(|key| {
+            let secret = cipher::derive_secret(&key.secret, PURPOSE)?;
             cipher::decrypt(Provider::SecretBox, &secret, PURPOSE, ciphertext)
         })
     }

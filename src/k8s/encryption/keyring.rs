@@ -101,10 +101,10 @@ impl EncryptionKeys {
         stored: &[u8],
     ) -> Result<(Vec<u8>, &EncryptionKey), DecryptError> {
         let encrypted = EncryptedValue::read(stored)?;
-        let fits = |key: &&EncryptionKey| key.provider == encrypted.provider;
-        let mut named = None;
-        for key in self.keys.iter().filter(fits) {
-            let Some(data) = encrypted.data(key) else {
+        let has_provider = |key: &&EncryptionKey| key.provider == encrypted.provider;
+        let mut candidate = None;
+        for key in self.keys.iter().filter(has_provider) {
+            let Some(data) = encrypted.ciphertext_for(key) else {
                 continue;
             };
             // A wrong aescbc key sometimes yields valid padding by chance.
@@ -112,14 +112,14 @@ impl EncryptionKeys {
             if let Some(plaintext) = plaintext.filter(|plaintext| is_object(plaintext)) {
                 return Ok((plaintext, key));
             }
-            let has_right_secret = decrypts_start(key, data);
+            let has_right_secret = can_decrypt_start(key, data);
             // Two keys can have the same name.
-            if named.is_none() || has_right_secret {
-                named = Some((key, data, has_right_secret));
+            if candidate.is_none() || has_right_secret {
+                candidate = Some((key, data, has_right_secret));
             }
         }
-        let Some((key, data, has_right_secret)) = named else {
-            return Err(encrypted.no_key(&self.keys));
+        let Some((key, data, has_right_secret)) = candidate else {
+            return Err(encrypted.missing_key_error(&self.keys));
         };
         if data.len() < encrypted.provider.min_data_len() {
             return Err(DecryptError::Cut);
@@ -176,7 +176,7 @@ impl EncryptionKeys {
         etcd_key: &[u8],
         plaintext: &[u8],
     ) -> Result<Option<&EncryptionKey>, DecryptError> {
-        let Some(entry) = resource::entry(&self.entries, etcd_key, plaintext) else {
+        let Some(entry) = resource::find_entry(&self.entries, etcd_key, plaintext) else {
             return Ok(None);
         };
         // kube-apiserver reads the values of every listed provider, so a KMS plugin can be skipped.
@@ -197,7 +197,7 @@ impl<'a> EncryptedValue<'a> {
         let rest = stored.strip_prefix(ENCRYPTED).ok_or(DecryptError::Cut)?;
         let name = rest.split(|&byte| byte == b':').next().unwrap_or_default();
         let after = rest.get(name.len()..).unwrap_or_default();
-        let shown = |bytes: &[u8]| {
+        let format_name = |bytes: &[u8]| {
             let bytes = bytes.get(..MAX_NAME_LEN).unwrap_or(bytes);
             String::from_utf8_lossy(bytes).into_owned()
         };
@@ -207,31 +207,36 @@ impl<'a> EncryptedValue<'a> {
         if name == b"kms" {
             // ":v1:PLUGIN:" or ":v2:PLUGIN:"
             let plugin = after.split(|&byte| byte == b':').nth(2);
-            return Err(DecryptError::Plugin(shown(plugin.unwrap_or_default())));
+            return Err(DecryptError::Plugin(format_name(
+                plugin.unwrap_or_default(),
+            )));
         }
-        let mut all = Provider::ALL.into_iter();
-        let provider = all.find(|provider| provider.name().as_bytes() == name);
+        let provider = Provider::ALL
+            .into_iter()
+            .find(|provider| provider.name().as_bytes() == name);
         match (provider, after.strip_prefix(VERSION)) {
             (Some(provider), Some(rest)) => Ok(EncryptedValue { provider, rest }),
             (Some(_), None) if VERSION.starts_with(after) => Err(DecryptError::Cut),
             (Some(_), None) => {
                 let end = after.iter().skip(1).position(|&byte| byte == b':');
                 let version = end.and_then(|end| after.get(..end + 1)).unwrap_or(after);
-                Err(DecryptError::Provider(shown(&[name, version].concat())))
+                Err(DecryptError::Provider(format_name(
+                    &[name, version].concat(),
+                )))
             }
-            (None, _) => Err(DecryptError::Provider(shown(name))),
+            (None, _) => Err(DecryptError::Provider(format_name(name))),
         }
     }
 
     /// Returns the ciphertext if the value names `key`.
-    fn data(&self, key: &EncryptionKey) -> Option<&'a [u8]> {
+    fn ciphertext_for(&self, key: &EncryptionKey) -> Option<&'a [u8]> {
         let rest = self.rest.strip_prefix(key.name.as_bytes())?;
         rest.strip_prefix(b":")
     }
 
     /// Creates the error for a key name that is not in `keys`. The end of the name is a guess,
     /// because the ciphertext follows it.
-    fn no_key(&self, keys: &[EncryptionKey]) -> DecryptError {
+    fn missing_key_error(&self, keys: &[EncryptionKey]) -> DecryptError {
         let start = self.rest.iter().copied().take(MAX_NAME_LEN);
         let printable: Vec<u8> = start.take_while(u8::is_ascii_graphic).collect();
         let Some(end) = printable.iter().rposition(|&byte| byte == b':') else {
@@ -253,7 +258,7 @@ fn is_object(plaintext: &[u8]) -> bool {
 }
 
 /// Returns true if `key` decrypts the start of `data` to the start of an object.
-fn decrypts_start(key: &EncryptionKey, data: &[u8]) -> bool {
+fn can_decrypt_start(key: &EncryptionKey, data: &[u8]) -> bool {
     // About 16 bytes of plaintext.
     let first = data.get(..key.provider.min_data_len() + 15).unwrap_or(data);
     let start = cipher::decrypt_unverified(key.provider, &key.secret, first);

@@ -9,30 +9,30 @@ use crate::k8s::placement::{Identity, KeyParts};
 use crate::k8s::resources::{directory_of, full_name, group_of};
 
 /// Returns the entry of a key file that applies to the object `plaintext` at `etcd_key`.
-pub(super) fn entry<'a>(
+pub(super) fn find_entry<'a>(
     entries: &'a [ResourceConfig],
     etcd_key: &[u8],
     plaintext: &[u8],
 ) -> Option<&'a ResourceConfig> {
-    let (name, group) = split(etcd_key, plaintext)?.plural_and_group();
+    let (name, group) = split_key(etcd_key, plaintext)?.plural_and_group();
     let group = match group {
         Some(group) => group.to_owned(),
-        None => group_of(&member(&apply_form::read(plaintext)?, "apiVersion")?).to_owned(),
+        None => group_of(&text_member(&apply_form::read(plaintext)?, "apiVersion")?).to_owned(),
     };
     // The most specific match wins, regardless of the order in the file.
-    let wanted = [
+    let patterns = [
         full_name(name, &group),
         format!("*.{group}"),
         "*.*".to_owned(),
     ];
-    wanted.iter().find_map(|wanted| {
-        let lists = |entry: &&ResourceConfig| entry.resources.contains(wanted);
-        entries.iter().find(lists)
+    patterns.iter().find_map(|pattern| {
+        let lists_pattern = |entry: &&ResourceConfig| entry.resources.contains(pattern);
+        entries.iter().find(lists_pattern)
     })
 }
 
 /// Splits the key of the object `plaintext`, whose kind shows where an unusual prefix ends.
-fn split<'k>(etcd_key: &'k [u8], plaintext: &[u8]) -> Option<ObjectKey<'k>> {
+fn split_key<'k>(etcd_key: &'k [u8], plaintext: &[u8]) -> Option<ObjectKey<'k>> {
     let usual = ObjectKey::split(etcd_key);
     if usual.is_some_and(|key| key.is_kubernetes() && key.known.is_some()) {
         return usual;
@@ -44,7 +44,7 @@ fn split<'k>(etcd_key: &'k [u8], plaintext: &[u8]) -> Option<ObjectKey<'k>> {
     }
 }
 
-fn member(node: &Node, name: &str) -> Option<String> {
+fn text_member(node: &Node, name: &str) -> Option<String> {
     node.get(name).and_then(Node::as_text).map(str::to_owned)
 }
 
@@ -54,21 +54,21 @@ pub(super) fn original_key(etcd_key: &[u8], key: &EncryptionKey, data: &[u8]) ->
     let plaintext = cipher::decrypt_unverified(key.provider, &key.secret, data)?;
     let object = apply_form::read(&plaintext)?;
     let metadata = object.get("metadata")?;
-    let name = member(metadata, "name")?;
-    let name = match member(metadata, "namespace") {
+    let name = text_member(metadata, "name")?;
+    let name = match text_member(metadata, "namespace") {
         Some(namespace) => format!("{namespace}/{name}"),
         None => name,
     };
     let object_key = ObjectKey::split(etcd_key)?;
-    let api_version = member(&object, "apiVersion").unwrap_or_default();
-    let kind = member(&object, "kind").unwrap_or_default();
+    let api_version = text_member(&object, "apiVersion").unwrap_or_default();
+    let kind = text_member(&object, "kind").unwrap_or_default();
     let directories = [
         object_key.directory.to_owned(),
         directory_of(&api_version, &kind),
     ];
     let key_in = |directory: String| format!("{}{directory}/{name}", object_key.root);
-    let fits = |other: &String| {
+    let can_decrypt = |other: &String| {
         cipher::decrypt(key.provider, &key.secret, other.as_bytes(), data).is_some()
     };
-    directories.into_iter().map(key_in).find(fits)
+    directories.into_iter().map(key_in).find(can_decrypt)
 }

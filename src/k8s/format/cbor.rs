@@ -34,7 +34,7 @@ pub fn read(stored: &[u8]) -> Result<Node, CborError> {
         rest,
         is_representable: true,
     };
-    match reader.value(0) {
+    match reader.read_value(0) {
         Some(value) if reader.rest.is_empty() && reader.is_representable => Ok(Node::new(value)),
         Some(_) if reader.rest.is_empty() => Err(CborError::Foreign),
         _ => Err(CborError::Broken),
@@ -49,63 +49,63 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn head(&mut self) -> Option<Header> {
+    fn read_header(&mut self) -> Option<Header> {
         let mut decoder = Decoder::from(self.rest);
-        let head = decoder.pull().ok()?;
+        let header = decoder.pull().ok()?;
         self.rest = self.rest.get(decoder.offset()..)?;
-        Some(head)
+        Some(header)
     }
 
-    fn bytes(&mut self, len: usize) -> Option<&'a [u8]> {
+    fn read_bytes(&mut self, len: usize) -> Option<&'a [u8]> {
         let (bytes, rest) = self.rest.split_at_checked(len)?;
         self.rest = rest;
         Some(bytes)
     }
 
-    fn text(&mut self, len: usize) -> Option<String> {
-        let text = std::str::from_utf8(self.bytes(len)?);
+    fn read_text(&mut self, len: usize) -> Option<String> {
+        let text = std::str::from_utf8(self.read_bytes(len)?);
         self.is_representable &= text.is_ok();
         Some(text.unwrap_or_default().to_owned())
     }
 
-    fn value(&mut self, depth: usize) -> Option<Value> {
+    fn read_value(&mut self, depth: usize) -> Option<Value> {
         if depth > MAX_DEPTH {
             self.is_representable = false;
-            return self.skip().map(|()| Value::Null);
+            return self.skip_item().map(|()| Value::Null);
         }
-        Some(match self.head()? {
+        Some(match self.read_header()? {
             Header::Positive(number) => Value::Number(i64::try_from(number).ok()?.to_string()),
             Header::Negative(number) => Value::Number((!i64::try_from(number).ok()?).to_string()),
-            Header::Float(number) if number.is_finite() => Value::Number(write_float(number)),
+            Header::Float(number) if number.is_finite() => Value::Number(format_float(number)),
             Header::Simple(simple::NULL) => Value::Null,
             Header::Simple(simple::TRUE) => Value::Bool(true),
             Header::Simple(simple::FALSE) => Value::Bool(false),
-            Header::Bytes(Some(len)) => Value::Text(self.text(len)?),
-            Header::Text(Some(len)) => Value::Text(self.text(len)?),
+            Header::Bytes(Some(len)) => Value::Text(self.read_text(len)?),
+            Header::Text(Some(len)) => Value::Text(self.read_text(len)?),
             Header::Array(Some(len)) => {
                 let mut items = Vec::new();
                 for _ in 0..len {
-                    items.push(Node::new(self.value(depth + 1)?));
+                    items.push(Node::new(self.read_value(depth + 1)?));
                 }
                 Value::List(items)
             }
-            Header::Map(Some(len)) => Value::Map(self.members(len, depth)?),
+            Header::Map(Some(len)) => Value::Map(self.read_members(len, depth)?),
             Header::Tag(_) => {
                 self.is_representable = false;
-                self.value(depth + 1)?
+                self.read_value(depth + 1)?
             }
             _ => return None,
         })
     }
 
-    fn members(&mut self, len: usize, depth: usize) -> Option<Vec<Member>> {
+    fn read_members(&mut self, len: usize, depth: usize) -> Option<Vec<Member>> {
         let mut members = Vec::new();
         for _ in 0..len {
-            let Header::Bytes(Some(name)) = self.head()? else {
+            let Header::Bytes(Some(name_len)) = self.read_header()? else {
                 return None;
             };
-            let name = self.text(name)?;
-            members.push(Member::new(name, Node::new(self.value(depth + 1)?)));
+            let name = self.read_text(name_len)?;
+            members.push(Member::new(name, Node::new(self.read_value(depth + 1)?)));
         }
         members.sort_by(|one, other| one.name.cmp(&other.name));
         let is_duplicate = |pair: &[Member]| matches!(pair, [one, other] if one.name == other.name);
@@ -115,12 +115,12 @@ impl<'a> Reader<'a> {
     }
 
     /// Skips one item of any depth.
-    fn skip(&mut self) -> Option<()> {
+    fn skip_item(&mut self) -> Option<()> {
         let mut left: usize = 1;
         while left > 0 {
-            let inside = match self.head()? {
+            let inside = match self.read_header()? {
                 Header::Bytes(Some(len)) | Header::Text(Some(len)) => {
-                    self.bytes(len)?;
+                    self.read_bytes(len)?;
                     0
                 }
                 Header::Array(Some(len)) => len,
@@ -137,7 +137,7 @@ impl<'a> Reader<'a> {
 }
 
 /// Formats a float as Go does, but adds `.0` to a whole number so that it stays a float.
-fn write_float(number: f64) -> String {
+fn format_float(number: f64) -> String {
     if number != 0.0 && !(1e-6..1e21).contains(&number.abs()) {
         let text = format!("{number:e}");
         return if text.contains("e-") {
@@ -160,33 +160,33 @@ fn write_float(number: f64) -> String {
 /// A number does not fit into 64 bits.
 pub fn write(node: &Node) -> Result<Vec<u8>, ValidationError> {
     let mut out = MAGIC.to_vec();
-    put(&mut out, node, &FieldPath::Object)?;
+    put_node(&mut out, node, &FieldPath::Object)?;
     Ok(out)
 }
 
-fn put(out: &mut Vec<u8>, node: &Node, path: &FieldPath<'_>) -> Result<(), ValidationError> {
+fn put_node(out: &mut Vec<u8>, node: &Node, path: &FieldPath<'_>) -> Result<(), ValidationError> {
     match &node.value {
-        Value::Null => put_head(out, Header::Simple(simple::NULL)),
-        Value::Bool(true) => put_head(out, Header::Simple(simple::TRUE)),
-        Value::Bool(false) => put_head(out, Header::Simple(simple::FALSE)),
-        Value::Number(number) => match read_number(number) {
-            Some(head) => put_head(out, head),
-            None => return Err(scalar::wanted("a 64-bit number", node, path)),
+        Value::Null => put_header(out, Header::Simple(simple::NULL)),
+        Value::Bool(true) => put_header(out, Header::Simple(simple::TRUE)),
+        Value::Bool(false) => put_header(out, Header::Simple(simple::FALSE)),
+        Value::Number(number) => match parse_number(number) {
+            Some(header) => put_header(out, header),
+            None => return Err(scalar::type_error("a 64-bit number", node, path)),
         },
         Value::Text(text) | Value::Plain(text) => put_text(out, text),
         Value::List(items) => {
-            put_head(out, Header::Array(Some(items.len())));
+            put_header(out, Header::Array(Some(items.len())));
             for (index, item) in items.iter().enumerate() {
-                put(out, item, &FieldPath::Item(path, index))?;
+                put_node(out, item, &FieldPath::Item(path, index))?;
             }
         }
         Value::Map(members) => {
-            put_head(out, Header::Map(Some(members.len())));
+            put_header(out, Header::Map(Some(members.len())));
             let mut members: Vec<&Member> = members.iter().collect();
             members.sort_by_key(|member| (member.name.len(), &member.name));
             for member in members {
                 put_text(out, &member.name);
-                put(out, &member.node, &FieldPath::Field(path, &member.name))?;
+                put_node(out, &member.node, &FieldPath::Field(path, &member.name))?;
             }
         }
     }
@@ -194,7 +194,7 @@ fn put(out: &mut Vec<u8>, node: &Node, path: &FieldPath<'_>) -> Result<(), Valid
 }
 
 /// Parses a JSON number. One without fraction and exponent becomes an integer if it fits.
-fn read_number(text: &str) -> Option<Header> {
+fn parse_number(text: &str) -> Option<Header> {
     if let Ok(number) = text.parse::<i64>() {
         return Some(match u64::try_from(number) {
             Ok(number) => Header::Positive(number),
@@ -209,15 +209,16 @@ fn read_number(text: &str) -> Option<Header> {
 }
 
 fn put_text(out: &mut Vec<u8>, text: &str) {
-    put_head(out, Header::Bytes(Some(text.len())));
+    put_header(out, Header::Bytes(Some(text.len())));
     out.extend_from_slice(text.as_bytes());
 }
 
-fn put_head(out: &mut Vec<u8>, head: Header) {
-    let mut buffer = [0; 9]; // the longest header
+fn put_header(out: &mut Vec<u8>, header: Header) {
+    const MAX_HEADER_LEN: usize = 9;
+    let mut buffer = [0; MAX_HEADER_LEN];
     let mut free = &mut buffer[..];
-    let written = Encoder::from(&mut free).push(head);
+    let written = Encoder::from(&mut free).push(header);
     debug_assert!(written.is_ok(), "a CBOR header has at most 9 bytes");
-    let used = 9 - free.len();
+    let used = MAX_HEADER_LEN - free.len();
     out.extend_from_slice(buffer.get(..used).unwrap_or_default());
 }

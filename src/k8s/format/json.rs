@@ -14,11 +14,11 @@ pub const MAX_DEPTH: usize = 100;
 /// The text is not valid JSON, is nested too deeply, or has a duplicate key.
 pub fn read(text: &str) -> Result<Node, ValidationError> {
     let mut reader = Reader::new(text);
-    let node = reader.value(&FieldPath::Object)?;
+    let node = reader.read_value(&FieldPath::Object)?;
     reader.skip_space();
     match reader.peek() {
         None => Ok(node),
-        Some(_) => Err(reader.fail(&FieldPath::Object, "unexpected text after the value")),
+        Some(_) => Err(reader.syntax_error(&FieldPath::Object, "unexpected text after the value")),
     }
 }
 
@@ -30,7 +30,7 @@ pub fn read_all(text: &str) -> Result<Vec<Node>, ValidationError> {
     let mut reader = Reader::new(text);
     let mut values = Vec::new();
     loop {
-        values.push(reader.value(&FieldPath::Object)?);
+        values.push(reader.read_value(&FieldPath::Object)?);
         reader.skip_space();
         if reader.peek().is_none() {
             return Ok(values);
@@ -53,7 +53,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn fail(&self, path: &FieldPath<'_>, what: &str) -> ValidationError {
+    fn syntax_error(&self, path: &FieldPath<'_>, what: &str) -> ValidationError {
         path.refuse(self.line, Reason::JsonSyntax(what.to_owned()))
     }
 
@@ -76,63 +76,63 @@ impl<'a> Reader<'a> {
         is_next
     }
 
-    fn value(&mut self, path: &FieldPath<'_>) -> Result<Node, ValidationError> {
+    fn read_value(&mut self, path: &FieldPath<'_>) -> Result<Node, ValidationError> {
         self.skip_space();
         let line = self.line;
         if path.depth() > MAX_DEPTH {
             return Err(path.refuse(line, Reason::TooDeep));
         }
         let value = match self.peek() {
-            Some(b'{') => self.map(path)?,
-            Some(b'[') => self.list(path)?,
-            Some(b'"') => Value::Text(self.string(path)?),
-            Some(_) => self.word(path)?,
-            None => return Err(self.fail(path, "unexpected end: expected a value")),
+            Some(b'{') => self.read_map(path)?,
+            Some(b'[') => self.read_list(path)?,
+            Some(b'"') => Value::Text(self.read_string(path)?),
+            Some(_) => self.read_literal(path)?,
+            None => return Err(self.syntax_error(path, "unexpected end: expected a value")),
         };
         Ok(Node { line, value })
     }
 
-    fn map(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
+    fn read_map(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         self.at += 1;
         let mut members: Vec<Member> = Vec::new();
         let mut names = std::collections::HashMap::new();
         while !self.consume(b'}') {
             if !members.is_empty() && !self.consume(b',') {
-                return Err(self.fail(path, "a comma is missing in an object"));
+                return Err(self.syntax_error(path, "a comma is missing in an object"));
             }
             self.skip_space();
             let line = self.line;
             if self.peek() != Some(b'"') {
-                return Err(self.fail(path, "expected a quoted key"));
+                return Err(self.syntax_error(path, "expected a quoted key"));
             }
-            let name = self.string(path)?;
+            let name = self.read_string(path)?;
             let below = FieldPath::Field(path, &name);
             if let Some(first) = names.insert(name.clone(), line) {
                 return Err(below.refuse(line, Reason::DuplicateKey { first }));
             }
             if !self.consume(b':') {
-                return Err(self.fail(&below, "a colon is missing"));
+                return Err(self.syntax_error(&below, "a colon is missing"));
             }
-            let node = self.value(&below)?;
+            let node = self.read_value(&below)?;
             members.push(Member { name, line, node });
         }
         Ok(Value::Map(members))
     }
 
-    fn list(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
+    fn read_list(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         self.at += 1;
         let mut items = Vec::new();
         while !self.consume(b']') {
             if !items.is_empty() && !self.consume(b',') {
-                return Err(self.fail(path, "a comma is missing in a list"));
+                return Err(self.syntax_error(path, "a comma is missing in a list"));
             }
             let below = FieldPath::Item(path, items.len());
-            items.push(self.value(&below)?);
+            items.push(self.read_value(&below)?);
         }
         Ok(Value::List(items))
     }
 
-    fn string(&mut self, path: &FieldPath<'_>) -> Result<String, ValidationError> {
+    fn read_string(&mut self, path: &FieldPath<'_>) -> Result<String, ValidationError> {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let mut escaped = true; // skips the opening quote
         let end = rest.bytes().position(|byte| {
@@ -142,16 +142,16 @@ impl<'a> Reader<'a> {
         });
         let quoted = end.and_then(|end| rest.get(..=end));
         let Some(quoted) = quoted else {
-            return Err(self.fail(path, "a string has no closing quote"));
+            return Err(self.syntax_error(path, "a string has no closing quote"));
         };
         let text = serde_json::from_str(quoted)
-            .map_err(|_| self.fail(path, "a string has an invalid escape or character"))?;
+            .map_err(|_| self.syntax_error(path, "a string has an invalid escape or character"))?;
         self.at += quoted.len();
         Ok(text)
     }
 
     /// Parses a number, `null`, `true` or `false`.
-    fn word(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
+    fn read_literal(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let is_part = |byte: u8| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte);
         let end = rest.bytes().position(|byte| !is_part(byte));
@@ -161,7 +161,7 @@ impl<'a> Reader<'a> {
             "true" => Value::Bool(true),
             "false" => Value::Bool(false),
             number if is_number(number) => Value::Number(number.to_owned()),
-            _ => return Err(self.fail(path, "expected a value")),
+            _ => return Err(self.syntax_error(path, "expected a value")),
         };
         self.at += word.len();
         Ok(value)
@@ -182,7 +182,7 @@ pub fn sort(node: &mut Node) {
 
 /// Returns true if `text` is a JSON number.
 pub fn is_number(text: &str) -> bool {
-    let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let unsigned = text.strip_prefix('-').unwrap_or(text);
     let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {
         Some((mantissa, exponent)) => (mantissa, Some(exponent)),
@@ -192,10 +192,10 @@ pub fn is_number(text: &str) -> bool {
         Some((whole, fraction)) => (whole, Some(fraction)),
         None => (mantissa, None),
     };
-    let is_exponent = |text: &str| digits(text.strip_prefix(['+', '-']).unwrap_or(text));
-    digits(whole)
+    let is_exponent = |text: &str| is_digits(text.strip_prefix(['+', '-']).unwrap_or(text));
+    is_digits(whole)
         && (whole == "0" || !whole.starts_with('0'))
-        && fraction.is_none_or(digits)
+        && fraction.is_none_or(is_digits)
         && exponent.is_none_or(is_exponent)
 }
 

@@ -53,13 +53,15 @@ impl Decoder<'_> {
     ///
     /// # Errors
     /// The message is damaged, or would not survive a round trip.
-    pub fn message(&self, id: MessageId, bytes: &[u8], depth: usize) -> Result<Node> {
+    pub fn decode_message(&self, id: MessageId, bytes: &[u8], depth: usize) -> Result<Node> {
         if depth > MAX_DEPTH {
             return Err(DecodeError::Uncertain("it is nested too deeply"));
         }
-        let message = self.schema.message(id);
-        let message = message.ok_or(DecodeError::Uncertain("the schema is incomplete"))?;
-        let (values, unknown) = self.split(message, bytes)?;
+        let message = self
+            .schema
+            .message(id)
+            .ok_or(DecodeError::Uncertain("the schema is incomplete"))?;
+        let (values, unknown) = self.group_by_field(message, bytes)?;
         if message.is_list {
             if !unknown.is_empty() {
                 return Err(DecodeError::Uncertain("a list has unknown fields"));
@@ -67,11 +69,11 @@ impl Decoder<'_> {
             let (Some(field), Some(values)) = (message.fields.first(), values.first()) else {
                 return Ok(Node::new(Value::Null));
             };
-            return self.many(field, values, depth);
+            return self.decode_repeated(field, values, depth);
         }
         let mut members = Vec::new();
         for (field, values) in message.fields.iter().zip(&values) {
-            self.field(field, values, depth, &mut members)?;
+            self.decode_field(field, values, depth, &mut members)?;
         }
         if !unknown.is_empty() {
             members.push(Member::new(UNKNOWN, Node::text(BASE64.encode(&unknown))));
@@ -80,7 +82,7 @@ impl Decoder<'_> {
     }
 
     /// Returns the payloads of each known field, and the wire bytes of the unknown fields.
-    fn split<'b>(
+    fn group_by_field<'b>(
         &self,
         message: &Message,
         bytes: &'b [u8],
@@ -106,7 +108,7 @@ impl Decoder<'_> {
     }
 
     /// Adds a field to `members`, unless JSON omits it.
-    fn field(
+    fn decode_field(
         &self,
         field: &Field,
         values: &[Payload<'_>],
@@ -114,16 +116,16 @@ impl Decoder<'_> {
         members: &mut Vec<Member>,
     ) -> Result<()> {
         if field.shape != Shape::One {
-            let node = self.many(field, values, depth)?;
+            let node = self.decode_repeated(field, values, depth)?;
             if node.value != Value::Null || !(field.omit_empty || field.omit_zero) {
                 members.push(Member::new(&field.name, node));
             }
             return Ok(());
         }
         let node = match values.first() {
-            Some(payload) => self.one(field.kind, *payload, depth)?,
+            Some(payload) => self.decode_value(field.kind, *payload, depth)?,
             None if field.is_pointer || field.kind == FieldType::Bytes => Node::new(Value::Null),
-            None => self.zero(field.kind, depth)?,
+            None => self.zero_value(field.kind, depth)?,
         };
         if field.is_inline {
             return match node.value {
@@ -144,29 +146,29 @@ impl Decoder<'_> {
     }
 
     /// Decodes a list or map. An empty one is null.
-    fn many(&self, field: &Field, values: &[Payload<'_>], depth: usize) -> Result<Node> {
+    fn decode_repeated(&self, field: &Field, values: &[Payload<'_>], depth: usize) -> Result<Node> {
         if values.is_empty() {
             return Ok(Node::new(Value::Null));
         }
         if field.shape == Shape::Map {
-            return self.map(field, values, depth);
+            return self.decode_map(field, values, depth);
         }
         let items = values
             .iter()
-            .map(|&value| self.one(field.kind, value, depth));
+            .map(|&value| self.decode_value(field.kind, value, depth));
         Ok(Node::new(Value::List(items.collect::<Result<_>>()?)))
     }
 
-    fn map(&self, field: &Field, values: &[Payload<'_>], depth: usize) -> Result<Node> {
+    fn decode_map(&self, field: &Field, values: &[Payload<'_>], depth: usize) -> Result<Node> {
         let mut members: Vec<Member> = Vec::with_capacity(values.len());
         for &value in values {
             let mut name = String::new();
             let mut node = None;
-            for part in Fields::new(bytes_of(value)?) {
+            for part in Fields::new(expect_bytes(value)?) {
                 let part = part?;
                 match part.number {
-                    1 => name = text(part.payload)?,
-                    2 => node = Some(self.one(field.kind, part.payload, depth)?),
+                    1 => name = decode_text(part.payload)?,
+                    2 => node = Some(self.decode_value(field.kind, part.payload, depth)?),
                     _ => {
                         return Err(DecodeError::Uncertain("a map has unknown fields"));
                     }
@@ -175,7 +177,7 @@ impl Decoder<'_> {
             let node = match node {
                 Some(node) => node,
                 None if field.kind == FieldType::Bytes => Node::text(""),
-                None => self.zero(field.kind, depth)?,
+                None => self.zero_value(field.kind, depth)?,
             };
             members.push(Member::new(name, node));
         }
@@ -188,7 +190,7 @@ impl Decoder<'_> {
     }
 
     /// Returns the zero value of a field that is not stored.
-    fn zero(&self, kind: FieldType, depth: usize) -> Result<Node> {
+    fn zero_value(&self, kind: FieldType, depth: usize) -> Result<Node> {
         Ok(Node::new(match kind {
             FieldType::Text => Value::Text(String::new()),
             FieldType::Bool => Value::Bool(false),
@@ -198,16 +200,16 @@ impl Decoder<'_> {
             FieldType::Special(WellKnownType::Quantity) => Value::Text("0".to_owned()),
             FieldType::Special(WellKnownType::Duration) => Value::Text("0s".to_owned()),
             FieldType::Bytes | FieldType::Special(_) => Value::Null,
-            FieldType::Message(id) => return self.message(id, &[], depth + 1),
+            FieldType::Message(id) => return self.decode_message(id, &[], depth + 1),
         }))
     }
 
     /// Decodes a single value.
-    fn one(&self, kind: FieldType, payload: Payload<'_>, depth: usize) -> Result<Node> {
+    fn decode_value(&self, kind: FieldType, payload: Payload<'_>, depth: usize) -> Result<Node> {
         Ok(Node::new(match kind {
-            FieldType::Text => Value::Text(text(payload)?),
-            FieldType::Bytes => Value::Text(BASE64.encode(bytes_of(payload)?)),
-            FieldType::Bool => match number(payload)? {
+            FieldType::Text => Value::Text(decode_text(payload)?),
+            FieldType::Bytes => Value::Text(BASE64.encode(expect_bytes(payload)?)),
+            FieldType::Bool => match expect_varint(payload)? {
                 0 => Value::Bool(false),
                 1 => Value::Bool(true),
                 _ => {
@@ -216,10 +218,14 @@ impl Decoder<'_> {
                     ));
                 }
             },
-            FieldType::Int(int_type) => Value::Number(int(number(payload)?, int_type)?),
-            FieldType::Double => Value::Number(double(payload)?),
-            FieldType::Special(special) => well_known_value(special, bytes_of(payload)?)?,
-            FieldType::Message(id) => return self.message(id, bytes_of(payload)?, depth + 1),
+            FieldType::Int(int_type) => {
+                Value::Number(format_int(expect_varint(payload)?, int_type)?)
+            }
+            FieldType::Double => Value::Number(format_double(payload)?),
+            FieldType::Special(special) => decode_well_known(special, expect_bytes(payload)?)?,
+            FieldType::Message(id) => {
+                return self.decode_message(id, expect_bytes(payload)?, depth + 1);
+            }
         }))
     }
 }
@@ -255,27 +261,27 @@ fn is_omitted(field: &Field, node: &Node) -> bool {
     field.omit_zero && is_zero_struct
 }
 
-fn bytes_of(payload: Payload<'_>) -> Result<&[u8]> {
+fn expect_bytes(payload: Payload<'_>) -> Result<&[u8]> {
     match payload {
         Payload::Bytes(bytes) => Ok(bytes),
         _ => Err(DecodeError::Uncertain("a field has the wrong wire type")),
     }
 }
 
-fn number(payload: Payload<'_>) -> Result<u64> {
+fn expect_varint(payload: Payload<'_>) -> Result<u64> {
     match payload {
         Payload::Varint(number) => Ok(number),
         _ => Err(DecodeError::Uncertain("a field has the wrong wire type")),
     }
 }
 
-fn text(payload: Payload<'_>) -> Result<String> {
-    let text = std::str::from_utf8(bytes_of(payload)?);
-    let text = text.map_err(|_| DecodeError::Uncertain("a string is not UTF-8"))?;
+fn decode_text(payload: Payload<'_>) -> Result<String> {
+    let text = std::str::from_utf8(expect_bytes(payload)?)
+        .map_err(|_| DecodeError::Uncertain("a string is not UTF-8"))?;
     Ok(text.to_owned())
 }
 
-fn int(number: u64, int_type: IntType) -> Result<String> {
+fn format_int(number: u64, int_type: IntType) -> Result<String> {
     let too_large = DecodeError::Uncertain("a number is too large for its field");
     Ok(match int_type {
         IntType::I32 => i32::try_from(number.cast_signed())
@@ -287,7 +293,7 @@ fn int(number: u64, int_type: IntType) -> Result<String> {
     })
 }
 
-fn double(payload: Payload<'_>) -> Result<String> {
+fn format_double(payload: Payload<'_>) -> Result<String> {
     let Payload::Fixed64(bits) = payload else {
         return Err(DecodeError::Uncertain("a field has the wrong wire type"));
     };
@@ -305,7 +311,7 @@ fn double(payload: Payload<'_>) -> Result<String> {
 }
 
 /// Decodes a type whose JSON does not follow from its fields.
-fn well_known_value(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
+fn decode_well_known(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
     let uncertain = |what| Err(DecodeError::Uncertain(what));
     // No well-known type has a field number above 3.
     let mut numbers = [0_u64; 4];
@@ -325,10 +331,12 @@ fn well_known_value(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
             _ => return uncertain("a well-known type has unknown fields"),
         }
     }
+    // Indexed by field number. A time has seconds (1) and nanoseconds (2); a duration, nanoseconds
+    // (1); an IntOrString, its type (1), integer (2) and string (3); the others, their text (1).
     let [_, first, second, _] = numbers;
     let [_, content, _, last] = texts;
     // Every stored field must be written again when the value is encoded.
-    let written = shown_fields(special, first, second, content, last);
+    let written = count_shown_fields(special, first, second, content, last);
     let value = match special {
         WellKnownType::Time | WellKnownType::MicroTime if bytes.is_empty() => Value::Null,
         WellKnownType::Time | WellKnownType::MicroTime => {
@@ -339,14 +347,21 @@ fn well_known_value(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
             }
         }
         WellKnownType::Duration => Value::Text(write_duration(first.cast_signed())),
-        WellKnownType::Quantity => Value::Text(text(Payload::Bytes(content.unwrap_or(b"0")))?),
-        WellKnownType::IntOrString if first == 0 => Value::Number(int(second, IntType::I32)?),
-        WellKnownType::IntOrString => Value::Text(text(Payload::Bytes(last.unwrap_or_default()))?),
+        WellKnownType::Quantity => {
+            Value::Text(decode_text(Payload::Bytes(content.unwrap_or(b"0")))?)
+        }
+        WellKnownType::IntOrString if first == 0 => {
+            Value::Number(format_int(second, IntType::I32)?)
+        }
+        WellKnownType::IntOrString => {
+            Value::Text(decode_text(Payload::Bytes(last.unwrap_or_default()))?)
+        }
         WellKnownType::Json => match content {
             None => Value::Null,
             Some(content) => {
-                let json = std::str::from_utf8(content).ok();
-                let json = json.and_then(|json| json::read(json).ok());
+                let json = std::str::from_utf8(content)
+                    .ok()
+                    .and_then(|json| json::read(json).ok());
                 match json {
                     Some(mut node) if node.value != Value::Null => {
                         json::sort(&mut node);
@@ -360,7 +375,7 @@ fn well_known_value(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
     match special {
         WellKnownType::IntOrString if first > 1 => uncertain("an IntOrString has an unknown type"),
         // Zero fields may be omitted and the order is free, but no other field may be set.
-        _ if written < nonzero_fields(bytes) => {
+        _ if written < count_nonzero_fields(bytes) => {
             uncertain("a well-known type has unexpected fields")
         }
         _ => Ok(value),
@@ -368,7 +383,7 @@ fn well_known_value(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
 }
 
 /// Counts the non-zero fields of a well-known type that its text form represents.
-fn shown_fields(
+fn count_shown_fields(
     special: WellKnownType,
     first: u64,
     second: u64,
@@ -388,7 +403,7 @@ fn shown_fields(
 }
 
 /// Counts the non-zero fields of a message.
-fn nonzero_fields(bytes: &[u8]) -> usize {
+fn count_nonzero_fields(bytes: &[u8]) -> usize {
     let fields = Fields::new(bytes).flatten();
     let is_used = |field: &protobuf::Field<'_>| {
         !matches!(field.payload, Payload::Varint(0) | Payload::Bytes(b""))

@@ -10,7 +10,7 @@ use super::json;
 use super::protobuf_decode::UNKNOWN;
 use crate::codec::protobuf::{Fields, put_bytes, put_double, put_number};
 use crate::k8s::node::{Member, Node, Value};
-use crate::k8s::scalar::{self, wanted};
+use crate::k8s::scalar::{self, type_error};
 use crate::k8s::schema::{
     Field, FieldType, IntType, Message, MessageId, Schema, Shape, WellKnownType,
 };
@@ -31,7 +31,7 @@ impl Encoder<'_> {
     ///
     /// # Errors
     /// A field is unknown, or its value is invalid for its type.
-    pub fn message(
+    pub fn encode_message(
         &self,
         id: MessageId,
         node: &Node,
@@ -44,29 +44,29 @@ impl Encoder<'_> {
         };
         if message.is_list {
             if let Some(field) = message.fields.first() {
-                self.many(&mut out, field, node, path)?;
+                self.put_repeated(&mut out, field, node, path)?;
             }
             return Ok(out);
         }
         let Value::Map(members) = &node.value else {
-            return Err(wanted("an object", node, path));
+            return Err(type_error("an object", node, path));
         };
         for member in members {
             let is_known = ignored.contains(&&*member.name)
                 || member.name == UNKNOWN
-                || self.knows(message, &member.name);
+                || self.has_member(message, &member.name);
             if !is_known {
                 let below = FieldPath::Field(path, &member.name);
                 return Err(below.refuse(member.line, Reason::UnknownField));
             }
         }
-        self.fields(&mut out, message, members, path)?;
+        self.put_fields(&mut out, message, members, path)?;
         if let Some(unknown) = node.get(UNKNOWN) {
             let below = FieldPath::Field(path, UNKNOWN);
-            let bytes = base64(unknown, &below)?;
+            let bytes = decode_base64(unknown, &below)?;
 
             if !Fields::new(&bytes).all(|field| field.is_ok()) {
-                return Err(wanted("the unchanged original value", unknown, &below));
+                return Err(type_error("the unchanged original value", unknown, &below));
             }
             out.extend_from_slice(&bytes);
         }
@@ -74,27 +74,30 @@ impl Encoder<'_> {
     }
 
     /// Returns true if the message has a JSON member with this name.
-    fn knows(&self, message: &Message, name: &str) -> bool {
+    fn has_member(&self, message: &Message, name: &str) -> bool {
         message.fields.iter().any(|field| match field.kind {
             FieldType::Message(id) if field.is_inline => {
                 let inner = self.schema.message(id);
-                inner.is_some_and(|inner| self.knows(inner, name))
+                inner.is_some_and(|inner| self.has_member(inner, name))
             }
             _ => !field.is_inline && field.name == name,
         })
     }
 
-    fn fields(
+    fn put_fields(
         &self,
         out: &mut Vec<u8>,
         message: &Message,
         members: &[Member],
         path: &FieldPath<'_>,
     ) -> Result<()> {
-        let fields = message.by_number.iter();
-        for field in fields.filter_map(|&index| message.fields.get(index)) {
+        let in_storage_order = message
+            .by_number
+            .iter()
+            .filter_map(|&index| message.fields.get(index));
+        for field in in_storage_order {
             if field.is_inline {
-                self.inline(out, field, members, path)?;
+                self.put_inline(out, field, members, path)?;
                 continue;
             }
             let member = members.iter().find(|member| member.name == field.name);
@@ -105,21 +108,21 @@ impl Encoder<'_> {
             match node {
                 Some(node) if field.shape == Shape::One => {
                     let mut bytes = Vec::new();
-                    self.one(&mut bytes, field.number, field.kind, node, &below)?;
+                    self.put_value(&mut bytes, field.number, field.kind, node, &below)?;
                     if !field.is_retired || node.as_text() != Some("") {
                         out.extend_from_slice(&bytes);
                     }
                 }
-                Some(node) => self.many(out, field, node, &below)?,
+                Some(node) => self.put_repeated(out, field, node, &below)?,
                 None if field.shape != Shape::One || field.is_pointer || field.is_retired => {}
-                None => self.zero(out, field, &below)?,
+                None => self.put_zero_value(out, field, &below)?,
             }
         }
         Ok(())
     }
 
     /// Encodes an inline message, whose members appear directly in the enclosing message.
-    fn inline(
+    fn put_inline(
         &self,
         out: &mut Vec<u8>,
         field: &Field,
@@ -134,32 +137,32 @@ impl Encoder<'_> {
         };
         let is_present = members
             .iter()
-            .any(|member| self.knows(message, &member.name));
+            .any(|member| self.has_member(message, &member.name));
         if is_present || !field.is_pointer {
             let mut bytes = Vec::new();
-            self.fields(&mut bytes, message, members, path)?;
+            self.put_fields(&mut bytes, message, members, path)?;
             put_bytes(out, field.number, &bytes);
         }
         Ok(())
     }
 
     /// Encodes the zero value of an absent field, which Kubernetes stores anyway.
-    fn zero(&self, out: &mut Vec<u8>, field: &Field, path: &FieldPath<'_>) -> Result<()> {
-        let nothing = Node::new(Value::Map(Vec::new()));
+    fn put_zero_value(&self, out: &mut Vec<u8>, field: &Field, path: &FieldPath<'_>) -> Result<()> {
+        let empty_object = Node::new(Value::Map(Vec::new()));
         match field.kind {
             FieldType::Bytes => {}
             FieldType::Text => put_bytes(out, field.number, b""),
             FieldType::Bool | FieldType::Int(_) => put_number(out, field.number, 0),
             FieldType::Double => put_double(out, field.number, 0.0),
             FieldType::Special(WellKnownType::Quantity) => {
-                self.one(out, field.number, field.kind, &Node::text("0"), path)?;
+                self.put_value(out, field.number, field.kind, &Node::text("0"), path)?;
             }
             FieldType::Special(WellKnownType::Duration) => {
-                self.one(out, field.number, field.kind, &Node::text("0s"), path)?;
+                self.put_value(out, field.number, field.kind, &Node::text("0s"), path)?;
             }
             FieldType::Special(WellKnownType::IntOrString) => {
                 let zero = Node::new(Value::Number("0".to_owned()));
-                self.one(out, field.number, field.kind, &zero, path)?;
+                self.put_value(out, field.number, field.kind, &zero, path)?;
             }
             FieldType::Special(_) => put_bytes(out, field.number, b""),
             FieldType::Message(id) => {
@@ -168,7 +171,7 @@ impl Encoder<'_> {
                     .message(id)
                     .is_some_and(|message| message.is_list);
                 if !is_list {
-                    let bytes = self.message(id, &nothing, path, &[])?;
+                    let bytes = self.encode_message(id, &empty_object, path, &[])?;
                     put_bytes(out, field.number, &bytes);
                 }
             }
@@ -177,7 +180,7 @@ impl Encoder<'_> {
     }
 
     /// Encodes a list or a map.
-    fn many(
+    fn put_repeated(
         &self,
         out: &mut Vec<u8>,
         field: &Field,
@@ -189,7 +192,7 @@ impl Encoder<'_> {
             (Value::List(items), Shape::List) => {
                 for (index, item) in items.iter().enumerate() {
                     let below = FieldPath::Item(path, index);
-                    self.one(out, field.number, field.kind, item, &below)?;
+                    self.put_value(out, field.number, field.kind, item, &below)?;
                 }
                 Ok(())
             }
@@ -201,19 +204,19 @@ impl Encoder<'_> {
                     let mut entry = Vec::new();
                     put_bytes(&mut entry, 1, member.name.as_bytes());
                     if !scalar::is_null(&member.node) {
-                        self.one(&mut entry, 2, field.kind, &member.node, &below)?;
+                        self.put_value(&mut entry, 2, field.kind, &member.node, &below)?;
                     }
                     put_bytes(out, field.number, &entry);
                 }
                 Ok(())
             }
-            (_, Shape::Map) => Err(wanted("an object", node, path)),
-            _ => Err(wanted("a list", node, path)),
+            (_, Shape::Map) => Err(type_error("an object", node, path)),
+            _ => Err(type_error("a list", node, path)),
         }
     }
 
     /// Encodes one value as the field `number`.
-    fn one(
+    fn put_value(
         &self,
         out: &mut Vec<u8>,
         number: u32,
@@ -223,7 +226,7 @@ impl Encoder<'_> {
     ) -> Result<()> {
         match kind {
             FieldType::Text => put_bytes(out, number, scalar::text(node, path)?.as_bytes()),
-            FieldType::Bytes => put_bytes(out, number, &base64(node, path)?),
+            FieldType::Bytes => put_bytes(out, number, &decode_base64(node, path)?),
             FieldType::Bool => put_number(out, number, u64::from(scalar::boolean(node, path)?)),
             FieldType::Int(int_type) => {
                 let value = scalar::int(node, path, int_type)?;
@@ -231,11 +234,11 @@ impl Encoder<'_> {
             }
             FieldType::Double => put_double(out, number, scalar::double(node, path)?),
             FieldType::Special(special) => {
-                let bytes = well_known_bytes(special, node, path)?;
+                let bytes = encode_well_known(special, node, path)?;
                 put_bytes(out, number, &bytes);
             }
             FieldType::Message(id) => {
-                let bytes = self.message(id, node, path, &[])?;
+                let bytes = self.encode_message(id, node, path, &[])?;
                 put_bytes(out, number, &bytes);
             }
         }
@@ -243,18 +246,18 @@ impl Encoder<'_> {
     }
 }
 
-fn base64(node: &Node, path: &FieldPath<'_>) -> Result<Vec<u8>> {
-    const WANTED: &str = "base64 (as `base64 -w0` prints it)";
+fn decode_base64(node: &Node, path: &FieldPath<'_>) -> Result<Vec<u8>> {
+    const EXPECTED: &str = "base64 (as `base64 -w0` prints it)";
     let Some(text) = node.as_text() else {
-        return Err(wanted(WANTED, node, path));
+        return Err(type_error(EXPECTED, node, path));
     };
     // Like Go, ignore line breaks.
     let text: String = text.chars().filter(|c| !matches!(c, '\n' | '\r')).collect();
     let bytes = BASE64.decode(text);
-    bytes.map_err(|_| wanted(WANTED, node, path))
+    bytes.map_err(|_| type_error(EXPECTED, node, path))
 }
 
-fn well_known_bytes(special: WellKnownType, node: &Node, path: &FieldPath<'_>) -> Result<Vec<u8>> {
+fn encode_well_known(special: WellKnownType, node: &Node, path: &FieldPath<'_>) -> Result<Vec<u8>> {
     let mut out = Vec::new();
     match special {
         WellKnownType::Time | WellKnownType::MicroTime => {
@@ -265,14 +268,14 @@ fn well_known_bytes(special: WellKnownType, node: &Node, path: &FieldPath<'_>) -
                     Precision::Microseconds => "a time such as 2006-01-02T15:04:05.000000Z",
                     Precision::Seconds => "a time such as 2006-01-02T15:04:05Z",
                 };
-                return Err(wanted(what, node, path));
+                return Err(type_error(what, node, path));
             };
             put_number(&mut out, 1, seconds.cast_unsigned());
             put_number(&mut out, 2, nanos.cast_unsigned());
         }
         WellKnownType::Duration => {
             let Some(nanos) = node.as_text().and_then(read_duration) else {
-                return Err(wanted("a duration such as 1h30m0s", node, path));
+                return Err(type_error("a duration such as 1h30m0s", node, path));
             };
             put_number(&mut out, 1, nanos.cast_unsigned());
         }
@@ -280,7 +283,7 @@ fn well_known_bytes(special: WellKnownType, node: &Node, path: &FieldPath<'_>) -
             Value::Text(text) | Value::Plain(text) | Value::Number(text) if is_quantity(text) => {
                 put_bytes(&mut out, 1, text.as_bytes());
             }
-            _ => return Err(wanted("a quantity such as 2, 100m or 1Gi", node, path)),
+            _ => return Err(type_error("a quantity such as 2, 100m or 1Gi", node, path)),
         },
         WellKnownType::IntOrString => {
             let (kind, number, text) = if scalar::is_number(node) {

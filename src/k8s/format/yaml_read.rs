@@ -21,7 +21,7 @@ const MERGE_KEY: &str = "<<";
 pub fn read(text: &str) -> Result<Node, ValidationError> {
     let mut reader = Reader::new(text);
     loop {
-        match reader.next(&FieldPath::Object)? {
+        match reader.next_event(&FieldPath::Object)? {
             Event::StreamStart { .. } | Event::DocumentStart { .. } => {}
             Event::StreamEnd { .. } => {
                 let reason = Reason::Wanted {
@@ -31,8 +31,8 @@ pub fn read(text: &str) -> Result<Node, ValidationError> {
                 return Err(FieldPath::Object.refuse(0, reason));
             }
             event => {
-                let node = reader.node(event, &FieldPath::Object)?;
-                reader.end()?;
+                let node = reader.read_node(event, &FieldPath::Object)?;
+                reader.expect_end()?;
                 return Ok(node);
             }
         }
@@ -47,11 +47,11 @@ pub fn read_all(text: &str) -> Result<Vec<Node>, ValidationError> {
     let mut reader = Reader::new(text);
     let mut documents = Vec::new();
     loop {
-        match reader.next(&FieldPath::Object)? {
+        match reader.next_event(&FieldPath::Object)? {
             Event::StreamStart { .. } | Event::DocumentStart { .. } | Event::DocumentEnd { .. } => {
             }
             Event::StreamEnd { .. } => return Ok(documents),
-            event => match reader.node(event, &FieldPath::Object)? {
+            event => match reader.read_node(event, &FieldPath::Object)? {
                 Node {
                     value: Value::Plain(text),
                     ..
@@ -78,10 +78,10 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn next(&mut self, path: &FieldPath<'_>) -> Result<Event<'a>, ValidationError> {
+    fn next_event(&mut self, path: &FieldPath<'_>) -> Result<Event<'a>, ValidationError> {
         match self.parser.next() {
             Some(Ok((event, span))) => {
-                self.line = line(&span);
+                self.line = start_line(&span);
                 Ok(event)
             }
             Some(Err(e)) => {
@@ -96,9 +96,9 @@ impl<'a> Reader<'a> {
     }
 
     /// Checks that only empty documents follow the first one.
-    fn end(&mut self) -> Result<(), ValidationError> {
+    fn expect_end(&mut self) -> Result<(), ValidationError> {
         loop {
-            match self.next(&FieldPath::Object)? {
+            match self.next_event(&FieldPath::Object)? {
                 Event::DocumentStart { .. } | Event::DocumentEnd { .. } => {}
                 Event::Scalar {
                     value,
@@ -113,7 +113,11 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn node(&mut self, event: Event<'a>, path: &FieldPath<'_>) -> Result<Node, ValidationError> {
+    fn read_node(
+        &mut self,
+        event: Event<'a>,
+        path: &FieldPath<'_>,
+    ) -> Result<Node, ValidationError> {
         let line = self.line;
         if path.depth() > MAX_DEPTH {
             return Err(path.refuse(line, Reason::TooDeep));
@@ -143,8 +147,8 @@ impl<'a> Reader<'a> {
                 (Some(tag), _) if is_text_tag(&tag) => Value::Text(value.into_owned()),
                 (Some(_), _) => return unsupported("the tag cannot be stored; leave it out"),
             },
-            Event::SequenceStart { tag: None, .. } => self.list(path)?,
-            Event::MappingStart { tag: None, .. } => self.map(path)?,
+            Event::SequenceStart { tag: None, .. } => self.read_list(path)?,
+            Event::MappingStart { tag: None, .. } => self.read_map(path)?,
             Event::SequenceStart { .. } | Event::MappingStart { .. } => {
                 return unsupported("the tag cannot be stored; leave it out");
             }
@@ -153,25 +157,25 @@ impl<'a> Reader<'a> {
         Ok(Node { line, value })
     }
 
-    fn list(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
+    fn read_list(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         let mut items = Vec::new();
         loop {
-            match self.next(path)? {
+            match self.next_event(path)? {
                 Event::SequenceEnd { .. } => return Ok(Value::List(items)),
                 event => {
                     let below = FieldPath::Item(path, items.len());
-                    items.push(self.node(event, &below)?);
+                    items.push(self.read_node(event, &below)?);
                 }
             }
         }
     }
 
-    fn map(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
+    fn read_map(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         let mut members = Vec::new();
         let mut names = HashMap::new();
         let mut merged: Vec<Member> = Vec::new();
         loop {
-            let event = self.next(path)?;
+            let event = self.next_event(path)?;
             let line = self.line;
             let name = match event {
                 Event::MappingEnd { .. } => {
@@ -187,7 +191,7 @@ impl<'a> Reader<'a> {
                     tag: None,
                     ..
                 } if value == MERGE_KEY => {
-                    let new = self.merged(path, &names, &merged)?;
+                    let new = self.read_merged_members(path, &names, &merged)?;
                     merged.extend(new);
                     continue;
                 }
@@ -197,7 +201,7 @@ impl<'a> Reader<'a> {
                     anchor_id: 0,
                     tag: None,
                     ..
-                } => name_of(&value, style).map_err(|reason| path.refuse(line, reason))?,
+                } => read_key(&value, style).map_err(|reason| path.refuse(line, reason))?,
                 _ => {
                     let what = "a key must be a string, without a tag or an anchor";
                     return Err(path.refuse(line, Reason::Form(what)));
@@ -207,8 +211,8 @@ impl<'a> Reader<'a> {
             if let Some(first) = names.insert(name.clone(), line) {
                 return Err(below.refuse(line, Reason::DuplicateKey { first }));
             }
-            let event = self.next(&below)?;
-            let node = self.node(event, &below)?;
+            let event = self.next_event(&below)?;
+            let node = self.read_node(event, &below)?;
             members.push(Member { name, line, node });
         }
     }
@@ -216,7 +220,7 @@ impl<'a> Reader<'a> {
     /// Reads the value of a merge key: a map or a list of maps. `names` and `earlier` are the keys
     /// that precede the merge key. Repeating one is an error, because kubectl and the YAML
     /// specification disagree on which value wins.
-    fn merged(
+    fn read_merged_members(
         &mut self,
         path: &FieldPath<'_>,
         names: &HashMap<String, usize>,
@@ -226,8 +230,8 @@ impl<'a> Reader<'a> {
         if let Some(first) = earlier.first().map(|member| member.line) {
             return Err(below.refuse(self.line, Reason::DuplicateKey { first }));
         }
-        let event = self.next(&below)?;
-        let maps = match self.node(event, &below)? {
+        let event = self.next_event(&below)?;
+        let maps = match self.read_node(event, &below)? {
             Node {
                 value: Value::List(maps),
                 ..
@@ -254,7 +258,7 @@ impl<'a> Reader<'a> {
 
 /// Reads a map key. Kubernetes' reader resolves a number or boolean and then converts it to a
 /// string, so `0644:` would become `420`.
-fn name_of(name: &str, style: ScalarStyle) -> Result<String, Reason> {
+fn read_key(name: &str, style: ScalarStyle) -> Result<String, Reason> {
     match (style, Plain::of(name)) {
         (ScalarStyle::Plain { .. }, _) if is_in_curly_quotes(name) => {
             Err(Reason::CurlyQuotes(name.to_owned()))
@@ -274,7 +278,7 @@ fn is_in_curly_quotes(text: &str) -> bool {
     text.starts_with(['“', '”', '„', '‟', '‘', '’', '‚', '‛', '«', '»'])
 }
 
-fn line(span: &Span) -> usize {
+fn start_line(span: &Span) -> usize {
     span.start.line()
 }
 
@@ -325,30 +329,30 @@ fn is_number(text: &str) -> bool {
     if !first.is_ascii_digit() && first != b'.' {
         return false;
     }
-    let all = |text: &str, allowed: fn(u8) -> bool| {
+    let consists_of = |text: &str, allowed: fn(u8) -> bool| {
         !text.is_empty() && text.bytes().all(|byte| byte == b'_' || allowed(byte))
     };
     if let Some(digits) = lower.strip_prefix("0x") {
-        return all(digits, |byte| byte.is_ascii_hexdigit());
+        return consists_of(digits, |byte| byte.is_ascii_hexdigit());
     }
     if let Some(digits) = lower
         .strip_prefix("0o")
         .or_else(|| lower.strip_prefix("0b"))
     {
-        return all(digits, |byte| byte.is_ascii_digit());
+        return consists_of(digits, |byte| byte.is_ascii_digit());
     }
     let (mantissa, exponent) = lower.split_once('e').unwrap_or((&lower, "0"));
     let exponent = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
     mantissa.bytes().any(|byte| byte.is_ascii_digit())
-        && all(mantissa, |byte| {
+        && consists_of(mantissa, |byte| {
             byte.is_ascii_digit() || b".:".contains(&byte)
         })
         && mantissa.bytes().filter(|&byte| byte == b'.').count() <= 1
-        && all(exponent, |byte| byte.is_ascii_digit())
+        && consists_of(exponent, |byte| byte.is_ascii_digit())
 }
 
 /// Parses an unquoted integer as Kubernetes' reader does: `0644` is 420.
-pub fn whole_number(text: &str) -> Option<i128> {
+pub fn parse_integer(text: &str) -> Option<i128> {
     if Plain::of(text) != Plain::Number {
         return None;
     }
@@ -357,21 +361,21 @@ pub fn whole_number(text: &str) -> Option<i128> {
         None => (1, text.strip_prefix('+').unwrap_or(text)),
     };
     let digits = unsigned.replace('_', "");
-    let radix = |prefixes: [&str; 2]| {
+    let after_prefix = |prefixes: [&str; 2]| {
         prefixes
             .iter()
             .find_map(|prefix| digits.strip_prefix(prefix))
     };
-    let size = if let Some(hex) = radix(["0x", "0X"]) {
+    let magnitude = if let Some(hex) = after_prefix(["0x", "0X"]) {
         i128::from_str_radix(hex, 16)
-    } else if let Some(octal) = radix(["0o", "0O"]) {
+    } else if let Some(octal) = after_prefix(["0o", "0O"]) {
         i128::from_str_radix(octal, 8)
-    } else if let Some(binary) = radix(["0b", "0B"]) {
+    } else if let Some(binary) = after_prefix(["0b", "0B"]) {
         i128::from_str_radix(binary, 2)
     } else if digits.len() > 1 && digits.starts_with('0') {
         i128::from_str_radix(&digits, 8)
     } else {
         digits.parse()
     };
-    Some(sign * size.ok()?)
+    Some(sign * magnitude.ok()?)
 }

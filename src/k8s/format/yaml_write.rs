@@ -17,17 +17,17 @@ const MAX_NAME_LEN: usize = 1000;
 pub fn write(node: &Node) -> String {
     let mut out = String::new();
     match &node.value {
-        Value::Map(members) if !members.is_empty() => map(&mut out, members, 0),
-        Value::List(items) if !items.is_empty() => list(&mut out, items, 0),
+        Value::Map(members) if !members.is_empty() => write_map(&mut out, members, 0),
+        Value::List(items) if !items.is_empty() => write_list(&mut out, items, 0),
         _ => {
-            scalar(&mut out, node, 0);
+            write_scalar(&mut out, node, 0);
             out.push('\n');
         }
     }
     out
 }
 
-fn indent(out: &mut String, depth: usize) {
+fn write_indent(out: &mut String, depth: usize) {
     for _ in 0..depth {
         out.push_str("  ");
     }
@@ -35,58 +35,58 @@ fn indent(out: &mut String, depth: usize) {
 
 /// Writes each member on its own lines. The first starts at the current position: after `- `, or at
 /// the start of a line.
-fn map(out: &mut String, members: &[Member], depth: usize) {
+fn write_map(out: &mut String, members: &[Member], depth: usize) {
     let mut sorted: Vec<&Member> = members.iter().collect();
     sorted.sort_by(|a, b| a.name.cmp(&b.name));
     for (index, member) in sorted.into_iter().enumerate() {
         if index > 0 {
-            indent(out, depth);
+            write_indent(out, depth);
         }
         if member.name.len() > MAX_NAME_LEN {
             out.push_str("? ");
-            quoted(out, &member.name);
+            write_quoted(out, &member.name);
             out.push('\n');
-            indent(out, depth);
+            write_indent(out, depth);
         } else {
-            name(out, &member.name);
+            write_string(out, &member.name);
         }
         out.push(':');
-        below(out, &member.node, depth);
+        write_member_value(out, &member.node, depth);
     }
 }
 
 /// Writes the value after `name:`, and ends its line.
-fn below(out: &mut String, node: &Node, depth: usize) {
+fn write_member_value(out: &mut String, node: &Node, depth: usize) {
     match &node.value {
         Value::Map(members) if !members.is_empty() => {
             out.push('\n');
-            indent(out, depth + 1);
-            map(out, members, depth + 1);
+            write_indent(out, depth + 1);
+            write_map(out, members, depth + 1);
         }
         Value::List(items) if !items.is_empty() => {
             out.push('\n');
-            indent(out, depth);
-            list(out, items, depth);
+            write_indent(out, depth);
+            write_list(out, items, depth);
         }
         _ => {
             out.push(' ');
-            scalar(out, node, depth + 1);
+            write_scalar(out, node, depth + 1);
             out.push('\n');
         }
     }
 }
 
-fn list(out: &mut String, items: &[Node], depth: usize) {
+fn write_list(out: &mut String, items: &[Node], depth: usize) {
     for (index, item) in items.iter().enumerate() {
         if index > 0 {
-            indent(out, depth);
+            write_indent(out, depth);
         }
         out.push_str("- ");
         match &item.value {
-            Value::Map(members) if !members.is_empty() => map(out, members, depth + 1),
-            Value::List(items) if !items.is_empty() => list(out, items, depth + 1),
+            Value::Map(members) if !members.is_empty() => write_map(out, members, depth + 1),
+            Value::List(items) if !items.is_empty() => write_list(out, items, depth + 1),
             _ => {
-                scalar(out, item, depth + 1);
+                write_scalar(out, item, depth + 1);
                 out.push('\n');
             }
         }
@@ -94,11 +94,11 @@ fn list(out: &mut String, items: &[Node], depth: usize) {
 }
 
 /// Writes a value on the current line. The lines of a block scalar are indented by `depth`.
-fn scalar(out: &mut String, node: &Node, depth: usize) {
+fn write_scalar(out: &mut String, node: &Node, depth: usize) {
     match &node.value {
         Value::Text(text) => {
-            if !block(out, text, depth) {
-                name(out, text);
+            if !try_write_block(out, text, depth) {
+                write_string(out, text);
             }
         }
         Value::Plain(text) => out.push_str(text),
@@ -111,7 +111,7 @@ fn scalar(out: &mut String, node: &Node, depth: usize) {
 /// Writes a multi-line string as a block scalar, and returns false if that is not possible. Tabs
 /// and trailing spaces are invisible and editors change them, so such strings are quoted, as
 /// kubectl does.
-fn block(out: &mut String, text: &str, depth: usize) -> bool {
+fn try_write_block(out: &mut String, text: &str, depth: usize) -> bool {
     if text.ends_with(' ') || text.contains(" \n") {
         return false;
     }
@@ -137,7 +137,7 @@ fn block(out: &mut String, text: &str, depth: usize) -> bool {
     for line in lines.split('\n') {
         out.push('\n');
         if !line.is_empty() {
-            indent(out, depth);
+            write_indent(out, depth);
             out.push_str(line);
         }
     }
@@ -145,15 +145,15 @@ fn block(out: &mut String, text: &str, depth: usize) -> bool {
 }
 
 /// Writes a string on one line, quoted if necessary.
-fn name(out: &mut String, text: &str) {
-    if is_safe(text) {
+fn write_string(out: &mut String, text: &str) {
+    if can_be_unquoted(text) {
         out.push_str(text);
         return;
     }
     let is_one_line = text.chars().all(is_printable);
     // Like kubectl: double quotes if the string resembles another type, otherwise single quotes.
     if !is_one_line || Plain::of(text) != Plain::Text || is_date(text) || text.contains('\'') {
-        quoted(out, text);
+        write_quoted(out, text);
         return;
     }
     out.push('\'');
@@ -162,7 +162,7 @@ fn name(out: &mut String, text: &str) {
 }
 
 /// Writes a string in double quotes, which can hold any character.
-fn quoted(out: &mut String, text: &str) {
+fn write_quoted(out: &mut String, text: &str) {
     out.push('"');
     for c in text.chars() {
         match c {
@@ -197,7 +197,7 @@ fn is_printable(c: char) -> bool {
 }
 
 /// Returns true if every YAML reader reads the unquoted `text` as this string.
-fn is_safe(text: &str) -> bool {
+fn can_be_unquoted(text: &str) -> bool {
     let Some(first) = text.chars().next() else {
         return false;
     };
@@ -222,9 +222,9 @@ fn is_date(text: &str) -> bool {
     let (Some(year), Some(month), Some(rest)) = (parts.next(), parts.next(), parts.next()) else {
         return false;
     };
-    let digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     year.len() == 4
-        && digits(year)
-        && digits(month)
+        && is_digits(year)
+        && is_digits(month)
         && rest.starts_with(|c: char| c.is_ascii_digit())
 }

@@ -12,7 +12,7 @@ use crate::k8s::object::built_in_kind;
 use crate::k8s::schema::Schema;
 
 /// The prefixes of the annotations in which Kubernetes' controllers and Helm keep state.
-const ANNOTATIONS: [&str; 11] = [
+const STATE_ANNOTATIONS: [&str; 11] = [
     "batch.kubernetes.io/",
     "csi.volume.kubernetes.io/",
     "deployment.kubernetes.io/",
@@ -56,21 +56,21 @@ fn kept_fields(kind: &str) -> &'static str {
     }
 }
 
-/// Gives `manifest` the fields of `was` that it omits and that an update would keep.
-pub fn inherit(manifest: &mut Node, was: &Node) {
-    inherit_metadata(manifest, was);
+/// Gives `manifest` the fields of `old` that it omits and that an update would keep.
+pub fn inherit(manifest: &mut Node, old: &Node) {
+    inherit_metadata(manifest, old);
     let kind = &*built_in_kind(manifest).to_owned();
     // Fields of another API version may have another shape.
-    let converted = convert(Schema::get(), was, manifest.text_at(&["apiVersion"]));
-    if let Some(was) = &converted {
+    let converted = convert(Schema::get(), old, manifest.text_at(&["apiVersion"]));
+    if let Some(old) = &converted {
         for path in kept_fields(kind).split_whitespace() {
-            keep(manifest, was, &path.split('.').collect::<Vec<_>>());
+            keep_field(manifest, old, &path.split('.').collect::<Vec<_>>());
         }
-        inherit_bindings(manifest, was, kind);
+        inherit_bindings(manifest, old, kind);
         // The status of a terminating object would contradict the manifest, which revives it. A Pod
         // without a status is refused, since its spec lacks what admission has added.
-        let is_terminating = !was.text_at(&["metadata", "deletionTimestamp"]).is_empty();
-        if let Some(status) = was.get("status")
+        let is_terminating = !old.text_at(&["metadata", "deletionTimestamp"]).is_empty();
+        if let Some(status) = old.get("status")
             && !(is_terminating && kind == "Namespace")
             && kind != "Pod"
             && manifest.get("status").is_none_or(is_zero)
@@ -84,15 +84,21 @@ pub fn inherit(manifest: &mut Node, was: &Node) {
 }
 
 /// Raises `metadata.generation` if the manifest changes the desired state, so that controllers do
-/// not take the inherited status for current.
-pub fn advance_generation(manifest: &mut Node, was: &Node) {
-    let [now, before] = [&*manifest, was].map(|object| {
+/// not treat the inherited status as current.
+pub fn advance_generation(manifest: &mut Node, old: &Node) {
+    let desired_state = |object: &Node| {
         let mut desired = object.clone();
         desired.remove(&["metadata", "status"]);
         desired
-    });
-    if let Some(Value::Number(had)) = was.at(&["metadata", "generation"]).map(|had| &had.value)
-        && let Some(next) = had.parse::<i64>().ok().and_then(|had| had.checked_add(1))
+    };
+    let now = desired_state(manifest);
+    let before = desired_state(old);
+    if let Some(Value::Number(generation)) =
+        old.at(&["metadata", "generation"]).map(|node| &node.value)
+        && let Some(next) = generation
+            .parse::<i64>()
+            .ok()
+            .and_then(|generation| generation.checked_add(1))
         && !is_same(&now, &before)
         && let Some(metadata) = manifest.get_mut("metadata")
     {
@@ -100,35 +106,38 @@ pub fn advance_generation(manifest: &mut Node, was: &Node) {
     }
 }
 
-fn keep(manifest: &mut Node, was: &Node, path: &[&str]) {
-    if let Some(value) = was.at(path) {
+fn keep_field(manifest: &mut Node, old: &Node, path: &[&str]) {
+    if let Some(value) = old.at(path) {
         manifest.set_missing(path, value);
     }
 }
 
-fn inherit_metadata(manifest: &mut Node, was: &Node) {
-    keep(manifest, was, &["metadata", "finalizers"]);
-    keep(manifest, was, &["metadata", "ownerReferences"]);
-    let annotations = was.at(&["metadata", "annotations"]).and_then(Node::members);
+fn inherit_metadata(manifest: &mut Node, old: &Node) {
+    keep_field(manifest, old, &["metadata", "finalizers"]);
+    keep_field(manifest, old, &["metadata", "ownerReferences"]);
+    let annotations = old.at(&["metadata", "annotations"]).and_then(Node::members);
     for annotation in annotations.unwrap_or_default() {
         let name = &*annotation.name;
-        if ANNOTATIONS.iter().any(|prefix| name.starts_with(prefix)) {
-            keep(manifest, was, &["metadata", "annotations", name]);
+        if STATE_ANNOTATIONS
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
+        {
+            keep_field(manifest, old, &["metadata", "annotations", name]);
         }
     }
     // Helm adds this label with its annotations, and needs all three to recognize its object.
     let managed_by = ["metadata", "labels", "app.kubernetes.io/managed-by"];
-    if was.text_at(&managed_by) == "Helm" {
-        keep(manifest, was, &managed_by);
+    if old.text_at(&managed_by) == "Helm" {
+        keep_field(manifest, old, &managed_by);
     }
 }
 
 /// Keeps the field managers, as kube-apiserver does for an update that names none. Without them,
 /// the next server-side apply conflicts with the manager `before-first-apply`.
-pub fn keep_managed_fields(written: &mut Node, was: &Node) {
+pub fn keep_managed_fields(written: &mut Node, old: &Node) {
     let path = ["metadata", "managedFields"];
     if written.items_at(&path).is_empty()
-        && let Some(managers) = was.at(&path)
+        && let Some(managers) = old.at(&path)
         && let Some(metadata) = written.get_mut("metadata")
     {
         metadata.set("managedFields", managers.clone());
@@ -136,15 +145,15 @@ pub fn keep_managed_fields(written: &mut Node, was: &Node) {
 }
 
 /// Keeps the fields that tie an object to another one, if the manifest does not loosen that tie.
-fn inherit_bindings(manifest: &mut Node, was: &Node, kind: &str) {
-    let is_unchanged = |path: &[&str]| manifest.text_at(path) == was.text_at(path);
+fn inherit_bindings(manifest: &mut Node, old: &Node, kind: &str) {
+    let is_unchanged = |path: &[&str]| manifest.text_at(path) == old.text_at(path);
     let claim = |field| ["spec", "claimRef", field];
     match kind {
         "PersistentVolume" if is_unchanged(&claim("name")) && is_unchanged(&claim("namespace")) => {
-            keep(manifest, was, &claim("uid"));
+            keep_field(manifest, old, &claim("uid"));
         }
-        "Secret" if was.text_at(&["type"]) == "kubernetes.io/service-account-token" => {
-            keep(manifest, was, &["data"]);
+        "Secret" if old.text_at(&["type"]) == "kubernetes.io/service-account-token" => {
+            keep_field(manifest, old, &["data"]);
         }
         _ => {}
     }

@@ -108,8 +108,9 @@ const NAMES: [&str; 11] = [
 /// The line is not valid.
 pub fn parse(line: &[u8]) -> Result<Line> {
     verify_start(line)?;
-    let text = str::from_utf8(line).map_err(|e| LineError::NotUtf8(e.valid_up_to() + 1))?;
-    let text = text.trim_ascii_end();
+    let text = str::from_utf8(line)
+        .map_err(|e| LineError::NotUtf8(e.valid_up_to() + 1))?
+        .trim_ascii_end();
     let mut scanner = Scanner {
         line: text,
         rest: text.trim_start_matches('\u{feff}').trim_ascii_start(),
@@ -117,7 +118,7 @@ pub fn parse(line: &[u8]) -> Result<Line> {
     if scanner.rest.is_empty() {
         return Ok(Line::Blank);
     }
-    scanner.members()?.meaning()
+    scanner.read_members()?.into_line()
 }
 
 /// Refuses a line by its first bytes, so that a reader need not look for the end of a line in a
@@ -152,17 +153,17 @@ struct Scanner<'a> {
 
 impl<'a> Scanner<'a> {
     /// Reads the object, which must fill the line.
-    fn members(&mut self) -> Result<Members<'a>> {
+    fn read_members(&mut self) -> Result<Members<'a>> {
         let mut members = Members(Vec::with_capacity(4));
         self.expect('{')?;
         while !self.rest.starts_with('}') || !members.0.is_empty() {
             if !self.rest.starts_with('"') {
                 return Err(self.unexpected());
             }
-            let name = self.value()?;
+            let name = self.read_value()?;
             self.expect(':')?;
-            members.add(name, self.value()?)?;
-            if !self.take(',') {
+            members.add(name, self.read_value()?)?;
+            if !self.consume(',') {
                 break;
             }
         }
@@ -174,7 +175,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Reads any JSON value, and returns its text.
-    fn value(&mut self) -> Result<&'a str> {
+    fn read_value(&mut self) -> Result<&'a str> {
         let mut values = serde_json::Deserializer::from_str(self.rest).into_iter::<IgnoredAny>();
         match values.next() {
             Some(Ok(IgnoredAny)) => {}
@@ -190,14 +191,14 @@ impl<'a> Scanner<'a> {
     }
 
     /// Reads `mark` if it comes next. Returns true if it did.
-    fn take(&mut self, mark: char) -> bool {
+    fn consume(&mut self, mark: char) -> bool {
         let rest = self.rest.strip_prefix(mark);
         self.rest = rest.map_or(self.rest, str::trim_ascii_start);
         rest.is_some()
     }
 
     fn expect(&mut self, mark: char) -> Result<()> {
-        if self.take(mark) {
+        if self.consume(mark) {
             return Ok(());
         }
         Err(self.unexpected())
@@ -228,7 +229,7 @@ struct Members<'a>(Vec<Member<'a>>);
 
 impl<'a> Members<'a> {
     fn add(&mut self, quoted: &str, json: &'a str) -> Result<()> {
-        let given = unquoted(quoted).unwrap_or_default();
+        let given = unquote(quoted).unwrap_or_default();
         let Some(name) = NAMES.into_iter().find(|name| *name == given) else {
             return Err(LineError::UnknownMember(quoted.chars().take(40).collect()));
         };
@@ -247,7 +248,7 @@ impl<'a> Members<'a> {
     }
 
     /// Removes the boolean member `name`. Returns false if it is missing.
-    fn flag(&mut self, name: &'static str) -> Result<bool> {
+    fn take_flag(&mut self, name: &'static str) -> Result<bool> {
         match self.take(&[name]).map(|member| member.json) {
             Some("true") => Ok(true),
             Some("false") | None => Ok(false),
@@ -263,21 +264,21 @@ impl<'a> Members<'a> {
         }
     }
 
-    fn meaning(mut self) -> Result<Line> {
+    fn into_line(mut self) -> Result<Line> {
         let path = self.take(&["path"]).ok_or(LineError::NoPath)?.string()?;
         if path.is_empty() {
-            return self.mark();
+            return self.into_marker_line();
         }
         // `boltfs ls` ends the path of a bucket with a slash.
         let bucket_path = path.strip_suffix('/');
         let path = path::keys(bucket_path.unwrap_or(&path))?;
-        let is_bucket = self.flag("bucket")? || bucket_path.is_some();
+        let is_bucket = self.take_flag("bucket")? || bucket_path.is_some();
         let sequence = self.take(&["sequence"]).map(Member::number).transpose()?;
         let content = if is_bucket || sequence.is_some() {
             self.finish(if is_bucket { "bucket" } else { "sequence" })?;
             Content::Bucket { sequence }
         } else {
-            let value = self.value()?;
+            let value = self.take_value()?;
             match &path[..] {
                 [_] => return Err(LineError::KeyInRoot),
                 [.., key] if key.len() > MAX_KEY => return Err(LineError::KeyTooLong),
@@ -289,43 +290,44 @@ impl<'a> Members<'a> {
     }
 
     /// Interprets a line with the empty path: the first or the last one of a dump.
-    fn mark(mut self) -> Result<Line> {
+    fn into_marker_line(mut self) -> Result<Line> {
         if let Some(format) = self.take(&["format"]) {
             return match format.number()? {
                 FORMAT => self.finish("format").map(|()| Line::Start),
                 other => Err(LineError::Format(other)),
             };
         }
-        if self.flag("end")? {
+        if self.take_flag("end")? {
             return self.finish("end").map(|()| Line::End);
         }
         Err(LineError::NoPath)
     }
 
     /// Returns the bytes to store.
-    fn value(&mut self) -> Result<Vec<u8>> {
-        let member = self.take(&["json", "text", "base64", "value"]);
-        let member = member.ok_or(LineError::NoValue)?;
+    fn take_value(&mut self) -> Result<Vec<u8>> {
+        let member = self
+            .take(&["json", "text", "base64", "value"])
+            .ok_or(LineError::NoValue)?;
         let value = match member.name {
             "base64" => STANDARD
                 .decode(member.string()?.as_bytes())
                 .map_err(|_| LineError::Type("base64", "standard base64, with padding"))?,
             "text" => member.string()?.into_owned().into_bytes(),
             "value" if member.json.starts_with('"') => member.string()?.into_owned().into_bytes(),
-            _ => self.in_style(member.json)?,
+            _ => self.apply_style(member.json)?,
         };
         self.finish(member.name)?;
         Ok(value)
     }
 
     /// Returns `json` with the white space that the line asks for: by default none.
-    fn in_style(&mut self, json: &str) -> Result<Vec<u8>> {
-        let separators = if self.flag("spaced")? {
+    fn apply_style(&mut self, json: &str) -> Result<Vec<u8>> {
+        let separators = if self.take_flag("spaced")? {
             Separators::Spaced
         } else {
             Separators::Compact
         };
-        let newline = self.flag("newline")?;
+        let newline = self.take_flag("newline")?;
         if !json.starts_with(['{', '[']) {
             return Ok([json, if newline { "\n" } else { "" }].concat().into());
         }
@@ -339,7 +341,7 @@ impl<'a> Members<'a> {
 
 impl<'a> Member<'a> {
     fn string(self) -> Result<Cow<'a, str>> {
-        unquoted(self.json).ok_or(LineError::Type(self.name, "a string of Unicode text"))
+        unquote(self.json).ok_or(LineError::Type(self.name, "a string of Unicode text"))
     }
 
     fn number(self) -> Result<u64> {
@@ -348,9 +350,9 @@ impl<'a> Member<'a> {
     }
 }
 
-/// Returns the text of `json`, a valid JSON value. `None` if that is no string, or has an escape
-/// that is no character.
-fn unquoted(json: &str) -> Option<Cow<'_, str>> {
+/// Returns the text of `json`, a valid JSON value. Returns `None` if it is not a string, or
+/// has an escape that is not a valid character.
+fn unquote(json: &str) -> Option<Cow<'_, str>> {
     let inside = json.strip_prefix('"')?.strip_suffix('"')?;
     if !inside.contains('\\') {
         return Some(Cow::Borrowed(inside));

@@ -42,15 +42,15 @@ pub fn push_name(path: &mut Vec<u8>, key: &[u8], parent: Parent) {
 /// # Errors
 /// A name stands for no key.
 pub fn keys(path: &str) -> Result<Vec<Vec<u8>>, PathError> {
-    let names = path.split('/').enumerate();
-    names
-        .map(|(depth, name)| key(name, Parent::at_depth(depth)))
+    path.split('/')
+        .enumerate()
+        .map(|(depth, name)| decode_name(name, Parent::at_depth(depth)))
         .collect()
 }
 
 /// Returns the key that `name` stands for. Unlike a mount, accepts any key in hex or with escapes:
 /// a script that writes lines need not know which form a mount would choose.
-fn key(name: &str, parent: Parent) -> Result<Vec<u8>, PathError> {
+fn decode_name(name: &str, parent: Parent) -> Result<Vec<u8>, PathError> {
     match name::decode(name.as_bytes(), parent) {
         Ok(Decoded::Key(key)) => Ok(key),
         Ok(Decoded::Hashed { .. }) => Err(PathError::Shortened),

@@ -26,7 +26,7 @@ pub fn end(out: &mut impl Write) -> io::Result<()> {
 /// Writes the line of a bucket. `path` is made by [`push_name`](super::path::push_name).
 pub fn bucket(out: &mut impl Write, path: &[u8], sequence: u64) -> io::Result<()> {
     out.write_all(br#"{"path":"#)?;
-    string(out, path)?;
+    write_string(out, path)?;
     writeln!(out, r#","bucket":true,"sequence":{sequence}}}"#)
 }
 
@@ -39,7 +39,7 @@ pub fn sequence_advice(path: &str, sequence: u64) -> String {
 /// Writes the line of a key. The value is written as JSON if a mount would indent it.
 pub fn key(out: &mut impl Write, path: &[u8], value: &[u8]) -> io::Result<()> {
     out.write_all(br#"{"path":"#)?;
-    string(out, path)?;
+    write_string(out, path)?;
     if !is_text(value) {
         out.write_all(br#","base64":""#)?;
         let mut encoder = EncoderWriter::new(&mut *out, &STANDARD);
@@ -56,7 +56,7 @@ pub fn key(out: &mut impl Write, path: &[u8], value: &[u8]) -> io::Result<()> {
         }
     } else {
         out.write_all(br#","text":"#)?;
-        string(out, value)?;
+        write_string(out, value)?;
     }
     out.write_all(b"}\n")
 }
@@ -69,7 +69,7 @@ fn is_text(value: &[u8]) -> bool {
 }
 
 /// Writes `text`, which is UTF-8, as a JSON string.
-fn string(out: &mut impl Write, text: &[u8]) -> io::Result<()> {
+fn write_string(out: &mut impl Write, text: &[u8]) -> io::Result<()> {
     let text = str::from_utf8(text).map_err(io::Error::other)?;
     serde_json::to_writer(out, text).map_err(io::Error::from)
 }

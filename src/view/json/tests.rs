@@ -150,7 +150,7 @@ fn styles() {
     }
 }
 
-/// Things that a reader who parses and prints again would change.
+/// Tokens that parsing and printing would change.
 // Proves V1.
 #[test]
 fn tokens_stay_as_they_are() {
@@ -176,7 +176,7 @@ fn tokens_stay_as_they_are() {
     }
 }
 
-/// No JSON, or no object or array: shown as stored, and nothing to collapse.
+/// Invalid JSON and scalars are shown as stored, and cannot be collapsed.
 // Proves V2.
 #[test]
 fn near_misses() {
@@ -215,8 +215,7 @@ fn near_misses() {
     }
 }
 
-/// Strings of every length around the eight bytes that are looked at together, with what ends them
-/// at every place.
+/// Strings are scanned eight bytes at a time, so each special byte is tried at every position.
 #[test]
 fn strings_of_every_length() {
     for len in 0..40 {
@@ -289,20 +288,23 @@ fn limits() {
         assert!(show(&mixed).is_none(), "at {at}");
         mixed[last - at] = b']';
     }
-    // Endless opening ends the walk at once, and so does endless text.
+    // Excessive nesting and excessive length are both rejected.
     assert!(show(&b"[".repeat(1 << 20)).is_none());
 
     let string = |len: usize| [b"[\"", &b"a".repeat(len - 4)[..], b"\"]"].concat();
     assert!(show(&string(MAX_VALUE)).is_some());
     assert!(show(&string(MAX_VALUE + 1)).is_none());
 
-    // Each "1," is shown on a line of its own, of 4 + 2 * depth bytes less the value's own.
+    // Each "1," is shown on its own line: a line feed, the indentation, and those two bytes.
     let lines = |count: usize| nested(MAX_DEPTH, "1,".repeat(count).trim_end_matches(','));
     let line = 1 + 2 * MAX_DEPTH + 2;
-    let ends = inspect(&lines(1)).expect("shown").len - line as u64;
-    let most = (MAX_SHOWN - ends) as usize / line;
+    let bracket_lines_len = inspect(&lines(1)).expect("shown").len - line as u64;
+    let max_lines = (MAX_SHOWN - bracket_lines_len) as usize / line;
     let len = |count| inspect(&lines(count)).map(|shown| shown.len);
-    assert_eq!(len(most), Some(ends + (most * line) as u64));
-    assert_eq!(len(most + 1), None);
-    assert!(show(&lines(most + 1)).is_none());
+    assert_eq!(
+        len(max_lines),
+        Some(bracket_lines_len + (max_lines * line) as u64)
+    );
+    assert_eq!(len(max_lines + 1), None);
+    assert!(show(&lines(max_lines + 1)).is_none());
 }

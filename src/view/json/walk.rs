@@ -15,8 +15,7 @@ pub(super) enum Slot {
     Comma(usize),
     /// After a colon: a space.
     Colon,
-    /// Any other place: nothing. One of these is the place between the two brackets of an empty
-    /// object or array.
+    /// Any other place, such as between the brackets of an empty object or array: nothing.
     Tight,
 }
 
@@ -48,18 +47,18 @@ pub(super) fn walk<const LOOSE: bool, S: Sink>(text: &[u8], sink: &mut S) -> Opt
         open: Nesting::default(),
         separators: 0,
         spaces: 0,
-        wide: 0,
+        string_bits: 0,
     };
-    let end = walker.document()?;
+    let end = walker.walk_document()?;
     let Walker {
         separators,
         spaces,
-        wide,
+        string_bits,
         ..
     } = walker;
-    // Everything outside of strings is ASCII by now, and no byte of a longer character looks like a
-    // quote.
-    if wide & HIGH != 0 && std::str::from_utf8(text).is_err() {
+    // The grammar allows only ASCII outside of strings, so the text needs UTF-8 validation only if
+    // a string has a non-ASCII byte.
+    if string_bits & HIGH_BITS != 0 && std::str::from_utf8(text).is_err() {
         return None;
     }
     Some(Walked {
@@ -76,14 +75,14 @@ struct Walker<'t, 's, const LOOSE: bool, S> {
     separators: usize,
     spaces: usize,
     /// Bitwise OR of all string bytes, in eight lanes. A set top bit means non-ASCII.
-    wide: u64,
+    string_bits: u64,
 }
 
 impl<const LOOSE: bool, S: Sink> Walker<'_, '_, LOOSE, S> {
     /// Parses the whole object or array. Returns the offset of its end.
-    fn document(&mut self) -> Option<usize> {
+    fn walk_document(&mut self) -> Option<usize> {
         let text = self.text;
-        let mut at = self.tight(0)?;
+        let mut at = self.pass_tight_slot(0)?;
         if !matches!(text.get(at), Some(b'{' | b'[')) {
             return None;
         }
@@ -95,7 +94,7 @@ impl<const LOOSE: bool, S: Sink> Walker<'_, '_, LOOSE, S> {
                         return None;
                     }
                     let end = at + 1;
-                    at = self.skip(end);
+                    at = self.skip_loose_space(end);
                     // In ASCII both closing brackets come two places after their opening ones.
                     if *text.get(at)? == bracket + 2 {
                         self.sink.slot(end, at, Slot::Tight)?;
@@ -105,30 +104,30 @@ impl<const LOOSE: bool, S: Sink> Walker<'_, '_, LOOSE, S> {
                         self.open.push(object)?;
                         self.sink.slot(end, at, Slot::Edge(self.open.depth))?;
                         if object {
-                            at = self.member_name(at)?;
+                            at = self.skip_member_name(at)?;
                         }
                         continue 'value;
                     }
                 }
-                b'"' => at = self.string(at + 1)?,
-                b'-' | b'0'..=b'9' => at = number(text, at)?,
-                b't' => at = literal(text, at, b"true")?,
-                b'f' => at = literal(text, at, b"false")?,
-                b'n' => at = literal(text, at, b"null")?,
+                b'"' => at = self.skip_string(at + 1)?,
+                b'-' | b'0'..=b'9' => at = skip_number(text, at)?,
+                b't' => at = skip_literal(text, at, b"true")?,
+                b'f' => at = skip_literal(text, at, b"false")?,
+                b'n' => at = skip_literal(text, at, b"null")?,
                 _ => return None,
             }
             // A value has ended: go on to the next one, or close the object or array that it ends.
             while self.open.depth > 0 {
                 let end = at;
-                at = self.skip(end);
+                at = self.skip_loose_space(end);
                 match *text.get(at)? {
                     b',' => {
                         if LOOSE {
                             self.sink.slot(end, at, Slot::Tight)?;
                         }
-                        at = self.separator(at + 1, Slot::Comma(self.open.depth))?;
+                        at = self.pass_separator(at + 1, Slot::Comma(self.open.depth))?;
                         if self.open.object {
-                            at = self.member_name(at)?;
+                            at = self.skip_member_name(at)?;
                         }
                         continue 'value;
                     }
@@ -144,25 +143,25 @@ impl<const LOOSE: bool, S: Sink> Walker<'_, '_, LOOSE, S> {
         }
     }
 
-    /// Passes the name of a member and the colon after it. Returns where its value starts.
+    /// Skips the name of a member and the colon after it. Returns where its value starts.
     #[inline(always)]
-    fn member_name(&mut self, at: usize) -> Option<usize> {
+    fn skip_member_name(&mut self, at: usize) -> Option<usize> {
         if *self.text.get(at)? != b'"' {
             return None;
         }
-        let end = self.string(at + 1)?;
-        let at = self.tight(end)?;
+        let end = self.skip_string(at + 1)?;
+        let at = self.pass_tight_slot(end)?;
         if *self.text.get(at)? != b':' {
             return None;
         }
-        self.separator(at + 1, Slot::Colon)
+        self.pass_separator(at + 1, Slot::Colon)
     }
 
     /// Passes the white space after a comma or colon. Returns where the next token starts.
     #[inline(always)]
-    fn separator(&mut self, end: usize, slot: Slot) -> Option<usize> {
+    fn pass_separator(&mut self, end: usize, slot: Slot) -> Option<usize> {
         let next = if LOOSE {
-            self.skip(end)
+            self.skip_loose_space(end)
         } else {
             end + usize::from(self.text.get(end) == Some(&b' '))
         };
@@ -174,8 +173,8 @@ impl<const LOOSE: bool, S: Sink> Walker<'_, '_, LOOSE, S> {
 
     /// Passes a slot that is empty when shown. Returns where the next token starts.
     #[inline(always)]
-    fn tight(&mut self, end: usize) -> Option<usize> {
-        let next = self.skip(end);
+    fn pass_tight_slot(&mut self, end: usize) -> Option<usize> {
+        let next = self.skip_loose_space(end);
         if LOOSE {
             self.sink.slot(end, next, Slot::Tight)?;
         }
@@ -183,31 +182,31 @@ impl<const LOOSE: bool, S: Sink> Walker<'_, '_, LOOSE, S> {
     }
 
     #[inline(always)]
-    fn skip(&self, at: usize) -> usize {
-        if LOOSE { skip_white(self.text, at) } else { at }
+    fn skip_loose_space(&self, at: usize) -> usize {
+        if LOOSE { skip_space(self.text, at) } else { at }
     }
 
-    /// Passes a string from after its opening quote. Returns where it ends, after the closing one.
+    /// Skips a string from after its opening quote. Returns where it ends, after the closing one.
     #[inline(always)]
-    fn string(&mut self, mut at: usize) -> Option<usize> {
+    fn skip_string(&mut self, mut at: usize) -> Option<usize> {
         let text = self.text;
         loop {
-            while let Some(eight) = text.get(at..).and_then(|rest| rest.first_chunk()) {
-                let eight = u64::from_le_bytes(*eight);
-                self.wide |= eight;
-                let ends = string_ends(eight);
-                if ends != 0 {
-                    at += ends.trailing_zeros() as usize / 8;
+            while let Some(chunk) = text.get(at..).and_then(|rest| rest.first_chunk()) {
+                let chunk = u64::from_le_bytes(*chunk);
+                self.string_bits |= chunk;
+                let mask = special_byte_mask(chunk);
+                if mask != 0 {
+                    at += mask.trailing_zeros() as usize / 8;
                     break;
                 }
                 at += 8;
             }
             match *text.get(at)? {
                 b'"' => return Some(at + 1),
-                b'\\' => at = escape(text, at + 1)?,
+                b'\\' => at = skip_escape(text, at + 1)?,
                 0..0x20 => return None,
                 byte => {
-                    self.wide |= u64::from(byte);
+                    self.string_bits |= u64::from(byte);
                     at += 1;
                 }
             }
@@ -215,23 +214,23 @@ impl<const LOOSE: bool, S: Sink> Walker<'_, '_, LOOSE, S> {
     }
 }
 
-const LOW: u64 = u64::from_ne_bytes([0x01; 8]);
-const HIGH: u64 = u64::from_ne_bytes([0x80; 8]);
+const LOW_BITS: u64 = u64::from_ne_bytes([0x01; 8]);
+const HIGH_BITS: u64 = u64::from_ne_bytes([0x80; 8]);
 
 /// Finds quotes, backslashes and control characters in eight bytes at once.
 ///
 /// The lowest top bit that is set belongs to the first such byte. (Bits above it may be wrong: the
 /// subtractions borrow.)
 #[inline(always)]
-const fn string_ends(eight: u64) -> u64 {
-    let quote = (eight ^ (LOW * b'"' as u64)).wrapping_sub(LOW);
-    let backslash = (eight ^ (LOW * b'\\' as u64)).wrapping_sub(LOW);
-    let control = eight.wrapping_sub(LOW * 0x20);
-    (quote | backslash | control) & !eight & HIGH
+const fn special_byte_mask(chunk: u64) -> u64 {
+    let quote = (chunk ^ (LOW_BITS * b'"' as u64)).wrapping_sub(LOW_BITS);
+    let backslash = (chunk ^ (LOW_BITS * b'\\' as u64)).wrapping_sub(LOW_BITS);
+    let control = chunk.wrapping_sub(LOW_BITS * 0x20);
+    (quote | backslash | control) & !chunk & HIGH_BITS
 }
 
-/// Passes the rest of an escape, from after the backslash.
-fn escape(text: &[u8], at: usize) -> Option<usize> {
+/// Skips the rest of an escape, from after the backslash.
+fn skip_escape(text: &[u8], at: usize) -> Option<usize> {
     match *text.get(at)? {
         b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't' => Some(at + 1),
         b'u' => {
@@ -243,31 +242,31 @@ fn escape(text: &[u8], at: usize) -> Option<usize> {
 }
 
 #[inline(always)]
-fn number(text: &[u8], mut at: usize) -> Option<usize> {
+fn skip_number(text: &[u8], mut at: usize) -> Option<usize> {
     if *text.get(at)? == b'-' {
         at += 1;
     }
     at = if *text.get(at)? == b'0' {
         at + 1
     } else {
-        digits(text, at)?
+        skip_digits(text, at)?
     };
     if text.get(at) == Some(&b'.') {
-        at = digits(text, at + 1)?;
+        at = skip_digits(text, at + 1)?;
     }
     if let Some(b'e' | b'E') = text.get(at) {
         at += 1;
         if let Some(b'+' | b'-') = text.get(at) {
             at += 1;
         }
-        at = digits(text, at)?;
+        at = skip_digits(text, at)?;
     }
     Some(at)
 }
 
-/// Passes one or more digits.
+/// Skips one or more digits.
 #[inline(always)]
-fn digits(text: &[u8], at: usize) -> Option<usize> {
+fn skip_digits(text: &[u8], at: usize) -> Option<usize> {
     let mut end = at;
     while text.get(end).is_some_and(u8::is_ascii_digit) {
         end += 1;
@@ -276,12 +275,12 @@ fn digits(text: &[u8], at: usize) -> Option<usize> {
 }
 
 #[inline(always)]
-fn literal(text: &[u8], at: usize, word: &[u8]) -> Option<usize> {
+fn skip_literal(text: &[u8], at: usize, word: &[u8]) -> Option<usize> {
     text.get(at..)?.starts_with(word).then_some(at + word.len())
 }
 
 #[inline(always)]
-pub(super) fn skip_white(text: &[u8], mut at: usize) -> usize {
+pub(super) fn skip_space(text: &[u8], mut at: usize) -> usize {
     while let Some(b' ' | b'\n' | b'\t' | b'\r') = text.get(at) {
         at += 1;
     }

@@ -153,9 +153,9 @@ fn fnv1a_is_the_published_one() {
     assert_eq!(fnv1a(b"foobar"), 0x8594_4171_f739_67e8);
 }
 
-/// The name of a long key has this shown part, which stands for `prefix`.
+/// Asserts that the name of the long `key` is `shown` and a hash, and decodes to `prefix`.
 #[track_caller]
-fn check(key: Vec<u8>, shown: String, prefix: &[u8]) {
+fn assert_shortened(key: Vec<u8>, shown: String, prefix: &[u8]) {
     let hash = fnv1a(&key);
     let want = format!("{shown}%~{hash:016x}");
     assert_eq!(name(&key), want);
@@ -171,43 +171,43 @@ fn check(key: Vec<u8>, shown: String, prefix: &[u8]) {
 #[test]
 fn long_keys_are_cut_at_a_boundary() {
     assert_eq!(name("k".repeat(255)), "k".repeat(255));
-    check(vec![b'k'; 256], "k".repeat(237), &[b'k'; 237]);
-    check(vec![b'k'; 32768], "k".repeat(237), &[b'k'; 237]);
+    assert_shortened(vec![b'k'; 256], "k".repeat(237), &[b'k'; 237]);
+    assert_shortened(vec![b'k'; 32768], "k".repeat(237), &[b'k'; 237]);
     assert_eq!(name("/".repeat(85)), "%2F".repeat(85));
-    check(vec![b'/'; 86], "%2F".repeat(79), &[b'/'; 79]);
+    assert_shortened(vec![b'/'; 86], "%2F".repeat(79), &[b'/'; 79]);
     // A name of 256 to 258 bytes, the cut falling inside an escape.
-    check(
+    assert_shortened(
         [b"x".repeat(236), vec![b'/'; 7]].concat(),
         "x".repeat(236),
         &[b'x'; 236],
     );
-    check(
+    assert_shortened(
         [b"x".repeat(235), vec![b'/'; 7]].concat(),
         "x".repeat(235),
         &[b'x'; 235],
     );
-    check(
+    assert_shortened(
         [b"x".repeat(234), vec![b'/'; 8]].concat(),
         format!("{}%2F", "x".repeat(234)),
         &[&[b'x'; 234][..], b"/"].concat(),
     );
     assert_eq!(name("é".repeat(127)), "é".repeat(127));
-    check(
+    assert_shortened(
         "é".repeat(128).into(),
         "é".repeat(118),
         "é".repeat(118).as_bytes(),
     );
-    check(
+    assert_shortened(
         "日".repeat(86).into(),
         "日".repeat(79),
         "日".repeat(79).as_bytes(),
     );
-    check(
+    assert_shortened(
         "💩".repeat(64).into(),
         "💩".repeat(59),
         "💩".repeat(59).as_bytes(),
     );
-    check(
+    assert_shortened(
         format!("xx{}", "💩".repeat(64)).into(),
         format!("xx{}", "💩".repeat(58)),
         format!("xx{}", "💩".repeat(58)).as_bytes(),
@@ -222,24 +222,24 @@ fn long_keys_with_escapes_and_in_hex_are_cut_too() {
         name(format!("0x{}", "k".repeat(251))),
         format!("%30x{}", "k".repeat(251))
     );
-    check(
+    assert_shortened(
         [b"0x".to_vec(), vec![b'k'; 252]].concat(),
         format!("%30x{}", "k".repeat(233)),
         &[b"0x".to_vec(), vec![b'k'; 233]].concat(),
     );
     assert_eq!(name([0xff; 126]), format!("0x{}", "ff".repeat(126)));
-    check(
+    assert_shortened(
         vec![0xff; 127],
         format!("0x{}", "ff".repeat(117)),
         &[0xff; 117],
     );
     // Text up to the cut, binary behind it; and the other way round.
-    check(
+    assert_shortened(
         [vec![b'a'; 300], vec![0; 200]].concat(),
         format!("0x{}", "61".repeat(117)),
         &[b'a'; 117],
     );
-    check(
+    assert_shortened(
         [vec![0; 100], vec![b'a'; 300]].concat(),
         "%00".repeat(79),
         &[0; 79],

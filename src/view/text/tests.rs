@@ -9,7 +9,7 @@ const INDENTED: &[u8] = b"{\n  \"id\": 10501334649042878790,\n  \"isLearner\": t
 const COMPACT: &[u8] = b"{\"id\":10501334649042878790,\"isLearner\":true}";
 const SPACED: &[u8] = b"{\"id\": 10501334649042878790, \"isLearner\": true}";
 
-/// A content, the value before, what is stored, and how it came from the content.
+/// The saved content, the previous value, the expected stored value, and the expected note.
 type Row = (&'static [u8], Option<&'static [u8]>, &'static [u8], Note);
 
 const ROWS: &[Row] = &[
@@ -107,7 +107,7 @@ const ROWS: &[Row] = &[
     (b"\n", Some(b"3.4.0"), b"\n", AsWritten),
     (b"\r\n", Some(b"3.4.0"), b"\r\n", AsWritten),
     (b"3.4\n", Some(b"3.4"), b"3.4", Unchanged),
-    // As long as the value before: an editor's newline on shorter text.
+    // Shorter text plus an editor's newline has the length of the previous value.
     (b"3.9\n", Some(b"3.10"), b"3.9", NewlineLeftOff),
     (b"9\n", Some(b"10"), b"9", NewlineLeftOff),
     // Two bytes may be binary.
@@ -129,7 +129,7 @@ const ROWS: &[Row] = &[
     // Odd JSON is text like any other.
     (b"[ 1,2 ]\n", Some(b"[ 1,2 ]"), b"[ 1,2 ]", Unchanged),
     (b"[ 1,3 ]\n", Some(b"[ 1,2 ]"), b"[ 1,3 ]", NewlineLeftOff),
-    // The empty value counts as such.
+    // The empty value is text without a final newline.
     (b"", Some(b""), b"", Unchanged),
     (b"\n", Some(b""), b"", Unchanged),
     (b"x\n", Some(b""), b"x", NewlineLeftOff),

@@ -3,8 +3,10 @@
 use super::*;
 
 fn warnings(old: Option<&[u8]>, new: &[u8]) -> Vec<String> {
-    let found = on_value(old, new, Note::AsWritten);
-    found.iter().map(|warning| warning.short().into()).collect()
+    on_value(old, new, Note::AsWritten)
+        .iter()
+        .map(|warning| warning.short().into())
+        .collect()
 }
 
 #[test]
@@ -44,11 +46,14 @@ fn normalized_line_endings_are_reported() {
 
 #[test]
 fn each_conversion_has_its_warning() {
-    let one = |note| on_value(Some(b"y"), b"x", note);
-    assert_eq!(one(Note::NoLongerJson), [Warning::NoLongerJson]);
-    assert_eq!(one(Note::NewlineLeftOff), [Warning::NewlineLeftOff]);
-    assert_eq!(one(Note::JsonCompacted), [Warning::StoredCompact]);
-    assert_eq!(one(Note::JsonStyleKept), []);
+    let warnings_for = |note| on_value(Some(b"y"), b"x", note);
+    assert_eq!(warnings_for(Note::NoLongerJson), [Warning::NoLongerJson]);
+    assert_eq!(
+        warnings_for(Note::NewlineLeftOff),
+        [Warning::NewlineLeftOff]
+    );
+    assert_eq!(warnings_for(Note::JsonCompacted), [Warning::StoredCompact]);
+    assert_eq!(warnings_for(Note::JsonStyleKept), []);
     let both = on_value(Some(b"{ \"a\":1 }"), b"x", Note::NewlineLeftOff);
     assert_eq!(both, [Warning::NewlineLeftOff, Warning::NoLongerJson]);
 }

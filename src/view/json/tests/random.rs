@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// A document as a tree, to be printed by a second printer that knows nothing of the first.
+/// A document as a tree, for a printer that is independent of the code under test.
 enum Tree {
     Scalar(String),
     Array(Vec<Tree>),
@@ -70,7 +70,7 @@ impl Tree {
         }
     }
 
-    /// Prints with `colon` and `comma` between, and line breaks if `indent` (the depth) is there.
+    /// Prints with the separators `comma` and `colon`. `indent` is the depth; `None` is one line.
     fn print(&self, out: &mut String, comma: &str, colon: &str, indent: Option<usize>) {
         let line = |out: &mut String, by: usize| {
             if let Some(depth) = indent {
@@ -146,8 +146,8 @@ fn random_documents_in_every_style() {
             }
             long += usize::from(value.len() > 500);
         }
-        // jq's form too, as serde_json prints it; its numbers may differ, so only where there are
-        // none to change.
+        // serde_json indents as jq does. It may respell tokens, so compare only the documents
+        // that it leaves unchanged.
         let compact = tree.printed(",", ":", None, "");
         let parsed: serde_json::Value = serde_json::from_slice(&compact).expect("valid");
         if serde_json::to_vec(&parsed).is_ok_and(|again| again == compact) {
@@ -217,7 +217,7 @@ fn every_short_text_is_judged_as_serde_json_does() {
     }
 }
 
-/// Documents with random damage: valid for us if and only if serde_json takes them.
+/// Documents with random damage: accepted if and only if serde_json accepts them.
 #[test]
 fn mutated_documents_are_judged_as_serde_json_does() {
     let mut rng = Rng::new(11);

@@ -99,7 +99,7 @@ fn every_short_name_is_canonical_or_refused() {
     }
 }
 
-/// Keys from pieces that meet every rule, and around every length where a rule sets in.
+/// Returns a key of pieces that exercise every rule, with a length near one of the limits.
 fn random_key(rng: &mut Rng) -> Vec<u8> {
     let pieces: &[&[u8]] = &[
         b"a",
@@ -127,7 +127,7 @@ fn random_key(rng: &mut Rng) -> Vec<u8> {
         b"\xc3",
         "\u{85}".as_bytes(),
     ];
-    // Most keys are text, or nearly nothing but binary keys would come of it.
+    // The last five pieces are binary. Most keys omit them, or hardly any key would be text.
     let usable = if rng.below(3) == 0 {
         pieces.len()
     } else {
@@ -137,11 +137,11 @@ fn random_key(rng: &mut Rng) -> Vec<u8> {
         1, 2, 3, 8, 84, 117, 126, 127, 234, 237, 254, 255, 256, 300, 1000,
     ]);
     let mut key = Vec::new();
-    let run = rng.below(2) == 0;
-    let again = rng.below(usable);
+    let is_repetitive = rng.below(2) == 0;
+    let repeated_piece = rng.below(usable);
     while key.len() < len {
-        let i = if run && rng.below(50) != 0 {
-            again
+        let i = if is_repetitive && rng.below(50) != 0 {
+            repeated_piece
         } else {
             rng.below(usable)
         };
@@ -173,8 +173,8 @@ fn mutated_names_are_canonical_or_refused() {
     for _ in 0..30_000 {
         let key = random_key(&mut rng);
         let mut n = encode(&key, Parent::Other);
-        // One random change in most of them: what is still accepted must still be the one name of
-        // its key.
+        // Change one byte in most names. A name that is still accepted must be the canonical name
+        // of its key.
         let at = rng.below(n.len());
         match rng.below(4) {
             0 => n[at] = rng.pick(b"%0123456789abcdefABCDEF~x./\0\xc3"),
