@@ -223,7 +223,8 @@ impl Api {
             return Reply::of(listing);
         }
         // A typed client would read another version as an empty object, so this is an error.
-        let object = entry.convert(stored, &join_api_version(target.group, target.version)).map_err(|stored| {
+        let requested = join_api_version(target.group, target.version);
+        let object = entry.convert(stored, &requested).map_err(|stored| {
             let api_version = stored.text_at(&["apiVersion"]);
             let (group, version) = split_api_version(api_version);
             let scope = target
