@@ -61,7 +61,7 @@ pub use cache::read_ahead::Sibling;
 pub use commit::{Committing, StagedSnapshot};
 pub use control_dir::nodes::{is_control, is_fixed};
 pub use discard::Leftover;
-pub use edit_lock::answering;
+pub use edit_lock::without_blocking;
 pub use error::{Error, Result};
 pub use journaling::encrypted::ENCRYPTS;
 pub use journaling::journal_file::{JournalStorage, Replaced};

@@ -120,7 +120,7 @@ pub fn mount_args(
     let mut lists = request.options;
     if request.sloppy {
         for list in &mut lists {
-            *list = MountOptions::known(list);
+            *list = MountOptions::without_unknown(list);
         }
     }
     let mut options = MountOptions::default();

@@ -22,7 +22,7 @@ pub use super::mount::mount;
 pub fn run_special(name: &OsStr, args: &[OsString]) -> Option<u8> {
     match args.split_first() {
         Some((first, args)) if first == background::SERVING => {
-            background::leave_callers_files();
+            background::close_inherited_files();
             Some(run_with(args, Process::Server))
         }
         Some((first, place)) if first == ready::ASK => Some(ready::ask(place)),

@@ -231,12 +231,12 @@ impl Client {
     ///
     /// # Errors
     /// The connection, or the mount, has ended.
-    pub fn order(
+    pub fn execute(
         &mut self,
-        order: ControlRequest,
+        request: ControlRequest,
         each: &mut dyn FnMut(MountPhase),
     ) -> io::Result<Report> {
-        self.send(&json!({ "request": order.to_string() }))?;
+        self.send(&json!({ "request": request.to_string() }))?;
         self.report(each)
     }
 

@@ -290,7 +290,7 @@ fn an_ended_mount_replies_only_with_its_report() {
     let mounted = start();
     let (mut asking, mut late) = (mounted.connect(), mounted.connect());
     let mut phases = Vec::new();
-    let done = asking.order(ControlRequest::Discard, &mut |phase| phases.push(phase));
+    let done = asking.execute(ControlRequest::Discard, &mut |phase| phases.push(phase));
     let (doing, percent) = (Phase::Copying, 7);
     assert_eq!(done.unwrap(), report("discard"));
     assert_eq!(phases, [MountPhase::Progress { doing, percent }]);
@@ -300,7 +300,7 @@ fn an_ended_mount_replies_only_with_its_report() {
         ControlRequest::Commit(CommitPolicy::default()),
         ControlRequest::Discard,
     ] {
-        let refused = asking.order(order, &mut |_| ()).unwrap_err();
+        let refused = asking.execute(order, &mut |_| ()).unwrap_err();
         assert_eq!(refused.to_string(), "it was unmounted");
     }
     assert!(asking.status(1).is_err());

@@ -183,7 +183,7 @@ impl NewMember {
             .unnamed
             .put(Replace::Nothing)
             .map_err(|e| match e {
-                PutError::Not(e) | PutError::Unknown(e) => e,
+                PutError::NotNamed(e) | PutError::NotDurable(e) => e,
             })?;
         link_journals(&old_snap, &snap)?;
         for (new, old) in [
@@ -230,7 +230,7 @@ impl StagedDirectory {
         let name = place.file_name().unwrap_or_default().to_string_lossy();
         let path = place.with_file_name(format!(".{name}.boltfs-new"));
         Ok(StagedDirectory {
-            _lock: new_file::directory_to_fill(&path)?,
+            _lock: new_file::create_locked_directory(&path)?,
             place: place.to_owned(),
             path,
             is_needed: false,

@@ -33,7 +33,7 @@ pub fn turn_away(old: &DbFile, path: &Path, meta: &Meta) -> Result<Option<DbFile
         );
         CommitError::NotCommitted(Error::io(doing, io::Error::other(why.to_string())))
     };
-    if new_file::other_names(old.file()) > 0 {
+    if new_file::count_other_links(old.file()) > 0 {
         return Err(refused(&"the file has hard links"));
     }
     let file = old.file().try_clone().map_err(|e| refused(&e))?;

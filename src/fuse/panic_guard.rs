@@ -48,7 +48,7 @@ macro_rules! guard {
                 self.poll.takes_long();
             })?
             let answer = || self.fuse.$request(req, $($arg),*);
-            vfs::answering(|| guarded(&self.fuse.vfs, answer));
+            vfs::without_blocking(|| guarded(&self.fuse.vfs, answer));
             self.poll.await_next();
         }
     )*};
@@ -67,7 +67,7 @@ impl Filesystem for Guarded {
     fn statfs(&self, req: &Request, node: INodeNo, reply: ReplyStatfs) {
         self.barrier.arrive();
         let answer = || self.fuse.statfs(req, node, reply);
-        vfs::answering(|| guarded(&self.fuse.vfs, answer));
+        vfs::without_blocking(|| guarded(&self.fuse.vfs, answer));
         self.poll.await_next();
     }
 

@@ -15,7 +15,7 @@ use crate::host::mount::busy::users;
 use crate::host::mount::mountinfo::Mount;
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::Refused;
-use crate::host::process::timeout::{self, A_WHILE};
+use crate::host::process::timeout::{self, NOTICE_DELAY};
 use crate::host::terminal::progress::Listener;
 use crate::mount::commit_discard::CommitDiscardHandler;
 use crate::mount::watch::Event;
@@ -54,7 +54,7 @@ impl ControlHandler {
     /// can be answered without them.
     fn write_back_mappings(&self) {
         let commits = Arc::clone(&self.commits);
-        timeout::within(A_WHILE, move || commits.write_back_mappings());
+        timeout::within(NOTICE_DELAY, move || commits.write_back_mappings());
     }
 
     fn unmount_at(&self, place: &Mount, lazy: bool) -> Attempt {
@@ -173,7 +173,7 @@ impl Respond for ControlHandler {
             .map_err(|e| e.to_string())?;
         let damage = self.vfs.damage();
         let damage = damage.get(..most).unwrap_or(&damage);
-        let lost = self.vfs.lost();
+        let lost = self.vfs.lost_paths();
         let lost = lost.get(..most).unwrap_or(&lost);
         Ok(json!({
             "info": info, "changes": changes, "damage": damage, "lost": lost,

@@ -73,7 +73,7 @@ impl MountOptions {
     }
 
     /// Returns `list` without unknown options, as `mount -s` asks for.
-    pub fn known(list: &OsStr) -> OsString {
+    pub fn without_unknown(list: &OsStr) -> OsString {
         let mut known = Vec::new();
         for option in split(list.as_bytes()) {
             if let Err(OptionError::Unknown(_)) = MountOptions::default().set(&option) {
@@ -305,7 +305,7 @@ mod tests {
         );
         assert!(matches!(parse("ro=1"), Err(OptionError::Unknown(_))));
         assert_eq!(parse("remount,ro"), Err(OptionError::Remount));
-        let known = |list: &str| MountOptions::known(OsStr::new(list));
+        let known = |list: &str| MountOptions::without_unknown(OsStr::new(list));
         assert_eq!(known("ro,alow_other,raw,uid="), "ro,raw,uid=");
         assert_eq!(known(r#"backup=/a\,b\\"c,hm"#), r#"backup=/a\,b\\\"c"#);
     }

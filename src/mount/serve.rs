@@ -300,7 +300,7 @@ fn conclude(
     let waiting = SlowNotice::new();
     if !in_background && matches!(action, FinalAction::Commit(_)) {
         let target = store.target().to_owned();
-        waiting.wait_for(move || Some(timeout::committing(&target, reads_all)));
+        waiting.wait_for(move || Some(timeout::slow_commit_notice(&target, reads_all)));
     }
     let show_on_terminal = waiting.listener(store.target());
     let clients = waiters.clone();

@@ -120,7 +120,7 @@ impl Wipe {
         } else {
             // An etcd snapshot is replaced by a new file, so its hard links would keep the data.
             if is_snapshot {
-                refuse_other_names(path, new_file::other_names(transaction.file().file()))?;
+                refuse_other_names(path, new_file::count_other_links(transaction.file().file()))?;
             }
             commit_and_overwrite(&transaction, &unused, &mut notes)?
         };

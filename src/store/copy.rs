@@ -145,7 +145,7 @@ impl NewDatabase {
         renew_trailer(&file, meta, trailer, progress)
             .map_err(cannot("put the hash at the end of the new file"))?;
         unnamed
-            .look_like(source)
+            .copy_permissions_from(source)
             .map_err(cannot("give the new file its owner and permissions"))?;
         let replace = match placement {
             Placement::NewName => Replace::Nothing,
@@ -161,8 +161,8 @@ impl NewDatabase {
         unnamed.put(replace).map_err(|e| {
             let doing = format!("put the new file in its place, {place}");
             match e {
-                PutError::Not(e) => Error::io(doing, e).into(),
-                PutError::Unknown(e) => CommitError::Unknown {
+                PutError::NotNamed(e) => Error::io(doing, e).into(),
+                PutError::NotDurable(e) => CommitError::Unknown {
                     why: Error::io(doing, e),
                     shows: Some(meta.txid),
                     txid: meta.txid,
@@ -184,7 +184,9 @@ impl NewDatabase {
     /// The attributes cannot be read or set.
     pub fn stand_in_for(self, source: &DbFile) -> Result<DbFile, Error> {
         let failed = |e| Error::io("give the copy the database's owner and time", e);
-        self.unnamed.look_like(source.file()).map_err(failed)?;
+        self.unnamed
+            .copy_permissions_from(source.file())
+            .map_err(failed)?;
         let modified = source.file().metadata().and_then(|m| m.modified());
         let file = self.file.file().try_clone().map_err(failed)?;
         file.set_modified(modified.map_err(failed)?)
@@ -205,7 +207,7 @@ fn retire(old: &File, page_size: u32) -> io::Result<()> {
 
 /// Returns a note if the database `old` at `path`, which a new file replaces, has other hard links.
 pub fn note_other_names(old: &File, path: &Path) -> Option<String> {
-    let others = new_file::other_names(old);
+    let others = new_file::count_other_links(old);
     (others > 0).then(|| {
         format!(
             "{} is a new file now; its old content remains under {} (hard links)",
@@ -305,12 +307,12 @@ pub fn unchanged(
     progress: &Progress,
 ) -> failure::Result<()> {
     let copy = || {
-        let new = NewFile::start(path).map_err(PutError::Not)?;
-        fill(&new, source, progress).map_err(PutError::Not)?;
+        let new = NewFile::start(path).map_err(PutError::NotNamed)?;
+        fill(&new, source, progress).map_err(PutError::NotNamed)?;
         new.put_as_copy(source.file())
     };
     copy().map_err(|e| {
-        let (PutError::Not(e) | PutError::Unknown(e)) = e;
+        let (PutError::NotNamed(e) | PutError::NotDurable(e)) = e;
         let what = format!("the {option} {} cannot be created: {e}", path.maybe_quote());
         let next = match e.kind() {
             io::ErrorKind::AlreadyExists => "It is never replaced: move it away.",

@@ -322,8 +322,8 @@ pub fn create(path: &Path) -> Result<Created> {
     let created = Created(DbFile::from_file(file, path));
     match new.put(Replace::Nothing) {
         Ok(()) => Ok(created),
-        Err(PutError::Not(e)) => Err(cannot(e)),
-        Err(PutError::Unknown(e)) => {
+        Err(PutError::NotNamed(e)) => Err(cannot(e)),
+        Err(PutError::NotDurable(e)) => {
             created.remove();
             Err(cannot(e))
         }

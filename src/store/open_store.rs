@@ -223,7 +223,7 @@ impl Store {
                 "To browse it, mount it with -r; to edit it, work on a copy, or add --output FILE.",
             ));
         }
-        let others = new_file::other_names(self.base.file());
+        let others = new_file::count_other_links(self.base.file());
         if others > 0 {
             log::warn!(
                 "{shown} is an etcd snapshot, which a commit replaces by a new file: its current \

@@ -221,7 +221,7 @@ impl Vfs {
     }
 
     /// Returns the paths of all keys whose written content the journal is known to have lost.
-    pub fn lost(&self) -> Vec<String> {
+    pub fn lost_paths(&self) -> Vec<String> {
         let lost: Vec<Ino> = lost_files(&self.read_staged()).collect();
         self.paths(&lost)
     }

@@ -52,7 +52,7 @@ impl Vfs {
     /// [`Error::Stale`] if its content was discarded since.
     pub(super) fn node_of(&self, staged: &Staged, number: Ino) -> Result<Ino> {
         #[cfg(feature = "shuttle")]
-        if Fault::OldNumber.is_made() {
+        if Fault::OldNumber.is_injected() {
             return Ok(staged.numbers().first(number));
         }
         staged.numbers().node(number).ok_or(Error::Stale)
@@ -77,7 +77,7 @@ impl Vfs {
     pub fn drop_leftover(&self, leftover: Leftover) {
         let Leftover { ino, discards } = leftover;
         #[cfg(feature = "shuttle")]
-        if Fault::DropInTwoSteps.is_made() {
+        if Fault::DropInTwoSteps.is_injected() {
             let is_unlinked = self.is_unlinked(&self.read_staged(), ino);
             if is_unlinked {
                 self.staged.own().forget(ino);

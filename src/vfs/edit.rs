@@ -37,8 +37,8 @@ impl Vfs {
     /// Begins an edit.
     ///
     /// # Errors
-    /// [`Error::ReadOnly`], [`Error::EditsStopped`], [`Error::Lost`] and, on a thread that is
-    /// [answering](super::answering), [`Error::Busy`].
+    /// [`Error::ReadOnly`], [`Error::EditsStopped`], [`Error::Lost`] and, on a thread that
+    /// [must not block](super::without_blocking), [`Error::Busy`].
     pub(super) fn plan(&self) -> Result<Plan<'_>> {
         if self.options.view.read_only {
             return Err(Error::ReadOnly);
@@ -79,7 +79,7 @@ impl<'a> Plan<'a> {
     /// journaled.
     ///
     /// # Errors
-    /// [`Error::Journal`], and [`Error::Busy`] on a thread that is [answering](super::answering).
+    /// [`Error::Journal`], and [`Error::Busy`] on a thread that [must not block](super::without_blocking).
     pub fn begin_journal(self) -> Result<Plan<'a>> {
         let Plan { vfs, need, .. } = self;
         if vfs.lacks_journal() {
@@ -93,7 +93,7 @@ impl<'a> Plan<'a> {
     /// Runs a step that can wait for a disk. No other edit comes between, and no lock is held.
     ///
     /// # Errors
-    /// The error of `step`, and [`Error::Busy`] on a thread that is [answering](super::answering).
+    /// The error of `step`, and [`Error::Busy`] on a thread that [must not block](super::without_blocking).
     pub fn while_long<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(Plan<'a>, T)> {
         let (guard, done) = self.guard.while_long(step)?;
         Ok((Plan { guard, ..self }, done))

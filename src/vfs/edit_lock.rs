@@ -13,7 +13,7 @@ use std::time::Duration;
 const MAX_WAIT: Duration = Duration::from_millis(20);
 
 thread_local! {
-    /// True on a thread that must not block: see [`answering`].
+    /// True on a thread that must not block: see [`without_blocking`].
     static NON_BLOCKING: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -22,7 +22,7 @@ thread_local! {
 /// and changes nothing. The caller must repeat it on another thread.
 ///
 /// This is for the FUSE worker threads: there are few, and readers need them.
-pub fn answering<T>(answer: impl FnOnce() -> T) -> T {
+pub fn without_blocking<T>(answer: impl FnOnce() -> T) -> T {
     struct Restore(bool);
     impl Drop for Restore {
         fn drop(&mut self) {
@@ -65,7 +65,7 @@ impl EditLock {
     /// Acquires the lock for an edit.
     ///
     /// # Errors
-    /// [`Error::EditsStopped`]; [`Error::Busy`] on a thread that is [answering].
+    /// [`Error::EditsStopped`]; [`Error::Busy`] on a thread that [must not block](without_blocking).
     pub fn take(&self) -> Result<EditGuard<'_>> {
         let guard = self.take_even_if_stopped()?;
         if guard.state.stopped {
@@ -77,7 +77,7 @@ impl EditLock {
     /// Like [`take`](Self::take), even if edits are stopped.
     ///
     /// # Errors
-    /// [`Error::Busy`] on a thread that is [answering].
+    /// [`Error::Busy`] on a thread that [must not block](without_blocking).
     pub fn take_even_if_stopped(&self) -> Result<EditGuard<'_>> {
         let mut state = if NON_BLOCKING.get() {
             // The current holder may be reading pages from a slow disk.
@@ -144,7 +144,7 @@ impl<'a> EditGuard<'a> {
     /// Runs a slow step with the mutex released. The edit lock stays held throughout.
     ///
     /// # Errors
-    /// [`Error::Busy`] on a thread that is [answering], or the error of `step`.
+    /// [`Error::Busy`] on a thread that [must not block](without_blocking), or the error of `step`.
     pub fn while_long<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(EditGuard<'a>, T)> {
         if NON_BLOCKING.get() {
             return Err(Error::Busy);

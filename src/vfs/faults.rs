@@ -13,16 +13,16 @@ pub enum Fault {
     OldNumber = 2,
 }
 
-static MADE: AtomicU8 = AtomicU8::new(0);
+static INJECTED: AtomicU8 = AtomicU8::new(0);
 
 impl Fault {
     /// Switches this fault on, and the other one off. `None` switches both off.
-    pub fn make(fault: Option<Fault>) {
+    pub fn inject(fault: Option<Fault>) {
         let number = fault.map_or(0, |fault| fault as u8);
-        MADE.store(number, Ordering::SeqCst);
+        INJECTED.store(number, Ordering::SeqCst);
     }
 
-    pub(super) fn is_made(self) -> bool {
-        MADE.load(Ordering::SeqCst) == self as u8
+    pub(super) fn is_injected(self) -> bool {
+        INJECTED.load(Ordering::SeqCst) == self as u8
     }
 }

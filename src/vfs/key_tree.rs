@@ -101,7 +101,7 @@ impl Vfs {
 
     /// Counts the cluster members in the database, including staged edits. A member that never
     /// started holds no data and is not counted. A former member may hold data.
-    pub fn members(&self) -> usize {
+    pub fn member_count(&self) -> usize {
         let Some(program) = self.base.program() else {
             return 0;
         };

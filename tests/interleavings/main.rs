@@ -44,11 +44,11 @@ fn explore(scenario: fn()) {
 fn assert_detects(fault: Fault, scenario: fn()) {
     let _serial = SERIAL.lock().unwrap_or_else(|e| e.into_inner());
     LazyLock::force(&DATABASE);
-    Fault::make(None);
+    Fault::inject(None);
     explore(scenario);
-    Fault::make(Some(fault));
+    Fault::inject(Some(fault));
     let found = catch_unwind(AssertUnwindSafe(|| explore(scenario)));
-    Fault::make(None);
+    Fault::inject(None);
     assert!(found.is_err(), "{fault:?} is found");
 }
 

@@ -260,10 +260,10 @@ fn committed_and_lost(commits: usize) -> Fs {
 fn lost_content_is_taken_from_the_last_commit() {
     for commits in [1, 2, 3] {
         let mut fs = committed_and_lost(commits);
-        assert_eq!(fs.vfs.lost(), Vec::<String>::new());
+        assert_eq!(fs.vfs.lost_paths(), Vec::<String>::new());
         // The saved text is lost, but the committed value is not.
         assert!(fs.read("b/json").is_err());
-        assert_eq!(fs.vfs.lost(), ["b/json"]);
+        assert_eq!(fs.vfs.lost_paths(), ["b/json"]);
         assert_eq!(fs.pending(), Vec::<String>::new());
         fs.save("b/other", "other").unwrap();
         fs.mv("b/text", "b/to").unwrap();
@@ -289,7 +289,7 @@ fn lost_content_is_taken_from_the_last_commit() {
 
         // A new save follows the style of the committed value.
         fs.save("b/json", indented_json("again", 4)).unwrap();
-        assert_eq!(fs.vfs.lost(), Vec::<String>::new());
+        assert_eq!(fs.vfs.lost_paths(), Vec::<String>::new());
         fs.rm("b/moved").unwrap();
         fs.save("b/to", [&[b'u'; 400][..], b"\n"].concat()).unwrap();
         assert_eq!(

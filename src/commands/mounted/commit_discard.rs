@@ -34,7 +34,7 @@ pub fn send_request(given: &Path, request: ControlRequest) -> Result<Report> {
     let waiting = SlowNotice::new();
     if request != ControlRequest::Discard {
         let source = mount.source.clone();
-        waiting.wait_for(move || Some(timeout::at_work(&source)));
+        waiting.wait_for(move || Some(timeout::slow_work_notice(&source)));
     }
     let listener = waiting.listener(&mount.source);
     let mut each = |phase| {
@@ -42,7 +42,7 @@ pub fn send_request(given: &Path, request: ControlRequest) -> Result<Report> {
             listener(doing, percent);
         }
     };
-    let done = client.order(request, &mut each);
+    let done = client.execute(request, &mut each);
     drop((listener, waiting));
     done.map_err(|e| match e.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => Failure::new(

@@ -14,7 +14,7 @@ use crate::control::client::Client;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint::no_table;
-use crate::host::process::timeout::A_WHILE;
+use crate::host::process::timeout::NOTICE_DELAY;
 use crate::host::terminal::stdout::{self, printed};
 use crate::ops::diff::list::{self, MAX_LISTED};
 use crate::overlay::diff::shown_change::{self, ShownChange};
@@ -92,7 +92,7 @@ pub fn run_status(given: Option<&Path>, as_json: bool) -> Result<u8> {
         if number > 0 {
             let _ = writeln!(out);
         }
-        match request_status(mount, given.is_none().then_some(A_WHILE)) {
+        match request_status(mount, given.is_none().then_some(NOTICE_DELAY)) {
             Ok(answer) => {
                 let _ = print_status(&mut out, mount, &answer);
             }
@@ -121,7 +121,7 @@ fn request_status(
 
 /// Returns `.boltfs/info` with the additional key `changes`.
 fn request_all_changes(mount: &Mount) -> std::result::Result<Value, NoAnswer> {
-    request(mount, Some(A_WHILE), |client| {
+    request(mount, Some(NOTICE_DELAY), |client| {
         let Some(Value::Object(mut state)) = client.status(0)?.get_mut("info").map(Value::take)
         else {
             return Err(io::ErrorKind::InvalidData.into());

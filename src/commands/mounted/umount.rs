@@ -133,7 +133,8 @@ fn wait_for_report(
             // Nothing will be committed.
             MountPhase::Committing { .. } if discard => waiting.wait_for(|| None),
             MountPhase::Committing { reads_all } => {
-                waiting.wait_for(move || Some(timeout::committing(&mount.source, reads_all)));
+                waiting
+                    .wait_for(move || Some(timeout::slow_commit_notice(&mount.source, reads_all)));
             }
         }
     };

@@ -41,9 +41,9 @@ const PROGRESS_STEP: u64 = 32 << 20;
 #[derive(Debug)]
 pub enum PutError {
     /// The file did not get its name; nothing was changed.
-    Not(io::Error),
+    NotNamed(io::Error),
     /// The file has its name, but the directory could not be synced: a power cut may undo that.
-    Unknown(io::Error),
+    NotDurable(io::Error),
 }
 
 impl NewFile {
@@ -110,7 +110,7 @@ impl NewFile {
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn look_like(&self, model: &File) -> io::Result<()> {
+    pub fn copy_permissions_from(&self, model: &File) -> io::Result<()> {
         let wanted = model.metadata()?;
         let mut mode = wanted.mode() & 0o777;
         let mine = self.file.metadata()?;
@@ -140,10 +140,11 @@ impl NewFile {
     /// # Errors
     /// [`PutError`]; of kind `AlreadyExists` where there is a file.
     pub fn put_as_copy(self, source: &File) -> Result<(), PutError> {
-        self.look_like(source).map_err(PutError::Not)?;
+        self.copy_permissions_from(source)
+            .map_err(PutError::NotNamed)?;
         let changed = source.metadata().and_then(|metadata| metadata.modified());
         let changed = changed.and_then(|time| self.file.set_modified(time));
-        changed.map_err(PutError::Not)?;
+        changed.map_err(PutError::NotNamed)?;
         self.put(Replace::Nothing)
     }
 
@@ -152,8 +153,8 @@ impl NewFile {
     /// # Errors
     /// [`PutError`]; of kind `AlreadyExists` where there is a file that it may not replace.
     pub fn put(mut self, replace_rule: Replace<'_>) -> Result<(), PutError> {
-        self.file.sync_all().map_err(PutError::Not)?;
-        self.link(replace_rule).map_err(PutError::Not)?;
+        self.file.sync_all().map_err(PutError::NotNamed)?;
+        self.link(replace_rule).map_err(PutError::NotNamed)?;
         // The replaced file has the hidden name now, and is removed; `drop` tries again on failure.
         if let Some(hidden) = self.hidden.take()
             && matches!(replace_rule, Replace::This(_))
@@ -163,7 +164,7 @@ impl NewFile {
         }
         File::open(directory(&self.destination))
             .and_then(|directory| directory.sync_all())
-            .map_err(PutError::Unknown)
+            .map_err(PutError::NotDurable)
     }
 
     /// Moves or links the file to its destination, as `replace_rule` allows.
@@ -253,7 +254,7 @@ fn file_id(metadata: &fs::Metadata) -> (u64, u64) {
 ///
 /// # Errors
 /// [`io::ErrorKind::ResourceBusy`] if another process is writing it; any I/O error.
-pub fn directory_to_fill(partial: &Path) -> io::Result<File> {
+pub fn create_locked_directory(partial: &Path) -> io::Result<File> {
     loop {
         let is_leftover = match fs::DirBuilder::new().mode(0o700).create(partial) {
             Ok(()) => false,
@@ -274,7 +275,7 @@ pub fn directory_to_fill(partial: &Path) -> io::Result<File> {
 }
 
 /// Counts the other hard links of a file. They keep the old content when the file is replaced.
-pub fn other_names(file: &File) -> u64 {
+pub fn count_other_links(file: &File) -> u64 {
     file.metadata().map_or(0, |m| m.nlink().saturating_sub(1))
 }
 
@@ -482,7 +483,7 @@ mod tests {
         assert_eq!(fs::read(&destination).unwrap(), b"new");
         fs::write(&other, "of somebody else").unwrap();
         fs::rename(&other, &destination).unwrap();
-        assert!(matches!(put("newer"), Err(PutError::Not(_))));
+        assert!(matches!(put("newer"), Err(PutError::NotNamed(_))));
         assert_eq!(fs::read(&destination).unwrap(), b"of somebody else");
         assert_eq!(fs::read_dir(&directory).unwrap().count(), 1);
     }

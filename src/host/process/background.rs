@@ -116,7 +116,7 @@ fn not_live(status: ExitStatus, left: std::result::Result<(), String>) -> Result
 
 /// Closes the descriptors inherited from the shell, such as a script's lock file. Must be called in
 /// the daemon before it opens anything.
-pub fn leave_callers_files() {
+pub fn close_inherited_files() {
     let Ok(entries) = std::fs::read_dir("/proc/self/fd") else {
         return;
     };

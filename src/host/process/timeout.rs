@@ -15,7 +15,7 @@ use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::{Listener, Phase, ProgressLine};
 
 /// The time after which a wait is explained to the user.
-pub const A_WHILE: Duration = Duration::from_secs(2);
+pub const NOTICE_DELAY: Duration = Duration::from_secs(2);
 
 /// Runs `work` on a thread of its own, and waits at most `limit` for it. After that the thread is
 /// abandoned, since it may block indefinitely.
@@ -42,7 +42,7 @@ enum Event {
     Progress(Arc<Path>, Phase, u8),
 }
 
-/// Explains a wait that takes longer than [`A_WHILE`]. Nothing is printed after it is dropped.
+/// Explains a wait that takes longer than [`NOTICE_DELAY`]. Nothing is printed after it is dropped.
 pub struct SlowNotice {
     /// `None` when it is dropped.
     events: Option<Sender<Event>>,
@@ -87,7 +87,7 @@ fn print_notices(receiver: &Receiver<Event>) {
     let mut waiting: Option<Message> = None;
     let mut line: Option<ProgressLine> = None;
     loop {
-        let timeout = waiting.as_ref().map_or(Duration::MAX, |_| A_WHILE);
+        let timeout = waiting.as_ref().map_or(Duration::MAX, |_| NOTICE_DELAY);
         match receiver.recv_timeout(timeout) {
             Ok(Event::Waiting(message)) => waiting = Some(message),
             Ok(Event::Progress(path, phase, percent)) => line
@@ -115,8 +115,8 @@ impl Drop for SlowNotice {
 
 /// Returns the notice for a slow commit or dry run. `reads_all`: the whole database is checked
 /// first.
-pub fn committing(database: &Path, reads_all: bool) -> String {
-    let notice = at_work(database);
+pub fn slow_commit_notice(database: &Path, reads_all: bool) -> String {
+    let notice = slow_work_notice(database);
     if reads_all {
         return notice + ": all of a database is read before the first commit to it";
     }
@@ -124,7 +124,7 @@ pub fn committing(database: &Path, reads_all: bool) -> String {
 }
 
 /// Returns the notice for a slow commit, if the reason is not known.
-pub fn at_work(database: &Path) -> String {
+pub fn slow_work_notice(database: &Path) -> String {
     format!("still at work on {}", database.maybe_quote())
 }
 

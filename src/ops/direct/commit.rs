@@ -63,7 +63,7 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> Result<Report> {
     let waiting = SlowNotice::new();
     let target = store.target().to_owned();
     let reads_all = damage::first_commit_reads_all(store);
-    waiting.wait_for(move || Some(timeout::committing(&target, reads_all)));
+    waiting.wait_for(move || Some(timeout::slow_commit_notice(&target, reads_all)));
     let listener = waiting.listener(store.target());
     let report = store.progress.during(listener, || {
         finish::finish(store, FinalAction::Once(policy))

@@ -49,7 +49,7 @@ fn write_database(path: &Path, spool: &Spool) -> std::result::Result<(), CommitE
     let written = Snapshot::open(map, OpenOptions::default())?;
     prove(&written, &verify_counts, &progress)?;
     new.unnamed.put(Replace::Nothing).map_err(|e| {
-        let (PutError::Not(e) | PutError::Unknown(e)) = e;
+        let (PutError::NotNamed(e) | PutError::NotDurable(e)) = e;
         Error::io("give the new file its name", e).into()
     })
 }

@@ -212,6 +212,6 @@ fn write_report_file(place: &Path, text: &str, member: &Path) -> io::Result<()> 
         log::debug!("{} keeps its owner: {e}", place.maybe_quote());
     }
     new.put(Replace::Nothing).map_err(|e| match e {
-        PutError::Not(e) | PutError::Unknown(e) => e,
+        PutError::NotNamed(e) | PutError::NotDurable(e) => e,
     })
 }

@@ -24,15 +24,17 @@ use crate::view::name::{self, Parent};
 /// The file cannot be written.
 pub fn write(place: &Path, report: &Value, source: &DbFile, target: &Path) -> Result<()> {
     let write = || -> Result<(), PutError> {
-        let new = NewFile::start(place).map_err(PutError::Not)?;
+        let new = NewFile::start(place).map_err(PutError::NotNamed)?;
         let text = format!("{report:#}\n");
         let mut file = new.file();
-        file.write_all(text.as_bytes()).map_err(PutError::Not)?;
-        new.look_like(source.file()).map_err(PutError::Not)?;
+        file.write_all(text.as_bytes())
+            .map_err(PutError::NotNamed)?;
+        new.copy_permissions_from(source.file())
+            .map_err(PutError::NotNamed)?;
         new.put(Replace::Nothing)
     };
     write().map_err(|e| {
-        let (PutError::Not(e) | PutError::Unknown(e)) = e;
+        let (PutError::NotNamed(e) | PutError::NotDurable(e)) = e;
         Failure::new(
             format!(
                 "{} was created, but the report {} cannot be written: {e}",

@@ -18,7 +18,7 @@ use crate::bolt::compact::compact_some;
 use crate::bolt::{DbFile, Error};
 use crate::codec::hex;
 use crate::host::failure::{Failure, Result};
-use crate::host::file::new_file::directory_to_fill;
+use crate::host::file::new_file::create_locked_directory;
 use crate::host::process::signals::Interrupt;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::ops::direct::compare::sequence;
@@ -55,7 +55,7 @@ pub fn export_to(source: &Source, directory: &Path, buckets: &[OsString]) -> Res
     let partial = side_file::path(directory, PARTIAL);
     // Up to here there is nothing to clean up, so signals keep their default action.
     let interrupt = Interrupt::listen().map_err(|e| write_failure(directory, &e))?;
-    let _locked = directory_to_fill(&partial).map_err(|e| write_failure(directory, &e))?;
+    let _locked = create_locked_directory(&partial).map_err(|e| write_failure(directory, &e))?;
     let options = ExportOptions {
         source,
         interrupt: &interrupt,

@@ -46,7 +46,7 @@ impl Store {
                     // If this file replaces the database, the next mount finds the journal next to
                     // it, and must see that the edits are already committed.
                     if without.is_empty()
-                        && let Err(e) = self.vfs.committing(&done.meta, &[])
+                        && let Err(e) = self.vfs.record_commit(&done.meta, &[])
                     {
                         log::warn!("cannot note in the journal that its edits are rescued: {e}");
                     }

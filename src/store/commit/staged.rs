@@ -170,7 +170,7 @@ impl Store {
             stats.keys_changed = stats.keys_changed.saturating_sub(keys.elements_changed);
         }
         if written.prior.is_none() && keys.is_some() && self.commit_target.is_none() {
-            notes.extend(notes::one_of_several(self.vfs.members()));
+            notes.extend(notes::one_of_several(self.vfs.member_count()));
         }
         let outcome = CommitOutcome {
             txid: done.meta.txid,
@@ -357,7 +357,7 @@ impl Store {
         let file = self.with_progress(file);
         let base = self.vfs.snapshot();
         let disk = VerifyingDisk::mounted(&file, base, report, prior, &self.progress);
-        let record_in_journal = |meta: &Meta| self.vfs.committing(meta, &disk.new_bytes(meta)?);
+        let record_in_journal = |meta: &Meta| self.vfs.record_commit(meta, &disk.new_bytes(meta)?);
         let options = CommitOptions {
             before_meta: Some(&record_in_journal),
             ..CommitOptions::proven_by(report)

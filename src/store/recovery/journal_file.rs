@@ -102,8 +102,8 @@ impl JournalStorage for JournalFile {
         fill(&file)?;
         let named = match new.put(Replace::Anything) {
             Ok(()) => Ok(()),
-            Err(PutError::Not(e)) => return Err(e),
-            Err(PutError::Unknown(e)) => Err(e),
+            Err(PutError::NotNamed(e)) => return Err(e),
+            Err(PutError::NotDurable(e)) => Err(e),
         };
         let disk = Box::new(file);
         Ok(Replaced { disk, named })
@@ -194,14 +194,15 @@ pub fn keep_copy(path: &Path, journal: &File, suffix: &str) -> io::Result<PathBu
             continue;
         }
         let copy = || {
-            let new = NewFile::start(&name).map_err(PutError::Not)?;
-            new.fill(journal, &mut |_, _| ()).map_err(PutError::Not)?;
+            let new = NewFile::start(&name).map_err(PutError::NotNamed)?;
+            new.fill(journal, &mut |_, _| ())
+                .map_err(PutError::NotNamed)?;
             new.put_as_copy(journal)
         };
         match copy() {
             Ok(()) => return Ok(name),
-            Err(PutError::Not(e)) if e.kind() == io::ErrorKind::AlreadyExists => {}
-            Err(PutError::Not(e) | PutError::Unknown(e)) => return Err(e),
+            Err(PutError::NotNamed(e)) if e.kind() == io::ErrorKind::AlreadyExists => {}
+            Err(PutError::NotNamed(e) | PutError::NotDurable(e)) => return Err(e),
         }
     }
     Err(io::ErrorKind::AlreadyExists.into())

@@ -167,7 +167,7 @@ fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
         ));
     }
     let objects = origin.objects;
-    if objects & ENCRYPTS != vfs.encrypts_mark() {
+    if objects & ENCRYPTS != vfs.encryption_flag() {
         return Err(refusals::encryption_differs(path, objects & ENCRYPTS != 0));
     }
     let objects = ObjectFormat::of_number(objects & !ENCRYPTS);

@@ -54,7 +54,7 @@ fn save(lines: &[String], kept: &Path) -> io::Result<PathBuf> {
     new.file().write_all((lines.join("\n") + "\n").as_bytes())?;
     match new.put_as_copy(&std::fs::File::open(kept)?) {
         Ok(()) => Ok(path),
-        Err(PutError::Not(e) | PutError::Unknown(e)) => Err(e),
+        Err(PutError::NotNamed(e) | PutError::NotDurable(e)) => Err(e),
     }
 }
 

@@ -22,7 +22,7 @@ impl Vfs {
     }
 
     /// Returns [`ENCRYPTS`] if this mount encrypts written data, otherwise 0.
-    pub fn encrypts_mark(&self) -> u8 {
+    pub fn encryption_flag(&self) -> u8 {
         match self.journal_keyring() {
             None => 0,
             Some(_) => ENCRYPTS,

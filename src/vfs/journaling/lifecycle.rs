@@ -37,7 +37,7 @@ impl Vfs {
     /// Returns the journal header for the database state `meta` and this mount's view options.
     pub fn origin(&self, meta: &Meta) -> Origin {
         Origin {
-            objects: self.options.view.objects as u8 | self.encrypts_mark(),
+            objects: self.options.view.objects as u8 | self.encryption_flag(),
             values_json: self.options.view.shows_json(),
             bump: match self.bump() {
                 // Later states already include the bump.
@@ -181,7 +181,7 @@ impl Vfs {
     ///
     /// # Errors
     /// [`bolt::Error::Io`]: the commit must not go on.
-    pub fn committing(&self, meta: &Meta, bytes: &[(u64, u64)]) -> bolt::Result<()> {
+    pub fn record_commit(&self, meta: &Meta, bytes: &[(u64, u64)]) -> bolt::Result<()> {
         let commit = Op::Commit {
             txid: meta.txid,
             checksum: meta.checksum(),
