@@ -21,7 +21,7 @@ mod requests;
 mod workers;
 
 pub use busypoll::BusyPoll;
-pub use handler::{Control, Fuse, forget, forget_content, write_out};
+pub use handler::{Control, Fuse, forget, forget_content, write_back};
 pub use notify::end_notifications;
 pub use panic_guard::Guarded;
 pub use prefetch::Prefetch;

@@ -90,7 +90,7 @@ impl Client {
     /// There is no daemon, it does not answer, or another process answers.
     pub fn connect(mount: &Mount, timeout: Option<Duration>) -> Result<Client, Unreachable> {
         let secret = identity::learn(mount, timeout)?;
-        let mut client = Client::with(&secret, timeout)?;
+        let mut client = Client::with_secret(&secret, timeout)?;
         // The secret authenticates the daemon; a process that stole it would have to run as this
         // user.
         let peer = getsockopt(&client.requests, PeerCredentials).map_err(io::Error::from)?;
@@ -106,7 +106,10 @@ impl Client {
     }
 
     /// Connects to the process that knows `secret`.
-    pub(super) fn with(secret: &Secret, timeout: Option<Duration>) -> Result<Client, Unreachable> {
+    pub(super) fn with_secret(
+        secret: &Secret,
+        timeout: Option<Duration>,
+    ) -> Result<Client, Unreachable> {
         let stream = UnixStream::connect_addr(&secret.address()?).map_err(|e| match e.kind() {
             io::ErrorKind::ConnectionRefused => Unreachable::Nobody,
             _ => Unreachable::Io(e),
@@ -126,7 +129,7 @@ impl Client {
     fn authenticate(&mut self, secret: &Secret) -> Result<(), Unreachable> {
         let ours = identity::nonce()?;
         self.send(&json!({ "hello": hex::encode(&ours) }))?;
-        let answer = self.answer()?;
+        let answer = self.read_answer()?;
         let theirs = identity::parse_nonce(&answer["nonce"]).ok_or(Unreachable::Impostor)?;
         let proof = answer["proof"].as_str().unwrap_or_default();
         if !secret.verify_proof(proof, identity::Side::Server, &ours, &theirs) {
@@ -159,7 +162,7 @@ impl Client {
             "lazy": how.lazy,
             "force": how.policy.force,
         }))?;
-        let answer = self.answer()?;
+        let answer = self.read_answer()?;
         let (kind, value) = answer
             .as_object()
             .and_then(|answer| answer.iter().next())
@@ -193,7 +196,7 @@ impl Client {
     /// The daemon exited without a report.
     pub fn report(&mut self, each: &mut dyn FnMut(MountPhase)) -> io::Result<Report> {
         loop {
-            let answer = self.answer()?;
+            let answer = self.read_answer()?;
             match MountPhase::of(&answer) {
                 Some(phase) => each(phase),
                 None => return self.parse_report(&answer),
@@ -224,7 +227,7 @@ impl Client {
     /// The connection, or the mount, has ended; or the daemon is of an earlier release.
     pub fn damage_to_confirm(&mut self) -> io::Result<Option<String>> {
         self.send(&json!({ "request": "damage" }))?;
-        Ok(self.answer()?["damage"].as_str().map(str::to_owned))
+        Ok(self.read_answer()?["damage"].as_str().map(str::to_owned))
     }
 
     /// Requests a commit or a discard, and returns the report. `each` gets the progress.
@@ -260,13 +263,13 @@ impl Client {
         })
     }
 
-    /// Returns the status of the mount, with the first `most` pending changes.
+    /// Returns the status of the mount, with the first `limit` pending changes.
     ///
     /// # Errors
     /// The connection has ended, or the daemon replied with an error.
-    pub fn status(&mut self, most: usize) -> io::Result<Value> {
-        self.send(&json!({ "request": "status", "most": most }))?;
-        let mut answer = self.answer()?;
+    pub fn status(&mut self, limit: usize) -> io::Result<Value> {
+        self.send(&json!({ "request": "status", "most": limit }))?;
+        let mut answer = self.read_answer()?;
         match answer.get_mut("status") {
             Some(status) => Ok(status.take()),
             None => Err(unexpected(&answer)),
@@ -283,7 +286,7 @@ impl Client {
     pub fn changes(&mut self, each: &mut EachChange<'_>) -> io::Result<Value> {
         self.send(&json!({ "request": "changes" }))?;
         loop {
-            let mut answer = self.answer()?;
+            let mut answer = self.read_answer()?;
             if let Some(end) = answer.get_mut("end") {
                 return Ok(end.take());
             }
@@ -306,7 +309,7 @@ impl Client {
         let _ = self.requests.shutdown(std::net::Shutdown::Write);
     }
 
-    pub(super) fn answer(&mut self) -> io::Result<Value> {
+    pub(super) fn read_answer(&mut self) -> io::Result<Value> {
         receive(&mut self.answers, MAX_ANSWER_LEN)?.ok_or(io::ErrorKind::UnexpectedEof.into())
     }
 }

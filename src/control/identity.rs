@@ -32,24 +32,28 @@ use crate::host::mount::SECRET_XATTR;
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::process::procfs::{self, LEARN};
 
-/// The number of checks that a killed process is gone, and the interval between them.
+/// How often to check whether a killed process is gone.
 const EXIT_CHECKS: u32 = 50;
+/// The interval between these checks.
 const EXIT_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
+/// The maximum length of the helper's answer, in bytes.
+const MAX_ANSWER_LEN: u64 = 4096;
+
 /// Length of a secret and of a nonce, in bytes.
-const BYTES: usize = 32;
+const SECRET_LEN: usize = 32;
 
 /// A random challenge, which keeps an old proof from being replayed.
-pub type Nonce = [u8; BYTES];
+pub type Nonce = [u8; SECRET_LEN];
 
 /// Returns a nonce from the kernel's random source.
 ///
 /// # Errors
 /// getrandom(2) failed.
 pub fn nonce() -> io::Result<Nonce> {
-    let mut bytes = [0; BYTES];
+    let mut bytes = [0; SECRET_LEN];
     match getrandom(&mut bytes, GetRandomFlags::empty())? {
-        BYTES => Ok(bytes),
+        SECRET_LEN => Ok(bytes),
         _ => Err(io::ErrorKind::UnexpectedEof.into()),
     }
 }
@@ -70,7 +74,7 @@ pub enum Side {
 
 /// The secret of one mount.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Secret([u8; BYTES]);
+pub struct Secret([u8; SECRET_LEN]);
 
 impl Secret {
     /// Generates the secret of a new mount.
@@ -161,8 +165,8 @@ pub fn learn(mount: &Mount, timeout: Option<Duration>) -> Result<Secret, Unreach
         .arg(LEARN)
         .arg(&mount.point)
         .arg(mount.id.to_string())
-        .arg(number(mount.user_id()))
-        .arg(number(mount.group_id()))
+        .arg(format_id(mount.user_id()))
+        .arg(format_id(mount.group_id()))
         .current_dir("/")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
@@ -170,13 +174,13 @@ pub fn learn(mount: &Mount, timeout: Option<Duration>) -> Result<Secret, Unreach
         .process_group(0)
         .spawn()
         .map_err(Unreachable::Io)?;
-    let mut answer = child.stdout.take();
+    let mut stdout = child.stdout.take();
     let (sender, receiver) = mpsc::channel();
     let read = move || {
         let mut text = String::new();
-        let read = answer
+        let read = stdout
             .as_mut()
-            .map(|answer| answer.take(4096).read_to_string(&mut text));
+            .map(|stdout| stdout.take(MAX_ANSWER_LEN).read_to_string(&mut text));
         let _ = sender.send(read.transpose().map(|_| text));
     };
     thread::Builder::new()
@@ -206,7 +210,7 @@ pub fn learn(mount: &Mount, timeout: Option<Duration>) -> Result<Secret, Unreach
     }
 }
 
-fn number(id: Option<u32>) -> String {
+fn format_id(id: Option<u32>) -> String {
     id.map_or(String::new(), |id| id.to_string())
 }
 
@@ -251,16 +255,16 @@ fn read_secret(arguments: &[OsString]) -> Result<String, Errno> {
     let flags = OFlags::PATH | OFlags::CLOEXEC | OFlags::NOFOLLOW;
     let root = rustix::fs::open(Path::new(point), flags, Mode::empty())?;
     // This comes first, since the mount need not answer it.
-    let there = procfs::mount_of(&root).map(|id| id.to_string());
-    if let Some(there) = there.filter(|there| id != there.as_str()) {
-        return Ok(format!("covered {there}"));
+    let actual_id = procfs::mount_of(&root).map(|id| id.to_string());
+    if let Some(actual_id) = actual_id.filter(|actual_id| id != actual_id.as_str()) {
+        return Ok(format!("covered {actual_id}"));
     }
     become_owner(user, group)?;
     // The process that started this one may be killed meanwhile.
     let _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
     let path = procfs::path_of_descriptor(&root);
     let path = CString::new(path.as_os_str().as_bytes()).map_err(|_| Errno::INVAL)?;
-    let mut value = [0; BYTES + 1];
+    let mut value = [0; SECRET_LEN + 1];
     let length = rustix::fs::getxattr(path, SECRET_XATTR, &mut value[..])?;
     Ok(format!(
         "secret {}",

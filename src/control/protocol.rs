@@ -59,10 +59,10 @@ pub fn try_send(stream: &UnixStream, message: &Value) {
     let _ = rustix::net::send(stream, line.as_bytes(), flags);
 }
 
-/// Reads the next message, of at most `longest` bytes; `None` at the end of the stream.
-pub fn receive(stream: &mut impl BufRead, longest: u64) -> io::Result<Option<Value>> {
+/// Reads the next message, of at most `max_len` bytes; `None` at the end of the stream.
+pub fn receive(stream: &mut impl BufRead, max_len: u64) -> io::Result<Option<Value>> {
     let mut line = String::new();
-    match stream.take(longest).read_line(&mut line)? {
+    match stream.take(max_len).read_line(&mut line)? {
         0 => Ok(None),
         _ => Ok(Some(serde_json::from_str(&line)?)),
     }

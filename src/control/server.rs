@@ -56,11 +56,11 @@ pub trait Respond: Send + Sync {
     /// Commits or discards, and returns the report. `listener` gets the progress.
     fn execute(&self, request: ControlRequest, listener: Listener) -> Report;
 
-    /// Returns the status of the mount, with the first `most` pending changes.
+    /// Returns the status of the mount, with the first `limit` pending changes.
     ///
     /// # Errors
     /// A message for the client.
-    fn status(&self, most: usize) -> Result<Value, String>;
+    fn status(&self, limit: usize) -> Result<Value, String>;
 
     /// Hands each pending change to `each`, as JSON, with the value that is stored and the one to
     /// be stored.
@@ -197,7 +197,7 @@ impl Waiters {
         };
         self.shared
             .shutdown_state
-            .end(report_to_json(report, origin))
+            .send_report(report_to_json(report, origin))
     }
 }
 
@@ -221,7 +221,7 @@ fn accept_each(listener: &UnixListener, shared: &Arc<Shared>) {
                     if let Err(e) = connection.serve() {
                         log::debug!("control connection {number}: {e}");
                     }
-                    shared.shutdown_state.leave(number);
+                    shared.shutdown_state.remove_waiter(number);
                 };
                 if let Err(e) = thread::Builder::new()
                     .name("control".to_owned())
@@ -237,7 +237,7 @@ fn accept_each(listener: &UnixListener, shared: &Arc<Shared>) {
             // Too many files are open.
             Err(_) if lent.is_none() => lent = Some(shared.reserve.lend()),
             Err(e) => {
-                // Waits, so that this is no busy loop.
+                // The sleep avoids a busy loop.
                 log::warn!("cannot answer a command: {e}");
                 thread::sleep(Duration::from_millis(100));
             }
@@ -272,7 +272,9 @@ impl Connection<'_> {
                 "unmount" | STRICT_UNMOUNT => self.unmount(&request)?,
                 "unmounted" => {
                     let itself = request["itself"] == true;
-                    self.shared.shutdown_state.unmounted(self.number, itself);
+                    self.shared
+                        .shutdown_state
+                        .note_unmounted(self.number, itself);
                     if itself {
                         self.shared.respond.unmounted();
                     }
@@ -351,7 +353,7 @@ impl Connection<'_> {
             keep: false,
         };
         let by = self.number;
-        let mut decided = shutdown_state.decide();
+        let mut decided = shutdown_state.lock_decision();
         // The request of a client that has exited meanwhile is void.
         if !is_connected(self.stream) {
             return Ok(());
@@ -379,7 +381,7 @@ impl Connection<'_> {
                 };
                 decided.get_or_insert(Decided { by, intent });
                 // Added before the mount can conclude, so that this client gets the report.
-                let sent = shutdown_state.add(waiter(UnmountRequest::default()), &unmounted);
+                let sent = shutdown_state.add_waiter(waiter(UnmountRequest::default()), &unmounted);
                 drop(decided);
                 respond.unmounted();
                 if respond.is_alive() {
@@ -387,8 +389,12 @@ impl Connection<'_> {
                 }
                 sent
             }
-            Attempt::Ended => shutdown_state.add(waiter(UnmountRequest::default()), &unmounted),
-            Attempt::NotHere => shutdown_state.add(waiter(intent), &json!({ "yours": true })),
+            Attempt::Ended => {
+                shutdown_state.add_waiter(waiter(UnmountRequest::default()), &unmounted)
+            }
+            Attempt::NotHere => {
+                shutdown_state.add_waiter(waiter(intent), &json!({ "yours": true }))
+            }
             Attempt::Detached(users) => {
                 decided.get_or_insert(Decided { by, intent });
                 self.reply(&json!({ "detached": users }))
@@ -410,11 +416,11 @@ impl Connection<'_> {
     }
 
     fn status(&self, request: &Value) -> io::Result<()> {
-        let most = request["most"].as_u64().unwrap_or(0);
+        let limit = request["most"].as_u64().unwrap_or(0);
         let status = self
             .shared
             .respond
-            .status(usize::try_from(most).unwrap_or(0));
+            .status(usize::try_from(limit).unwrap_or(0));
         let answer = match status {
             Ok(status) => json!({ "status": status }),
             Err(why) => json!({ "error": why }),

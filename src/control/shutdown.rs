@@ -75,13 +75,13 @@ struct State {
 
 impl ShutdownState {
     /// Locks the decision. No other client can unmount while the guard is held.
-    pub fn decide(&self) -> MutexGuard<'_, Option<Decided>> {
+    pub fn lock_decision(&self) -> MutexGuard<'_, Option<Decided>> {
         self.decided.lock()
     }
 
     /// Adds a connection that gets the report, and sends it `answer`. If there is a report already,
     /// it is sent at once.
-    pub fn add(&self, waiter: Waiter, answer: &Value) -> io::Result<()> {
+    pub fn add_waiter(&self, waiter: Waiter, answer: &Value) -> io::Result<()> {
         let mut state = self.state.lock();
         if let Some(report) = &state.report {
             return send(&mut &*waiter.stream, &[answer, report]);
@@ -95,7 +95,7 @@ impl ShutdownState {
 
     /// Records that a client has unmounted by itself; or that it found nothing to unmount, which
     /// voids its request.
-    pub fn unmounted(&self, number: u64, itself: bool) {
+    pub fn note_unmounted(&self, number: u64, itself: bool) {
         let mut state = self.state.lock();
         let waiter = state.waiters.iter_mut().find(|w| w.number == number);
         if let Some(waiter) = waiter {
@@ -107,7 +107,7 @@ impl ShutdownState {
     }
 
     /// Removes a closed connection. Its request counts only if it has unmounted.
-    pub fn leave(&self, number: u64) {
+    pub fn remove_waiter(&self, number: u64) {
         let mut state = self.state.lock();
         state.waiters.retain(|w| w.number != number || w.unmounted);
     }
@@ -142,7 +142,7 @@ impl ShutdownState {
     }
 
     /// Sends the report to all waiting clients, and to later ones. Returns true if any got it.
-    pub fn end(&self, report: Value) -> bool {
+    pub fn send_report(&self, report: Value) -> bool {
         let mut state = self.state.lock();
         let mut delivered = false;
         for waiter in std::mem::take(&mut state.waiters) {

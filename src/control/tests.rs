@@ -62,12 +62,12 @@ impl Respond for Arc<FakeMount> {
         }
     }
     fn unmounted(&self) {}
-    fn execute(&self, order: ControlRequest, listener: Listener) -> Report {
+    fn execute(&self, request: ControlRequest, listener: Listener) -> Report {
         listener(Phase::Copying, 7);
-        report(order.word())
+        report(request.word())
     }
-    fn status(&self, most: usize) -> Result<Value, String> {
-        Ok(json!({ "most": most }))
+    fn status(&self, limit: usize) -> Result<Value, String> {
+        Ok(json!({ "most": limit }))
     }
     fn changes(&self, each: &mut EachChange<'_>) -> Result<Value, ChangesError> {
         let long = vec![7; 5 << 20];
@@ -96,7 +96,8 @@ struct Mounted {
 }
 
 fn start() -> Mounted {
-    let (secret, mount) = (Secret::new().unwrap(), Arc::new(FakeMount::default()));
+    let secret = Secret::new().unwrap();
+    let mount = Arc::new(FakeMount::default());
     let socket = Socket::bind(secret.clone()).unwrap();
     let server = Server::start(socket, Box::new(Arc::clone(&mount))).unwrap();
     Mounted {
@@ -108,7 +109,7 @@ fn start() -> Mounted {
 
 impl Mounted {
     fn connect(&self) -> Client {
-        Client::with(&self.secret, None).unwrap()
+        Client::with_secret(&self.secret, None).unwrap()
     }
 }
 
@@ -145,7 +146,7 @@ fn a_command_before_the_server_waits_for_it() {
     let socket = Socket::bind(secret.clone()).unwrap();
     let (sender, connected) = mpsc::channel();
     let early = thread::spawn(move || {
-        let client = Client::with(&secret, None);
+        let client = Client::with_secret(&secret, None);
         sender.send(()).unwrap();
         client.is_ok()
     });
@@ -184,7 +185,7 @@ fn the_first_unmount_decides_and_all_clients_get_the_report() {
             assert!(second.failed && second.message.text.starts_with("NOT DISCARDED, because "));
         }
         // The socket is closed with the mount.
-        let late = Client::with(&mounted.secret, None);
+        let late = Client::with_secret(&mounted.secret, None);
         assert!(matches!(late, Err(Unreachable::Nobody)));
     }
 }
@@ -296,11 +297,11 @@ fn an_ended_mount_replies_only_with_its_report() {
     assert_eq!(phases, [MountPhase::Progress { doing, percent }]);
     let mut first = mounted.connect();
     assert!(matches!(unmount(&mut first), Answer::Unmounted(_)));
-    for order in [
+    for request in [
         ControlRequest::Commit(CommitPolicy::default()),
         ControlRequest::Discard,
     ] {
-        let refused = asking.execute(order, &mut |_| ()).unwrap_err();
+        let refused = asking.execute(request, &mut |_| ()).unwrap_err();
         assert_eq!(refused.to_string(), "it was unmounted");
     }
     assert!(asking.status(1).is_err());
@@ -333,8 +334,8 @@ fn a_peer_without_the_secret_is_rejected() {
         // The client sends nothing after the greeting.
         io::read_to_string(&stream).unwrap().lines().count()
     });
-    let believed = Client::with(&secret, None);
-    assert!(matches!(believed, Err(Unreachable::Impostor)));
+    let client = Client::with_secret(&secret, None);
+    assert!(matches!(client, Err(Unreachable::Impostor)));
     assert_eq!(squatter.join().unwrap(), 1);
 
     let mounted = start();
@@ -355,7 +356,7 @@ fn a_silent_server_times_out() {
     let secret = Secret::new().unwrap();
     let _silent = UnixListener::bind_addr(&secret.address().unwrap()).unwrap();
     let started = Instant::now();
-    let silent = Client::with(&secret, Some(Duration::from_millis(50)));
+    let silent = Client::with_secret(&secret, Some(Duration::from_millis(50)));
     assert!(matches!(silent, Err(Unreachable::Silent)));
     assert!(started.elapsed() < Duration::from_secs(30));
 }
@@ -366,7 +367,7 @@ fn an_unknown_request_and_a_missing_report_are_errors() {
     let mut client = mounted.connect();
     client.send(&json!({ "request": "dance" })).unwrap();
     assert_eq!(
-        client.answer().unwrap(),
+        client.read_answer().unwrap(),
         json!({ "error": "no such request" })
     );
     unmount(&mut client);
@@ -389,12 +390,12 @@ fn changes_come_with_their_values() {
         Ok(())
     });
     assert_eq!(end.unwrap_err().to_string(), "page 7^[[2J");
-    let wanted = [
+    let expected = [
         (json!(0), [None, Some(3)]),
         (json!(1), [Some(5 << 20), None]),
         (json!(2), [None, None]),
     ];
-    assert_eq!(received, wanted);
+    assert_eq!(received, expected);
     // The connection stays usable.
     assert_eq!(client.status(0).unwrap(), json!({ "most": 0 }));
     mounted.server.end();
@@ -411,9 +412,10 @@ fn sending_progress_never_blocks() {
         try_send(&ours, &message);
     }
     drop(ours);
-    let whole = BufReader::new(theirs).lines().map(Result::unwrap);
-    let whole: Vec<Value> = whole
+    let messages: Vec<Value> = BufReader::new(theirs)
+        .lines()
+        .map(Result::unwrap)
         .map(|line| serde_json::from_str(&line).unwrap())
         .collect();
-    assert!(whole.len() > 10 && whole.iter().all(|received| *received == message));
+    assert!(messages.len() > 10 && messages.iter().all(|received| *received == message));
 }

@@ -5,7 +5,7 @@ use crate::vfs::{Attr, Error, Result, Vfs};
 use fuser::{Errno, INodeNo, ReplyAttr, ReplyEmpty, ReplyEntry, ReplyXattr};
 
 /// Logs why an operation on `at` failed, and returns the error for the kernel.
-pub(super) fn failed(vfs: &Vfs, at: INodeNo, e: Error) -> Errno {
+pub(super) fn log_and_convert(vfs: &Vfs, at: INodeNo, e: Error) -> Errno {
     vfs.note(ino(at), &e);
     errno(e)
 }
@@ -13,7 +13,7 @@ pub(super) fn failed(vfs: &Vfs, at: INodeNo, e: Error) -> Errno {
 pub(super) fn empty(vfs: &Vfs, at: INodeNo, result: Result<()>, reply: ReplyEmpty) {
     match result {
         Ok(()) => reply.ok(),
-        Err(e) => reply.error(failed(vfs, at, e)),
+        Err(e) => reply.error(log_and_convert(vfs, at, e)),
     }
 }
 
@@ -22,14 +22,14 @@ pub(super) fn entry(vfs: &Vfs, at: INodeNo, result: Result<Attr>, reply: ReplyEn
         Ok(attr) => {
             reply.entry(&ttl(&attr), &file_attr(&attr), GENERATION);
         }
-        Err(e) => reply.error(failed(vfs, at, e)),
+        Err(e) => reply.error(log_and_convert(vfs, at, e)),
     }
 }
 
 pub(super) fn attr(vfs: &Vfs, at: INodeNo, result: Result<Attr>, reply: ReplyAttr) {
     match result {
         Ok(attr) => reply.attr(&ttl(&attr), &file_attr(&attr)),
-        Err(e) => reply.error(failed(vfs, at, e)),
+        Err(e) => reply.error(log_and_convert(vfs, at, e)),
     }
 }
 
@@ -39,20 +39,20 @@ pub(super) fn xattr(vfs: &Vfs, at: INodeNo, result: Result<Vec<u8>>, size: u32, 
         Ok(value) if size == 0 => reply.size(value.len() as u32),
         Ok(value) if value.len() <= size as usize => reply.data(&value),
         Ok(_) => reply.error(Errno::ERANGE),
-        Err(e) => reply.error(failed(vfs, at, e)),
+        Err(e) => reply.error(log_and_convert(vfs, at, e)),
     }
 }
 
 /// Returns the result of a listing. If any entry was listed the error is dropped: the next READDIR
 /// meets it again.
-pub(super) fn end_of_list(
+pub(super) fn listing_result(
     vfs: &Vfs,
     at: INodeNo,
     listed: Result<()>,
-    any: bool,
+    has_entries: bool,
 ) -> std::result::Result<(), Errno> {
     match listed {
-        Err(e) if !any || matches!(e, Error::Lost) => Err(failed(vfs, at, e)),
+        Err(e) if !has_entries || matches!(e, Error::Lost) => Err(log_and_convert(vfs, at, e)),
         _ => Ok(()),
     }
 }

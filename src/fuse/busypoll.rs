@@ -60,14 +60,14 @@ impl BusyPoll {
     }
 
     /// Wakes the threads that are away. Must be called before a request that may take long.
-    pub(super) fn takes_long(&self) {
+    pub(super) fn wake_idle_threads(&self) {
         if *self.away.lock() > 0 {
             self.needed.notify_all();
         }
     }
 
     /// Waits briefly for the next request. Must be called after each answer.
-    pub(super) fn await_next(&self) {
+    pub(super) fn poll_for_next(&self) {
         let Some(device) = &self.device else {
             return;
         };
@@ -82,7 +82,7 @@ impl BusyPoll {
             return;
         }
         let mut fds = [PollFd::new(device, PollFlags::IN)];
-        // The end of the connection is an answer too.
+        // The end of the connection also ends the loop.
         while poll(&mut fds, Some(&Timespec::default())) == Ok(0) {
             if self.start.elapsed().saturating_sub(now) > POLL_TIME {
                 break;
@@ -91,7 +91,8 @@ impl BusyPoll {
         self.is_polling.store(false, Ordering::Release);
     }
 
-    /// Sleeps while another thread polls. `since` is the time of this thread's last answer.
+    /// Sleeps for a few milliseconds, or until it is woken. `since` is the time of this thread's
+    /// last answer.
     fn stay_away(&self, device: &OwnedFd, since: Duration) {
         let mut away = self.away.lock();
         let time_away = AWAY * (1 << (3 * *away).min(4));

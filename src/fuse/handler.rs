@@ -17,10 +17,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The capabilities that the kernel must have.
-const NEEDED: InitFlags = InitFlags::FUSE_NO_OPEN_SUPPORT.union(InitFlags::FUSE_NO_OPENDIR_SUPPORT);
+const REQUIRED_CAPABILITIES: InitFlags =
+    InitFlags::FUSE_NO_OPEN_SUPPORT.union(InitFlags::FUSE_NO_OPENDIR_SUPPORT);
 
 /// The capabilities that are used if the kernel has them.
-const WANTED: InitFlags = InitFlags::FUSE_ASYNC_READ
+const OPTIONAL_CAPABILITIES: InitFlags = InitFlags::FUSE_ASYNC_READ
     .union(InitFlags::FUSE_BIG_WRITES)
     .union(InitFlags::FUSE_MAX_PAGES)
     .union(InitFlags::FUSE_DO_READDIRPLUS)
@@ -35,15 +36,17 @@ const WANTED: InitFlags = InitFlags::FUSE_ASYNC_READ
 ///
 /// # Errors
 /// The kernel lacks a required one.
-pub(super) fn ask_for_capabilities(config: &mut KernelConfig) -> io::Result<()> {
-    config.add_capabilities(NEEDED).map_err(|_| {
-        io::Error::new(
-            io::ErrorKind::Unsupported,
-            "this kernel's FUSE is too old (Linux 5.1)",
-        )
-    })?;
+pub(super) fn negotiate_capabilities(config: &mut KernelConfig) -> io::Result<()> {
+    config
+        .add_capabilities(REQUIRED_CAPABILITIES)
+        .map_err(|_| {
+            io::Error::new(
+                io::ErrorKind::Unsupported,
+                "this kernel's FUSE is too old (Linux 5.1)",
+            )
+        })?;
     // One at a time: a single unsupported flag fails the whole call.
-    for wanted in WANTED.iter() {
+    for wanted in OPTIONAL_CAPABILITIES.iter() {
         if config.add_capabilities(wanted).is_err() {
             log::info!("this kernel's FUSE does not grant {wanted:?}; the mount works without");
         }
@@ -119,7 +122,7 @@ impl Fuse {
         answer: impl FnOnce(&Vfs, Result<T>) + Send + 'static,
     ) {
         match edit(&self.vfs) {
-            Err(Error::Busy) => self.workers.edit(move |vfs| answer(vfs, edit(vfs))),
+            Err(Error::Busy) => self.workers.queue_edit(move |vfs| answer(vfs, edit(vfs))),
             result => answer(&self.vfs, result),
         }
     }
@@ -127,7 +130,7 @@ impl Fuse {
     /// Completes an edit that creates the file `name` in `dir`. The kernel does not know if that
     /// replaces another name of the same key. At its next GETATTR of that file it gets ESTALE, and
     /// looks the name up again.
-    pub(super) fn creating<T>(
+    pub(super) fn with_alias_invalidation<T>(
         &self,
         dir: INodeNo,
         name: Vec<u8>,
@@ -179,7 +182,7 @@ impl Fuse {
     /// content may have to be generated first.
     pub(super) fn read_node(&self, node: INodeNo, answer: impl FnOnce(&Vfs) + Send + 'static) {
         if is_fixed(ino(node)) {
-            self.workers.fixed(answer)
+            self.workers.queue_slow_read(answer)
         } else {
             self.readers.answer(&self.vfs, answer);
         }
@@ -201,12 +204,12 @@ pub fn forget(kernel: &Notifier, invalidations: &Invalidations) {
 /// Invalidates the kernel's cached content and attributes of these nodes, after writeback of mapped
 /// files. As with [`forget`], an event loop must not call this.
 pub fn forget_content(kernel: &Notifier, invalidations: &Invalidations) {
-    write_out(kernel, invalidations.nodes.iter().map(|node| node.0));
+    write_back(kernel, invalidations.nodes.iter().map(|node| node.0));
 }
 
 /// Writes back the dirty mapped pages of these files, and waits for the replies. syncfs(2) does not
 /// wait, and fsync(2) needs an open file. An event loop must not call this.
-pub fn write_out(kernel: &Notifier, nodes: impl IntoIterator<Item = u64>) {
+pub fn write_back(kernel: &Notifier, nodes: impl IntoIterator<Item = u64>) {
     for node in nodes {
         let _ = kernel.inval_inode(INodeNo(node), 0, 0);
     }

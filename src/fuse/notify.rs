@@ -16,7 +16,7 @@ use std::time::Duration;
 const INVAL_INODE: u32 = 2;
 const STORE: u32 = 4;
 /// The length of either notification without its payload, in bytes.
-const LEN: usize = 40;
+const HEADER_LEN: usize = 40;
 
 /// True once the process is about to exit. Held for reading during each notification that can wait
 /// for a folio. An event loop never takes this lock.
@@ -74,9 +74,9 @@ pub(super) fn forget_content(device: &OwnedFd, ino: Ino) {
 }
 
 /// Encodes the fields that both notifications have. The payload is one small file at most.
-fn header(code: u32, ino: Ino, payload_len: usize) -> [u8; LEN] {
-    let mut header = [0u8; LEN];
-    header[..4].copy_from_slice(&((LEN + payload_len) as u32).to_ne_bytes());
+fn header(code: u32, ino: Ino, payload_len: usize) -> [u8; HEADER_LEN] {
+    let mut header = [0u8; HEADER_LEN];
+    header[..4].copy_from_slice(&((HEADER_LEN + payload_len) as u32).to_ne_bytes());
     header[4..8].copy_from_slice(&code.to_ne_bytes());
     header[16..24].copy_from_slice(&ino.0.to_ne_bytes());
     header

@@ -21,7 +21,7 @@ pub struct Guarded {
 }
 
 impl Guarded {
-    /// Wraps `fuse`. The event loops wait for requests with `poll`, and each reports to the barrier
+    /// Wraps `fuse`. The event loops wait for requests with `poll`, and each reports to
     /// `barrier`.
     pub fn new(fuse: Fuse, poll: BusyPoll, barrier: Arc<ReadyBarrier>) -> Guarded {
         Guarded {
@@ -38,18 +38,18 @@ impl Guarded {
 }
 
 /// Bytes that are copied in about the time that it takes to wake a thread.
-const SHORT: usize = 32 << 10;
+const MAX_QUICK_TRANSFER: usize = 32 << 10;
 
-/// Hands requests on. The expression after `long` says whether the request may take long.
+/// Forwards requests to `Fuse`. The expression after `long` says whether the request may take long.
 macro_rules! guard {
     ($($request:ident($($arg:ident: $type:ty),*) $(long $long:expr)?;)*) => {$(
         fn $request(&self, req: &Request, $($arg: $type),*) {
             $(if $long {
-                self.poll.takes_long();
+                self.poll.wake_idle_threads();
             })?
             let answer = || self.fuse.$request(req, $($arg),*);
             vfs::without_blocking(|| guarded(&self.fuse.vfs, answer));
-            self.poll.await_next();
+            self.poll.poll_for_next();
         }
     )*};
 }
@@ -68,7 +68,7 @@ impl Filesystem for Guarded {
         self.barrier.arrive();
         let answer = || self.fuse.statfs(req, node, reply);
         vfs::without_blocking(|| guarded(&self.fuse.vfs, answer));
-        self.poll.await_next();
+        self.poll.poll_for_next();
     }
 
     // All requests that `Fuse` handles. fuser answers others with ENOSYS, and links with EPERM.
@@ -101,11 +101,11 @@ impl Filesystem for Guarded {
         read(
             node: INodeNo, fh: FileHandle, offset: u64, size: u32, flags: OpenFlags,
             owner: Option<LockOwner>, reply: ReplyData
-        ) long size as usize > SHORT;
+        ) long size as usize > MAX_QUICK_TRANSFER;
         write(
             node: INodeNo, fh: FileHandle, offset: u64, data: &[u8], how: WriteFlags,
             flags: OpenFlags, owner: Option<LockOwner>, reply: ReplyWrite
-        ) long data.len() > SHORT;
+        ) long data.len() > MAX_QUICK_TRANSFER;
         fsync(node: INodeNo, fh: FileHandle, datasync: bool, reply: ReplyEmpty) long true;
         fsyncdir(node: INodeNo, fh: FileHandle, datasync: bool, reply: ReplyEmpty) long true;
         readdir(node: INodeNo, fh: FileHandle, offset: u64, reply: ReplyDirectory);

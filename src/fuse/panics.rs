@@ -12,7 +12,7 @@ pub(super) fn guarded(vfs: &Vfs, answer: impl FnOnce()) {
     let Err(panic) = catch_unwind(AssertUnwindSafe(answer)) else {
         return;
     };
-    if vfs.give_up() {
+    if vfs.mark_broken() {
         log::error!(
             "boltfs failed in its own code ({}); please report this. Further edits and commits are \
              refused, because an edit may be half done; the journal has all acknowledged edits. \

@@ -62,21 +62,23 @@ use std::thread;
 
 /// Longest file that is stored, in bytes: its content must lie in one folio.
 const MAX_FILE_LEN: usize = 4096;
-/// Number of files that are stored for a reader at once: at first, and at most. It doubles as long
+/// The initial window: the number of files that are stored for a reader at once. It doubles as long
 /// as the reader continues where the last files ended. So for a reader that stops, at most about as
 /// many files were stored as it has read, each in one page of the kernel's cache.
 const MIN_WINDOW: usize = 64;
+/// The largest window, in files.
 const MAX_WINDOW: usize = 8192;
-/// Files and bytes of one batch at most.
+/// The number of files after which a batch takes no further page.
 const MAX_BATCH_FILES: usize = 1024;
+/// The maximum size of a batch, in bytes.
 const MAX_BATCH_BYTES: usize = 512 << 10;
-/// Most jobs that wait. The files of further pages are not stored.
+/// The maximum number of queued jobs. The files of further pages are not stored.
 const MAX_JOBS: usize = 16;
 /// After this many files in a row that the kernel does not know, the rest of the job is dropped.
 const MAX_UNKNOWN: usize = 8;
-/// Files that may be struck while jobs wait.
+/// The number of struck files above which the queued jobs are dropped.
 const MAX_STRUCK: usize = 4096;
-/// Ends of jobs that are remembered, one for each reader that may be under way.
+/// The number of concurrent readers whose position is remembered.
 const MAX_READERS: usize = 8;
 
 /// The kind of access to a file.
@@ -178,7 +180,7 @@ impl Prefetch {
     }
 
     /// Notes the version of the protocol that the kernel speaks.
-    pub(super) fn kernel(&self, major: u32, minor: u32) {
+    pub(super) fn set_protocol(&self, major: u32, minor: u32) {
         let _ = self.protocol.set(Version::new(major, minor));
     }
 
@@ -282,7 +284,7 @@ impl Prefetch {
             let known = readers.iter().position(|&(next, _)| next == job.ino);
             let before = known.and_then(|at| readers.remove(at));
             let window = before.map_or(MIN_WINDOW, |(_, files)| (files * 2).min(MAX_WINDOW));
-            let (next, stored) = self.work(device, job, window);
+            let (next, stored) = self.run_job(device, job, window);
             if let Some(next) = next {
                 readers.push_front((next, window));
                 readers.truncate(MAX_READERS);
@@ -298,11 +300,16 @@ impl Prefetch {
 
     /// Stores `window` files from the one of `job` on, or fewer if another job waits. Returns the
     /// first one that was not stored.
-    fn work(&self, device: &OwnedFd, job: Start, window: usize) -> (Option<Ino>, io::Result<()>) {
+    fn run_job(
+        &self,
+        device: &OwnedFd,
+        job: Start,
+        window: usize,
+    ) -> (Option<Ino>, io::Result<()>) {
         let mut at = job;
         let mut left = window;
         loop {
-            let batch = self.batch(at, left.min(MAX_BATCH_FILES));
+            let batch = self.collect_batch(at, left.min(MAX_BATCH_FILES));
             let stored = self.store(device, &batch);
             left = left.saturating_sub(batch.files.len());
             match batch.next {
@@ -344,7 +351,7 @@ impl Prefetch {
 
     /// Collects the files from `first` on that may be stored: on its page, which is reserved for
     /// this job, and on following pages that no request has touched.
-    fn batch(&self, first: Start, window: usize) -> Batch {
+    fn collect_batch(&self, first: Start, window: usize) -> Batch {
         let mut batch = Batch::default();
         let mut page = first.page;
         let map = self.vfs.snapshot().map();
@@ -401,7 +408,7 @@ impl Prefetch {
                     return Ok(false);
                 }
                 if state.struck.contains(ino) {
-                    lead.lost();
+                    lead.note_reader_first();
                     continue;
                 }
                 if lead.skip_next() {
@@ -418,10 +425,10 @@ impl Prefetch {
             };
             self.store_done.notify_all();
             if aborted {
-                lead.lost();
+                lead.note_reader_first();
                 memory.fill(&batch.bytes)?;
             } else {
-                lead.kept();
+                lead.note_store_first();
             }
             match stored {
                 Ok(()) => unknown = 0,
@@ -438,11 +445,11 @@ impl Prefetch {
     }
 }
 
-/// Keeps the stores ahead of the reader. If both are at the same file, each keeps the other from
-/// it, and the same happens at the next one. Then some files are left out.
+/// Keeps the stores ahead of the reader. If both are at the same file, they obstruct each other
+/// there and at every following file. So the stores skip some files to get ahead again.
 #[derive(Default)]
 struct Lead {
-    /// Files to leave out still.
+    /// Number of files that remain to be skipped.
     skip: usize,
     /// Number of files that were left out last.
     skipped: usize,
@@ -451,19 +458,26 @@ struct Lead {
 }
 
 impl Lead {
+    /// The number of files that are skipped the first time. It doubles with each further time.
+    const MIN_SKIP: usize = 2;
+    /// The maximum number of files that are skipped at once.
+    const MAX_SKIP: usize = 64;
+    /// The number of undisturbed stores after which skipping starts from `MIN_SKIP` again.
+    const RESET_AFTER: usize = 32;
+
     /// Records that the reader reached this file first.
-    fn lost(&mut self) {
+    fn note_reader_first(&mut self) {
         if self.skip == 0 {
-            self.skipped = (self.skipped * 2).clamp(2, 64);
+            self.skipped = (self.skipped * 2).clamp(Self::MIN_SKIP, Self::MAX_SKIP);
             self.skip = self.skipped;
         }
         self.stored = 0;
     }
 
     /// Records that the store reached this file first.
-    fn kept(&mut self) {
+    fn note_store_first(&mut self) {
         self.stored += 1;
-        if self.stored == 32 {
+        if self.stored == Self::RESET_AFTER {
             self.skipped = 0;
         }
     }

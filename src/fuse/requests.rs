@@ -3,7 +3,7 @@
 use super::MAX_TRANSFER;
 use super::answer;
 use super::convert::{GENERATION, errno, file_attr, file_type, ino, set_time, ttl};
-use super::handler::{Fuse, ask_for_capabilities};
+use super::handler::{Fuse, negotiate_capabilities};
 use super::panics::guarded;
 use super::prefetch::Touch;
 use crate::host::mount::SECRET_XATTR;
@@ -22,13 +22,13 @@ use std::time::SystemTime;
 
 impl Filesystem for Fuse {
     fn init(&mut self, _req: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        ask_for_capabilities(config)?;
+        negotiate_capabilities(config)?;
         let Version(major, minor) = config.kernel_abi();
-        self.prefetch.kernel(major, minor);
+        self.prefetch.set_protocol(major, minor);
         // If the kernel allows less, the error says how much, and the kernel's own value stays.
         let _ = config.set_max_write(MAX_TRANSFER);
-        if let Err(most) = config.set_max_readahead(MAX_TRANSFER) {
-            let _ = config.set_max_readahead(most);
+        if let Err(limit) = config.set_max_readahead(MAX_TRANSFER) {
+            let _ = config.set_max_readahead(limit);
         }
         Ok(())
     }
@@ -45,7 +45,7 @@ impl Filesystem for Fuse {
             answer::entry(vfs, parent, found, reply);
         };
         if takes_long {
-            self.workers.fixed(answer);
+            self.workers.queue_slow_read(answer);
         } else {
             self.read_directory(parent, answer);
         }
@@ -100,7 +100,7 @@ impl Filesystem for Fuse {
         // The change may run on a thread of its own.
         let change = move || {
             guarded(&vfs, || match vfs.setattr(ino(node), set) {
-                Err(Error::Busy) => workers.edit(move |vfs| {
+                Err(Error::Busy) => workers.queue_edit(move |vfs| {
                     answer::attr(vfs, node, vfs.setattr(ino(node), set), reply);
                 }),
                 result => answer::attr(&vfs, node, result, reply),
@@ -130,7 +130,7 @@ impl Filesystem for Fuse {
         let name = name.as_bytes().to_vec();
         let Owner { uid, gid } = owner;
         self.edit(
-            self.creating(parent, name, move |vfs, name| {
+            self.with_alias_invalidation(parent, name, move |vfs, name| {
                 vfs.create(ino(parent), name, mode, uid, gid)
             }),
             move |vfs, made| answer::entry(vfs, parent, made, reply),
@@ -187,7 +187,7 @@ impl Filesystem for Fuse {
         let new_name = new_name.as_bytes().to_vec();
         self.edit_empty(
             parent,
-            self.creating(new_parent, new_name, move |vfs, new_name| {
+            self.with_alias_invalidation(new_parent, new_name, move |vfs, new_name| {
                 vfs.rename(ino(parent), &name, ino(new_parent), new_name, mode)
             }),
             reply,
@@ -229,7 +229,7 @@ impl Filesystem for Fuse {
                 }
             });
             if let (Err(e), Some(reply)) = (read, reply) {
-                reply.error(answer::failed(vfs, node, e));
+                reply.error(answer::log_and_convert(vfs, node, e));
             }
         });
     }
@@ -261,18 +261,18 @@ impl Filesystem for Fuse {
             Ok(()) => reply.written(len as u32), // at most MAX_TRANSFER
             Err(e) if write_flags.contains(WriteFlags::FUSE_WRITE_CACHE) => {
                 vfs.note_refused_mapping(ino(node), &e);
-                reply.error(answer::failed(vfs, node, e));
+                reply.error(answer::log_and_convert(vfs, node, e));
             }
             Err(e) => {
                 workers.forget_refused(ino(node));
-                reply.error(answer::failed(vfs, node, e));
+                reply.error(answer::log_and_convert(vfs, node, e));
             }
         };
         match write(&self.vfs, data) {
             Err(Error::Busy) => {
                 let data = data.to_vec();
                 let retry = move |vfs: &Vfs| answer(vfs, data.len(), write(vfs, &data));
-                self.workers.edit(retry);
+                self.workers.queue_edit(retry);
             }
             written => answer(&self.vfs, data.len(), written),
         }
@@ -286,7 +286,7 @@ impl Filesystem for Fuse {
         _datasync: bool,
         reply: ReplyEmpty,
     ) {
-        self.workers.sync(node, reply);
+        self.workers.queue_sync(node, reply);
     }
 
     fn fsyncdir(
@@ -297,7 +297,7 @@ impl Filesystem for Fuse {
         _datasync: bool,
         reply: ReplyEmpty,
     ) {
-        self.workers.sync(node, reply);
+        self.workers.queue_sync(node, reply);
     }
 
     fn readdir(
@@ -309,15 +309,15 @@ impl Filesystem for Fuse {
         mut reply: ReplyDirectory,
     ) {
         self.read_directory(node, move |vfs| {
-            let mut any = false;
+            let mut has_entries = false;
             let listed = vfs.readdir(ino(node), offset, &mut |e| {
                 let name = OsStr::from_bytes(e.name);
                 let kind = file_type(e.attr.kind);
                 let full = reply.add(INodeNo(e.attr.ino.0), e.cookie, kind, name);
-                any |= !full;
+                has_entries |= !full;
                 !full
             });
-            match answer::end_of_list(vfs, node, listed, any) {
+            match answer::listing_result(vfs, node, listed, has_entries) {
                 Ok(()) => reply.ok(),
                 Err(errno) => reply.error(errno),
             }
@@ -333,15 +333,15 @@ impl Filesystem for Fuse {
         mut reply: ReplyDirectoryPlus,
     ) {
         self.read_directory(node, move |vfs| {
-            let mut any = false;
+            let mut has_entries = false;
             let listed = vfs.readdir(ino(node), offset, &mut |e| {
                 let name = OsStr::from_bytes(e.name);
                 let attr = file_attr(&e.attr);
                 let full = reply.add(attr.ino, e.cookie, name, &ttl(&e.attr), &attr, GENERATION);
-                any |= !full;
+                has_entries |= !full;
                 !full
             });
-            match answer::end_of_list(vfs, node, listed, any) {
+            match answer::listing_result(vfs, node, listed, has_entries) {
                 Ok(()) => reply.ok(),
                 Err(errno) => reply.error(errno),
             }
@@ -349,16 +349,16 @@ impl Filesystem for Fuse {
     }
 
     fn statfs(&self, _req: &Request, _node: INodeNo, reply: ReplyStatfs) {
-        let s = self.vfs.statfs();
+        let stats = self.vfs.statfs();
         reply.statfs(
-            s.blocks,
-            s.free,
-            s.available,
-            0,
-            0,
-            s.block_size,
-            s.name_max,
-            s.block_size,
+            stats.blocks,
+            stats.free,
+            stats.available,
+            0, // inodes
+            0, // free inodes
+            stats.block_size,
+            stats.name_max,
+            stats.block_size,
         );
     }
 
@@ -366,12 +366,12 @@ impl Filesystem for Fuse {
     /// alone. Root may do everything but execute a file without an execute bit.
     fn access(&self, _req: &Request, node: INodeNo, mask: AccessFlags, reply: ReplyEmpty) {
         self.read_node(node, move |vfs| {
-            let may = if mask.contains(AccessFlags::X_OK) {
+            let allowed = if mask.contains(AccessFlags::X_OK) {
                 vfs.verify_executable(ino(node))
             } else {
                 Ok(())
             };
-            answer::empty(vfs, node, may, reply);
+            answer::empty(vfs, node, allowed, reply);
         });
     }
 

@@ -7,9 +7,9 @@
 //!   a commit or a discard, or for the start of a journal.
 //! - *syncs*: fsync, which waits for the disk. One sync serves all requests that came before it
 //!   began.
-//! - *fixed*: requests on `.boltfs` and the files in it, and look-ups in a tree of keys. They wait
-//!   until what is pending was compared, and read back from the journal for that, or until the
-//!   index of the keys was made.
+//! - *fixed*: requests on `.boltfs` and the files in it, and lookups that open a key tree. They
+//!   wait while the pending changes are computed, which can read the journal, or while the keys are
+//!   indexed.
 //! - *kernel*: probes of whether the kernel still has an inode, which wait for the edit lock;
 //!   notices to forget content, which wait for requests on the file; and requests for the
 //!   attributes of such a file, which wait for that notice.
@@ -17,7 +17,7 @@
 //! No lane waits for another. The commands `commit` and `discard` have a thread of their own each
 //! time.
 
-use super::answer::failed;
+use super::answer::log_and_convert;
 use super::notify;
 use super::panics::guarded;
 use crate::overlay::Ino;
@@ -39,7 +39,7 @@ pub(super) struct Workers {
     fixed: Sender<Job>,
     kernel: Sender<Notice>,
     device: Arc<OwnedFd>,
-    /// The files of the notices to forget content that are not delivered yet, once for each.
+    /// The file of each [`Notice::Forget`] that is not delivered yet. May have duplicates.
     stale: Arc<Mutex<Vec<Ino>>>,
 }
 
@@ -68,13 +68,15 @@ impl Workers {
         let run_notice = {
             let device = Arc::clone(&device);
             let stale = Arc::clone(&stale);
-            move |vfs: &Vfs, notice, _: &Receiver<Notice>| deliver(vfs, &device, &stale, notice)
+            move |vfs: &Vfs, notice, _: &Receiver<Notice>| {
+                deliver_notice(vfs, &device, &stale, notice)
+            }
         };
         Ok(Workers {
-            edits: lane("edits", vfs, run_job)?,
-            syncs: lane("syncs", vfs, run_syncs)?,
-            fixed: lane("fixed", vfs, run_job)?,
-            kernel: lane("kernel", vfs, run_notice)?,
+            edits: spawn_lane("edits", vfs, run_job)?,
+            syncs: spawn_lane("syncs", vfs, run_syncs)?,
+            fixed: spawn_lane("fixed", vfs, run_job)?,
+            kernel: spawn_lane("kernel", vfs, run_notice)?,
             device,
             stale,
         })
@@ -83,18 +85,19 @@ impl Workers {
     // A lane ends only with the session. A job that comes later is dropped, which answers its
     // request with an error.
 
-    /// Makes an edit where it can wait.
-    pub fn edit(&self, job: impl FnOnce(&Vfs) + Send + 'static) {
+    /// Runs an edit on a thread that may block.
+    pub fn queue_edit(&self, job: impl FnOnce(&Vfs) + Send + 'static) {
         let _ = self.edits.send(Box::new(job));
     }
 
-    /// Answers a request on a fixed node where it can wait.
-    pub fn fixed(&self, job: impl FnOnce(&Vfs) + Send + 'static) {
+    /// Answers a request on a fixed node, or a lookup that opens a key tree, on a thread that may
+    /// block.
+    pub fn queue_slow_read(&self, job: impl FnOnce(&Vfs) + Send + 'static) {
         let _ = self.fixed.send(Box::new(job));
     }
 
     /// Answers `reply` when all earlier edits are durable.
-    pub fn sync(&self, at: INodeNo, reply: ReplyEmpty) {
+    pub fn queue_sync(&self, at: INodeNo, reply: ReplyEmpty) {
         let _ = self.syncs.send((at, reply));
     }
 
@@ -127,7 +130,7 @@ impl Workers {
 }
 
 /// Starts a thread that runs `work` for each item. `work` can take further waiting items.
-fn lane<T: Send + 'static>(
+fn spawn_lane<T: Send + 'static>(
     name: &str,
     vfs: &Arc<Vfs>,
     work: impl Fn(&Vfs, T, &Receiver<T>) + Send + 'static,
@@ -144,7 +147,7 @@ fn lane<T: Send + 'static>(
 }
 
 /// Runs one job of the lane that talks to the kernel.
-fn deliver(vfs: &Vfs, device: &OwnedFd, stale: &Mutex<Vec<Ino>>, notice: Notice) {
+fn deliver_notice(vfs: &Vfs, device: &OwnedFd, stale: &Mutex<Vec<Ino>>, notice: Notice) {
     match notice {
         Notice::Leftover(leftover) => {
             if notify::is_unknown(device, leftover.ino) {
@@ -167,7 +170,7 @@ fn answer_syncs(vfs: &Vfs, requests: Vec<(INodeNo, ReplyEmpty)>) {
     let Some(&(at, _)) = requests.first() else {
         return;
     };
-    let synced = vfs.sync().map_err(|e| failed(vfs, at, e));
+    let synced = vfs.sync().map_err(|e| log_and_convert(vfs, at, e));
     for (_, reply) in requests {
         match synced {
             Ok(()) => reply.ok(),

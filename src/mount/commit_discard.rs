@@ -41,7 +41,7 @@ struct Failed {
 }
 
 impl CommitDiscardHandler {
-    /// Creates the handler for `own_mount`, the mount of `store`. Call [`live`](Self::live) once
+    /// Creates the handler for `own_mount`, the mount of `store`. Call [`set_notifier`](Self::set_notifier) once
     /// the mount is established.
     pub fn new(
         store: Arc<Store>,
@@ -58,7 +58,7 @@ impl CommitDiscardHandler {
     }
 
     /// Sets the channel for cache invalidations.
-    pub fn live(&self, kernel: Notifier) {
+    pub fn set_notifier(&self, kernel: Notifier) {
         let _ = self.kernel.set(kernel);
     }
 
@@ -67,7 +67,7 @@ impl CommitDiscardHandler {
     pub fn write_back_mappings(&self) {
         if let Some(kernel) = self.kernel.get() {
             // This waits until the content has arrived.
-            fuse::write_out(kernel, self.own_mount.mapped());
+            fuse::write_back(kernel, self.own_mount.mapped());
         }
         self.own_mount.flush();
     }
@@ -79,7 +79,7 @@ impl CommitDiscardHandler {
     }
 
     /// Returns a sentence on where the edits are after a failed commit.
-    fn still_pending(&self) -> String {
+    fn describe_pending_edits(&self) -> String {
         let journal = match self.store.journal() {
             Some(path) if self.store.vfs().has_safe_journal() => {
                 format!(", and kept in {}", path.maybe_quote())
@@ -126,10 +126,10 @@ impl CommitDiscardHandler {
             Some(listener) => self.store.progress.during(listener, work),
             None => work(),
         };
-        let (Ok(outcome)
-        | Err(Failed {
-            message: outcome, ..
-        })) = &done;
+        let outcome = match &done {
+            Ok(message) => message,
+            Err(failed) => &failed.message,
+        };
         self.store.vfs().set_outcome(&outcome.to_string());
         done
     }
@@ -141,7 +141,7 @@ impl CommitDiscardHandler {
             fuse::forget(kernel, &self.store.vfs().take_removed_by_commit());
         }
         if report.failed {
-            report.message.text.push_str(&self.still_pending());
+            report.message.text.push_str(&self.describe_pending_edits());
             log::error!("{}", report.message);
             return Err(Failed {
                 error: Error::NotCommitted,
@@ -161,9 +161,10 @@ impl CommitDiscardHandler {
         if let Some(kernel) = self.kernel.get() {
             // Invalidation first writes back the dirty pages of mapped files, so those edits are
             // discarded too.
-            fuse::forget_content(kernel, &vfs.to_forget());
+            fuse::forget_content(kernel, &vfs.invalidations_for_discard());
         }
         let invalidations = vfs.discard()?;
+        // The warnings about rejected writes are obsolete once the edits are discarded.
         vfs.take_refused_mappings();
         if let Some(kernel) = self.kernel.get() {
             fuse::forget(kernel, &invalidations);

@@ -44,9 +44,9 @@ pub struct ControlHandler {
     pub events: Sender<Event>,
 }
 
-/// Number of unmount attempts if the mount is busy but no process is seen to use it, and the delay
-/// between them.
+/// Number of unmount attempts if the mount is busy but no process is seen to use it.
 const ATTEMPTS: u32 = 10;
+/// The delay between two of these attempts.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
 impl ControlHandler {
@@ -159,22 +159,22 @@ impl Respond for ControlHandler {
         self.commits.execute(request, listener)
     }
 
-    fn status(&self, most: usize) -> Result<Value, String> {
+    fn status(&self, limit: usize) -> Result<Value, String> {
         self.write_back_mappings();
         self.vfs.find_oldest_revision();
         let info = self.vfs.info().map_err(|e| e.to_string())?;
         let mut changes = Vec::new();
         self.vfs
             .pending(Selection::All, &mut |change| {
-                if changes.len() < most {
+                if changes.len() < limit {
                     changes.push(shown_change::to_json(&change.pending));
                 }
             })
             .map_err(|e| e.to_string())?;
         let damage = self.vfs.damage();
-        let damage = damage.get(..most).unwrap_or(&damage);
+        let damage = damage.get(..limit).unwrap_or(&damage);
         let lost = self.vfs.lost_paths();
-        let lost = lost.get(..most).unwrap_or(&lost);
+        let lost = lost.get(..limit).unwrap_or(&lost);
         Ok(json!({
             "info": info, "changes": changes, "damage": damage, "lost": lost,
             "no_prefetch": self.no_prefetch,

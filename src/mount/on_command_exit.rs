@@ -52,18 +52,26 @@ pub fn decide(
     if let Some(damage) = store.damage_to_confirm_at_end() {
         situation.push_str(&format!("\n{damage}"));
     }
-    Some(ask(&situation, FinalAction::CommandFailed, event_rx))
+    Some(prompt_for_action(
+        &situation,
+        FinalAction::CommandFailed,
+        event_rx,
+    ))
 }
 
 /// Prompts the user if the edits are damage. Returns `None` for an ordinary commit.
 pub fn confirm_damage(store: &Store, event_rx: &Receiver<Event>) -> Option<FinalAction> {
     let damage = store.damage_to_confirm_at_end()?;
-    Some(ask(&damage, FinalAction::Declined, event_rx))
+    Some(prompt_for_action(&damage, FinalAction::Declined, event_rx))
 }
 
 /// Describes the `situation` on the terminal, and prompts. `discard` is the action for that answer.
 /// Without an answer the edits are kept.
-fn ask(situation: &str, discard: FinalAction, event_rx: &Receiver<Event>) -> FinalAction {
+fn prompt_for_action(
+    situation: &str,
+    discard: FinalAction,
+    event_rx: &Receiver<Event>,
+) -> FinalAction {
     let Ok(terminal) = OpenOptions::new().read(true).write(true).open("/dev/tty") else {
         return FinalAction::Keep;
     };
@@ -72,26 +80,26 @@ fn ask(situation: &str, discard: FinalAction, event_rx: &Receiver<Event>) -> Fin
         "boltfs: {}\nCommit [c], discard [d], or keep the edits in the journal for later [k]? ",
         visible(situation)
     );
-    let (answered, answers) = mpsc::channel();
-    let asking = move || {
+    let (sender, answers) = mpsc::channel();
+    let read_answer = move || {
         let mut lines = BufReader::new(&terminal).lines();
         while (&terminal).write_all(question.as_bytes()).is_ok() {
-            let end = match lines.next().and_then(Result::ok).as_deref().map(str::trim) {
+            let action = match lines.next().and_then(Result::ok).as_deref().map(str::trim) {
                 Some("c" | "C" | "commit") => FinalAction::Commit(CommitPolicy::default()),
                 Some("d" | "D" | "discard") => discard,
                 Some("k" | "K" | "keep") | None => FinalAction::Keep,
                 Some(_) => continue,
             };
-            let _ = answered.send(end);
+            let _ = sender.send(action);
             return;
         }
     };
-    if thread::Builder::new().spawn(asking).is_err() {
+    if thread::Builder::new().spawn(read_answer).is_err() {
         return FinalAction::Keep;
     }
     loop {
         match answers.try_recv() {
-            Ok(end) => return end,
+            Ok(action) => return action,
             Err(TryRecvError::Disconnected) => return FinalAction::Keep,
             Err(TryRecvError::Empty) => {}
         }

@@ -139,10 +139,10 @@ impl MountOptions {
             (b"meta", Some(b"0")) => self.meta = Some(0),
             (b"meta", Some(b"1")) => self.meta = Some(1),
             (b"meta", _) => return Err(invalid("give the meta page: meta=0 or meta=1")),
-            (b"backup", Some(file @ [_, ..])) => {
+            (b"backup", Some(file)) if !file.is_empty() => {
                 self.backup = Some(PathBuf::from(OsString::from_vec(file.to_vec())));
             }
-            (b"encryption-config", Some(file @ [_, ..])) => {
+            (b"encryption-config", Some(file)) if !file.is_empty() => {
                 self.view.key_files.push(OsStr::from_bytes(file).into());
             }
             (b"encryption-config", _) => {
@@ -150,14 +150,14 @@ impl MountOptions {
                     "give the cluster's key file: encryption-config=FILE",
                 ));
             }
-            (b"wal-dir", Some(dir @ [_, ..])) => {
+            (b"wal-dir", Some(dir)) if !dir.is_empty() => {
                 self.view.wal.dir = Some(OsStr::from_bytes(dir).into());
             }
             (b"wal-dir", _) => return Err(invalid("give etcd's WAL directory: wal-dir=DIR")),
             (b"backup", _) => return Err(invalid("give the file: backup=FILE")),
             (b"uid" | b"gid" | b"umask", _) => self.set_owner(name, text()).map_err(invalid)?,
             (b"remount", None) => return Err(OptionError::Remount),
-            (name, _) if is_for_mount(name) => {}
+            (name, _) if is_generic_option(name) => {}
             _ => return Err(OptionError::Unknown(shown())),
         }
         Ok(())
@@ -206,15 +206,18 @@ fn split(list: &[u8]) -> Vec<Vec<u8>> {
 
 /// Options for mount(8), systemd or the kernel, which boltfs ignores. Its mounts are always
 /// `nosuid` and `nodev`, and permissions are always checked.
-const FOR_MOUNT: &str = "\
+const GENERIC_OPTIONS: &str = "\
     defaults dev nodev suid nosuid default_permissions sync async dirsync atime noatime diratime \
     nodiratime relatime norelatime strictatime nostrictatime lazytime nolazytime auto noauto \
     nofail _netdev user nouser users nousers owner noowner group nogroup comment silent loud \
     iversion noiversion mand nomand fsname subtype";
 
-fn is_for_mount(name: &[u8]) -> bool {
-    let mut known = FOR_MOUNT.split_whitespace();
-    name.starts_with(b"x-") || name.starts_with(b"X-") || known.any(|word| word.as_bytes() == name)
+fn is_generic_option(name: &[u8]) -> bool {
+    name.starts_with(b"x-")
+        || name.starts_with(b"X-")
+        || GENERIC_OPTIONS
+            .split_whitespace()
+            .any(|word| word.as_bytes() == name)
 }
 
 #[cfg(test)]
@@ -230,7 +233,7 @@ mod tests {
     #[test]
     fn generic_mount_options_are_accepted() {
         let options = parse("ro,allow_other,dev,suid,nofail,_netdev,x-systemd.automount,user=bob");
-        let wanted = MountOptions {
+        let expected = MountOptions {
             view: ViewOptions {
                 read_only: true,
                 ..ViewOptions::default()
@@ -238,7 +241,7 @@ mod tests {
             allow: Allow::Other,
             ..MountOptions::default()
         };
-        assert_eq!(options, Ok(wanted));
+        assert_eq!(options, Ok(expected));
         assert_eq!(parse("ro,rw,noexec,exec,,"), Ok(MountOptions::default()));
         assert!(parse("noprefetch").is_ok_and(|options| options.no_prefetch));
         assert_eq!(parse("noprefetch,prefetch"), Ok(MountOptions::default()));
@@ -255,12 +258,12 @@ mod tests {
     #[test]
     fn owner_and_permissions() {
         let owner = |list| parse(list).map(|options| options.view.owner);
-        let wanted = Owner {
+        let expected = Owner {
             uid: Some(12),
             gid: Some(0),
             umask: Some(0o27),
         };
-        assert_eq!(owner("uid=12,gid=root,umask=027"), Ok(wanted));
+        assert_eq!(owner("uid=12,gid=root,umask=027"), Ok(expected));
         assert_eq!(owner("uid=root").unwrap().uid, Some(0));
         for invalid in [
             "uid=",

@@ -41,7 +41,7 @@ pub const ASK: &str = "--ask";
 ///
 /// # Errors
 /// The limit on open files is too low.
-pub fn spare_files() -> io::Result<Vec<File>> {
+pub fn reserve_descriptors() -> io::Result<Vec<File>> {
     let files = (0..SPARE_FILES).map(|_| File::open("/dev/null"));
     files.collect()
 }
@@ -59,7 +59,7 @@ pub fn probe_threads(
     event_rx: &Receiver<Event>,
 ) -> io::Result<()> {
     // Held until this function returns. A mount that lacks them could not be unmounted.
-    let _reserved = spare_files()?;
+    let _reserved = reserve_descriptors()?;
     let mut probe = Command::new("/proc/self/exe")
         .arg0("boltfs")
         .arg(ASK)
@@ -126,7 +126,7 @@ pub fn ask(args: &[OsString]) -> u8 {
     let [point, mount_id] = args else {
         return 2;
     };
-    match ask_at(Path::new(point), &mount_id.to_string_lossy()) {
+    match send_probes(Path::new(point), &mount_id.to_string_lossy()) {
         Ok(()) => 0,
         Err(e) => {
             let _ = writeln!(io::stderr(), "{}", describe_error(&e));
@@ -135,7 +135,7 @@ pub fn ask(args: &[OsString]) -> u8 {
     }
 }
 
-fn ask_at(point: &Path, mount_id: &str) -> io::Result<()> {
+fn send_probes(point: &Path, mount_id: &str) -> io::Result<()> {
     let place = mountpoint::open_place(point)?;
     if procfs::mount_of(&place).map(|id| id.to_string()).as_deref() != Some(mount_id) {
         return Err(io::Error::other("another mount was put over it"));

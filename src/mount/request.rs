@@ -83,7 +83,7 @@ fn mount_and_serve(request: &MountRequest, created: Option<&Created>) -> Result<
     let to_edit = !request.view.read_only
         && request.meta.is_none()
         && request.destination == Destination::Database { backup: None };
-    let damaged = open::whole_directory(&request.database, &options(request));
+    let damaged = open::whole_directory(&request.database, &open_options(request));
     let source = match damaged.filter(|found| found.has_wal() && !request.create) {
         // The database may be missing.
         Some(directory) => directory.database(),
@@ -149,7 +149,7 @@ fn remove_stale_mount(given: &Path) {
     }
 }
 
-fn options(request: &MountRequest) -> open::Options {
+fn open_options(request: &MountRequest) -> open::Options {
     open::Options {
         state: OpenOptions {
             meta: request.meta,
@@ -175,9 +175,9 @@ fn open(
     source: &Path,
     access: Access,
 ) -> Result<(Opened, Option<SalvageLosses>)> {
-    let options = options(request);
+    let options = open_options(request);
     if request.salvage {
-        let _patience = notice_if_slow(source);
+        let _notice = notice_if_slow(source);
         if let Idle::Recovered(opened) = open::diagnose_if_idle(source, &options)? {
             return Ok((*opened, None));
         }

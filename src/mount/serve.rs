@@ -27,7 +27,7 @@ use crate::mount::control_handler::ControlHandler;
 use crate::mount::on_command_exit;
 use crate::mount::ready;
 use crate::mount::session::{self, Session, Undo};
-use crate::mount::watch::{Event, MountEnd, SessionEnd, until_end};
+use crate::mount::watch::{Event, MountEnd, SessionEnd, wait_for_end};
 use crate::store::commit::finish::{self, FinalAction};
 use crate::store::commit::report::Report;
 use crate::store::damage;
@@ -83,14 +83,14 @@ pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended>
         mount: &mount,
         in_background,
     };
-    let mut live = go_live(mode, plan, store, session, blocked, &undo)?;
+    let mut live = announce_and_start(mode, plan, store, session, blocked, &undo)?;
     let checking = damage::check_in_background(store);
 
     let MountEnd {
         session,
         exit,
         interrupted,
-    } = until_end(
+    } = wait_for_end(
         &live.event_rx,
         &mount,
         &live.own_mount,
@@ -125,7 +125,7 @@ pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended>
 }
 
 /// Reports the mount as ready to the user and to the waiting parent, and starts the command.
-fn go_live(
+fn announce_and_start(
     mode: &Mode,
     plan: &MountPlan,
     store: &Arc<Store>,
@@ -152,24 +152,25 @@ fn go_live(
         no_prefetch,
         events: events.clone(),
     };
-    let server = listen(plan, socket, handler).map_err(undo.after("cannot serve the mount"))?;
-    let signalled = events.clone();
+    let server = listen(plan, socket, handler).map_err(undo.on_error("cannot serve the mount"))?;
+    let signal_events = events.clone();
     blocked
         .wait_each(move |signal| {
-            let _ = signalled.send(Event::Signal(signal));
+            let _ = signal_events.send(Event::Signal(signal));
         })
-        .map_err(undo.after("cannot start a thread"))?;
+        .map_err(undo.on_error("cannot start a thread"))?;
     let command = match mode {
         Mode::Background => {
             print_keys_location(plan, store);
-            background::detach_and_report().map_err(undo.after("the parent process has exited"))?;
+            background::detach_and_report()
+                .map_err(undo.on_error("the parent process has exited"))?;
             logging::start_syslog();
-            logging::record_event(&mounted_on(plan));
+            logging::record_event(&mounted_message(plan));
             None
         }
         Mode::Foreground => {
             if io::stderr().is_terminal() {
-                let mounted = mounted_on(plan);
+                let mounted = mounted_message(plan);
                 say(&format!("{mounted}; Ctrl-C unmounts and commits"));
             }
             print_keys_location(plan, store);
@@ -177,7 +178,7 @@ fn go_live(
         }
         Mode::Command(command) => {
             let running = start_command(command, plan, events)
-                .map_err(undo.after("cannot start a process"))?;
+                .map_err(undo.on_error("cannot start a process"))?;
             if let Some(pid) = command_pid {
                 let _ = pid.set(running.id());
             }
@@ -210,20 +211,20 @@ fn print_keys_location(plan: &MountPlan, store: &Store) {
     if !io::stderr().is_terminal() {
         return;
     }
-    let Some(found) = store.vfs().key_tree_summary() else {
+    let Some(summary) = store.vfs().key_tree_summary() else {
         return;
     };
-    let keys = found
+    let keys = summary
         .keys
         .map_or(String::new(), |keys| format!(", {keys} keys"));
     say(&format!(
         "etcd's keys are in {} (revision {}{keys})",
-        plan.point.path().join(found.name).join("").maybe_quote(),
-        found.revision
+        plan.point.path().join(summary.name).join("").maybe_quote(),
+        summary.revision
     ));
 }
 
-fn mounted_on(plan: &MountPlan) -> String {
+fn mounted_message(plan: &MountPlan) -> String {
     let source = plan.source.maybe_quote();
     let point = plan.point.path().maybe_quote();
     format!("{source} is mounted on {point}")

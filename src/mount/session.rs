@@ -48,7 +48,7 @@ pub struct Undo<'a> {
 impl Undo<'_> {
     /// Returns a function that removes the mount after an error, and builds the message. `what`
     /// names the step that failed.
-    pub fn after(&self, what: &str) -> impl Fn(io::Error) -> Failure {
+    pub fn on_error(&self, what: &str) -> impl Fn(io::Error) -> Failure {
         move |e| {
             let what = format!("{what}: {}", ready::describe_error(&e));
             Failure::new(what, ready::undo_mount(self.mount, self.in_background))
@@ -81,7 +81,7 @@ pub fn begin(
 ) -> Result<(Mount, Session)> {
     let _lock = plan.point.lock_for_mounting()?;
     // Without spare descriptors the mount could succeed, but could not be inspected or removed.
-    drop(ready::spare_files().map_err(|e| {
+    drop(ready::reserve_descriptors().map_err(|e| {
         let what = format!("cannot mount: {}", ready::describe_error(&e));
         Failure::new(what, "Raise the limit: ulimit -n 1024")
     })?);
@@ -114,9 +114,9 @@ fn start(
     let connection = device
         .try_clone()
         .map(Arc::new)
-        .map_err(undo.after("cannot duplicate a file descriptor"))?;
+        .map_err(undo.on_error("cannot duplicate a file descriptor"))?;
     let own_mount = Arc::new(OwnMount::new(Arc::clone(&connection), mount));
-    let secret = Secret::new().map_err(undo.after("cannot get random numbers"))?;
+    let secret = Secret::new().map_err(undo.on_error("cannot get random numbers"))?;
     let commits = Arc::new(CommitDiscardHandler::new(
         Arc::clone(store),
         Arc::clone(&own_mount),
@@ -125,16 +125,16 @@ fn start(
     let socket = Socket::bind(secret);
     let poll = BusyPoll::new(Some(Arc::clone(&connection)));
     let fuse = Fuse::new(store.vfs(), commits.clone(), Arc::clone(&connection))
-        .map_err(undo.after("cannot start a thread"))?;
+        .map_err(undo.on_error("cannot start a thread"))?;
     let accessed = fuse.accessed();
     let barrier = ReadyBarrier::new(EVENT_LOOPS);
     let filesystem = Guarded::new(fuse, poll, Arc::clone(&barrier));
     let prefetch = filesystem.prefetch();
     let config = config(plan, own_queues);
     let session = fuser::Session::from_fd(filesystem, device, config.acl, config)
-        .map_err(undo.after("the FUSE handshake with the kernel failed"))?;
+        .map_err(undo.on_error("the FUSE handshake with the kernel failed"))?;
     syscall::read_ahead(mount.device, MAX_TRANSFER);
-    commits.live(session.notifier());
+    commits.set_notifier(session.notifier());
 
     let (events, event_rx) = mpsc::channel();
     let ended = events.clone();
@@ -147,11 +147,11 @@ fn start(
             };
             let _ = ended.send(Event::Ended(end));
         })
-        .map_err(undo.after("cannot start a thread"))?;
+        .map_err(undo.on_error("cannot start a thread"))?;
     if let Err(e) = ready::probe_threads(&barrier, mount, &event_rx) {
         let has_one_queue = own_queues && is_unsupported(&e);
         // Removes the mount in either case.
-        let failure = undo.after("cannot serve the mount")(e);
+        let failure = undo.on_error("cannot serve the mount")(e);
         if has_one_queue {
             return Err(NotServed::OneQueue);
         }

@@ -50,7 +50,7 @@ pub struct MountEnd {
 }
 
 /// Waits until no more edits can arrive and the command, if any, has exited.
-pub fn until_end(
+pub fn wait_for_end(
     event_rx: &Receiver<Event>,
     mount: &Mount,
     own_mount: &OwnMount,

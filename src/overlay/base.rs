@@ -21,6 +21,9 @@ use std::sync::{Arc, OnceLock};
 
 /// A key that sorts after the keys of all MVCC records.
 const LAST_RECORD: &[u8] = &[0xff; 17];
+/// The size of the cache of pages that are known to be sorted.
+const SORTED_PAGE_SLOTS: usize = 256;
+
 /// The slot of a directory that is not a bucket.
 pub(super) const NO_SLOT: u32 = u32::MAX;
 
@@ -34,7 +37,7 @@ pub struct Base {
     pub(super) trees: Trees,
     pub(super) history: OnceLock<Arc<dyn HistorySource>>,
     /// A direct-mapped cache of the IDs of pages whose keys are known to be sorted.
-    in_order: Box<[AtomicU64; 256]>,
+    in_order: Box<[AtomicU64; SORTED_PAGE_SLOTS]>,
 }
 
 /// A directory of the base.
@@ -88,7 +91,7 @@ impl Base {
             snapshot,
             trees: Trees::default(),
             history: OnceLock::new(),
-            in_order: Box::new([const { AtomicU64::new(0) }; 256]),
+            in_order: Box::new([const { AtomicU64::new(0) }; SORTED_PAGE_SLOTS]),
         }
     }
 
@@ -193,7 +196,7 @@ impl Base {
         let mut visited = Vec::new();
         let found = dir
             .bucket
-            .get_knowing(key, self.is_known_sorted(&mut visited))?;
+            .get_knowing(key, self.sorted_page_filter(&mut visited))?;
         if found.is_none() {
             self.mark_sorted(dir, &visited);
             self.verify_absent(dir, key)?;
@@ -211,14 +214,14 @@ impl Base {
         // An edit of a key tree is appended to the records.
         let key = if dir.keys.is_some() { LAST_RECORD } else { key };
         dir.bucket
-            .verify_path(key, self.is_known_sorted(&mut visited))?;
+            .verify_path(key, self.sorted_page_filter(&mut visited))?;
         self.mark_sorted(dir, &visited);
         Ok(())
     }
 
     /// Returns a function that checks whether a page is known to be sorted, and adds the other
     /// pages to `visited`.
-    fn is_known_sorted<'v>(&'v self, visited: &'v mut Vec<u64>) -> impl FnMut(u64) -> bool + 'v {
+    fn sorted_page_filter<'v>(&'v self, visited: &'v mut Vec<u64>) -> impl FnMut(u64) -> bool + 'v {
         move |pgid| {
             let cached = self.in_order_slot(pgid).load(Ordering::Relaxed) == pgid;
             if !cached {
@@ -310,9 +313,10 @@ impl Base {
             slot.filter(|d| d.disordered).map(|d| d.order.clone())
         };
         let order = match cached {
-            // A seek finds the place again.
+            // The keys are sorted, so a seek finds the position again.
             None => return Ok(Elements::Walk(dir.bucket.iter_after(&element))),
             Some(Some(order)) => order,
+            // The keys are out of order, and their listing order is not cached yet.
             Some(None) => {
                 let order = Arc::new(self.snapshot.map().steady(|| Order::of(dir.bucket)));
                 if let Some(d) = self.dirs.write().get_mut(dir.slot) {
@@ -346,13 +350,13 @@ impl Base {
     /// Finds `key` among the misplaced keys of `dir`, which a B+tree search misses. Returns `None`
     /// if the bucket is not known to have such keys.
     pub fn displaced<'a>(&'a self, dir: &BaseDir<'a>, key: &[u8]) -> Option<Element<'a>> {
-        let cached = self.of_disordered(dir, |d| d.clone())?;
+        let cached = self.with_misplaced_keys(dir, |d| d.clone())?;
         let displaced = match cached {
             Some(displaced) => displaced,
             None => {
                 let map = self.snapshot().map();
                 let found = Arc::new(map.steady(|| MisplacedKeys::of(dir.bucket)));
-                self.of_disordered(dir, |d| *d = Some(found.clone()));
+                self.with_misplaced_keys(dir, |d| *d = Some(found.clone()));
                 found
             }
         };
@@ -380,14 +384,14 @@ impl Base {
             let below = bucket.get(name).ok().flatten();
             match below.and_then(|element| bucket.sub_bucket(&element).ok()) {
                 Some(below) => bucket = below,
-                None => return, // no lookup will come to it either
+                None => return, // no lookup can reach the bucket either
             }
         }
         self.set_value_disordered(bucket.at().value_offset);
     }
 
     /// Calls `read` with the cached misplaced keys of `dir`, if the bucket has keys out of order.
-    fn of_disordered<T>(
+    fn with_misplaced_keys<T>(
         &self,
         dir: &BaseDir<'_>,
         read: impl FnOnce(&mut Option<Arc<MisplacedKeys>>) -> T,

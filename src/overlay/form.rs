@@ -30,13 +30,16 @@ pub(super) fn warnings(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Warning> {
         Some(Binary::Refused(why)) => vec![Warning::Refused(why.clone())],
         Some(Binary::EncodedAlike) => vec![Warning::EncodedAlike],
         Some(Binary::Encoded) if new.bytes.is_empty() => vec![Warning::EmptiedMessage],
-        Some(Binary::Encoded) => Vec::from_iter(old.and_then(|old| rounded(old, &new.bytes))),
+        Some(Binary::Encoded) => {
+            Vec::from_iter(old.and_then(|old| rounding_warning(old, &new.bytes)))
+        }
     }
 }
 
 /// Returns the warning about a rounded number in the JSON inside a binary value.
-fn rounded(old: &[u8], new: &[u8]) -> Option<Warning> {
-    let (old, new) = (editable::shown(old)?, editable::shown(new)?);
+fn rounding_warning(old: &[u8], new: &[u8]) -> Option<Warning> {
+    let old = editable::shown(old)?;
+    let new = editable::shown(new)?;
     number::rounded(&old, &new).map(|number| Warning::Rounded(number.to_owned()))
 }
 

@@ -76,7 +76,7 @@ impl<'a> Merged<'a> {
             return Ok(None);
         };
         match self.base.find(&base_dir, key)? {
-            Some(element) => self.in_base(&base_dir, element).map(Some),
+            Some(element) => self.found_in_base(&base_dir, element).map(Some),
             None => Ok(None),
         }
     }
@@ -92,7 +92,7 @@ impl<'a> Merged<'a> {
         Ok(kind.map(|kind| Found { ino, kind, element }))
     }
 
-    fn in_base(&self, dir: &BaseDir<'a>, element: Element<'a>) -> Result<Found<'a>> {
+    fn found_in_base(&self, dir: &BaseDir<'a>, element: Element<'a>) -> Result<Found<'a>> {
         Ok(Found {
             ino: dir.ino(&element)?,
             kind: kind_of(&element),
@@ -146,7 +146,7 @@ impl<'a> Merged<'a> {
             match self.staged.entry(dir, &key) {
                 // A directory with staged entries cannot be removed, so the ones above are linked
                 // too.
-                Some(Entry::Node { ino: there, .. }) => return there == ino,
+                Some(Entry::Node { ino: occupant, .. }) => return occupant == ino,
                 // The node is where the base has it. It is linked unless a directory above was
                 // removed, which is possible for a damaged bucket with content.
                 None if self.is_at_origin(ino) => {
@@ -188,7 +188,7 @@ impl<'a> Merged<'a> {
     ///
     /// # Errors
     /// [`Error::LostEdit`] if they [cannot be read back](Content::bytes).
-    pub fn written(&self, ino: Ino, content: &'a Content) -> Result<Cow<'a, [u8]>> {
+    pub fn read_content(&self, ino: Ino, content: &'a Content) -> Result<Cow<'a, [u8]>> {
         content.bytes().map_err(|e| {
             let path = self.path(ino).unwrap_or_default();
             let what = format!(
@@ -243,7 +243,7 @@ impl<'a> Merged<'a> {
             // the listing starts from the first element.
             Position::Start | Position::Staged(_) => Ok(self
                 .staged
-                .emptied(dir)
+                .emptied_up_to(dir)
                 .and_then(|offset| self.base.elements_after(base_dir, offset).ok())
                 .unwrap_or_else(|| self.base.elements(base_dir))),
         };
@@ -254,9 +254,9 @@ impl<'a> Merged<'a> {
         Ok(Listing {
             merged: *self,
             dir,
-            staged: Box::new(self.staged.latest(dir, before)),
+            staged: Box::new(self.staged.new_entries(dir, before)),
             base,
-            passed: (!matches!(position, Position::Base(_))).then_some(0),
+            last_hidden: (!matches!(position, Position::Base(_))).then_some(0),
             disordered: false,
         })
     }
@@ -288,8 +288,8 @@ pub struct Listing<'a> {
     base: Option<(BaseDir<'a>, Elements<'a>)>,
     /// The offset of the last element that a whiteout hides, or 0, as long as all elements so far
     /// were hidden.
-    passed: Option<u64>,
-    /// The base knows that the bucket has keys out of order.
+    last_hidden: Option<u64>,
+    /// True once this listing has found keys out of order and has recorded that in the base.
     disordered: bool,
 }
 
@@ -297,13 +297,17 @@ impl<'a> Listing<'a> {
     /// Notes how many elements at the start are hidden, once the first visible one or the end is
     /// reached.
     fn note_emptied(&mut self) {
-        if let Some(offset) = self.passed.take().filter(|&offset| offset != 0) {
+        if let Some(offset) = self.last_hidden.take().filter(|&offset| offset != 0) {
             self.merged.staged.set_emptied(self.dir, offset);
         }
     }
 
     /// Returns the merged entry at the key of a base element.
-    fn of_base(&self, dir: &BaseDir<'a>, element: Element<'a>) -> Result<Option<ListEntry<'a>>> {
+    fn merge_element(
+        &self,
+        dir: &BaseDir<'a>,
+        element: Element<'a>,
+    ) -> Result<Option<ListEntry<'a>>> {
         let found = match self.merged.staged.entry(self.dir, element.key) {
             Some(Entry::Whiteout) => None,
             Some(Entry::Node { ino, .. }) => self.merged.node(ino)?,
@@ -311,9 +315,9 @@ impl<'a> Listing<'a> {
             None if self.disordered => {
                 let found = self.merged.base.find(dir, element.key);
                 let found = found.ok().flatten().unwrap_or(element);
-                Some(self.merged.in_base(dir, found)?)
+                Some(self.merged.found_in_base(dir, found)?)
             }
-            None => Some(self.merged.in_base(dir, element)?),
+            None => Some(self.merged.found_in_base(dir, element)?),
         };
         Ok(found.map(|found| ListEntry {
             key: element.key,
@@ -350,12 +354,12 @@ impl<'a> Iterator for Listing<'a> {
                 return None;
             };
             let offset = element.as_ref().map_or(0, |element| element.offset);
-            let entry = element.and_then(|element| self.of_base(&dir, element));
+            let entry = element.and_then(|element| self.merge_element(&dir, element));
             if let Some(entry) = entry.transpose() {
                 self.note_emptied();
                 return Some(entry);
             }
-            self.passed = self.passed.map(|_| offset);
+            self.last_hidden = self.last_hidden.map(|_| offset);
         }
     }
 }

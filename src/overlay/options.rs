@@ -70,7 +70,7 @@ impl ViewOptions {
     }
 
     /// Returns the keyring for decrypting objects; `None` if values are shown as stored.
-    pub fn opening(&self) -> Option<Arc<dyn Keyring>> {
+    pub fn decryption_keyring(&self) -> Option<Arc<dyn Keyring>> {
         if self.are_objects_raw() {
             None
         } else {

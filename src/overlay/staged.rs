@@ -59,7 +59,8 @@ pub struct Node {
     pub attrs: Option<Box<Attrs>>,
     /// The node's directory and key, if they differ from the base.
     pub place: Option<(Ino, Key)>,
-    /// A bucket's new sequence number; the lease that a file in a key tree was given.
+    /// For a bucket, its new sequence number. For a file in a key tree, which has no sequence, the
+    /// lease ID that it was given.
     pub sequence: Option<u64>,
 }
 
@@ -110,9 +111,9 @@ struct DirChange {
 }
 
 /// How far a directory was emptied from its start: whiteouts hide all elements of the base up to
-/// the one at this offset, in the order of a listing. 0: not known.
+/// the one at this offset, in the order of a listing. 0 means unknown.
 ///
-/// A listing notes it, so that the next one need not skip them again.
+/// A listing records it, so that the next one need not skip them again.
 #[derive(Debug, Default)]
 struct Emptied(AtomicU64);
 
@@ -161,9 +162,9 @@ impl Staged {
             let Some(content) = &node.content else {
                 continue;
             };
-            let then = earlier.node(ino).and_then(|then| then.content.as_ref());
-            let is_gone = ino.is_staged() && then.is_none();
-            if !is_gone && then.is_none_or(|then| !Arc::ptr_eq(then, content)) {
+            let old = earlier.node(ino).and_then(|old| old.content.as_ref());
+            let is_gone = ino.is_staged() && old.is_none();
+            if !is_gone && old.is_none_or(|old| !Arc::ptr_eq(old, content)) {
                 let number = Ino::of_staged(reverted.next_serial(), ino);
                 Arc::make_mut(&mut reverted.numbers).renumber(ino, number);
             }
@@ -283,7 +284,7 @@ impl Staged {
 
     /// Returns the entries of `dir` that the base lacks and whose positions are below `before`,
     /// newest first.
-    pub fn latest<'a>(
+    pub fn new_entries<'a>(
         &'a self,
         dir: Ino,
         before: Bound<u64>,
@@ -299,7 +300,7 @@ impl Staged {
 
     /// Returns the offset of a base element, if one is known, up to which whiteouts hide all of
     /// `dir`.
-    pub fn emptied(&self, dir: Ino) -> Option<u64> {
+    pub fn emptied_up_to(&self, dir: Ino) -> Option<u64> {
         let offset = self.dirs.get(&dir)?.emptied.0.load(Relaxed);
         (offset != 0).then_some(offset)
     }

@@ -58,15 +58,16 @@ impl Committing<'_> {
             .and_then(|appended| appended.since(last.appended()));
         let staged = &vfs.align_with_commit(staged, appended.as_deref());
         vfs.end_journal(Some(&done.meta), staged);
-        let now = LastCommit::new(Arc::clone(staged), appended, &done, disk).unwrap_or_else(|e| {
-            log::error!(
-                "cannot read back the committed data ({e}), so no more edits are accepted. \
+        let new_commit =
+            LastCommit::new(Arc::clone(staged), appended, &done, disk).unwrap_or_else(|e| {
+                log::error!(
+                    "cannot read back the committed data ({e}), so no more edits are accepted. \
                  Unmount and run `boltfs check`"
-            );
-            self.stop_edits();
-            LastCommit::unreadable(Arc::clone(staged))
-        });
-        *vfs.committed.write() = Arc::new(now);
+                );
+                self.stop_edits();
+                LastCommit::unreadable(Arc::clone(staged))
+            });
+        *vfs.committed.write() = Arc::new(new_commit);
         Ok(done)
     }
 }
@@ -150,7 +151,7 @@ impl Vfs {
 
     /// Calls `each` with the differences between the last commit and `staged`. Fails if the
     /// database has lost bytes meanwhile, since zeros were then compared in their place.
-    fn differences(
+    fn for_each_difference(
         &self,
         last: &LastCommit,
         staged: &Arc<Staged>,
@@ -158,7 +159,7 @@ impl Vfs {
         each: &mut dyn FnMut(Change<'_>) -> ControlFlow<()>,
     ) -> Result<(), bolt::Error> {
         if Arc::ptr_eq(last.staged(), staged) {
-            return Ok(()); // no edit came since
+            return Ok(()); // there was no edit since the commit
         }
         let losses = self.snapshot().map().losses();
         let old = self.merged(last.staged());
@@ -193,7 +194,7 @@ impl Vfs {
         selection: Selection,
         each: &mut dyn FnMut(Change<'_>),
     ) -> Result<(), bolt::Error> {
-        self.differences(&snapshot.last, &snapshot.staged, selection, &mut |change| {
+        self.for_each_difference(&snapshot.last, &snapshot.staged, selection, &mut |change| {
             each(change);
             ControlFlow::Continue(())
         })
@@ -241,7 +242,7 @@ impl Vfs {
     pub fn quick_pending_count(&self) -> Option<u64> {
         /// Bytes that can be read without a noticeable wait.
         const MAX_READ: usize = 64 << 20;
-        let to_read = self.new_bytes(|content| content.in_memory().is_none());
+        let to_read = self.sum_changed_lengths(|content| content.in_memory().is_none());
         if to_read > MAX_READ {
             return None;
         }
@@ -250,18 +251,18 @@ impl Vfs {
 
     /// Returns the total size in bytes of the values that the next commit writes.
     pub fn bytes_to_write(&self) -> u64 {
-        self.new_bytes(|_| true) as u64
+        self.sum_changed_lengths(|_| true) as u64
     }
 
-    /// Sums the lengths of the staged contents that `counts` accepts, except those that are
+    /// Sums the lengths of the staged contents that `include` accepts, except those that are
     /// unchanged since the last commit.
-    fn new_bytes(&self, counts: impl Fn(&Content) -> bool) -> usize {
+    fn sum_changed_lengths(&self, include: impl Fn(&Content) -> bool) -> usize {
         let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
-        let was = |ino| last.staged().node(ino)?.content.as_ref();
+        let committed = |ino| last.staged().node(ino)?.content.as_ref();
         let new = staged.nodes().filter_map(|(ino, node)| {
             let content = node.content.as_ref()?;
-            let is_same = was(ino).is_some_and(|was| Arc::ptr_eq(was, content));
-            (!is_same && counts(content)).then(|| content.len())
+            let is_same = committed(ino).is_some_and(|old| Arc::ptr_eq(old, content));
+            (!is_same && include(content)).then(|| content.len())
         });
         new.sum()
     }
@@ -304,7 +305,7 @@ impl Vfs {
         let _long = self.edit_lock.take_long();
         let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
         let mut is_unchanged = true;
-        self.differences(&last, &staged, Selection::All, &mut |_| {
+        self.for_each_difference(&last, &staged, Selection::All, &mut |_| {
             is_unchanged = false;
             ControlFlow::Break(())
         })?;

@@ -11,10 +11,13 @@ use std::io;
 
 /// Maximum number of findings that are reported individually as requests run into them.
 const MAX_REPORTED: usize = 100;
-/// Pseudo page IDs for a truncated file, a disk read error, and damaged application records. No
-/// real page has these IDs.
+// Findings are keyed by page ID. Those without a page get an ID that no real page has.
+
+/// The pseudo page ID of a truncated file.
 const TRUNCATED: u64 = u64::MAX;
+/// The pseudo page ID of a disk read error.
 const UNREADABLE: u64 = u64::MAX - 1;
+/// The pseudo page ID of damaged application records.
 const RECORDS: u64 = u64::MAX - 2;
 
 /// Returns the files whose content the journal is known to have lost.
@@ -41,16 +44,16 @@ impl Vfs {
         let findings = self.findings.lock();
         let lines = findings.lines.iter().map(|(_, line)| visible::line(line));
         let mut text: String = lines.map(|line| line.into_owned() + "\n").collect();
-        let all = format!(
+        let check_command = format!(
             "boltfs check {}, after the unmount",
             visible::line(&self.options.about.database)
         );
         if findings.more > 0 {
-            text.push_str(&format!("{} more places: {all}\n", findings.more));
+            text.push_str(&format!("{} more places: {check_command}\n", findings.more));
         }
         if !findings.checked {
             text.push_str(&format!(
-                "Not all of the database was looked at yet. To do so: {all}\n"
+                "Not all of the database was looked at yet. To do so: {check_command}\n"
             ));
         }
         text
@@ -151,14 +154,14 @@ impl Vfs {
         );
         let mut findings = self.findings.lock();
         findings.add(Some(page), line);
-        if findings.met == MAX_REPORTED {
+        if findings.encountered == MAX_REPORTED {
             log::warn!("further damage is not logged. Full list: boltfs check {database}");
         }
     }
 
     /// Logs once that another process truncated the database, or that its disk is failing.
     fn note_loss(&self) {
-        let (page, line, next) = match self.snapshot().map().cut() {
+        let (page, line, effect) = match self.snapshot().map().cut() {
             Some(_) => (
                 TRUNCATED,
                 "the database was truncated by another program while it was mounted",
@@ -171,7 +174,7 @@ impl Vfs {
             ),
         };
         if self.mark_reported(page) {
-            log::error!("{line}: {next}");
+            log::error!("{line}: {effect}");
             self.findings.lock().add(Some(page), line.to_owned());
         }
     }
@@ -238,8 +241,8 @@ impl Vfs {
     /// Marks `page` as reported. Returns false if it was before, or if the limit is reached.
     fn mark_reported(&self, page: u64) -> bool {
         let mut findings = self.findings.lock();
-        let is_new = findings.met < MAX_REPORTED && findings.pages.insert(page);
-        findings.met += usize::from(is_new);
+        let is_new = findings.encountered < MAX_REPORTED && findings.pages.insert(page);
+        findings.encountered += usize::from(is_new);
         is_new
     }
 

@@ -41,7 +41,7 @@ impl Vfs {
     }
 
     /// Returns the invalidations that a discard would require now.
-    pub fn to_forget(&self) -> Invalidations {
+    pub fn invalidations_for_discard(&self) -> Invalidations {
         let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
         self.invalidations(&staged, last.staged())
     }
@@ -53,7 +53,7 @@ impl Vfs {
     pub(super) fn node_of(&self, staged: &Staged, number: Ino) -> Result<Ino> {
         #[cfg(feature = "shuttle")]
         if Fault::OldNumber.is_injected() {
-            return Ok(staged.numbers().first(number));
+            return Ok(staged.numbers().original(number));
         }
         staged.numbers().node(number).ok_or(Error::Stale)
     }
@@ -80,7 +80,7 @@ impl Vfs {
         if Fault::DropInTwoSteps.is_injected() {
             let is_unlinked = self.is_unlinked(&self.read_staged(), ino);
             if is_unlinked {
-                self.staged.own().forget(ino);
+                self.staged.make_mut().forget(ino);
             }
             return;
         }
@@ -97,7 +97,7 @@ impl Vfs {
         };
         // The edit lock keeps the tree unchanged between the check and the drop.
         if let Some(node) = node {
-            self.staged.own().forget(node);
+            self.staged.make_mut().forget(node);
         }
     }
 
@@ -123,14 +123,14 @@ impl Vfs {
                 let naming = self.merged(tree).naming(dir);
                 let keys = tree.entries(dir, Bound::Unbounded).map(|(key, _)| key);
                 let names = keys.map(|key| naming.name(&key));
-                let number = self.number_of_root(dir);
+                let number = self.kernel_number_of_dir(dir);
                 invalidations.names.extend(names.map(|name| (number, name)));
                 invalidations.nodes.insert(number);
             }
             let numbers = staged.numbers();
             let nodes = tree
                 .nodes()
-                .map(|(ino, _)| self.number_of_root(numbers.of(ino)));
+                .map(|(ino, _)| self.kernel_number_of_dir(numbers.of(ino)));
             invalidations.nodes.extend(nodes);
         }
         invalidations

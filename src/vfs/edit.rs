@@ -29,7 +29,7 @@ pub(super) struct Plan<'a> {
 pub(super) struct Applied<'a> {
     staged: OwnTree<'a>,
     /// The end of the edit's record. `None` without a journal.
-    pub at: Option<RecordEnd>,
+    pub record_end: Option<RecordEnd>,
     _guard: EditGuard<'a>,
 }
 
@@ -48,9 +48,9 @@ impl Vfs {
         if self.snapshot().map().cut().is_some() {
             return Err(Error::Lost);
         }
-        // A plan prepares content in the tree, so the tree must not be shared.
+        // A plan prepares content in the tree, so a shared tree is replaced by a copy now.
         if self.staged.is_kept() {
-            drop(self.staged.own());
+            drop(self.staged.make_mut());
         }
         Ok(Plan {
             vfs: self,
@@ -63,7 +63,7 @@ impl Vfs {
 
 impl<'a> Plan<'a> {
     /// Marks the edit as a removal, which is accepted even on a full disk.
-    pub fn freeing(self) -> Plan<'a> {
+    pub fn for_removal(self) -> Plan<'a> {
         Plan {
             need: Need::Frees,
             ..self
@@ -83,7 +83,7 @@ impl<'a> Plan<'a> {
     pub fn begin_journal(self) -> Result<Plan<'a>> {
         let Plan { vfs, need, .. } = self;
         if vfs.lacks_journal() {
-            let (plan, ()) = self.while_long(|| vfs.begin_journal(need))?;
+            let (plan, ()) = self.run_slow_step(|| vfs.begin_journal(need))?;
             Ok(plan)
         } else {
             Ok(self)
@@ -94,8 +94,8 @@ impl<'a> Plan<'a> {
     ///
     /// # Errors
     /// The error of `step`, and [`Error::Busy`] on a thread that [must not block](super::without_blocking).
-    pub fn while_long<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(Plan<'a>, T)> {
-        let (guard, done) = self.guard.while_long(step)?;
+    pub fn run_slow_step<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(Plan<'a>, T)> {
+        let (guard, done) = self.guard.run_slow_step(step)?;
         Ok((Plan { guard, ..self }, done))
     }
 
@@ -110,8 +110,8 @@ impl<'a> Plan<'a> {
         ops: impl FnOnce(&mut Names<'_>) -> Ops,
     ) -> Result<Applied<'a>> {
         let plan = self.begin_journal()?;
-        let at = plan.append(ops)?;
-        Ok(plan.apply(at))
+        let record_end = plan.append(ops)?;
+        Ok(plan.apply(record_end))
     }
 
     /// Like [`record`](Self::record), for attributes: a database does not store them, so no journal
@@ -129,7 +129,7 @@ impl<'a> Plan<'a> {
     ///
     /// # Errors
     /// See [`record`](Self::record).
-    pub fn record_known<'o, Ops: IntoIterator<Item = Op<'o>>>(
+    pub fn record_existing_content<'o, Ops: IntoIterator<Item = Op<'o>>>(
         self,
         ops: impl FnOnce(&mut Names<'_>) -> Ops,
     ) -> Result<Plan<'a>> {
@@ -154,10 +154,10 @@ impl<'a> Plan<'a> {
         }
     }
 
-    fn apply(self, at: Option<RecordEnd>) -> Applied<'a> {
+    fn apply(self, record_end: Option<RecordEnd>) -> Applied<'a> {
         Applied {
-            staged: self.vfs.staged.own(),
-            at,
+            staged: self.vfs.staged.make_mut(),
+            record_end,
             _guard: self.guard,
         }
     }
@@ -166,7 +166,7 @@ impl<'a> Plan<'a> {
     /// memory for it, and must change nothing that readers can see. Returns `None` if nothing is
     /// staged, or the content is shared.
     pub fn prepare<T>(&self, ino: Ino, prepare: impl FnOnce(&mut Content) -> T) -> Option<T> {
-        let mut staged = self.vfs.staged.own();
+        let mut staged = self.vfs.staged.make_mut();
         Arc::get_mut(staged.content_mut(ino)?).map(prepare)
     }
 }

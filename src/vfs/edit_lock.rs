@@ -17,12 +17,12 @@ thread_local! {
     static NON_BLOCKING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `answer` on a thread that must not wait. An edit that would have to wait for a commit, a
+/// Runs `operation` without blocking. An edit that would have to wait for a commit, a
 /// discard, the start of a journal or an edit that reads from a slow disk returns [`Error::Busy`]
 /// and changes nothing. The caller must repeat it on another thread.
 ///
 /// This is for the FUSE worker threads: there are few, and readers need them.
-pub fn without_blocking<T>(answer: impl FnOnce() -> T) -> T {
+pub fn without_blocking<T>(operation: impl FnOnce() -> T) -> T {
     struct Restore(bool);
     impl Drop for Restore {
         fn drop(&mut self) {
@@ -30,7 +30,7 @@ pub fn without_blocking<T>(answer: impl FnOnce() -> T) -> T {
         }
     }
     let _restore = Restore(NON_BLOCKING.replace(true));
-    answer()
+    operation()
 }
 
 /// The lock that an edit, a commit or a discard holds.
@@ -145,7 +145,7 @@ impl<'a> EditGuard<'a> {
     ///
     /// # Errors
     /// [`Error::Busy`] on a thread that [must not block](without_blocking), or the error of `step`.
-    pub fn while_long<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(EditGuard<'a>, T)> {
+    pub fn run_slow_step<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(EditGuard<'a>, T)> {
         if NON_BLOCKING.get() {
             return Err(Error::Busy);
         }
@@ -156,13 +156,13 @@ impl<'a> EditGuard<'a> {
         state.long = true;
         drop(state);
         let long = LongEditGuard { edit_lock };
-        let done = step()?;
+        let output = step()?;
         // Convert the long guard back without releasing the edit lock.
         std::mem::forget(long);
         let mut state = edit_lock.state.lock();
         state.long = false;
         edit_lock.long_done.notify_all();
-        Ok((EditGuard { edit_lock, state }, done))
+        Ok((EditGuard { edit_lock, state }, output))
     }
 }
 

@@ -26,7 +26,7 @@ pub struct KeyTreeSummary {
 }
 
 /// The file name suffix of objects shown for `kubectl apply`, which ignores files without one.
-const APPLY: &[u8] = b".yaml";
+const APPLY_SUFFIX: &[u8] = b".yaml";
 
 impl Vfs {
     /// Maps the kernel's `ino` to a node. If the mount shows only the key tree, a root maps to the
@@ -39,7 +39,7 @@ impl Vfs {
     }
 
     /// Returns the kernel's inode number for the directory `ino`: the inverse of `root_shown`.
-    pub(super) fn number_of_root(&self, ino: Ino) -> Ino {
+    pub(super) fn kernel_number_of_dir(&self, ino: Ino) -> Ino {
         let is_shown = self.options.view.keys_only && self.root_shown(Ino::ROOT) == ino;
         if is_shown { Ino::ROOT } else { ino }
     }
@@ -53,23 +53,25 @@ impl Vfs {
         }
     }
 
-    /// Returns true if the file names in `dir` end in [`APPLY`].
+    /// Returns true if the file names in `dir` end in [`APPLY_SUFFIX`].
     fn is_for_apply(&self, dir: Ino) -> bool {
         dir.is_in_tree() && self.options.view.objects == ObjectFormat::Apply
     }
 
     /// Completes the name of an entry of `dir`, as listings show it.
-    pub(super) fn complete_name(&self, dir: Ino, kind: Kind, name: &mut Vec<u8>) {
-        let fits = name.len() + APPLY.len() <= MAX_NAME;
+    pub(super) fn append_apply_suffix(&self, dir: Ino, kind: Kind, name: &mut Vec<u8>) {
+        let fits = name.len() + APPLY_SUFFIX.len() <= MAX_NAME;
         if kind == Kind::File && fits && self.is_for_apply(dir) {
-            name.extend_from_slice(APPLY);
+            name.extend_from_slice(APPLY_SUFFIX);
         }
     }
 
     /// Returns the step (key segment) of the entry `name` in the key tree directory `dir`.
     pub(super) fn step(&self, staged: &Staged, dir: Ino, name: &[u8]) -> Result<Option<Vec<u8>>> {
         let tree = self.merged(staged);
-        let file = name.strip_suffix(APPLY).filter(|_| self.is_for_apply(dir));
+        let file = name
+            .strip_suffix(APPLY_SUFFIX)
+            .filter(|_| self.is_for_apply(dir));
         if let Some(file) = file
             && let Some(step) = tree.step(dir, file)?
             && tree
@@ -85,7 +87,7 @@ impl Vfs {
     pub fn key_tree_summary(&self) -> Option<KeyTreeSummary> {
         let program = self.base.program()?;
         let revision = self.steady(|| program.latest_revision(self.snapshot()))?;
-        /// Largest database, in bytes, whose keys are counted while the user waits: 10 ms.
+        /// Largest database, in bytes, whose keys are counted while the user waits (about 10 ms).
         const MAX_COUNTED: u64 = 16 << 20;
         let in_use = self.snapshot().meta().bytes_in_use();
         if in_use.is_some_and(|bytes| bytes <= MAX_COUNTED) {
@@ -107,9 +109,9 @@ impl Vfs {
         };
         let staged = self.read_staged();
         let tree = self.merged(&staged);
-        let members = program.names().members.as_bytes();
-        let members = tree.find(Ino::ROOT, members).ok().flatten();
-        let listing = members.and_then(|found| tree.list(found.ino, Position::Start).ok());
+        let bucket_name = program.names().members.as_bytes();
+        let bucket = tree.find(Ino::ROOT, bucket_name).ok().flatten();
+        let listing = bucket.and_then(|found| tree.list(found.ino, Position::Start).ok());
         let has_started = |member: &ListEntry<'_>| {
             let Found { ino, element, .. } = member.found;
             match staged.node(ino).and_then(|node| node.content.as_ref()) {
@@ -198,13 +200,14 @@ impl Vfs {
     }
 
     /// Sets the source of revisions that were compacted out of the database.
-    pub fn set_history_source(&self, past: Arc<dyn HistorySource>) {
-        self.base.set_history_source(past);
+    pub fn set_history_source(&self, history: Arc<dyn HistorySource>) {
+        self.base.set_history_source(history);
     }
 
     /// Determines the oldest visible revision, for [`info`](Self::info). Can take seconds.
     pub fn find_oldest_revision(&self) {
-        self.base.past().and_then(HistorySource::oldest);
+        // The source caches the result, which `info` then reads.
+        self.base.history_source().and_then(HistorySource::oldest);
     }
 
     /// Opens `name` in `dir` if it is a key tree. The caller must not hold a lock.

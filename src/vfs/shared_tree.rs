@@ -33,7 +33,7 @@ pub(super) struct Reading(Arc<Tree>);
 pub(super) struct OwnTree<'a> {
     tree: RwLockWriteGuard<'a, Arc<Tree>>,
     /// The tree that was copied. Freeing it can be slow, so it is dropped after the lock guard.
-    _before: Option<Reading>,
+    _replaced: Option<Reading>,
 }
 
 impl SharedTree {
@@ -55,12 +55,13 @@ impl SharedTree {
 
     /// Replaces the tree. The caller holds the edit lock.
     pub fn replace(&self, tree: Arc<Staged>) {
-        let before = std::mem::replace(&mut *self.0.write(), Arc::new(Tree(tree)));
-        drop(before);
+        // The old tree is freed after the lock is released, since freeing it can be slow.
+        let old = std::mem::replace(&mut *self.0.write(), Arc::new(Tree(tree)));
+        drop(old);
     }
 
     /// Returns the tree for modification. The caller holds the edit lock.
-    pub fn own(&self) -> OwnTree<'_> {
+    pub fn make_mut(&self) -> OwnTree<'_> {
         if !self.is_kept() {
             let mut tree = self.0.write();
             let is_own = || {
@@ -70,7 +71,7 @@ impl SharedTree {
             if sync::wait_briefly(MAX_WAIT, is_own) {
                 return OwnTree {
                     tree,
-                    _before: None,
+                    _replaced: None,
                 };
             }
         }
@@ -80,7 +81,7 @@ impl SharedTree {
         *tree = copy;
         OwnTree {
             tree,
-            _before: Some(before),
+            _replaced: Some(before),
         }
     }
 }

@@ -106,12 +106,12 @@ impl Vfs {
 
     /// Records that a panic interrupted a request. The staged tree may be inconsistent, so edits
     /// are refused and nothing may be committed. Returns true for the first such request.
-    pub fn give_up(&self) -> bool {
+    pub fn mark_broken(&self) -> bool {
         self.edit_lock.stop_edits();
         !self.broken.swap(true, Ordering::AcqRel)
     }
 
-    /// Returns true if a request [panicked](Self::give_up).
+    /// Returns true if a request [panicked](Self::mark_broken).
     pub fn is_broken(&self) -> bool {
         self.broken.load(Ordering::Acquire)
     }
@@ -140,7 +140,7 @@ impl Vfs {
     }
 
     /// Refuses an edit of the tree as it was at mounting, and of the fixed nodes.
-    pub(super) fn must_be_editable(&self, ino: Ino) -> Result<()> {
+    pub(super) fn require_editable(&self, ino: Ino) -> Result<()> {
         let is_other_form = ino.is_in_tree() && self.options.view.objects == ObjectFormat::Apply;
         let is_decoded = ino.undecoded().is_some();
         if is_decoded || self.base.is_pristine(ino) || nodes::is_fixed(ino) || is_other_form {
@@ -155,7 +155,7 @@ impl Vfs {
     }
 
     /// Returns the initial attributes of a node.
-    pub(super) fn first_attrs(&self, kind: Kind) -> Attrs {
+    pub(super) fn initial_attrs(&self, kind: Kind) -> Attrs {
         let VfsOptions {
             uid,
             gid,

@@ -170,13 +170,13 @@ impl Rescue {
             "Do NOT stop or restart etcd: that destroys the last copy. This command pauses etcd, \
              copies the files back, and ends etcd without losing a write. Then run boltfs check on \
              the data directory, and start etcd.\n    {}",
-            self.steps().join(" && ")
+            self.shell_commands().join(" && ")
         );
         Failure::new(what, next).with_kind(FailureKind::DeletedWhileInUse)
     }
 
     /// Returns the shell commands that put the files back. If one fails, etcd stays paused.
-    fn steps(&self) -> Vec<String> {
+    fn shell_commands(&self) -> Vec<String> {
         let pid = self.pid;
         let mut steps = vec![format!("kill -STOP {pid}")];
         let parents = self.files.keys().flat_map(|path| path.ancestors().skip(1));

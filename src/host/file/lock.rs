@@ -46,13 +46,13 @@ pub fn take(file: &dyn Lockable, timeout: Duration) -> Result<()> {
     let start = Instant::now();
     let mut limit = timeout;
     loop {
-        let free = file.try_lock().map_err(|e| {
+        let is_acquired = file.try_lock().map_err(|e| {
             Failure::new(
                 format!("cannot lock {}: {e}", file.path().maybe_quote()),
                 "Its file system may not support locks: work on a copy elsewhere.",
             )
         })?;
-        if free {
+        if is_acquired {
             return Ok(());
         }
         let waited = start.elapsed();
@@ -61,7 +61,7 @@ pub fn take(file: &dyn Lockable, timeout: Duration) -> Result<()> {
                 Some(grace) if waited < limit.max(grace) => limit = limit.max(grace),
                 _ => {
                     deleted::refuse(file.path())?;
-                    return Err(in_use(file, timeout).with_kind(FailureKind::InUse));
+                    return Err(in_use_failure(file, timeout).with_kind(FailureKind::InUse));
                 }
             }
         }
@@ -140,7 +140,7 @@ pub fn holders_of(file: &dyn Lockable) -> Vec<u32> {
 }
 
 /// Returns the error for a database whose lock is still held after `waited`.
-fn in_use(file: &dyn Lockable, waited: Duration) -> Failure {
+fn in_use_failure(file: &dyn Lockable, waited: Duration) -> Failure {
     let shown = file.path().maybe_quote();
     let locked = LockedFile::of(file);
     // The search touches no file, but reading `/proc` can block on a process.

@@ -52,7 +52,7 @@ impl NewFile {
     /// # Errors
     /// Any I/O error.
     pub fn start(destination: &Path) -> io::Result<NewFile> {
-        let (file, hidden) = match create_unnamed(directory(destination))? {
+        let (file, hidden) = match create_unnamed(parent_directory(destination))? {
             Some(file) => (file, None),
             None => {
                 let hidden = hidden_name(destination)?;
@@ -111,12 +111,12 @@ impl NewFile {
     /// # Errors
     /// Any I/O error.
     pub fn copy_permissions_from(&self, model: &File) -> io::Result<()> {
-        let wanted = model.metadata()?;
-        let mut mode = wanted.mode() & 0o777;
-        let mine = self.file.metadata()?;
-        if (mine.uid(), mine.gid()) != (wanted.uid(), wanted.gid()) {
-            let owner = fchown(&self.file, Some(wanted.uid()), Some(wanted.gid()));
-            if owner.is_err() && fchown(&self.file, None, Some(wanted.gid())).is_err() {
+        let target = model.metadata()?;
+        let mut mode = target.mode() & 0o777;
+        let current = self.file.metadata()?;
+        if (current.uid(), current.gid()) != (target.uid(), target.gid()) {
+            let owner = fchown(&self.file, Some(target.uid()), Some(target.gid()));
+            if owner.is_err() && fchown(&self.file, None, Some(target.gid())).is_err() {
                 // With another group, group and others get no more than the model's group had.
                 let group = mode >> 3 & 7;
                 mode &= 0o700 | group;
@@ -154,7 +154,8 @@ impl NewFile {
     /// [`PutError`]; of kind `AlreadyExists` where there is a file that it may not replace.
     pub fn put(mut self, replace_rule: Replace<'_>) -> Result<(), PutError> {
         self.file.sync_all().map_err(PutError::NotNamed)?;
-        self.link(replace_rule).map_err(PutError::NotNamed)?;
+        self.move_into_place(replace_rule)
+            .map_err(PutError::NotNamed)?;
         // The replaced file has the hidden name now, and is removed; `drop` tries again on failure.
         if let Some(hidden) = self.hidden.take()
             && matches!(replace_rule, Replace::This(_))
@@ -162,20 +163,20 @@ impl NewFile {
         {
             self.hidden = Some(hidden);
         }
-        File::open(directory(&self.destination))
+        File::open(parent_directory(&self.destination))
             .and_then(|directory| directory.sync_all())
             .map_err(PutError::NotDurable)
     }
 
     /// Moves or links the file to its destination, as `replace_rule` allows.
-    fn link(&mut self, replace_rule: Replace<'_>) -> io::Result<()> {
+    fn move_into_place(&mut self, replace_rule: Replace<'_>) -> io::Result<()> {
         if self.hidden.is_none() {
             if let Replace::Nothing = replace_rule {
-                return self.name(&self.destination);
+                return self.link_as(&self.destination);
             }
             let hidden = hidden_name(&self.destination)?;
             remove_stale(&self.destination)?;
-            self.name(&hidden)?;
+            self.link_as(&hidden)?;
             self.hidden = Some(hidden);
         }
         let Some(hidden) = &self.hidden else {
@@ -185,7 +186,7 @@ impl NewFile {
             Replace::Anything => fs::rename(hidden, &self.destination),
             Replace::This(old) => replace(old, &self.destination, hidden),
             Replace::Nothing => {
-                if rename(hidden, &self.destination, RenameFlags::NOREPLACE)? {
+                if try_rename(hidden, &self.destination, RenameFlags::NOREPLACE)? {
                     return Ok(());
                 }
                 // A link refuses an existing name as well.
@@ -196,7 +197,7 @@ impl NewFile {
     }
 
     /// Links the unnamed file to `name`, which must not exist.
-    fn name(&self, name: &Path) -> io::Result<()> {
+    fn link_as(&self, name: &Path) -> io::Result<()> {
         let own = path_of_descriptor(&self.file);
         Ok(rustix::fs::linkat(
             CWD,
@@ -217,7 +218,7 @@ impl Drop for NewFile {
 }
 
 /// Renames with `flags`. Returns `false` if the file system does not support them.
-fn rename(from: &Path, to: &Path, flags: RenameFlags) -> io::Result<bool> {
+fn try_rename(from: &Path, to: &Path, flags: RenameFlags) -> io::Result<bool> {
     match rustix::fs::renameat_with(CWD, from, CWD, to, flags) {
         Ok(()) => Ok(true),
         Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) => Ok(false),
@@ -230,7 +231,7 @@ fn rename(from: &Path, to: &Path, flags: RenameFlags) -> io::Result<bool> {
 fn replace(old: &File, destination: &Path, new: &Path) -> io::Result<()> {
     let is_old =
         |path| Ok::<_, io::Error>(file_id(&fs::metadata(path)?) == file_id(&old.metadata()?));
-    let is_exchanged = rename(new, destination, RenameFlags::EXCHANGE)?;
+    let is_exchanged = try_rename(new, destination, RenameFlags::EXCHANGE)?;
     if is_old(if is_exchanged { new } else { destination })? {
         if !is_exchanged {
             fs::rename(new, destination)?;
@@ -238,7 +239,7 @@ fn replace(old: &File, destination: &Path, new: &Path) -> io::Result<()> {
         return Ok(());
     }
     if is_exchanged {
-        rename(new, destination, RenameFlags::EXCHANGE)?;
+        try_rename(new, destination, RenameFlags::EXCHANGE)?;
     }
     let what = "another file was put there meanwhile";
     Err(io::Error::new(io::ErrorKind::AlreadyExists, what))
@@ -427,7 +428,7 @@ fn remove_leftover(hidden: &Path) -> io::Result<()> {
     }
 }
 
-fn directory(destination: &Path) -> &Path {
+fn parent_directory(destination: &Path) -> &Path {
     match destination.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),

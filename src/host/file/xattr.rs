@@ -23,7 +23,7 @@ const ABSENT: Errno = Errno::NOATTR;
 /// # Errors
 /// [`is_unsupported`], or any other errno.
 pub fn read(file: &File, name: &str) -> Result<Option<Vec<u8>>, Errno> {
-    value(|buffer| rustix::fs::fgetxattr(file, name, buffer))
+    read_with(|buffer| rustix::fs::fgetxattr(file, name, buffer))
 }
 
 /// Returns the attribute `name` of the file at `path`, which need not be readable.
@@ -31,10 +31,12 @@ pub fn read(file: &File, name: &str) -> Result<Option<Vec<u8>>, Errno> {
 /// # Errors
 /// The same errors as [`read`].
 pub fn read_at(path: &Path, name: &str) -> Result<Option<Vec<u8>>, Errno> {
-    value(|buffer| rustix::fs::getxattr(path, name, buffer))
+    read_with(|buffer| rustix::fs::getxattr(path, name, buffer))
 }
 
-fn value(get: impl FnOnce(&mut [u8]) -> Result<usize, Errno>) -> Result<Option<Vec<u8>>, Errno> {
+fn read_with(
+    get: impl FnOnce(&mut [u8]) -> Result<usize, Errno>,
+) -> Result<Option<Vec<u8>>, Errno> {
     let mut value = vec![0; MAX_VALUE_LEN];
     match get(&mut value) {
         Ok(length) => {

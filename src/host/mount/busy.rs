@@ -18,12 +18,12 @@ pub struct User {
     /// The command name.
     pub name: String,
     /// How the process uses the mount, as a verb phrase: "has its working directory in it".
-    pub does: String,
+    pub usage: String,
 }
 
 impl fmt::Display for User {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} (pid {}) {}", self.name, self.pid, self.does)
+        write!(f, "{} (pid {}) {}", self.name, self.pid, self.usage)
     }
 }
 
@@ -37,7 +37,7 @@ pub fn users(mount: &Mount) -> Vec<User> {
             Some(User {
                 pid,
                 name: name(pid),
-                does: use_of(pid, mount)?,
+                usage: use_of(pid, mount)?,
             })
         })
         .collect()
@@ -45,7 +45,7 @@ pub fn users(mount: &Mount) -> Vec<User> {
 
 /// Returns how the process uses `mount`, if it does.
 fn use_of(pid: u32, mount: &Mount) -> Option<String> {
-    for (link, does) in [
+    for (link, usage) in [
         ("cwd", "has its working directory in it"),
         ("root", "has its root directory in it"),
     ] {
@@ -53,7 +53,7 @@ fn use_of(pid: u32, mount: &Mount) -> Option<String> {
         // Compare the path first: opening it could block on another file system.
         let below = fs::read_link(&link).is_ok_and(|place| place.starts_with(&mount.point));
         if below && mount_behind(&link) == Some(mount.id) {
-            return Some(does.to_owned());
+            return Some(usage.to_owned());
         }
     }
     for (number, path) in descriptors(pid) {

@@ -64,15 +64,15 @@ impl Mount {
 
     /// Returns the user who mounted it (`user_id=`), for a FUSE mount.
     pub fn user_id(&self) -> Option<u32> {
-        self.number("user_id=")
+        self.numeric_option("user_id=")
     }
 
     /// Returns the group of the user who mounted it (`group_id=`), for a FUSE mount.
     pub fn group_id(&self) -> Option<u32> {
-        self.number("group_id=")
+        self.numeric_option("group_id=")
     }
 
-    fn number(&self, option: &str) -> Option<u32> {
+    fn numeric_option(&self, option: &str) -> Option<u32> {
         self.super_options
             .split(',')
             .find_map(|given| given.strip_prefix(option)?.parse().ok())
@@ -133,20 +133,20 @@ fn parse(table: &[u8]) -> Vec<Mount> {
 /// Parses `ID PARENT MAJ:MIN ROOT POINT OPTIONS [TAG...] - TYPE SOURCE SUPER_OPTIONS`.
 fn parse_line(line: &[u8]) -> Option<Mount> {
     let mut fields = line.split(|&byte| byte == b' ');
-    let id = text(fields.next()?).parse().ok()?;
+    let id = decode_text(fields.next()?).parse().ok()?;
     let _parent = fields.next()?;
-    let device = text(fields.next()?);
+    let device = decode_text(fields.next()?);
     let (major, minor) = device.split_once(':')?;
     let device = Device {
         major: major.parse().ok()?,
         minor: minor.parse().ok()?,
     };
     let _root = fields.next()?;
-    let point = path(fields.next()?);
+    let point = decode_path(fields.next()?);
     let mut fields = fields.skip_while(|&field| field != b"-").skip(1);
-    let fstype = text(fields.next()?);
-    let source = path(fields.next()?);
-    let super_options = text(fields.next().unwrap_or_default());
+    let fstype = decode_text(fields.next()?);
+    let source = decode_path(fields.next()?);
+    let super_options = decode_text(fields.next().unwrap_or_default());
     Some(Mount {
         id,
         device,
@@ -157,13 +157,13 @@ fn parse_line(line: &[u8]) -> Option<Mount> {
     })
 }
 
-fn text(field: &[u8]) -> String {
+fn decode_text(field: &[u8]) -> String {
     String::from_utf8_lossy(field).into_owned()
 }
 
 /// Decodes a path, in which blanks, line ends and backslashes are written as `\` and three octal
 /// digits.
-fn path(field: &[u8]) -> PathBuf {
+fn decode_path(field: &[u8]) -> PathBuf {
     let mut bytes = Vec::with_capacity(field.len());
     let mut rest = field;
     while let Some((&first, tail)) = rest.split_first() {

@@ -23,11 +23,12 @@ use crate::host::process::procfs::path_of_descriptor;
 /// `given` does not exist, is not a directory, is a mount point already, or contains the database.
 pub fn check(given: &Path, database: &Path) -> Result<MountPoint> {
     let shown = given.maybe_quote();
-    let point = mountinfo::resolve(given).map_err(|e| unusable(given, &e))?;
-    let held = MountPoint::hold(&point).map_err(|e| unusable(given, &e))?;
+    let point = mountinfo::resolve(given).map_err(|e| unusable_failure(given, &e))?;
+    let held = MountPoint::hold(&point).map_err(|e| unusable_failure(given, &e))?;
     verify_free(given, &point)?;
     // Use the descriptor: the path may lead elsewhere by now.
-    let stat = rustix::fs::fstat(&held.directory).map_err(|e| unusable(given, &e.into()))?;
+    let stat =
+        rustix::fs::fstat(&held.directory).map_err(|e| unusable_failure(given, &e.into()))?;
     if !FileType::from_raw_mode(stat.st_mode).is_dir() {
         return Err(Failure::new(
             format!("{shown} is not a directory"),
@@ -201,7 +202,7 @@ fn warn_if_not_empty(point: &MountPoint) {
     }
 }
 
-fn unusable(given: &Path, e: &io::Error) -> Failure {
+fn unusable_failure(given: &Path, e: &io::Error) -> Failure {
     let shown = given.maybe_quote();
     match e.kind() {
         io::ErrorKind::NotFound => Failure::new(

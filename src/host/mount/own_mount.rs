@@ -73,7 +73,7 @@ impl OwnMount {
 
     /// Opens `place` with `O_PATH`, and verifies that it is our mount. While the descriptor is
     /// open, neither mount ID nor device number can be reused, and only a lazy unmount succeeds.
-    fn hold(&self, place: &Mount) -> Result<OwnedFd, Hidden> {
+    fn open_verified(&self, place: &Mount) -> Result<OwnedFd, Hidden> {
         let other = |e: rustix::io::Errno| Hidden::Other(io::Error::from(e).to_string());
         let root = rustix::fs::open(
             &place.point,
@@ -82,11 +82,11 @@ impl OwnMount {
         )
         .map_err(other)?;
         let flags = AtFlags::EMPTY_PATH | AtFlags::STATX_DONT_SYNC;
-        let there = rustix::fs::statx(&root, "", flags, StatxFlags::TYPE).map_err(other)?;
+        let stat = rustix::fs::statx(&root, "", flags, StatxFlags::TYPE).map_err(other)?;
         let id = procfs::mount_of(&root);
         let device = Device {
-            major: there.stx_dev_major,
-            minor: there.stx_dev_minor,
+            major: stat.stx_dev_major,
+            minor: stat.stx_dev_minor,
         };
         if !self.is_alive() {
             return Err(Hidden::Ended);
@@ -104,11 +104,11 @@ impl OwnMount {
     /// The mount stays. A mount that covers ours is left alone.
     pub fn unmount(&self, place: &Mount) -> Result<(), Refused> {
         // Closed first: an open descriptor would make the unmount fail with EBUSY.
-        drop(self.hold(place)?);
+        drop(self.open_verified(place)?);
         match syscall::unmount(&place.point, UnmountMode::Plain) {
             // The mount table has changed in between.
             Err(Refused::NotMounted) if self.is_alive() => {
-                let hidden = self.hold(place).err();
+                let hidden = self.open_verified(place).err();
                 Err(hidden.map_or(Refused::Busy, Refused::from))
             }
             other => other,
@@ -120,7 +120,7 @@ impl OwnMount {
     /// # Errors
     /// The mount stays.
     pub fn detach(&self, place: &Mount) -> Result<(), Refused> {
-        let root = self.hold(place)?;
+        let root = self.open_verified(place)?;
         syscall::detach(root.as_fd(), &place.point)
     }
 
@@ -135,7 +135,9 @@ impl OwnMount {
     pub fn flush(&self) {
         let places = self.places().unwrap_or_default();
         // A covered mount point cannot be reached.
-        let root = places.iter().find_map(|place| self.hold(place).ok());
+        let root = places
+            .iter()
+            .find_map(|place| self.open_verified(place).ok());
         if let Some(root) = root
             && let Ok(root) = File::open(procfs::path_of_descriptor(&root))
         {

@@ -65,11 +65,11 @@ pub fn mount(plan: &MountPlan) -> Result<(OwnedFd, Mount)> {
     let device = if rustix::process::geteuid().is_root() {
         match mount_directly(plan) {
             // Root without the right to mount (in a container): the setuid helper may have it.
-            Err(Errno::PERM) => through_fusermount(plan)?,
-            other => other.map_err(|e| no_fuse(plan, e))?,
+            Err(Errno::PERM) => mount_with_fusermount(plan)?,
+            other => other.map_err(|e| mount_failure(plan, e))?,
         }
     } else {
-        through_fusermount(plan)?
+        mount_with_fusermount(plan)?
     };
     let mount = find_new_mount(plan, &before)?;
     Ok((device, mount))
@@ -169,26 +169,26 @@ fn describe(e: Errno) -> &'static str {
 }
 
 /// Returns the error for a system that cannot mount, with the commands that work without.
-fn without_mount(what: String, next: &str) -> Failure {
+fn fuse_unavailable(what: String, next: &str) -> Failure {
     let next = format!(
         "{next} Or do without a mount: boltfs ls, cat, put, mv and rm; boltfs export and apply."
     );
     Failure::new(what, next).with_kind(FailureKind::NoFuse)
 }
 
-fn no_fuse(plan: &MountPlan, e: Errno) -> Failure {
+fn mount_failure(plan: &MountPlan, e: Errno) -> Failure {
     let what = format!(
         "cannot mount on {}: {}",
         plan.point.path().maybe_quote(),
         describe(e)
     );
     match e {
-        Errno::NOENT | Errno::NODEV | Errno::NXIO => without_mount(
+        Errno::NOENT | Errno::NODEV | Errno::NXIO => fuse_unavailable(
             what,
             "The kernel has no FUSE support loaded: run `modprobe fuse`, or give the container \
              --device /dev/fuse --cap-add SYS_ADMIN.",
         ),
-        Errno::PERM | Errno::ACCESS => without_mount(
+        Errno::PERM | Errno::ACCESS => fuse_unavailable(
             what,
             "Mounting is not permitted here: a container needs --device /dev/fuse --cap-add \
              SYS_ADMIN.",
@@ -198,7 +198,7 @@ fn no_fuse(plan: &MountPlan, e: Errno) -> Failure {
 }
 
 /// Mounts through `fusermount3`, which passes the FUSE descriptor over a socket.
-fn through_fusermount(plan: &MountPlan) -> Result<OwnedFd> {
+fn mount_with_fusermount(plan: &MountPlan) -> Result<OwnedFd> {
     let mut options = OsString::from("nosuid,nodev,default_permissions,subtype=boltfs");
     if plan.read_only {
         options.push(",ro");
@@ -212,22 +212,23 @@ fn through_fusermount(plan: &MountPlan) -> Result<OwnedFd> {
     options.push(",fsname=");
     options.push(escape(plan.source.as_os_str()));
 
-    let cannot = |e: io::Error| {
+    let to_failure = |e: io::Error| {
         Failure::new(
             format!("cannot mount on {}: {e}", plan.point.path().maybe_quote()),
             "Nothing is mounted; the database is unchanged.",
         )
     };
-    let (ours, theirs) = UnixStream::pair().map_err(cannot)?;
-    rustix::io::fcntl_setfd(&theirs, rustix::io::FdFlags::empty()).map_err(|e| cannot(e.into()))?;
+    let (ours, theirs) = UnixStream::pair().map_err(to_failure)?;
+    rustix::io::fcntl_setfd(&theirs, rustix::io::FdFlags::empty())
+        .map_err(|e| to_failure(e.into()))?;
     // The path may lead elsewhere by now, so fusermount3 starts in the open directory.
     let args = [OsString::from("-o"), options, "--".into(), ".".into()];
-    let output = fusermount(&args, Some((&theirs, &plan.point)))?;
+    let output = run_fusermount(&args, Some((&theirs, &plan.point)))?;
     drop(theirs);
     if !output.status.success() {
-        return Err(fusermount_failed(plan, &output));
+        return Err(fusermount_failure(plan, &output));
     }
-    receive_device(&ours).map_err(cannot)
+    receive_device(&ours).map_err(to_failure)
 }
 
 /// Escapes commas and backslashes in an option value for `fusermount3`.
@@ -244,7 +245,10 @@ fn escape(value: &OsStr) -> OsString {
 
 /// Runs `fusermount3`. To mount it needs a socket for the connection, and is started in the mount
 /// point.
-fn fusermount(args: &[OsString], to_mount: Option<(&UnixStream, &MountPoint)>) -> Result<Output> {
+fn run_fusermount(
+    args: &[OsString],
+    to_mount: Option<(&UnixStream, &MountPoint)>,
+) -> Result<Output> {
     let run = |program: &str| {
         let mut command = Command::new(program);
         command.args(args).env("LC_ALL", "C").stdin(Stdio::null());
@@ -262,11 +266,11 @@ fn fusermount(args: &[OsString], to_mount: Option<(&UnixStream, &MountPoint)>) -
         })
         .map_err(|e| match e.kind() {
             // Root needs it only without the right to mount.
-            io::ErrorKind::NotFound if rustix::process::geteuid().is_root() => without_mount(
+            io::ErrorKind::NotFound if rustix::process::geteuid().is_root() => fuse_unavailable(
                 "mounting is not permitted here, not even to root".to_owned(),
                 "A container needs --device /dev/fuse --cap-add SYS_ADMIN.",
             ),
-            io::ErrorKind::NotFound => without_mount(
+            io::ErrorKind::NotFound => fuse_unavailable(
                 format!("{FUSERMOUNT} is not installed, and only root can mount without it"),
                 "Install it (Debian, Ubuntu, Fedora: package fuse3), or run boltfs as root.",
             ),
@@ -277,7 +281,7 @@ fn fusermount(args: &[OsString], to_mount: Option<(&UnixStream, &MountPoint)>) -
         })
 }
 
-fn fusermount_failed(plan: &MountPlan, output: &Output) -> Failure {
+fn fusermount_failure(plan: &MountPlan, output: &Output) -> Failure {
     let message = fusermount_message(output);
     if message.contains("could not determine username") {
         let me = rustix::process::getuid().as_raw();
@@ -310,7 +314,7 @@ fn fusermount_failed(plan: &MountPlan, output: &Output) -> Failure {
     } else {
         "Nothing was mounted, and the database is unchanged."
     };
-    without_mount(what, next)
+    fuse_unavailable(what, next)
 }
 
 fn fusermount_message(output: &Output) -> String {
@@ -401,7 +405,8 @@ pub fn unmount(point: &Path, mode: UnmountMode) -> Result<(), Refused> {
     }
     args.push(OsString::from("--"));
     args.push(point.as_os_str().to_owned());
-    let output = fusermount(&args, None).map_err(|failure| Refused::Other(failure.to_string()))?;
+    let output =
+        run_fusermount(&args, None).map_err(|failure| Refused::Other(failure.to_string()))?;
     if output.status.success() {
         return Ok(());
     }

@@ -32,13 +32,13 @@ const LIVE: &[u8] = b"live\n";
 pub fn start(args: &[OsString], point: Option<&Path>) -> Result<u8> {
     root_fs::check()?;
     let before = mountinfo::table().unwrap_or_default();
-    let cannot = |e: io::Error| {
+    let to_failure = |e: io::Error| {
         Failure::new(
             format!("cannot start the mount daemon: {e}"),
             "Run it in the foreground: boltfs -f DB MOUNTPOINT",
         )
     };
-    let (mut status, theirs) = io::pipe().map_err(cannot)?;
+    let (mut reader, writer) = io::pipe().map_err(to_failure)?;
     // Through /proc it is the running binary even if the file was replaced meanwhile.
     let mut command = Command::new("/proc/self/exe");
     command
@@ -46,20 +46,21 @@ pub fn start(args: &[OsString], point: Option<&Path>) -> Result<u8> {
         .arg(SERVING)
         .args(args)
         .stdin(Stdio::null())
-        .stdout(theirs);
-    let mut child = command.spawn().map_err(cannot)?;
+        .stdout(writer);
+    let mut child = command.spawn().map_err(to_failure)?;
+    // Closes our write end of the pipe, so that the read ends when the daemon exits.
     drop(command);
     let mut received = Vec::new();
     let mut buffer = [0u8; 16];
     while received != LIVE {
-        match status.read(&mut buffer) {
+        match reader.read(&mut buffer) {
             Ok(0) => {
-                let status = child.wait().map_err(cannot)?;
-                return not_live(status, remove_dead(point, &before));
+                let status = child.wait().map_err(to_failure)?;
+                return report_failed_start(status, remove_stale_mount(point, &before));
             }
             Ok(n) => received.extend_from_slice(buffer.get(..n).unwrap_or_default()),
             Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-            Err(e) => return Err(cannot(e)),
+            Err(e) => return Err(to_failure(e)),
         }
     }
     Ok(0)
@@ -67,7 +68,7 @@ pub fn start(args: &[OsString], point: Option<&Path>) -> Result<u8> {
 
 /// Removes a stale mount that a failed daemon may have left on `point`. The error is the advice if
 /// one remains.
-fn remove_dead(point: Option<&Path>, before: &[Mount]) -> std::result::Result<(), String> {
+fn remove_stale_mount(point: Option<&Path>, before: &[Mount]) -> std::result::Result<(), String> {
     let left = point
         .and_then(|point| mountinfo::resolve(point).ok())
         .and_then(|point| mountinfo::at(&point).ok().flatten())
@@ -90,7 +91,7 @@ fn remove_dead(point: Option<&Path>, before: &[Mount]) -> std::result::Result<()
     ))
 }
 
-fn not_live(status: ExitStatus, left: std::result::Result<(), String>) -> Result<u8> {
+fn report_failed_start(status: ExitStatus, left: std::result::Result<(), String>) -> Result<u8> {
     if let Err(left) = &left {
         say(left);
     }

@@ -5,36 +5,36 @@ use std::sync::OnceLock;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// The limit before it was raised.
-static BEFORE: OnceLock<Option<u64>> = OnceLock::new();
+static ORIGINAL_LIMIT: OnceLock<Option<u64>> = OnceLock::new();
 
 /// Raises the soft limit to the hard limit. The default of 1024 exists for programs that use
 /// select(2).
 pub fn raise_open_files() {
     let limit = getrlimit(Resource::Nofile);
-    if BEFORE.set(limit.current).is_err() || limit.current == limit.maximum {
+    if ORIGINAL_LIMIT.set(limit.current).is_err() || limit.current == limit.maximum {
         return;
     }
-    let all = Rlimit {
+    let raised = Rlimit {
         current: limit.maximum,
         ..limit
     };
-    if let Err(e) = setrlimit(Resource::Nofile, all) {
+    if let Err(e) = setrlimit(Resource::Nofile, raised) {
         log::debug!("no more open files than {:?}: {e}", limit.current);
     }
 }
 
 /// Returns true if the limit is so low that optimizations must not use descriptors.
 pub fn is_open_file_limit_low() -> bool {
-    const FEW: u64 = 64;
+    const LOW_LIMIT: u64 = 64;
     getrlimit(Resource::Nofile)
         .current
-        .is_some_and(|most| most < FEW)
+        .is_some_and(|limit| limit < LOW_LIMIT)
 }
 
 /// Returns the original limit, for [`restore_open_files`] in a child: a number, or an empty
 /// string for no limit.
 pub fn open_files_before() -> String {
-    let before = BEFORE.get().copied().flatten();
+    let before = ORIGINAL_LIMIT.get().copied().flatten();
     before.map(|limit| limit.to_string()).unwrap_or_default()
 }
 

@@ -38,14 +38,14 @@ pub fn is_alive(pid: u32) -> bool {
 
 /// Returns true if the process is stopped, by Ctrl-Z, SIGSTOP or a debugger.
 pub fn is_stopped(pid: u32) -> bool {
-    matches!(state(format!("/proc/{pid}/stat")), Some('T' | 't'))
+    matches!(read_state(format!("/proc/{pid}/stat")), Some('T' | 't'))
 }
 
 /// Returns true if the process was killed or is exiting, and still holds resources.
 pub fn is_ending(pid: u32) -> bool {
     const PF_EXITING: u64 = 0x4;
     const SIGKILL: u64 = 1 << (Signal::KILL.as_raw() - 1);
-    let fields = stat(format!("/proc/{pid}/stat")).unwrap_or_default();
+    let fields = read_stat(format!("/proc/{pid}/stat")).unwrap_or_default();
     // proc(5): the state is field 3, the flags are field 9.
     let flags = fields.split_whitespace().nth(9 - 3);
     let flags = flags.and_then(|flags| flags.parse::<u64>().ok());
@@ -64,12 +64,12 @@ pub fn is_ending(pid: u32) -> bool {
 }
 
 /// Reads the state from the `stat` file of a process or thread; `None` if it has exited.
-fn state(path: impl AsRef<Path>) -> Option<char> {
-    stat(path)?.chars().next()
+fn read_state(path: impl AsRef<Path>) -> Option<char> {
+    read_stat(path)?.chars().next()
 }
 
 /// Reads the `stat` file of a process or thread from its third field on, the state.
-fn stat(path: impl AsRef<Path>) -> Option<String> {
+fn read_stat(path: impl AsRef<Path>) -> Option<String> {
     let stat = fs::read(path).ok()?;
     let stat = String::from_utf8_lossy(&stat);
     // The name, in brackets, may hold anything.
@@ -104,8 +104,8 @@ pub fn serves_fuse(pid: u32) -> bool {
 
 /// Returns true if the process has the file at `path` open. Touches no file.
 pub(in crate::host) fn has_open(pid: u32, path: &Path) -> bool {
-    let leads_there = |(_, link): (_, PathBuf)| fs::read_link(link).is_ok_and(|to| to == path);
-    descriptors(pid).into_iter().any(leads_there)
+    let points_to_path = |(_, link): (_, PathBuf)| fs::read_link(link).is_ok_and(|to| to == path);
+    descriptors(pid).into_iter().any(points_to_path)
 }
 
 /// Returns true if this user may see which files the process has open.
@@ -152,10 +152,10 @@ pub struct Holder {
 /// Selects the processes that hold a flock(2) on the file with this `/proc/locks` identity.
 /// `fdinfo` lists the locks of an open file, whichever process took them, and reading it touches no
 /// file.
-pub fn holders(pids: impl IntoIterator<Item = u32>, number: &str) -> Vec<Holder> {
+pub fn holders(pids: impl IntoIterator<Item = u32>, lock_id: &str) -> Vec<Holder> {
     let locks = |pid, descriptor: &str| {
         let info = fs::read_to_string(format!("/proc/{pid}/fdinfo/{descriptor}"));
-        info.is_ok_and(|info| info.lines().any(|line| is_lock(line, number)))
+        info.is_ok_and(|info| info.lines().any(|line| is_lock(line, lock_id)))
     };
     let holder = |pid| {
         let mut open = descriptors(pid).into_iter();
@@ -191,9 +191,9 @@ pub(in crate::host) fn shares_mounts(pid: u32) -> bool {
 
 /// Returns true if a line of `fdinfo` is a flock(2) on the file with this identity. Such a line
 /// reads `lock: 1: FLOCK  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`.
-fn is_lock(line: &str, number: &str) -> bool {
+fn is_lock(line: &str, lock_id: &str) -> bool {
     let fields: Vec<_> = line.split_whitespace().collect();
-    matches!(fields[..], ["lock:", _, "FLOCK", _, _, _, file, ..] if file == number)
+    matches!(fields[..], ["lock:", _, "FLOCK", _, _, _, file, ..] if file == lock_id)
 }
 
 /// Returns the mount ID of an open file.

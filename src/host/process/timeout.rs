@@ -44,7 +44,7 @@ enum Event {
 
 /// Explains a wait that takes longer than [`NOTICE_DELAY`]. Nothing is printed after it is dropped.
 pub struct SlowNotice {
-    /// `None` when it is dropped.
+    /// `None` only during `drop`, which closes the channel this way.
     events: Option<Sender<Event>>,
     printer: Option<JoinHandle<()>>,
 }

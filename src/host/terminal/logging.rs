@@ -61,18 +61,19 @@ pub fn start(verbose: u8) {
         .filter_level(LevelFilter::Warn)
         .filter_module("boltfs", level);
     // fuser warns of each request type that gets its default reply.
-    let of_fuser = if verbose > 1 {
+    let fuser_level = if verbose > 1 {
         level
     } else {
         LevelFilter::Error
     };
-    builder.filter_module("fuser", of_fuser);
+    builder.filter_module("fuser", fuser_level);
     if verbose == 0 {
         // A reply that nobody waits for any more, as after a signal, is no error.
         builder.filter_module("fuser::reply", LevelFilter::Off);
     }
     builder.parse_default_env();
-    builder.format(|out, record| writeln!(out, "boltfs: {}", visible(&plain(&text(record)))));
+    builder
+        .format(|out, record| writeln!(out, "boltfs: {}", visible(&plain(&format_record(record)))));
     let terminal = builder.build();
     let max_level = terminal.filter();
     if log::set_boxed_logger(Box::new(TerminalAndSyslog { terminal })).is_ok() {
@@ -85,10 +86,10 @@ pub fn start_syslog() {
     if SYSLOG.set(Syslog::new()).is_err() {
         return;
     }
-    let before = std::panic::take_hook();
+    let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         send(Severity::Critical, panic);
-        before(panic);
+        previous_hook(panic);
     }));
 }
 
@@ -126,7 +127,7 @@ fn send(severity: Severity, message: &impl Display) {
 }
 
 /// Formats a log record like the other messages.
-fn text(record: &Record<'_>) -> String {
+fn format_record(record: &Record<'_>) -> String {
     match record.level() {
         Level::Error | Level::Info => record.args().to_string(),
         Level::Warn => format!("warning: {}", record.args()),
@@ -154,7 +155,7 @@ impl Log for TerminalAndSyslog {
             let no_progress = progress::erase();
             self.terminal.log(record);
             drop(no_progress);
-            send(record.level().into(), &text(record));
+            send(record.level().into(), &format_record(record));
         }
     }
 
@@ -207,8 +208,8 @@ mod tests {
     fn a_line_for_syslog() {
         let line = datagram(12, Severity::Notice, "note: look");
         assert_eq!(line, "<29>boltfs[12]: note: look");
-        let acts = datagram(12, Severity::Notice, "a\x1b[2J\rb\nc: d");
-        assert_eq!(acts, "<29>boltfs[12]: a^[[2J^Mb c: d");
+        let escaped = datagram(12, Severity::Notice, "a\x1b[2J\rb\nc: d");
+        assert_eq!(escaped, "<29>boltfs[12]: a^[[2J^Mb c: d");
         let long = datagram(12, Severity::Error, &"ä".repeat(MAX_LINE_LEN));
         assert_eq!(long.len(), "<27>boltfs[12]: ".len() + MAX_LINE_LEN);
     }

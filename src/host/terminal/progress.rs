@@ -112,11 +112,12 @@ impl Progress {
 
     /// Returns a callback to call once for each of `all` completed items.
     pub fn each(&self, phase: Phase, all: u64) -> impl Fn() + '_ {
+        const ITEMS_PER_REPORT: u64 = 1024;
         let done = Cell::new(0);
         let report = RefCell::new(self.of(phase));
         move || {
             done.set(done.get() + 1);
-            if done.get() % 1024 == 0 {
+            if done.get() % ITEMS_PER_REPORT == 0 {
                 report.borrow_mut()(done.get(), all);
             }
         }
@@ -130,6 +131,7 @@ fn percent(done: u64, all: u64) -> u8 {
 
 /// Progress is shown only for work that takes longer than this.
 const INITIAL_DELAY: Duration = Duration::from_millis(500);
+/// The minimum time between two updates of the line.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// True while a progress line is on the terminal.
@@ -165,12 +167,12 @@ impl ProgressLine {
     pub(in crate::host) fn new(path: &Path) -> ProgressLine {
         let on_terminal = io::stderr().is_terminal();
         let first = on_terminal.then(|| Instant::now() + INITIAL_DELAY);
-        ProgressLine::on(path, io::stderr(), first, &SHOWN)
+        ProgressLine::with_output(path, io::stderr(), first, &SHOWN)
     }
 }
 
 impl<W: Write> ProgressLine<W> {
-    fn on(path: &Path, out: W, next: Option<Instant>, shown: &'static Shown) -> Self {
+    fn with_output(path: &Path, out: W, next: Option<Instant>, shown: &'static Shown) -> Self {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         ProgressLine {
             out,
@@ -232,7 +234,7 @@ mod tests {
         let path = Path::new("/tmp/a\x1b[2Jb");
         let mut out = Vec::new();
         static SHOWN: Shown = Mutex::new(false);
-        let mut line = ProgressLine::on(path, &mut out, Some(Instant::now()), &SHOWN);
+        let mut line = ProgressLine::with_output(path, &mut out, Some(Instant::now()), &SHOWN);
         line.show(Phase::Checking, 42);
         line.show(Phase::Checking, 43); // too soon to be seen
         drop(line);
@@ -240,7 +242,7 @@ mod tests {
 
         // A message erases the line first.
         let mut out = Vec::new();
-        let mut line = ProgressLine::on(path, &mut out, Some(Instant::now()), &SHOWN);
+        let mut line = ProgressLine::with_output(path, &mut out, Some(Instant::now()), &SHOWN);
         line.show(Phase::Checking, 42);
         let mut message = Vec::new();
         erase_from(&mut message, &mut SHOWN.lock());
@@ -250,7 +252,7 @@ mod tests {
 
         for next in [None, Some(Instant::now() + REFRESH_INTERVAL * 100)] {
             let mut out = Vec::new();
-            ProgressLine::on(path, &mut out, next, &SHOWN).show(Phase::Checking, 42);
+            ProgressLine::with_output(path, &mut out, next, &SHOWN).show(Phase::Checking, 42);
             assert!(out.is_empty());
         }
     }

@@ -34,8 +34,8 @@ pub fn printed(written: io::Result<()>) -> Result<()> {
 
 /// Returns true if standard output is a terminal with colours, and `NO_COLOR` is not set.
 pub fn wants_colours() -> bool {
-    let set = |name| std::env::var_os(name).filter(|value| !value.is_empty());
+    let non_empty_var = |name| std::env::var_os(name).filter(|value| !value.is_empty());
     std::io::stdout().is_terminal()
-        && set("NO_COLOR").is_none()
-        && set("TERM").is_some_and(|term| term != "dumb")
+        && non_empty_var("NO_COLOR").is_none()
+        && non_empty_var("TERM").is_some_and(|term| term != "dumb")
 }

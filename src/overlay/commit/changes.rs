@@ -36,7 +36,7 @@ pub fn changes<'a>(
             Some(appended) => merge_edits(edits, appended.edits()),
             None => edits,
         },
-        moved: moved(tree),
+        moved: moved_bucket_offsets(tree),
     })
 }
 
@@ -85,17 +85,17 @@ enum Change<'a> {
 ///
 /// # Errors
 /// Damage of the base at this key.
-fn change<'a>(dir: &StagedDir<'a>, key: &[u8], entry: Entry) -> Result<Change<'a>> {
+fn classify_entry<'a>(dir: &StagedDir<'a>, key: &[u8], entry: Entry) -> Result<Change<'a>> {
     let Entry::Node { ino, .. } = entry else {
         // There is a whiteout only where the base has the key.
         return Ok(Change::Deleted);
     };
-    let there = dir.base_element(key, Some(entry), &mut BaseElement::default())?;
-    Ok(match dir.stored_node(key, ino, there)? {
+    let base_element = dir.base_element(key, Some(entry), &mut BaseElement::default())?;
+    Ok(match dir.stored_node(key, ino, base_element)? {
         // The file was left out, but the key that it replaced is still deleted.
-        StoredEntry::Nothing if there.is_some() => Change::Deleted,
+        StoredEntry::Nothing if base_element.is_some() => Change::Deleted,
         StoredEntry::Nothing => Change::Nothing,
-        StoredEntry::Value(stored) => match there {
+        StoredEntry::Value(stored) => match base_element {
             Some(e) if !e.is_bucket() && e.value == &*stored.bytes => Change::Nothing,
             _ => Change::Value(stored.bytes),
         },
@@ -108,7 +108,7 @@ fn change<'a>(dir: &StagedDir<'a>, key: &[u8], entry: Entry) -> Result<Change<'a
 }
 
 /// Returns the element offsets of the base buckets that were moved.
-fn moved(tree: Merged<'_>) -> HashSet<u64> {
+fn moved_bucket_offsets(tree: Merged<'_>) -> HashSet<u64> {
     let of_base = tree.staged.nodes().filter_map(|(ino, node)| {
         let is_bucket = node.kind == Kind::Directory && !ino.is_in_tree();
         let (_, offset) = ino.element().filter(|_| is_bucket)?;
@@ -134,7 +134,7 @@ fn changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<HashSet<Ino>>
     let dirs = tree.staged.dirs().chain(numbered.map(|(ino, _)| ino));
     for dir in dirs.filter(|dir| !dir.is_in_tree()) {
         let mut at = dir;
-        if differs(tree, dir, rules)? {
+        if differs_from_base(tree, dir, rules)? {
             // Marks all directories above, up to the first that is marked already.
             while changed.insert(at) {
                 match tree.place(at) {
@@ -148,13 +148,13 @@ fn changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<HashSet<Ino>>
 }
 
 /// Returns true if `dir` itself differs from the base, ignoring its subdirectories.
-fn differs(tree: Merged<'_>, dir: Ino, rules: StoreRules<'_>) -> Result<bool> {
+fn differs_from_base(tree: Merged<'_>, dir: Ino, rules: StoreRules<'_>) -> Result<bool> {
     if new_sequence(tree, dir)?.is_some() {
         return Ok(true);
     }
     let staged = StagedDir::new(tree, dir, rules)?;
     for (key, entry) in tree.staged.entries(dir, Bound::Unbounded) {
-        match change(&staged, &key, entry)? {
+        match classify_entry(&staged, &key, entry)? {
             Change::Nothing | Change::SameBucket(_) => {}
             Change::Deleted | Change::Value(_) | Change::MovedBucket(..) | Change::NewBucket(_) => {
                 return Ok(true);
@@ -186,7 +186,7 @@ impl<'a> Walk<'a> {
     }
 
     fn edit(&self, dir: &StagedDir<'a>, key: &[u8], entry: Entry) -> Result<Option<Edit<'a>>> {
-        let (ino, source) = match change(dir, key, entry)? {
+        let (ino, source) = match classify_entry(dir, key, entry)? {
             Change::Nothing => return Ok(None),
             Change::Deleted => return Ok(Some(Edit::Delete)),
             Change::Value(bytes) => return Ok(Some(Edit::Put(bytes))),

@@ -141,8 +141,8 @@ impl LastCommit {
 
     /// Returns true if the file `ino` had `content` at commit time and was not written to since.
     pub fn has_same_content(&self, ino: Ino, content: &Arc<Content>) -> bool {
-        let then = self.content(ino);
-        then.is_some_and(|then| Arc::ptr_eq(then, content))
+        self.content(ino)
+            .is_some_and(|committed| Arc::ptr_eq(committed, content))
     }
 
     /// Returns true if the file at `key` of `dir` held `bytes` at commit time. Returns `false` if
@@ -152,7 +152,7 @@ impl LastCommit {
             return false;
         };
         let content = self.content(ino);
-        content.is_some_and(|content| content.is(bytes).unwrap_or(false))
+        content.is_some_and(|content| content.equals(bytes).unwrap_or(false))
     }
 
     fn content(&self, ino: Ino) -> Option<&Arc<Content>> {
@@ -204,7 +204,7 @@ impl LastCommit {
     /// Checks whether any text value near `key` in `dir` ends in a newline. Returns `None` if there
     /// is no text value.
     pub fn has_newlines_near(&self, base: &Base, dir: Ino, key: &[u8]) -> Option<bool> {
-        /// Neighbours to look at.
+        /// The number of neighboring elements to examine.
         const NEAR: usize = 8;
         let bucket = self.bucket_at(base, &self.tree(base).path(dir)?)?;
         let snapshot = self.snapshot(base);

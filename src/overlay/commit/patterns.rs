@@ -42,7 +42,7 @@ impl Patterns {
         let catalog = self.buckets.get_or_init(|| {
             let mut catalog = Catalog::default();
             for (state, snapshot) in states.iter().enumerate() {
-                each_value(snapshot, |bucket, element| {
+                for_each_value(snapshot, |bucket, element| {
                     let address = Address {
                         bucket: Some(bucket),
                         key: element.key,
@@ -109,10 +109,10 @@ fn address_in_tree(key: &[u8]) -> Address<'_> {
 
 /// Calls `each` with every readable value and the hash of its bucket's path. Damage only hides
 /// patterns, which leads to a refusal.
-fn each_value(snapshot: &Snapshot, mut each: impl FnMut(u64, &Element<'_>)) {
-    let mut left = vec![(snapshot.root(), ROOT)];
+fn for_each_value(snapshot: &Snapshot, mut each: impl FnMut(u64, &Element<'_>)) {
+    let mut todo = vec![(snapshot.root(), ROOT)];
     let mut seen = HashSet::new();
-    while let Some((bucket, path)) = left.pop() {
+    while let Some((bucket, path)) = todo.pop() {
         let mut elements = bucket.iter().flatten().peekable();
         // In a corrupted file, buckets can share pages or contain themselves.
         let is_new = elements
@@ -124,7 +124,7 @@ fn each_value(snapshot: &Snapshot, mut each: impl FnMut(u64, &Element<'_>)) {
         for element in elements {
             if element.is_bucket() {
                 if let Ok(inner) = bucket.sub_bucket(&element) {
-                    left.push((inner, hash_of(path, element.key)));
+                    todo.push((inner, hash_of(path, element.key)));
                 }
             } else {
                 each(path, &element);

@@ -30,7 +30,7 @@ pub(in crate::overlay) fn refusal(
 }
 
 /// Returns the reason why `program` would not start without the entry at `path`.
-pub(in crate::overlay) fn refusal_of_none(
+pub(in crate::overlay) fn refusal_of_deletion(
     program: &dyn Program,
     path: &[Vec<u8>],
 ) -> Option<Warning> {

@@ -69,7 +69,7 @@ pub(in crate::overlay) enum StoredEntry<'a> {
     Bucket(Ino),
 }
 
-/// The element that the base has at one key, looked up once.
+/// Caches the element that the base has at one key. The outer `None` means not looked up yet.
 #[derive(Default)]
 pub(in crate::overlay) struct BaseElement<'a>(Option<Option<Element<'a>>>);
 
@@ -174,7 +174,7 @@ impl<'a> StagedDir<'a> {
         })
     }
 
-    /// Returns the entry to store for the node `ino` at `key`, where the base has `there`.
+    /// Returns the entry to store for the node `ino` at `key`, where the base has `base_element`.
     ///
     /// # Errors
     /// As [`stored`](Self::stored).
@@ -182,7 +182,7 @@ impl<'a> StagedDir<'a> {
         &self,
         key: &[u8],
         ino: Ino,
-        there: Option<Element<'a>>,
+        base_element: Option<Element<'a>>,
     ) -> Result<StoredEntry<'a>> {
         let tree = &self.tree;
         let node = tree.staged.node(ino);
@@ -194,7 +194,7 @@ impl<'a> StagedDir<'a> {
         let file = File {
             key,
             ino,
-            base_at_key: there.filter(|e| !e.is_bucket()).map(|e| e.value),
+            base_at_key: base_element.filter(|e| !e.is_bucket()).map(|e| e.value),
             base_of_file: own.map(|e| e.value),
         };
         let Some(content) = node.and_then(|node| node.content.as_ref()) else {
@@ -226,7 +226,7 @@ impl<'a> StagedDir<'a> {
         {
             return Ok(unchanged(Cow::Owned(value)));
         }
-        let content = tree.written(file.ino, content)?;
+        let content = tree.read_content(file.ino, content)?;
         // Rule 2.
         if last.had_content(self.dir, file.key, &content)
             && let CommittedValue::Value(value) = last.value_at(tree.base, self.dir, file.key)?
@@ -234,14 +234,14 @@ impl<'a> StagedDir<'a> {
             return Ok(unchanged(Cow::Owned(value)));
         }
         let form = self.tree.base.view().form(self.dir);
-        if let Some(value) = self.value_at_mounting(file.key)
+        if let Some(value) = self.value_in_mounted_state(file.key)
             && form.shown_len(&value) == content.len() as u64
             && *form.shown(&value) == *content
         {
             return Ok(unchanged(Cow::Owned(value)));
         }
         // Rule 3.
-        let previous = match self.shown_as_json(file, form)? {
+        let previous = match self.own_value_if_shown_as_json(file, form)? {
             Some(own) => Some(own),
             None => self.value_before(file)?,
         };
@@ -251,7 +251,11 @@ impl<'a> StagedDir<'a> {
 
     /// Returns the file's own value if it is binary and shown as JSON. The file keeps that encoding
     /// when it is moved over another key and edited there.
-    fn shown_as_json(&self, file: &File<'_, 'a>, form: Form) -> Result<Option<Cow<'a, [u8]>>> {
+    fn own_value_if_shown_as_json(
+        &self,
+        file: &File<'_, 'a>,
+        form: Form,
+    ) -> Result<Option<Cow<'a, [u8]>>> {
         if !matches!(form, Form::Json(_)) || file.base_of_file == file.base_at_key {
             return Ok(None);
         }
@@ -277,9 +281,9 @@ impl<'a> StagedDir<'a> {
         if let Some((_, keys)) = latest.filter(|_| self.dir.is_in_tree()) {
             // Look up the full key: the directory may have been replaced.
             let key = self.tree.key_of(self.dir, file.key);
-            let left = self.rules.last_commit.appended_value(&key);
+            let appended = self.rules.last_commit.appended_value(&key);
             let base = || keys.value(self.tree.base.snapshot(), &key);
-            return Ok(left.unwrap_or_else(base).map(Cow::Borrowed));
+            return Ok(appended.unwrap_or_else(base).map(Cow::Borrowed));
         }
         let base = self.tree.base;
         let last = self.rules.last_commit;
@@ -291,7 +295,7 @@ impl<'a> StagedDir<'a> {
     }
 
     /// Returns the mounted state's value at the same path, if there was a commit since.
-    fn value_at_mounting(&self, key: &[u8]) -> Option<Vec<u8>> {
+    fn value_in_mounted_state(&self, key: &[u8]) -> Option<Vec<u8>> {
         let base = self.tree.base;
         let last = self.rules.last_commit;
         if last.is_none() || self.dir.is_in_tree() {
@@ -346,8 +350,8 @@ pub fn value_to_store<'a>(
     };
     let dir = StagedDir::new(tree, dir, rules)?;
     let entry = tree.staged.entry(dir.dir, &key);
-    let there = dir.base_element(&key, entry, &mut BaseElement::default())?;
-    Ok(match dir.stored_node(&key, ino, there)? {
+    let base_element = dir.base_element(&key, entry, &mut BaseElement::default())?;
+    Ok(match dir.stored_node(&key, ino, base_element)? {
         StoredEntry::Value(stored) => Some(stored.bytes.into_owned()),
         StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
     })

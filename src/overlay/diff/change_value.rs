@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-/// Longest value that is sent, in bytes. Of a longer one, length and hash are sent.
+/// The longest value that is sent, in bytes. A longer one is sent as its length and hash.
 const LARGEST_SENT: usize = 4 << 20;
 
 /// The old or the new value of a change.

@@ -1,12 +1,12 @@
 //! Compares two states of the tree key by key, and reports each difference as added, changed,
 //! deleted or moved.
 
-use super::dir_pair::{Below, DirPair};
+use super::dir_pair::{DirPair, Subdir};
 use super::pending::{Change, Each, Kind, Selection};
 use super::source::Sources;
 use crate::bolt::Result;
 use crate::keyspace::Program;
-use crate::overlay::commit::startup_check::{refusal, refusal_of_none};
+use crate::overlay::commit::startup_check::{refusal, refusal_of_deletion};
 use crate::overlay::commit::stored_value::StoreRules;
 use crate::overlay::ino::Ino;
 use crate::overlay::key_tree::key_changes::compare_keys;
@@ -32,7 +32,7 @@ pub fn compare(
     // An explicit stack, since deeply nested buckets would overflow the call stack. A directory is
     // freed when its last entry is reached.
     let open = |below| DirPair::new(old, new, below, rules).map(|pair| Some(Box::new(pair)));
-    let mut stack = vec![open(Below::existing(Ino::ROOT))?];
+    let mut stack = vec![open(Subdir::existing(Ino::ROOT))?];
     let sources = Sources::new(old, new, rules);
     while let Some(top) = stack.last_mut() {
         let next = top.as_mut().and_then(|pair| pair.entries.next());
@@ -45,13 +45,13 @@ pub fn compare(
         let is_deletion = entries.new == Some(Entry::Whiteout);
         if is_deletion
             && selection == Selection::WithoutDeletions
-            && program.is_none_or(|program| refusal_of_none(program, &path).is_none())
+            && program.is_none_or(|program| refusal_of_deletion(program, &path).is_none())
         {
             path.pop();
             continue;
         }
         let mut with_refusals = |mut change: Change<'_>| {
-            let refusal = program.and_then(|program| refused(program, &change, new));
+            let refusal = program.and_then(|program| startup_refusal(program, &change, new));
             change.pending.warnings.extend(refusal);
             each(change)
         };
@@ -81,7 +81,7 @@ pub fn compare(
 }
 
 /// Returns the reason why `program` would not start after this change to the tree `new`.
-fn refused(program: &dyn Program, change: &Change<'_>, new: Merged<'_>) -> Option<Warning> {
+fn startup_refusal(program: &dyn Program, change: &Change<'_>, new: Merged<'_>) -> Option<Warning> {
     let pending = &change.pending;
     let gone = match &pending.from {
         Some(from) => Some(&from[..]),
@@ -96,7 +96,7 @@ fn refused(program: &dyn Program, change: &Change<'_>, new: Merged<'_>) -> Optio
     };
     if let Some(warning) = gone
         .filter(is_gone)
-        .and_then(|path| refusal_of_none(program, path))
+        .and_then(|path| refusal_of_deletion(program, path))
     {
         return Some(warning);
     }

@@ -43,8 +43,8 @@ pub fn count(stats: &mut Stats, old: Merged<'_>, new: Merged<'_>, change: &Chang
 /// Counts the bucket `ino` of `old` with all that is in it, except buckets that `new` still has.
 /// Damaged parts that cannot be read are not counted.
 fn count_deleted(ino: Ino, old: Merged<'_>, new: Merged<'_>, keys: &mut u64, buckets: &mut u64) {
-    let mut left = vec![ino];
-    while let Some(dir) = left.pop() {
+    let mut todo = vec![ino];
+    while let Some(dir) = todo.pop() {
         *buckets += 1;
         let Ok(list) = old.list(dir, Position::Start) else {
             continue;
@@ -59,7 +59,7 @@ fn count_deleted(ino: Ino, old: Merged<'_>, new: Merged<'_>, keys: &mut u64, buc
             match found.kind {
                 staged::Kind::File => *keys += 1,
                 staged::Kind::Directory if is_elsewhere(found.ino) => {}
-                staged::Kind::Directory => left.push(found.ino),
+                staged::Kind::Directory => todo.push(found.ino),
             }
         }
     }

@@ -34,16 +34,17 @@ pub(super) struct EntryPair<'a> {
 
 /// Returns the keys of `dir` that are staged in either tree, in order.
 fn entries<'a>(old: &'a Staged, new: &'a Staged, dir: Ino) -> impl Iterator<Item = EntryPair<'a>> {
-    let of = |staged: &'a Staged| staged.entries(dir, Bound::Unbounded).peekable();
-    let (mut a, mut b) = (of(old), of(new));
+    let entries_of = |staged: &'a Staged| staged.entries(dir, Bound::Unbounded).peekable();
+    let mut old_entries = entries_of(old);
+    let mut new_entries = entries_of(new);
     std::iter::from_fn(move || {
-        let order = match (a.peek(), b.peek()) {
+        let order = match (old_entries.peek(), new_entries.peek()) {
             (Some((x, _)), Some((y, _))) => x.cmp(y),
             (Some(_), None) => Ordering::Less,
             (None, _) => Ordering::Greater,
         };
-        let old = a.next_if(|_| order.is_le());
-        let new = b.next_if(|_| order.is_ge());
+        let old = old_entries.next_if(|_| order.is_le());
+        let new = new_entries.next_if(|_| order.is_ge());
         let entry = |side: &Option<(_, Entry)>| side.as_ref().map(|&(_, entry)| entry);
         Some(EntryPair {
             old: entry(&old),
@@ -55,7 +56,7 @@ fn entries<'a>(old: &'a Staged, new: &'a Staged, dir: Ino) -> impl Iterator<Item
 
 /// A bucket that the comparison descends into.
 #[derive(Clone, Copy)]
-pub(super) struct Below {
+pub(super) struct Subdir {
     pub ino: Ino,
     /// The bucket that a new one was copied from, or that it replaces.
     original: Option<Original>,
@@ -63,10 +64,10 @@ pub(super) struct Below {
     is_leftover: bool,
 }
 
-impl Below {
+impl Subdir {
     /// Returns a bucket that both trees have at the same path.
-    pub fn existing(ino: Ino) -> Below {
-        Below {
+    pub fn existing(ino: Ino) -> Subdir {
+        Subdir {
             ino,
             original: None,
             is_leftover: false,
@@ -103,7 +104,7 @@ impl<'a> DirPair<'a> {
     pub fn new(
         old: Merged<'a>,
         new: Merged<'a>,
-        below: Below,
+        below: Subdir,
         rules: StoreRules<'a>,
     ) -> Result<DirPair<'a>> {
         let dir = below.ino;
@@ -168,7 +169,7 @@ impl<'a> DirPair<'a> {
         path: &[Vec<u8>],
         sources: &Sources<'a>,
         each: &mut Each<'_>,
-    ) -> Result<(Option<Below>, ControlFlow<()>)> {
+    ) -> Result<(Option<Subdir>, ControlFlow<()>)> {
         if entries.old == entries.new && self.is_same_content(entries.new) {
             return Ok((None, CONTINUE));
         }
@@ -189,18 +190,19 @@ impl<'a> DirPair<'a> {
             in_original: &in_original,
         };
         match (&old, &new) {
-            (StoredEntry::Bucket(a), StoredEntry::Bucket(b)) if a == b => {
-                Ok((Some(Below::existing(*b)), key.same_bucket(*b, each)?))
-            }
+            (StoredEntry::Bucket(a), StoredEntry::Bucket(b)) if a == b => Ok((
+                Some(Subdir::existing(*b)),
+                key.report_sequence_change(*b, each)?,
+            )),
             (_, StoredEntry::Bucket(new)) => {
-                if key.gone(each).is_break() {
+                if key.report_deletion(each).is_break() {
                     return Ok((None, ControlFlow::Break(())));
                 }
-                let (below, pending) = key.bucket_added(*new, &sources.buckets)?;
+                let (below, pending) = key.describe_new_bucket(*new, &sources.buckets)?;
                 Ok((Some(below), each(Change::of(pending))))
             }
-            (_, StoredEntry::Value(new)) => Ok((None, key.value(new, each))),
-            (_, StoredEntry::Nothing) => Ok((None, key.gone(each))),
+            (_, StoredEntry::Value(new)) => Ok((None, key.report_value(new, each))),
+            (_, StoredEntry::Nothing) => Ok((None, key.report_deletion(each))),
         }
     }
 }
@@ -255,7 +257,7 @@ impl<'b> KeyPair<'_, 'b> {
     }
 
     /// Returns the value that the file of this new key came from.
-    fn source<'k>(&'k self, new: &'k Stored<'_>) -> Option<Source<'k>> {
+    fn find_source<'k>(&'k self, new: &'k Stored<'_>) -> Option<Source<'k>> {
         let in_original = match self.in_original {
             StoredEntry::Value(stored) => Some(&*stored.bytes),
             StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
@@ -289,7 +291,7 @@ impl<'b> KeyPair<'_, 'b> {
             found.retain(|warning| !warning.is_damage() || warning.is_refusal());
         }
         let mut damage = self
-            .source(new)
+            .find_source(new)
             .map_or(Vec::new(), |source| source.damage(new));
         damage.retain(|warning| !found.contains(warning));
         found.extend(damage);
@@ -304,19 +306,19 @@ impl<'b> KeyPair<'_, 'b> {
     }
 
     /// Reports the deletion of the old entry.
-    fn gone(&self, each: &mut Each<'_>) -> ControlFlow<()> {
+    fn report_deletion(&self, each: &mut Each<'_>) -> ControlFlow<()> {
         match self.old {
             StoredEntry::Value(stored) => each(Change {
                 old: Some(&stored.bytes),
                 ..Change::of(self.pending(Kind::Deleted, NodeKind::File))
             }),
-            StoredEntry::Bucket(ino) => self.bucket_gone(*ino, each),
+            StoredEntry::Bucket(ino) => self.report_deleted_bucket(*ino, each),
             StoredEntry::Nothing => CONTINUE,
         }
     }
 
     /// Reports the deletion of a bucket. A moved bucket is reported at its destination instead.
-    fn bucket_gone(&self, ino: Ino, each: &mut Each<'_>) -> ControlFlow<()> {
+    fn report_deleted_bucket(&self, ino: Ino, each: &mut Each<'_>) -> ControlFlow<()> {
         if self.new_tree.is_linked(ino) {
             return CONTINUE;
         }
@@ -327,9 +329,9 @@ impl<'b> KeyPair<'_, 'b> {
     }
 
     /// Reports the new value, if it differs from the old one.
-    fn value(&self, new: &Stored<'_>, each: &mut Each<'_>) -> ControlFlow<()> {
+    fn report_value(&self, new: &Stored<'_>, each: &mut Each<'_>) -> ControlFlow<()> {
         if let StoredEntry::Bucket(ino) = self.old {
-            self.bucket_gone(*ino, each)?;
+            self.report_deleted_bucket(*ino, each)?;
         }
         let old = self.old_value();
         if old == Some(&*new.bytes) {
@@ -365,7 +367,7 @@ impl<'b> KeyPair<'_, 'b> {
     }
 
     /// Reports a new sequence number of a bucket that stays.
-    fn same_bucket(&self, ino: Ino, each: &mut Each<'_>) -> Result<ControlFlow<()>> {
+    fn report_sequence_change(&self, ino: Ino, each: &mut Each<'_>) -> Result<ControlFlow<()>> {
         let (old, new) = (self.old_tree, self.new_tree);
         let (was, now) = (sequence(old, ino)?, sequence(new, ino)?);
         if was == now {
@@ -379,7 +381,7 @@ impl<'b> KeyPair<'_, 'b> {
     }
 
     /// Returns the change for the bucket `ino`, which is new here.
-    fn bucket_added(&self, ino: Ino, index: &BucketIndex) -> Result<(Below, Pending<'b>)> {
+    fn describe_new_bucket(&self, ino: Ino, index: &BucketIndex) -> Result<(Subdir, Pending<'b>)> {
         let (old, new) = (self.old_tree, self.new_tree);
         let now = sequence(new, ino)?;
         let mut original = None;
@@ -391,7 +393,9 @@ impl<'b> KeyPair<'_, 'b> {
                 ..self.pending(Kind::Moved, NodeKind::Directory)
             }
         } else {
-            original = self.original().or_else(|| index.with_same_keys(new, ino));
+            original = self
+                .find_original()
+                .or_else(|| index.with_same_keys(new, ino));
             Pending {
                 sequence: sequence_change(0, now),
                 ..self.pending(Kind::Added, NodeKind::Directory)
@@ -403,7 +407,7 @@ impl<'b> KeyPair<'_, 'b> {
             let warning = sequence::check_new_bucket(old, new, ino, original);
             pending.warnings.extend(warning);
         }
-        let below = Below {
+        let below = Subdir {
             ino,
             original,
             is_leftover,
@@ -412,7 +416,7 @@ impl<'b> KeyPair<'_, 'b> {
     }
 
     /// Returns the bucket that was at this path, or at this key in the original of the parent.
-    fn original(&self) -> Option<Original> {
+    fn find_original(&self) -> Option<Original> {
         match (self.old, self.in_original, &self.dirs.original) {
             (&StoredEntry::Bucket(ino), ..) => Some(Original {
                 ino,

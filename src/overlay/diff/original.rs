@@ -57,12 +57,13 @@ struct ByKey {
 }
 
 impl BucketIndex {
-    /// Elements that are read in all, and in one bucket.
+    /// The maximum number of elements that are read in total.
     const MAX_ELEMENTS: usize = 16_384;
+    /// The maximum number of elements that are read from one bucket.
     const MAX_ELEMENTS_PER_BUCKET: usize = 256;
-    /// Buckets, and values, that are kept for one key.
+    /// The maximum number of buckets, and of values, that are kept for one key.
     const MAX_CANDIDATES: usize = 16;
-    /// Fewer keys can be the same by chance.
+    /// The minimum number of keys of a copy. Two buckets can share fewer by chance.
     const MIN_KEYS: usize = 3;
 
     /// Returns a mounted bucket with exactly the keys of the new bucket `ino`. Of several, returns
@@ -73,7 +74,9 @@ impl BucketIndex {
                 .entries(ino, Bound::Unbounded)
                 .map(|(key, _)| key)
         };
-        keys().nth(Self::MIN_KEYS - 1)?;
+        if keys().take(Self::MIN_KEYS).count() < Self::MIN_KEYS {
+            return None;
+        }
         let index = self.0.get_or_init(|| Self::build(new));
         let with_first_key = index.buckets.get(&*keys().next()?)?;
         let candidates = with_first_key.iter().filter_map(|&other| {
@@ -116,8 +119,8 @@ impl BucketIndex {
             if let Some(Ok(first)) = dir.bucket.iter().next().filter(|_| !ino.is_root()) {
                 add(&mut index.buckets, first.key, ino);
             }
-            let most = left.min(Self::MAX_ELEMENTS_PER_BUCKET);
-            for element in dir.bucket.iter().take(most).flatten() {
+            let limit = left.min(Self::MAX_ELEMENTS_PER_BUCKET);
+            for element in dir.bucket.iter().take(limit).flatten() {
                 left -= 1;
                 match dir.ino(&element) {
                     Ok(ino) if element.is_bucket() => queue.push_back(ino),

@@ -23,13 +23,16 @@ use crate::view::likeness::{self, Sketch};
 use crate::view::text::{Stored, is_text};
 use crate::view::warning::{self, Warning};
 
-/// The values that are read of one bucket, and of all deleted keys.
+/// The maximum number of values that are read from one bucket.
 const VALUES_OF_BUCKET: usize = 256;
+/// The number of deleted values after which no more are read.
 const DELETED_VALUES: usize = 16_384;
-/// The values of one set that are compared with a new value.
+/// The number of values of one set that are compared with a new value.
 const COMPARED: usize = 4;
 /// The likeness from which one value counts as an edit of another.
 const SIMILAR: f64 = 0.5;
+/// The rating of an identical value, which is above any likeness.
+const IDENTICAL: f64 = 2.0;
 
 /// The evidence that a value is the source of a new key.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -89,7 +92,7 @@ fn has_next_id(value: &[u8], id: &str) -> bool {
 #[derive(Default)]
 pub(super) struct Pool<'a> {
     values: Vec<Cow<'a, [u8]>>,
-    /// By the hash of a word.
+    /// The occurrences of each word, by its hash.
     words: HashMap<u64, Occurrences>,
 }
 
@@ -105,8 +108,8 @@ impl<'a> Pool<'a> {
         let first = self.values.len();
         for word in likeness::words(&value) {
             let hash = self.words.hasher().hash_one(word);
-            let none = Occurrences { count: 0, first };
-            self.words.entry(hash).or_insert(none).count += 1;
+            let unseen = Occurrences { count: 0, first };
+            self.words.entry(hash).or_insert(unseen).count += 1;
         }
         self.values.push(value);
     }
@@ -180,7 +183,11 @@ impl<'a> Sources<'a> {
         let rate = |value: &'k [u8], link| {
             let likeness = sketch.likeness(&Sketch::of(value));
             let is_related = likeness >= SIMILAR || warning::on_numbers(value, new.value).is_some();
-            let rating = if value == new.value { 2.0 } else { likeness };
+            let rating = if value == new.value {
+                IDENTICAL
+            } else {
+                likeness
+            };
             let value = Cow::Borrowed(value);
             is_related.then_some((rating, Source { value, link }))
         };

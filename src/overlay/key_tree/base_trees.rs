@@ -25,13 +25,13 @@ impl Base {
     }
 
     /// Returns the source of revisions that the snapshot lacks.
-    pub fn past(&self) -> Option<&dyn HistorySource> {
+    pub fn history_source(&self) -> Option<&dyn HistorySource> {
         self.history.get().map(|history| &**history)
     }
 
     /// Returns an open state that extends the snapshot with more revisions, or else the snapshot.
-    pub(in crate::overlay) fn longest(&self) -> &Snapshot {
-        self.trees.longest(self.snapshot())
+    pub(in crate::overlay) fn longest_history(&self) -> &Snapshot {
+        self.trees.longest_history(self.snapshot())
     }
 
     /// Opens the key tree `name` in the directory `dir`, if there is one and it is not open yet.
@@ -46,7 +46,7 @@ impl Base {
         let opened = self.trees.open(
             program,
             self.snapshot(),
-            self.past(),
+            self.history_source(),
             dir,
             name,
             self.view(),

@@ -4,7 +4,7 @@
 //! each key in it.
 
 use super::defaults::finish_objects;
-use super::new_keys::{KeyChanges, NewValue, complete};
+use super::new_keys::{KeyChanges, NewValue, complete_new_keys};
 use crate::bolt::Result;
 use crate::keyspace::step::{self, Target};
 use crate::keyspace::tree::{Appended, Tree};
@@ -13,10 +13,11 @@ use crate::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, S
 use crate::overlay::diff::pending::{Change, Each, Kind, Pending, Selection};
 use crate::overlay::form::warnings_on_key;
 use crate::overlay::ino::Ino;
+use crate::overlay::key_tree::object_cache::Versions;
 use crate::overlay::merged::Merged;
 use crate::overlay::naming::Naming;
 use crate::overlay::options::ViewOptions;
-use crate::overlay::staged::{Entry, Staged};
+use crate::overlay::staged::Entry;
 use crate::view::leftover;
 use crate::view::warning::Warning;
 use std::borrow::Cow;
@@ -79,7 +80,7 @@ pub fn key_changes<'a>(tree: Merged<'a>, rules: StoreRules<'a>) -> Result<KeyCha
             todo.extend(ino.map(|ino| (ino, key)));
         }
     }
-    complete(&mut changes, tree, keys, rules);
+    complete_new_keys(&mut changes, tree, keys, rules);
     finish_objects(&mut changes, tree, keys, rules);
     Ok(changes)
 }
@@ -103,7 +104,10 @@ pub(in crate::overlay) fn compare_keys(
     let view = new.base.view();
     let old_changes = key_changes(old, rules)?;
     let new_changes = key_changes(new, rules)?;
-    let versions = [new.staged, rules.last_commit.staged()].map(Staged::version);
+    let versions = Versions {
+        staged: new.staged.version(),
+        committed: rules.last_commit.staged().version(),
+    };
     let reviewed = rules
         .object_cache
         .review(versions, || review(new.base, tree, &new_changes));
@@ -112,16 +116,16 @@ pub(in crate::overlay) fn compare_keys(
     for key in keys {
         let base = tree.value(snapshot, key);
         let path = || path_of(new, tree, key);
-        let old = match old_changes.get(key) {
+        let old_value = match old_changes.get(key) {
             Some(value) => value.as_ref().and_then(NewValue::bytes),
             None => base,
         };
-        let new = match new_changes.get(key) {
+        let new_value = match new_changes.get(key) {
             Some(value) => value.as_ref().and_then(NewValue::bytes),
             None => base,
         };
-        let kind = match (old, new) {
-            _ if old == new => continue,
+        let kind = match (old_value, new_value) {
+            _ if old_value == new_value => continue,
             // An explicit deletion needs no warning.
             (_, None) if skips_deletions && new_changes.get(key).is_none_or(Option::is_none) => {
                 continue;
@@ -130,14 +134,18 @@ pub(in crate::overlay) fn compare_keys(
             (None, Some(_)) => Kind::Added,
             (Some(_), Some(_)) => Kind::Changed,
         };
-        let change = KeyChange { key, old, new };
+        let change = KeyChange {
+            key,
+            old: old_value,
+            new: new_value,
+        };
         let found = reviewed.get(key).map_or(&[][..], Vec::as_slice);
         let warnings = change.warnings(new_changes.get(key).and_then(Option::as_ref), view, found);
         let pending = Pending {
             kind,
             bucket: false,
-            old_len: old.map(|value| value.len() as u64),
-            new_len: new.map(|value| value.len() as u64),
+            old_len: old_value.map(|value| value.len() as u64),
+            new_len: new_value.map(|value| value.len() as u64),
             warnings,
             from: None,
             sequence: None,
@@ -145,8 +153,8 @@ pub(in crate::overlay) fn compare_keys(
             path: Cow::Owned(path()),
         };
         let flow = each(Change {
-            old,
-            new,
+            old: old_value,
+            new: new_value,
             objects: Some(view.objects),
             ..Change::of(pending)
         });
@@ -166,7 +174,7 @@ fn review(
     let values = changes.iter();
     let values = values.map(|(key, value)| (&key[..], value.as_ref().and_then(NewValue::bytes)));
     let mut warnings = tree.review(base.snapshot(), &mut values.clone());
-    if let Some(history) = base.past() {
+    if let Some(history) = base.history_source() {
         // The snapshot alone cannot show that a ciphertext of a compacted revision is the key's
         // own.
         let is_refused = |key: &[u8]| {

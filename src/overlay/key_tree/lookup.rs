@@ -73,8 +73,8 @@ impl Merged<'_> {
         }
         // A hashed name cannot be decoded, so search the entries.
         let mut staged = self.staged.entries(dir, Bound::Unbounded);
-        let is_there = |entry| matches!(entry, Entry::Node { .. });
-        let named = staged.find(|(step, entry)| is_there(*entry) && naming.name(step) == name);
+        let is_node = |entry| matches!(entry, Entry::Node { .. });
+        let named = staged.find(|(step, entry)| is_node(*entry) && naming.name(step) == name);
         if let Some((step, _)) = named {
             return Ok(Some(step.into_owned()));
         }
@@ -97,8 +97,8 @@ impl Merged<'_> {
             return Ok(None);
         };
         let is_inside = kind == Kind::File && step::other(step).is_none();
-        let can_be = !is_inside || self.has_key_inside(dir);
-        Ok(can_be.then(|| step.clone()))
+        let is_allowed = !is_inside || self.has_key_inside(dir);
+        Ok(is_allowed.then(|| step.clone()))
     }
 
     /// Returns the other step of the key at `step` of `dir`, and the file there. A key has one file

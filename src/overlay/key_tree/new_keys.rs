@@ -3,8 +3,8 @@
 
 use crate::keyspace::tree::{Record, Tree};
 use crate::overlay::commit::stored_value::StoreRules;
+use crate::overlay::key_tree::object_cache::Versions;
 use crate::overlay::merged::Merged;
-use crate::overlay::staged::Staged;
 use crate::view::text::{self, Note, Stored};
 use crate::view::warning::Warning;
 use std::borrow::Cow;
@@ -33,27 +33,36 @@ impl NewValue<'_> {
 }
 
 /// Completes the changes that create keys.
-pub(in crate::overlay) fn complete<'a>(
+pub(in crate::overlay) fn complete_new_keys<'a>(
     changes: &mut KeyChanges<'a>,
     tree: Merged<'a>,
     keys: &'a dyn Tree,
     rules: StoreRules<'a>,
 ) {
-    let snapshot = tree.base.longest();
+    let snapshot = tree.base.longest_history();
     let earlier = rules.last_commit.appended();
-    let new = changes.iter_mut().filter_map(|(key, value)| {
-        let left = rules.last_commit.appended_value(key);
-        let is_new = left.unwrap_or_else(|| keys.value(snapshot, key)).is_none();
-        Some((&key[..], value.as_mut().filter(|_| is_new)?))
-    });
-    let new: Vec<_> = new.collect();
+    let new: Vec<_> = changes
+        .iter_mut()
+        .filter_map(|(key, value)| {
+            let appended = rules.last_commit.appended_value(key);
+            let is_new = appended
+                .unwrap_or_else(|| keys.value(snapshot, key))
+                .is_none();
+            Some((&key[..], value.as_mut().filter(|_| is_new)?))
+        })
+        .collect();
     if new.is_empty() {
         return;
     }
-    let versions = [tree.staged, rules.last_commit.staged()].map(Staged::version);
+    let versions = Versions {
+        staged: tree.staged.version(),
+        committed: rules.last_commit.staged().version(),
+    };
     let originals = rules.object_cache.originals(versions, || {
-        let texts = new.iter().map(|(key, value)| (*key, saved_text(value)));
-        let texts: Vec<_> = texts.collect();
+        let texts: Vec<_> = new
+            .iter()
+            .map(|(key, value)| (*key, saved_text(value)))
+            .collect();
         let texts = texts.iter().map(|(key, text)| (*key, &**text));
         keys.originals(snapshot, earlier, &texts.collect())
     });

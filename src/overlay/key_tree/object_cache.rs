@@ -27,8 +27,15 @@ pub struct ObjectCache {
     originals: Memo<Originals>,
 }
 
-/// One memoized result, with the versions of the staged and the committed tree that it is for.
-struct Memo<T>(Mutex<Option<([u64; 2], Arc<T>)>>);
+/// The [versions](crate::overlay::Staged::version) of the two trees that a result is valid for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::overlay) struct Versions {
+    pub staged: u64,
+    pub committed: u64,
+}
+
+/// One memoized result.
+struct Memo<T>(Mutex<Option<(Versions, Arc<T>)>>);
 
 impl<T> Default for Memo<T> {
     fn default() -> Memo<T> {
@@ -37,11 +44,10 @@ impl<T> Default for Memo<T> {
 }
 
 impl<T> Memo<T> {
-    /// Returns the result of `find`, memoized for these
-    /// [versions](crate::overlay::Staged::version).
-    fn get(&self, versions: [u64; 2], find: impl FnOnce() -> T) -> Arc<T> {
-        let known = self.0.lock().clone();
-        if let Some((_, found)) = known.filter(|(known, _)| *known == versions) {
+    /// Returns the result of `find`, memoized for these `versions`.
+    fn get_or_compute(&self, versions: Versions, find: impl FnOnce() -> T) -> Arc<T> {
+        let cached = self.0.lock().clone();
+        if let Some((_, found)) = cached.filter(|(valid_for, _)| *valid_for == versions) {
             return found;
         }
         let found = Arc::new(find());
@@ -85,23 +91,22 @@ impl ObjectCache {
         *self.originals.0.lock() = None;
     }
 
-    /// Returns the result of `review`, memoized for these
-    /// [versions](crate::overlay::Staged::version) of the staged and the committed tree.
+    /// Returns the result of `review`, memoized for these `versions`.
     pub(in crate::overlay) fn review(
         &self,
-        versions: [u64; 2],
+        versions: Versions,
         review: impl FnOnce() -> Warnings,
     ) -> Arc<Warnings> {
-        self.reviewed.get(versions, review)
+        self.reviewed.get_or_compute(versions, review)
     }
 
     /// Returns the result of `find`, memoized as in [`review`](Self::review).
     pub(in crate::overlay) fn originals(
         &self,
-        versions: [u64; 2],
+        versions: Versions,
         find: impl FnOnce() -> Originals,
     ) -> Arc<Originals> {
-        self.originals.get(versions, find)
+        self.originals.get_or_compute(versions, find)
     }
 
     /// Calls [`programs::save`] through the cache.
@@ -159,12 +164,12 @@ mod tests {
         let Some(Saved::Changed(value)) = programs::save(one.as_bytes(), None) else {
             panic!("a ConfigMap must be encoded");
         };
-        let saved = ObjectCache::default();
+        let cache = ObjectCache::default();
         let mut entries = Vec::new();
         for _ in 0..2 {
             for stored in [None, Some(&value[..]), Some(b"")] {
                 for content in [one, &two, ""] {
-                    let answer = saved.save(content.as_bytes(), stored);
+                    let answer = cache.save(content.as_bytes(), stored);
                     assert_eq!(answer, programs::save(content.as_bytes(), stored));
                     entries.push(answer);
                 }
@@ -177,25 +182,25 @@ mod tests {
 
     #[test]
     fn the_first_answers_are_kept_until_something_is_edited() {
-        let saved = ObjectCache::default();
+        let cache = ObjectCache::default();
         let kept = || {
-            let entries = saved.entries.lock();
+            let entries = cache.entries.lock();
             let mut kept: Vec<u8> = entries.by_hash.keys().map(|key| key[0]).collect();
             kept.sort_unstable();
             kept
         };
-        saved.begin(7);
+        cache.begin(7);
         for number in 0..9 {
             let value = Saved::Changed(vec![0; CAPACITY / 4]);
-            saved.entries.lock().put([number; 32], &value);
+            cache.entries.lock().put([number; 32], &value);
         }
         assert_eq!(kept(), [0, 1, 2]);
         // A pass also covers the older version of the last commit.
         for version in [0, 7] {
-            saved.begin(version);
+            cache.begin(version);
             assert_eq!(kept(), [0, 1, 2]);
         }
-        saved.begin(8);
+        cache.begin(8);
         assert!(kept().is_empty());
     }
 }

@@ -43,7 +43,8 @@ impl Opened {
         let Some(state) = &self.state else {
             return mounted;
         };
-        // Both map the same file, so the mounted snapshot reports any loss from here on.
+        // The result is not needed: both snapshots map the same file, so the mounted one reports
+        // any loss from here on.
         state.map().has_lost_since(0);
         state
     }
@@ -127,12 +128,12 @@ impl Trees {
         if self.position(parent, name).is_some() {
             return Ok(()); // another thread was faster
         }
-        let known = self.all().find(|(_, opened)| *opened.name == *name);
-        let (state, tree) = match known {
+        let same_name = self.all().find(|(_, opened)| *opened.name == *name);
+        let (state, tree) = match same_name {
             Some((_, opened)) => (opened.state.clone(), Arc::clone(&opened.tree)),
             None => {
                 let shown = older.as_ref().unwrap_or(snapshot);
-                let open = || program.open(shown, revision, view.opening(), view.names);
+                let open = || program.open(shown, revision, view.decryption_keyring(), view.names);
                 let tree = shown.map().steady(open)?;
                 (older, tree)
             }
@@ -161,9 +162,9 @@ impl Trees {
     }
 
     fn position(&self, parent: Ino, name: &[u8]) -> Option<usize> {
-        let mut all = self.all();
-        let found = all.find(|(_, opened)| opened.parent == parent && *opened.name == *name);
-        found.map(|(index, _)| index)
+        self.all()
+            .find(|(_, opened)| opened.parent == parent && *opened.name == *name)
+            .map(|(index, _)| index)
     }
 
     /// Returns the root of the tree `name` in the bucket directory `slot`, if the tree is open.
@@ -191,11 +192,11 @@ impl Trees {
     /// Returns the parent directory of the base node `ino`, and the offset of its record.
     pub fn place<'a>(&'a self, snapshot: &'a Snapshot, ino: Ino) -> Option<(KeyDir<'a>, u64)> {
         let (slot, offset) = ino.element()?;
-        Some((self.at(snapshot, slot)?, offset))
+        Some((self.dir_in_slot(snapshot, slot)?, offset))
     }
 
     /// Returns an open state with more revisions than `snapshot`, or else `snapshot`.
-    pub fn longest<'a>(&'a self, snapshot: &'a Snapshot) -> &'a Snapshot {
+    pub fn longest_history<'a>(&'a self, snapshot: &'a Snapshot) -> &'a Snapshot {
         let mut states = self.all().filter(|(_, opened)| opened.state.is_some());
         states
             .next()
@@ -246,14 +247,14 @@ impl Trees {
         let Some((slot, offset)) = ino.element() else {
             return Ok(self.root(ino));
         };
-        let Some(dir) = self.at(snapshot, slot) else {
+        let Some(dir) = self.dir_in_slot(snapshot, slot) else {
             return Ok(None);
         };
         let entry = dir.tree.entry(dir.snapshot, dir.directory, offset);
         entry.map(Some)
     }
 
-    fn at<'a>(&'a self, snapshot: &'a Snapshot, slot: u32) -> Option<KeyDir<'a>> {
+    fn dir_in_slot<'a>(&'a self, snapshot: &'a Snapshot, slot: u32) -> Option<KeyDir<'a>> {
         let dir = *self.dirs.read().slots.get(slot as usize)?;
         let opened = self.opened.get(dir.tree)?.get()?;
         Some(KeyDir {
@@ -271,9 +272,12 @@ impl Trees {
     pub fn dir<'a>(&'a self, snapshot: &'a Snapshot, ino: Ino) -> Result<Option<KeyDir<'a>>> {
         let known = self.dirs.read().by_ino.get(&ino).copied();
         if let Some(slot) = known {
-            return Ok(self.at(snapshot, slot));
+            return Ok(self.dir_in_slot(snapshot, slot));
         }
-        let Some(above) = ino.element().and_then(|(slot, _)| self.at(snapshot, slot)) else {
+        let Some(above) = ino
+            .element()
+            .and_then(|(slot, _)| self.dir_in_slot(snapshot, slot))
+        else {
             return Ok(None);
         };
         let entry = self.element(snapshot, ino)?;
@@ -296,7 +300,7 @@ impl Trees {
             directory,
         });
         drop(dirs);
-        Ok(slot.and_then(|slot| self.at(snapshot, slot)))
+        Ok(slot.and_then(|slot| self.dir_in_slot(snapshot, slot)))
     }
 
     /// Returns the parent directory of `ino`, and its step in that directory.

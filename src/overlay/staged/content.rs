@@ -9,11 +9,11 @@ use crate::journal::{ContentReader, Piece, ReadError};
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// Content whose pieces are shorter than this on average, in bytes, is held in memory: a list of
-/// the pieces would take as much.
+/// The minimum average length of a piece, in bytes. Content with shorter pieces is held in memory,
+/// because the list of pieces would save little.
 const MIN_AVERAGE_PIECE: usize = 128;
 
-/// Longest start of a content that is held in memory before its pieces, in bytes.
+/// The maximum length of the head, which is held in memory before the pieces, in bytes.
 const MAX_HEAD: usize = 64 << 10;
 
 /// The content of a file, as it is shown. Shorter than 2 GiB.
@@ -44,7 +44,7 @@ impl Pieces {
             .map_or(self.head.len(), |last| last.end() as usize)
     }
 
-    /// Returns the offset of the first piece in the content. A head is short, so it fits.
+    /// Returns the offset of the first piece in the content. [`MAX_HEAD`] fits a `u32`.
     fn start(&self) -> u32 {
         self.head.len() as u32
     }
@@ -83,7 +83,7 @@ impl Content {
     pub fn bytes(&self) -> Result<Cow<'_, [u8]>, ReadError> {
         match &self.0 {
             Bytes::InMemory(bytes) => Ok(Cow::Borrowed(bytes)),
-            Bytes::InJournal(..) => Ok(Cow::Owned(self.copied(self.len())?)),
+            Bytes::InJournal(..) => Ok(Cow::Owned(self.copy_all(self.len())?)),
         }
     }
 
@@ -125,7 +125,7 @@ impl Content {
     ///
     /// # Errors
     /// As [`bytes`](Self::bytes).
-    pub fn is(&self, bytes: &[u8]) -> Result<bool, ReadError> {
+    pub fn equals(&self, bytes: &[u8]) -> Result<bool, ReadError> {
         Ok(self.len() == bytes.len() && self.starts_with(bytes)?)
     }
 
@@ -166,9 +166,9 @@ impl Content {
             Vec::new()
         };
         let pieces = pieces.iter().skip(first).take_while(|piece| {
-            let is_in = u64::from(at) < end;
+            let starts_before_end = u64::from(at) < end;
             at = piece.end();
-            is_in
+            starts_before_end
         });
         Some(Part {
             reader: Arc::clone(&content.reader),
@@ -178,61 +178,61 @@ impl Content {
         })
     }
 
-    /// Copies all bytes to a buffer with capacity for `len`.
-    fn copied(&self, len: usize) -> Result<Vec<u8>, ReadError> {
-        self.copied_first(self.len(), len)
+    /// Copies all bytes to a buffer with at least this `capacity`.
+    fn copy_all(&self, capacity: usize) -> Result<Vec<u8>, ReadError> {
+        self.copy_prefix(self.len(), capacity)
     }
 
-    /// Copies the first `size` bytes to a buffer with capacity for `len`.
-    fn copied_first(&self, size: usize, len: usize) -> Result<Vec<u8>, ReadError> {
+    /// Copies the first `len` bytes to a buffer with at least this `capacity`.
+    fn copy_prefix(&self, len: usize, capacity: usize) -> Result<Vec<u8>, ReadError> {
         let mut bytes = Vec::new();
         match &self.0 {
             Bytes::InMemory(held) => {
-                let held = held.get(..size).unwrap_or(held);
-                bytes.try_reserve_exact(len.max(held.len()))?;
+                let held = held.get(..len).unwrap_or(held);
+                bytes.try_reserve_exact(capacity.max(held.len()))?;
                 bytes.extend_from_slice(held);
             }
             Bytes::InJournal(content) => {
                 // A piece is read as a whole.
                 let pieces = &content.pieces;
-                let whole = pieces.partition_point(|piece| (piece.end() as usize) < size) + 1;
-                let pieces = pieces.get(..whole).unwrap_or(pieces);
+                let needed = pieces.partition_point(|piece| (piece.end() as usize) < len) + 1;
+                let pieces = pieces.get(..needed).unwrap_or(pieces);
                 let end = pieces.last().map_or(0, |last| last.end() as usize);
-                bytes.try_reserve_exact(len.max(end))?;
+                bytes.try_reserve_exact(capacity.max(end))?;
                 bytes.extend_from_slice(&content.head);
                 let mut at = content.start();
                 for piece in pieces {
                     content.reader.read(*piece, at, &mut bytes)?;
                     at = piece.end();
                 }
-                bytes.truncate(size);
-                if bytes.capacity() / 4 > size.max(len) {
-                    bytes.shrink_to(size.max(len));
+                bytes.truncate(len);
+                if bytes.capacity() / 4 > len.max(capacity) {
+                    bytes.shrink_to(len.max(capacity));
                 }
             }
         }
         Ok(bytes)
     }
 
-    /// Returns an in-memory copy of the first `size` bytes.
+    /// Returns an in-memory copy of the first `len` bytes.
     ///
     /// # Errors
     /// As [`bytes`](Self::bytes).
-    pub fn first(&self, size: usize) -> Result<Content, ReadError> {
-        self.copied_first(size, 0).map(Content::from)
+    pub fn prefix(&self, len: usize) -> Result<Content, ReadError> {
+        self.copy_prefix(len, 0).map(Content::from)
     }
 
     /// Returns true if the content can remain a list of pieces when `data` is written at `start`
     /// and appended to the journal of `reader`.
-    pub fn takes(&self, start: u64, data: &[u8], reader: &Arc<ContentReader>) -> bool {
+    pub fn can_append(&self, start: u64, data: &[u8], reader: &Arc<ContentReader>) -> bool {
         let len = self.len();
-        let (can_extend, pieces) = match &self.0 {
+        let (can_extend, old_pieces) = match &self.0 {
             Bytes::InMemory(head) => (head.len() <= MAX_HEAD, 0),
             Bytes::InJournal(content) => {
                 (Arc::ptr_eq(&content.reader, reader), content.pieces.len())
             }
         };
-        let pieces = pieces.saturating_add(Piece::count(data.len()));
+        let pieces = old_pieces.saturating_add(Piece::count(data.len()));
         can_extend
             && start == len as u64
             && !data.is_empty()
@@ -250,8 +250,8 @@ impl Content {
         Ok(())
     }
 
-    /// Appends `data`, which is at offset `at` in the journal of `reader`. [`takes`](Self::takes)
-    /// must have accepted it.
+    /// Appends `data`, which is at offset `at` in the journal of `reader`.
+    /// [`can_append`](Self::can_append) must have returned true for it.
     pub fn append(&mut self, reader: &Arc<ContentReader>, at: u64, data: &[u8]) {
         let start = self.len() as u32;
         let new = Piece::of(data, at, start);
@@ -270,11 +270,11 @@ impl Content {
     /// Loads the bytes into memory, with capacity for `len`.
     ///
     /// # Errors
-    /// As [`bytes`](Self::bytes). The content is as before then.
+    /// As [`bytes`](Self::bytes). On error the content is unchanged.
     pub fn load(&mut self, len: usize) -> Result<(), ReadError> {
         match &mut self.0 {
             Bytes::InMemory(bytes) => bytes.try_reserve(len.saturating_sub(bytes.len()))?,
-            Bytes::InJournal(..) => self.0 = Bytes::InMemory(self.copied(len)?),
+            Bytes::InJournal(..) => self.0 = Bytes::InMemory(self.copy_all(len)?),
         }
         Ok(())
     }
@@ -283,8 +283,8 @@ impl Content {
     ///
     /// # Errors
     /// As [`bytes`](Self::bytes).
-    pub fn loaded_copy(&self, len: usize) -> Result<Content, ReadError> {
-        self.copied(len).map(Content::from)
+    pub fn copy_into_memory(&self, len: usize) -> Result<Content, ReadError> {
+        self.copy_all(len).map(Content::from)
     }
 
     /// Returns the bytes for modification, if they [are in memory](Self::load).
@@ -296,10 +296,10 @@ impl Content {
     }
 }
 
-/// A part of a content that is in a journal.
+/// The pieces of a [`Content`] that cover one read request.
 pub struct Part {
     reader: Arc<ContentReader>,
-    /// The start of the content, which is in memory, if the part begins in it.
+    /// The head of the content if the part begins in it, otherwise empty.
     head: Vec<u8>,
     pieces: Vec<Piece>,
     start: u32,
@@ -311,7 +311,7 @@ impl Part {
         self.start.into()
     }
 
-    /// Appends its bytes to `out`.
+    /// Appends the bytes of the part to `out`.
     ///
     /// # Errors
     /// As [`Content::bytes`].

@@ -33,12 +33,12 @@ impl InodeRemap {
 
     /// Returns the node with the kernel's `number`; `None` if it was renumbered since.
     pub fn node(&self, number: Ino) -> Option<Ino> {
-        let ino = self.first(number);
+        let ino = self.original(number);
         (self.of(ino) == number).then_some(ino)
     }
 
     /// Returns the node that has, or once had, `number`.
-    pub fn first(&self, number: Ino) -> Ino {
+    pub fn original(&self, number: Ino) -> Ino {
         self.files.get(&number).copied().unwrap_or(number)
     }
 }

@@ -10,7 +10,7 @@ use crate::codec::varint;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-/// Most keys of a block. A lookup reads all of them.
+/// The maximum number of keys in a block. A lookup reads all of them.
 const MAX_KEYS: usize = 64;
 /// A block with this many bytes after its first key is full. This matters for long keys.
 const MAX_BYTES: usize = 4096;
@@ -18,7 +18,7 @@ const MAX_BYTES: usize = 4096;
 /// A set of keys.
 #[derive(Debug, Clone, Default)]
 pub struct Whiteouts {
-    /// By their first keys. All keys of a block come before the first of the next.
+    /// The blocks, by their first keys. All keys of a block come before the first of the next.
     blocks: BTreeMap<Box<[u8]>, Block>,
 }
 
@@ -43,9 +43,9 @@ impl Whiteouts {
             return false;
         };
         let mut keys = block.keys(first);
-        while let Some(there) = keys.step() {
-            if there >= key {
-                return there == key;
+        while let Some(candidate) = keys.advance() {
+            if candidate >= key {
+                return candidate == key;
             }
         }
         false
@@ -82,8 +82,8 @@ impl Whiteouts {
                 .map(|(first, _)| first.clone());
         }
         match target {
-            Some(first) => self.change(&first, |keys| {
-                if let Err(at) = keys.binary_search_by(|there| there[..].cmp(key)) {
+            Some(first) => self.rebuild_block(&first, |keys| {
+                if let Err(at) = keys.binary_search_by(|candidate| candidate[..].cmp(key)) {
                     keys.insert(at, key.to_vec());
                 }
             }),
@@ -97,13 +97,13 @@ impl Whiteouts {
     pub fn remove(&mut self, key: &[u8]) {
         if let Some((first, _)) = self.block_of(key) {
             let first = first.to_owned();
-            self.change(&first, |keys| keys.retain(|there| there != key));
+            self.rebuild_block(&first, |keys| keys.retain(|candidate| candidate != key));
         }
     }
 
     /// Rebuilds the block with this first key. `change` must leave its keys in order, and between
     /// the keys of the neighbouring blocks. A full block becomes two.
-    fn change(&mut self, first: &[u8], change: impl FnOnce(&mut Vec<Vec<u8>>)) {
+    fn rebuild_block(&mut self, first: &[u8], change: impl FnOnce(&mut Vec<Vec<u8>>)) {
         let Some(block) = self.blocks.remove(first) else {
             return;
         };
@@ -163,8 +163,12 @@ impl Block {
 
     /// Adds `key`, which comes after all others.
     fn push(&mut self, key: &[u8]) {
-        let alike = self.last.iter().zip(key).take_while(|(a, b)| a == b);
-        let shared = alike.count();
+        let shared = self
+            .last
+            .iter()
+            .zip(key)
+            .take_while(|(a, b)| a == b)
+            .count();
         let rest = &key[shared..];
         varint::put(&mut self.rest, shared as u64);
         varint::put(&mut self.rest, rest.len() as u64);
@@ -189,22 +193,22 @@ struct Keys<'a> {
     key: Vec<u8>,
     /// The encoded keys after `key`.
     rest: &'a [u8],
-    /// `key` was returned.
+    /// True once the first key was returned.
     started: bool,
 }
 
 impl Keys<'_> {
     /// Like `next`, without a copy.
-    fn step(&mut self) -> Option<&[u8]> {
+    fn advance(&mut self) -> Option<&[u8]> {
         if self.started {
             if self.rest.is_empty() {
                 return None;
             }
             let shared = varint::take(&mut self.rest).unwrap_or(0) as usize;
             let len = varint::take(&mut self.rest).unwrap_or(0) as usize;
-            let (own, rest) = self.rest.split_at(len);
+            let (suffix, rest) = self.rest.split_at(len);
             self.key.truncate(shared);
-            self.key.extend_from_slice(own);
+            self.key.extend_from_slice(suffix);
             self.rest = rest;
         }
         self.started = true;
@@ -216,7 +220,7 @@ impl Iterator for Keys<'_> {
     type Item = Vec<u8>;
 
     fn next(&mut self) -> Option<Vec<u8>> {
-        self.step().map(<[u8]>::to_vec)
+        self.advance().map(<[u8]>::to_vec)
     }
 }
 

@@ -10,6 +10,10 @@ use std::collections::{HashMap, VecDeque};
 /// Cache capacity in bytes.
 const CAPACITY: usize = 16 << 20;
 
+/// `order` keeps the keys of texts that were taken. It is trimmed when it has this many more keys
+/// than twice the number of texts.
+const ORDER_SLACK: usize = 64;
+
 /// The form of an object, and the offset of its value in the database.
 type Key = (Form, u64);
 
@@ -34,7 +38,7 @@ impl ListingCache {
         if let Some(before) = texts.by_key.insert(key, text) {
             texts.bytes -= before.len();
         }
-        while texts.bytes > CAPACITY || texts.order.len() > 2 * texts.by_key.len() + 64 {
+        while texts.bytes > CAPACITY || texts.order.len() > 2 * texts.by_key.len() + ORDER_SLACK {
             let Some(oldest) = texts.order.pop_front() else {
                 return;
             };

@@ -20,9 +20,9 @@ impl Vfs {
     /// number above all page IDs. Collisions are rare.
     pub fn place_of(&self, ino: Ino) -> Option<u64> {
         /// Numbers reserved for the records of one page.
-        const RECORDS: u64 = 64;
+        const RECORDS_PER_PAGE: u64 = 64;
         /// Size in bytes of a leaf element header.
-        const ELEMENT: u64 = 16;
+        const ELEMENT_SIZE: u64 = 16;
         let (_, offset) = ino.element().filter(|_| ino.undecoded().is_none())?;
         let page = self.snapshot().pgid_at(offset);
         if !ino.is_in_tree() {
@@ -30,20 +30,22 @@ impl Vfs {
         }
         let meta = self.snapshot().meta();
         let in_page = offset % u64::from(meta.page_size.max(1));
-        let record = in_page / ELEMENT % RECORDS;
-        let first = meta.hwm.saturating_add(page.saturating_mul(RECORDS));
+        let record = in_page / ELEMENT_SIZE % RECORDS_PER_PAGE;
+        let first = meta
+            .hwm
+            .saturating_add(page.saturating_mul(RECORDS_PER_PAGE));
         Some(first.saturating_add(record))
     }
 
     /// Calls `each` with the files from `first` on, in listing order, until it returns `false`.
-    /// Includes only unedited base files of 1 to `longest` bytes.
+    /// Includes only unedited base files of 1 to `max_len` bytes.
     ///
     /// # Errors
     /// Damage at `first`. Damage further on ends the walk.
     pub fn siblings(
         &self,
         first: Ino,
-        longest: usize,
+        max_len: usize,
         each: &mut dyn FnMut(Sibling<'_>) -> bool,
     ) -> Result<()> {
         let Some((dir, _)) = self.base.origin(first) else {
@@ -58,20 +60,20 @@ impl Vfs {
         };
         let elements = elements.map_while(|e| e.ok());
         for element in std::iter::once(element).chain(elements) {
-            if element.is_bucket() || element.value.is_empty() || element.value.len() > longest {
+            if element.is_bucket() || element.value.is_empty() || element.value.len() > max_len {
                 continue;
             }
             let ino = dir.ino(&element)?;
             let form = self.form(ino);
             let is_staged = self.read_staged().node(ino).is_some();
-            let fits = || self.text_cache.len(&element, form) <= longest as u64;
+            let fits = || self.text_cache.len(&element, form) <= max_len as u64;
             if is_staged || !fits() {
                 continue;
             }
             let Some(place) = self.place_of(ino) else {
                 continue;
             };
-            let more = self.text_cache.read(&element, form, 0, longest, |content| {
+            let more = self.text_cache.read(&element, form, 0, max_len, |content| {
                 each(Sibling {
                     ino,
                     place,

@@ -84,7 +84,7 @@ impl TextCache {
         if value.len() > MAX_UNCACHED_VALUE
             && let Some(text) = self.get(element, form)
         {
-            return reply(cut(&text, offset, size));
+            return reply(slice_for_read(&text, offset, size));
         }
         let listed = if form.is_costly() {
             self.listing_cache.take((form, element.value_offset))
@@ -92,9 +92,9 @@ impl TextCache {
             None
         };
         match listed.map_or_else(|| form.shown(value), Cow::Owned) {
-            Cow::Borrowed(bytes) => reply(cut(bytes, offset, size)),
+            Cow::Borrowed(bytes) => reply(slice_for_read(bytes, offset, size)),
             Cow::Owned(text) => {
-                let answer = reply(cut(&text, offset, size));
+                let answer = reply(slice_for_read(&text, offset, size));
                 if value.len() > MAX_UNCACHED_VALUE && text.len() > MAX_UNCACHED_TEXT {
                     self.put(element, form, text.into());
                 }
@@ -141,7 +141,7 @@ impl TextCache {
 }
 
 /// Returns the part of `bytes` that a read of `size` bytes at `offset` covers.
-pub fn cut(bytes: &[u8], offset: u64, size: usize) -> &[u8] {
+pub fn slice_for_read(bytes: &[u8], offset: u64, size: usize) -> &[u8] {
     let start = usize::try_from(offset)
         .unwrap_or(usize::MAX)
         .min(bytes.len());
@@ -199,7 +199,8 @@ mod tests {
             let lines = vec!["1"; lines].join(",");
             format!("{0}{lines}{1}", "[".repeat(400), "]".repeat(400)).into_bytes()
         };
-        let (long, short) = (deep(5000), vec![b'['; 60_000]);
+        let long = deep(5000);
+        let short = vec![b'['; 60_000];
         for (value, kept) in [(&long, true), (&short, false)] {
             let len = Form::Text.shown_len(value);
             assert_eq!(len > MAX_UNCACHED_TEXT as u64, kept);

@@ -11,7 +11,7 @@ pub(in crate::vfs) struct Findings {
     /// Pages that were reported.
     pub pages: BTreeSet<u64>,
     /// Number of reported pages that requests ran into.
-    pub met: usize,
+    pub encountered: usize,
     /// Findings that a check counted but that are not in `lines`.
     pub more: u64,
     /// True if the findings of a full check are included.

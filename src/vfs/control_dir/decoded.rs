@@ -7,7 +7,7 @@ use super::nodes;
 use crate::bolt::Element;
 use crate::decoded::{is_passed_through, key_line};
 use crate::overlay::{self, Form, Ino, Kind};
-use crate::vfs::cache::text_cache::cut;
+use crate::vfs::cache::text_cache::slice_for_read;
 use crate::vfs::{Attr, DirEntry, Error, Result, Vfs};
 use std::sync::Arc;
 
@@ -133,7 +133,7 @@ impl Vfs {
         reply: impl FnOnce(&[u8]) -> T,
     ) -> Result<T> {
         if let Some(text) = self.decoded_edit(ino)? {
-            return Ok(reply(cut(&text, offset, size)));
+            return Ok(reply(slice_for_read(&text, offset, size)));
         }
         let key_line = self.key_line(ino)?;
         let piece = self.decoded_value(ino, |element| {
@@ -144,7 +144,7 @@ impl Vfs {
             let line = trailer(element.value, &key_line);
             if !line.is_empty() && piece.len() < size {
                 let start = offset.saturating_sub(self.text_cache.len(element, form));
-                piece.extend_from_slice(cut(line, start, size - piece.len()));
+                piece.extend_from_slice(slice_for_read(line, start, size - piece.len()));
             }
             piece
         })?;

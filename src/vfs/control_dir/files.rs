@@ -26,7 +26,7 @@ impl Vfs {
             DIR => (0, self.options.time),
             _ => {
                 let text = self.fixed_text(ino)?;
-                (text.bytes.len() as u64, text.made)
+                (text.bytes.len() as u64, text.generated_at)
             }
         };
         let mode = match ino {
@@ -39,7 +39,7 @@ impl Vfs {
             mode,
             mtime: time,
             ctime: time,
-            ..self.first_attrs(kind)
+            ..self.initial_attrs(kind)
         };
         Ok(Attr {
             ino,
@@ -103,7 +103,7 @@ impl Vfs {
     }
 
     /// Returns true if `key` of the directory `dir` is shown in `.boltfs` instead.
-    pub(in crate::vfs) fn is_elsewhere(&self, dir: Ino, key: &[u8]) -> bool {
+    pub(in crate::vfs) fn is_lost_and_found(&self, dir: Ino, key: &[u8]) -> bool {
         let elsewhere = self.options.view.lost_and_found.as_deref();
         elsewhere == Some(key) && dir.is_root()
     }
@@ -126,8 +126,8 @@ impl Vfs {
                 damage: 0,
             },
         };
-        let known = self.texts.0.lock().get(&ino).cloned();
-        if let Some(text) = known.filter(|text| text.state == state) {
+        let cached = self.texts.0.lock().get(&ino).cloned();
+        if let Some(text) = cached.filter(|text| text.state == state) {
             return Ok(text);
         }
         let bytes = match ino {
@@ -139,7 +139,10 @@ impl Vfs {
                     lines.push_str(&visible(&item.pending.to_string()));
                     lines.push('\n');
                 })?;
-                lines.extend(self.pending_revision_bump().map(|by| self.pending_bump(by)));
+                lines.extend(
+                    self.pending_revision_bump()
+                        .map(|by| self.format_pending_bump(by)),
+                );
                 lines.into_bytes()
             }
             _ => Vec::new(),
@@ -150,7 +153,7 @@ impl Vfs {
     }
 
     /// Formats the line of `pending` for a revision bump.
-    fn pending_bump(&self, by: i64) -> String {
+    fn format_pending_bump(&self, by: i64) -> String {
         let name = match self.tree_name() {
             "" => ".",
             name => name,
@@ -172,8 +175,8 @@ impl Vfs {
         let snapshot = self.base.snapshot();
         let meta = snapshot.meta();
         let counts = self.counts.get_or_init(|| {
-            let counted = check::is_quick(snapshot);
-            counted.then(|| check::check(snapshot, Default::default(), &mut |_| ()).counts)
+            check::is_quick(snapshot)
+                .then(|| check::check(snapshot, Default::default(), &mut |_| ()).counts)
         });
         let program = self.steady(|| {
             let tree = self.base.latest_tree().map(|(_, tree)| tree);
@@ -181,7 +184,10 @@ impl Vfs {
                 directory: self.tree_name(),
                 count: tree.map(|tree| tree.count()),
                 bump: self.pending_revision_bump(),
-                oldest: self.base.past().and_then(HistorySource::known_oldest),
+                oldest: self
+                    .base
+                    .history_source()
+                    .and_then(HistorySource::known_oldest),
             };
             self.base.program()?.describe_cluster(snapshot, &keys)
         });

@@ -36,7 +36,7 @@ pub(in crate::vfs) struct Texts(pub(in crate::vfs) Mutex<HashMap<Ino, Text>>);
 #[derive(Clone)]
 pub(in crate::vfs) struct Text {
     pub state: ControlState,
-    pub made: SystemTime,
+    pub generated_at: SystemTime,
     pub bytes: Arc<[u8]>,
 }
 
@@ -44,14 +44,14 @@ impl Text {
     pub fn new(state: ControlState, bytes: Vec<u8>) -> Text {
         Text {
             state,
-            made: SystemTime::now(),
+            generated_at: SystemTime::now(),
             bytes: bytes.into(),
         }
     }
 }
 
-/// The versions that a content was generated from: of the staged tree, the last commit and the
-/// damage findings.
+/// The versions of the staged tree, the last commit and the damage findings from which a
+/// [`Text`] was generated.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::vfs) struct ControlState {
     pub staged: u64,

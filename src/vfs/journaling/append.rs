@@ -20,20 +20,21 @@ pub(in crate::vfs) struct Names<'a> {
     tree: Merged<'a>,
     dirs: &'a HashMap<Ino, u64>,
     /// Directories that get a number with this operation, parents first.
-    new: Vec<(Ino, Op<'static>)>,
+    new_dirs: Vec<(Ino, Op<'static>)>,
     /// Files whose staged content is not in this journal.
     older: &'a HashSet<Ino>,
     /// Committed values that the operation changes or removes.
     stored: Vec<Op<'static>>,
     /// The file whose complete content is in the journal after the operation.
-    known: Option<Ino>,
+    complete: Option<Ino>,
 }
 
 impl Names<'_> {
-    /// Returns the journal's name for `key` in `dir`; `None` if the directory was removed.
+    /// Returns the journal's name for `key` in `dir`; `None` if the directory was removed. Also
+    /// records the fingerprint of the committed value there.
     pub fn entry<'k>(&mut self, dir: Ino, key: &'k [u8]) -> Option<DirKey<'k>> {
         let at = DirKey {
-            dir: self.number(dir)?,
+            dir: self.number_directory(dir)?,
             key: Cow::Borrowed(key),
         };
         if let Ok(Some(found)) = self.tree.find(dir, key) {
@@ -42,11 +43,18 @@ impl Names<'_> {
         Some(at)
     }
 
-    /// Returns the journal's name for `ino`; `None` if the node was unlinked.
+    /// Records the fingerprint of the committed value at `key` of `dir`, which the operation
+    /// replaces without naming it.
+    pub fn note_replaced(&mut self, dir: Ino, key: &[u8]) {
+        self.entry(dir, key);
+    }
+
+    /// Returns the journal's name for `ino`; `None` if the node was unlinked. Also records the
+    /// fingerprint of its committed value.
     pub fn node(&mut self, ino: Ino) -> Option<DirKey<'static>> {
         let (dir, key) = self.tree.place(ino).filter(|_| self.tree.is_linked(ino))?;
         let key = Cow::Owned(key.into_owned());
-        let dir = self.number(dir)?;
+        let dir = self.number_directory(dir)?;
         let at = DirKey { dir, key };
         self.note_stored(ino, &at);
         Some(at)
@@ -56,8 +64,8 @@ impl Names<'_> {
     /// file yet.
     fn note_stored(&mut self, ino: Ino, at: &DirKey<'_>) {
         let staged = self.tree.staged.node(ino);
-        let is_known = staged.is_some_and(|node| node.content.is_some());
-        if is_known && !self.older.contains(&ino) {
+        let has_content = staged.is_some_and(|node| node.content.is_some());
+        if has_content && !self.older.contains(&ino) {
             return;
         }
         if let Some(mark) = self.vfs.stored_mark(ino) {
@@ -68,14 +76,14 @@ impl Names<'_> {
     }
 
     /// Records that this operation journals the complete content of `ino`.
-    pub fn knows_content(&mut self, ino: Ino) {
-        self.known = Some(ino);
+    pub fn mark_content_complete(&mut self, ino: Ino) {
+        self.complete = Some(ino);
     }
 
     /// Returns the journal's number for `dir`. Directories on the way that have none get the next
     /// ones, parents first; [`Vfs::append_to_journal`] appends them in the same order.
-    fn number(&mut self, dir: Ino) -> Option<u64> {
-        let known = self.dirs.len() as u64;
+    fn number_directory(&mut self, dir: Ino) -> Option<u64> {
+        let numbered = self.dirs.len() as u64;
         let mut missing = Vec::new();
         let mut at = dir;
         let mut number = loop {
@@ -85,8 +93,8 @@ impl Names<'_> {
             if let Some(&number) = self.dirs.get(&at) {
                 break number;
             }
-            if let Some(index) = self.new.iter().position(|(ino, _)| *ino == at) {
-                break known + 1 + index as u64;
+            if let Some(index) = self.new_dirs.iter().position(|(ino, _)| *ino == at) {
+                break numbered + 1 + index as u64;
             }
             let (parent, key) = self.tree.place(at)?;
             missing.push((at, key));
@@ -95,8 +103,8 @@ impl Names<'_> {
         for (ino, key) in missing.into_iter().rev() {
             let key = Cow::Owned(key.into_owned());
             let at = DirKey { dir: number, key };
-            number = known + 1 + self.new.len() as u64;
-            self.new.push((ino, Op::Directory { at, number }));
+            number = numbered + 1 + self.new_dirs.len() as u64;
+            self.new_dirs.push((ino, Op::Directory { at, number }));
         }
         Some(number)
     }
@@ -125,14 +133,17 @@ impl Vfs {
             vfs: self,
             tree: self.merged(&staged),
             dirs: &active.dirs,
-            new: Vec::new(),
+            new_dirs: Vec::new(),
             older: &active.older,
             stored: Vec::new(),
-            known: None,
+            complete: None,
         };
         let ops: Vec<_> = ops(&mut names).into_iter().collect();
         let Names {
-            new, stored, known, ..
+            new_dirs,
+            stored,
+            complete,
+            ..
         } = names;
         drop(staged);
         // Operations that were built from lost bytes must not reach the journal.
@@ -141,7 +152,7 @@ impl Vfs {
             return Ok(None);
         }
         // Numbering a directory changes nothing, so it need not be atomic with the edit.
-        for (ino, directory) in new {
+        for (ino, directory) in new_dirs {
             let appended = journal.append_with(&[directory], need);
             appended.map_err(Error::Journal)?;
             let number = active.dirs.len() as u64 + 1;
@@ -149,8 +160,8 @@ impl Vfs {
         }
         let all: Vec<_> = stored.into_iter().chain(ops).collect();
         journal.append_with(&all, need).map_err(Error::Journal)?;
-        if let Some(known) = known {
-            active.older.remove(&known);
+        if let Some(ino) = complete {
+            active.older.remove(&ino);
         }
         Ok(Some(RecordEnd {
             reader: Arc::clone(journal.content_reader()),

@@ -34,10 +34,11 @@ impl Vfs {
                 _ => continue,
             };
             let key = tree.key_of(dir, &step);
+            // `Some(None)`: the last appended record of the key is a deletion.
             let is_deleted = appended.and_then(|appended| appended.value(&key)) == Some(None);
             if is_deleted && node.content.is_some() {
                 let mut removed = self.removed_by_commit.lock();
-                let number = self.number_of_root(dir);
+                let number = self.kernel_number_of_dir(dir);
                 removed.names.push((number, tree.naming(dir).name(&step)));
                 removed.nodes.extend([number, staged.numbers().of(ino)]);
                 drop(removed);

@@ -17,7 +17,7 @@ pub const ENCRYPTS: u8 = 0x80;
 impl Vfs {
     /// Returns the keyring that encrypts edits in the journal.
     fn journal_keyring(&self) -> Option<Arc<dyn Keyring>> {
-        let keyring = self.options.view.opening();
+        let keyring = self.options.view.decryption_keyring();
         keyring.filter(|keyring| keyring.can_encrypt())
     }
 
@@ -32,41 +32,51 @@ impl Vfs {
     /// Logs once which encryption key is missing, if the key tree has encrypted objects and no keys
     /// were given.
     pub(in crate::vfs) fn warn_if_undecryptable(&self) {
-        /// Some commands open a database twice.
+        /// Static, so that a command that opens a database twice warns only once.
         static WARNED: Once = Once::new();
         let view = &self.options.view;
         let Some((_, tree)) = self.base.latest_tree() else {
             return;
         };
-        let tell = || {
-            if let Some(closed) = tree.undecryptable(self.snapshot()) {
-                log::warn!("{closed}");
+        let warn = || {
+            if let Some(reason) = tree.undecryptable(self.snapshot()) {
+                log::warn!("{reason}");
             }
         };
         let has_keys = view.keyring.as_ref().is_some_and(|keys| !keys.is_empty());
         if !has_keys && !view.raw {
-            WARNED.call_once(tell);
+            WARNED.call_once(warn);
         }
     }
 
     /// Returns true if the file `ino` is encrypted in the journal. Such content also stays in
     /// memory.
-    pub(in crate::vfs) fn encrypts(&self, ino: Ino) -> bool {
+    pub(in crate::vfs) fn is_encrypted_in_journal(&self, ino: Ino) -> bool {
         ino.is_in_tree() && self.journal_keyring().is_some()
     }
 
     /// Returns `data`, written to the file `ino`, in the form that the journal stores.
-    pub(in crate::vfs) fn encrypted<'d>(&self, ino: Ino, data: &'d [u8]) -> Cow<'d, [u8]> {
+    pub(in crate::vfs) fn encrypt_for_journal<'d>(
+        &self,
+        ino: Ino,
+        data: &'d [u8],
+    ) -> Cow<'d, [u8]> {
         let keyring = self.journal_keyring().filter(|_| ino.is_in_tree());
+        // `encrypt_edit` fails only without a key, and `journal_keyring` returns only a keyring
+        // that has one. So plaintext is returned only for a file that is not to be encrypted.
         let ciphertext = keyring.and_then(|keyring| keyring.encrypt_edit(data));
         ciphertext.map_or(Cow::Borrowed(data), Cow::Owned)
     }
 
-    /// Reverses [`encrypted`](Self::encrypted).
+    /// Reverses [`encrypt_for_journal`](Self::encrypt_for_journal).
     ///
     /// # Errors
     /// No key of the keyring decrypts `data`.
-    pub(in crate::vfs) fn decrypted<'d>(&self, ino: Ino, data: &'d [u8]) -> Result<Cow<'d, [u8]>> {
+    pub(in crate::vfs) fn decrypt_from_journal<'d>(
+        &self,
+        ino: Ino,
+        data: &'d [u8],
+    ) -> Result<Cow<'d, [u8]>> {
         let Some(keyring) = self.journal_keyring().filter(|_| ino.is_in_tree()) else {
             return Ok(Cow::Borrowed(data));
         };

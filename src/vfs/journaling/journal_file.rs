@@ -59,7 +59,8 @@ pub(in crate::vfs) struct JournalFile {
 pub(in crate::vfs) struct ActiveJournal {
     /// `None` if edits are not journaled.
     pub file: Option<Arc<JournalFile>>,
-    /// `None` until the first edit after the mount, a commit or a discard.
+    /// `None` until the first edit after a commit or a discard. Likewise after the mount, unless
+    /// the journal of an earlier mount was resumed.
     pub journal: Option<Journal>,
     /// No file could be created, so the journal is lost when this process exits.
     pub in_memory: bool,
@@ -86,21 +87,21 @@ impl JournalFile {
         }
     }
 
-    /// Creates the file, and begins a journal in it or moves `moved` to it.
-    pub fn start(&self, origin: Origin, moved: Option<Mover>) -> io::Result<Option<Journal>> {
+    /// Creates the file, and begins a journal in it or lets `mover` move one to it.
+    pub fn start(&self, origin: Origin, mover: Option<Mover>) -> io::Result<Option<Journal>> {
         let mut storage = self.storage.lock();
         let disk = storage.create()?;
-        let begun = match moved {
+        let started = match mover {
             None => Journal::start(disk, origin).map(Some),
             Some(mover) => mover.copy_to(&*disk).map(|()| {
                 mover.switch(disk, NewName::Durable);
                 None
             }),
         };
-        if begun.is_err() {
+        if started.is_err() {
             let _ = storage.remove();
         }
-        begun
+        started
     }
 
     /// Writes the whole journal to a new file, which replaces the one that could not be synced.

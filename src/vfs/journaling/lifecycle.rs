@@ -23,7 +23,7 @@ use std::sync::Arc;
 /// The state in which a later mount would find the journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JournalState {
-    /// There is none on the disk.
+    /// There is no journal on disk.
     None,
     /// Complete and durable.
     Safe,
@@ -80,7 +80,7 @@ impl Vfs {
     /// # Errors
     /// [`Error::Journal`]: the edit that needs the journal must fail.
     pub(in crate::vfs) fn begin_journal(&self, need: Need) -> Result<()> {
-        match self.journal_to_disk() {
+        match self.ensure_journal_on_disk() {
             Ok(()) => Ok(()),
             // A full disk is temporary, and edits held only in memory are at risk, so refuse.
             // Accept a removal: it can free space, and losing it only brings the removed data back.
@@ -101,21 +101,21 @@ impl Vfs {
     }
 
     /// Ensures that a journal with all edits is on disk. The caller holds the edit lock.
-    fn journal_to_disk(&self) -> io::Result<()> {
-        let (file, origin, moved) = {
+    fn ensure_journal_on_disk(&self) -> io::Result<()> {
+        let (file, origin, mover) = {
             let active = self.journal.lock();
-            let moved = active.mover_to_disk();
-            if active.journal.is_some() && moved.is_none() {
+            let mover = active.mover_to_disk();
+            if active.journal.is_some() && mover.is_none() {
                 return Ok(());
             }
-            (active.file.clone(), active.origin, moved)
+            (active.file.clone(), active.origin, mover)
         };
         let (Some(file), Some(origin)) = (file, origin) else {
             return Ok(());
         };
-        let begun = file.start(origin, moved)?;
+        let started = file.start(origin, mover)?;
         let mut active = self.journal.lock();
-        if let Some(journal) = begun {
+        if let Some(journal) = started {
             active.journal = Some(journal);
         }
         active.note_on_disk();
@@ -159,9 +159,8 @@ impl Vfs {
                 (Some(file), Some(journal)) => (Arc::clone(file), journal.mover()),
                 _ => {
                     drop(active);
-                    // fsync has no error for "not allowed".
-                    let on_disk = self.journal_to_disk();
-                    return on_disk.map_err(|_| Errno::IO.into());
+                    // fsync(2) has no errno such as EACCES, so every cause is reported as EIO.
+                    return self.ensure_journal_on_disk().map_err(|_| Errno::IO.into());
                 }
             }
         };
@@ -186,13 +185,13 @@ impl Vfs {
             txid: meta.txid,
             checksum: meta.checksum(),
         };
-        let unwritten = |e| bolt::Error::io("write the journal", e);
+        let write_error = |e| bolt::Error::io("write the journal", e);
         {
             let mut active = self.journal.lock();
             let in_memory = active.in_memory;
             match &mut active.journal {
                 Some(journal) if !in_memory => {
-                    journal.append_commit(commit, bytes).map_err(unwritten)?
+                    journal.append_commit(commit, bytes).map_err(write_error)?
                 }
                 // No later mount will find this journal.
                 _ => return Ok(()),
@@ -200,7 +199,7 @@ impl Vfs {
         }
         match self.sync_file() {
             Ok(()) => Ok(()),
-            Err(_) => self.rewrite_journal().map_err(unwritten),
+            Err(_) => self.rewrite_journal().map_err(write_error),
         }
     }
 

@@ -47,13 +47,13 @@ impl Vfs {
             replayed.count += 1;
         }
         match op {
-            Op::Directory { at, number } => self.number(at, *number, replayed),
+            Op::Directory { at, number } => self.register_directory(at, *number, replayed),
             Op::Create { at } => self
                 .make_key(replayed.dir(at)?, &at.key, Kind::File)
                 .map(drop),
             Op::Mkdir { at } => self.make_directory(at, replayed).map(drop),
             Op::Unlink { at } => {
-                let EntryPath { dir, entry } = self.aligned(at, replayed)?;
+                let EntryPath { dir, entry } = self.align_name(at, replayed)?;
                 self.remove(dir, entry, Kind::File)
             }
             Op::Rmdir { at } => {
@@ -75,13 +75,13 @@ impl Vfs {
                     // Both names stand for one key.
                     return self.node_at(to, replayed).map(drop);
                 }
-                let from = self.aligned(from, replayed)?;
-                let to = self.aligned(to, replayed)?;
+                let from = self.align_name(from, replayed)?;
+                let to = self.align_name(to, replayed)?;
                 self.move_entry(from, to, mode)
             }
             Op::Write { at, offset, data } => {
                 let ino = self.node_at(at, replayed)?;
-                self.write(ino, *offset, &self.decrypted(ino, data)?)
+                self.write(ino, *offset, &self.decrypt_from_journal(ino, data)?)
             }
             Op::Resize { at, size } => {
                 let set = SetAttr {
@@ -93,14 +93,19 @@ impl Vfs {
             Op::Sequence { at, sequence } => {
                 self.set_sequence(self.node_at(at, replayed)?, *sequence)
             }
-            Op::Stored { at, mark } => self.must_have(at, *mark, replayed),
+            Op::Stored { at, mark } => self.require_stored_value(at, *mark, replayed),
             // This commit did not become visible, or the journal would not be replayed.
             Op::Commit { .. } | Op::Bytes { .. } => Ok(()),
         }
     }
 
     /// Gives the directory at `place` its number.
-    fn number(&self, place: &DirKey<'_>, number: u64, replayed: &mut Replayed) -> Result<()> {
+    fn register_directory(
+        &self,
+        place: &DirKey<'_>,
+        number: u64,
+        replayed: &mut Replayed,
+    ) -> Result<()> {
         let ino = match self.node_at(place, replayed) {
             // No commit stores an empty directory of a key tree.
             Err(Error::NotFound) if replayed.dir(place)?.is_in_tree() => {
@@ -116,13 +121,18 @@ impl Vfs {
     }
 
     /// Verifies that the database has the value with this `mark` at `place`.
-    fn must_have(&self, place: &DirKey<'_>, mark: u64, replayed: &Replayed) -> Result<()> {
-        let is_there = match self.node_at(place, replayed) {
+    fn require_stored_value(
+        &self,
+        place: &DirKey<'_>,
+        mark: u64,
+        replayed: &Replayed,
+    ) -> Result<()> {
+        let has_value = match self.node_at(place, replayed) {
             Ok(ino) => self.stored_mark(ino) == Some(mark),
             Err(Error::NotFound) => false,
             Err(e) => return Err(e),
         };
-        if is_there {
+        if has_value {
             Ok(())
         } else {
             Err(Error::OtherValue)
@@ -132,7 +142,7 @@ impl Vfs {
     /// Returns the node at `place`.
     pub(in crate::vfs) fn node_at(&self, place: &DirKey<'_>, replayed: &Replayed) -> Result<Ino> {
         self.open_tree(replayed.dir(place)?, &place.key)?;
-        let dir = self.aligned(place, replayed)?.dir;
+        let dir = self.align_name(place, replayed)?.dir;
         let staged = self.read_staged();
         let found = self.merged(&staged).find(dir, &place.key)?;
         Ok(found.ok_or(Error::NotFound)?.ino)
@@ -141,7 +151,7 @@ impl Vfs {
     /// Returns the directory and the key of `place`, after giving its file the name that the
     /// earlier mount had for it. A key that was shown as `p%` before a commit is `p` in a new mount
     /// if there is no directory `p`.
-    fn aligned<'a>(&self, place: &'a DirKey<'_>, replayed: &Replayed) -> Result<EntryPath<'a>> {
+    fn align_name<'a>(&self, place: &'a DirKey<'_>, replayed: &Replayed) -> Result<EntryPath<'a>> {
         let path = replayed.entry(place)?;
         let alias = self.alias(&self.read_staged(), path.dir, &place.key)?;
         if let Some(alias) = alias {
@@ -155,24 +165,27 @@ impl Vfs {
     /// also a prefix is shown: next to the directory, or inside it if the name is too long.
     fn make_directory(&self, place: &DirKey<'_>, replayed: &Replayed) -> Result<Ino> {
         let dir = replayed.dir(place)?;
-        let made = self.make_key(dir, &place.key, Kind::Directory)?;
+        let new_dir = self.make_key(dir, &place.key, Kind::Directory)?;
         let Some(file) = place.key.strip_suffix(b"/").filter(|_| dir.is_in_tree()) else {
-            return Ok(made);
+            return Ok(new_dir);
         };
-        let (is_there, is_inside) = {
+        let (has_file, is_inside) = {
             let staged = self.read_staged();
             let tree = self.merged(&staged);
-            (tree.find(dir, file)?.is_some(), tree.has_key_inside(made))
+            (
+                tree.find(dir, file)?.is_some(),
+                tree.has_key_inside(new_dir),
+            )
         };
-        if let Some(beside) = step::other(file).filter(|_| is_there) {
+        if let Some(beside) = step::other(file).filter(|_| has_file) {
             let to = if is_inside {
-                EntryPath::of_key(made, step::TO_INSIDE)
+                EntryPath::of_key(new_dir, step::TO_INSIDE)
             } else {
                 EntryPath::of_key(dir, &beside)
             };
             self.move_entry(EntryPath::of_key(dir, file), to, RenameMode::NoReplace)?;
         }
-        Ok(made)
+        Ok(new_dir)
     }
 }
 

@@ -72,8 +72,8 @@ impl Vfs {
         if nodes::is_fixed(ino) {
             return self.fixed_attr(ino);
         }
-        let attr = self.steady(|| self.steady_attr(self.root_shown(ino)))?;
-        // The kernel knows a root by the number that it has asked for.
+        let attr = self.steady(|| self.read_attr(self.root_shown(ino)))?;
+        // A root keeps the number that the kernel asked for, even if it shows the key tree.
         let is_root = ino.is_root();
         Ok(Attr {
             ino: if is_root { ino } else { attr.ino },
@@ -95,13 +95,13 @@ impl Vfs {
         }
     }
 
-    fn steady_attr(&self, ino: Ino) -> Result<Attr> {
+    fn read_attr(&self, ino: Ino) -> Result<Attr> {
         let staged = self.read_staged();
         if ino.is_root() {
             let attrs = staged
                 .node(ino)
                 .and_then(|node| node.attrs.as_deref().copied());
-            let attrs = attrs.unwrap_or_else(|| self.first_attrs(Kind::Directory));
+            let attrs = attrs.unwrap_or_else(|| self.initial_attrs(Kind::Directory));
             return Ok(Attr {
                 ino,
                 kind: Kind::Directory,
@@ -130,7 +130,7 @@ impl Vfs {
             staged.node(ino)
         };
         let attrs = node.and_then(|node| node.attrs.as_deref().copied());
-        let attrs = attrs.unwrap_or_else(|| self.first_attrs(kind));
+        let attrs = attrs.unwrap_or_else(|| self.initial_attrs(kind));
         let content = node.and_then(|node| node.content.as_ref());
         let size = match (kind, content, element) {
             (Kind::Directory, ..) => 0,
@@ -158,7 +158,7 @@ impl Vfs {
         }
         let number = ino;
         let ino = self.root_shown(ino);
-        self.must_be_editable(ino)?;
+        self.require_editable(ino)?;
         let plan = self.plan()?;
         let ino = self.node_of(&plan.tree(), ino)?;
         let kind = self.merged(&plan.tree()).kind(ino)?.ok_or(Error::Stale)?;
@@ -166,12 +166,12 @@ impl Vfs {
             Some(size) => self.resize(plan, ino, size)?,
             None => plan.record_nothing()?,
         };
-        let only_size = set.mode.is_none()
+        let changes_only_size = set.mode.is_none()
             && set.uid.is_none()
             && set.gid.is_none()
             && set.atime.is_none()
             && set.mtime.is_none();
-        if !only_size {
+        if !changes_only_size {
             let now = SystemTime::now();
             let attrs = self.attrs_mut(&mut edit, ino, kind);
             if let Some(mode) = set.mode {
@@ -200,11 +200,11 @@ impl Vfs {
         ino: Ino,
         kind: Kind,
     ) -> &'a mut Attrs {
-        let first = self.first_attrs(kind);
+        let initial = self.initial_attrs(kind);
         staged
             .node_mut(ino, kind)
             .attrs
-            .get_or_insert_with(|| Box::new(first))
+            .get_or_insert_with(|| Box::new(initial))
     }
 
     /// Updates the ctime of `ino`, after an attribute or its name changed.

@@ -8,6 +8,9 @@ use crate::view::name::{Decoded, Parent};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+/// The set-group-id bit of a mode.
+const SET_GROUP_ID: u16 = 0o2000;
+
 /// The mode and the owner that the creator of a node asks for.
 #[derive(Clone, Copy)]
 struct Access {
@@ -24,7 +27,7 @@ impl Vfs {
     /// [`Error::NameTooLong`], [`Error::Invalid`] for a name that is not canonical.
     pub fn create(&self, dir: Ino, name: &[u8], mode: u32, uid: u32, gid: u32) -> Result<Attr> {
         let dir = self.dir_to_edit(dir, name);
-        self.make(
+        self.create_node(
             dir,
             EntryRef::Name(name),
             Kind::File,
@@ -38,7 +41,7 @@ impl Vfs {
     /// As [`create`](Self::create), but buckets are allowed in the root.
     pub fn mkdir(&self, dir: Ino, name: &[u8], mode: u32, uid: u32, gid: u32) -> Result<Attr> {
         let dir = self.dir_to_edit(dir, name);
-        self.make(
+        self.create_node(
             dir,
             EntryRef::Name(name),
             Kind::Directory,
@@ -48,28 +51,34 @@ impl Vfs {
 
     /// Creates the empty file or directory `key` in `dir`, with the mount's default mode and owner.
     pub(in crate::vfs) fn make_key(&self, dir: Ino, key: &[u8], kind: Kind) -> Result<Ino> {
-        let Attrs { mode, uid, gid, .. } = self.first_attrs(kind);
+        let Attrs { mode, uid, gid, .. } = self.initial_attrs(kind);
         let access = Access {
             mode: mode.into(),
             uid,
             gid,
         };
-        Ok(self.make(dir, EntryRef::Key(key), kind, access)?.ino)
+        Ok(self.create_node(dir, EntryRef::Key(key), kind, access)?.ino)
     }
 
     /// Creates the empty file or directory `entry_ref` in `dir`.
-    fn make(&self, dir: Ino, entry_ref: EntryRef<'_>, kind: Kind, access: Access) -> Result<Attr> {
+    fn create_node(
+        &self,
+        dir: Ino,
+        entry_ref: EntryRef<'_>,
+        kind: Kind,
+        access: Access,
+    ) -> Result<Attr> {
         if entry_ref.is_fixed(dir) {
             return Err(Error::Exists);
         }
-        self.must_be_editable(dir)?;
+        self.require_editable(dir)?;
         if dir == Ino::ROOT && kind == Kind::File {
             return Err(Error::NotPermitted);
         }
         let plan = self.plan()?;
         let (key, in_base, copy_ups, alias) = {
             let staged = plan.tree();
-            self.must_be_directory(&staged, dir)?;
+            self.require_directory(&staged, dir)?;
             let key = self.new_key(&staged, dir, entry_ref, kind)?;
             if self.merged(&staged).find(dir, &key)?.is_some() {
                 return Err(Error::Exists);
@@ -81,13 +90,12 @@ impl Vfs {
             };
             (key, in_base, self.copy_ups_for_dir(&staged, dir)?, alias)
         };
-        let lease = alias
+        let inherited_lease = alias
             .as_ref()
             .map(|alias| self.merged(&plan.tree()).lease(alias.ino));
         let mut edit = plan.record(|names| {
             if let Some(alias) = &alias {
-                // This notes the value that the new file replaces.
-                names.entry(dir, &alias.key);
+                names.note_replaced(dir, &alias.key);
             }
             let at = names.entry(dir, &key)?;
             Some(match kind {
@@ -101,7 +109,10 @@ impl Vfs {
         }
         let attrs = new_attrs(&edit, dir, kind, access);
         let mut node = Node::new(kind);
-        node.sequence = lease.filter(|&lease| lease != 0).map(i64::cast_unsigned);
+        // A file in a key tree keeps its lease ID in `sequence`. The ID 0 means no lease.
+        node.sequence = inherited_lease
+            .filter(|&lease| lease != 0)
+            .map(i64::cast_unsigned);
         node.attrs = Some(Box::new(attrs));
         if kind == Kind::File {
             node.content = Some(Arc::default());
@@ -170,11 +181,11 @@ fn new_attrs(staged: &Staged, dir: Ino, kind: Kind, access: Access) -> Attrs {
         ctime: now,
     };
     // A node that is created in a set-group-id directory inherits the directory's group.
-    let above = staged.node(dir).and_then(|node| node.attrs.as_deref());
-    if let Some(above) = above.filter(|above| above.mode & 0o2000 != 0) {
-        attrs.gid = above.gid;
+    let parent = staged.node(dir).and_then(|node| node.attrs.as_deref());
+    if let Some(parent) = parent.filter(|parent| parent.mode & SET_GROUP_ID != 0) {
+        attrs.gid = parent.gid;
         if kind == Kind::Directory {
-            attrs.mode |= 0o2000;
+            attrs.mode |= SET_GROUP_ID;
         }
     }
     attrs

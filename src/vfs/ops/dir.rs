@@ -74,9 +74,10 @@ impl Vfs {
             return self.getattr(ino);
         }
         if nodes::is_fixed(dir) {
-            let found = self.lost_and_found()?;
-            let found = found.filter(|_| name == nodes::LOST_AND_FOUND && dir == nodes::DIR);
-            return found.ok_or(Error::NotFound);
+            return self
+                .lost_and_found()?
+                .filter(|_| name == nodes::LOST_AND_FOUND && dir == nodes::DIR)
+                .ok_or(Error::NotFound);
         }
         let root = self.root_shown(dir);
         match self.lookup_in(root, name) {
@@ -153,7 +154,7 @@ impl Vfs {
         }
         let names = self.options.view.names;
         let (prefix, hash) = match names.decode(name, Parent::root_if(dir.is_root())) {
-            Ok(Decoded::Key(key)) if self.is_elsewhere(dir, &key) => return Ok(None),
+            Ok(Decoded::Key(key)) if self.is_lost_and_found(dir, &key) => return Ok(None),
             Ok(Decoded::Key(key)) => return Ok(Some(key)),
             Ok(Decoded::Hashed { prefix, hash }) => (prefix, hash),
             Err(name::NameError::TooLong) => return Err(Error::NameTooLong),
@@ -178,7 +179,7 @@ impl Vfs {
     }
 
     /// Calls `each` with the entries of `dir` after `cookie` (0: from the start), until it returns
-    /// `false` since it has no room for one.
+    /// `false` because its buffer is full.
     ///
     /// # Errors
     /// [`Error::Incomplete`] once all that is readable of a damaged bucket has been listed.
@@ -258,12 +259,12 @@ impl Vfs {
                     continue;
                 }
             };
-            if self.is_elsewhere(dir, entry.key) {
+            if self.is_lost_and_found(dir, entry.key) {
                 continue;
             }
             buffer.clear();
             naming.name_into(&mut buffer, entry.key);
-            self.complete_name(dir, entry.found.kind, &mut buffer);
+            self.append_apply_suffix(dir, entry.found.kind, &mut buffer);
             let listed = DirEntry {
                 name: &buffer,
                 cookie: cookie(entry.position),
@@ -290,7 +291,7 @@ impl Vfs {
     }
 
     /// Verifies that `ino` is a directory that was not removed.
-    pub(in crate::vfs) fn must_be_directory(&self, staged: &Staged, ino: Ino) -> Result<()> {
+    pub(in crate::vfs) fn require_directory(&self, staged: &Staged, ino: Ino) -> Result<()> {
         if staged.is_removed(ino) {
             return Err(Error::NotFound);
         }
@@ -329,7 +330,7 @@ impl Vfs {
         if entry_ref.is_fixed(dir) {
             return Err(Error::NotPermitted);
         }
-        self.must_be_editable(dir)?;
+        self.require_editable(dir)?;
         let removed = self.remove_entry(dir, entry_ref, kind);
         if matches!(removed, Err(Error::Damaged(_)))
             && let Some(dir) = self.base.dir(dir)?
@@ -340,7 +341,7 @@ impl Vfs {
     }
 
     fn remove_entry(&self, dir: Ino, entry_ref: EntryRef<'_>, kind: Kind) -> Result<()> {
-        let plan = self.plan()?.freeing();
+        let plan = self.plan()?.for_removal();
         let (key, ino, in_base, copy_ups) = {
             let staged = plan.tree();
             let key = self.key(&staged, dir, entry_ref)?.ok_or(Error::NotFound)?;
@@ -353,7 +354,7 @@ impl Vfs {
                 (Kind::File, Kind::Directory) => return Err(Error::IsDirectory),
                 (Kind::Directory, Kind::File) => return Err(Error::NotDirectory),
                 (Kind::Directory, Kind::Directory) => {
-                    self.must_be_empty(&staged, ino, entry_ref)?
+                    self.require_empty(&staged, ino, entry_ref)?
                 }
                 (Kind::File, Kind::File) => {}
             }
@@ -380,7 +381,7 @@ impl Vfs {
     /// readable entries and then the bucket intends to remove it. Entries that damage makes
     /// unremovable do not count either, once a removal has failed or when a journal is replayed,
     /// where the user has already decided.
-    pub(in crate::vfs) fn must_be_empty(
+    pub(in crate::vfs) fn require_empty(
         &self,
         staged: &Staged,
         dir: Ino,
@@ -392,10 +393,10 @@ impl Vfs {
         let base_dir = self.base.dir(dir).ok().flatten();
         let refused = base_dir.is_some_and(|base_dir| self.base.has_refused(&base_dir));
         let ignores_unremovable = refused || matches!(entry_ref, EntryRef::Key(_));
-        let counts =
+        let blocks_removal =
             |key: &[u8]| !ignores_unremovable || self.verify_edit(staged, dir, key).is_ok();
         let mut entries = listing.filter_map(Result::ok);
-        if entries.any(|entry| counts(entry.key)) {
+        if entries.any(|entry| blocks_removal(entry.key)) {
             Err(Error::NotEmpty)
         } else {
             Ok(())

@@ -4,7 +4,7 @@ use super::attr::drop_set_ids;
 use crate::bolt::limits::MAX_VALUE;
 use crate::journal::{Op, ReadError};
 use crate::overlay::{Content, Ino, Kind, Staged};
-use crate::vfs::cache::text_cache::cut;
+use crate::vfs::cache::text_cache::slice_for_read;
 use crate::vfs::control_dir::nodes;
 use crate::vfs::copy_up::CopyUp;
 use crate::vfs::edit::{Applied, Plan};
@@ -30,7 +30,7 @@ pub enum SetIdBits {
 
 thread_local! {
     /// A reply buffer for each thread that serves reads. Holds at most one kernel request.
-    static COPY: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+    static REPLY_BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
 impl Vfs {
@@ -50,7 +50,7 @@ impl Vfs {
         }
         if nodes::is_fixed(ino) {
             let text = self.fixed_text(ino)?;
-            return Ok(reply(cut(&text.bytes, offset, size)));
+            return Ok(reply(slice_for_read(&text.bytes, offset, size)));
         }
         let (ino, part) = {
             let staged = self.read_staged();
@@ -59,24 +59,25 @@ impl Vfs {
             match content.map(|content| content.in_memory().ok_or(content)) {
                 // The next write waits until the reply is sent. Cloning the content's `Arc` instead
                 // would force that write to copy the content.
-                Some(Ok(bytes)) => return Ok(reply(cut(bytes, offset, size))),
+                Some(Ok(bytes)) => return Ok(reply(slice_for_read(bytes, offset, size))),
                 Some(Err(content)) => (ino, content.part(offset, size)),
                 None => (ino, None),
             }
         };
         if let Some(part) = part {
             // Reading the journal can wait for the disk, so it is done without a lock.
-            let mut copy = COPY.take();
+            let mut copy = REPLY_BUFFER.take();
             copy.clear();
             let read = part.read(&mut copy).map_err(load_error);
             let start = part.start();
-            let answer = read.map(|()| reply(cut(&copy, offset.saturating_sub(start), size)));
-            COPY.set(copy);
+            let answer =
+                read.map(|()| reply(slice_for_read(&copy, offset.saturating_sub(start), size)));
+            REPLY_BUFFER.set(copy);
             return answer;
         }
         // The bytes are copied first. If the kernel got them straight from the map, a part could be
         // lost on the way, and the request would never be answered.
-        let mut copy = COPY.take();
+        let mut copy = REPLY_BUFFER.take();
         let copied = self.steady(|| match self.base.element(ino)? {
             Some(element) if element.is_bucket() => Err(Error::IsDirectory),
             Some(element) => {
@@ -90,7 +91,7 @@ impl Vfs {
             None => Err(Error::IsDirectory),
         });
         let answer = copied.map(|()| reply(&copy));
-        COPY.set(copy);
+        REPLY_BUFFER.set(copy);
         answer
     }
 
@@ -108,23 +109,25 @@ impl Vfs {
     /// # Errors
     /// As [`write`](Self::write).
     pub fn write_with(&self, ino: Ino, offset: u64, data: &[u8], set_ids: SetIdBits) -> Result<()> {
-        self.must_be_editable(ino)?;
-        let end = offset.checked_add(data.len() as u64);
-        let end = end.filter(|&end| end <= MAX_VALUE).ok_or(Error::TooBig)? as usize;
+        self.require_editable(ino)?;
+        let end = offset
+            .checked_add(data.len() as u64)
+            .filter(|&end| end <= MAX_VALUE)
+            .ok_or(Error::TooBig)? as usize;
         let plan = self.plan()?;
         let ino = self.node_of(&plan.tree(), ino)?;
         let copy_ups = self.copy_ups_for_content(&plan.tree(), ino)?;
         let start = offset as usize; // not greater than end
         // Content can be kept as pieces only if there is a journal.
         let mut plan = plan.begin_journal()?;
-        let by_pieces =
-            !self.encrypts(ino) && self.can_stay_in_journal(&plan.tree(), ino, offset, data);
-        let mut ready = None;
-        if by_pieces {
+        let stays_in_journal = !self.is_encrypted_in_journal(ino)
+            && self.can_stay_in_journal(&plan.tree(), ino, offset, data);
+        let mut new_content = None;
+        if stays_in_journal {
             let reserved = plan.prepare(ino, |content| content.reserve_pieces(data.len()));
             reserved.unwrap_or(Ok(())).map_err(load_error)?;
         } else {
-            (plan, ready) = self.load_for_edit(plan, ino, end)?;
+            (plan, new_content) = self.load_for_edit(plan, ino, end)?;
         }
         let plan = self.record_content(plan, ino)?;
         let mut edit = plan.record(|names| {
@@ -132,14 +135,14 @@ impl Vfs {
             Some(Op::Write {
                 at,
                 offset,
-                data: self.encrypted(ino, data),
+                data: self.encrypt_for_journal(ino, data),
             })
         })?;
         edit.copy_up(copy_ups);
-        if let Some(ready) = ready {
-            edit.set_content(ino, ready);
+        if let Some(new_content) = new_content {
+            edit.set_content(ino, new_content);
         }
-        let record = edit.at.take().filter(|_| by_pieces);
+        let record = edit.record_end.take().filter(|_| stays_in_journal);
         let content = edit
             .node_mut(ino, Kind::File)
             .content
@@ -174,7 +177,7 @@ impl Vfs {
         if data.len() as u64 > MAX_VALUE {
             return Err(Error::TooBig);
         }
-        self.must_be_editable(ino)?;
+        self.require_editable(ino)?;
         let plan = self.plan()?;
         let ino = self.node_of(&plan.tree(), ino)?;
         let copy_ups = self.copy_ups_for_content(&plan.tree(), ino)?;
@@ -183,7 +186,7 @@ impl Vfs {
             Some(Op::Write {
                 at: names.node(ino)?,
                 offset: 0,
-                data: self.encrypted(ino, data),
+                data: self.encrypt_for_journal(ino, data),
             })
         })?;
         edit.copy_up(copy_ups);
@@ -208,7 +211,7 @@ impl Vfs {
         let end = end.ok_or(Error::TooBig)?;
         match mode {
             0 => {
-                self.must_be_editable(ino)?;
+                self.require_editable(ino)?;
                 let plan = self.plan()?;
                 let ino = self.node_of(&plan.tree(), ino)?;
                 // The edit lock keeps the file from growing between this check and the resize.
@@ -236,10 +239,10 @@ impl Vfs {
         }
         let copy_ups = self.copy_ups_for_content(&plan.tree(), ino)?;
         // Emptying a file needs nothing of its old content.
-        let mut ready = None;
+        let mut new_content = None;
         if size > 0 {
             let len = self.content_len(&plan.tree(), ino)?;
-            (plan, ready) = if size > len {
+            (plan, new_content) = if size > len {
                 self.load_for_edit(plan, ino, size as usize)?
             } else {
                 self.truncated_copy(plan, ino, size as usize)?
@@ -248,7 +251,7 @@ impl Vfs {
         }
         let mut edit = plan.record(|names| {
             if size == 0 {
-                names.knows_content(ino);
+                names.mark_content_complete(ino);
             }
             Some(Op::Resize {
                 at: names.node(ino)?,
@@ -260,8 +263,8 @@ impl Vfs {
         if size == 0 {
             edit.set_content(ino, Content::default());
         } else {
-            if let Some(ready) = ready {
-                edit.set_content(ino, ready);
+            if let Some(new_content) = new_content {
+                edit.set_content(ino, new_content);
             }
             let content = edit
                 .node_mut(ino, Kind::File)
@@ -316,7 +319,7 @@ impl Vfs {
         // Writes to an unlinked file are not journaled.
         content.is_some_and(|content| {
             let reader = self.content_reader();
-            reader.is_some_and(|reader| content.takes(offset, data, &reader))
+            reader.is_some_and(|reader| content.can_append(offset, data, &reader))
                 && self.merged(staged).is_linked(ino)
         })
     }
@@ -333,18 +336,18 @@ impl Vfs {
         };
         let read = || content.bytes().map_err(load_error);
         let (plan, bytes) = if is_slow_to_read(&content) {
-            plan.while_long(read)?
+            plan.run_slow_step(read)?
         } else {
             (plan, read()?)
         };
-        plan.record_known(|names| {
-            names.knows_content(ino);
+        plan.record_existing_content(|names| {
+            names.mark_content_complete(ino);
             let at = names.node(ino);
             let empty = at.clone().map(|at| Op::Resize { at, size: 0 });
             let whole = at.map(|at| Op::Write {
                 at,
                 offset: 0,
-                data: self.encrypted(ino, &bytes),
+                data: self.encrypt_for_journal(ino, &bytes),
             });
             empty.into_iter().chain(whole)
         })
@@ -363,7 +366,12 @@ impl Vfs {
 
     /// Loads the content of the file `ino` into memory, with capacity for `len` bytes. If nothing
     /// is staged, or the content is shared, this makes a copy that will take its place.
-    fn load_for_edit<'a>(&self, plan: Plan<'a>, ino: Ino, len: usize) -> Result<Ready<'a>> {
+    fn load_for_edit<'a>(
+        &self,
+        plan: Plan<'a>,
+        ino: Ino,
+        len: usize,
+    ) -> Result<PlanWithContent<'a>> {
         let Some(content) = staged_content(&plan, ino) else {
             let shown = self.shown_content(ino, usize::MAX, len)?;
             return Ok((plan, Some(shown)));
@@ -376,14 +384,21 @@ impl Vfs {
             None
         };
         match prepared {
-            Some(held) => held.map(|()| (plan, None)).map_err(load_error),
-            None => self.copy_of(plan, ino, move |content| content.loaded_copy(len)),
+            Some(loaded) => loaded.map(|()| (plan, None)).map_err(load_error),
+            None => {
+                self.copy_staged_content(plan, ino, move |content| content.copy_into_memory(len))
+            }
         }
     }
 
     /// Copies the first `size` bytes of the file `ino` if its content cannot be truncated in place
     /// because it is shared or not in memory. The content has at least `size` bytes.
-    fn truncated_copy<'a>(&self, plan: Plan<'a>, ino: Ino, size: usize) -> Result<Ready<'a>> {
+    fn truncated_copy<'a>(
+        &self,
+        plan: Plan<'a>,
+        ino: Ino,
+        size: usize,
+    ) -> Result<PlanWithContent<'a>> {
         let Some(content) = staged_content(&plan, ino) else {
             let shown = self.shown_content(ino, size, size)?;
             return Ok((plan, Some(shown)));
@@ -394,31 +409,31 @@ impl Vfs {
             return Ok((plan, None));
         }
         drop(content);
-        self.copy_of(plan, ino, move |content| content.first(size))
+        self.copy_staged_content(plan, ino, move |content| content.prefix(size))
     }
 
     /// Copies the staged content of the file `ino`. Releases the mutex if much has to be read back
     /// from the journal.
-    fn copy_of<'a>(
+    fn copy_staged_content<'a>(
         &self,
         plan: Plan<'a>,
         ino: Ino,
         copy: impl FnOnce(&Content) -> Result<Content, ReadError>,
-    ) -> Result<Ready<'a>> {
+    ) -> Result<PlanWithContent<'a>> {
         let Some(content) = staged_content(&plan, ino) else {
             return Ok((plan, None));
         };
         let step = || copy(&content).map(Some).map_err(load_error);
         if is_slow_to_read(&content) {
-            plan.while_long(step)
+            plan.run_slow_step(step)
         } else {
             step().map(|copy| (plan, copy))
         }
     }
 }
 
-/// An edit, and the content that will replace the staged content.
-type Ready<'a> = (Plan<'a>, Option<Content>);
+/// A planned edit, and the copy that will replace the staged content, if one was needed.
+type PlanWithContent<'a> = (Plan<'a>, Option<Content>);
 
 /// Returns a reference to the staged content of the file `ino`.
 fn staged_content(plan: &Plan<'_>, ino: Ino) -> Option<Arc<Content>> {

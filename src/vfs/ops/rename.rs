@@ -36,15 +36,15 @@ impl<'a> EntryPath<'a> {
     }
 }
 
-/// One end of a rename: a key of a directory.
-struct End {
+/// A key of a directory.
+struct Location {
     dir: Ino,
     key: Key,
 }
 
 /// One side of a rename: its entry, the node there, and whether the base has the key.
 struct Side {
-    end: End,
+    location: Location,
     node: Option<(Ino, Kind)>,
     in_base: bool,
     /// The file of the same key under its other name, which is replaced.
@@ -63,7 +63,7 @@ impl Vfs {
     /// Renames `name` in `dir` to `new_name` in `new_dir`.
     ///
     /// # Errors
-    /// As rename(2); [`Error::NotPermitted`] for a file that would come to the root.
+    /// As rename(2); [`Error::NotPermitted`] for a file that would be moved to the root.
     pub fn rename(
         &self,
         dir: Ino,
@@ -93,8 +93,8 @@ impl Vfs {
         if from.entry.is_fixed(from.dir) || to.entry.is_fixed(to.dir) {
             return Err(Error::NotPermitted);
         }
-        self.must_be_editable(from.dir)?;
-        self.must_be_editable(to.dir)?;
+        self.require_editable(from.dir)?;
+        self.require_editable(to.dir)?;
         if from.dir.is_in_tree() != to.dir.is_in_tree() {
             return Err(Error::OtherTree);
         }
@@ -107,8 +107,8 @@ impl Vfs {
         else {
             return Ok(()); // both names are the same node
         };
-        let lease = self.lease_kept(&plan.tree(), &source, &target, mode);
-        let (from, to) = (&source.end, &target.end);
+        let lease = self.inherited_lease(&plan.tree(), &source, &target, mode);
+        let (from, to) = (&source.location, &target.location);
         let mut edit = plan.record(|names| {
             // An alias is first renamed to the new name, so that the key always has a file.
             let alias = target.alias.iter().map(|alias| (to.dir, &alias.key));
@@ -129,7 +129,7 @@ impl Vfs {
         }
         match (mode, target.node) {
             (RenameMode::Exchange, Some((other, kind))) => {
-                put(&mut edit, &source, other, kind);
+                place_node(&mut edit, &source, other, kind);
                 self.touch_attrs(&mut edit, other, kind);
             }
             _ => {
@@ -140,7 +140,7 @@ impl Vfs {
             }
         }
         if let Some((ino, kind)) = source.node {
-            put(&mut edit, &target, ino, kind);
+            place_node(&mut edit, &target, ino, kind);
             if let Some(lease) = lease {
                 edit.node_mut(ino, kind).sequence = Some(lease.cast_unsigned());
             }
@@ -153,7 +153,7 @@ impl Vfs {
 
     /// Returns the lease that a file without one inherits from the file that it replaces. Editors
     /// save by renaming a new file over the old one.
-    fn lease_kept(
+    fn inherited_lease(
         &self,
         staged: &Staged,
         source: &Side,
@@ -179,7 +179,7 @@ impl Vfs {
         to: EntryPath<'_>,
         mode: RenameMode,
     ) -> Result<Option<Move>> {
-        self.must_be_directory(staged, to.dir)?;
+        self.require_directory(staged, to.dir)?;
         let key = self
             .key(staged, from.dir, from.entry)?
             .ok_or(Error::NotFound)?;
@@ -192,7 +192,7 @@ impl Vfs {
         if target.is_some_and(|(ino, _)| ino == source) {
             return Ok(None);
         }
-        self.may_move(staged, source, source_kind, to.dir)?;
+        self.verify_movable(staged, source, source_kind, to.dir)?;
         let alias = match target {
             None => self.alias(staged, to.dir, &new_key)?,
             Some(_) => None,
@@ -203,13 +203,13 @@ impl Vfs {
             (RenameMode::NoReplace, Some(_)) => return Err(Error::Exists),
             (RenameMode::Exchange, None) => return Err(Error::NotFound),
             (RenameMode::Exchange, Some((other, kind))) => {
-                self.may_move(staged, other, kind, from.dir)?;
+                self.verify_movable(staged, other, kind, from.dir)?;
             }
             (RenameMode::Replace, Some((other, kind))) => match (source_kind, kind) {
                 (Kind::File, Kind::Directory) => return Err(Error::IsDirectory),
                 (Kind::Directory, Kind::File) => return Err(Error::NotDirectory),
                 (Kind::Directory, Kind::Directory) => {
-                    self.must_be_empty(staged, other, to.entry)?
+                    self.require_empty(staged, other, to.entry)?
                 }
                 (Kind::File, Kind::File) => {}
             },
@@ -217,9 +217,9 @@ impl Vfs {
         }
         let side = |dir, key: Key, node, alias| {
             let in_base = self.verify_edit(staged, dir, &key)?;
-            let end = End { dir, key };
+            let location = Location { dir, key };
             Ok::<_, Error>(Side {
-                end,
+                location,
                 node,
                 in_base,
                 alias,
@@ -236,7 +236,7 @@ impl Vfs {
     }
 
     /// Verifies that the node may be moved to `dir`.
-    fn may_move(&self, staged: &Staged, ino: Ino, kind: Kind, dir: Ino) -> Result<()> {
+    fn verify_movable(&self, staged: &Staged, ino: Ino, kind: Kind, dir: Ino) -> Result<()> {
         if kind == Kind::File && dir == Ino::ROOT {
             return Err(Error::NotPermitted);
         }
@@ -252,8 +252,8 @@ impl Vfs {
 }
 
 /// Puts a node at one side of a rename.
-fn put(edit: &mut Applied<'_>, side: &Side, ino: Ino, kind: Kind) {
-    let End { dir, key } = &side.end;
+fn place_node(edit: &mut Applied<'_>, side: &Side, ino: Ino, kind: Kind) {
+    let Location { dir, key } = &side.location;
     edit.set(*dir, key.clone(), ino, side.in_base);
     edit.node_mut(ino, kind).place = Some((*dir, key.clone()));
 }

@@ -40,15 +40,18 @@ impl Vfs {
         if nodes::is_fixed(ino) || ino.is_root() {
             return Err(Error::NoAttribute);
         }
-        self.steady(|| self.steady_xattr(ino, name))
+        self.steady(|| self.read_xattr(ino, name))
     }
 
-    fn steady_xattr(&self, ino: Ino, name: &[u8]) -> Result<Vec<u8>> {
+    fn read_xattr(&self, ino: Ino, name: &[u8]) -> Result<Vec<u8>> {
         let ino = self.node_of(&self.read_staged(), ino)?;
         if ino.is_in_tree() {
-            let mut all = self.tree_attributes(ino)?.into_iter();
-            let found = all.find(|(known, _)| known.as_bytes() == name);
-            return found.map(|(_, value)| value).ok_or(Error::NoAttribute);
+            return self
+                .tree_attributes(ino)?
+                .into_iter()
+                .find(|(attribute, _)| attribute.as_bytes() == name)
+                .map(|(_, value)| value)
+                .ok_or(Error::NoAttribute);
         }
         let staged = self.read_staged();
         let tree = self.merged(&staged);
@@ -88,8 +91,10 @@ impl Vfs {
         }
         let ino = self.node_of(&self.read_staged(), ino)?;
         if ino.is_in_tree() {
-            let all = self.steady(|| self.tree_attributes(ino))?;
-            let names = all.iter().flat_map(|(name, _)| [name.as_bytes(), &[0]]);
+            let attributes = self.steady(|| self.tree_attributes(ino))?;
+            let names = attributes
+                .iter()
+                .flat_map(|(name, _)| [name.as_bytes(), &[0]]);
             return Ok(names.flatten().copied().collect());
         }
         let kind = self.steady(|| self.merged(&self.read_staged()).kind(ino))?;
@@ -113,7 +118,7 @@ impl Vfs {
             names.is_some_and(|names| name.starts_with(names.attributes.as_bytes()));
         let is_ours = name == KEY || is_key_metadata;
         if is_ours
-            && let Ok(known) = self.getxattr(ino, name).or_else(|e| match e {
+            && let Ok(current) = self.getxattr(ino, name).or_else(|e| match e {
                 Error::NoAttribute if ino.is_staged() => Ok(Vec::new()),
                 e => Err(e),
             })
@@ -121,7 +126,7 @@ impl Vfs {
             // `mv` from another file system, `cp -a`, `rsync -X` and `tar --xattrs` set what they
             // found on the original, rsync before the file has its name.
             let is_new = self.node_of(&self.read_staged(), ino)?.is_staged();
-            if known == value {
+            if current == value {
                 return Ok(());
             }
             if !is_new {
@@ -165,7 +170,7 @@ impl Vfs {
     /// # Errors
     /// The node does not exist, or cannot be edited.
     pub fn set_sequence(&self, ino: Ino, sequence: u64) -> Result<()> {
-        self.must_be_editable(ino)?;
+        self.require_editable(ino)?;
         let plan = self.plan()?;
         let ino = self.node_of(&plan.tree(), ino)?;
         let copy_ups = self.copy_ups_for_node(&plan.tree(), ino)?;

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 impl Whiteouts {
     /// Asserts the invariants of the blocks and returns their size in bytes.
     fn verify(&self) -> usize {
-        let (mut bytes, mut before): (_, Option<Vec<u8>>) = (0, None);
+        let mut bytes = 0;
+        let mut previous_last: Option<Vec<u8>> = None;
         for (first, block) in &self.blocks {
             let keys: Vec<_> = block.keys(first).collect();
             assert_eq!(keys[0], **first);
@@ -15,8 +16,8 @@ impl Whiteouts {
             assert_eq!(keys.len(), block.count);
             assert!(block.count <= MAX_KEYS);
             assert!(keys.is_sorted_by(|a, b| a < b));
-            assert!(before < Some(keys[0].clone()));
-            before = Some(block.last.clone());
+            assert!(previous_last.is_none_or(|last| last < keys[0]));
+            previous_last = Some(block.last.clone());
             let own = first.len() + block.rest.capacity() + block.last.capacity();
             bytes += own + size_of::<(Box<[u8]>, Block)>();
         }
@@ -41,26 +42,26 @@ fn key(rng: &mut Rng) -> Vec<u8> {
 fn whiteouts_behave_like_a_btree_set() {
     for seed in 0..6 {
         let mut rng = Rng::new(seed + 1);
-        let (mut set, mut plain) = (Whiteouts::default(), BTreeSet::new());
+        let (mut set, mut model) = (Whiteouts::default(), BTreeSet::new());
         for step in 0..1500 {
             let key = key(&mut rng);
-            // More and more, then fewer and fewer.
+            // Insertions dominate at first, and removals later.
             if rng.below(1500) > step {
                 set.insert(&key);
-                plain.insert(key);
+                model.insert(key);
             } else {
                 set.remove(&key);
-                plain.remove(&key);
+                model.remove(&key);
             }
-            let asked = self::key(&mut rng);
-            assert_eq!(set.contains(&asked), plain.contains(&asked), "seed {seed}");
+            let probe = self::key(&mut rng);
+            assert_eq!(set.contains(&probe), model.contains(&probe), "seed {seed}");
             if step % 50 != 0 {
                 continue;
             }
             set.verify();
-            let ends = [Bound::Included(&asked[..]), Bound::Excluded(&asked)];
+            let ends = [Bound::Included(&probe[..]), Bound::Excluded(&probe)];
             for from in ends.into_iter().chain([Bound::Unbounded]) {
-                let expected = plain.range::<[u8], _>((from, Bound::Unbounded));
+                let expected = model.range::<[u8], _>((from, Bound::Unbounded));
                 assert!(set.range(from).eq(expected.cloned()), "seed {seed}");
             }
         }
@@ -83,7 +84,7 @@ fn removed_keys_are_absent() {
     assert!(set.blocks.is_empty());
 }
 
-/// In whatever order they come, neighbours share their blocks.
+/// Adjacent keys share their blocks, in any order of insertion.
 #[test]
 fn keys_take_little_memory() {
     let keys: Vec<_> = (0..20_000).map(|n| format!("key-{n:08}")).collect();
@@ -93,10 +94,10 @@ fn keys_take_little_memory() {
         ("backwards", Box::new((0..keys.len()).rev()), 16),
         ("none", Box::new(scattered), 16),
     ];
-    for (what, order, most) in orders {
+    for (what, order, max_bytes) in orders {
         let mut set = Whiteouts::default();
         order.for_each(|n| set.insert(keys[n].as_bytes()));
         let each = set.verify() as f64 / keys.len() as f64;
-        assert!(each < most as f64, "{what}: {each} bytes a key");
+        assert!(each < max_bytes as f64, "{what}: {each} bytes a key");
     }
 }

@@ -36,7 +36,7 @@ pub fn rebuild(
     for op in node.edits.iter().skip(start) {
         match op {
             Op::Write { offset, data, .. } => {
-                let data = vfs.decrypted(dir, data).ok()?;
+                let data = vfs.decrypt_from_journal(dir, data).ok()?;
                 let is_first = content.is_empty();
                 let end = offset.checked_add(data.len() as u64)?;
                 let len = end.max(content.len() as u64);

@@ -89,7 +89,7 @@ impl<'m> Database<'m> {
 
     /// Returns the lease that the file `node` of a key tree has in the end; 0 for none.
     pub fn lease(&self, node: NodeId) -> u64 {
-        let own = |node: &NodeId| {
+        let own_lease = |node: &NodeId| {
             let node = &self.net.nodes[*node];
             node.sequence.or_else(|| {
                 let found = self.entry(node.origin?).ok()??;
@@ -99,7 +99,7 @@ impl<'m> Database<'m> {
         };
         let candidates = std::iter::once(&node).chain(&self.net.nodes[node].lease_donors);
         candidates
-            .filter_map(own)
+            .filter_map(own_lease)
             .find(|&lease| lease != 0)
             .unwrap_or(0)
     }

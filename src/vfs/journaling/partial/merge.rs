@@ -171,21 +171,23 @@ impl<'m, 'a> Merge<'m, 'a> {
             Comparison::TheirsIsOurs => Ok(self.is_ours(at) == Some(true)),
             Comparison::OursIsBase => Ok(self.is_undone(at) == Some(true)),
         })?;
-        let theirs = theirs.map(|found| found.ino);
+        let their_ino = theirs.map(|found| found.ino);
         Ok(match outcome {
             Outcome::Ours => Verdict::Recover,
             Outcome::Theirs => {
-                if let (Edit::CreateBucket, Some(node), Some(ino)) = (edit, slot.after, theirs) {
+                if let (Edit::CreateBucket, Some(node), Some(ino)) = (edit, slot.after, their_ino) {
                     self.database.buckets[node] = Bucket::At(ino);
                 }
                 Verdict::Unchanged
             }
-            Outcome::Conflict(conflict) => Verdict::Skip(self.explain(at, change, conflict)),
+            Outcome::Conflict(conflict) => {
+                Verdict::Skip(self.conflict_reason(at, change, conflict))
+            }
         })
     }
 
     /// Returns the most specific reason for a conflict.
-    fn explain(&self, at: SlotId, change: Change, conflict: Conflict) -> Reason {
+    fn conflict_reason(&self, at: SlotId, change: Change, conflict: Conflict) -> Reason {
         let net = self.net;
         let compared = match conflict {
             Conflict::BothChanged => net.slots[at].before,
@@ -214,7 +216,9 @@ impl<'m, 'a> Merge<'m, 'a> {
         let node = &self.net.nodes[before];
         Ok(match node.kind {
             kind if kind != theirs.kind => false,
-            Kind::File => node.mark.is_some() && node.mark == value(theirs).map(journal::mark),
+            Kind::File => {
+                node.mark.is_some() && node.mark == stored_value(theirs).map(journal::mark)
+            }
             Kind::Directory => node.place.is_some() || self.database.has_only_known_keys(before)?,
         })
     }
@@ -229,7 +233,7 @@ impl<'m, 'a> Merge<'m, 'a> {
         }
         let content = content::rebuild(self.vfs, dir, ours, None, &mut |_| {})?;
         let is_shown = *self.vfs.form(dir).shown(theirs) == *content;
-        Some(is_shown || self.stored(dir, &content, Some(theirs)) == theirs)
+        Some(is_shown || self.value_to_store(dir, &content, Some(theirs)) == theirs)
     }
 
     /// Returns true if the user has written the value of the base to `at`; `None` if unknown.
@@ -249,17 +253,17 @@ impl<'m, 'a> Merge<'m, 'a> {
         if has_mark(content, mark) {
             return true;
         }
-        let stored = self.stored(self.directory_of(at), content, self.value_at(at));
+        let stored = self.value_to_store(self.directory_of(at), content, self.value_at(at));
         has_mark(&stored, mark)
     }
 
     /// Returns the value that the database has at `at`.
     fn value_at(&self, at: SlotId) -> Option<&[u8]> {
-        value(self.database.entry(at).ok()??)
+        stored_value(self.database.entry(at).ok()??)
     }
 
     /// Returns the value that `content` is stored as, in place of the value `previous`.
-    fn stored(&self, dir: Ino, content: &[u8], previous: Option<&[u8]>) -> Vec<u8> {
+    fn value_to_store(&self, dir: Ino, content: &[u8], previous: Option<&[u8]>) -> Vec<u8> {
         let content = Cow::Borrowed(content);
         let previous = previous.map(Cow::Borrowed);
         let form = self.vfs.form(dir);
@@ -301,10 +305,10 @@ impl<'m, 'a> Merge<'m, 'a> {
                 self.skip_later(other, Reason::PartOfMove);
             }
             if let Some(after) = slot.after {
-                self.block(after);
+                self.block_subtree(after);
                 // The old bucket keeps its keys, since its replacement does not come.
                 if let Some(old) = slot.before.filter(|&old| net.is_removed_bucket(old)) {
-                    self.block(old);
+                    self.block_subtree(old);
                 }
                 self.keep_originals(at);
             }
@@ -318,7 +322,7 @@ impl<'m, 'a> Merge<'m, 'a> {
     }
 
     /// Skips all changes below `node`.
-    fn block(&mut self, node: NodeId) {
+    fn block_subtree(&mut self, node: NodeId) {
         let net = self.net;
         let mut nodes = vec![node];
         while let Some(node) = nodes.pop() {
@@ -358,7 +362,10 @@ impl<'m, 'a> Merge<'m, 'a> {
         if contents.is_empty() {
             return;
         }
-        let mut originals = self.originals.take().unwrap_or_else(|| self.originals());
+        let mut originals = self
+            .originals
+            .take()
+            .unwrap_or_else(|| self.index_originals());
         for original in contents
             .iter()
             .filter_map(|c| originals.remove(c))
@@ -371,7 +378,7 @@ impl<'m, 'a> Merge<'m, 'a> {
 
     /// Indexes the recovered changes that destroy a value, by each content that a copy of the value
     /// can have: the content in the base, and the user's edits of it.
-    fn originals(&self) -> HashMap<Fingerprint, Vec<SlotId>> {
+    fn index_originals(&self) -> HashMap<Fingerprint, Vec<SlotId>> {
         let net = self.net;
         let mut originals = HashMap::<_, Vec<_>>::new();
         for (at, slot) in net.slots.iter().enumerate() {
@@ -407,7 +414,7 @@ impl<'m, 'a> Merge<'m, 'a> {
 }
 
 /// Returns the stored value of a key; `None` for a bucket.
-fn value(found: Found<'_>) -> Option<&[u8]> {
+fn stored_value(found: Found<'_>) -> Option<&[u8]> {
     let element = found.element.filter(|_| found.kind == Kind::File)?;
     Some(element.value)
 }

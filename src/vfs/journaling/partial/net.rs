@@ -89,9 +89,9 @@ impl<'a> NetResult<'a> {
             maybe_replaced: Vec::new(),
             numbered: HashMap::from([(journal::ROOT, Numbered::Bucket(ROOT))]),
         };
-        net.add(Kind::Directory, None);
+        net.add_node(Kind::Directory, None);
         for op in journal {
-            if net.follow(op, tree).is_none() {
+            if net.apply(op, tree).is_none() {
                 net.invalid += 1;
             }
         }
@@ -101,7 +101,7 @@ impl<'a> NetResult<'a> {
     /// Completes the result. The base had an empty bucket at each of the `replaced` places.
     pub fn finish(&mut self, replaced: Vec<SlotId>) {
         for slot in replaced {
-            self.slots[slot].before = Some(self.add(Kind::Directory, Some(slot)));
+            self.slots[slot].before = Some(self.add_node(Kind::Directory, Some(slot)));
         }
         self.place_nodes();
         self.join_recreated_buckets();
@@ -132,10 +132,10 @@ impl<'a> NetResult<'a> {
     }
 
     /// Applies one operation. Returns `None` if it contradicts the ones before it.
-    fn follow(&mut self, op: Op<'a>, tree: Option<&[u8]>) -> Option<()> {
+    fn apply(&mut self, op: Op<'a>, tree: Option<&[u8]>) -> Option<()> {
         match &op {
             Op::Directory { at, number } => {
-                let numbered = self.directory(at, tree)?;
+                let numbered = self.resolve_directory(at, tree)?;
                 self.numbered.insert(*number, numbered);
             }
             Op::Mkdir { at } | Op::Rmdir { at } if self.is_in_tree(at) => {}
@@ -143,20 +143,20 @@ impl<'a> NetResult<'a> {
             Op::Mkdir { at } => self.create(at, Kind::Directory)?,
             Op::Unlink { at } | Op::Rmdir { at } => {
                 if matches!(op, Op::Unlink { .. }) {
-                    self.file(at)?;
+                    self.resolve_file(at)?;
                 }
-                let (slot, _) = self.entry(at)?;
+                let (slot, _) = self.resolve_entry(at)?;
                 self.slots[slot].after = None;
             }
             Op::Rename { from, to, exchange } => {
-                let (from, moved) = self.entry(from)?;
+                let (from, moved) = self.resolve_entry(from)?;
                 let other = if *exchange {
-                    let (_, node) = self.entry(to)?;
+                    let (_, node) = self.resolve_entry(to)?;
                     Some(node)
                 } else {
                     None
                 };
-                let to = self.slot(to)?;
+                let to = self.resolve_slot(to)?;
                 if !exchange && from != to {
                     self.inherit_lease(moved, to);
                     let is_bucket = self.nodes[moved].kind == Kind::Directory;
@@ -164,17 +164,17 @@ impl<'a> NetResult<'a> {
                         self.maybe_replaced.push(to);
                     }
                 }
-                self.put(from, other);
-                self.put(to, Some(moved));
+                self.set_entry(from, other);
+                self.set_entry(to, Some(moved));
             }
-            Op::Write { at, .. } | Op::Resize { at, .. } => self.file(at)?.edits.push(op),
+            Op::Write { at, .. } | Op::Resize { at, .. } => self.resolve_file(at)?.edits.push(op),
             Op::Sequence { at, sequence } => {
-                let (_, node) = self.entry(at)?;
+                let (_, node) = self.resolve_entry(at)?;
                 self.nodes[node].sequence = Some(*sequence);
                 self.nodes[node].lease_donors.clear();
             }
             Op::Stored { at, mark } => {
-                self.file(at)?.mark.get_or_insert(*mark);
+                self.resolve_file(at)?.mark.get_or_insert(*mark);
             }
             Op::Commit { .. } | Op::Bytes { .. } => {}
         }
@@ -182,14 +182,14 @@ impl<'a> NetResult<'a> {
     }
 
     /// Resolves the directory at `at`, which an operation gives a number.
-    fn directory(&mut self, at: &DirKey<'_>, tree: Option<&[u8]>) -> Option<Numbered> {
+    fn resolve_directory(&mut self, at: &DirKey<'_>, tree: Option<&[u8]>) -> Option<Numbered> {
         if let Numbered::InTree { prefix, level } = self.numbered.get(&at.dir)? {
             return Some(Numbered::InTree {
                 prefix: step::target(prefix, &at.key, *level)?.key,
                 level: level.after(&at.key),
             });
         }
-        let (_, node) = self.entry(at)?;
+        let (_, node) = self.resolve_entry(at)?;
         if at.dir == journal::ROOT && tree == Some(&*at.key) {
             self.tree = Some(node);
             return Some(Numbered::InTree {
@@ -205,7 +205,7 @@ impl<'a> NetResult<'a> {
     }
 
     /// Returns the slot of `at`. Both names of a key in a key tree (`p`, `p%`) have the same one.
-    fn slot(&mut self, at: &DirKey<'_>) -> Option<SlotId> {
+    fn resolve_slot(&mut self, at: &DirKey<'_>) -> Option<SlotId> {
         let (dir, key) = match self.numbered.get(&at.dir)? {
             Numbered::Bucket(dir) => (*dir, at.key.to_vec()),
             Numbered::InTree { prefix, level } => {
@@ -229,8 +229,8 @@ impl<'a> NetResult<'a> {
 
     /// Returns the slot of `at` and its node. An entry that no operation has put there is the
     /// base's.
-    fn entry(&mut self, at: &DirKey<'_>) -> Option<(SlotId, NodeId)> {
-        let slot = self.slot(at)?;
+    fn resolve_entry(&mut self, at: &DirKey<'_>) -> Option<(SlotId, NodeId)> {
+        let slot = self.resolve_slot(at)?;
         let dir = self.slots[slot].dir;
         let is_in_base = dir == ROOT || self.nodes[dir].origin.is_some();
         if is_in_base && self.slots[slot].history.is_empty() {
@@ -239,26 +239,26 @@ impl<'a> NetResult<'a> {
             } else {
                 Kind::Directory
             };
-            let node = self.add(kind, Some(slot));
+            let node = self.add_node(kind, Some(slot));
             self.slots[slot].before = Some(node);
-            self.put(slot, Some(node));
+            self.set_entry(slot, Some(node));
         }
         Some((slot, self.slots[slot].after?))
     }
 
     /// Returns the node at `at`, which the operation shows to be a key.
-    fn file(&mut self, at: &DirKey<'_>) -> Option<&mut Node<'a>> {
-        let (_, node) = self.entry(at)?;
+    fn resolve_file(&mut self, at: &DirKey<'_>) -> Option<&mut Node<'a>> {
+        let (_, node) = self.resolve_entry(at)?;
         let node = &mut self.nodes[node];
         node.kind = Kind::File;
         Some(node)
     }
 
     fn create(&mut self, at: &DirKey<'_>, kind: Kind) -> Option<()> {
-        let slot = self.slot(at)?;
-        let node = self.add(kind, None);
+        let slot = self.resolve_slot(at)?;
+        let node = self.add_node(kind, None);
         self.inherit_lease(node, slot);
-        self.put(slot, Some(node));
+        self.set_entry(slot, Some(node));
         Some(())
     }
 
@@ -275,7 +275,7 @@ impl<'a> NetResult<'a> {
         self.nodes[node].lease_donors.extend(donors);
     }
 
-    fn add(&mut self, kind: Kind, origin: Option<SlotId>) -> NodeId {
+    fn add_node(&mut self, kind: Kind, origin: Option<SlotId>) -> NodeId {
         self.nodes.push(Node {
             kind,
             origin,
@@ -289,7 +289,7 @@ impl<'a> NetResult<'a> {
         self.nodes.len() - 1
     }
 
-    fn put(&mut self, slot: SlotId, node: Option<NodeId>) {
+    fn set_entry(&mut self, slot: SlotId, node: Option<NodeId>) {
         self.slots[slot].after = node;
         self.slots[slot].history.extend(node);
     }

@@ -88,7 +88,7 @@ impl<'a> Staging<'_, 'a> {
         let Some(node) = before.filter(|_| before != after) else {
             return Ok(());
         };
-        let at = self.place(slot)?;
+        let at = self.place_of_slot(slot)?;
         let dir = self.replayed.dir(&at)?;
         if dir.is_in_tree() {
             self.vacated.insert(dir);
@@ -110,7 +110,7 @@ impl<'a> Staging<'_, 'a> {
             return Ok(());
         };
         let node = &net.nodes[id];
-        let at = self.place(slot)?;
+        let at = self.place_of_slot(slot)?;
         if net.moved_from(slot).is_some() {
             let from = self.parked.remove(&id).ok_or(Error::NotFound)?;
             self.rename(from, at.clone())?;
@@ -118,21 +118,21 @@ impl<'a> Staging<'_, 'a> {
             // A journal of format 1 does not record that a rename has replaced an entry.
             self.remove(at.clone())?;
             if node.kind == Kind::Directory {
-                self.run(Op::Mkdir { at: at.clone() })?;
+                self.replay_and_record(Op::Mkdir { at: at.clone() })?;
                 let made = self.vfs.node_at(&at, &self.replayed)?;
                 self.created.insert(id, made);
             } else {
-                self.run(Op::Create { at: at.clone() })?;
+                self.replay_and_record(Op::Create { at: at.clone() })?;
             }
         }
         for edit in node.edits.iter().skip(first_effective_edit(node)) {
             let mut edit = edit.clone();
             edit.places_mut().for_each(|place| place.clone_from(&at));
-            self.run(edit)?;
+            self.replay_and_record(edit)?;
         }
         if node.kind == Kind::File && (node.sequence.is_some() || !node.lease_donors.is_empty()) {
             let sequence = self.merge.database.lease(id);
-            self.run(Op::Sequence { at, sequence })?;
+            self.replay_and_record(Op::Sequence { at, sequence })?;
         }
         Ok(())
     }
@@ -179,8 +179,8 @@ impl<'a> Staging<'_, 'a> {
         })?;
         match outcome {
             Outcome::Ours => {
-                let at = self.place(slot)?;
-                Ok(self.run(Op::Sequence { at, sequence })?)
+                let at = self.place_of_slot(slot)?;
+                Ok(self.replay_and_record(Op::Sequence { at, sequence })?)
             }
             Outcome::Theirs => Ok(()),
             Outcome::Conflict(_) => Err(Reason::HigherSequence),
@@ -191,14 +191,14 @@ impl<'a> Staging<'_, 'a> {
     fn clean_up(&mut self) {
         if let Some(at) = self.parking.take() {
             // The bucket is empty unless a change was refused, and then this trial is void.
-            let _ = self.run(Op::Rmdir { at });
+            let _ = self.replay_and_record(Op::Rmdir { at });
         }
         while let Some(dir) = self.vacated.pop_first() {
             if dir.tree().is_none()
                 && !self.vfs.read_staged().is_removed(dir)
                 && let Ok((parent, key)) = self.parent_of(dir)
-                && let Ok(at) = self.at(parent, key)
-                && self.run(Op::Rmdir { at }).is_ok()
+                && let Ok(at) = self.dir_key(parent, key)
+                && self.replay_and_record(Op::Rmdir { at }).is_ok()
             {
                 self.vacated.insert(parent);
             }
@@ -217,12 +217,12 @@ impl<'a> Staging<'_, 'a> {
             Some(parking) => parking,
             None => {
                 let at = self.unused_place(ROOT, "boltfs-recovery".to_owned())?;
-                self.run(Op::Mkdir { at: at.clone() })?;
+                self.replay_and_record(Op::Mkdir { at: at.clone() })?;
                 self.parking.insert(at).clone()
             }
         };
         let parking = self.vfs.node_at(&parking, &self.replayed)?;
-        self.at(parking, node.to_string().into_bytes())
+        self.dir_key(parking, node.to_string().into_bytes())
     }
 
     /// Returns a place in `dir` that neither the database nor the journal uses.
@@ -231,8 +231,8 @@ impl<'a> Staging<'_, 'a> {
         let mut key = name.into_bytes();
         loop {
             let is_in_journal = self.merge.net.nodes[dir].slots.contains_key(&key);
-            let at = self.at(ino, key.clone())?;
-            if !is_in_journal && self.existing(&at)?.is_none() {
+            let at = self.dir_key(ino, key.clone())?;
+            if !is_in_journal && self.find_existing(&at)?.is_none() {
                 return Ok(at);
             }
             key.push(b'+');
@@ -247,26 +247,26 @@ impl<'a> Staging<'_, 'a> {
     }
 
     /// Returns the place of `slot` in the new journal. Creates missing directories of a key tree.
-    fn place(&mut self, slot: SlotId) -> Result<DirKey<'a>> {
+    fn place_of_slot(&mut self, slot: SlotId) -> Result<DirKey<'a>> {
         let slot = &self.merge.net.slots[slot];
         let mut dir = self.directory(slot.dir)?;
         if !dir.is_in_tree() {
-            return self.at(dir, slot.key.clone());
+            return self.dir_key(dir, slot.key.clone());
         }
         let mut steps = steps_to(self.vfs.merged(&self.vfs.read_staged()), dir, &slot.key)?;
         let last = steps.pop().ok_or(Error::Invalid)?;
         for step in steps {
-            let at = self.at(dir, step)?;
-            if self.existing(&at)?.is_none() {
-                self.run(Op::Mkdir { at: at.clone() })?;
+            let at = self.dir_key(dir, step)?;
+            if self.find_existing(&at)?.is_none() {
+                self.replay_and_record(Op::Mkdir { at: at.clone() })?;
             }
             dir = self.vfs.node_at(&at, &self.replayed)?;
         }
-        self.at(dir, last)
+        self.dir_key(dir, last)
     }
 
     /// Returns the place `key` of `dir`, after numbering the directories above it.
-    fn at(&mut self, dir: Ino, key: Vec<u8>) -> Result<DirKey<'a>> {
+    fn dir_key(&mut self, dir: Ino, key: Vec<u8>) -> Result<DirKey<'a>> {
         let mut unnumbered = Vec::new();
         let mut ino = dir;
         let mut number = loop {
@@ -280,7 +280,7 @@ impl<'a> Staging<'_, 'a> {
         for (ino, key) in unnumbered.into_iter().rev() {
             let at = DirKey { dir: number, key };
             number = self.numbers.len() as u64;
-            self.run(Op::Directory { at, number })?;
+            self.replay_and_record(Op::Directory { at, number })?;
             self.numbers.insert(ino, number);
         }
         let key = Cow::Owned(key);
@@ -294,7 +294,7 @@ impl<'a> Staging<'_, 'a> {
     }
 
     /// Returns the node at `at`, also if it has the other name of its key.
-    fn existing(&self, at: &DirKey<'_>) -> Result<Option<(Ino, Kind)>> {
+    fn find_existing(&self, at: &DirKey<'_>) -> Result<Option<(Ino, Kind)>> {
         let dir = self.replayed.dir(at)?;
         let staged = self.vfs.read_staged();
         if let Some(found) = self.vfs.merged(&staged).find(dir, &at.key)? {
@@ -305,15 +305,15 @@ impl<'a> Staging<'_, 'a> {
     }
 
     fn remove(&mut self, at: DirKey<'a>) -> Result<()> {
-        match self.existing(&at)? {
-            Some((_, Kind::File)) => self.run(Op::Unlink { at }),
-            Some((_, Kind::Directory)) => self.run(Op::Rmdir { at }),
+        match self.find_existing(&at)? {
+            Some((_, Kind::File)) => self.replay_and_record(Op::Unlink { at }),
+            Some((_, Kind::Directory)) => self.replay_and_record(Op::Rmdir { at }),
             None => Ok(()),
         }
     }
 
     fn rename(&mut self, from: DirKey<'a>, to: DirKey<'a>) -> Result<()> {
-        self.run(Op::Rename {
+        self.replay_and_record(Op::Rename {
             from,
             to,
             exchange: false,
@@ -322,10 +322,10 @@ impl<'a> Staging<'_, 'a> {
 
     /// Replays `op` and records it, after the fingerprints of the stored values that it touches.
     /// The new journal needs them if this mount is killed too.
-    fn run(&mut self, op: Op<'a>) -> Result<()> {
+    fn replay_and_record(&mut self, op: Op<'a>) -> Result<()> {
         let mut record = Vec::new();
         for at in op.places() {
-            if let Some((ino, Kind::File)) = self.existing(at)?
+            if let Some((ino, Kind::File)) = self.find_existing(at)?
                 && self.vfs.staged_content(ino).is_none()
                 && let Some(mark) = self.vfs.stored_mark(ino)
             {

@@ -29,7 +29,7 @@ impl Vfs {
         if has_journal || dir.is_in_tree() || entry_ref.is_fixed(dir) {
             return Ok(false);
         }
-        self.must_be_editable(dir)?;
+        self.require_editable(dir)?;
         let plan = self.plan()?;
         let (key, ino, in_base, copy_ups) = {
             let staged = plan.tree();
@@ -70,14 +70,14 @@ impl Vfs {
         }
         let old_dir = old.base.dir(old_ino).ok()??;
         let new_dir = new.base.dir(new_ino).ok()??;
-        let mut olds = old_dir.bucket.iter();
-        let mut news = new_dir.bucket.iter();
-        let mut a = olds.next().transpose().ok()?;
-        let mut b = news.next().transpose().ok()?;
+        let mut old_elements = old_dir.bucket.iter();
+        let mut new_elements = new_dir.bucket.iter();
+        let mut old_next = old_elements.next().transpose().ok()?;
+        let mut new_next = new_elements.next().transpose().ok()?;
         let mut in_old = Vec::new();
         let mut in_new = Vec::new();
         loop {
-            let (order, is_equal) = match (&a, &b) {
+            let (order, is_equal) = match (&old_next, &new_next) {
                 (None, None) => break,
                 (Some(_), None) => (Ordering::Less, false),
                 (None, Some(_)) => (Ordering::Greater, false),
@@ -87,23 +87,25 @@ impl Vfs {
                     (order, order.is_eq() && are_keys && a.value == b.value)
                 }
             };
-            if let Some(element) = a.filter(|_| order.is_le()) {
+            if let Some(element) = old_next.filter(|_| order.is_le()) {
                 if !is_equal {
                     let ino = old_dir.ino(&element).ok()?;
                     in_old.push(old.named_attr(old_ino, element.key, ino)?);
                 }
-                a = olds.next().transpose().ok()?;
+                old_next = old_elements.next().transpose().ok()?;
             }
-            if let Some(element) = b.filter(|_| order.is_ge()) {
+            if let Some(element) = new_next.filter(|_| order.is_ge()) {
                 if !is_equal {
                     let ino = new_dir.ino(&element).ok()?;
                     in_new.push(new.named_attr(new_ino, element.key, ino)?);
                 }
                 compared((HEADER + element.key.len() + element.value.len()) as u64);
-                b = news.next().transpose().ok()?;
+                new_next = new_elements.next().transpose().ok()?;
             }
         }
-        let is_sound = !olds.is_disordered() && !news.is_disordered() && losses() == losses_before;
+        let is_sound = !old_elements.is_disordered()
+            && !new_elements.is_disordered()
+            && losses() == losses_before;
         is_sound.then_some([in_old, in_new])
     }
 
