@@ -109,8 +109,8 @@ impl Secret {
         let Some(proof) = hex::decode(proof) else {
             return false;
         };
-        let mac = self.keyed_mac(&[role(side), client, server]);
-        mac.is_some_and(|mac| mac.verify_slice(&proof).is_ok())
+        self.keyed_mac(&[role(side), client, server])
+            .is_some_and(|mac| mac.verify_slice(&proof).is_ok())
     }
 
     fn keyed_mac(&self, parts: &[&[u8]]) -> Option<Hmac<Sha256>> {
@@ -122,8 +122,8 @@ impl Secret {
     }
 
     fn mac(&self, parts: &[&[u8]]) -> Vec<u8> {
-        let mac = self.keyed_mac(parts);
-        mac.map_or(Vec::new(), |mac| mac.finalize().into_bytes().to_vec())
+        self.keyed_mac(parts)
+            .map_or(Vec::new(), |mac| mac.finalize().into_bytes().to_vec())
     }
 }
 

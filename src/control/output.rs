@@ -12,8 +12,10 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Returns the mount point of the mount that has this output, if that mount answers this user.
 pub fn mount_with(output: &Path) -> Option<PathBuf> {
     let table = mountinfo::table().ok()?;
-    let mut ours = table.iter().filter(|mount| mount.is_ours());
-    let mount = ours.find(|mount| has_output(mount, output))?;
+    let mount = table
+        .iter()
+        .filter(|mount| mount.is_ours())
+        .find(|mount| has_output(mount, output))?;
     Some(mount.point.clone())
 }
 

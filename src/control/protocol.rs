@@ -112,9 +112,13 @@ impl Refusal {
 
 /// Returns the strings in a JSON array.
 pub fn texts(value: &Value) -> Vec<String> {
-    let values = value.as_array().map_or(&[][..], Vec::as_slice);
-    let texts = values.iter().filter_map(Value::as_str);
-    texts.map(str::to_owned).collect()
+    value
+        .as_array()
+        .map_or(&[][..], Vec::as_slice)
+        .iter()
+        .filter_map(Value::as_str)
+        .map(str::to_owned)
+        .collect()
 }
 
 /// The phase of a mount that is ending.

@@ -143,8 +143,10 @@ impl Respond for ControlHandler {
                 let other = places
                     .iter()
                     .find(|place| !is_requested(place))
-                    .unwrap_or(place);
-                let other = other.point.display().to_string();
+                    .unwrap_or(place)
+                    .point
+                    .display()
+                    .to_string();
                 return Attempt::Refused(Refusal::Elsewhere(other));
             }
         };

@@ -170,8 +170,9 @@ impl MountOptions {
             b"uid" => owner.uid = Some(value.and_then(user).ok_or("there is no such user")?),
             b"gid" => owner.gid = Some(value.and_then(group).ok_or("there is no such group")?),
             _ => {
-                let mask = value.and_then(|text| u16::from_str_radix(text, 8).ok());
-                let mask = mask.filter(|&mask| mask <= 0o777);
+                let mask = value
+                    .and_then(|text| u16::from_str_radix(text, 8).ok())
+                    .filter(|&mask| mask <= 0o777);
                 owner.umask = Some(mask.ok_or("give three octal digits, such as 022")?);
             }
         }

@@ -151,8 +151,9 @@ fn send_probes(point: &Path, mount_id: &str) -> io::Result<()> {
         let requests = requests?;
         rustix::fs::fstatfs(&place)?;
         for request in requests {
-            let answer = request.join();
-            answer.map_err(|_| io::Error::other("a thread has failed"))??;
+            request
+                .join()
+                .map_err(|_| io::Error::other("a thread has failed"))??;
         }
         Ok(())
     })

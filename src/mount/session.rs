@@ -179,8 +179,10 @@ fn start_prefetch(
     } else if limits::is_open_file_limit_low() {
         "few open files are allowed (ulimit -n)".to_owned()
     } else {
-        let started = prefetch.start(connection, !plan.read_only);
-        started.err()?.to_string()
+        prefetch
+            .start(connection, !plan.read_only)
+            .err()?
+            .to_string()
     };
     log::info!("small files are not read ahead: {why}");
     Some(why)

@@ -313,8 +313,13 @@ impl<'a> Listing<'a> {
             Some(Entry::Node { ino, .. }) => self.merged.node(ino)?,
             // A lookup may find another element with this key.
             None if self.disordered => {
-                let found = self.merged.base.find(dir, element.key);
-                let found = found.ok().flatten().unwrap_or(element);
+                let found = self
+                    .merged
+                    .base
+                    .find(dir, element.key)
+                    .ok()
+                    .flatten()
+                    .unwrap_or(element);
                 Some(self.merged.found_in_base(dir, found)?)
             }
             None => Some(self.merged.found_in_base(dir, element)?),

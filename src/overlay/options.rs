@@ -105,8 +105,9 @@ impl Values {
 
     /// Parses the name in `--values NAME`.
     pub fn of_name(name: &str) -> Option<Values> {
-        let mut all = [Values::Binary, Values::Json].into_iter();
-        all.find(|values| values.name() == name)
+        [Values::Binary, Values::Json]
+            .into_iter()
+            .find(|values| values.name() == name)
     }
 }
 

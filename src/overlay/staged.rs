@@ -263,12 +263,15 @@ impl Staged {
         from: Bound<&[u8]>,
     ) -> impl Iterator<Item = (Cow<'a, [u8]>, Entry)> + use<'a> {
         let dir = self.dirs.get(&dir);
-        let nodes = dir.map(|d| d.nodes.range::<[u8], _>((from, Bound::Unbounded)));
-        let mut nodes = nodes.unwrap_or_default().peekable();
+        let mut nodes = dir
+            .map(|d| d.nodes.range::<[u8], _>((from, Bound::Unbounded)))
+            .unwrap_or_default()
+            .peekable();
         // Boxed, since a walk has one of these for each of its levels, and few directories have
         // whiteouts.
-        let whiteouts = dir.filter(|d| !d.whiteouts.is_empty());
-        let mut whiteouts = whiteouts.map(|d| Box::new(d.whiteouts.range(from).peekable()));
+        let mut whiteouts = dir
+            .filter(|d| !d.whiteouts.is_empty())
+            .map(|d| Box::new(d.whiteouts.range(from).peekable()));
         std::iter::from_fn(move || {
             let node = nodes.peek().map(|(key, _)| &key[..]);
             let first = whiteouts

@@ -22,10 +22,9 @@ const RECORDS: u64 = u64::MAX - 2;
 
 /// Returns the files whose content the journal is known to have lost.
 fn lost_files(staged: &Staged) -> impl Iterator<Item = Ino> {
-    staged.nodes().filter_map(|(ino, node)| {
-        let content = node.content.as_ref()?;
-        content.is_known_lost().then_some(ino)
-    })
+    staged
+        .nodes()
+        .filter_map(|(ino, node)| node.content.as_ref()?.is_known_lost().then_some(ino))
 }
 
 impl Vfs {
@@ -196,8 +195,10 @@ impl Vfs {
     fn note_lost_edit(&self, staged: &Staged, at: Ino, why: &io::Error) {
         let tree = self.merged(staged);
         let is_lost = |ino| {
-            let content = staged.node(ino).and_then(|node| node.content.as_ref());
-            content.is_some_and(|content| content.is_known_lost())
+            staged
+                .node(ino)
+                .and_then(|node| node.content.as_ref())
+                .is_some_and(|content| content.is_known_lost())
         };
         let lost: Vec<Ino> = if is_lost(at) {
             vec![at]

@@ -126,9 +126,10 @@ impl Vfs {
 
     /// Returns the name of the key tree in the root; empty if the tree is the root.
     pub(super) fn tree_name(&self) -> &'static str {
-        let names = self.base.names();
-        let names = names.filter(|_| !self.options.view.keys_only);
-        names.map_or("", |names| names.tree)
+        self.base
+            .names()
+            .filter(|_| !self.options.view.keys_only)
+            .map_or("", |names| names.tree)
     }
 
     /// Opens the key tree in the mount and in `.boltfs/base`, if necessary. Can take a second.
@@ -140,8 +141,7 @@ impl Vfs {
         self.base.open_tree(Ino::ROOT, tree)?;
         self.base.open_tree(Ino::BASE_ROOT, tree)?;
         self.warn_if_undecryptable();
-        let opened = self.base.latest_tree();
-        opened.map(drop).ok_or(OpenError::None)
+        self.base.latest_tree().map(drop).ok_or(OpenError::None)
     }
 
     /// Verifies that the data at `key` of the root is not already edited through its other view.
@@ -187,8 +187,11 @@ impl Vfs {
         let names = self.base.names().ok_or(Error::Stale)?;
         let path = tree.path(ino).unwrap_or_default();
         let key = step::key(path.iter().skip(1).map(|step| &**step));
-        let others = self.base.attributes(ino).into_iter();
-        let others = others.map(|(name, value)| (name, value.into_bytes()));
+        let others = self
+            .base
+            .attributes(ino)
+            .into_iter()
+            .map(|(name, value)| (name, value.into_bytes()));
         let lease = match tree.lease(ino) {
             0 => None,
             lease => Some((names.lease, format!("{lease:016x}").into_bytes())),

@@ -41,8 +41,9 @@ pub fn refuse(given: &Path) -> Result<()> {
         return Ok(());
     };
     let search = move || {
-        let mut writers = procfs::exclusive_lockers().into_iter();
-        writers.find_map(|pid| Rescue::of(pid, &place))
+        procfs::exclusive_lockers()
+            .into_iter()
+            .find_map(|pid| Rescue::of(pid, &place))
     };
     match timeout::within(SEARCH_TIMEOUT, search).flatten() {
         Some(rescue) => Err(rescue.failure()),
@@ -111,8 +112,10 @@ fn open_files(pid: u32) -> Vec<OpenFile> {
             descriptor,
         })
     };
-    let descriptors = procfs::descriptors(pid).into_iter();
-    descriptors.filter_map(open_file).collect()
+    procfs::descriptors(pid)
+        .into_iter()
+        .filter_map(open_file)
+        .collect()
 }
 
 /// The deleted files of one etcd.

@@ -134,8 +134,10 @@ fn locking_pids(file: &File) -> Vec<u32> {
 
 /// Lists the visible processes that hold a lock on `file`.
 pub fn holders_of(file: &dyn Lockable) -> Vec<u32> {
-    let holders = lock_id(file.file()).map(|lock_id| holders(&lock_id));
-    let holders = holders.into_iter().flatten();
+    let holders = lock_id(file.file())
+        .map(|lock_id| holders(&lock_id))
+        .into_iter()
+        .flatten();
     holders.map(|holder| holder.pid).collect()
 }
 
@@ -194,9 +196,12 @@ fn in_use_failure(file: &dyn Lockable, waited: Duration) -> Failure {
 /// files of its `holders` are hidden from this user.
 fn may_hold_deleted_wal(database: &Path, holders: &[Process]) -> bool {
     let has_segment = || {
-        let entries = fs::read_dir(database.with_file_name("../wal"));
-        let mut paths = entries.into_iter().flatten().flatten().map(|e| e.path());
-        paths.any(|path| path.extension() == Some("wal".as_ref()))
+        fs::read_dir(database.with_file_name("../wal"))
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|e| e.path())
+            .any(|path| path.extension() == Some("wal".as_ref()))
     };
     let is_hidden = |holder: &Process| !procfs::has_visible_files(holder.pid);
     database.ends_with("member/snap/db") && holders.iter().all(is_hidden) && !has_segment()
@@ -206,10 +211,11 @@ fn describe_processes(processes: &[Process]) -> String {
     if processes.is_empty() {
         return "a process that cannot be seen from here".to_owned();
     }
-    let names = processes
+    processes
         .iter()
-        .map(|p| format!("{} (pid {})", p.name, p.pid));
-    names.collect::<Vec<_>>().join(", ")
+        .map(|p| format!("{} (pid {})", p.name, p.pid))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// Time limit of the search for the holder of a lock.

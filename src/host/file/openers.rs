@@ -23,8 +23,10 @@ pub fn names(path: &Path) -> String {
 }
 
 fn pids_from_proc(path: &Path) -> Vec<u32> {
-    let all = procfs::all().into_iter();
-    all.filter(|&pid| procfs::has_open(pid, path)).collect()
+    procfs::all()
+        .into_iter()
+        .filter(|&pid| procfs::has_open(pid, path))
+        .collect()
 }
 
 /// Takes a write lease and releases it. The kernel grants one only to a file's sole opener, so

@@ -68,8 +68,10 @@ fn use_of(pid: u32, mount: &Mount) -> Option<String> {
 
 /// Returns the inode numbers of the mount's files that visible processes have mapped.
 pub fn mapped(device: Device) -> BTreeSet<u64> {
-    let pids = all().into_iter();
-    pids.flat_map(|pid| mapped_by(pid, device)).collect()
+    all()
+        .into_iter()
+        .flat_map(|pid| mapped_by(pid, device))
+        .collect()
 }
 
 /// Lists the inodes on `device` that a process has mapped. A line of `/proc/PID/maps` reads

@@ -104,12 +104,12 @@ impl Drop for Frozen {
 
 /// Lists the threads of a process; none if it has exited.
 fn threads(pid: u32) -> impl Iterator<Item = Pid> {
-    let tasks = fs::read_dir(format!("/proc/{pid}/task")).into_iter();
-    let numbers = tasks
+    fs::read_dir(format!("/proc/{pid}/task"))
+        .into_iter()
         .flatten()
         .flatten()
-        .filter_map(|task| task.file_name().to_str()?.parse().ok());
-    numbers.map(Pid::from_raw)
+        .filter_map(|task| task.file_name().to_str()?.parse().ok())
+        .map(Pid::from_raw)
 }
 
 /// Asks a thread to stop; `false` if it has ended.

@@ -34,8 +34,12 @@ pub fn is_open_file_limit_low() -> bool {
 /// Returns the original limit, for [`restore_open_files`] in a child: a number, or an empty
 /// string for no limit.
 pub fn open_files_before() -> String {
-    let before = ORIGINAL_LIMIT.get().copied().flatten();
-    before.map(|limit| limit.to_string()).unwrap_or_default()
+    ORIGINAL_LIMIT
+        .get()
+        .copied()
+        .flatten()
+        .map(|limit| limit.to_string())
+        .unwrap_or_default()
 }
 
 /// Restores the limit that [`open_files_before`] returned.

@@ -47,8 +47,10 @@ pub fn is_ending(pid: u32) -> bool {
     const SIGKILL: u64 = 1 << (Signal::KILL.as_raw() - 1);
     let fields = read_stat(format!("/proc/{pid}/stat")).unwrap_or_default();
     // proc(5): the state is field 3, the flags are field 9.
-    let flags = fields.split_whitespace().nth(9 - 3);
-    let flags = flags.and_then(|flags| flags.parse::<u64>().ok());
+    let flags = fields
+        .split_whitespace()
+        .nth(9 - 3)
+        .and_then(|flags| flags.parse::<u64>().ok());
     if flags.is_some_and(|flags| flags & PF_EXITING != 0) {
         return true;
     }
@@ -90,11 +92,14 @@ pub struct Serving {
 /// a stopped one is preferred. For messages only: it may serve another mount of the same database.
 pub fn serving(mount: &Mount) -> Option<Serving> {
     let serves = |&pid: &u32| has_open(pid, &mount.source) && serves_fuse(pid);
-    let found = all().into_iter().filter(serves).map(|pid| Serving {
-        pid,
-        stopped: is_stopped(pid),
-    });
-    found.max_by_key(|serving| serving.stopped)
+    all()
+        .into_iter()
+        .filter(serves)
+        .map(|pid| Serving {
+            pid,
+            stopped: is_stopped(pid),
+        })
+        .max_by_key(|serving| serving.stopped)
 }
 
 /// Returns true if the process has `/dev/fuse` open.
@@ -174,8 +179,11 @@ pub(in crate::host) fn exclusive_lockers() -> BTreeSet<u32> {
         [_, "FLOCK", _, "WRITE", pid, ..] => pid.parse().ok(),
         _ => None,
     };
-    let pids = table.lines().filter_map(locker);
-    pids.filter(|&pid| pid != std::process::id()).collect()
+    table
+        .lines()
+        .filter_map(locker)
+        .filter(|&pid| pid != std::process::id())
+        .collect()
 }
 
 /// Returns a path to the file that the process sees at the absolute `path`.

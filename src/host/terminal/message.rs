@@ -40,8 +40,8 @@ impl From<String> for Message {
 impl fmt::Display for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)?;
-        let mut notes = self.labeled_notes();
-        notes.try_for_each(|note| write!(f, "\nboltfs: {note}"))
+        self.labeled_notes()
+            .try_for_each(|note| write!(f, "\nboltfs: {note}"))
     }
 }
 

@@ -52,14 +52,18 @@ impl Phase {
 
     /// Returns the name of the phase, as it is printed and sent.
     pub fn word(self) -> &'static str {
-        let found = Phase::WORDS.iter().find(|(phase, _)| *phase == self);
-        found.map_or("working on", |(_, word)| word)
+        Phase::WORDS
+            .iter()
+            .find(|(phase, _)| *phase == self)
+            .map_or("working on", |(_, word)| word)
     }
 
     /// Parses the name of a phase.
     pub fn of(word: &str) -> Option<Phase> {
-        let found = Phase::WORDS.iter().find(|(_, name)| *name == word);
-        found.map(|(phase, _)| *phase)
+        Phase::WORDS
+            .iter()
+            .find(|(_, name)| *name == word)
+            .map(|(phase, _)| *phase)
     }
 }
 

@@ -151,8 +151,8 @@ impl LastCommit {
         let Some(Entry::Node { ino, .. }) = self.staged.entry(dir, key) else {
             return false;
         };
-        let content = self.content(ino);
-        content.is_some_and(|content| content.equals(bytes).unwrap_or(false))
+        self.content(ino)
+            .is_some_and(|content| content.equals(bytes).unwrap_or(false))
     }
 
     fn content(&self, ino: Ino) -> Option<&Arc<Content>> {

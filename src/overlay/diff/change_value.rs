@@ -110,8 +110,9 @@ mod tests {
         let long = vec![7; LARGEST_SENT + 1];
         for value in [&b""[..], b"abc", &long[1..], &long] {
             let side = ChangeValue::of(value);
-            let read = ChangeValue::read(&side.to_json(), &mut &sent(&side)[..]).unwrap();
-            let read = read.unwrap();
+            let read = ChangeValue::read(&side.to_json(), &mut &sent(&side)[..])
+                .unwrap()
+                .unwrap();
             assert_eq!(read.length(), value.len() as u64);
             assert_eq!(read.sha256(), sha256(value));
             assert_eq!(read, side);

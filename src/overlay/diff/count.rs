@@ -52,8 +52,10 @@ fn count_deleted(ino: Ino, old: Merged<'_>, new: Merged<'_>, keys: &mut u64, buc
         // A bucket that was moved out before its directory was removed. Nothing is staged for a
         // directory that is gone.
         let is_elsewhere = |ino| {
-            let place = new.place(ino).map(|(parent, _)| parent);
-            place.is_some_and(|parent| parent != dir) && new.is_linked(ino)
+            new.place(ino)
+                .map(|(parent, _)| parent)
+                .is_some_and(|parent| parent != dir)
+                && new.is_linked(ino)
         };
         for found in list.flatten().map(|entry| entry.found) {
             match found.kind {

@@ -96,9 +96,13 @@ impl BucketIndex {
     /// Returns the values that `key` has in the mounted buckets.
     pub fn values_at<'a>(&self, tree: Merged<'a>, key: &[u8]) -> Vec<&'a [u8]> {
         let index = self.0.get_or_init(|| Self::build(tree));
-        let files = index.values.get(key).into_iter().flatten();
-        let values = files.filter_map(|&ino| Some(tree.base.element(ino).ok()??.value));
-        values.collect()
+        index
+            .values
+            .get(key)
+            .into_iter()
+            .flatten()
+            .filter_map(|&ino| Some(tree.base.element(ino).ok()??.value))
+            .collect()
     }
 
     /// Indexes the base breadth first, within the limits on elements.

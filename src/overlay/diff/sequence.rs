@@ -76,17 +76,20 @@ pub(super) fn check_change(new: Merged<'_>, ino: Ino, was: u64, now: u64) -> Opt
 
 /// Returns true if the user has set the sequence of the bucket `ino`.
 fn is_set(tree: Merged<'_>, ino: Ino) -> bool {
-    let node = tree.staged.node(ino);
-    node.is_some_and(|node| node.sequence.is_some())
+    tree.staged
+        .node(ino)
+        .is_some_and(|node| node.sequence.is_some())
 }
 
 fn is_empty(tree: Merged<'_>, ino: Ino) -> bool {
-    let listing = tree.list(ino, Position::Start);
-    listing.is_ok_and(|mut entries| entries.next().is_none())
+    tree.list(ino, Position::Start)
+        .is_ok_and(|mut entries| entries.next().is_none())
 }
 
 fn highest_staged_id(tree: Merged<'_>, ino: Ino, sequence: u64) -> Option<u64> {
-    let entries = tree.staged.entries(ino, Bound::Unbounded);
-    let present = entries.filter(|(_, entry)| *entry != Entry::Whiteout);
+    let present = tree
+        .staged
+        .entries(ino, Bound::Unbounded)
+        .filter(|(_, entry)| *entry != Entry::Whiteout);
     ids::highest_unreached(sequence, present.map(|(key, _)| key))
 }

@@ -83,8 +83,9 @@ fn has_next_id(value: &[u8], id: &str) -> bool {
     let next = id.parse::<u64>().ok().and_then(|id| id.checked_add(1));
     next.is_some_and(|next| {
         let next = next.to_string();
-        let mut numbers = value.split(|byte| !byte.is_ascii_digit());
-        numbers.any(|number| number == next.as_bytes())
+        value
+            .split(|byte| !byte.is_ascii_digit())
+            .any(|number| number == next.as_bytes())
     })
 }
 
@@ -221,11 +222,13 @@ impl<'a> Sources<'a> {
         let mut pool = Pool::default();
         let dirs: BTreeSet<Ino> = old.dirs().chain(new.dirs()).collect();
         for dir in dirs.into_iter().filter(|dir| !dir.is_in_tree()) {
-            let hidden = new.entries(dir, Bound::Unbounded);
-            let hidden = hidden.filter(|(_, entry)| *entry == Entry::Whiteout);
+            let hidden = new
+                .entries(dir, Bound::Unbounded)
+                .filter(|(_, entry)| *entry == Entry::Whiteout);
             // A key that an earlier commit of this mount has added leaves no whiteout.
-            let dropped = old.entries(dir, Bound::Unbounded);
-            let dropped = dropped.filter(|(key, _)| new.entry(dir, key).is_none());
+            let dropped = old
+                .entries(dir, Bound::Unbounded)
+                .filter(|(key, _)| new.entry(dir, key).is_none());
             for (key, _) in hidden.chain(dropped) {
                 if pool.values.len() >= DELETED_VALUES {
                     return pool;

@@ -86,15 +86,17 @@ impl Base {
 
     /// Returns the application's metadata for the file `ino`, as extended attributes.
     pub fn attributes(&self, ino: Ino) -> Vec<(&'static str, String)> {
-        let place = self.trees.place(self.snapshot(), ino);
-        place.map_or(Vec::new(), |(dir, at)| {
-            dir.tree.attributes(dir.snapshot, at)
-        })
+        self.trees
+            .place(self.snapshot(), ino)
+            .map_or(Vec::new(), |(dir, at)| {
+                dir.tree.attributes(dir.snapshot, at)
+            })
     }
 
     /// Returns the lease ID of the file `ino` in a key tree; 0 for none.
     pub(in crate::overlay) fn lease(&self, ino: Ino) -> i64 {
-        let place = self.trees.place(self.snapshot(), ino);
-        place.map_or(0, |(dir, at)| dir.tree.lease(dir.snapshot, at))
+        self.trees
+            .place(self.snapshot(), ino)
+            .map_or(0, |(dir, at)| dir.tree.lease(dir.snapshot, at))
     }
 }

@@ -171,8 +171,9 @@ fn review(
     tree: &dyn Tree,
     changes: &KeyChanges<'_>,
 ) -> HashMap<Vec<u8>, Vec<Warning>> {
-    let values = changes.iter();
-    let values = values.map(|(key, value)| (&key[..], value.as_ref().and_then(NewValue::bytes)));
+    let values = changes
+        .iter()
+        .map(|(key, value)| (&key[..], value.as_ref().and_then(NewValue::bytes)));
     let mut warnings = tree.review(base.snapshot(), &mut values.clone());
     if let Some(history) = base.history_source() {
         // The snapshot alone cannot show that a ciphertext of a compacted revision is the key's
@@ -181,8 +182,10 @@ fn review(
             let warnings = warnings.get(key);
             warnings.is_some_and(|warnings| warnings.iter().any(Warning::is_refusal))
         };
-        let values = values.filter_map(|(key, value)| Some((key, value?)));
-        let refused = values.filter(|(key, _)| is_refused(key)).collect();
+        let refused = values
+            .filter_map(|(key, value)| Some((key, value?)))
+            .filter(|(key, _)| is_refused(key))
+            .collect();
         for key in history.own_ciphertexts(&refused) {
             warnings.remove(key);
         }
@@ -253,8 +256,9 @@ pub fn appended(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<Option<Box<dy
         return Ok(None);
     }
     let mut values = changes.iter().map(|(key, value)| {
-        let value = value.as_ref();
-        let value = value.and_then(|value| Some((value.bytes()?, value.lease)));
+        let value = value
+            .as_ref()
+            .and_then(|value| Some((value.bytes()?, value.lease)));
         (&key[..], value)
     });
     keys.append(tree.base.snapshot(), &mut values, earlier, rules.bump)

@@ -129,11 +129,12 @@ impl Merged<'_> {
         let Some(other) = steps.last().and_then(|step| step::other(step)) else {
             return steps;
         };
-        let mut above = steps.iter().take(steps.len() - 1);
-        let dir = above.try_fold(Ino::ROOT, |dir, step| {
-            let found = self.find(dir, step).ok().flatten();
-            found.map(|found| found.ino)
-        });
+        let dir = steps
+            .iter()
+            .take(steps.len() - 1)
+            .try_fold(Ino::ROOT, |dir, step| {
+                self.find(dir, step).ok().flatten().map(|found| found.ino)
+            });
         if dir.is_some_and(|dir| matches!(self.find(dir, &other), Ok(Some(_))))
             && let Some(last) = steps.last_mut()
         {

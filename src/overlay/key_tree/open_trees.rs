@@ -197,8 +197,8 @@ impl Trees {
 
     /// Returns an open state with more revisions than `snapshot`, or else `snapshot`.
     pub fn longest_history<'a>(&'a self, snapshot: &'a Snapshot) -> &'a Snapshot {
-        let mut states = self.all().filter(|(_, opened)| opened.state.is_some());
-        states
+        self.all()
+            .filter(|(_, opened)| opened.state.is_some())
             .next()
             .map_or(snapshot, |(_, opened)| opened.state(snapshot))
     }
@@ -216,8 +216,10 @@ impl Trees {
 
     /// Returns true if an open tree has unreadable records, so that keys may be missing.
     pub fn are_damaged(&self) -> bool {
-        let mut opened = self.opened.iter().filter_map(OnceLock::get);
-        opened.any(|opened| opened.tree.is_damaged())
+        self.opened
+            .iter()
+            .filter_map(OnceLock::get)
+            .any(|opened| opened.tree.is_damaged())
     }
 
     /// Returns the root of the tree at the latest revision in `parent`, if it is open.

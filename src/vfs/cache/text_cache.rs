@@ -106,8 +106,9 @@ impl TextCache {
     /// Returns the text that [`put_edited`](Self::put_edited) cached for `id`.
     pub fn edited(&self, id: EditId) -> Option<Arc<[u8]>> {
         let last = self.edited.lock();
-        let last = last.as_ref().filter(|(known, _)| *known == id);
-        last.map(|(_, text)| Arc::clone(text))
+        last.as_ref()
+            .filter(|(known, _)| *known == id)
+            .map(|(_, text)| Arc::clone(text))
     }
 
     /// Caches the decoded text of one edited value, since it is read in chunks.

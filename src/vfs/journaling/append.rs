@@ -153,8 +153,9 @@ impl Vfs {
         }
         // Numbering a directory changes nothing, so it need not be atomic with the edit.
         for (ino, directory) in new_dirs {
-            let appended = journal.append_with(&[directory], need);
-            appended.map_err(Error::Journal)?;
+            journal
+                .append_with(&[directory], need)
+                .map_err(Error::Journal)?;
             let number = active.dirs.len() as u64 + 1;
             active.dirs.insert(ino, number);
         }

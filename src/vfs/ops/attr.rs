@@ -100,8 +100,8 @@ impl Vfs {
         if ino.is_root() {
             let attrs = staged
                 .node(ino)
-                .and_then(|node| node.attrs.as_deref().copied());
-            let attrs = attrs.unwrap_or_else(|| self.initial_attrs(Kind::Directory));
+                .and_then(|node| node.attrs.as_deref().copied())
+                .unwrap_or_else(|| self.initial_attrs(Kind::Directory));
             return Ok(Attr {
                 ino,
                 kind: Kind::Directory,
@@ -129,8 +129,9 @@ impl Vfs {
         } else {
             staged.node(ino)
         };
-        let attrs = node.and_then(|node| node.attrs.as_deref().copied());
-        let attrs = attrs.unwrap_or_else(|| self.initial_attrs(kind));
+        let attrs = node
+            .and_then(|node| node.attrs.as_deref().copied())
+            .unwrap_or_else(|| self.initial_attrs(kind));
         let content = node.and_then(|node| node.content.as_ref());
         let size = match (kind, content, element) {
             (Kind::Directory, ..) => 0,

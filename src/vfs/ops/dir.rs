@@ -95,8 +95,9 @@ impl Vfs {
             let staged = self.read_staged();
             let found = match self.find(&staged, dir, name) {
                 Err(Error::Damaged(e)) if is_displaced(&e) => {
-                    let key = self.key(&staged, dir, EntryRef::Name(name))?;
-                    let key = key.ok_or(Error::NotFound)?;
+                    let key = self
+                        .key(&staged, dir, EntryRef::Name(name))?
+                        .ok_or(Error::NotFound)?;
                     self.merged(&staged).displaced(dir, &key)
                 }
                 found => Ok(found?),
@@ -169,8 +170,9 @@ impl Vfs {
         if let Ok(Some(key)) = in_base {
             return Ok(Some(key));
         }
-        let entries = staged.entries(dir, std::ops::Bound::Included(&prefix));
-        let mut with_prefix = entries.take_while(|(key, _)| key.starts_with(&prefix));
+        let mut with_prefix = staged
+            .entries(dir, std::ops::Bound::Included(&prefix))
+            .take_while(|(key, _)| key.starts_with(&prefix));
         match with_prefix.find(|(key, _)| names.encode(key, Parent::root_if(dir.is_root())) == name)
         {
             Some((key, _)) => Ok(Some(key.to_vec())),

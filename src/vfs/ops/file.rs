@@ -124,8 +124,9 @@ impl Vfs {
             && self.can_stay_in_journal(&plan.tree(), ino, offset, data);
         let mut new_content = None;
         if stays_in_journal {
-            let reserved = plan.prepare(ino, |content| content.reserve_pieces(data.len()));
-            reserved.unwrap_or(Ok(())).map_err(load_error)?;
+            plan.prepare(ino, |content| content.reserve_pieces(data.len()))
+                .unwrap_or(Ok(()))
+                .map_err(load_error)?;
         } else {
             (plan, new_content) = self.load_for_edit(plan, ino, end)?;
         }
@@ -207,8 +208,10 @@ impl Vfs {
     /// # Errors
     /// [`Error::NotSupported`] for any other mode, [`Error::TooBig`].
     pub fn fallocate(&self, ino: Ino, offset: u64, length: u64, mode: i32) -> Result<()> {
-        let end = offset.checked_add(length).filter(|&end| end <= MAX_VALUE);
-        let end = end.ok_or(Error::TooBig)?;
+        let end = offset
+            .checked_add(length)
+            .filter(|&end| end <= MAX_VALUE)
+            .ok_or(Error::TooBig)?;
         match mode {
             0 => {
                 self.require_editable(ino)?;

@@ -78,10 +78,9 @@ impl<'m> Database<'m> {
     pub fn empty_buckets(&self, slots: &[SlotId]) -> Vec<SlotId> {
         let tree = self.vfs.merged(&self.unedited);
         let is_empty_bucket = |&slot: &SlotId| match self.entry(slot) {
-            Ok(Some(found)) if found.kind == Kind::Directory => {
-                let listing = tree.list(found.ino, Position::Start);
-                listing.is_ok_and(|mut entries| entries.next().is_none())
-            }
+            Ok(Some(found)) if found.kind == Kind::Directory => tree
+                .list(found.ino, Position::Start)
+                .is_ok_and(|mut entries| entries.next().is_none()),
             _ => false,
         };
         slots.iter().copied().filter(is_empty_bucket).collect()
@@ -97,8 +96,8 @@ impl<'m> Database<'m> {
                 Some(lease.cast_unsigned())
             })
         };
-        let candidates = std::iter::once(&node).chain(&self.net.nodes[node].lease_donors);
-        candidates
+        std::iter::once(&node)
+            .chain(&self.net.nodes[node].lease_donors)
             .filter_map(own_lease)
             .find(|&lease| lease != 0)
             .unwrap_or(0)

@@ -121,8 +121,9 @@ impl<'a> NetResult<'a> {
 
     /// Returns the final place of the node that was moved away from `slot`.
     pub fn moved_to(&self, slot: SlotId) -> Option<SlotId> {
-        let place = self.nodes[self.slots[slot].before?].place;
-        place.filter(|&place| place != slot)
+        self.nodes[self.slots[slot].before?]
+            .place
+            .filter(|&place| place != slot)
     }
 
     /// Returns true if `node` is a bucket that does not exist in the end.
