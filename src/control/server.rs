@@ -361,8 +361,7 @@ impl Connection<'_> {
         if !intent.discard
             && let Some(refusal) = respond.refusal(intent.policy)
         {
-            let refusal = json!({ "refused": refusal.to_json() });
-            return self.reply(&refusal);
+            return self.reply(&json!({ "refused": refusal.to_json() }));
         }
         let waiter = |intent| Waiter {
             number: self.number,
@@ -399,10 +398,7 @@ impl Connection<'_> {
                 decided.get_or_insert(Decided { by, intent });
                 self.reply(&json!({ "detached": users }))
             }
-            Attempt::Refused(refusal) => {
-                let refusal = json!({ "refused": refusal.to_json() });
-                self.reply(&refusal)
-            }
+            Attempt::Refused(refusal) => self.reply(&json!({ "refused": refusal.to_json() })),
         }
     }
 

@@ -41,8 +41,8 @@ struct Failed {
 }
 
 impl CommitDiscardHandler {
-    /// Creates the handler for `own_mount`, the mount of `store`. Call [`set_notifier`](Self::set_notifier) once
-    /// the mount is established.
+    /// Creates the handler for `own_mount`, the mount of `store`. Call
+    /// [`set_notifier`](Self::set_notifier) once the mount is established.
     pub fn new(
         store: Arc<Store>,
         own_mount: Arc<OwnMount>,

@@ -79,7 +79,8 @@ impl<'a> Plan<'a> {
     /// journaled.
     ///
     /// # Errors
-    /// [`Error::Journal`], and [`Error::Busy`] on a thread that [must not block](super::without_blocking).
+    /// [`Error::Journal`], and [`Error::Busy`] on a thread that
+    /// [must not block](super::without_blocking).
     pub fn begin_journal(self) -> Result<Plan<'a>> {
         let Plan { vfs, need, .. } = self;
         if vfs.lacks_journal() {
@@ -93,7 +94,8 @@ impl<'a> Plan<'a> {
     /// Runs a step that can wait for a disk. No other edit comes between, and no lock is held.
     ///
     /// # Errors
-    /// The error of `step`, and [`Error::Busy`] on a thread that [must not block](super::without_blocking).
+    /// The error of `step`, and [`Error::Busy`] on a thread that
+    /// [must not block](super::without_blocking).
     pub fn run_slow_step<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(Plan<'a>, T)> {
         let (guard, done) = self.guard.run_slow_step(step)?;
         Ok((Plan { guard, ..self }, done))

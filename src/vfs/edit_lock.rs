@@ -65,7 +65,8 @@ impl EditLock {
     /// Acquires the lock for an edit.
     ///
     /// # Errors
-    /// [`Error::EditsStopped`]; [`Error::Busy`] on a thread that [must not block](without_blocking).
+    /// [`Error::EditsStopped`]; [`Error::Busy`] on a thread that
+    /// [must not block](without_blocking).
     pub fn take(&self) -> Result<EditGuard<'_>> {
         let guard = self.take_even_if_stopped()?;
         if guard.state.stopped {
@@ -77,7 +78,8 @@ impl EditLock {
     /// Like [`take`](Self::take), even if edits are stopped.
     ///
     /// # Errors
-    /// [`Error::Busy`] on a thread that [must not block](without_blocking).
+    /// [`Error::Busy`] on a thread that
+    /// [must not block](without_blocking).
     pub fn take_even_if_stopped(&self) -> Result<EditGuard<'_>> {
         let mut state = if NON_BLOCKING.get() {
             // The current holder may be reading pages from a slow disk.
@@ -144,7 +146,8 @@ impl<'a> EditGuard<'a> {
     /// Runs a slow step with the mutex released. The edit lock stays held throughout.
     ///
     /// # Errors
-    /// [`Error::Busy`] on a thread that [must not block](without_blocking), or the error of `step`.
+    /// [`Error::Busy`] on a thread that
+    /// [must not block](without_blocking), or the error of `step`.
     pub fn run_slow_step<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(EditGuard<'a>, T)> {
         if NON_BLOCKING.get() {
             return Err(Error::Busy);

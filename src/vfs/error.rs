@@ -85,7 +85,8 @@ pub enum Error {
     /// There is not enough memory to stage the edit.
     #[error("not enough memory")]
     NoMemory,
-    /// A long operation holds the edit lock, and this thread [must not wait](super::without_blocking).
+    /// A long operation holds the edit lock, and this thread
+    /// [must not wait](super::without_blocking).
     #[error("another operation is in progress")]
     Busy,
 }
