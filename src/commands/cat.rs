@@ -16,8 +16,8 @@ use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::printed;
 use crate::keyspace::keyring::Undecryptable;
 use crate::ops::direct::path::{PathEntry, find_each};
-use crate::ops::direct::refused;
 use crate::ops::direct::value::{PIECE_LEN, for_each_piece, read_value};
+use crate::ops::direct::vfs_failure;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
 use crate::view::name::{Decoded, Parent};
@@ -178,7 +178,7 @@ impl Cat<'_> {
     fn print_value(&mut self, entry: &PathEntry) -> Result<()> {
         let store = self.store;
         let database = store.path().maybe_quote();
-        let unreadable = |e| refused(store, &entry.display_path(), &e);
+        let unreadable = |e| vfs_failure(store, &entry.display_path(), &e);
         if entry.is_bucket() {
             let path = entry.display_path();
             let path = path.maybe_quote();

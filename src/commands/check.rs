@@ -135,7 +135,7 @@ impl CheckArgs {
         } else {
             print(&check.text(path))?;
         }
-        Ok(if check.errors() == 0 {
+        Ok(if check.error_count() == 0 {
             NO_ERRORS
         } else {
             ERRORS

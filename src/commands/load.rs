@@ -103,7 +103,7 @@ impl LoadArgs {
             return Ok(spool);
         };
         let name = file.maybe_quote().to_string();
-        let file = File::open(file).map_err(|e| input::unreadable(&name, &e))?;
+        let file = File::open(file).map_err(|e| input::read_failure(&name, &e))?;
         input::read(BufReader::with_capacity(INPUT_BUFFER, file), &name, near)
     }
 }

@@ -16,8 +16,8 @@ use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::{printed, wants_colours};
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find, for_each_child, root};
-use crate::ops::direct::refused;
 use crate::ops::direct::value::read_value;
+use crate::ops::direct::vfs_failure;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
 use crate::view::size::size;
@@ -150,7 +150,7 @@ impl List<'_> {
                 inside.reverse();
             }
             if let Err(e) = listed {
-                report(refused(store, &bucket.display_path(), &e));
+                report(vfs_failure(store, &bucket.display_path(), &e));
             }
         }
     }

@@ -181,7 +181,7 @@ fn select_transaction(snapshot: Snapshot, txid: Option<u64>) -> Snapshot {
 }
 
 /// Converts a VFS error at `path` into a failure with advice.
-pub fn refused(store: &Store, path: &str, e: &vfs::Error) -> Failure {
+pub fn vfs_failure(store: &Store, path: &str, e: &vfs::Error) -> Failure {
     let database = store.path().maybe_quote();
     let next = match e {
         vfs::Error::NotPermitted => {

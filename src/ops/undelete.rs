@@ -10,7 +10,7 @@ use os_display::Quotable;
 
 use super::direct::commit::commit;
 use super::direct::steps::{make_bucket, store_value};
-use super::direct::{Source, refused};
+use super::direct::{Source, vfs_failure};
 use crate::bolt::Snapshot;
 use crate::datadir::history::{HistoryRange, old_member, old_members};
 use crate::datadir::key_files::read_keys_for;
@@ -150,7 +150,7 @@ impl Undelete<'_> {
         damage::check_before_mount(&store);
         vfs.set_history_source(Arc::new(Planned(Arc::clone(&plan))));
         for (key, put) in &plan.puts {
-            stage_key(&vfs, key, put).map_err(|e| refused(&store, &visible::key(key), &e))?;
+            stage_key(&vfs, key, put).map_err(|e| vfs_failure(&store, &visible::key(key), &e))?;
         }
         let found = Found {
             result: plan,

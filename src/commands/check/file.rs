@@ -66,11 +66,11 @@ impl FileCheck {
         })
     }
 
-    pub fn errors(&self) -> u64 {
+    pub fn error_count(&self) -> u64 {
         self.found.count(Severity::Error) + self.etcd.errors
     }
 
-    pub fn warnings(&self) -> u64 {
+    pub fn warning_count(&self) -> u64 {
         self.found.count(Severity::Warning) + self.etcd.warnings
     }
 
@@ -136,7 +136,10 @@ impl FileCheck {
 
     /// Returns "sound", or the numbers of errors and warnings.
     pub fn verdict(&self) -> String {
-        let counts = [(self.errors(), "error"), (self.warnings(), "warning")];
+        let counts = [
+            (self.error_count(), "error"),
+            (self.warning_count(), "warning"),
+        ];
         let counts: Vec<String> = counts
             .into_iter()
             .filter(|&(n, _)| n > 0)

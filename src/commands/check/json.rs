@@ -29,7 +29,7 @@ pub(super) fn file_json(path: &Path, check: &FileCheck) -> Value {
                 .map(|h| bbolt_finding(Severity::Warning, &h.place, h.pgid, &h.text)),
         );
     }
-    result["warnings"] = check.warnings().into();
+    result["warnings"] = check.warning_count().into();
     result["rollback"] = match &check.cure {
         Cure::RollBack(rollback) | Cure::Salvage(Some(rollback)) => rollback_json(rollback),
         Cure::Keep | Cure::Salvage(None) => Value::Null,

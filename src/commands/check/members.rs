@@ -37,12 +37,13 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
             "Copy each member's WAL to member/wal in its directory, or link it there.",
         ));
     }
-    let found = paths
+    let directories = paths
         .iter()
         .map(|path| open::find_member(path))
         .collect::<Result<Vec<_>>>()?;
-    let open = |found: &DataDir| open::directory_files(found.clone(), OpenMode::Read, options);
-    let files: Vec<_> = found.iter().map(open).collect();
+    let open =
+        |directories: &DataDir| open::directory_files(directories.clone(), OpenMode::Read, options);
+    let files: Vec<_> = directories.iter().map(open).collect();
     let databases = Vec::from_iter(files.iter().map(|_| OnceCell::new()));
     // Each member is judged with all its requests; `Tail` decides about the last ones.
     let mut options = options.clone();
@@ -63,7 +64,7 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
         verdicts.push(examined.verdict);
         plans.push(examined.plan);
     }
-    identity::verify(paths, &found, &members)?;
+    identity::verify(paths, &directories, &members)?;
     let checked = files
         .iter()
         .zip(&verdicts)

@@ -124,12 +124,12 @@ impl Row {
 
     fn checked(path: &Path, check: &FileCheck) -> Row {
         let keys = check.found.report.counts.keys;
-        let (health, text) = if check.errors() > 0 {
+        let (health, text) = if check.error_count() > 0 {
             let keys = subject(keys, "key");
             let text = format!("damaged: {}; {keys} readable", check.verdict());
             (Health::Damaged, text)
         } else {
-            let health = match check.warnings() {
+            let health = match check.warning_count() {
                 0 => Health::Sound,
                 _ => Health::Warnings,
             };

@@ -70,7 +70,7 @@ pub(super) fn with_history(opened: Opened) -> Result<(Snapshot, Option<Arc<Histo
 
 /// Returns the state in which to read `revision`. A compacted revision is rebuilt from the WAL if
 /// possible; the range of rebuilt revisions is then returned too.
-pub(super) fn state_for(
+pub(super) fn state_at_revision(
     opened: Opened,
     revision: Option<i64>,
 ) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {

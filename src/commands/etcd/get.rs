@@ -12,7 +12,7 @@ use std::os::unix::ffi::OsStrExt;
 pub use self::args::GetArgs;
 use self::args::{Format, Output};
 use self::selection::Selection;
-use super::database_args::{DatabaseArgs, open_with_wal, state_for};
+use super::database_args::{DatabaseArgs, open_with_wal, state_at_revision};
 use super::not_found::{Past, explain_empty_namespace, explain_missing_key};
 use crate::bolt::Snapshot;
 use crate::datadir::history::HistoryRange;
@@ -47,7 +47,7 @@ impl GetArgs {
         }
         let opened = open_with_wal(&self.file)?;
         let is_inexact = opened.is_inexact_recovery();
-        let (snapshot, rebuilt) = state_for(opened, self.revision)?;
+        let (snapshot, rebuilt) = state_at_revision(opened, self.revision)?;
         let index = build_index(&snapshot, self.revision)?;
         let index = match output {
             Output::Raw => index,

@@ -8,7 +8,7 @@ use clap::Args;
 use os_display::Quotable;
 use tokio::sync::oneshot;
 
-use super::database_args::{DatabaseArgs, open_with_wal, state_for};
+use super::database_args::{DatabaseArgs, open_with_wal, state_at_revision};
 use crate::commands::args::KeyFileArgs;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
 use crate::datadir::key_files::read_keys_for;
@@ -81,7 +81,7 @@ impl ShellArgs {
         let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
         let opened = open_with_wal(&self.file)?;
         let is_inexact = opened.is_inexact_recovery();
-        let (snapshot, rebuilt) = state_for(opened, self.revision)?;
+        let (snapshot, rebuilt) = state_at_revision(opened, self.revision)?;
         let index = build_index(&snapshot, self.revision)?;
         let roots = find_roots(&snapshot, &index, self.etcd_prefix.as_deref())?;
         let unnamed = rebuilt

@@ -378,7 +378,7 @@ mod tests {
         assert_eq!(shown, expected);
     }
 
-    fn shown(status: &Value) -> String {
+    fn render(status: &Value) -> String {
         let mount = Mount {
             id: 0,
             device: mountinfo::Device { major: 0, minor: 7 },
@@ -414,7 +414,7 @@ mod tests {
             change("added", &"x".repeat(50), json!(null), json!(0), leftover),
             moved,
         ]);
-        let text = shown(&json!({ "info": info, "changes": changes }));
+        let text = render(&json!({ "info": info, "changes": changes }));
         let x = "x".repeat(50);
         let expected = format!(
             "/db is mounted on /mnt\n  read-write, raw, transaction 7, boltfs pid 42\n  committed \
@@ -430,7 +430,7 @@ mod tests {
     #[test]
     fn damage_and_an_older_state_are_reported() {
         let info = json!({ "mode": "output", "txid": 2, "meta": 0, "newer": 3, "pending": 0 });
-        let text = shown(&json!({ "info": info, "damage": ["bucket b: page 9 is\u{1b} lost"] }));
+        let text = render(&json!({ "info": info, "damage": ["bucket b: page 9 is\u{1b} lost"] }));
         let expected = "/db is mounted on /mnt\n  output, transaction 2\n  the older state, of \
                         meta page 0; transaction 3 is newer: a commit gives it up\n  damage: \
                         bucket b: page 9 is^[ lost\n  full list: \
@@ -441,7 +441,7 @@ mod tests {
     #[test]
     fn lost_journal_content_is_reported_with_advice() {
         let info = json!({ "mode": "read-write", "txid": 2, "pending": 0, "journal": "/j" });
-        let text = shown(&json!({ "info": info, "damage": [], "lost": ["b/long\u{1b}"] }));
+        let text = render(&json!({ "info": info, "damage": [], "lost": ["b/long\u{1b}"] }));
         let expected = "/db is mounted on /mnt\n  read-write, transaction 2\n  lost: what was \
                         written to b/long^[ cannot be read back from the journal\n  commits are \
                         refused until that is written again or removed\nNothing is pending.\n";
@@ -451,12 +451,12 @@ mod tests {
     #[test]
     fn a_hostile_status_is_escaped() {
         let info = json!({ "mode": "\u{1b}[2J", "pending": 1, "started": "\u{1b}[2J" });
-        let text = shown(&json!({ "info": info, "changes": [7, "x", {}] }));
+        let text = render(&json!({ "info": info, "changes": [7, "x", {}] }));
         assert!(!text.contains('\u{1b}'), "{text}");
         assert!(
             text.contains("1 change is pending:\n  … and 1 more"),
             "{text}"
         );
-        assert!(shown(&json!(null)).ends_with("Nothing is pending.\n"));
+        assert!(render(&json!(null)).ends_with("Nothing is pending.\n"));
     }
 }

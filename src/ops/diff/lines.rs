@@ -15,6 +15,6 @@ pub fn compare<'t>(old: &[&'t str], new: &[&'t str]) -> TextDiff<'t, 't, str> {
 }
 
 /// Returns the lines of a text, each with its line end.
-pub fn lines(text: &str) -> Vec<&str> {
+pub fn split_lines(text: &str) -> Vec<&str> {
     text.split_inclusive('\n').collect()
 }

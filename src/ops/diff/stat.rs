@@ -4,7 +4,7 @@ use std::fmt;
 
 use similar::ChangeTag;
 
-use super::lines::{compare, lines};
+use super::lines::{compare, split_lines};
 use super::unified::text_of;
 use crate::overlay::Form;
 use crate::overlay::diff::change_value::ChangeValue;
@@ -46,7 +46,7 @@ impl Stat {
             None => Some(String::new()),
         });
         let (old, new) = (old?, new?);
-        let (old, new) = (lines(&old), lines(&new));
+        let (old, new) = (split_lines(&old), split_lines(&new));
         let diff = compare(&old, &new);
         let count_tagged = |tag| diff.iter_all_changes().filter(|c| c.tag() == tag).count();
         let (added, removed) = (

@@ -9,7 +9,7 @@ use std::io::{self, Write};
 use similar::ChangeTag;
 
 use super::fields::{self, Changed};
-use super::lines::{compare, lines};
+use super::lines::{compare, split_lines};
 use crate::overlay::Form;
 use crate::overlay::diff::change_value::ChangeValue;
 use crate::overlay::diff::shown_change::{ShownChange, ShownKind};
@@ -89,8 +89,8 @@ impl<W: Write> Diff<W> {
             }
             (old_shown, new_shown) => {
                 let (old_text, new_text) = (old_shown.text(), new_shown.text());
-                let old_lines = lines(old_text.unwrap_or_default());
-                let new_lines = lines(new_text.unwrap_or_default());
+                let old_lines = split_lines(old_text.unwrap_or_default());
+                let new_lines = split_lines(new_text.unwrap_or_default());
                 if old_lines == new_lines {
                     let relation = "are shown alike and stored differently";
                     return self.write_binary(change, relation, &old, &new);
@@ -335,7 +335,7 @@ mod tests {
         String::from_utf8(diff.out).unwrap()
     }
 
-    fn shown(path: &str, old: Option<&str>, new: Option<&str>) -> String {
+    fn render(path: &str, old: Option<&str>, new: Option<&str>) -> String {
         let values = [old, new].map(|value| value.map(str::as_bytes));
         render_with(&change("", path), values, plain())
     }
@@ -343,24 +343,24 @@ mod tests {
     #[test]
     fn text_is_shown_by_its_lines() {
         assert_eq!(
-            shown("b/k", Some("a\nb\n"), Some("a\nc\n")),
+            render("b/k", Some("a\nb\n"), Some("a\nc\n")),
             "--- a/b/k\n+++ b/b/k\n@@ -1,2 +1,2 @@\n a\n-b\n+c\n"
         );
         assert_eq!(
-            shown("b/k", Some("a"), Some("b\n")),
+            render("b/k", Some("a"), Some("b\n")),
             "--- a/b/k\n+++ b/b/k\n@@ -1 +1 @@\n-a\n\\ No newline at end of file\n+b\n"
         );
         assert_eq!(
-            shown("b/k", None, Some("x")),
+            render("b/k", None, Some("x")),
             "--- /dev/null\n+++ b/b/k\n@@ -0,0 +1 @@\n+x\n\\ No newline at end of file\n"
         );
         assert_eq!(
-            shown("b/a b", Some("x\n"), None),
+            render("b/a b", Some("x\n"), None),
             "--- a/b/a b\t\n+++ /dev/null\n@@ -1 +0,0 @@\n-x\n"
         );
-        assert_eq!(shown("b/k", None, Some("")), "Key b/b/k is new: empty\n");
+        assert_eq!(render("b/k", None, Some("")), "Key b/b/k is new: empty\n");
         assert_eq!(
-            shown("b/k", Some(""), None),
+            render("b/k", Some(""), None),
             "Key a/b/k is deleted: empty\n"
         );
     }
@@ -380,7 +380,7 @@ mod tests {
                  +{{\"a\":1,\"b\":3}}{no_end}"
             )
         );
-        let alike = shown("k", Some(r#"{"a":1}"#), Some("{\"a\": 1}\n"));
+        let alike = render("k", Some(r#"{"a":1}"#), Some("{\"a\": 1}\n"));
         let expected = "Values a/k and b/k are shown alike and stored differently: \
                         7 bytes; 9 bytes\n\
                         -00000000: 7b22 6122 3a31 7d                        {\"a\":1}\n\
@@ -394,7 +394,7 @@ mod tests {
             render_with(&change("", "k"), [old, new], plain())
         };
         assert_eq!(
-            shown("k", Some("abc"), Some("\0")),
+            render("k", Some("abc"), Some("\0")),
             "Values a/k and b/k differ: 3 bytes; 1 byte\n\
              -00000000: 6162 63                                  abc\n\
              +00000000: 00                                       .\n"
@@ -440,7 +440,7 @@ mod tests {
 
     #[test]
     fn nothing_acts_on_the_terminal() {
-        let text = shown("k", Some("a\r\n"), Some("\x1b[2Ja\rb\x0c\n"));
+        let text = render("k", Some("a\r\n"), Some("\x1b[2Ja\rb\x0c\n"));
         assert_eq!(text, "--- a/k\n+++ b/k\n@@ -1 +1 @@\n-a^M\n+^[[2Ja^Mb^L\n");
         let values = [None, Some(&b"\x1b]0;x\n"[..])];
         let coloured = render_with(&change("", "k"), values, in_colour());
@@ -454,22 +454,22 @@ mod tests {
 
     #[test]
     fn buckets_are_described_in_words() {
-        let shown = |change: &ShownChange| render_with(change, [None, None], plain());
-        assert_eq!(shown(&change("added", "n/")), "Bucket b/n/ is new\n");
+        let render = |change: &ShownChange| render_with(change, [None, None], plain());
+        assert_eq!(render(&change("added", "n/")), "Bucket b/n/ is new\n");
         assert_eq!(
-            shown(&change("deleted", "o/")),
+            render(&change("deleted", "o/")),
             "Bucket a/o/ is deleted with all that is in it\n"
         );
         let mut moved = change("moved", "n/");
         moved.from = Some("o/".to_owned());
         moved.sequence = Some([0, 3]);
         assert_eq!(
-            shown(&moved),
+            render(&moved),
             "Bucket a/o/ is moved to b/n/\nSequence of bucket b/n/ is 3, was 0\n"
         );
         let mut changed = change("changed", "n/");
         changed.sequence = Some([4, 3]);
-        assert_eq!(shown(&changed), "Sequence of bucket b/n/ is 3, was 4\n");
+        assert_eq!(render(&changed), "Sequence of bucket b/n/ is 3, was 4\n");
     }
 
     #[test]
@@ -479,7 +479,7 @@ mod tests {
             numbers.map(|n| format!("{n}\n")).collect::<String>()
         };
         let started = std::time::Instant::now();
-        let diff = shown("k", Some(&text(7919)), Some(&text(104_729)));
+        let diff = render("k", Some(&text(7919)), Some(&text(104_729)));
         assert!(diff.starts_with("--- a/k\n"));
         assert!(
             started.elapsed() < COMPARE_TIMEOUT * 10,

@@ -1,6 +1,6 @@
 //! Stages and commits edits without a mount, with progress on the terminal.
 
-use super::{Source, refused};
+use super::{Source, vfs_failure};
 use crate::host::failure::Result;
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::prompt;
@@ -80,6 +80,6 @@ fn print_changes(store: &Store) -> Result<()> {
         let path = pending.shown_path();
         lines.push_str(&format!("{} {}\n", pending.kind.name(), line(&path)));
     });
-    listed.map_err(|e| refused(store, "the changes", &e.into()))?;
+    listed.map_err(|e| vfs_failure(store, "the changes", &e.into()))?;
     print(&lines)
 }

@@ -4,11 +4,11 @@ use std::ffi::{OsStr, OsString};
 use std::sync::Arc;
 
 use super::path::{
-    PathEntry, cannot_create, encoded_name_advice, find, find_matches, find_one, list_advice,
+    PathEntry, creation_failure, encoded_name_advice, find, find_matches, find_one, list_advice,
     path_components, resolve_etcd_key, root, tree_name,
 };
-use super::refused;
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
+use super::vfs_failure;
 use crate::host::failure::{Failure, Result};
 use crate::store::open_store::Store;
 use crate::vfs::{Error, RenameMode};
@@ -42,7 +42,7 @@ pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, missing: MissingBucket) 
     let vfs = store.vfs();
     let path = resolve_etcd_key(store, path);
     let shown = path.to_string_lossy();
-    let to_failure = |e: Error| cannot_create(store, &shown, &e);
+    let to_failure = |e: Error| creation_failure(store, &shown, &e);
     let names = path_components(&path);
     let missing = if is_in_tree(store, &names) {
         MissingBucket::Create
@@ -91,10 +91,10 @@ fn walk_to_bucket(store: &Store, names: &[&[u8]], missing: MissingBucket) -> Res
                 };
                 return Err(Failure::new(what, next));
             }
-            Err(e) => return Err(cannot_create(store, &shown, &e)),
+            Err(e) => return Err(creation_failure(store, &shown, &e)),
         };
         if !bucket.is_bucket() {
-            return Err(refused(store, &shown, &Error::NotDirectory));
+            return Err(vfs_failure(store, &shown, &Error::NotDirectory));
         }
     }
     Ok(bucket)
@@ -109,7 +109,7 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
     let entry = find_one(store, from)?;
     let to = resolve_etcd_key(store, to);
     let names = path_components(&to);
-    let to_failure = |e: Error| cannot_create(store, &to.to_string_lossy(), &e);
+    let to_failure = |e: Error| creation_failure(store, &to.to_string_lossy(), &e);
     // Move into an existing bucket, as mv(1) does.
     let (bucket, name) = match names.split_last() {
         None => (root(store)?, &entry.name[..]),
@@ -175,7 +175,7 @@ pub fn remove(store: &Store, paths: &[OsString], options: RemoveOptions) -> Resu
         match remove_all(store, entry) {
             // An earlier path has already deleted the entry.
             Ok(()) | Err(Error::NotFound | Error::Stale) => {}
-            Err(e) => return Err(refused(store, &shown, &e)),
+            Err(e) => return Err(vfs_failure(store, &shown, &e)),
         }
     }
     Ok(())

@@ -8,7 +8,7 @@ use std::ffi::{OsStr, OsString};
 
 use os_display::Quotable;
 
-use super::refused;
+use super::vfs_failure;
 use crate::host::failure::{Failure, Result};
 use crate::overlay::{Ino, Kind};
 use crate::programs;
@@ -76,7 +76,7 @@ impl PathEntry {
 /// # Errors
 /// The root bucket is damaged.
 pub fn root(store: &Store) -> Result<PathEntry> {
-    PathEntry::root(&store.vfs()).map_err(|e| refused(store, "/", &e))
+    PathEntry::root(&store.vfs()).map_err(|e| vfs_failure(store, "/", &e))
 }
 
 /// Splits a path into its components, without empty ones and `.`.
@@ -133,7 +133,7 @@ pub fn lookup(vfs: &Vfs, path: &OsStr) -> vfs::Result<Option<PathEntry>> {
 /// # Errors
 /// A bucket on the path is damaged.
 pub fn find_exact(store: &Store, path: &OsStr) -> Result<Option<PathEntry>> {
-    lookup(&store.vfs(), path).map_err(|e| refused(store, &path.to_string_lossy(), &e))
+    lookup(&store.vfs(), path).map_err(|e| vfs_failure(store, &path.to_string_lossy(), &e))
 }
 
 /// Returns the entries that `given` matches. `*`, `?` and `[…]` are wildcards, unless an entry has
@@ -209,7 +209,8 @@ fn for_each_match(
                 }
                 should_continue
             });
-            result = result.and(stepped.map_err(|e| refused(store, &parent.display_path(), &e)));
+            result =
+                result.and(stepped.map_err(|e| vfs_failure(store, &parent.display_path(), &e)));
             if !should_continue {
                 return result;
             }
@@ -305,7 +306,7 @@ fn not_found_failure(store: &Store, given: &OsStr) -> Failure {
 }
 
 /// Returns the failure for a `path` that cannot be created, with its encoded name if that helps.
-pub fn cannot_create(store: &Store, path: &str, e: &Error) -> Failure {
+pub fn creation_failure(store: &Store, path: &str, e: &Error) -> Failure {
     match (
         e,
         spelling::escape_invalid_names(path, store.vfs().options().view.names),
@@ -317,7 +318,7 @@ pub fn cannot_create(store: &Store, path: &str, e: &Error) -> Failure {
                 escaped.maybe_quote()
             ),
         ),
-        _ => refused(store, path, e),
+        _ => vfs_failure(store, path, e),
     }
 }
 

@@ -3,7 +3,7 @@
 use os_display::Quotable;
 
 use super::path::{PathEntry, for_each_child};
-use super::refused;
+use super::vfs_failure;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::ops::worktree::sequence_xattr::SEQUENCE;
@@ -27,7 +27,7 @@ pub fn get(store: &Store, bucket: &PathEntry) -> Result<u64> {
             format!("{} has no sequence", bucket.display_path().maybe_quote()),
             "Name a bucket other than the root.",
         ),
-        e => refused(store, &bucket.display_path(), &e),
+        e => vfs_failure(store, &bucket.display_path(), &e),
     })
 }
 
@@ -52,7 +52,7 @@ pub fn set(store: &Store, bucket: &PathEntry, number: u64, force: bool) -> Resul
         digits.as_bytes(),
         SetXattr::Any,
     )
-    .map_err(|e| refused(store, &bucket.display_path(), &e))
+    .map_err(|e| vfs_failure(store, &bucket.display_path(), &e))
 }
 
 /// Refuses a new sequence `number` from which the application would assign an ID a second time.
@@ -64,7 +64,7 @@ fn refuse_reuse(store: &Store, bucket: &PathEntry, current: u64, number: u64) ->
         }
         true
     });
-    listed.map_err(|e| refused(store, &bucket.display_path(), &e))?;
+    listed.map_err(|e| vfs_failure(store, &bucket.display_path(), &e))?;
     if highest <= number {
         return Ok(());
     }

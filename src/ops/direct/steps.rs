@@ -16,8 +16,8 @@ use rustix::{
 };
 
 use super::path::{PathEntry, find_exact, for_each_child, path_components};
-use super::refused;
 use super::value::read_value;
+use super::vfs_failure;
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::failure::{Failure, Result};
 use crate::ops::worktree::sequence_xattr::SEQUENCE;
@@ -115,7 +115,7 @@ fn store_at(store: &Store, path: &Path, value: Arc<Content>) -> Result<()> {
 }
 
 fn edit_failure(store: &Store, path: &Path, e: &Error) -> Failure {
-    refused(store, &path.to_string_lossy(), e)
+    vfs_failure(store, &path.to_string_lossy(), e)
 }
 
 /// Returns the parent bucket and the last component of `path`.
@@ -228,11 +228,11 @@ pub fn open_without_symlinks(path: &Path) -> Result<File> {
     let opened = rustix::fs::open(path, flags, Mode::empty());
     opened
         .map(File::from)
-        .map_err(|e| unreadable(path, &e.into()))
+        .map_err(|e| read_failure(path, &e.into()))
 }
 
 fn read_file(path: &Path) -> Result<Vec<u8>> {
-    read_all(open_without_symlinks(path)?).map_err(|e| unreadable(path, &e))
+    read_all(open_without_symlinks(path)?).map_err(|e| read_failure(path, &e))
 }
 
 /// Reads a value, up to one byte more than the limit, into a buffer of the exact size.
@@ -249,7 +249,7 @@ pub fn read_all(file: File) -> io::Result<Vec<u8>> {
 }
 
 /// Returns the failure for an unreadable path in an exported directory.
-pub fn unreadable(path: &Path, e: &io::Error) -> Failure {
+pub fn read_failure(path: &Path, e: &io::Error) -> Failure {
     Failure::new(
         format!("cannot read {}: {e}", path.maybe_quote()),
         "Nothing was changed.",

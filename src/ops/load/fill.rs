@@ -8,11 +8,11 @@ use std::sync::Arc;
 use os_display::Quotable;
 
 use super::spool::{Kind, Record, Records, Spool, bad_line};
-use super::spool_writer::cannot_spool;
+use super::spool_writer::spool_failure;
 use crate::bolt::limits::MAX_KEY;
 use crate::bolt::{self, Bucket, Edit, Edits, Source};
 use crate::host::failure::{Failure, Result};
-use crate::ops::direct::refused;
+use crate::ops::direct::vfs_failure;
 use crate::overlay::Ino;
 use crate::programs;
 use crate::store::open_store::Store;
@@ -68,7 +68,7 @@ pub fn stage(store: &Store, spool: Spool) -> Result<()> {
             stack.pop();
             continue;
         };
-        let record = record.map_err(|e| cannot_spool(&e))?;
+        let record = record.map_err(|e| spool_failure(&e))?;
         match stager.stage_record(level, record) {
             Ok(below) => stack.extend(below),
             Err(refusal) => return Err(staging_failure(store, &spool, &stack, record, refusal)),
@@ -104,7 +104,7 @@ fn staging_failure(
         }
         Refusal::Failed(e) => {
             let place = format!("line {} of {}: {path}", record.line, spool.name);
-            refused(store, &place, &e)
+            vfs_failure(store, &place, &e)
         }
     }
 }

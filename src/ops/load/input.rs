@@ -5,7 +5,7 @@ use std::io::{self, BufRead, Read};
 use std::path::Path;
 
 use super::spool::{Kind, Spool, bad_line};
-use super::spool_writer::{Numbered, SpoolWriter, cannot_spool};
+use super::spool_writer::{Numbered, SpoolWriter, spool_failure};
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::failure::{Failure, Result};
 use crate::view::dump::parse::{Content, Entry, Line, LineError, parse, verify_start};
@@ -60,7 +60,7 @@ fn read_back_entries(spool: &Spool) -> Result<Vec<Numbered>> {
             stack.pop();
             continue;
         };
-        let record = record.map_err(|e| cannot_spool(&e))?;
+        let record = record.map_err(|e| spool_failure(&e))?;
         path.truncate(stack.len() - 1);
         path.push(record.key.to_vec());
         if record.kind != Kind::Value {
@@ -123,7 +123,7 @@ impl<R: BufRead> Lines<'_, R> {
             }
             self.buffer
                 .try_reserve(PIECE_LEN as usize)
-                .map_err(|_| unreadable(self.name, &io::ErrorKind::OutOfMemory.into()))?;
+                .map_err(|_| read_failure(self.name, &io::ErrorKind::OutOfMemory.into()))?;
         }
         Ok(!self.buffer.is_empty())
     }
@@ -132,7 +132,7 @@ impl<R: BufRead> Lines<'_, R> {
     fn read_piece(&mut self) -> Result<u64> {
         let mut piece = self.input.by_ref().take(PIECE_LEN);
         let read = piece.read_until(b'\n', &mut self.buffer);
-        Ok(read.map_err(|e| unreadable(self.name, &e))? as u64)
+        Ok(read.map_err(|e| read_failure(self.name, &e))? as u64)
     }
 
     fn refusal(&self, why: &LineError) -> Failure {
@@ -174,7 +174,7 @@ impl<R: BufRead> Lines<'_, R> {
 }
 
 /// Returns the failure for an input that cannot be opened or read.
-pub fn unreadable(name: &str, e: &io::Error) -> Failure {
+pub fn read_failure(name: &str, e: &io::Error) -> Failure {
     Failure::new(
         format!("cannot read {name}: {e}"),
         "Nothing was written. Give the database first, then the file: boltfs load DB FILE",

@@ -58,7 +58,7 @@ impl SpoolWriter {
         let file = NewFile::start(&side_file::path(near, ".boltfs-load"))
             .or_else(|_| NewFile::start(&copy::temporary()));
         Ok(SpoolWriter {
-            file: file.map_err(|e| cannot_spool(&e))?,
+            file: file.map_err(|e| spool_failure(&e))?,
             name: name.to_owned(),
             buffer: Vec::new(),
             written: 0,
@@ -195,7 +195,7 @@ impl SpoolWriter {
         self.file
             .file()
             .write_all_at(bytes, offset)
-            .map_err(|e| cannot_spool(&e))
+            .map_err(|e| spool_failure(&e))
     }
 
     /// Ends the spool, and maps it for reading.
@@ -203,7 +203,7 @@ impl SpoolWriter {
         self.close_below(0)?;
         self.flush()?;
         Ok(Spool {
-            map: Map::of(self.file.file()).map_err(|e| cannot_spool(&e))?,
+            map: Map::of(self.file.file()).map_err(|e| spool_failure(&e))?,
             name: self.name,
             summary: self.summary,
         })
@@ -211,7 +211,7 @@ impl SpoolWriter {
 }
 
 /// Returns the failure for an I/O error of the spool.
-pub(super) fn cannot_spool(e: &dyn Display) -> Failure {
+pub(super) fn spool_failure(e: &dyn Display) -> Failure {
     Failure::new(
         format!("cannot keep a temporary copy of the input: {e}"),
         "Nothing was written. Free as much space as the input has, next to the database.",

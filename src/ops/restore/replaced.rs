@@ -132,22 +132,22 @@ impl Created {
     ///
     /// # Errors
     /// The directory cannot be created.
-    pub fn around(member: &Path, source: &File) -> Result<Created> {
+    pub fn for_member(member: &Path, source: &File) -> Result<Created> {
         let Some(directory) = member.parent().filter(|directory| !directory.exists()) else {
             return Ok(Created(None));
         };
         let shown = directory.maybe_quote();
-        let cannot = |e: io::Error| {
+        let to_failure = |e: io::Error| {
             let what = format!("{shown} cannot be made: {e}");
             Failure::new(what, "Give a directory that you can write to.")
         };
-        let owner = source.metadata().map_err(cannot)?;
+        let owner = source.metadata().map_err(to_failure)?;
         let mut builder = DirBuilder::new();
         builder
             .recursive(true)
             .mode(0o700)
             .create(directory)
-            .map_err(cannot)?;
+            .map_err(to_failure)?;
         if let Err(e) = chown(directory, Some(owner.uid()), Some(owner.gid())) {
             log::debug!("{shown} keeps its owner: {e}");
         }

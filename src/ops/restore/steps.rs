@@ -174,7 +174,7 @@ impl Restore {
         }
 
         let (opened, layout) = (&source.opened, &installed.layout);
-        let _created = Created::around(&layout.member, opened.file.file())?;
+        let _created = Created::for_member(&layout.member, opened.file.file())?;
         let state = NewState {
             file: &opened.file,
             snapshot: &opened.snapshot,

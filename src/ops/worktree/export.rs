@@ -24,7 +24,7 @@ use crate::host::terminal::progress::{Phase, Progress};
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find, for_each_child, lookup, root};
 use crate::ops::direct::value::for_each_piece;
-use crate::ops::direct::{Source, refused};
+use crate::ops::direct::{Source, vfs_failure};
 use crate::store::commit::progress_disk::ProgressDisk;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
@@ -147,7 +147,7 @@ fn resolve_buckets(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBuck
                 hex::decode(digits).ok_or(vfs::Error::Invalid)
             };
             let keys: vfs::Result<_> = ends.map(key).collect();
-            let keys = keys.map_err(|e| refused(store, &shown, &e))?;
+            let keys = keys.map_err(|e| vfs_failure(store, &shown, &e))?;
             wanted.push(WantedBucket { path, keys });
         }
     }
@@ -299,7 +299,7 @@ impl Export<'_> {
             if let Some(failure) = failed {
                 return Err(failure);
             }
-            listed.map_err(|e| refused(self.store, &bucket.display_path(), &e))?;
+            listed.map_err(|e| vfs_failure(self.store, &bucket.display_path(), &e))?;
         }
         Ok(())
     }
@@ -318,7 +318,7 @@ impl Export<'_> {
             let metadata = directory.metadata().map_err(|e| write_failure(path, &e))?;
             self.stamps.add_bucket(&metadata, &bucket.path);
             let number = sequence(self.vfs, bucket)
-                .map_err(|e| refused(self.store, &bucket.display_path(), &e))?;
+                .map_err(|e| vfs_failure(self.store, &bucket.display_path(), &e))?;
             if let Some(number) = number {
                 write_sequence(&directory, number).map_err(|e| write_failure(path, &e))?;
             }
@@ -339,7 +339,7 @@ impl Export<'_> {
         let file = openat(directory, name, flags, Mode::from_raw_mode(mode.into()));
         let mut file = File::from(file.map_err(|e| failed(e.into()))?);
         let metadata = for_each_piece(self.vfs, entry, &mut |piece| file.write_all(piece))
-            .map_err(|e| refused(self.store, &entry.display_path(), &e))?
+            .map_err(|e| vfs_failure(self.store, &entry.display_path(), &e))?
             .and_then(|()| file.metadata())
             .map_err(failed)?;
         self.stamps.add_file(&metadata);

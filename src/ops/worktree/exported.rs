@@ -14,7 +14,7 @@ use crate::bolt::Snapshot;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::ops::direct::Source;
-use crate::ops::direct::steps::unreadable;
+use crate::ops::direct::steps::read_failure;
 use crate::store::commit::destination::Destination;
 use crate::store::database::OpenMode;
 use crate::store::open_store::Store;
@@ -119,7 +119,7 @@ impl Worktree {
         let directory = self
             .directory
             .canonicalize()
-            .map_err(|e| unreadable(&self.directory, &e))?;
+            .map_err(|e| read_failure(&self.directory, &e))?;
         stage(&self.base, &directory, &stamps)
     }
 

@@ -14,7 +14,7 @@ use crate::bolt::{OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
 use crate::ops::direct::compare::{for_each_difference, is_same_entry};
 use crate::ops::direct::path::lookup;
-use crate::ops::direct::refused;
+use crate::ops::direct::vfs_failure;
 use crate::store::database::OpenMode;
 use crate::store::open_store::Store;
 use crate::vfs;
@@ -97,7 +97,7 @@ fn determine_outcome(exported: &Worktree, store: &Store) -> Result<Outcome> {
     let now = store.vfs();
     let before = exported.exported_view()?;
     let last = Snapshot::open(last.map().clone(), OpenOptions::default())
-        .map_err(|e| refused(&exported.base, "/", &e.into()))?;
+        .map_err(|e| vfs_failure(&exported.base, "/", &e.into()))?;
     let after = exported.view_of(last)?;
     let mut has_all = true;
     let mut has_none = true;
@@ -121,7 +121,7 @@ fn determine_outcome(exported: &Worktree, store: &Store) -> Result<Outcome> {
             Ok(true)
         })
     };
-    compare().map_err(|e| refused(store, "/", &e))?;
+    compare().map_err(|e| vfs_failure(store, "/", &e))?;
     Ok(if has_none {
         Outcome::NotCommitted
     } else if has_all && !is_behind {

@@ -9,7 +9,7 @@ use super::exported::Worktree;
 use crate::host::failure::{Failure, Result};
 use crate::ops::direct::compare::{for_each_difference, is_same, is_same_entry};
 use crate::ops::direct::path::{PathEntry, lookup, tree_name};
-use crate::ops::direct::refused;
+use crate::ops::direct::vfs_failure;
 use crate::overlay::three_way::{self, Comparison, Edit, Outcome};
 use crate::overlay::{PendingKind, Selection, naming};
 use crate::store::open_store::Store;
@@ -84,7 +84,7 @@ impl<'a> Merge<'a> {
             buckets
         };
         for path in buckets {
-            compare(path).map_err(|e| refused(self.store, path, &e))?;
+            compare(path).map_err(|e| vfs_failure(self.store, path, &e))?;
         }
         Ok(changed)
     }
@@ -105,7 +105,7 @@ impl<'a> Merge<'a> {
                 let pair = [lookup(&ours, path)?, lookup(&now, path)?];
                 is_same([&ours, &now], pair.each_ref().map(Option::as_ref))
             };
-            is_done &= is_applied().map_err(|e| refused(self.store, "the changes", &e))?;
+            is_done &= is_applied().map_err(|e| vfs_failure(self.store, "the changes", &e))?;
         }
         Ok(is_done)
     }
@@ -126,7 +126,7 @@ impl<'a> Merge<'a> {
                     .map(|keys| naming::path(keys, pending.view.names)),
             });
         });
-        listed.map_err(|e| refused(self.store, "the changes", &e.into()))?;
+        listed.map_err(|e| vfs_failure(self.store, "the changes", &e.into()))?;
         Ok(changes)
     }
 
@@ -149,7 +149,7 @@ impl<'a> Merge<'a> {
             .collect();
         let (mut conflicts, mut reported) = (Vec::new(), HashSet::new());
         for change in &changes {
-            let damaged = |e| refused(self.store, &change.path, &e);
+            let damaged = |e| vfs_failure(self.store, &change.path, &e);
             let gone = match change.kind {
                 PendingKind::Deleted => None,
                 _ => self
@@ -188,7 +188,7 @@ impl<'a> Merge<'a> {
         };
         let mut doubtful = Vec::new();
         for path in &self.exported.doubtful {
-            if differs(path).map_err(|e| refused(self.store, path, &e))? {
+            if differs(path).map_err(|e| vfs_failure(self.store, path, &e))? {
                 doubtful.push(line(path).into_owned());
             }
         }

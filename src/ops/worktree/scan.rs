@@ -17,9 +17,9 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find_exact, root};
-use crate::ops::direct::refused;
-use crate::ops::direct::steps::{Step, open_without_symlinks, store_file, unreadable};
+use crate::ops::direct::steps::{Step, open_without_symlinks, read_failure, store_file};
 use crate::ops::direct::value::for_each_piece;
+use crate::ops::direct::vfs_failure;
 use crate::overlay::Kind;
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
@@ -317,7 +317,7 @@ impl<'a> Scanner<'a> {
 
     /// Stages the sequence from the directory's extended attribute, which `cp -a` preserves too.
     fn stage_sequence(&mut self, bucket: &PathEntry, directory: &Path) -> Result<()> {
-        let damaged = |e| refused(self.store, &bucket.display_path(), &e);
+        let damaged = |e| vfs_failure(self.store, &bucket.display_path(), &e);
         let current = sequence(self.vfs, bucket).map_err(damaged)?;
         // On a new bucket even 0 is staged: it shows that the copy has not lost the sequence.
         let is_new = bucket.attr.ino.is_staged();
@@ -381,14 +381,14 @@ impl<'a> Scanner<'a> {
             }
             true
         });
-        listed.map_err(|e| refused(self.store, &bucket.display_path(), &e))?;
+        listed.map_err(|e| vfs_failure(self.store, &bucket.display_path(), &e))?;
         Ok(touched)
     }
 
     /// Returns true if a file has the content that the key shows.
     fn has_same_content(&self, entry: &PathEntry, path: &Path) -> Result<bool> {
         let mut file = open_without_symlinks(path)?;
-        let len = file.metadata().map_err(|e| unreadable(path, &e))?.len();
+        let len = file.metadata().map_err(|e| read_failure(path, &e))?.len();
         if len != entry.attr.size {
             return Ok(false);
         }
@@ -399,18 +399,18 @@ impl<'a> Scanner<'a> {
             is_same &= buffer == piece;
             Ok(())
         });
-        let compared = compared.map_err(|e| refused(self.store, &entry.display_path(), &e))?;
+        let compared = compared.map_err(|e| vfs_failure(self.store, &entry.display_path(), &e))?;
         match compared {
             // The file has just been truncated.
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
-            other => other.map(|()| is_same).map_err(|e| unreadable(path, &e)),
+            other => other.map(|()| is_same).map_err(|e| read_failure(path, &e)),
         }
     }
 }
 
 /// Lists a directory, without `.boltfs` at the top level.
 fn read_directory(directory: &Path, is_top_level: bool, stamps: &StatCache) -> Result<Listing> {
-    let to_failure = |e: io::Error| unreadable(directory, &e);
+    let to_failure = |e: io::Error| read_failure(directory, &e);
     let mut all = Vec::new();
     for entry in fs::read_dir(directory).map_err(to_failure)? {
         let entry = entry.map_err(to_failure)?;

@@ -13,7 +13,7 @@ use crate::host::mount::mountinfo;
 use crate::host::terminal::stdout::print;
 use crate::ops::diff::Printer;
 use crate::ops::diff::list;
-use crate::ops::direct::refused;
+use crate::ops::direct::vfs_failure;
 use crate::overlay::diff::shown_change::{self, ShownChange};
 use crate::overlay::{Selection, Values};
 
@@ -51,7 +51,7 @@ pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
             changes.push(ShownChange::from(&change.pending));
         }
     });
-    listed.map_err(|e| refused(&exported.base, "the changes", &e.into()))?;
+    listed.map_err(|e| vfs_failure(&exported.base, "the changes", &e.into()))?;
     let origin = &exported.origin;
     let (database, shown) = (origin.database().maybe_quote(), directory.maybe_quote());
     if as_json {
@@ -94,6 +94,6 @@ pub fn run_diff(directory: &Path, values: Option<Values>, stat: bool) -> Result<
     let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
         printer.print_staged(&change);
     });
-    listed.map_err(|e| refused(&exported.base, "the changes", &e.into()))?;
+    listed.map_err(|e| vfs_failure(&exported.base, "the changes", &e.into()))?;
     printer.finish()
 }
