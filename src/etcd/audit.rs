@@ -58,13 +58,13 @@ impl<'a> LiveKeys<'a> {
 
     /// Returns a checksum of the keys with their values, revisions, versions and leases.
     pub fn checksum(&self) -> u64 {
-        let of_key = |kv: &KeyValue<'_>| {
+        let hash_key = |kv: &KeyValue<'_>| {
             let mut hasher = DefaultHasher::new();
             let counters = [kv.create_revision, kv.mod_revision, kv.version, kv.lease];
             (kv.key, crc32c::crc32c(kv.value), counters).hash(&mut hasher);
             hasher.finish()
         };
-        self.keys.values().map(of_key).fold(0, u64::wrapping_add)
+        self.keys.values().map(hash_key).fold(0, u64::wrapping_add)
     }
 }
 

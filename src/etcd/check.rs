@@ -124,7 +124,7 @@ impl Problem {
 pub fn check(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
     let leases = check_leases(snapshot, report);
     check_records(snapshot, &leases, report);
-    check_others(snapshot, report);
+    check_small_buckets(snapshot, report);
 }
 
 /// Returns the first finding outside bucket `key` that stops etcd from starting.
@@ -136,13 +136,13 @@ pub fn first_startup_problem(snapshot: &Snapshot) -> Option<Finding> {
         }
     };
     check_leases(snapshot, &mut note);
-    check_others(snapshot, &mut note);
+    check_small_buckets(snapshot, &mut note);
     first
 }
 
 /// Calls `each` for the elements of a root bucket, and reports the unreadable parts. A missing
 /// bucket is reported if etcd needs it.
-fn walk(
+fn walk_bucket(
     snapshot: &Snapshot,
     name: &'static [u8],
 
@@ -209,7 +209,7 @@ fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn Fn
     let compacted = meta::Compaction::read(snapshot).lowest_shown();
     let mut states: HashTable<KeyState> = HashTable::new();
     let hasher = RandomState::new();
-    walk(snapshot, KEY_BUCKET, report, |element, report| {
+    walk_bucket(snapshot, KEY_BUCKET, report, |element, report| {
         let record = match Record::read(element) {
             Ok(record) => record,
             Err(e) => return report(finding(KEY_BUCKET, element, Problem::Record(e))),
@@ -237,7 +237,7 @@ fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn Fn
         });
         // No client sees an empty key, which --bump-revision leaves.
         if is_live && !kv.key.is_empty() {
-            for problem in problems(&record, previous, compacted) {
+            for problem in put_problems(&record, previous, compacted) {
                 let key = Some(kv.key.to_vec());
                 report(Finding {
                     key,
@@ -257,7 +257,7 @@ fn check_objects(
     report: &mut dyn FnMut(Finding),
 ) {
     // The key prefix (`--etcd-prefix`) differs between clusters.
-    fn root(key: &[u8]) -> Option<&[u8]> {
+    fn key_prefix(key: &[u8]) -> Option<&[u8]> {
         let slash = key.iter().skip(1).position(|&byte| byte == b'/')?;
         key.get(..slash + 2)
     }
@@ -275,7 +275,7 @@ fn check_objects(
         if let Ok(Record { kv, .. }) = Record::read(&element)
             && kv.value.starts_with(MAGIC)
         {
-            roots.extend(root(kv.key));
+            roots.extend(key_prefix(kv.key));
         }
     }
     // kube-apiserver reads only the directories of resources. K3s has the key `/registry/health`.
@@ -283,7 +283,8 @@ fn check_objects(
     let mut broken = Vec::new();
     for element in live() {
         if let Ok(Record { kv, .. }) = Record::read(&element)
-            && root(kv.key).is_some_and(|root| roots.contains(root) && is_object_key(kv.key, root))
+            && key_prefix(kv.key)
+                .is_some_and(|root| roots.contains(root) && is_object_key(kv.key, root))
             && let Err(e) = verify(Schema::get(), kv.value)
         {
             broken.push((kv.key, element, e));
@@ -327,7 +328,7 @@ fn element_key(snapshot: &Snapshot, offset: u64) -> Option<&[u8]> {
 }
 
 /// Validates the record of a put.
-fn problems(record: &Record<'_>, previous: Previous, compacted: Option<i64>) -> Vec<Problem> {
+fn put_problems(record: &Record<'_>, previous: Previous, compacted: Option<i64>) -> Vec<Problem> {
     let main = record.key.revision.main;
     let kv = &record.kv;
     let mut problems = Vec::new();
@@ -368,8 +369,8 @@ fn problems(record: &Record<'_>, previous: Previous, compacted: Option<i64>) -> 
 /// Checks bucket `lease`, and returns all lease IDs.
 fn check_leases(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) -> HashSet<i64> {
     let mut leases = HashSet::new();
-    walk(snapshot, LEASE_BUCKET, report, |element, report| {
-        let problem = match lease(element.value) {
+    walk_bucket(snapshot, LEASE_BUCKET, report, |element, report| {
+        let problem = match parse_lease_id(element.value) {
             Ok(id) => {
                 leases.insert(id);
                 startup_problem(LEASE_BUCKET, element)
@@ -384,7 +385,7 @@ fn check_leases(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) -> HashSet
 }
 
 /// Returns the ID in a `leasepb.Lease` {1 ID, 2 TTL, 3 RemainingTTL}. etcd ignores the bbolt key.
-fn lease(value: &[u8]) -> Result<i64, WireError> {
+fn parse_lease_id(value: &[u8]) -> Result<i64, WireError> {
     let mut id = 0;
     for field in Fields::new(value) {
         let field = field?;
@@ -397,9 +398,9 @@ fn lease(value: &[u8]) -> Result<i64, WireError> {
 }
 
 /// Checks the buckets `meta`, `members`, `cluster` and `alarm`.
-fn check_others(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
+fn check_small_buckets(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
     for name in [META_BUCKET, MEMBERS_BUCKET, CLUSTER_BUCKET, ALARM_BUCKET] {
-        walk(snapshot, name, report, |element, report| {
+        walk_bucket(snapshot, name, report, |element, report| {
             if let Some(problem) = startup_problem(name, element) {
                 report(finding(name, element, problem));
             }
@@ -410,10 +411,10 @@ fn check_others(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
 /// Returns the reason why etcd would fail to start with `element` in this root bucket.
 pub fn startup_problem(bucket: &[u8], element: &Element<'_>) -> Option<Problem> {
     let (key, value) = (element.key, element.value);
-    let (is_valid, wanted) = match (bucket, key) {
+    let (is_valid, requirement) = match (bucket, key) {
         (KEY_BUCKET, _) => return Record::read(element).err().map(Problem::Record),
         (LEASE_BUCKET, _) if key.len() != 8 => (false, "its key must be a lease ID of 8 bytes"),
-        (LEASE_BUCKET, _) => return lease(value).err().map(Problem::Message),
+        (LEASE_BUCKET, _) => return parse_lease_id(value).err().map(Problem::Message),
         (META_BUCKET, CONSISTENT_INDEX | TERM) => {
             (value.len() == 8, "it must be a number of 8 bytes")
         }
@@ -437,7 +438,7 @@ pub fn startup_problem(bucket: &[u8], element: &Element<'_>) -> Option<Problem> 
         (ALARM_BUCKET, _) => (meta::alarm(key).is_some(), "its key must be an alarm"),
         _ => return None,
     };
-    (!is_valid).then_some(Problem::Form(wanted))
+    (!is_valid).then_some(Problem::Form(requirement))
 }
 
 /// Returns true if etcd cannot start without this root bucket.

@@ -33,8 +33,8 @@ pub fn classify(path: &Path) -> PathKind {
     let is_data_dir = |child: &PathBuf| {
         DataDir::find(child).is_some() || child.ends_with(DEBIAN_NAME) && is_denied(child)
     };
-    let no_files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| !kind.is_file()));
-    let mut children = Vec::from_iter(no_files.map(|entry| entry.path()).filter(is_data_dir));
+    let non_files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| !kind.is_file()));
+    let mut children = Vec::from_iter(non_files.map(|entry| entry.path()).filter(is_data_dir));
     children.sort_unstable();
     if children.is_empty() {
         PathKind::Directory

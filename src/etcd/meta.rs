@@ -171,7 +171,7 @@ impl Cluster {
         };
         let number = |name| Some(u64::from_be_bytes(get(META_BUCKET, name)?.try_into().ok()?));
         let text = |bucket, name| String::from_utf8(get(bucket, name)?.to_vec()).ok();
-        let member = |(id, json)| Member::from_json(hex_id(id)?, json);
+        let member = |(id, json)| Member::from_json(parse_hex_id(id)?, json);
         Cluster {
             consistent_index: number(CONSISTENT_INDEX),
             term: number(TERM),
@@ -180,7 +180,7 @@ impl Cluster {
             cluster_version: text(CLUSTER_BUCKET, CLUSTER_VERSION),
             members: entries(MEMBERS_BUCKET).filter_map(member).collect(),
             removed: entries(REMOVED_BUCKET)
-                .filter_map(|(id, _)| hex_id(id))
+                .filter_map(|(id, _)| parse_hex_id(id))
                 .collect(),
             alarms: entries(ALARM_BUCKET)
                 .filter_map(|(key, _)| alarm(key))
@@ -220,13 +220,13 @@ pub(super) fn elements<'a>(
 }
 
 /// Parses a member ID in hex, as in the keys of bucket `members`.
-fn hex_id(text: &[u8]) -> Option<u64> {
+fn parse_hex_id(text: &[u8]) -> Option<u64> {
     u64::from_str_radix(std::str::from_utf8(text).ok()?, 16).ok()
 }
 
 /// Reads an element of bucket `members`.
 pub(super) fn member(element: &Element<'_>) -> Option<Member> {
-    Member::from_json(hex_id(element.key)?, element.value)
+    Member::from_json(parse_hex_id(element.key)?, element.value)
 }
 
 impl Member {

@@ -54,7 +54,9 @@ impl Version {
         let applied = database.and_then(meta::applied_index).unwrap_or(0);
         let wal = wal.continuing(applied);
         let entries = wal.after(applied).chain(wal.behind_gap());
-        let latest = entries.filter_map(|entry| set_by(entry.content)).last();
+        let latest = entries
+            .filter_map(|entry| version_set_by(entry.content))
+            .last();
         let cluster = latest.or_else(|| cluster_version(database?));
         cluster.max(database.and_then(storage_version))
     }
@@ -75,7 +77,7 @@ fn cluster_version(database: &Snapshot) -> Option<Version> {
 }
 
 /// Returns the cluster version that a WAL entry sets.
-fn set_by(entry: EntryData<'_>) -> Option<Version> {
+fn version_set_by(entry: EntryData<'_>) -> Option<Version> {
     let EntryData::Request(data) = entry else {
         return None;
     };

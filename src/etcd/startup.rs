@@ -39,7 +39,7 @@ pub enum SnapshotSource {
 
 impl StartingSnapshot {
     /// Returns the behavior of etcd if its database ends before the snapshot.
-    fn without_database(self) -> Symptom {
+    fn symptom_without_database(self) -> Symptom {
         match self.source {
             SnapshotSource::SnapFile | SnapshotSource::WalRecord => Symptom::Exits(NO_SNAPSHOT_DB),
             SnapshotSource::Unknown => Symptom::MayExit(&[
@@ -140,7 +140,7 @@ impl Fault {
         let symptom = match snapshot.index {
             0 if wal.range().is_some() && !wal.is_restored() => Symptom::Rebuilds,
             0 => Symptom::WrongKeys,
-            _ => snapshot.without_database(),
+            _ => snapshot.symptom_without_database(),
         };
         Fault::new(
             symptom,
@@ -230,7 +230,7 @@ impl Fault {
         );
         // etcd does not see a snapshot record that lies behind damage.
         if wal.damage.iter().all(|damage| damage.is_torn) {
-            Fault::new(snapshot.without_database(), cause)
+            Fault::new(snapshot.symptom_without_database(), cause)
         } else {
             Fault::new(Symptom::MayExit(NO_SNAPSHOT_DB), cause)
         }
@@ -239,15 +239,17 @@ impl Fault {
     /// Describes a cluster in which too few voting members have ever started, if that is so.
     pub fn lost_quorum(members: &Membership) -> Option<Fault> {
         let voters = members.iter().filter(|member| !member.is_learner);
-        let (started, never): (Vec<_>, Vec<_>) = voters.partition(|member| !member.name.is_empty());
-        let ids = Vec::from_iter(never.iter().map(|member| format!("{:x}", member.id))).join(", ");
-        let all = started.len() + never.len();
+        let (started, unstarted): (Vec<_>, Vec<_>) =
+            voters.partition(|member| !member.name.is_empty());
+        let ids =
+            Vec::from_iter(unstarted.iter().map(|member| format!("{:x}", member.id))).join(", ");
+        let voter_count = started.len() + unstarted.len();
         let cause = format!(
-            "The quorum is {} of {all} voting members, and {} never started: {ids}.",
-            all / 2 + 1,
-            never.len()
+            "The quorum is {} of {voter_count} voting members, and {} never started: {ids}.",
+            voter_count / 2 + 1,
+            unstarted.len()
         );
-        (!started.is_empty() && started.len() <= all / 2)
+        (!started.is_empty() && started.len() <= voter_count / 2)
             .then(|| Fault::new(Symptom::NoQuorum, cause))
     }
 }
@@ -274,14 +276,15 @@ pub fn wal_faults(wal: &Wal<'_>, start: StartingSnapshot, taken: u64, applied: u
     let name = first_file
         .strip_suffix(".wal")
         .and_then(|name| name.split_once('-'));
-    let begins = name.and_then(|(_, index)| u64::from_str_radix(index, 16).ok());
+    let first_index = name.and_then(|(_, index)| u64::from_str_radix(index, 16).ok());
     let source = match start.source {
         SnapshotSource::SnapFile => ".snap file",
         SnapshotSource::WalRecord | SnapshotSource::Unknown => "snapshot record",
     };
-    if let Some(begins) = begins.filter(|&begins| begins > start.index) {
-        let cause =
-            format!("The WAL begins at raft index {begins}, and no {source} reaches that far.");
+    if let Some(first_index) = first_index.filter(|&first_index| first_index > start.index) {
+        let cause = format!(
+            "The WAL begins at raft index {first_index}, and no {source} reaches that far."
+        );
         faults.push(Fault::new(Symptom::Exits(&["wal: file not found"]), cause));
     } else if let Some(IndexRange { first, .. }) = wal.range()
         && first > start.index.saturating_add(1)

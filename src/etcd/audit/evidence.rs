@@ -68,7 +68,7 @@ impl<'a> Other<'a> {
     fn read(state: OtherState<'a>, pages: &Pages<'_>) -> Other<'a> {
         let mut live = LiveKeys::read(state.database).unwrap_or_default();
         // The state of another cluster proves nothing.
-        if state.has_other_members && pages.conflict_with(&live.keys) {
+        if state.has_other_members && pages.conflicts_with(&live.keys) {
             live = LiveKeys::default();
         }
         Other { state, live }
@@ -175,24 +175,24 @@ impl<'a> Evidence<'a> {
     pub fn audit(&self, live: &LiveKeys<'_>, database: &Snapshot) -> Audit {
         let cluster = Cluster::read(database);
         let applied = cluster.consistent_index.unwrap_or(0);
-        let later = self.revisions().filter(|&(_, at)| at > live.revision);
+        let later_revisions = self.revisions().filter(|&(_, at)| at > live.revision);
         let is_confirmed = |kv: &&KeyValue<'_>| {
             let on_page = self.pages.newest.get(kv.key);
             on_page.is_some_and(|newest| newest.has_value(kv.value))
-                || self.requests.puts(kv.key, kv.value)
+                || self.requests.has_put(kv.key, kv.value)
         };
         let mut comparison = Comparison {
             evidence: self,
             live,
             has_all_requests: self.has_all_requests(live, applied),
             audit: Audit {
-                later_revision: later.max_by_key(|&(_, at)| at),
+                later_revision: later_revisions.max_by_key(|&(_, at)| at),
                 lacks_users: lacks_users(database, applied, &self.wal),
                 confirmed: live.keys.values().filter(is_confirmed).count() as u64,
                 ..Audit::default()
             },
         };
-        comparison.with_pages();
+        comparison.compare_pages();
         // Of a state that is ahead of the WAL, the last writes are unknown.
         let reaches_state = self.wal.range().is_some_and(|run| applied <= run.last);
         let last = match self.horizon {
@@ -203,10 +203,10 @@ impl<'a> Evidence<'a> {
         if let Some(last) = last
             && cluster.alarms.is_empty()
         {
-            comparison.with_wal(certain_puts(&self.wal, last, &Auth::read(database)));
+            comparison.compare_wal(certain_puts(&self.wal, last, &Auth::read(database)));
         }
         for (at, other) in self.others.iter().enumerate() {
-            comparison.with_other(Witness::Other(at), &other.state, &other.live);
+            comparison.compare_other(Witness::Other(at), &other.state, &other.live);
         }
         comparison.audit
     }
@@ -231,13 +231,13 @@ struct Comparison<'c, 'a> {
 
 impl Comparison<'_, '_> {
     /// Records a loss. The first witness of a key is kept.
-    fn lose(&mut self, key: &[u8], lack: Lack, witness: Witness) {
+    fn record_loss(&mut self, key: &[u8], lack: Lack, witness: Witness) {
         let loss = self.audit.losses.entry(key.to_vec());
         loss.or_insert(Loss { lack, witness });
     }
 
     /// Compares the newest record of each key on any page with the state.
-    fn with_pages(&mut self) {
+    fn compare_pages(&mut self) {
         let pages = &self.evidence.pages;
         let mut in_tree: u64 = 0;
         let mut dropped = 0;
@@ -253,12 +253,12 @@ impl Comparison<'_, '_> {
             let own = self.live.keys.get(key);
             if newest.record.key.is_tombstone {
                 if own.is_some_and(|own| own.mod_revision < revision) {
-                    self.lose(key, Lack::Deletion, witness);
+                    self.record_loss(key, Lack::Deletion, witness);
                 }
                 continue;
             }
             if !self.is_outvoted(newest, own) {
-                self.with_key(Seen {
+                self.compare_key(Seen {
                     kv: newest.record.kv,
                     until,
                     witness,
@@ -289,7 +289,7 @@ impl Comparison<'_, '_> {
     }
 
     /// Compares the last puts that cannot have failed with the state.
-    fn with_wal(&mut self, certain: HashMap<&[u8], &[u8]>) {
+    fn compare_wal(&mut self, certain: HashMap<&[u8], &[u8]>) {
         let end = self
             .evidence
             .horizon
@@ -301,21 +301,26 @@ impl Comparison<'_, '_> {
                 continue;
             }
             match self.live.keys.get(key) {
-                Some(own) if own.value != value => self.lose(key, Lack::Value, Witness::Wal),
-                None if !self.evidence.requests.deletes(key, 0) => {
-                    self.lose(key, Lack::Key, Witness::Wal);
+                Some(own) if own.value != value => self.record_loss(key, Lack::Value, Witness::Wal),
+                None if !self.evidence.requests.may_delete(key, 0) => {
+                    self.record_loss(key, Lack::Key, Witness::Wal);
                 }
                 _ => {}
             }
         }
     }
 
-    /// Compares the live `keys` of a snapshot or of another member with the state.
-    fn with_other(&mut self, witness: Witness, other: &OtherState<'_>, keys: &LiveKeys<'_>) {
-        for &kv in keys.keys.values() {
-            self.with_key(Seen {
+    /// Compares the live keys of a snapshot or of another member with the state.
+    fn compare_other(
+        &mut self,
+        witness: Witness,
+        other: &OtherState<'_>,
+        other_keys: &LiveKeys<'_>,
+    ) {
+        for &kv in other_keys.keys.values() {
+            self.compare_key(Seen {
                 kv,
-                until: keys.revision,
+                until: other_keys.revision,
                 witness,
                 is_continued: other.is_continued,
             });
@@ -325,19 +330,20 @@ impl Comparison<'_, '_> {
         }
         // A key that is live now and was created by then was live then, too.
         for own in self.live.keys.values() {
-            if own.create_revision <= keys.revision && !keys.keys.contains_key(own.key) {
-                self.lose(own.key, Lack::Deletion, witness);
+            if own.create_revision <= other_keys.revision && !other_keys.keys.contains_key(own.key)
+            {
+                self.record_loss(own.key, Lack::Deletion, witness);
             }
         }
     }
 
     /// Compares one live key of a witness with the state.
-    fn with_key(&mut self, seen: Seen<'_>) {
+    fn compare_key(&mut self, seen: Seen<'_>) {
         let Seen { kv, witness, .. } = seen;
         let Some(own) = self.live.keys.get(kv.key) else {
-            return self.with_absent_key(seen);
+            return self.check_absent_key(seen);
         };
-        let is_intact = |kv: &KeyValue<'_>| self.evidence.requests.puts(kv.key, kv.value);
+        let is_intact = |kv: &KeyValue<'_>| self.evidence.requests.has_put(kv.key, kv.value);
         if own.mod_revision > kv.mod_revision {
             // Unless the key was deleted in between, each put has raised its version.
             let is_same_key = own.create_revision <= kv.mod_revision;
@@ -347,12 +353,12 @@ impl Comparison<'_, '_> {
             self.audit.renumbered += u64::from(*own != kv);
         } else if own.mod_revision < kv.mod_revision || !is_intact(own) {
             // Of two values at one revision, the own one is right only if the WAL has it.
-            self.lose(kv.key, Lack::Value, witness);
+            self.record_loss(kv.key, Lack::Value, witness);
         }
     }
 
     /// Decides whether a live key of a witness, which the state lacks, was deleted or lost.
-    fn with_absent_key(&mut self, seen: Seen<'_>) {
+    fn check_absent_key(&mut self, seen: Seen<'_>) {
         let evidence = self.evidence;
         let kv = seen.kv;
         let on_page = evidence.pages.newest.get(kv.key).map(|new| new.record.key);
@@ -362,7 +368,8 @@ impl Comparison<'_, '_> {
         let is_since = |at: i64| kv.mod_revision < at && at <= self.live.revision;
         let is_deleted = on_page.is_some_and(is_since)
             || in_other.is_some_and(is_since)
-            || kv.mod_revision < self.live.revision && evidence.requests.deletes(kv.key, kv.lease);
+            || kv.mod_revision < self.live.revision
+                && evidence.requests.may_delete(kv.key, kv.lease);
         if is_deleted {
             return;
         }
@@ -370,7 +377,7 @@ impl Comparison<'_, '_> {
         // erased the tombstone, and the WAL does not reach back to the request.
         let may_be_erased = seen.until < evidence.compacted.min(self.live.revision);
         if !may_be_erased || self.has_all_requests || seen.is_continued {
-            self.lose(kv.key, Lack::Key, seen.witness);
+            self.record_loss(kv.key, Lack::Key, seen.witness);
         } else if matches!(seen.witness, Witness::Other(_)) {
             self.audit.maybe_deleted.insert(kv.key.to_vec());
         }

@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use super::requests::{Write, request};
+use super::requests::{Write, request_of};
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::append::last_revision;
@@ -55,7 +55,7 @@ pub(super) fn lacks_users(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> b
         return false;
     }
     for entry in wal.all_entries() {
-        let Some((data, request)) = request(entry) else {
+        let Some((data, request)) = request_of(entry) else {
             continue;
         };
         if entry.index > applied && matches!(request, Request::Auth(_)) {
@@ -110,13 +110,14 @@ pub fn ends_like_wal(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
     if writes.peek().is_none() {
         return true;
     }
-    let leaves = |put: &Put<'_>| put.key == kv.key && (put.ignore_value || put.value == kv.value);
+    let may_have_produced =
+        |put: &Put<'_>| put.key == kv.key && (put.ignore_value || put.value == kv.value);
     for (entry, write) in writes.take(WRITES) {
-        if key.is_tombstone && write.can_delete() || write.puts.iter().any(leaves) {
+        if key.is_tombstone && write.can_delete() || write.puts.iter().any(may_have_produced) {
             return true;
         }
         // A put without a condition has created a later revision than any earlier request.
-        if matches!(request(entry), Some((_, Request::Put(_)))) {
+        if matches!(request_of(entry), Some((_, Request::Put(_)))) {
             break;
         }
     }

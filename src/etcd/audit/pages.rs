@@ -65,7 +65,7 @@ impl<'a> Pages<'a> {
 
     /// Returns true if the pages have other values than the `live` keys at most of the revisions
     /// that both have.
-    pub fn conflict_with(&self, live: &HashMap<&[u8], KeyValue<'_>>) -> bool {
+    pub fn conflicts_with(&self, live: &HashMap<&[u8], KeyValue<'_>>) -> bool {
         let own = self.newest.values().map(|newest| newest.record);
         let revisions: HashSet<_> = own.map(|record| record.key.revision.main).collect();
         let shared = live

@@ -25,7 +25,7 @@ pub struct Write<'a> {
 impl<'a> Write<'a> {
     /// Returns `None` for an entry that certainly creates no revision.
     pub fn of(entry: RaftEntry<'a>) -> Option<Write<'a>> {
-        let (_, request) = request(entry)?;
+        let (_, request) = request_of(entry)?;
         Write::of_request(entry.index, &request)
     }
 
@@ -58,7 +58,7 @@ impl<'a> Write<'a> {
 }
 
 /// Returns the data of an entry, and the request in it.
-pub fn request(entry: RaftEntry<'_>) -> Option<(&[u8], Request<'_>)> {
+pub fn request_of(entry: RaftEntry<'_>) -> Option<(&[u8], Request<'_>)> {
     match entry.content {
         EntryData::Request(data) => Some((data, Request::read(data).ok()?)),
         EntryData::ConfChange(_) => None,
@@ -82,22 +82,22 @@ pub struct Requests<'a> {
 impl<'a> Requests<'a> {
     /// Reads all runs of `wal`.
     pub fn read(wal: &Wal<'a>) -> Requests<'a> {
-        let mut all = Requests::default();
+        let mut requests = Requests::default();
         let mut leased = Vec::new();
         for entry in wal.all_entries() {
-            let Some((_, request)) = request(entry) else {
+            let Some((_, request)) = request_of(entry) else {
                 continue;
             };
             if let Request::Compact(revision) = request {
-                all.compacted = all.compacted.max(revision);
+                requests.compacted = requests.compacted.max(revision);
             }
             let Some(write) = Write::of_request(entry.index, &request) else {
                 continue;
             };
-            all.writes += 1;
-            all.revoked.extend(write.revoked);
+            requests.writes += 1;
+            requests.revoked.extend(write.revoked);
             for put in write.puts {
-                all.puts.insert((put.key, put.value));
+                requests.puts.insert((put.key, put.value));
                 if put.lease != 0 {
                     leased.push((put.key, put.lease));
                 }
@@ -105,32 +105,34 @@ impl<'a> Requests<'a> {
             for KeyRange { key, end } in write.deletions {
                 match end {
                     [] => {
-                        all.deleted.insert(key);
+                        requests.deleted.insert(key);
                     }
-                    [0] => all.ranges.push((key, None)),
-                    end => all.ranges.push((key, Some(end))),
+                    [0] => requests.ranges.push((key, None)),
+                    end => requests.ranges.push((key, Some(end))),
                 }
             }
         }
-        leased.retain(|(_, lease)| all.revoked.contains(lease));
-        all.deleted.extend(leased.into_iter().map(|(key, _)| key));
-        all.ranges.sort_unstable();
+        leased.retain(|(_, lease)| requests.revoked.contains(lease));
+        requests
+            .deleted
+            .extend(leased.into_iter().map(|(key, _)| key));
+        requests.ranges.sort_unstable();
         // With the highest end so far, the last range that starts before a key decides.
         let mut highest = Some(&[][..]);
-        for (_, end) in &mut all.ranges {
+        for (_, end) in &mut requests.ranges {
             highest = highest.zip(*end).map(|(one, other)| one.max(other));
             *end = highest;
         }
-        all
+        requests
     }
 
     /// Returns true if a request puts this value. The WAL has checksums, so the value is intact.
-    pub fn puts(&self, key: &[u8], value: &[u8]) -> bool {
+    pub fn has_put(&self, key: &[u8], value: &[u8]) -> bool {
         self.puts.contains(&(key, value))
     }
 
     /// Returns true if a request can have deleted `key`, which was attached to `lease`.
-    pub fn deletes(&self, key: &[u8], lease: i64) -> bool {
+    pub fn may_delete(&self, key: &[u8], lease: i64) -> bool {
         let after = self.ranges.partition_point(|(start, _)| *start <= key);
         let range = after.checked_sub(1).and_then(|last| self.ranges.get(last));
         self.deleted.contains(key)
@@ -148,7 +150,7 @@ pub fn certain_puts<'a>(wal: &Wal<'a>, last: u64, auth: &Auth) -> HashMap<&'a [u
         .after(superseded)
         .take_while(|entry| entry.index <= last)
     {
-        match request(entry) {
+        match request_of(entry) {
             Some((data, Request::Put(put))) if cannot_fail(&put) && auth.permits_request(data) => {
                 certain.insert(put.key, put.value);
             }

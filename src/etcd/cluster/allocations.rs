@@ -57,10 +57,19 @@ impl Allocations {
 
     /// Returns a new cluster IP of `written` that none of the ranges contains, if there are ranges.
     /// `before` is the Service that is replaced.
-    pub fn out_of_range<'n>(&self, written: &'n Node, before: Option<&Node>) -> Option<&'n str> {
-        let had: Vec<_> = before.into_iter().flat_map(service::addresses).collect();
-        let is_inside = |ip| self.ranges.iter().any(|it| service::is_in_range(ip, it));
-        let mut new = service::addresses(written).filter(|address| !had.contains(address));
+    pub fn find_out_of_range<'n>(
+        &self,
+        written: &'n Node,
+        before: Option<&Node>,
+    ) -> Option<&'n str> {
+        let old_addresses: Vec<_> = before.into_iter().flat_map(service::addresses).collect();
+        let is_inside = |ip| {
+            self.ranges
+                .iter()
+                .any(|range| service::is_in_range(ip, range))
+        };
+        let mut new =
+            service::addresses(written).filter(|address| !old_addresses.contains(address));
         new.find(|address| {
             !self.ranges.is_empty() && address.parse().is_ok_and(|ip| !is_inside(ip))
         })
@@ -68,17 +77,18 @@ impl Allocations {
 
     /// Returns a new allocation of the Service at `key` that another Service uses too, and the key
     /// of that Service. `before` is the Service that is replaced.
-    pub fn conflict(
+    pub fn find_conflict(
         &self,
         key: &[u8],
         written: &Node,
         before: Option<&Node>,
     ) -> Option<(String, &[u8])> {
-        let had = before.map(service::allocations).unwrap_or_default();
+        let old_allocations = before.map(service::allocations).unwrap_or_default();
         let all = service::allocations(written).into_iter();
-        all.filter(|new| !had.contains(new)).find_map(|new| {
-            let other = self.users.get(&new)?.iter().find(|user| *user != key)?;
-            Some((new, &other[..]))
-        })
+        all.filter(|new| !old_allocations.contains(new))
+            .find_map(|new| {
+                let other = self.users.get(&new)?.iter().find(|user| *user != key)?;
+                Some((new, &other[..]))
+            })
     }
 }

@@ -102,7 +102,7 @@ impl Discovery {
     }
 
     /// Returns the apiVersion and the kind of the custom resource with this group and plural.
-    pub fn defined(&self, group: &str, plural: &str) -> Option<(String, &str)> {
+    pub fn version_and_kind(&self, group: &str, plural: &str) -> Option<(String, &str)> {
         let mut all = self.custom.iter();
         let is_match =
             |of: &str, definition: &Definition| of == group && definition.plural == plural;
@@ -121,7 +121,10 @@ impl Discovery {
     pub fn served(&self, group: &str, kind: &str) -> Option<Vec<&str>> {
         let mut versions: Vec<&str> = match self.definition(group, kind) {
             Some(definition) => {
-                let served = definition.versions.iter().filter(|one| one.is_served);
+                let served = definition
+                    .versions
+                    .iter()
+                    .filter(|version| version.is_served);
                 served.map(|version| &*version.name).collect()
             }
             None if self.served.is_empty() => return None,
@@ -155,10 +158,10 @@ mod tests {
             let key = format!("/registry/{SERVICES}{name}");
             api.add(key.as_bytes(), b"");
         }
-        let wanted = ["v1", "v1beta2", "v1beta1", "v2alpha1"];
-        assert_eq!(api.served("apps", "Deployment").unwrap(), wanted);
+        let expected = ["v1", "v1beta2", "v1beta1", "v2alpha1"];
+        assert_eq!(api.served("apps", "Deployment").unwrap(), expected);
         assert_eq!(api.served("", "Pod").unwrap(), ["v1"]);
-        assert_eq!(api.served("gone.example", "X").unwrap(), [""; 0]);
+        assert_eq!(api.served("gone.example", "X").unwrap(), Vec::<&str>::new());
     }
 
     #[test]

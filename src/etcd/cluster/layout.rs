@@ -44,7 +44,7 @@ impl<'a> Layout<'a> {
     }
 
     /// Returns true if `key` is stored or being written.
-    pub fn has(&self, key: &str) -> bool {
+    pub fn has_key(&self, key: &str) -> bool {
         let key = key.as_bytes();
         let written = self.written.binary_search_by_key(&key, |(key, _)| key);
         written.is_ok() || self.index.find(self.snapshot, key).is_ok()
@@ -74,7 +74,7 @@ impl<'a> Layout<'a> {
                 .all()
                 .binary_search_by(|known| known[..].cmp(root))
                 .is_ok(),
-            _ => self.has(&format!("{root}{MARKER}")),
+            _ => self.has_key(&format!("{root}{MARKER}")),
         }
     }
 

@@ -136,23 +136,25 @@ impl Manifests {
             api,
             ..Manifests::default()
         };
-        let mut found = Vec::new();
+        let mut ranked = Vec::new();
         for position in in_scope {
             let Some(kv) = index.read(snapshot, position) else {
                 continue;
             };
             match manifests.classify(&kv, &relations, wanted) {
-                Ok(rank) => found.push((rank, position)),
+                Ok(rank) => ranked.push((rank, position)),
                 Err(reason) => {
-                    let left_out = manifests.left_out.entry((reason, kind(&kv, wanted.roots)));
+                    let left_out = manifests
+                        .left_out
+                        .entry((reason, kind_name(&kv, wanted.roots)));
                     left_out.or_default().push(kv.key.to_vec());
                 }
             }
         }
-        found.sort_unstable();
-        let has = |wanted| found.iter().any(|&(rank, _)| rank == wanted);
+        ranked.sort_unstable();
+        let has = |wanted| ranked.iter().any(|&(rank, _)| rank == wanted);
         manifests.needs_second_pass = has(DEFINITION) && has(CUSTOM);
-        manifests.positions = found.into_iter().map(|(_, position)| position).collect();
+        manifests.positions = ranked.into_iter().map(|(_, position)| position).collect();
         manifests
     }
 
@@ -258,7 +260,7 @@ fn is_in_scope(kv: &KeyValue<'_>, roots: &Roots, namespace: Option<&str>) -> boo
 }
 
 /// Returns the kind of a value, or else its resource, for messages.
-fn kind(kv: &KeyValue<'_>, roots: &Roots) -> String {
+fn kind_name(kv: &KeyValue<'_>, roots: &Roots) -> String {
     let resource = || {
         let resource = roots.object(kv.key)?.resource;
         let mut parts = resource.rsplit(|&byte| byte == b'/').skip(1);

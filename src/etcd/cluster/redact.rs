@@ -59,9 +59,9 @@ impl RedactionContext {
         };
         let redacted = object::read(&plaintext).and_then(|mut node| {
             if object::built_in_kind(&node) == "Secret" {
-                replace_secret(&mut node);
+                redact_secret(&mut node);
             } else {
-                replace_content(&mut node);
+                redact_object(&mut node);
             }
             object::encode(Schema::get(), &node, Some(&plaintext)).ok()
         });
@@ -75,7 +75,7 @@ impl RedactionContext {
     fn placeholder(&self, object_key: &ObjectKey<'_>) -> Option<Vec<u8>> {
         let (version, kind) = match (object_key.known, object_key.directory.split_once('/')) {
             (Some(known), _) => (join_api_version(&known.group, "v1"), &*known.kind),
-            (None, Some((group, plural))) => self.api.defined(group, plural)?,
+            (None, Some((group, plural))) => self.api.version_and_kind(group, plural)?,
             (None, None) => return None,
         };
         let (namespace, name) = (object_key.namespace, object_key.name);
@@ -189,54 +189,54 @@ impl Remaining {
 }
 
 /// Redacts a Secret, but keeps its data keys and its type.
-fn replace_secret(node: &mut Node) {
+fn redact_secret(node: &mut Node) {
     node.remove(&[UNKNOWN]);
-    for part in members(Some(node)) {
+    for part in members_mut(Some(node)) {
         match &*part.name {
             "apiVersion" | "kind" | "metadata" | "type" => {}
             "data" if part.node.members().is_some() => {
-                for member in members(Some(&mut part.node)) {
+                for member in members_mut(Some(&mut part.node)) {
                     let bytes = member.node.as_text().map(|text| STANDARD.decode(text));
                     member.node = match bytes {
                         Some(Ok(bytes)) => Node::text(STANDARD.encode(all(&bytes))),
-                        _ => replaced(&member.node),
+                        _ => filler_node(&member.node),
                     };
                 }
             }
-            _ => part.node = replaced(&part.node),
+            _ => part.node = filler_node(&part.node),
         }
     }
     if let Some(metadata) = node.get_mut("metadata") {
         metadata.remove(&[UNKNOWN]);
-        for member in members(metadata.get_mut("annotations")) {
+        for member in members_mut(metadata.get_mut("annotations")) {
             // Annotations such as the service account of a token are not secret.
             if !member.name.starts_with("kubernetes.io/") {
-                member.node = replaced(&member.node);
+                member.node = filler_node(&member.node);
             }
         }
     }
 }
 
 /// Redacts any other object, but keeps its identity and all field names.
-fn replace_content(node: &mut Node) {
+fn redact_object(node: &mut Node) {
     node.remove(&[UNKNOWN]);
-    for member in members(Some(node)) {
+    for member in members_mut(Some(node)) {
         match &*member.name {
             "apiVersion" | "kind" => {}
             "metadata" => {
                 member.node.remove(&[UNKNOWN]);
                 for part in ["labels", "annotations"] {
                     if let Some(part) = member.node.get_mut(part) {
-                        *part = replaced(part);
+                        *part = filler_node(part);
                     }
                 }
             }
-            _ => member.node = replaced(&member.node),
+            _ => member.node = filler_node(&member.node),
         }
     }
 }
 
-fn members(node: Option<&mut Node>) -> &mut [Member] {
+fn members_mut(node: Option<&mut Node>) -> &mut [Member] {
     match node.map(|node| &mut node.value) {
         Some(Value::Map(members)) => members,
         _ => &mut [],
@@ -244,7 +244,7 @@ fn members(node: Option<&mut Node>) -> &mut [Member] {
 }
 
 /// Returns a filler value of the same type and length.
-fn replaced(node: &Node) -> Node {
+fn filler_node(node: &Node) -> Node {
     let ones = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "1");
     Node::new(match &node.value {
         Value::Number(number) => Value::Number(ones(number)),
@@ -263,10 +263,10 @@ fn replaced(node: &Node) -> Node {
                 None => char::from(FILL).to_string().repeat(text.len()),
             })
         }
-        Value::List(items) => Value::List(items.iter().map(replaced).collect()),
+        Value::List(items) => Value::List(items.iter().map(filler_node).collect()),
         Value::Map(members) => {
             let known = members.iter().filter(|member| member.name != UNKNOWN);
-            let known = known.map(|member| Member::new(&*member.name, replaced(&member.node)));
+            let known = known.map(|member| Member::new(&*member.name, filler_node(&member.node)));
             Value::Map(known.collect())
         }
         value => value.clone(),
@@ -276,14 +276,14 @@ fn replaced(node: &Node) -> Node {
 /// Returns true if `value` is the record of the etcd user `name`, with a bcrypt password hash.
 pub fn is_user(name: &[u8], value: &[u8]) -> bool {
     let mut fields = Fields::new(value).map_while(Result::ok);
-    let mut next = |number| {
+    let mut next_field = |number| {
         fields
             .next()
             .filter(|field| field.number == number)?
             .bytes()
             .ok()
     };
-    next(1) == Some(name) && next(2).is_some_and(|hash| hash.starts_with(b"$2"))
+    next_field(1) == Some(name) && next_field(2).is_some_and(|hash| hash.starts_with(b"$2"))
 }
 
 /// Redacts the password hash of an etcd user (`authpb.User`).

@@ -67,18 +67,18 @@ impl<'a> ResourceSelector<'a> {
             if !found.iter().any(|known| is_stable(known)) {
                 let custom =
                     custom.get_or_insert_with(|| custom_resources(snapshot, index, &prefixes));
-                let called = custom.iter().filter(|known| known.is_called(kind)).cloned();
-                found.extend(called.map(Cow::Owned));
+                let matching = custom.iter().filter(|known| known.is_called(kind)).cloned();
+                found.extend(matching.map(Cow::Owned));
             }
             if found.is_empty() {
                 return None;
             }
-            let of = |root| {
+            let directories_in = |root| {
                 found
                     .iter()
                     .map(move |known| format!("{root}{}/", known.directory))
             };
-            directories.extend(prefixes.iter().flat_map(of));
+            directories.extend(prefixes.iter().flat_map(directories_in));
         }
         Some(ResourceSelector {
             directories,

@@ -33,7 +33,7 @@ impl NewUids {
 
     /// Returns each recorded key whose UID another key has after `changes`, with that other key.
     /// Reads the objects of a cluster once, and none if no UID was recorded.
-    pub fn shared(
+    pub fn find_shared(
         &self,
         snapshot: &Snapshot,
         index: &Index,

@@ -47,7 +47,7 @@ impl Plan {
             planner.add_target(&target, request.revision)?;
         }
         planner.check_relations()?;
-        planner.count_the_rest();
+        planner.count_remaining_deletions();
         planner.locate_values();
         Ok(planner.plan)
     }

@@ -81,7 +81,7 @@ pub fn review(
             concern,
         }));
     }
-    let shared = validator.uids.shared(snapshot, index, changes);
+    let shared = validator.uids.find_shared(snapshot, index, changes);
     warnings.extend(shared.into_iter().map(|(key, other)| ObjectWarning {
         key,
         concern: Concern::SharedUid(String::from_utf8_lossy(&other).into_owned()),
@@ -164,15 +164,15 @@ impl Validator<'_> {
         // The first object of a resource has no siblings.
         let is_object_key = root.is_some_and(|root| text.rfind('/') > Some(root.len()));
         let must_be_object = others.is_some() || (is_object_key && before.is_none());
-        if let Some(why) = unreadable(value, before, must_be_object) {
-            return vec![Concern::Unreadable(why)];
+        if let Some(reason) = decoding_error(value, before, must_be_object) {
+            return vec![Concern::Unreadable(reason)];
         }
         let Some((api_version, kind)) = object::kind_of(value) else {
             return Vec::new();
         };
         let metadata = object::metadata(value);
         let is_same = metadata.is_some() && before.and_then(object::metadata) == metadata;
-        if !is_same && let Some(misplaced) = self.misplaced(&text, value, before) {
+        if !is_same && let Some(misplaced) = self.check_placement(&text, value, before) {
             return vec![misplaced];
         }
         if let Some(others) = others.filter(|others| *others != kind) {
@@ -182,7 +182,7 @@ impl Validator<'_> {
             }];
         }
         let mut concerns = Vec::new();
-        concerns.extend(self.other_version(key, root, value, &api_version, &kind, before));
+        concerns.extend(self.check_api_version(key, root, value, &api_version, &kind, before));
         concerns.extend(requirements::check_size(key, value, before).map(Concern::Unmet));
         // Most edits of most kinds need no decoding.
         if (!is_same || requirements::has_requirements(&kind))
@@ -194,8 +194,11 @@ impl Validator<'_> {
             concerns.extend(object_concerns(&node, before));
             if let Some(root) = root {
                 self.uids.add(root, key, &node, before);
-                concerns.extend(self.allocated(root, key, &node, before));
-                concerns.extend(self.no_namespace(root, &node).filter(|_| before.is_none()));
+                concerns.extend(self.check_allocations(root, key, &node, before));
+                concerns.extend(
+                    self.check_namespace(root, &node)
+                        .filter(|_| before.is_none()),
+                );
             }
         }
         concerns
@@ -203,15 +206,20 @@ impl Validator<'_> {
 
     /// Reports an object that kube-apiserver would not find at `key`, unless `before` has the same
     /// fault.
-    fn misplaced(&mut self, key: &str, value: &[u8], before: Option<&[u8]>) -> Option<Concern> {
+    fn check_placement(
+        &mut self,
+        key: &str,
+        value: &[u8],
+        before: Option<&[u8]>,
+    ) -> Option<Concern> {
         let mut check = |value| with_identity(value, |id| self.layout.check_written(key, id).err());
         let misplaced = check(value)??;
-        let was = before.and_then(check).flatten();
-        (was.as_ref() != Some(&misplaced)).then_some(Concern::Misplaced(misplaced))
+        let old_fault = before.and_then(check).flatten();
+        (old_fault.as_ref() != Some(&misplaced)).then_some(Concern::Misplaced(misplaced))
     }
 
     /// Reports a cluster IP that is out of range, or a cluster IP or node port of another Service.
-    fn allocated(
+    fn check_allocations(
         &mut self,
         root: &str,
         key: &[u8],
@@ -226,11 +234,11 @@ impl Validator<'_> {
         } = self.siblings;
         let read = || Allocations::read(snapshot, index, self.changes, root);
         let allocations = self.allocations.entry(root.to_owned()).or_insert_with(read);
-        if let Some(address) = allocations.out_of_range(node, before) {
+        if let Some(address) = allocations.find_out_of_range(node, before) {
             let (address, ranges) = (address.to_owned(), allocations.ranges.clone());
             return Some(Concern::OutOfRange { address, ranges });
         }
-        let (what, other) = allocations.conflict(key, node, before)?;
+        let (what, other) = allocations.find_conflict(key, node, before)?;
         Some(Concern::Allocated {
             what,
             other: String::from_utf8_lossy(other).into_owned(),
@@ -238,15 +246,16 @@ impl Validator<'_> {
         })
     }
 
-    fn no_namespace(&self, root: &str, node: &Node) -> Option<Concern> {
+    fn check_namespace(&self, root: &str, node: &Node) -> Option<Concern> {
         let name = node.text_at(&["metadata", "namespace"]);
-        let is_missing = !name.is_empty() && !self.layout.has(&format!("{root}namespaces/{name}"));
+        let is_missing =
+            !name.is_empty() && !self.layout.has_key(&format!("{root}namespaces/{name}"));
         is_missing.then(|| Concern::NoNamespace(name.to_owned()))
     }
 
     /// Reports an apiVersion that the cluster does not know. A version that is already stored
     /// counts as known.
-    fn other_version(
+    fn check_api_version(
         &mut self,
         key: &[u8],
         root: Option<&str>,
@@ -281,7 +290,7 @@ impl Validator<'_> {
         let (group, version) = split_api_version(api_version);
         let served = match api.definition(group, kind) {
             // A CRD version is valid for storage even if it is not served.
-            Some(found) => found.versions.iter().map(|one| &*one.name).collect(),
+            Some(crd) => crd.versions.iter().map(|defined| &*defined.name).collect(),
             None => api.served(group, kind)?,
         };
         (!served.contains(&version)).then(|| Concern::OtherVersion {
@@ -304,7 +313,7 @@ fn object_key<'k>(key: &'k [u8], root: Option<&str>) -> Option<ObjectKey<'k>> {
 
 /// Returns the reason why kube-apiserver could not decode `value`, which replaces `before`.
 /// `must_be_object` also rejects values that are not objects at all.
-fn unreadable(value: &[u8], before: Option<&[u8]>, must_be_object: bool) -> Option<String> {
+fn decoding_error(value: &[u8], before: Option<&[u8]>, must_be_object: bool) -> Option<String> {
     if value.starts_with(MAGIC) || value.starts_with(cbor::MAGIC) {
         let unreadable = verify(Schema::get(), value).err()?;
         return Some(format!(
@@ -411,12 +420,12 @@ impl Siblings<'_> {
 
 /// Summarizes the values at these positions.
 fn summarize(snapshot: &Snapshot, index: &Index, range: Range<usize>) -> SiblingValues {
-    let value = |at| index.read(snapshot, at).map(|kv| kv.value);
-    let mut values = range.clone().filter_map(value);
-    if values.all(|value| value.starts_with(ENCRYPTED)) {
+    let value_at = |at| index.read(snapshot, at).map(|kv| kv.value);
+    let mut values = range.clone().filter_map(value_at);
+    if values.all(|value_at| value_at.starts_with(ENCRYPTED)) {
         return SiblingValues::Encrypted;
     }
-    let kind_at = |at| object::kind_of(value(at)?).map(|(_, kind)| kind);
+    let kind_at = |at| object::kind_of(value_at(at)?).map(|(_, kind)| kind);
     match (kind_at(range.start), kind_at(range.end.saturating_sub(1))) {
         (Some(first), Some(last)) if first == last => SiblingValues::Objects(first),
         _ => SiblingValues::Mixed,

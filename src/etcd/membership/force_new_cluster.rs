@@ -75,10 +75,10 @@ impl ForceNewCluster {
     /// One of the buckets `members`, `members_removed` and `meta` is damaged.
     pub fn merge<'a>(&self, base: &'a Snapshot, edits: Edits<'a>) -> Result<Merged<'a>, Error> {
         // The root has few entries. The edits inside the other buckets stay lazy.
-        let mut all: BTreeMap<Cow<'a, [u8]>, Edit<'a>> = edits.collect::<Result<_, _>>()?;
+        let mut root_edits: BTreeMap<Cow<'a, [u8]>, Edit<'a>> = edits.collect::<Result<_, _>>()?;
         let mut read = |name: &'static [u8]| -> Result<_, Error> {
-            let before = stored(base, name)?;
-            let edited = after(&before, all.remove(name))?;
+            let before = read_content(base, name)?;
+            let edited = apply_edit(&before, root_edits.remove(name))?;
             Ok(Rewritten {
                 name,
                 before,
@@ -88,26 +88,30 @@ impl ForceNewCluster {
         let members = read(MEMBERS)?;
         let removed = read(REMOVED)?;
         let meta = read(META_BUCKET)?;
-        let cluster = self.alone(&members.edited);
+        let cluster = self.build_cluster(&members.edited);
         let new_members = cluster.members_in_database().collect();
         let mut new_meta = meta.edited.clone();
         new_meta.extend(cluster.meta());
         let mut uncounted = StatsCorrection::default();
-        for (rewritten, now) in [
+        for (rewritten, content) in [
             (members, new_members),
             (removed, Content::new()),
             (meta, new_meta),
         ] {
-            uncounted.note(&rewritten.before, &self.with_stored_edits(&rewritten), &now);
+            uncounted.add_bucket(
+                &rewritten.before,
+                &self.with_stored_edits(&rewritten),
+                &content,
+            );
             let Rewritten { name, before, .. } = rewritten;
             let source = match bucket(base, name)? {
                 Some(_) => Source::Existing,
                 None => Source::New,
             };
-            all.insert(Cow::Borrowed(name), difference(source, before, now));
+            root_edits.insert(Cow::Borrowed(name), edit_between(source, before, content));
         }
         Ok(Merged {
-            edits: Box::new(all.into_iter().map(Ok)),
+            edits: Box::new(root_edits.into_iter().map(Ok)),
             cluster,
             uncounted,
         })
@@ -136,7 +140,7 @@ impl ForceNewCluster {
     }
 
     /// Returns the new cluster. `members` is the edited content of that bucket.
-    fn alone(&self, members: &Content) -> NewCluster {
+    fn build_cluster(&self, members: &Content) -> NewCluster {
         let id = self.own.id;
         let edited = members.get(&member_key(id));
         let edited = edited.and_then(|json| Member::from_json(id, json));
@@ -151,7 +155,7 @@ impl ForceNewCluster {
         } else {
             edited.peer_urls
         };
-        NewCluster::alone(name, peer_urls, &self.token)
+        NewCluster::single_member(name, peer_urls, &self.token)
     }
 }
 
@@ -165,11 +169,11 @@ pub struct StatsCorrection {
 }
 
 impl StatsCorrection {
-    fn note(&mut self, before: &Content, edited: &Content, now: &Content) {
-        for (sum, count) in self.made.iter_mut().zip(counts(before, now)) {
+    fn add_bucket(&mut self, before: &Content, edited: &Content, after: &Content) {
+        for (sum, count) in self.made.iter_mut().zip(count_changes(before, after)) {
             *sum += count;
         }
-        for (sum, count) in self.edited.iter_mut().zip(counts(before, edited)) {
+        for (sum, count) in self.edited.iter_mut().zip(count_changes(before, edited)) {
             *sum += count;
         }
     }
@@ -189,18 +193,18 @@ impl StatsCorrection {
 }
 
 /// Counts the added, changed and deleted keys.
-fn counts(before: &Content, now: &Content) -> [u64; 3] {
-    let added = now.keys().filter(|key| !before.contains_key(*key));
-    let changed = now.iter().filter(|(key, value)| {
+fn count_changes(before: &Content, after: &Content) -> [u64; 3] {
+    let added = after.keys().filter(|key| !before.contains_key(*key));
+    let changed = after.iter().filter(|(key, value)| {
         let old = before.get(*key);
         old.is_some_and(|old| old != *value)
     });
-    let deleted = before.keys().filter(|key| !now.contains_key(*key));
+    let deleted = before.keys().filter(|key| !after.contains_key(*key));
     [added.count(), changed.count(), deleted.count()].map(|count| count as u64)
 }
 
 /// Returns the keys and values of a root bucket, without nested buckets.
-fn stored(base: &Snapshot, name: &[u8]) -> Result<Content, Error> {
+fn read_content(base: &Snapshot, name: &[u8]) -> Result<Content, Error> {
     let elements = bucket(base, name)?
         .into_iter()
         .flat_map(|bucket| bucket.iter());
@@ -211,7 +215,7 @@ fn stored(base: &Snapshot, name: &[u8]) -> Result<Content, Error> {
 }
 
 /// Returns the content of a bucket after `edit`, if there is one.
-fn after(before: &Content, edit: Option<Edit<'_>>) -> Result<Content, Error> {
+fn apply_edit(before: &Content, edit: Option<Edit<'_>>) -> Result<Content, Error> {
     let edit = match edit {
         None => return Ok(before.clone()),
         Some(Edit::Bucket(edit)) => edit,
@@ -234,15 +238,15 @@ fn after(before: &Content, edit: Option<Edit<'_>>) -> Result<Content, Error> {
     Ok(content)
 }
 
-/// Returns the edit that turns `before` into `now`.
-fn difference<'a>(source: Source<'a>, before: Content, now: Content) -> Edit<'a> {
+/// Returns the edit that turns `before` into `after`.
+fn edit_between<'a>(source: Source<'a>, before: Content, after: Content) -> Edit<'a> {
     let mut edits: BTreeMap<Vec<u8>, Edit<'a>> = BTreeMap::new();
-    for (key, value) in &now {
+    for (key, value) in &after {
         if before.get(key) != Some(value) {
             edits.insert(key.clone(), Edit::Put(Cow::Owned(value.clone())));
         }
     }
-    for key in before.into_keys().filter(|key| !now.contains_key(key)) {
+    for key in before.into_keys().filter(|key| !after.contains_key(key)) {
         edits.insert(key, Edit::Delete);
     }
     let edits = edits

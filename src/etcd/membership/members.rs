@@ -28,7 +28,7 @@ const ADD_LEARNER: u64 = 3;
 pub fn member_id(peer_urls: &[String], token: &str) -> u64 {
     let mut sorted: Vec<&str> = peer_urls.iter().map(String::as_str).collect();
     sorted.sort_unstable();
-    first_bytes(&(sorted.concat() + token).into_bytes())
+    sha1_prefix(&(sorted.concat() + token).into_bytes())
 }
 
 /// Computes the cluster ID as etcd does: a SHA-1 of the sorted IDs of the initial members.
@@ -36,10 +36,10 @@ pub fn cluster_id(members: &[Member]) -> u64 {
     let mut ids: Vec<u64> = members.iter().map(|member| member.id).collect();
     ids.sort_unstable();
     let bytes: Vec<u8> = ids.into_iter().flat_map(u64::to_be_bytes).collect();
-    first_bytes(&bytes)
+    sha1_prefix(&bytes)
 }
 
-fn first_bytes(hashed: &[u8]) -> u64 {
+fn sha1_prefix(hashed: &[u8]) -> u64 {
     let hash: [u8; 20] = Sha1::digest(hashed).into();
     hash.first_chunk().copied().map_or(0, u64::from_be_bytes)
 }
@@ -160,7 +160,11 @@ impl Membership {
     }
 
     /// Applies a ConfChange, if it passes the validation of etcd 3.`minor`.
-    pub(in crate::etcd) fn change(&mut self, data: &[u8], minor: Option<u32>) -> ConfChangeResult {
+    pub(in crate::etcd) fn apply_conf_change(
+        &mut self,
+        data: &[u8],
+        minor: Option<u32>,
+    ) -> ConfChangeResult {
         let change = Message(data);
         let (kind, id, context) = (change.number(2), change.number(3), change.bytes(4));
         if kind > ADD_LEARNER || id == 0 {
@@ -219,7 +223,7 @@ impl Membership {
 
     /// Applies the request with which etcd 3.6 publishes a member's attributes: {1 ID, 2 {1 name,
     /// 2 client URLs}}.
-    pub(in crate::etcd) fn publish(&mut self, data: &[u8]) {
+    pub(in crate::etcd) fn publish_attributes(&mut self, data: &[u8]) {
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
         let attributes = Message(Message(data).bytes(2));
         let (name, client_urls) = (text(attributes.bytes(1)), attributes.repeated(2).map(text));
@@ -227,7 +231,7 @@ impl Membership {
     }
 
     /// Applies a write to the v2 store, through which etcd 3.4 and 3.5 publish the attributes.
-    pub(in crate::etcd) fn publish_v2(&mut self, path: &[u8], value: &[u8]) {
+    pub(in crate::etcd) fn publish_v2_attributes(&mut self, path: &[u8], value: &[u8]) {
         let id = path
             .strip_prefix(b"/0/members/")
             .and_then(|rest| rest.strip_suffix(b"/attributes"))

@@ -87,7 +87,7 @@ impl NewCluster {
     }
 
     /// Creates a single-member cluster. `peer_urls` must not be empty.
-    pub(in crate::etcd) fn alone(
+    pub(in crate::etcd) fn single_member(
         name: String,
         mut peer_urls: Vec<String>,
         token: &str,
@@ -128,23 +128,26 @@ impl NewCluster {
     /// [`SEGMENT`] bytes.
     pub fn wal(&self) -> Vec<u8> {
         let mut writer = WalWriter::after(0);
-        writer.record(RecordType::Metadata, &numbers([self.own, self.id()]));
-        writer.record(RecordType::Snapshot, &numbers([0, 0]));
+        writer.record(
+            RecordType::Metadata,
+            &encode_varint_fields([self.own, self.id()]),
+        );
+        writer.record(RecordType::Snapshot, &encode_varint_fields([0, 0]));
         for (index, member) in (1..).zip(&self.members) {
-            let mut change = numbers([0, 0, member.id]);
+            let mut change = encode_varint_fields([0, 0, member.id]);
             put_bytes(&mut change, 4, member_json(member).as_bytes());
 
-            let mut entry = numbers([ENTRY_CONF_CHANGE, FIRST_TERM, index]);
+            let mut entry = encode_varint_fields([ENTRY_CONF_CHANGE, FIRST_TERM, index]);
             put_bytes(&mut entry, 4, &change);
             writer.record(RecordType::Entry, &entry);
         }
         let vote = self.members.first().map_or(0, |member| member.id);
         writer.record(
             RecordType::HardState,
-            &numbers([FIRST_TERM, vote, self.last_entry()]),
+            &encode_varint_fields([FIRST_TERM, vote, self.last_entry()]),
         );
-        let mut snapshot = numbers([self.last_entry(), FIRST_TERM]);
-        put_bytes(&mut snapshot, 3, &self.voters());
+        let mut snapshot = encode_varint_fields([self.last_entry(), FIRST_TERM]);
+        put_bytes(&mut snapshot, 3, &self.encode_conf_state());
         writer.record(RecordType::Snapshot, &snapshot);
         writer.into_bytes()
     }
@@ -152,7 +155,7 @@ impl NewCluster {
     /// Returns the name and content of the `.snap` file, which holds the v2 store.
     pub fn snapshot(&self) -> (String, Vec<u8>) {
         let mut metadata = Vec::new();
-        put_bytes(&mut metadata, 1, &self.voters());
+        put_bytes(&mut metadata, 1, &self.encode_conf_state());
         put_number(&mut metadata, 2, self.last_entry());
         put_number(&mut metadata, 3, FIRST_TERM);
         let mut snapshot = Vec::new();
@@ -166,7 +169,7 @@ impl NewCluster {
     }
 
     /// Encodes the `raftpb.ConfState` {1 voters, 5 auto_leave}.
-    fn voters(&self) -> Vec<u8> {
+    fn encode_conf_state(&self) -> Vec<u8> {
         let mut voters = Vec::new();
         for member in &self.members {
             put_number(&mut voters, 1, member.id);
@@ -222,7 +225,7 @@ impl MembershipEdits {
 }
 
 /// Encodes a protobuf message with varint fields 1, 2 and so on. Zero fields are written too.
-fn numbers<const N: usize>(numbers: [u64; N]) -> Vec<u8> {
+fn encode_varint_fields<const N: usize>(numbers: [u64; N]) -> Vec<u8> {
     let mut message = Vec::new();
     for (field, number) in (1..).zip(numbers) {
         put_number(&mut message, field, number);

@@ -51,7 +51,7 @@ pub fn count(snapshot: Option<RaftSnapshot<'_>>, wal: &Wal<'_>) -> u64 {
         if let EntryData::Request(data) = entry.content
             && let Some(request) = v2_request(data)
         {
-            now = now.max(number(request, TIME));
+            now = now.max(number_field(request, TIME));
             store.apply(request, entry.index, now);
         }
     }
@@ -72,16 +72,16 @@ pub fn has_client_data(snapshot: RaftSnapshot<'_>) -> bool {
 
 /// Returns the v2 request in an entry: the entry itself, or field 2 of an `InternalRaftRequest`.
 fn v2_request(entry: &[u8]) -> Option<&[u8]> {
-    let is_v2 = |message: &&[u8]| METHODS.contains(&bytes(message, METHOD));
-    [entry, bytes(entry, 2)].into_iter().find(is_v2)
+    let is_v2 = |message: &&[u8]| METHODS.contains(&bytes_field(message, METHOD));
+    [entry, bytes_field(entry, 2)].into_iter().find(is_v2)
 }
 
-fn bytes(message: &[u8], number: u32) -> &[u8] {
+fn bytes_field(message: &[u8], number: u32) -> &[u8] {
     let found = field(message, number).and_then(|field| field.bytes().ok());
     found.unwrap_or_default()
 }
 
-fn number(message: &[u8], number: u32) -> u64 {
+fn number_field(message: &[u8], number: u32) -> u64 {
     let found = field(message, number).and_then(|field| field.number().ok());
     found.unwrap_or_default()
 }
@@ -111,26 +111,26 @@ impl Store {
 
     /// Applies the request of raft entry `index`. `now` is the time of the last `SYNC` request.
     fn apply(&mut self, request: &[u8], index: u64, now: u64) {
-        let path = bytes(request, PATH);
+        let path = bytes_field(request, PATH);
         if !path.starts_with(KEYS) {
             return;
         }
         let old = self.0.get(path).filter(|key| key.is_live(now));
-        let expected = bytes(request, PREVIOUS_VALUE);
+        let expected = bytes_field(request, PREVIOUS_VALUE);
         if !expected.is_empty() && old.is_none_or(|old| old.value != expected) {
             return;
         }
-        let is_set = |field| number(request, field) != 0;
+        let is_set = |field| number_field(request, field) != 0;
         let needs_old = is_set(PREVIOUS_EXISTS) || is_set(PREVIOUS_INDEX) || is_set(REFRESH);
         let needs_none = field(request, PREVIOUS_EXISTS).is_some() && !is_set(PREVIOUS_EXISTS);
         let key = Key {
             value: match old {
                 Some(old) if is_set(REFRESH) => old.value.clone(),
-                _ => bytes(request, VALUE).to_vec(),
+                _ => bytes_field(request, VALUE).to_vec(),
             },
-            expires: number(request, EXPIRATION),
+            expires: number_field(request, EXPIRATION),
         };
-        match bytes(request, METHOD) {
+        match bytes_field(request, METHOD) {
             b"DELETE" if is_set(PREVIOUS_INDEX) => {}
             b"DELETE" => {
                 self.0.remove(path);

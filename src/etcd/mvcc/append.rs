@@ -114,17 +114,19 @@ pub fn append(
         }
         None => false,
     };
-    let states = states(earlier);
+    let states = earlier_states(earlier);
     for (key, change) in all_changes(snapshot, index, changes, &states) {
         let before = match states.get(key) {
             Some(&state) => state,
-            None => live(snapshot, index, key),
+            None => live_record(snapshot, index, key),
         };
-        if is_same(before, change) {
+        if is_no_op(before, change) {
             continue;
         }
         last = last.checked_add(1).ok_or(EditError::Exhausted)?;
-        appended.records.push(record(key, change, before, last)?);
+        appended
+            .records
+            .push(build_record(key, change, before, last)?);
     }
     if bumped && appended.records.len() == earlier.records.len() {
         // etcd takes its revision from the last record. etcdutl also writes an empty one.
@@ -144,7 +146,7 @@ pub fn append(
 }
 
 /// Returns the state of each key that earlier commits changed; `None` if it was deleted.
-fn states(earlier: &Appended) -> BTreeMap<&[u8], Option<KeyValue<'_>>> {
+fn earlier_states(earlier: &Appended) -> BTreeMap<&[u8], Option<KeyValue<'_>>> {
     let records = earlier
         .records
         .iter()
@@ -166,7 +168,7 @@ fn all_changes<'a>(
     states: &BTreeMap<&'a [u8], Option<KeyValue<'a>>>,
 ) -> BTreeMap<&'a [u8], KeyChange<'a>> {
     let undone = states.keys().map(|&key| {
-        let base = live(snapshot, index, key);
+        let base = live_record(snapshot, index, key);
         let put = |kv: KeyValue<'a>| KeyChange::PutWithLease(kv.value, kv.lease);
         (key, base.map_or(KeyChange::Delete, put))
     });
@@ -175,11 +177,11 @@ fn all_changes<'a>(
     all
 }
 
-fn live<'a>(snapshot: &'a Snapshot, index: &Index, key: &[u8]) -> Option<KeyValue<'a>> {
+fn live_record<'a>(snapshot: &'a Snapshot, index: &Index, key: &[u8]) -> Option<KeyValue<'a>> {
     index.get(snapshot, index.find(snapshot, key).ok()?)
 }
 
-fn is_same(before: Option<KeyValue<'_>>, change: KeyChange<'_>) -> bool {
+fn is_no_op(before: Option<KeyValue<'_>>, change: KeyChange<'_>) -> bool {
     match (before, change) {
         (Some(kv), KeyChange::Put(value) | KeyChange::PutWithLease(value, _)) => kv.value == value,
         (None, KeyChange::Delete) => true,
@@ -187,7 +189,7 @@ fn is_same(before: Option<KeyValue<'_>>, change: KeyChange<'_>) -> bool {
     }
 }
 
-fn record(
+fn build_record(
     key: &[u8],
     change: KeyChange<'_>,
     before: Option<KeyValue<'_>>,

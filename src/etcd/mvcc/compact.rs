@@ -110,10 +110,12 @@ impl CompactionPlan {
     fn dropped_elements<'a>(&self, snapshot: &'a Snapshot) -> impl Iterator<Item = Element<'a>> {
         let bucket = bucket(snapshot, KEY_BUCKET).ok().flatten();
         let elements = bucket.into_iter().flat_map(|bucket| bucket.iter());
-        elements.flatten().filter(|element| self.drops(element))
+        elements
+            .flatten()
+            .filter(|element| self.is_dropped(element))
     }
 
-    fn drops(&self, element: &Element<'_>) -> bool {
+    fn is_dropped(&self, element: &Element<'_>) -> bool {
         let Ok(record) = Record::read(element) else {
             return false;
         };
@@ -139,8 +141,8 @@ impl CompactionPlan {
             let is_no_space =
                 |e: &Element<'_>| alarm(e.key).is_some_and(|a| a.kind == AlarmKind::NoSpace);
             let edits = match element.key {
-                KEY_BUCKET => without(bucket, |record| self.drops(record)),
-                ALARM_BUCKET if disarm => without(bucket, is_no_space),
+                KEY_BUCKET => content_without(bucket, |record| self.is_dropped(record)),
+                ALARM_BUCKET if disarm => content_without(bucket, is_no_space),
                 META_BUCKET => {
                     // The new compact revisions replace the stored ones.
                     let all = content(bucket).chain(compacted_at(self.revision));
@@ -164,7 +166,10 @@ impl CompactionPlan {
 }
 
 /// Returns the content of `bucket` without the elements that `is_dropped` selects.
-fn without<'a>(bucket: Bucket<'a>, is_dropped: impl Fn(&Element<'_>) -> bool + 'a) -> Edits<'a> {
+fn content_without<'a>(
+    bucket: Bucket<'a>,
+    is_dropped: impl Fn(&Element<'_>) -> bool + 'a,
+) -> Edits<'a> {
     let kept = bucket
         .iter()
         .filter(move |element| !element.as_ref().is_ok_and(&is_dropped));

@@ -138,7 +138,7 @@ impl Index {
         }
         Ok(Index {
             revision: asked.unwrap_or(highest),
-            entries: latest.in_order(snapshot),
+            entries: latest.into_sorted_offsets(snapshot),
             records,
             damaged,
             plaintexts: PlaintextCache::default(),
@@ -303,7 +303,7 @@ impl Latest {
     }
 
     /// Returns the offsets of the live keys, in key order.
-    fn in_order(self, snapshot: &Snapshot) -> Vec<u64> {
+    fn into_sorted_offsets(self, snapshot: &Snapshot) -> Vec<u64> {
         let live = self.table.into_iter().filter(|last| !last.is_tombstone);
         let mut keys: Vec<_> = live
             .map(|last| (key_at(snapshot, last.offset), last.offset))

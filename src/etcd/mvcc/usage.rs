@@ -88,11 +88,11 @@ struct Records {
     bytes: u64,
 }
 
-/// Counts the records of the keys that start with `prefix`. Each list has at most `most` keys.
+/// Counts the records of the keys that start with `prefix`. Each list has at most `limit` keys.
 ///
 /// # Errors
 /// Bucket `key` cannot be reached.
-pub fn usage(snapshot: &Snapshot, prefix: &[u8], most: usize) -> Result<Usage> {
+pub fn usage(snapshot: &Snapshot, prefix: &[u8], limit: usize) -> Result<Usage> {
     let mut usage = Usage::default();
     // Keys are identified by a hash, because they are scattered over the file.
     let hasher = RandomState::new();
@@ -121,7 +121,7 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], most: usize) -> Result<Usage> {
     let roots = Roots::find(markers);
     let mut groups = BTreeMap::new();
     for records in keys.values() {
-        let Some(kv) = read(snapshot, records.last) else {
+        let Some(kv) = read_at(snapshot, records.last) else {
             usage.damaged += 1;
             continue;
         };
@@ -140,8 +140,8 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], most: usize) -> Result<Usage> {
     usage
         .groups
         .sort_by_key(|group| std::cmp::Reverse(group.amount.bytes()));
-    let name = |records: &Records| {
-        let kv = read(snapshot, records.last)?;
+    let key_usage = |records: &Records| {
+        let kv = read_at(snapshot, records.last)?;
         Some(KeyUsage {
             key: kv.key.to_vec(),
             amount: records.amount(),
@@ -149,28 +149,28 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], most: usize) -> Result<Usage> {
         })
     };
     let live = keys.values().filter(|records| !records.is_tombstone);
-    let largest = first(live, most, |records| records.last_bytes);
-    usage.largest = largest.into_iter().filter_map(name).collect();
+    let largest = top_keys(live, limit, |records| records.last_bytes);
+    usage.largest = largest.into_iter().filter_map(key_usage).collect();
     let written = keys.values().filter(|records| records.count > 1);
-    let written = first(written, most, |records| records.count);
-    usage.most_written = written.into_iter().filter_map(name).collect();
+    let written = top_keys(written, limit, |records| records.count);
+    usage.most_written = written.into_iter().filter_map(key_usage).collect();
     Ok(usage)
 }
 
-/// Returns the `most` keys with the highest rank, in descending order.
-fn first<'r>(
+/// Returns the `limit` keys with the highest rank, in descending order.
+fn top_keys<'r>(
     records: impl Iterator<Item = &'r Records>,
-    most: usize,
+    limit: usize,
     rank: impl Fn(&Records) -> u64,
 ) -> Vec<&'r Records> {
     let mut all: Vec<_> = records.collect();
     // Ties are ordered by file offset.
     all.sort_unstable_by_key(|records| (std::cmp::Reverse(rank(records)), records.last));
-    all.truncate(most);
+    all.truncate(limit);
     all
 }
 
-fn read(snapshot: &Snapshot, offset: u64) -> Option<KeyValue<'_>> {
+fn read_at(snapshot: &Snapshot, offset: u64) -> Option<KeyValue<'_>> {
     KeyValue::from_bytes(snapshot.element_at(offset).ok()?.value).ok()
 }
 

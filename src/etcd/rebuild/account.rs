@@ -37,7 +37,7 @@ impl<'a> Account<'_, '_, 'a> {
         let mut unverified = 0;
         // An empty key is the placeholder of a revision bump.
         for (&name, key) in self.joined.keys.iter().filter(|(name, _)| !name.is_empty()) {
-            let (kv, doubt) = self.judge(name, key);
+            let (kv, doubt) = self.final_state(name, key);
             // The end of a lease deletes its keys, whatever else is unknown of them.
             let has_expired = |last: &PageRecord<'_>| !leases.may_exist(last.record.kv.lease);
             let is_gone = kv.is_none() && key.last_record.is_some_and(has_expired);
@@ -120,7 +120,7 @@ impl<'a> Account<'_, '_, 'a> {
 
     /// Returns the final state of a key, and the reason to doubt it. A key that is unknown only
     /// because revisions are missing gets no doubt of its own: that would list every key.
-    fn judge(
+    fn final_state(
         &self,
         name: &'a [u8],
         key: &JoinedKey<'_, 'a>,
@@ -199,7 +199,7 @@ impl<'a> Account<'_, '_, 'a> {
     }
 
     /// Returns true if most revisions before the WAL are missing.
-    pub fn lacks_most(&self, report: &Report) -> bool {
+    pub fn lacks_most_revisions(&self, report: &Report) -> bool {
         let lengths = report
             .missing
             .iter()
@@ -215,7 +215,7 @@ impl<'a> Account<'_, '_, 'a> {
     /// The invariant of `join` says that etcd's state is among the possible ones. So the result is
     /// etcd's state if only one is possible, and no premise has visibly failed. Each other case
     /// leaves a doubt in `report`: a specific one, or else one of the general ones below.
-    pub fn conclude(&self, report: &mut Report) {
+    pub fn report_general_doubts(&self, report: &mut Report) {
         let Joined { keys, timeline, .. } = self.joined;
         if self.joined.has_later_records {
             report.unproved.push(Unproved::LaterRecords);

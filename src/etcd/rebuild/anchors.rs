@@ -40,8 +40,9 @@ impl<'a> Anchors<'a> {
     ) -> Anchors<'a> {
         let mut by_step = HashMap::new();
         let before = start.revision().unwrap_or(0);
-        let is_candidate =
-            |one: &Record<'a>| !one.key.is_tombstone && one.key.revision.main > before;
+        let is_candidate = |candidate: &Record<'a>| {
+            !candidate.key.is_tombstone && candidate.key.revision.main > before
+        };
         for record in records.filter(is_candidate) {
             // A put with `ignore_value` could have copied the value to a later revision.
             if let [only] = steps.puts_of(record.kv.key, Some(record.kv.value))
@@ -78,7 +79,7 @@ impl<'a> Anchors<'a> {
 
     /// Returns the last step that can have created `record`, if a readable request must have, and
     /// none has its value.
-    pub fn rule_out(&self, record: Record<'a>, steps: &Steps<'a>) -> Option<usize> {
+    pub fn find_contradicting_step(&self, record: Record<'a>, steps: &Steps<'a>) -> Option<usize> {
         let Record { key, kv } = record;
         let next = self
             .anchors

@@ -95,7 +95,7 @@ impl<'a> Base<'a> {
         };
         let mut records = Vec::from_iter(self.records.iter().map(add));
         let later = pages.records.iter();
-        records.extend(later.filter(|one| one.revision() > self.revision));
+        records.extend(later.filter(|stored| stored.revision() > self.revision));
         pages.records = records;
 
         let own = RevisionRange::new(FIRST_REVISION, self.revision);

@@ -89,8 +89,9 @@ impl<'f, 'a> Grafts<'f, 'a> {
         let mut subtrees: HashMap<_, _> = leaves.collect();
         // After round N, the subtrees of at most N levels are final. So a cycle ends, too.
         for _ in 0..MAX_LEVELS {
-            let rate =
-                |(&pgid, children): (&u64, &Vec<_>)| Some((pgid, rate(children, &subtrees)?));
+            let rate = |(&pgid, children): (&u64, &Vec<_>)| {
+                Some((pgid, rate_branch(children, &subtrees)?))
+            };
             let rated = Vec::from_iter(branches.iter().filter_map(rate));
             subtrees.extend(rated);
         }
@@ -193,7 +194,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
             if part.leaf.is_some() {
                 self.parts.push(part);
             } else if level < MAX_LEVELS
-                && let Some(earlier) = self.take(part.from, to)
+                && let Some(earlier) = self.take_best_page(part.from, to)
             {
                 self.graft(earlier, to, level + 1, seen);
             } else {
@@ -215,7 +216,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
     }
 
     /// Takes the best page for the keys from `from` up to `to`.
-    fn take(&mut self, from: Option<&[u8]>, to: Option<&[u8]>) -> Option<u64> {
+    fn take_best_page(&mut self, from: Option<&[u8]>, to: Option<&[u8]>) -> Option<u64> {
         let from = RecordKey::from_bytes(from?).ok()?;
         let to = to.and_then(|to| RecordKey::from_bytes(to).ok());
         // Only a compaction rewrites a page of old revisions. The earlier version has puts whose
@@ -235,7 +236,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
 }
 
 /// Sums up the `subtrees` of the `children` of a branch page.
-fn rate(children: &[(RecordKey, u64)], subtrees: &HashMap<u64, Subtree>) -> Option<Subtree> {
+fn rate_branch(children: &[(RecordKey, u64)], subtrees: &HashMap<u64, Subtree>) -> Option<Subtree> {
     let mut sum = Subtree {
         leaves: 0,
         ..Subtree::leaf(children.first()?.0)

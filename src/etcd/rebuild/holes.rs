@@ -67,10 +67,10 @@ fn whole_revisions(
     compacted: i64,
     suspects: Suspects,
 ) -> Vec<RevisionRange> {
-    let revision = |one: &PageRecord<'_>| one.record.key.revision;
+    let revision = |stored: &PageRecord<'_>| stored.record.key.revision;
     let start = pages
         .records
-        .partition_point(|one| one.revision() <= compacted);
+        .partition_point(|stored| stored.revision() <= compacted);
     let later = pages.records.get(start..).unwrap_or_default();
     let mut groups = later
         .chunk_by(|a, b| revision(a).main == revision(b).main)
@@ -90,7 +90,8 @@ fn whole_revisions(
             || sub == 0 && !last.record.key.is_tombstone;
         let has_end =
             pages.closed.contains(main) || is_likely_end && !pages.is_continued(revision(last));
-        let is_intact = suspects == Suspects::AreKept || group.iter().all(|one| !one.is_suspect);
+        let is_intact =
+            suspects == Suspects::AreKept || group.iter().all(|stored| !stored.is_suspect);
         if has_all_so_far && has_end && is_intact {
             whole.push(RevisionRange::only(main));
         }

@@ -112,7 +112,7 @@ fn changed_before_gap<'a>(file: &RawFile<'a>, root: &Root<'a>, wal: &Wal<'a>) ->
     let anchors = Anchors::find(&steps, records.iter().copied(), Start::of(wal));
     let step = records
         .iter()
-        .find_map(|&record| anchors.rule_out(record, &steps))?;
+        .find_map(|&record| anchors.find_contradicting_step(record, &steps))?;
     steps.steps.get(step).map(|step| step.index)
 }
 
@@ -145,18 +145,18 @@ fn has_stale_top<'a>(
         .last_entry()
         .is_some_and(|last| last.index >= root.applied);
     let is_in_first_gap =
-        |one: &PageRecord<'_>| first_gap.is_some_and(|gap| gap.contains(one.revision()));
-    let is_applied_after_end = |one: &PageRecord<'a>| {
-        let kv = one.record.kv;
+        |stored: &PageRecord<'_>| first_gap.is_some_and(|gap| gap.contains(stored.revision()));
+    let is_applied_after_end = |stored: &PageRecord<'a>| {
+        let kv = stored.record.kv;
         let puts = steps.puts_of(kv.key, Some(kv.value));
         has_applied_entries
-            && one.revision() > tree.revision(root)
-            && one.revision() == kv.mod_revision
+            && stored.revision() > tree.revision(root)
+            && stored.revision() == kv.mod_revision
             && !puts.is_empty()
             && puts.iter().all(is_applied)
     };
     let mut records = pages.records.iter();
-    records.any(|one| is_in_first_gap(one) || is_applied_after_end(one))
+    records.any(|stored| is_in_first_gap(stored) || is_applied_after_end(stored))
 }
 
 /// Returns the last few puts of any branch, up to the entry `applied`.

@@ -61,23 +61,23 @@ fn first_timeline(inputs: &Inputs<'_, '_>) -> Timeline {
     let mut timeline = Timeline::open(limits, UNBOUNDED);
     let last = last_revision(inputs.pages);
     if let Some(revision) = inputs.start.revision().map(|start| start.min(UNBOUNDED)) {
-        timeline.at_least(0, revision);
-        timeline.at_most(0, revision);
+        timeline.raise_min(0, revision);
+        timeline.lower_max(0, revision);
     } else if inputs.anchors.is_empty() {
         // A guess, with which no result is exact: the WAL begins after the last record.
-        timeline.at_least(0, last);
+        timeline.raise_min(0, last);
     }
     // The revision of an anchor does not exist before its step, and exists after it.
     for anchor in inputs.anchors {
-        timeline.at_most(anchor.step, anchor.revision.saturating_sub(1));
-        timeline.at_least(anchor.step + 1, anchor.revision);
+        timeline.lower_max(anchor.step, anchor.revision.saturating_sub(1));
+        timeline.raise_min(anchor.step + 1, anchor.revision);
     }
-    timeline.count();
+    timeline.propagate();
     // If the WAL is complete, its end has reached every record. If it cannot have, the caller
     // reports the later records instead of a contradiction.
     if inputs.has_wal_end && last <= timeline.end().max {
-        timeline.at_least(steps.len(), last);
-        timeline.count();
+        timeline.raise_min(steps.len(), last);
+        timeline.propagate();
     }
     timeline
 }

@@ -49,7 +49,7 @@ pub struct WalPoint {
 impl WalPoint {
     /// Returns true if the pages prove as much at `later` as at this point, for a key that has no
     /// record in between.
-    pub fn has_evidence_of(&self, later: &WalPoint) -> bool {
+    pub fn has_same_evidence(&self, later: &WalPoint) -> bool {
         let has_tree = |point: &WalPoint| point.compacted <= point.revision.min;
         self.unseen_periods == later.unseen_periods && has_tree(self) == has_tree(later)
     }
@@ -144,7 +144,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     }
 
     /// Raises the bounds of an unknown key's changes as if all `missed` deletions had included it.
-    pub fn allow_for(&mut self, missed: MissedDeletions) {
+    pub fn add_missed_deletions(&mut self, missed: MissedDeletions) {
         if missed.last_in_gap > self.last_change && self.has_record() {
             self.change_in_gap = missed.last_in_gap;
         }
@@ -155,7 +155,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     }
 
     fn has_record(&self) -> bool {
-        self.recorded().is_some() || !self.later.is_empty()
+        self.recorded_state().is_some() || !self.later.is_empty()
     }
 
     /// Returns true if a request may have changed the key, and the B+tree cannot show that.
@@ -176,7 +176,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         {
             self.later = rest;
             self.last_record = Some(next);
-            self.take_in(next, now);
+            self.absorb_record(next, now);
         }
         // The pages may only narrow the known states. If they show another, a premise is false.
         let proved = self.proved_state(now);
@@ -193,7 +193,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     }
 
     /// Accounts for `next`, a record that has just come into the past.
-    fn take_in(&mut self, next: &PageRecord<'a>, now: &WalPoint) {
+    fn absorb_record(&mut self, next: &PageRecord<'a>, now: &WalPoint) {
         let revision = next.revision();
         let kv = next.record.kv;
         let is_put = !next.record.key.is_tombstone;
@@ -226,7 +226,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
             // A complete B+tree without a record of the key shows that it does not exist.
             return (self.is_tree_current(now) && last_missing == 0).then_some(None);
         };
-        let state = self.recorded();
+        let state = self.recorded_state();
         // A value that may be damaged counts only if the requests yield the same.
         let is_confirmed = self.known.has_content() && self.known.admits(state);
         if last.is_suspect && !is_confirmed {
@@ -250,7 +250,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
             // The end of a lease may have left the tombstone, before the last request.
             last.revision() >= self.last_change
         } else {
-            self.recorded().is_some()
+            self.recorded_state().is_some()
         };
         is_recent && is_current && self.has_no_record_near(now)
     }
@@ -268,7 +268,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
 
     /// Returns the state that the last record shows: `None` for a tombstone, and for a put that a
     /// compaction has removed.
-    fn recorded(&self) -> Option<KeyValue<'a>> {
+    fn recorded_state(&self) -> Option<KeyValue<'a>> {
         let last = self
             .last_record
             .filter(|last| !last.record.key.is_tombstone)?;
@@ -276,7 +276,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     }
 
     fn guess_from_record(&mut self) {
-        self.guess = self.recorded();
+        self.guess = self.recorded_state();
         self.is_from_wal = false;
         self.lowest = self.last_record.map_or(0, PageRecord::revision);
     }

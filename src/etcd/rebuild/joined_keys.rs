@@ -46,7 +46,7 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
     }
 
     /// Returns the key `name`, which is created if nothing has named it yet.
-    pub fn get(&mut self, name: &'a [u8]) -> &mut JoinedKey<'p, 'a> {
+    pub fn get_or_insert(&mut self, name: &'a [u8]) -> &mut JoinedKey<'p, 'a> {
         self.unpark(name);
         self.active.entry(name).or_default()
     }
@@ -54,11 +54,11 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
     /// Brings the keys of `range` to `now`.
     pub fn catch_up(&mut self, range: KeyRange<'a>, now: &WalPoint) {
         if range.end.is_empty() {
-            return self.get(range.key).catch_up(now);
+            return self.get_or_insert(range.key).catch_up(now);
         }
         if self
             .parked_at
-            .is_some_and(|then| !then.has_evidence_of(now))
+            .is_some_and(|then| !then.has_same_evidence(now))
         {
             self.unpark_all();
         }
@@ -79,7 +79,7 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
         if !range.end.is_empty() {
             if change.is_executed == Answer::Yes {
                 for name in Vec::from_iter(self.undecided_in(range)) {
-                    self.get(name).catch_up(now);
+                    self.get_or_insert(name).catch_up(now);
                 }
             } else {
                 self.missed.add(change);
@@ -141,7 +141,7 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
             return;
         };
         if self.undecided.remove(name) {
-            key.allow_for(self.missed);
+            key.add_missed_deletions(self.missed);
         }
         self.active.insert(name, key);
     }

@@ -92,7 +92,7 @@ pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<Found<'a>>) -
         let value_end = value_at + element.value.len();
         end = Some(value_end);
         let is_last = index + 1 == page.count();
-        let trust = trust(page, page_size, &record, value_end, is_last);
+        let trust = rate_trust(page, page_size, &record, value_end, is_last);
         found.push(Found { record, trust });
     }
     let padding = end.filter(|&end| end > page_size && page.overflow() > 0);
@@ -120,7 +120,7 @@ pub fn drop_foreign(found: &mut Vec<Found<'_>>, compacted: i64) -> bool {
 }
 
 /// Judges a record whose encoding ends at the offset `end` of the run.
-fn trust(
+fn rate_trust(
     page: &Page<'_>,
     page_size: usize,
     record: &Record<'_>,

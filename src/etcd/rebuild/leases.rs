@@ -8,7 +8,7 @@ use super::steps::{Start, Steps};
 use super::unproved::{LOST_TTL, Unproved};
 use crate::etcd::buckets::LEASE_BUCKET;
 use crate::etcd::wal::answer::Answer;
-use crate::etcd::wal::apply::leases::{checkpointed, granted};
+use crate::etcd::wal::apply::leases::{encode_lease, with_remaining_ttl};
 
 /// A request of the WAL on one lease.
 #[derive(Debug, Clone, Copy)]
@@ -63,7 +63,7 @@ impl<'b> Leases<'b> {
         let mut is_outdated = HashMap::new();
         let past = requests.iter().filter(|request| request.index <= applied);
         for request in past.filter(|request| request.is_executed.guess()) {
-            let exists = leases.has(request.id);
+            let exists = leases.contains(request.id);
             match request.change {
                 LeaseChange::Grant { .. } => is_outdated.insert(request.id, !exists),
                 LeaseChange::Revoke => is_outdated.insert(request.id, exists),
@@ -94,32 +94,32 @@ impl<'b> Leases<'b> {
             LeaseChange::Grant { ttl } => {
                 self.entries
                     .entry(key)
-                    .or_insert_with(|| granted(request.id, ttl));
+                    .or_insert_with(|| encode_lease(request.id, ttl));
             }
             LeaseChange::Revoke => {
                 self.entries.remove(&key);
             }
             LeaseChange::Checkpoint { remaining } => {
                 let lease = self.entries.entry(key);
-                lease.and_modify(|lease| *lease = checkpointed(lease, remaining));
+                lease.and_modify(|lease| *lease = with_remaining_ttl(lease, remaining));
             }
         }
     }
 
-    fn has(&self, id: i64) -> bool {
+    fn contains(&self, id: i64) -> bool {
         self.entries.contains_key(&id.to_be_bytes()[..])
     }
 
     /// Returns false if a key cannot be attached to the lease `id`; 0 stands for no lease.
     pub fn may_exist(&self, id: i64) -> bool {
-        id == 0 || self.is_lost || self.has(id)
+        id == 0 || self.is_lost || self.contains(id)
     }
 
     /// Adds the lease of a live key, if it is missing.
     pub fn require(&mut self, id: i64) {
-        if id != 0 && !self.has(id) {
+        if id != 0 && !self.contains(id) {
             self.entries
-                .insert(id.to_be_bytes().to_vec(), granted(id, LOST_TTL));
+                .insert(id.to_be_bytes().to_vec(), encode_lease(id, LOST_TTL));
             self.required += 1;
         }
     }

@@ -102,36 +102,40 @@ impl<'a> Rebuilder<'a> {
             graft_until: None,
             base: None,
         };
-        let mut all = self.run(wal, options, pass);
-        let report = &all.rebuilt.report;
+        let mut outcome = self.run_pass(wal, options, pass);
+        let report = &outcome.rebuilt.report;
         if report.is_exact() {
-            return all.rebuilt;
+            return outcome.rebuilt;
         }
         // A WAL that begins with the cluster has every write, so a graft would add nothing.
         let needs_graft = lacks_tree(report) && !wal.begins_with_cluster();
         let base = options.base.and_then(Base::read);
         let base = base.filter(|base| self.can_start_from(base, wal, options.last));
-        pass.graft_until = needs_graft.then_some(all.before_wal);
+        pass.graft_until = needs_graft.then_some(outcome.before_wal);
         pass.base = base.as_ref();
         if pass.graft_until.is_some() || pass.base.is_some() {
-            all = self.run(wal, options, pass);
+            outcome = self.run_pass(wal, options, pass);
         }
 
-        if options.keep_later || all.rebuilt.report.lacks_database {
-            return all.rebuilt;
+        if options.keep_later || outcome.rebuilt.report.lacks_database {
+            return outcome.rebuilt;
         }
         // A compaction beyond a hole may have removed records of the state before the hole.
-        let Some(hole) = all.holes.iter().find(|hole| hole.first > all.compacted) else {
-            return all.rebuilt;
+        let Some(hole) = outcome
+            .holes
+            .iter()
+            .find(|hole| hole.first > outcome.compacted)
+        else {
+            return outcome.rebuilt;
         };
         pass.last = hole.after_entry;
         pass.until = hole.first - 1;
-        let before = self.run(wal, options, pass).rebuilt;
+        let before = self.run_pass(wal, options, pass).rebuilt;
         // A state from long ago is of less use than a mixture that lacks a few writes.
-        if before.content.records.len() * 2 < all.rebuilt.content.records.len() {
-            return all.rebuilt;
+        if before.content.records.len() * 2 < outcome.rebuilt.content.records.len() {
+            return outcome.rebuilt;
         }
-        with_cut(before, &all)
+        with_cut(before, &outcome)
     }
 
     /// Returns true if `base` is of this history, and the directory has later writes.
@@ -142,19 +146,23 @@ impl<'a> Rebuilder<'a> {
     }
 
     /// Runs one pass.
-    fn run(&self, wal: &Wal<'a>, options: JoinOptions<'a>, pass: Pass<'_, 'a>) -> Outcome<'a> {
+    fn run_pass(&self, wal: &Wal<'a>, options: JoinOptions<'a>, pass: Pass<'_, 'a>) -> Outcome<'a> {
         let continued = pass.base.filter(|base| base.is_reached_by(wal));
         let (start, steps) = steps_after(continued, wal, pass.last);
         let root = self.survey.roots.first();
         let compacted = self.max_compacted(&steps, pass.base);
         let mut pages = self.pages_of(pass, compacted, continued.map(|_| &steps));
-        let anchors = Anchors::find(&steps, pages.records.iter().map(|one| one.record), start);
+        let anchors = Anchors::find(
+            &steps,
+            pages.records.iter().map(|stored| stored.record),
+            start,
+        );
         drop_corrupted(&mut pages, wal, &steps, &anchors);
         let mut report = Report::default();
         let mut buckets = self.buckets_with(pass.base, wal, &steps, options.auth, &mut report);
         let cluster = buckets.cluster();
         let mut by_key: Vec<_> = pages.records.iter().collect();
-        by_key.sort_by_key(|one| one.record.kv.key);
+        by_key.sort_by_key(|stored| stored.record.kv.key);
         let inputs = Inputs {
             pages: &pages,
             by_key: &by_key,
@@ -179,12 +187,12 @@ impl<'a> Rebuilder<'a> {
         if steps.changes_auth && root.is_some_and(Root::has_auth_pages) {
             report.unproved.push(Unproved::AuthPages);
         }
-        let holes = self.holes(&account, wal, pass);
+        let holes = self.find_holes(&account, wal, pass);
         account.report_missing(&holes, &mut report);
         account.report_inputs(pass.base.filter(|_| continued.is_none()), &mut report);
-        account.conclude(&mut report);
+        account.report_general_doubts(&mut report);
         report.lacks_database =
-            root.is_none() && pass.base.is_none() && account.lacks_most(&report);
+            root.is_none() && pass.base.is_none() && account.lacks_most_revisions(&report);
         let mut content = Content::of_buckets(buckets);
         content.records = records;
         content.mark_compacted(joined.revision);
@@ -233,7 +241,9 @@ impl<'a> Rebuilder<'a> {
         if let Some(base) = pass.base {
             base.add_to(&mut pages, compacted, steps);
         }
-        pages.records.retain(|one| one.revision() <= pass.until);
+        pages
+            .records
+            .retain(|record| record.revision() <= pass.until);
         if let Some(after) = pass.until.checked_add(1) {
             pages.gaps = pages.gaps.with(RevisionRange::starting_at(after));
         }
@@ -241,7 +251,12 @@ impl<'a> Rebuilder<'a> {
     }
 
     /// Returns the holes inside the WAL, and between its end and the last record.
-    fn holes(&self, account: &Account<'_, '_, 'a>, wal: &Wal<'a>, pass: Pass<'_, 'a>) -> Vec<Hole> {
+    fn find_holes(
+        &self,
+        account: &Account<'_, '_, 'a>,
+        wal: &Wal<'a>,
+        pass: Pass<'_, 'a>,
+    ) -> Vec<Hole> {
         let joined = account.joined;
         // Without a WAL, only a root shows from which revision on no record was compacted.
         let (after, suspects) = if wal.last_entry().is_some() {
@@ -259,13 +274,13 @@ impl<'a> Rebuilder<'a> {
             });
         }
         // All revisions of a base are accounted for, whether or not it has their records.
-        let old = account
+        let accounted_until = account
             .compacted
             .max(pass.base.map_or(0, |base| base.revision));
         holes::find(
             account.inputs.pages,
             &unseen,
-            old,
+            accounted_until,
             joined.revision,
             suspects,
         )
@@ -308,13 +323,16 @@ fn steps_after<'a>(base: Option<&Base<'_>>, wal: &Wal<'a>, last: u64) -> (Start,
     }
 }
 
-/// Adds to `before`, the state before the first hole of `all`, the writes that it leaves out.
-fn with_cut<'a>(mut before: Rebuilt<'a>, all: &Outcome<'a>) -> Rebuilt<'a> {
+/// Adds to `before`, the state before the first hole of `full`, the writes that it leaves out.
+fn with_cut<'a>(mut before: Rebuilt<'a>, full: &Outcome<'a>) -> Rebuilt<'a> {
     let by_key = |records: &[Record<'a>]| -> HashMap<_, _> {
-        records.iter().map(|one| (one.kv.key, one.kv)).collect()
+        records
+            .iter()
+            .map(|record| (record.kv.key, record.kv))
+            .collect()
     };
     let kept = by_key(&before.content.records);
-    let later = by_key(&all.rebuilt.content.records);
+    let later = by_key(&full.rebuilt.content.records);
     let written = later.values().filter(|kv| {
         let own = kept.get(kv.key);
         kv.mod_revision > before.revision && own.is_none_or(|own| own != *kv)
@@ -327,11 +345,11 @@ fn with_cut<'a>(mut before: Rebuilt<'a>, all: &Outcome<'a>) -> Rebuilt<'a> {
         key: key.to_vec(),
         revision,
     });
-    let holes = all.holes.iter().filter(|hole| hole.last > before.revision);
+    let holes = full.holes.iter().filter(|hole| hole.last > before.revision);
     let holes =
         holes.map(|hole| RevisionRange::new(hole.first.max(before.revision + 1), hole.last));
     before.report.cut = Some(Cut {
-        lost_writes: all.highest.saturating_sub(before.revision).max(1) as u64,
+        lost_writes: full.highest.saturating_sub(before.revision).max(1) as u64,
         holes: Ranges::new(holes.collect()).0,
         fragments: fragments.collect(),
     });
@@ -348,17 +366,20 @@ fn drop_corrupted<'a>(
     anchors: &Anchors<'a>,
 ) {
     let mut verifier = Verifier::new(wal);
-    for one in &pages.records {
-        verifier.add(one.record);
+    for stored in &pages.records {
+        verifier.add(stored.record);
     }
     let changed = verifier.changed_values(wal, None);
     let mut gaps = std::mem::take(&mut pages.gaps.0);
-    pages.records.retain(|one| {
+    pages.records.retain(|stored| {
         let is_changed = changed
-            .binary_search_by_key(&one.record.key, |value| value.record)
+            .binary_search_by_key(&stored.record.key, |value| value.record)
             .is_ok();
-        let is_corrupted = is_changed || anchors.rule_out(one.record, steps).is_some();
-        let revision = one.revision();
+        let is_corrupted = is_changed
+            || anchors
+                .find_contradicting_step(stored.record, steps)
+                .is_some();
+        let revision = stored.revision();
         if is_corrupted {
             gaps.push(RevisionRange::only(revision));
         }

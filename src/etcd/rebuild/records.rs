@@ -65,7 +65,7 @@ pub struct PageRecords<'a> {
 impl<'a> PageRecords<'a> {
     /// Returns the record of `revision`.
     pub fn get(&self, revision: Revision) -> Option<&PageRecord<'a>> {
-        let revision_of = |one: &PageRecord<'_>| one.record.key.revision;
+        let revision_of = |stored: &PageRecord<'_>| stored.record.key.revision;
         let found = self.records.binary_search_by_key(&revision, revision_of);
         self.records.get(found.ok()?)
     }

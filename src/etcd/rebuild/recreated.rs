@@ -41,7 +41,7 @@ pub(super) fn is_recreated<'a>(file: &RawFile<'a>, root: &Root<'a>, wal: &Wal<'_
             let records =
                 (0..leaf.count()).filter_map(|at| Record::read(&leaf.leaf(at).ok()?).ok());
             let mut puts = records.filter(|record| !record.key.is_tombstone);
-            is_explained = puts.all(|record| origin.explains(&record));
+            is_explained = puts.all(|record| origin.advance_to(&record));
         }
         is_explained
     });
@@ -61,7 +61,7 @@ struct Origin<'a, I> {
 impl<'a, I: Iterator<Item = Puts<'a>>> Origin<'a, I> {
     /// Advances to the request that has written `record`. Returns false if there is none. Each
     /// revision takes a request of its own; a request that has failed creates none.
-    fn explains(&mut self, record: &Record<'_>) -> bool {
+    fn advance_to(&mut self, record: &Record<'_>) -> bool {
         let (key, value) = (record.kv.key, record.kv.value);
         let has_put =
             |puts: &Puts<'_>| puts.contains(&(key, Some(value))) || puts.contains(&(key, None));

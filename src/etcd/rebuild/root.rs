@@ -102,7 +102,7 @@ impl<'a> Root<'a> {
         let mut is_whole = true;
         file.walk(pgid, &mut |part| {
             leaves += 1;
-            is_whole = leaves <= MAX_ROOT_LEAVES && collect(&part, &mut buckets);
+            is_whole = leaves <= MAX_ROOT_LEAVES && append_elements(&part, &mut buckets);
             is_whole
         });
         if !is_whole {
@@ -110,7 +110,7 @@ impl<'a> Root<'a> {
         }
         let named = |name| buckets.iter().find(|b| b.key == name && b.is_bucket());
         let records = *named(KEY_BUCKET)?;
-        let meta = values(file, named(META_BUCKET)?, MAX_ROOT_LEAVES)?;
+        let meta = read_bucket(file, named(META_BUCKET)?, MAX_ROOT_LEAVES)?;
         let cluster = Cluster::of(|bucket| {
             let entries = meta.iter().filter(move |_| bucket == META_BUCKET);
             entries.map(|element| (element.key, element.value))
@@ -138,7 +138,7 @@ impl<'a> Root<'a> {
             .buckets
             .iter()
             .find(|bucket| bucket.key == MEMBERS_BUCKET);
-        let members = bucket.and_then(|bucket| values(file, bucket, MAX_ROOT_LEAVES));
+        let members = bucket.and_then(|bucket| read_bucket(file, bucket, MAX_ROOT_LEAVES));
         let id = format!("{id:x}");
         members.is_some_and(|members| members.iter().all(|member| member.key != id.as_bytes()))
     }
@@ -154,7 +154,7 @@ impl<'a> Root<'a> {
 
     /// Reads the buckets other than `key`.
     pub fn small_buckets(&self, file: &RawFile<'a>) -> RootBuckets {
-        let mut read = RootBuckets {
+        let mut result = RootBuckets {
             applied: self.applied,
             ..RootBuckets::default()
         };
@@ -164,31 +164,34 @@ impl<'a> Root<'a> {
         let buckets = self.buckets.iter().filter(|bucket| bucket.is_bucket());
         for bucket in buckets.filter(|bucket| bucket.key != KEY_BUCKET) {
             let name = bucket.key.to_vec();
-            let found = budget.and_then(|_| values(file, bucket, usize::MAX));
-            let sizes = found.iter().flatten().map(|e| e.key.len() + e.value.len());
+            let elements = budget.and_then(|_| read_bucket(file, bucket, usize::MAX));
+            let sizes = elements
+                .iter()
+                .flatten()
+                .map(|e| e.key.len() + e.value.len());
             budget = budget.and_then(|budget| budget.checked_sub(sizes.sum()));
-            match found {
-                Some(found) if budget.is_some() => {
-                    let entries = found.iter().map(|e| (e.key.to_vec(), e.value.to_vec()));
-                    read.intact.by_name.insert(name, entries.collect());
+            match elements {
+                Some(elements) if budget.is_some() => {
+                    let entries = elements.iter().map(|e| (e.key.to_vec(), e.value.to_vec()));
+                    result.intact.by_name.insert(name, entries.collect());
                 }
-                _ => read.lost.push(name),
+                _ => result.lost.push(name),
             }
         }
-        read
+        result
     }
 }
 
 /// Appends the elements of `part`. Returns false if it is damaged.
-fn collect<'a>(part: &Part<'a>, elements: &mut Vec<Element<'a>>) -> bool {
+fn append_elements<'a>(part: &Part<'a>, elements: &mut Vec<Element<'a>>) -> bool {
     let Some(leaf) = part.leaf.filter(|leaf| leaf.verify_order().is_ok()) else {
         return false;
     };
     let before = elements.len();
     let mut size = 0;
-    let read = (0..leaf.count()).map_while(|index| leaf.leaf(index).ok());
+    let readable = (0..leaf.count()).map_while(|index| leaf.leaf(index).ok());
     // Elements that overlap would take more memory than their page.
-    elements.extend(read.take_while(|element| {
+    elements.extend(readable.take_while(|element| {
         size += element.key.len() + element.value.len();
         size <= leaf.bytes().len()
     }));
@@ -197,7 +200,7 @@ fn collect<'a>(part: &Part<'a>, elements: &mut Vec<Element<'a>>) -> bool {
 
 /// Reads a bucket of at most `max_leaves` leaves. Returns `None` if it is damaged, or if its root
 /// page is a stale page of another bucket.
-fn values<'a>(
+fn read_bucket<'a>(
     file: &RawFile<'a>,
     bucket: &Element<'a>,
     max_leaves: usize,
@@ -207,16 +210,19 @@ fn values<'a>(
     let mut is_whole = true;
     file.walk_bucket(bucket, &mut |part| {
         leaves += 1;
-        is_whole = leaves <= max_leaves && collect(&part, &mut elements);
+        is_whole = leaves <= max_leaves && append_elements(&part, &mut elements);
         is_whole
     });
-    let is_whole = is_whole && elements.iter().all(|element| belongs(bucket.key, element));
+    let is_whole = is_whole
+        && elements
+            .iter()
+            .all(|element| belongs_to_bucket(bucket.key, element));
     elements.retain(|element| !element.is_bucket());
     is_whole.then_some(elements)
 }
 
 /// Returns false if etcd cannot have written `element` to this bucket.
-fn belongs(bucket: &[u8], element: &Element<'_>) -> bool {
+fn belongs_to_bucket(bucket: &[u8], element: &Element<'_>) -> bool {
     match bucket {
         USERS_BUCKET | ROLES_BUCKET => Message(element.value).bytes(1) == element.key,
         LEASE_BUCKET => element.key.len() == 8 && check::startup_problem(bucket, element).is_none(),

@@ -56,18 +56,18 @@ enum Verdict {
 /// Salvages `map`. With `likely`, probable records are restored too. Returns `None` unless `map` is
 /// an etcd database whose bucket `key` is damaged. `tick` is called for each page.
 pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<SalvagedRecords<'a>> {
-    let rebuilder = rebuilder_of(map, tick)?;
+    let rebuilder = survey_etcd(map, tick)?;
     let (file, survey) = (&rebuilder.file, &rebuilder.survey);
     let root = survey.roots.first();
     let tree = root.map_or_else(Tree::default, |root| tree::walk(file, root, &mut |_| {}));
     // Without a root, any record may have been compacted.
     let compacted = root.map_or(survey.last_revision, |root| root.compacted);
     let pages = survey.records(file, root, compacted);
-    let verdicts = judge(&pages, compacted);
+    let verdicts = judge_records(&pages, compacted);
     let judged = || pages.records.iter().zip(verdicts.iter().copied());
     // A stale page can be well-formed. Then other pages have records that the B+tree must have.
-    let has_stale_page = judged().any(|(one, verdict)| {
-        !one.is_in_tree && verdict == Verdict::Restore && one.revision() > compacted
+    let has_stale_page = judged().any(|(candidate, verdict)| {
+        !candidate.is_in_tree && verdict == Verdict::Restore && candidate.revision() > compacted
     });
     if root.is_some() && tree.damaged_pages.is_empty() && !has_stale_page {
         return None;
@@ -79,23 +79,24 @@ pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<Salvag
         content.mark_compacted(compacted);
     }
     // The revisions of the restored records that the B+tree lacks, in order.
-    let mut found = Vec::new();
+    let mut restored_revisions = Vec::new();
     let mut suspect = Vec::new();
-    for (one, verdict) in judged() {
+    for (candidate, verdict) in judged() {
         if verdict == Verdict::Restore || verdict == Verdict::Probable && likely {
-            content.records.push(one.record);
-            if !one.is_in_tree {
-                found.push(one.revision());
+            content.records.push(candidate.record);
+            if !candidate.is_in_tree {
+                restored_revisions.push(candidate.revision());
             }
-            if one.is_suspect {
-                suspect.push(one.record.kv.key);
+            if candidate.is_suspect {
+                suspect.push(candidate.record.kv.key);
             }
         } else {
-            content.strays.push(one.record);
+            content.strays.push(candidate.record);
         }
     }
     let count = |RevisionRange { first, last }| {
-        found.partition_point(|&at| at <= last) - found.partition_point(|&at| at < first)
+        restored_revisions.partition_point(|&at| at <= last)
+            - restored_revisions.partition_point(|&at| at < first)
     };
     // The scan counts the time after an undamaged last leaf as a gap, since that leaf may be stale.
     let Ranges(gaps) = &pages.gaps;
@@ -119,21 +120,23 @@ pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<Salvag
 }
 
 /// Surveys `map`. Returns `None` if it is not etcd's.
-fn rebuilder_of<'a>(map: &'a Map, tick: &dyn Fn()) -> Option<Rebuilder<'a>> {
+fn survey_etcd<'a>(map: &'a Map, tick: &dyn Fn()) -> Option<Rebuilder<'a>> {
     let file = RawFile::new(map);
     let options = OpenOptions {
         meta: None,
         allow_truncated: true,
     };
-    let named = Snapshot::open(map.clone(), options).ok();
-    let named = named.map(|state| state.meta().root);
-    let current = named.and_then(|pgid| Root::read(&file, pgid));
-    let is_foreign = named.and_then(|pgid| file.page(pgid)).is_some_and(|page| {
-        let is_record = page
-            .key(0)
-            .is_ok_and(|key| RecordKey::from_bytes(key).is_ok());
-        current.is_none() && !Root::is_candidate(&page) && !is_record
-    });
+    let meta_root = Snapshot::open(map.clone(), options).ok();
+    let meta_root = meta_root.map(|state| state.meta().root);
+    let current = meta_root.and_then(|pgid| Root::read(&file, pgid));
+    let is_foreign = meta_root
+        .and_then(|pgid| file.page(pgid))
+        .is_some_and(|page| {
+            let is_record = page
+                .key(0)
+                .is_ok_and(|key| RecordKey::from_bytes(key).is_ok());
+            current.is_none() && !Root::is_candidate(&page) && !is_record
+        });
     let mut rebuilder = Rebuilder::new(map, &Wal::default(), tick);
     let survey = &mut rebuilder.survey;
     if survey.last_revision == 0 || is_foreign && survey.roots.is_empty() {
@@ -148,26 +151,30 @@ fn rebuilder_of<'a>(map: &'a Map, tick: &dyn Fn()) -> Option<Rebuilder<'a>> {
 }
 
 /// Returns a verdict for each record.
-fn judge(pages: &PageRecords<'_>, compacted: i64) -> Vec<Verdict> {
+fn judge_records(pages: &PageRecords<'_>, compacted: i64) -> Vec<Verdict> {
     let old = pages
         .records
         .iter()
-        .filter(|one| one.revision() <= compacted);
-    let last_old = old.clone().map(|one| (one.record.kv.key, one.record.key));
+        .filter(|candidate| candidate.revision() <= compacted);
+    let last_old = old
+        .clone()
+        .map(|candidate| (candidate.record.kv.key, candidate.record.key));
     let last_old: HashMap<_, _> = last_old.collect();
     let in_tree = old
-        .filter(|one| one.is_in_tree)
-        .map(|one| one.record.kv.key);
+        .filter(|candidate| candidate.is_in_tree)
+        .map(|candidate| candidate.record.kv.key);
     let in_tree: HashSet<_> = in_tree.collect();
-    let verdict = |one: &PageRecord<'_>| {
-        let (revision, key) = (one.revision(), one.record.kv.key);
-        let is_lost = one.removal == Removal::None && pages.gaps.contains(revision);
-        if one.is_in_tree && one.removal != Removal::ByLeaf || is_lost && revision > compacted {
+    let verdict = |candidate: &PageRecord<'_>| {
+        let (revision, key) = (candidate.revision(), candidate.record.kv.key);
+        let is_lost = candidate.removal == Removal::None && pages.gaps.contains(revision);
+        if candidate.is_in_tree && candidate.removal != Removal::ByLeaf
+            || is_lost && revision > compacted
+        {
             Verdict::Restore
-        } else if !is_lost || last_old.get(key) != Some(&one.record.key) {
+        } else if !is_lost || last_old.get(key) != Some(&candidate.record.key) {
             // A compaction keeps only the last old record of each key.
             Verdict::LeaveOut
-        } else if !one.record.key.is_tombstone {
+        } else if !candidate.record.key.is_tombstone {
             Verdict::Probable
         } else if in_tree.contains(key) {
             // An unfinished compaction has left the put that this tombstone ends.

@@ -295,7 +295,7 @@ fn with_coverage<'a>(
     let mut covered: Vec<_> = spans.values().map(Span::revisions).collect();
     if let Some(start) = start {
         let before = RevisionRange::new(FIRST_REVISION, start.key.revision.main - 1);
-        let earlier = records.partition_point(|one| one.record.key < start.key);
+        let earlier = records.partition_point(|stored| stored.record.key < start.key);
         let is_current = records.last().map(|last| last.record.key) == tree.last && tree.has_end;
         let firsts = spans.values().map(|span| span.first);
         let leaves_before: HashSet<_> = firsts.filter(|&first| first < start.key).collect();
@@ -387,7 +387,7 @@ fn mark_removed(
 ) {
     let mut changes = vec![Spanning::default(); records.len() + 1];
     for span in spans.values() {
-        let position = |key| records.partition_point(|one| one.record.key < key);
+        let position = |key| records.partition_point(|stored| stored.record.key < key);
         let first = position(span.first);
         let after_last = position(span.last) + 1;
         let next = span.next.map_or(after_last, position);

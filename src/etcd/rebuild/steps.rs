@@ -89,19 +89,19 @@ pub struct Steps<'a> {
 impl<'a> Steps<'a> {
     /// Reads the entries of all runs, up to the index `last`.
     pub fn read(wal: &Wal<'a>, last: u64) -> Steps<'a> {
-        Steps::default().extended(wal, last)
+        Steps::default().with_entries(wal, last)
     }
 
     /// Reads the entries after the index `applied`, up to the index `last`.
     pub fn after(wal: &Wal<'a>, applied: u64, last: u64) -> Steps<'a> {
-        let none = Steps {
+        let empty = Steps {
             previous: Some(applied),
             ..Steps::default()
         };
-        none.extended(wal, last)
+        empty.with_entries(wal, last)
     }
 
-    fn extended(mut self, wal: &Wal<'a>, last: u64) -> Steps<'a> {
+    fn with_entries(mut self, wal: &Wal<'a>, last: u64) -> Steps<'a> {
         let skipped = wal.last_superseded().max(self.previous.unwrap_or(0));
         let entries = wal.all_entries().skip_while(|entry| entry.index <= skipped);
         for entry in entries.take_while(|entry| entry.index <= last) {
@@ -110,10 +110,10 @@ impl<'a> Steps<'a> {
             {
                 // Each missing entry can have created one revision.
                 let missing = u32::try_from(entry.index - previous - 1).unwrap_or(u32::MAX);
-                self.push(entry.index - 1, None, missing);
+                self.push_step(entry.index - 1, None, missing);
             }
             if let EntryData::Request(encoded) = entry.content {
-                self.add(entry.index, encoded);
+                self.add_request(entry.index, encoded);
             }
             self.previous = Some(entry.index);
         }
@@ -123,11 +123,11 @@ impl<'a> Steps<'a> {
         self
     }
 
-    fn add(&mut self, index: u64, encoded: &'a [u8]) {
+    fn add_request(&mut self, index: u64, encoded: &'a [u8]) {
         let mut can_write = false;
         match Request::read(encoded).unwrap_or(Request::Other(0)) {
             // An unknown request can have changed anything, like an unreadable one.
-            Request::Other(_) => return self.push(index, None, 1),
+            Request::Other(_) => return self.push_step(index, None, 1),
             Request::Compact(revision) => {
                 self.compacted = self.compacted.max(revision);
                 if self.unreadable.is_empty() {
@@ -161,10 +161,10 @@ impl<'a> Steps<'a> {
                 });
             }
         }
-        self.push(index, Some(encoded), can_write.into());
+        self.push_step(index, Some(encoded), can_write.into());
     }
 
-    fn push(&mut self, index: u64, encoded: Option<&'a [u8]>, max_revisions: u32) {
+    fn push_step(&mut self, index: u64, encoded: Option<&'a [u8]>, max_revisions: u32) {
         let after = |last: &Step<'_>| last.position.saturating_add(last.max_revisions.into());
         if encoded.is_none() {
             self.unreadable.push(self.steps.len());

@@ -92,8 +92,8 @@ impl Tree {
     /// Notes the next record. After the last compaction every revision has its records.
     fn add(&mut self, key: RecordKey, compacted: i64) {
         let last = self.last.map(|last| last.revision).unwrap_or_default();
-        let now = key.revision;
-        let expected_sub = if now.main == last.main {
+        let current = key.revision;
+        let expected_sub = if current.main == last.main {
             last.sub.saturating_add(1)
         } else {
             0
@@ -103,11 +103,11 @@ impl Tree {
             .max(compacted)
             .saturating_add(1)
             .max(FIRST_REVISION);
-        if first < now.main {
-            self.gaps.push(RevisionRange::new(first, now.main - 1));
+        if first < current.main {
+            self.gaps.push(RevisionRange::new(first, current.main - 1));
         }
-        if now.main > compacted && now.sub > expected_sub {
-            self.gaps.push(RevisionRange::only(now.main));
+        if current.main > compacted && current.sub > expected_sub {
+            self.gaps.push(RevisionRange::only(current.main));
         }
         self.first.get_or_insert(key);
         self.last = Some(key);

@@ -126,7 +126,8 @@ pub fn append<'a>(
     bump: Option<i64>,
 ) -> Result<Appended, Error> {
     let stored = values.map(|(key, value)| {
-        let encrypt = |(text, lease)| Ok((to_stored(snapshot, index, key, text, earlier)?, lease));
+        let encrypt =
+            |(text, lease)| Ok((value_to_store(snapshot, index, key, text, earlier)?, lease));
         Ok((key, value.map(encrypt).transpose()?))
     });
     let stored = stored.collect::<Result<Vec<_>, DecryptError>>();
@@ -140,8 +141,8 @@ pub fn append<'a>(
     });
     let (changes, options) = (changes.collect(), append::AppendOptions { bump });
     let has_mark = Compaction::read(snapshot).scheduled.is_some();
-    let none = append::Appended::default();
-    let earlier = earlier.map_or(&none, |earlier| &earlier.records);
+    let empty = append::Appended::default();
+    let earlier = earlier.map_or(&empty, |earlier| &earlier.records);
     append::append(snapshot, index, &changes, options, earlier)
         .map(|records| Appended::new(records, index.keys(), has_mark))
         .map_err(|e| match e {
@@ -155,7 +156,7 @@ pub fn append<'a>(
 ///
 /// # Errors
 /// The value cannot be encrypted as kube-apiserver would encrypt it.
-fn to_stored<'a>(
+fn value_to_store<'a>(
     snapshot: &'a Snapshot,
     index: &Index,
     key: &[u8],

@@ -262,7 +262,7 @@ pub fn find(
             find.directory(&segment).and_then(|_| find.file(&segment))
         }
         Name::Segment(Segment::Cut { prefix }) | Name::BesideDirectory(Segment::Cut { prefix }) => {
-            find.cut(directory, &prefix, name)
+            find.shortened_entry(directory, &prefix, name)
         }
     }
 }
@@ -299,7 +299,12 @@ impl Find<'_> {
     }
 
     /// Finds the entry with a shortened name among those whose segment starts with `prefix`.
-    fn cut(&self, directory: Directory, prefix: &[u8], name: &[u8]) -> Option<NodeKind> {
+    fn shortened_entry(
+        &self,
+        directory: Directory,
+        prefix: &[u8],
+        name: &[u8],
+    ) -> Option<NodeKind> {
         let key = self.key(prefix)?;
         let range = self.index.range(self.snapshot, &key);
         let mut entries = children(self.index, self.snapshot, directory, self.style);

@@ -320,8 +320,8 @@ impl Tree for EtcdTree {
         before: Option<&[u8]>,
     ) -> Finished {
         let neighbor = || {
-            let mut there = self.index.range(snapshot, ObjectKey::of(key)?.resource);
-            Some(self.index.read(snapshot, there.next()?)?.value)
+            let mut positions = self.index.range(snapshot, ObjectKey::of(key)?.resource);
+            Some(self.index.read(snapshot, positions.next()?)?.value)
         };
         let neighbor = if before.is_none() { neighbor() } else { None };
         finish(key, value, before, neighbor)

@@ -99,7 +99,7 @@ impl<'a> Search<'a> {
                 place,
                 is_own: true,
             };
-            self.note(key, original, similarity);
+            self.keep_if_best(key, original, similarity);
         }
         // Only these values can render with a trailing newline.
         let has_newline = matches!(kv.value, [b'{' | b'[', ..] | [.., b'\n']);
@@ -111,14 +111,14 @@ impl<'a> Search<'a> {
                         place,
                         is_own: false,
                     };
-                    self.note(key, original, similarity(key, kv.key));
+                    self.keep_if_best(key, original, similarity(key, kv.key));
                 }
             }
         }
     }
 
     /// Keeps `original` for `key`, unless a more similar one is known.
-    fn note(&mut self, key: &[u8], original: Original, similarity: usize) {
+    fn keep_if_best(&mut self, key: &[u8], original: Original, similarity: usize) {
         let known = self.found.get(key).map_or(1, |(similarity, _)| *similarity);
         if similarity >= known {
             self.found.insert(key.to_vec(), (similarity, original));

@@ -48,7 +48,7 @@ impl Alarms {
 
     /// Returns true if NOSPACE is active and the request holds a put at any depth. Only some
     /// releases look into nested transactions.
-    pub fn refuse_nested(&self, request: &Request<'_>) -> bool {
+    pub fn refuses_nested_put(&self, request: &Request<'_>) -> bool {
         let mut has_put = false;
         if let Request::Transaction(transaction) = request
             && self.is_active(AlarmKind::NoSpace)
@@ -60,7 +60,7 @@ impl Alarms {
 
     /// Returns true if every release of etcd refuses the request now. NOSPACE refuses lease grants
     /// and puts, whichever branch the comparisons choose; keys can still be deleted.
-    pub fn refuse(&self, request: &Request<'_>) -> bool {
+    pub fn refuses(&self, request: &Request<'_>) -> bool {
         let is_on = |kind| self.is_active(kind);
         let is_change = matches!(
             request,

@@ -82,8 +82,8 @@ impl<'a> Applier<'a> {
     }
 
     /// Collects the keys of the leases that matter to the entries after the entry `applied`.
-    pub fn find_attached(&mut self, wal: &Wal<'a>, applied: u64) {
-        let leases = TouchedKeys::by(wal, applied).leases.into_iter();
+    pub fn collect_attached_keys(&mut self, wal: &Wal<'a>, applied: u64) {
+        let leases = TouchedKeys::collect(wal, applied).leases.into_iter();
         self.attached = leases.map(|lease| (lease, BTreeSet::new())).collect();
         if !self.attached.is_empty() {
             for kv in self.keys.stored().filter(|kv| kv.lease != 0) {
@@ -97,7 +97,7 @@ impl<'a> Applier<'a> {
     /// Returns true if [`perform`](Self::perform) would change anything.
     pub fn would_apply(&self, request: &Request<'a>) -> bool {
         let txn = request.clone().into_txn();
-        !self.alarms.refuse(request)
+        !self.alarms.refuses(request)
             && txn.is_none_or(|txn| self.evaluate(&txn).writes(self) == Answer::Yes)
     }
 
@@ -107,7 +107,7 @@ impl<'a> Applier<'a> {
     /// # Errors
     /// The request is not supported.
     fn perform(&mut self, index: u64, request: Request<'a>) -> Result<(), ReplayError> {
-        if self.alarms.refuse(&request) {
+        if self.alarms.refuses(&request) {
             self.refused += 1;
             return Ok(());
         }
@@ -124,11 +124,11 @@ impl<'a> Applier<'a> {
                 true
             }
             Request::V2 { path, value } => {
-                self.members.publish_v2(path, value);
+                self.members.publish_v2_attributes(path, value);
                 true
             }
             Request::Member(data) => {
-                self.members.publish(data);
+                self.members.publish_attributes(data);
                 true
             }
             Request::Put(put) => self.execute(&Txn::of_put(put))?,
@@ -166,12 +166,15 @@ impl<'a> Applier<'a> {
         if evaluation.is_accepted == Answer::No {
             return Ok(false);
         }
-        self.change(evaluation.actions.iter().map(|chosen| chosen.action))?;
+        self.apply_actions(evaluation.actions.iter().map(|chosen| chosen.action))?;
         Ok(true)
     }
 
     /// Executes the actions in one revision.
-    fn change(&mut self, actions: impl IntoIterator<Item = Action<'a>>) -> Result<(), ReplayError> {
+    fn apply_actions(
+        &mut self,
+        actions: impl IntoIterator<Item = Action<'a>>,
+    ) -> Result<(), ReplayError> {
         let main = self.revision.checked_add(1).ok_or(ReplayError::Exhausted)?;
         let mut next = Revision::first_of(main);
         for action in actions {
@@ -246,7 +249,7 @@ impl<'a> Applier<'a> {
             return Ok(false);
         }
         let deletions: Vec<_> = self.lease_keys(lease).map(Action::Delete).collect();
-        self.change(deletions)?;
+        self.apply_actions(deletions)?;
         // A client can grant the same ID again.
         self.attached.entry(lease).and_modify(BTreeSet::clear);
         self.buckets.set(LEASE_BUCKET, &lease.to_be_bytes(), None);

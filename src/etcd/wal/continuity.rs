@@ -214,7 +214,10 @@ impl<'a> Walk<'a> {
     }
 
     fn run(mut self, wal: &Wal<'a>, indexes: RangeInclusive<u64>) -> Result<Continuity, Mismatch> {
-        let newest = self.recent.last().and_then(|&(_, key)| self.live(key));
+        let newest = self
+            .recent
+            .last()
+            .and_then(|&(_, key)| self.live_record(key));
         // The WAL has a put that can have created the newest live key.
         let mut has_newest = false;
         // The last entry that tries to update a live key.
@@ -223,7 +226,7 @@ impl<'a> Walk<'a> {
             let EntryData::Request(data) = entry.content else {
                 continue;
             };
-            let Some(transaction) = self.transaction(data) else {
+            let Some(transaction) = self.read_txn(data) else {
                 continue;
             };
             let mut puts = Vec::new();
@@ -232,7 +235,8 @@ impl<'a> Walk<'a> {
                 Operation::Put(put) => puts.push(*put),
                 other => deletes |= matches!(other, Operation::Delete(_)),
             });
-            has_newest |= newest.is_some_and(|kv| puts.iter().any(|put| leaves(put, &kv)));
+            has_newest |=
+                newest.is_some_and(|kv| puts.iter().any(|put| may_have_produced(put, &kv)));
             // Beyond the limit the walk refutes nothing, and only looks for the newest key.
             if self.ranges.len() > MAX_RANGES {
                 if has_newest {
@@ -267,7 +271,7 @@ impl<'a> Walk<'a> {
 
     /// Returns a request that can change keys, in the form of a transaction. Notes the effect that
     /// any other request has on the walk.
-    fn transaction(&mut self, data: &'a [u8]) -> Option<Txn<'a>> {
+    fn read_txn(&mut self, data: &'a [u8]) -> Option<Txn<'a>> {
         match Request::read(data) {
             Ok(Request::Alarm { .. } | Request::Auth(_) | Request::Other(_)) | Err(_) => {
                 self.can_refuse_all = true;
@@ -281,7 +285,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn live(&self, key: &[u8]) -> Option<KeyValue<'a>> {
+    fn live_record(&self, key: &[u8]) -> Option<KeyValue<'a>> {
         let position = self.index.find(self.base, key).ok()?;
         self.index.get(self.base, position)
     }
@@ -308,14 +312,16 @@ impl<'a> Walk<'a> {
         };
         compare.operator == CompareOperator::Equal
             && matches!(compare.with, CompareTarget::Modified(1..))
-            && self.live(compare.keys.key).is_some()
+            && self.live_record(compare.keys.key).is_some()
     }
 
     /// Returns true if the snapshot is compatible with the success of one of these puts.
     fn has_left_a_value(&self, puts: &[Put<'a>]) -> bool {
         puts.iter().any(|put| {
             let may_have_expired = put.lease != 0 || put.ignore_lease;
-            let is_live = self.live(put.key).is_some_and(|kv| leaves(put, &kv));
+            let is_live = self
+                .live_record(put.key)
+                .is_some_and(|kv| may_have_produced(put, &kv));
             may_have_expired || is_live || self.is_touched(put.key)
         })
     }
@@ -353,7 +359,7 @@ impl<'a> Walk<'a> {
 /// The keys before an entry, if that entry has written nothing.
 impl<'a> Lookup<'a> for Walk<'a> {
     fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>> {
-        let live = self.live(range.key);
+        let live = self.live_record(range.key);
         // A revoked lease can have deleted the key since.
         let may_have_expired = live.is_none() && self.has_revocation;
         let is_known = range.end.is_empty() && !self.is_touched(range.key) && !may_have_expired;
@@ -366,6 +372,6 @@ impl<'a> Lookup<'a> for Walk<'a> {
 }
 
 /// Returns true if `put` can have produced `kv`.
-fn leaves(put: &Put<'_>, kv: &KeyValue<'_>) -> bool {
+fn may_have_produced(put: &Put<'_>, kv: &KeyValue<'_>) -> bool {
     put.key == kv.key && (put.ignore_value || put.value == kv.value)
 }

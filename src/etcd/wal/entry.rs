@@ -45,14 +45,14 @@ pub enum EntryData<'a> {
 
 impl Metadata {
     pub(super) fn read(data: &[u8]) -> Result<Metadata, WireError> {
-        let [member, cluster] = numbers(data)?;
+        let [member, cluster] = parse_varint_fields(data)?;
         Ok(Metadata { member, cluster })
     }
 }
 
 impl HardState {
     pub(super) fn read(data: &[u8]) -> Result<HardState, WireError> {
-        let [term, vote, commit] = numbers(data)?;
+        let [term, vote, commit] = parse_varint_fields(data)?;
         Ok(HardState { term, vote, commit })
     }
 }
@@ -85,12 +85,12 @@ impl<'a> RaftEntry<'a> {
 
     /// Parses a `walpb.Snapshot`: the index and term of the last entry that the snapshot covers.
     pub(super) fn read_snapshot(data: &[u8]) -> Result<[u64; 2], WireError> {
-        numbers(data)
+        parse_varint_fields(data)
     }
 }
 
 /// Parses fields 1 to `N` of a message as varints.
-pub(super) fn numbers<const N: usize>(data: &[u8]) -> Result<[u64; N], WireError> {
+pub(super) fn parse_varint_fields<const N: usize>(data: &[u8]) -> Result<[u64; N], WireError> {
     let mut numbers = [0; N];
     for field in Fields::new(data) {
         let field = field?;

@@ -78,7 +78,7 @@ pub struct Evaluation<'a> {
 /// Evaluates `txn` on the state of `lookup`.
 pub fn evaluate<'a>(txn: &Txn<'a>, lookup: &impl Lookup<'a>, given: Given<'a>) -> Evaluation<'a> {
     let mut actions = Vec::new();
-    let succeeds = choose(txn, Answer::Yes, lookup, given, &mut actions);
+    let succeeds = choose_actions(txn, Answer::Yes, lookup, given, &mut actions);
     let mut is_accepted = Answer::Yes;
     for (position, chosen) in actions.iter().enumerate() {
         let earlier = actions.get(..position).unwrap_or_default();
@@ -111,16 +111,20 @@ impl<'a> Evaluation<'a> {
 
 /// Appends the actions of `txn`, and returns the result of its compares. `is_reached` answers
 /// whether the outer Txns choose `txn`.
-fn choose<'a>(
+fn choose_actions<'a>(
     txn: &Txn<'a>,
     is_reached: Answer,
     lookup: &impl Lookup<'a>,
     given: Given<'a>,
     actions: &mut Vec<Chosen<'a>>,
 ) -> Answer {
-    let compares = txn.comparisons.iter().map(|one| holds(one, lookup));
+    let compares = txn
+        .comparisons
+        .iter()
+        .map(|compare| evaluate_compare(compare, lookup));
     let compared = compares.fold(Answer::Yes, Answer::and);
-    let succeeds = compared.unless_unknown(|| given.branch(txn).map_or(compared, Answer::certain));
+    let succeeds =
+        compared.unless_unknown(|| given.implies_success(txn).map_or(compared, Answer::certain));
     // Another operation may have created the revision, so it shows nothing of a nested Txn.
     let given = Given {
         has_written: false,
@@ -134,7 +138,7 @@ fn choose<'a>(
                 Operation::Put(put) => Action::Put(*put),
                 Operation::Delete(range) => Action::Delete(*range),
                 Operation::Transaction(nested) => {
-                    choose(nested, is_chosen, lookup, given, actions);
+                    choose_actions(nested, is_chosen, lookup, given, actions);
                     continue;
                 }
             };
@@ -146,7 +150,7 @@ fn choose<'a>(
 
 impl<'a> Given<'a> {
     /// Returns true if the facts fit only the `success` branch, and false if only `failure`.
-    fn branch(&self, txn: &Txn<'a>) -> Option<bool> {
+    fn implies_success(&self, txn: &Txn<'a>) -> Option<bool> {
         let is_given = |operation: &Operation<'a>| match (self.put, operation) {
             (Some(given), Operation::Put(put)) => given == *put,
             (None, Operation::Put(_) | Operation::Delete(_)) => self.has_written,
@@ -162,14 +166,14 @@ impl<'a> Given<'a> {
 }
 
 /// Answers whether `compare` holds for each key of its range, or for a missing key if it has none.
-fn holds<'a>(compare: &Compare<'a>, lookup: &impl Lookup<'a>) -> Answer {
+fn evaluate_compare<'a>(compare: &Compare<'a>, lookup: &impl Lookup<'a>) -> Answer {
     let mut each = Answer::Yes;
     let mut has_keys = Answer::No;
     for state in lookup.states(compare.keys) {
         has_keys = has_keys.or(state.exists());
         each = each.and(match state {
             KeyState::Absent => Answer::Yes,
-            KeyState::Present(fields) => fields.satisfy(compare),
+            KeyState::Present(fields) => fields.satisfies(compare),
             KeyState::Unknown => Answer::UNKNOWN,
         });
         if each == Answer::No {

@@ -194,7 +194,7 @@ impl WalWriter {
             checksum,
             bytes: Vec::new(),
         };
-        writer.put(RecordType::Checksum, None);
+        writer.write_frame(RecordType::Checksum, None);
         writer
     }
 
@@ -206,10 +206,10 @@ impl WalWriter {
     /// Appends a record.
     pub fn record(&mut self, kind: RecordType, data: &[u8]) {
         self.checksum = crc32c::crc32c_append(self.checksum, data);
-        self.put(kind, Some(data));
+        self.write_frame(kind, Some(data));
     }
 
-    fn put(&mut self, kind: RecordType, data: Option<&[u8]>) {
+    fn write_frame(&mut self, kind: RecordType, data: Option<&[u8]>) {
         let mut record = Vec::new();
         put_number(&mut record, 1, kind as u64);
         put_number(&mut record, 2, self.checksum.into());

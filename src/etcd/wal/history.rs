@@ -87,11 +87,11 @@ impl<'a> RebuiltRevisions<'a> {
         let mut evidence = Evidence::gather(database, requests);
         if evidence.is_complete {
             if evidence.starts_empty
-                && let Some(rebuilt) = RebuiltRevisions::proved(&evidence, Start::Empty)
+                && let Some(rebuilt) = RebuiltRevisions::try_prove(&evidence, Start::Empty)
             {
                 return rebuilt;
             }
-            if let Some(rebuilt) = RebuiltRevisions::proved(&evidence, Start::Unknown) {
+            if let Some(rebuilt) = RebuiltRevisions::try_prove(&evidence, Start::Unknown) {
                 return rebuilt;
             }
         }
@@ -102,8 +102,8 @@ impl<'a> RebuiltRevisions<'a> {
     }
 
     /// Rebuilds the revisions from the state `start`. Returns `None` on a contradiction.
-    fn proved(evidence: &Evidence<'a>, start: Start) -> Option<RebuiltRevisions<'a>> {
-        let mut timeline = solve(evidence, start)?;
+    fn try_prove(evidence: &Evidence<'a>, start: Start) -> Option<RebuiltRevisions<'a>> {
+        let mut timeline = solve_timeline(evidence, start)?;
         let rebuilt = RebuiltRevisions::collect(evidence, start, &mut timeline, Bounds::Solved);
         // The last simulation narrows the bounds too, and can still find a contradiction.
         timeline.is_consistent().then_some(rebuilt)
@@ -142,7 +142,7 @@ impl<'a> RebuiltRevisions<'a> {
                 }
                 if is_proved {
                     let sub = if is_ordered { sub } else { UNORDERED_SUB + sub };
-                    let (key, kv) = record(main, sub, change);
+                    let (key, kv) = build_record(main, sub, change);
                     records.insert(key, kv);
                 } else {
                     guesses.push((main, *change));
@@ -152,7 +152,7 @@ impl<'a> RebuiltRevisions<'a> {
         for (sub, (main, change)) in (GUESSED_SUB..).zip(&guesses) {
             // A guess must not hide the record that the database has kept.
             if *main < evidence.known_from(change.kv.key) {
-                let (key, kv) = record(*main, sub, change);
+                let (key, kv) = build_record(*main, sub, change);
                 records.insert(key, kv);
             }
         }
@@ -184,20 +184,20 @@ impl<'a> RebuiltRevisions<'a> {
 }
 
 /// Narrows the bounds as far as possible. Returns `None` if they contradict each other.
-fn solve(evidence: &Evidence<'_>, start: Start) -> Option<Timeline> {
+fn solve_timeline(evidence: &Evidence<'_>, start: Start) -> Option<Timeline> {
     let mut timeline = Timeline::new(evidence.steps.len(), evidence.revision);
     if start == Start::Empty {
-        timeline.at_most(0, 1);
-    } else if let Some(revision) = evidence.created_in_wal() {
+        timeline.lower_max(0, 1);
+    } else if let Some(revision) = evidence.first_revision_in_wal() {
         // The second premise.
 
-        timeline.at_most(0, revision - 1);
+        timeline.lower_max(0, revision - 1);
     }
     for _ in 0..MAX_ROUNDS {
         simulate::run(evidence, start, &mut timeline, &mut |_| {});
-        timeline.count();
+        timeline.propagate();
         align::run(evidence, start, &mut timeline);
-        timeline.count();
+        timeline.propagate();
         if !timeline.is_consistent() {
             return None;
         }
@@ -208,7 +208,7 @@ fn solve(evidence: &Evidence<'_>, start: Start) -> Option<Timeline> {
     Some(timeline)
 }
 
-fn record<'a>(main: i64, sub: i64, change: &Change<'a>) -> (RecordKey, KeyValue<'a>) {
+fn build_record<'a>(main: i64, sub: i64, change: &Change<'a>) -> (RecordKey, KeyValue<'a>) {
     let key = RecordKey {
         revision: Revision { main, sub },
         is_tombstone: change.is_deletion,

@@ -64,7 +64,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Evaluates `compare` on a key with these fields.
-    pub fn satisfy(self, compare: &Compare<'_>) -> Answer {
+    pub fn satisfies(self, compare: &Compare<'_>) -> Answer {
         let (field, operand) = match compare.with {
             CompareTarget::Value(operand) => {
                 let accepts = |value: &[u8]| compare.operator.accepts(value.cmp(operand));
@@ -199,5 +199,5 @@ pub fn record_of_put<'a>(
 /// missing key as 0, and fails every compare of its value.
 pub fn satisfies(kv: Option<KeyValue<'_>>, compare: &Compare<'_>) -> bool {
     let has_field = kv.is_some() || !matches!(compare.with, CompareTarget::Value(_));
-    has_field && Fields::of(kv.unwrap_or_default()).satisfy(compare) == Answer::Yes
+    has_field && Fields::of(kv.unwrap_or_default()).satisfies(compare) == Answer::Yes
 }

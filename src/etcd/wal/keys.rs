@@ -51,7 +51,7 @@ impl<'a> LiveKeys<'a> {
     /// Iterates over the live keys in a range, in order.
     pub fn range(&self, range: KeyRange<'_>) -> impl Iterator<Item = KeyValue<'a>> + '_ {
         let KeyRange { key: start, end } = range;
-        let one = if end.is_empty() {
+        let single_key = if end.is_empty() {
             self.get(start)
         } else {
             None
@@ -93,7 +93,7 @@ impl<'a> LiveKeys<'a> {
                 }
             }
         });
-        one.into_iter().chain(merged)
+        single_key.into_iter().chain(merged)
     }
 
     /// Iterates over the keys of the database, ignoring the replayed changes.

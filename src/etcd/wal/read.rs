@@ -173,7 +173,7 @@ impl<'a> Wal<'a> {
                 (index, self.term(index).unwrap_or(0))
             });
             let highest = self.highest_index_before(number);
-            let found = search.after(at, |record| {
+            let found = search.resume_after(at, |record| {
                 let most_entries = (record.next - at) / UNIT;
                 can_follow(
                     record,
@@ -183,7 +183,7 @@ impl<'a> Wal<'a> {
             });
             let end = found.map_or(search.end, |next| next.at);
             let is_last = found.is_none() && number + 1 == self.segments.len();
-            self.add_damage(number, at..end, error, search.most_entries(at, end));
+            self.add_damage(number, at..end, error, search.max_entries(at, end));
             if let Some(damage) = self.damage.last_mut() {
                 damage.is_last = is_last;
                 damage.looks_torn = search.looks_torn(at);
@@ -224,7 +224,7 @@ impl<'a> Wal<'a> {
             self.add_damage(number, 0..0, FrameError::Missing, u64::MAX);
             *checksum = None;
         }
-        verify(&record, checksum)?;
+        verify_crc(&record, checksum)?;
         self.add_record(&record, number, at)?;
         Ok(record.next)
     }
@@ -484,7 +484,7 @@ fn can_follow(record: &WalRecord<'_>, indexes: Range<u64>, term: u64) -> bool {
 
 /// Verifies the rolling CRC, which continues across records and segments. With `None`, any starting
 /// value is accepted: the earlier segments were purged or are damaged.
-fn verify(record: &WalRecord<'_>, checksum: &mut Option<u32>) -> Result<(), FrameError> {
+fn verify_crc(record: &WalRecord<'_>, checksum: &mut Option<u32>) -> Result<(), FrameError> {
     let expected = match (record.kind, *checksum) {
         (RecordType::Checksum, None) => record.checksum,
         (RecordType::Checksum, Some(so_far)) => so_far,

@@ -86,8 +86,8 @@ struct EntryId {
 pub fn index(base: &Snapshot, wal: &Wal<'_>) -> Result<Index, IndexError> {
     // With a damaged index the replay fails, and needs no key.
     let applied = applied_index(base).unwrap_or(u64::MAX);
-    let mut touched = TouchedKeys::by(wal, applied);
-    Index::latest_of(base, &mut |kv| touched.has(kv))
+    let mut touched = TouchedKeys::collect(wal, applied);
+    Index::latest_of(base, &mut |kv| touched.select(kv))
 }
 
 /// Applies the entries of `wal` after the consistent index of `base`. `index` is the latest index
@@ -135,7 +135,7 @@ pub fn replay_assuming<'a>(
                 begins: run.first,
             });
         }
-        state.find_attached(wal, applied);
+        state.collect_attached_keys(wal, applied);
         for entry in wal.after(applied) {
             if until.entry.is_some_and(|last| entry.index > last)
                 || until.revision.is_some_and(|last| state.revision >= last)
@@ -156,7 +156,7 @@ pub fn replay_assuming<'a>(
         return Err(ReplayError::Ambiguous(first));
     }
     // etcd 3.4 can take a raft snapshot beyond its `consistent_index`.
-    raft::correct(&mut state.members, wal, last.index, state.minor);
+    raft::correct_membership(&mut state.members, wal, last.index, state.minor);
     let stored = Membership::of_database(&cluster);
     state.members.save(&stored, &mut state.buckets);
     set_consistent_index(&mut state, applied, last);
@@ -220,7 +220,7 @@ pub fn replay_cluster_state(base: &Snapshot, wal: &Wal<'_>, last: u64) -> Cluste
             log::warn!("{first}. The entry and {} more were left out", rest.len())
         }
     }
-    raft::correct(&mut state.members, wal, end.index, state.minor);
+    raft::correct_membership(&mut state.members, wal, end.index, state.minor);
     state
         .members
         .save(&Membership::of_database(&cluster), &mut state.buckets);

@@ -189,7 +189,9 @@ impl<'a> Txn<'a> {
 
     /// Calls `visitor` for the keys of each compare, put and delete, including nested ones.
     pub(in crate::etcd) fn visit_keys(&self, visitor: &mut impl FnMut(KeyRange<'a>)) {
-        self.comparisons.iter().for_each(|one| visitor(one.keys));
+        self.comparisons
+            .iter()
+            .for_each(|compare| visitor(compare.keys));
         for operation in self.success.iter().chain(&self.failure) {
             match operation {
                 Operation::Put(put) => visitor(KeyRange::one(put.key)),

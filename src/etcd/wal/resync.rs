@@ -40,7 +40,7 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the first verified record after the damage at `damaged` that `is_plausible` accepts.
-    pub fn after(
+    pub fn resume_after(
         &mut self,
         damaged: usize,
         is_plausible: impl Fn(&WalRecord<'a>) -> bool,
@@ -78,7 +78,7 @@ impl<'a> Search<'a> {
     }
 
     /// Returns an upper bound for the number of raft entries in the bytes `from..to`.
-    pub fn most_entries(&self, from: usize, to: usize) -> u64 {
+    pub fn max_entries(&self, from: usize, to: usize) -> u64 {
         const SMALLEST_ENTRY: usize = 3 * UNIT;
         match frame::read_canonical(self.file, from) {
             Some(only) if only.next >= to => u64::from(only.kind == RecordType::Entry),

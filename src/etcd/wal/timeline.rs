@@ -73,7 +73,7 @@ impl Timeline {
     pub fn new(steps: usize, last: i64) -> Timeline {
         let mut timeline = Timeline::open(vec![1; steps], last);
         timeline.revisions[steps] = Interval::exactly(last);
-        timeline.count();
+        timeline.propagate();
         timeline
     }
 
@@ -128,7 +128,7 @@ impl Timeline {
     }
 
     /// Raises the lower bound at `position`. A contradiction leaves the bounds as they are.
-    pub fn at_least(&mut self, position: usize, revision: i64) {
+    pub fn raise_min(&mut self, position: usize, revision: i64) {
         let known = &mut self.revisions[position];
         if revision > known.max {
             self.is_consistent = false;
@@ -139,7 +139,7 @@ impl Timeline {
     }
 
     /// Lowers the upper bound at `position`. A contradiction leaves the bounds as they are.
-    pub fn at_most(&mut self, position: usize, revision: i64) {
+    pub fn lower_max(&mut self, position: usize, revision: i64) {
         let known = &mut self.revisions[position];
         if revision < known.min {
             self.is_consistent = false;
@@ -161,15 +161,15 @@ impl Timeline {
     }
 
     /// Carries the bounds forward and backward over all steps.
-    pub fn count(&mut self) {
+    pub fn propagate(&mut self) {
         let steps = 0..self.wrote.len();
         for step in steps.clone().chain(steps.rev()) {
-            self.count_step(step);
+            self.propagate_step(step);
         }
     }
 
     /// Narrows the bounds on both sides of `step`.
-    pub fn count_step(&mut self, step: usize) {
+    pub fn propagate_step(&mut self, step: usize) {
         let (before, after) = (self.at(step), self.at(step + 1));
         if before.max < after.min {
             self.set_wrote(step, Answer::Yes);
@@ -179,9 +179,9 @@ impl Timeline {
         // The step adds between `least` and `most` to the revision.
         let least = i64::from(self.wrote(step) == Answer::Yes);
         let most = i64::from(self.wrote(step) != Answer::No) * i64::from(self.limits[step]);
-        self.at_least(step + 1, before.min.saturating_add(least));
-        self.at_most(step + 1, before.max.saturating_add(most));
-        self.at_least(step, after.min - most);
-        self.at_most(step, after.max - least);
+        self.raise_min(step + 1, before.min.saturating_add(least));
+        self.lower_max(step + 1, before.max.saturating_add(most));
+        self.raise_min(step, after.min - most);
+        self.lower_max(step, after.max - least);
     }
 }

@@ -30,7 +30,7 @@ struct TouchedRange<'a> {
 
 impl<'a> TouchedKeys<'a> {
     /// Collects the keys of the entries after index `applied`.
-    pub fn by(wal: &Wal<'a>, applied: u64) -> TouchedKeys<'a> {
+    pub fn collect(wal: &Wal<'a>, applied: u64) -> TouchedKeys<'a> {
         let mut touched = TouchedKeys::default();
         for entry in wal.after(applied) {
             // The replay reports an entry that cannot be parsed.
@@ -108,9 +108,9 @@ impl<'a> TouchedKeys<'a> {
         });
     }
 
-    /// Returns true if the replay needs the key of `kv`. Must be called for all MVCC records, in
-    /// revision order.
-    pub fn has(&mut self, kv: &KeyValue<'_>) -> bool {
+    /// Returns true if the replay needs the key of `kv`, and remembers a key that is needed for
+    /// its lease. Must be called for all MVCC records, in revision order.
+    pub fn select(&mut self, kv: &KeyValue<'_>) -> bool {
         if self.keys.contains(kv.key) {
             return true;
         }
@@ -166,10 +166,10 @@ mod tests {
             [(&b"c"[..], Some(&b"h"[..])), (b"x", None)]
         );
         let asked = [b"a", b"c", b"e", b"g", b"x", b"z"];
-        assert!(asked.iter().all(|key| touched.has(&kv(*key, 0))));
+        assert!(asked.iter().all(|key| touched.select(&kv(*key, 0))));
         let others = [b"aa", b"b0", b"h0", b"w0"];
-        assert!(!others.iter().any(|key| touched.has(&kv(*key, 0))));
-        assert!(touched.has(&kv(b"k", 7)));
-        assert!(touched.has(&kv(b"k", 0)) && !touched.has(&kv(b"l", 8)));
+        assert!(!others.iter().any(|key| touched.select(&kv(*key, 0))));
+        assert!(touched.select(&kv(b"k", 7)));
+        assert!(touched.select(&kv(b"k", 0)) && !touched.select(&kv(b"l", 8)));
     }
 }

@@ -39,7 +39,7 @@ impl<'a> Verifier<'a> {
     /// Prepares the verification of the selected run of `wal`.
     pub fn new(wal: &Wal<'a>) -> Verifier<'a> {
         Verifier {
-            touched: TouchedKeys::by(wal, 0),
+            touched: TouchedKeys::collect(wal, 0),
             records: Records::default(),
             last_foreign: None,
         }
@@ -47,7 +47,7 @@ impl<'a> Verifier<'a> {
 
     /// Adds the next record of the database.
     pub fn add(&mut self, record: Record<'a>) {
-        if self.touched.has(&record.kv) {
+        if self.touched.select(&record.kv) {
             self.records.add(record);
         } else if !record.key.is_tombstone {
             self.last_foreign = Some(record.key.revision.main);
@@ -57,7 +57,7 @@ impl<'a> Verifier<'a> {
     /// Returns the records whose values are not the ones that the WAL has put, in revision order.
     /// `applied` is `None` if records may be missing.
     pub fn changed_values(&self, wal: &Wal<'a>, applied: Option<&Applied>) -> Vec<ChangedValue> {
-        values::changed(wal, &self.records, self.last_foreign, applied)
+        values::find_changed(wal, &self.records, self.last_foreign, applied)
     }
 
     /// Iterates over the stored values of a key that the WAL names.
@@ -80,8 +80,10 @@ impl<'a> Verifier<'a> {
             later.add_lease(&request);
         }
         let last_compaction = Request::Compact(applied.compacted);
-        let compaction = requests.clone().find(|one| one.request == last_compaction);
-        let compaction = compaction.map(|one| one.index);
+        let compaction = requests
+            .clone()
+            .find(|entry| entry.request == last_compaction);
+        let compaction = compaction.map(|entry| entry.index);
         let mut leases = applied.leases.clone();
         // The revisions that etcd can have had after the current entry.
         let mut revisions = BTreeSet::from([applied.revision]);
@@ -128,7 +130,9 @@ impl<'a> Verifier<'a> {
                 let created = revisions.iter().copied().filter(can_have_created);
                 revisions = idle.chain(created.map(|at| at - 1)).collect();
             }
-            if revisions.is_empty() || !may_be_refused && later.contradict(records, &txn, revoked) {
+            if revisions.is_empty()
+                || !may_be_refused && later.is_contradicted(records, &txn, revoked)
+            {
                 return Some(index);
             }
             later.add(&txn, revoked);

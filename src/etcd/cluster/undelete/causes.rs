@@ -30,17 +30,20 @@ struct Candidates<'d, 'a> {
 
 /// Sets the cause and the dependents of each deletion. Returns, for each, the position of the
 /// deletion at the top of its chain of causes.
-pub fn link<'a>(history: &History<'a>, deletions: &mut Deletions<'a>) -> Vec<usize> {
+pub fn link_causes<'a>(history: &History<'a>, deletions: &mut Deletions<'a>) -> Vec<usize> {
     let candidates = Candidates::new(history, deletions);
-    let causes = deletions.all.iter().map(|one| candidates.cause_of(one));
+    let causes = deletions
+        .all
+        .iter()
+        .map(|deletion| candidates.cause_of(deletion));
     let causes: Vec<_> = causes.collect();
     // A union-find forest, so that owner references that form a cycle still leave one top.
-    let mut above: Vec<usize> = (0..causes.len()).collect();
+    let mut parents: Vec<usize> = (0..causes.len()).collect();
     for (position, cause) in causes.into_iter().enumerate() {
-        let Some(cause) = cause.filter(|&cause| top(&mut above, cause) != position) else {
+        let Some(cause) = cause.filter(|&cause| find_root(&mut parents, cause) != position) else {
             continue;
         };
-        above[position] = cause;
+        parents[position] = cause;
         let begin = deletions.all[position].begin;
         deletions.all[position].cause = Some(cause);
         let cause = &mut deletions.all[cause];
@@ -49,14 +52,16 @@ pub fn link<'a>(history: &History<'a>, deletions: &mut Deletions<'a>) -> Vec<usi
             cause.begin = cause.begin.min(begin);
         }
     }
-    (0..above.len()).map(|at| top(&mut above, at)).collect()
+    (0..parents.len())
+        .map(|at| find_root(&mut parents, at))
+        .collect()
 }
 
-/// Returns the root of `position` in the union-find forest `above`, and shortens the path to it.
-fn top(above: &mut [usize], mut position: usize) -> usize {
-    while above[position] != position {
-        above[position] = above[above[position]];
-        position = above[position];
+/// Returns the root of `position` in the union-find forest `parents`, and shortens the path to it.
+fn find_root(parents: &mut [usize], mut position: usize) -> usize {
+    while parents[position] != position {
+        parents[position] = parents[parents[position]];
+        position = parents[position];
     }
     position
 }
@@ -89,13 +94,15 @@ impl<'d, 'a> Candidates<'d, 'a> {
         if deletion.is_bookkeeping {
             return None;
         }
-        let cause = self.owner(deletion).or_else(|| self.service(deletion));
-        let cause = cause.or_else(|| self.release(deletion));
-        cause.or_else(|| self.container(deletion))
+        let cause = self
+            .owner_deletion(deletion)
+            .or_else(|| self.service_deletion(deletion));
+        let cause = cause.or_else(|| self.release_deletion(deletion));
+        cause.or_else(|| self.container_deletion(deletion))
     }
 
     /// Returns the deletion of the last owner. The garbage collector waits for all of them.
-    fn owner(&self, deletion: &'d Deletion<'a>) -> Option<usize> {
+    fn owner_deletion(&self, deletion: &'d Deletion<'a>) -> Option<usize> {
         let owners = deletion.facts.iter().flat_map(|facts| &facts.owners);
         let references = owners.flat_map(|owner| {
             let by_name = Reference::Name(deletion.namespace(), &owner.name);
@@ -111,7 +118,7 @@ impl<'d, 'a> Candidates<'d, 'a> {
     }
 
     /// Returns the deletion of the Service with which kube-apiserver has deleted its Endpoints.
-    fn service(&self, deletion: &Deletion<'a>) -> Option<usize> {
+    fn service_deletion(&self, deletion: &Deletion<'a>) -> Option<usize> {
         let place = deletion.place?;
         if place.directory != "services/endpoints" {
             return None;
@@ -128,7 +135,7 @@ impl<'d, 'a> Candidates<'d, 'a> {
 
     /// Returns the `helm uninstall` during which an object of the release was deleted. An object
     /// that cannot be read counts for any release of its namespace.
-    fn release(&self, deletion: &'d Deletion<'a>) -> Option<usize> {
+    fn release_deletion(&self, deletion: &'d Deletion<'a>) -> Option<usize> {
         let reference = match &deletion.facts {
             Some(facts) => Reference::Release(facts.release.as_ref()?),
             None => Reference::ReleaseIn(deletion.namespace()?),
@@ -141,7 +148,7 @@ impl<'d, 'a> Candidates<'d, 'a> {
     }
 
     /// Returns the deletion of the object's namespace or CRD.
-    fn container(&self, deletion: &Deletion<'a>) -> Option<usize> {
+    fn container_deletion(&self, deletion: &Deletion<'a>) -> Option<usize> {
         let place = deletion.place?;
         let mut keys = Vec::new();
         if let Some(namespace) = place.namespace {

@@ -95,7 +95,9 @@ impl<'a> Deletions<'a> {
         for (&key, changes) in &history.keys {
             // Only these keys are worth decoding in every version.
             let is_marked = |last: &Change<'_>| history.is_marked(key, last.kv.value);
-            if changes.iter().any(|one| one.is_tombstone) || changes.last().is_some_and(is_marked) {
+            if changes.iter().any(|change| change.is_tombstone)
+                || changes.last().is_some_and(is_marked)
+            {
                 let ranges = deletion_ranges(history, changes).into_iter();
                 all.extend(ranges.filter_map(|range| Deletion::new(history, changes, range)));
             }
@@ -115,13 +117,13 @@ impl<'a> Deletions<'a> {
 
     /// Returns the deletion at `position`, followed by all that it has caused, also indirectly.
     pub fn with_dependents(&self, position: usize) -> Vec<usize> {
-        let mut found = vec![position];
-        let mut done = 0;
-        while let Some(&next) = found.get(done) {
-            found.extend(&self.all[next].dependents);
-            done += 1;
+        let mut positions = vec![position];
+        let mut visited = 0;
+        while let Some(&next) = positions.get(visited) {
+            positions.extend(&self.all[next].dependents);
+            visited += 1;
         }
-        found
+        positions
     }
 }
 
@@ -174,7 +176,7 @@ impl<'a> Deletion<'a> {
             None => {
                 let split = history.databases.roots.split(key);
                 split.is_some_and(|split| split.directory == "masterleases")
-                    || before.is_some_and(|before| history.has_ended(before.kv.lease))
+                    || before.is_some_and(|before| history.has_lease_ended(before.kv.lease))
             }
         };
         let mut deletion = Deletion {

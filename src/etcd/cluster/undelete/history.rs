@@ -127,7 +127,7 @@ impl<'a> History<'a> {
         let markers = markers.filter(|(key, _)| Roots::marked_by(key).is_some());
         let is_same = markers.filter_map(|(key, changes)| {
             let old = self.uid(key, changes.last()?.kv.value)?;
-            Some(old == self.uid(key, self.live(key)?)?)
+            Some(old == self.uid(key, self.live_value(key)?)?)
         });
         if is_same.max() == Some(false) {
             return Err(PlanError::OtherCluster);
@@ -146,14 +146,14 @@ impl<'a> History<'a> {
     }
 
     /// Returns the keys that start with `prefix`, in order.
-    pub(super) fn below(&self, prefix: &[u8]) -> Vec<&'a [u8]> {
+    pub(super) fn keys_below(&self, prefix: &[u8]) -> Vec<&'a [u8]> {
         let bounds = (Bound::Included(prefix), Bound::Unbounded);
         let keys = self.keys.range::<[u8], _>(bounds).map(|(&key, _)| key);
         keys.take_while(|key| key.starts_with(prefix)).collect()
     }
 
     /// Returns the keys that have `segment` as one of their last two segments, in order.
-    pub(super) fn with_segment(&self, segment: &[u8]) -> &[&'a [u8]] {
+    pub(super) fn keys_with_segment(&self, segment: &[u8]) -> &[&'a [u8]] {
         let index = self.by_segment.get_or_init(|| {
             let mut index: HashMap<_, Vec<_>> = HashMap::new();
             for &key in self.keys.keys() {
@@ -172,11 +172,11 @@ impl<'a> History<'a> {
     /// Returns the keys that Kubernetes deletes with `target`, or the keys of a directory.
     pub(super) fn content(&self, target: &Target) -> Vec<&'a [u8]> {
         if let Some(namespace) = target.namespace() {
-            let keys = self.with_segment(namespace.as_bytes()).iter().copied();
+            let keys = self.keys_with_segment(namespace.as_bytes()).iter().copied();
             let is_content = |key: &&[u8]| *key != target.key && target.contains(key);
             return keys.filter(is_content).collect();
         }
-        let keys = target.prefix().map(|prefix| self.below(prefix));
+        let keys = target.prefix().map(|prefix| self.keys_below(prefix));
         keys.unwrap_or_default()
     }
 
@@ -202,7 +202,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns the stored value of `key` in the database that is edited.
-    pub(super) fn live(&self, key: &[u8]) -> Option<&'a [u8]> {
+    pub(super) fn live_value(&self, key: &[u8]) -> Option<&'a [u8]> {
         let Databases { live, index, .. } = self.databases;
         Some(index.get(live, index.find(live, key).ok()?)?.value)
     }
@@ -265,13 +265,13 @@ impl<'a> History<'a> {
     pub(super) fn has_expired(&self, key: &[u8]) -> bool {
         let mut changes = self.changes(key).iter();
         match changes.rfind(|change| !change.is_tombstone) {
-            Some(put) => self.has_ended(put.kv.lease),
+            Some(put) => self.has_lease_ended(put.kv.lease),
             None => self.place(key).is_some_and(|key| key.directory == "events"),
         }
     }
 
     /// Returns true for the ID of a lease that no longer exists.
-    pub(super) fn has_ended(&self, lease: i64) -> bool {
+    pub(super) fn has_lease_ended(&self, lease: i64) -> bool {
         let leases = || bucket(self.databases.live, LEASE_BUCKET).ok().flatten();
         let id = lease.to_be_bytes();
         lease != 0 && leases().is_none_or(|leases| matches!(leases.get(&id), Ok(None)))

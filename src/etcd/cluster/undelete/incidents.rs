@@ -16,7 +16,7 @@ use std::ops::{Bound, Range};
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::causes::link;
+use super::causes::link_causes;
 use super::deletions::{Deletion, Deletions};
 use super::history::{History, State};
 use crate::etcd::mvcc::history::authorship::{Authorship, Before};
@@ -54,10 +54,10 @@ pub struct Incidents<'a> {
 impl<'a> Incidents<'a> {
     pub fn find(history: &History<'a>) -> Incidents<'a> {
         let mut deletions = Deletions::find(history);
-        let tops = link(history, &mut deletions);
+        let tops = link_causes(history, &mut deletions);
         let mut roots: Vec<_> = (0..tops.len()).filter(|&at| tops[at] == at).collect();
         roots.sort_by_key(|&root| deletions.all[root].begin);
-        let batches = batches(&deletions);
+        let batches = batch_revisions(&deletions);
         let is_same = |&last: &usize, &next: &usize| {
             is_same_command(
                 history,
@@ -68,7 +68,7 @@ impl<'a> Incidents<'a> {
         };
         let mut all = Vec::new();
         let mut ranges = Vec::new();
-        for burst in bursts(history, &deletions, roots) {
+        for burst in group_into_bursts(history, &deletions, roots) {
             let first = all.len();
             all.extend(burst.chunk_by(is_same).map(<[usize]>::to_vec));
             ranges.resize(all.len(), first..all.len());
@@ -112,7 +112,11 @@ impl<'a> Incidents<'a> {
 }
 
 /// Groups the deletions at `roots`, which are in order, into bursts.
-fn bursts(history: &History<'_>, deletions: &Deletions<'_>, roots: Vec<usize>) -> Vec<Vec<usize>> {
+fn group_into_bursts(
+    history: &History<'_>,
+    deletions: &Deletions<'_>,
+    roots: Vec<usize>,
+) -> Vec<Vec<usize>> {
     let mut all: Vec<Vec<usize>> = Vec::new();
     let mut routine: Vec<usize> = Vec::new();
     let mut others = Vec::new();
@@ -126,7 +130,7 @@ fn bursts(history: &History<'_>, deletions: &Deletions<'_>, roots: Vec<usize>) -
         let mut recent = open.iter().copied().rev().take(MAX_OPEN);
         let found = recent.find(|&burst| {
             let last = all[burst].last().map(|&last| &deletions.all[last]);
-            last.is_some_and(|last| continues(history, last, deletion))
+            last.is_some_and(|last| continues_burst(history, last, deletion))
         });
         if let Some(burst) = found {
             all[burst].push(root);
@@ -139,7 +143,7 @@ fn bursts(history: &History<'_>, deletions: &Deletions<'_>, roots: Vec<usize>) -
 }
 
 /// Returns true if `next` belongs to the same burst as `last`, which began before it.
-fn continues(history: &History<'_>, last: &Deletion<'_>, next: &Deletion<'_>) -> bool {
+fn continues_burst(history: &History<'_>, last: &Deletion<'_>, next: &Deletion<'_>) -> bool {
     if last.first.is_inferred != next.first.is_inferred {
         return false;
     }
@@ -176,7 +180,7 @@ fn continues(history: &History<'_>, last: &Deletion<'_>, next: &Deletion<'_>) ->
 }
 
 /// Returns the revisions in which one request has deleted several keys.
-fn batches(deletions: &Deletions<'_>) -> HashSet<i64> {
+fn batch_revisions(deletions: &Deletions<'_>) -> HashSet<i64> {
     let firsts = deletions.all.iter().map(|deletion| deletion.first);
     let certain = firsts.filter(|first| !first.is_guess() && !first.is_inferred);
     let mut seen = HashSet::new();

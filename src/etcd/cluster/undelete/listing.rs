@@ -131,7 +131,7 @@ impl Summary {
                 }
                 None => {
                     summary.first = summary.first.min(begin);
-                    summary.deleted.push(name(deletion));
+                    summary.deleted.push(display_name(deletion));
                 }
             }
             let top = incidents.top(member);
@@ -148,7 +148,7 @@ impl Summary {
 }
 
 /// Returns the name of a deleted object as kubectl takes it, or else its key.
-fn name(deletion: &Deletion<'_>) -> String {
+fn display_name(deletion: &Deletion<'_>) -> String {
     let Some(place) = deletion.place else {
         return visible::key(deletion.key());
     };

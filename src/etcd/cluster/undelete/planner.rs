@@ -71,7 +71,7 @@ impl<'h, 'a> Planner<'h, 'a> {
             return Ok(());
         }
         let state = history.state(key, start);
-        let live = history.live(key);
+        let live = history.live_value(key);
         let change = match state {
             State::Value(change) | State::Later(change) => change,
             State::Unknown => {
@@ -93,8 +93,8 @@ impl<'h, 'a> Planner<'h, 'a> {
         };
         self.earlier.insert(key, change);
         if let Some(live) = live {
-            self.keep(&change, live, role);
-        } else if self.add(&change, role)? {
+            self.keep_live(&change, live, role);
+        } else if self.add_put(&change, role)? {
             let is_later = matches!(state, State::Later(_));
             if change.is_guess() || !is_later && history.is_uncertain(key, start) {
                 self.plan.note(Finding::Uncertain, key);
@@ -117,9 +117,9 @@ impl<'h, 'a> Planner<'h, 'a> {
 
     /// Plans to store the value of `change` at its key, which is not live. Returns false if a
     /// finding explains why it is not stored.
-    fn add(&mut self, change: &Change<'_>, role: Role) -> Result<bool, PlanError> {
+    fn add_put(&mut self, change: &Change<'_>, role: Role) -> Result<bool, PlanError> {
         let key = change.kv.key;
-        let Some(value) = self.to_store(key, change.kv.value)? else {
+        let Some(value) = self.value_to_store(key, change.kv.value)? else {
             self.plan.note(Finding::Undecodable, key);
             return Ok(false);
         };
@@ -139,7 +139,7 @@ impl<'h, 'a> Planner<'h, 'a> {
     }
 
     /// Leaves a live value as it is, except for the mark of the deletion that is undone.
-    fn keep(&mut self, old: &Change<'_>, live: &[u8], role: Role) {
+    fn keep_live(&mut self, old: &Change<'_>, live: &[u8], role: Role) {
         let history = self.history;
         let key = old.kv.key;
         let is_same = history.is_same_object(key, old.kv.value, live);
@@ -168,7 +168,7 @@ impl<'h, 'a> Planner<'h, 'a> {
 
     /// Returns the bytes to store for the earlier value `old`: the same, unless the object is
     /// marked or must now be encrypted. Returns `None` if a mark cannot be removed.
-    fn to_store(&self, key: &[u8], old: &[u8]) -> Result<Option<Vec<u8>>, PlanError> {
+    fn value_to_store(&self, key: &[u8], old: &[u8]) -> Result<Option<Vec<u8>>, PlanError> {
         let keys = self.history.databases.index.keys();
         match keys.decrypt(key, old) {
             Ok(_) | Err(DecryptError::Plugin(_)) => {}
@@ -216,8 +216,8 @@ impl<'h, 'a> Planner<'h, 'a> {
     }
 
     /// Returns the stored value that `key` has once the plan is committed.
-    pub fn result(&self, key: &[u8]) -> Option<&[u8]> {
+    pub fn planned_value(&self, key: &[u8]) -> Option<&[u8]> {
         let planned = self.plan.puts.get(key).map(|put| &put.value[..]);
-        planned.or_else(|| self.history.live(key))
+        planned.or_else(|| self.history.live_value(key))
     }
 }

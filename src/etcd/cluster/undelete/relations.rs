@@ -19,7 +19,7 @@ impl<'a> Planner<'_, 'a> {
         let history = self.history;
         let mut volumes_by_claim = None;
         for (key, start) in std::mem::take(&mut self.claims) {
-            let (Some(place), Some(value)) = (history.place(key), self.result(key)) else {
+            let (Some(place), Some(value)) = (history.place(key), self.planned_value(key)) else {
                 continue;
             };
             let volume = if let Some(claim) = history.object(key, value) {
@@ -30,11 +30,11 @@ impl<'a> Planner<'_, 'a> {
             } else {
                 // A volume names its claim, too.
                 let volumes = volumes_by_claim.get_or_insert_with(|| self.volumes_by_claim());
-                let mut volumes = volumes.get(&names(&place)).into_iter().flatten();
+                let mut volumes = volumes.get(&namespaced_name(&place)).into_iter().flatten();
                 let is_bound = |volume: &&&[u8]| match history.state(volume, &start) {
                     State::Value(change) | State::Later(change) => {
                         volume.starts_with(place.root.as_bytes())
-                            && self.claim_in(&change) == Some(names(&place))
+                            && self.claim_in(&change) == Some(namespaced_name(&place))
                     }
                     _ => false,
                 };
@@ -51,9 +51,9 @@ impl<'a> Planner<'_, 'a> {
     /// Returns the keys of the volumes that were ever bound to each claim.
     fn volumes_by_claim(&self) -> HashMap<[String; 2], Vec<&'a [u8]>> {
         let mut volumes: HashMap<_, Vec<_>> = HashMap::new();
-        for &key in self.history.with_segment(b"persistentvolumes") {
+        for &key in self.history.keys_with_segment(b"persistentvolumes") {
             let changes = self.history.changes(key).iter();
-            let claims: HashSet<_> = changes.filter_map(|one| self.claim_in(one)).collect();
+            let claims: HashSet<_> = changes.filter_map(|change| self.claim_in(change)).collect();
             for claim in claims {
                 volumes.entry(claim).or_default().push(key);
             }
@@ -73,14 +73,14 @@ impl<'a> Planner<'_, 'a> {
         claim: &ObjectKey<'_>,
         start: &Start,
     ) -> Result<(), PlanError> {
-        let live = self.history.live(key);
+        let live = self.history.live_value(key);
         let is_needed = live.is_none_or(|live| self.history.is_marked(key, live));
         if let State::Value(change) | State::Later(change) = self.history.state(key, start)
             && is_needed
         {
             self.restore(change.kv.key, start, Role::Content)?;
         }
-        let Some(value) = self.result(key) else {
+        let Some(value) = self.planned_value(key) else {
             self.plan.note(Finding::NoVolume, key);
             return Ok(());
         };
@@ -89,7 +89,7 @@ impl<'a> Planner<'_, 'a> {
         };
         let was_released = is_needed || volume.text_at(&["status", "phase"]) != "Bound";
         let policy = volume.text_at(&["spec", "persistentVolumeReclaimPolicy"]);
-        if claim_of(&volume).is_some_and(|bound| bound != names(claim)) {
+        if claim_of(&volume).is_some_and(|bound| bound != namespaced_name(claim)) {
             self.plan.note(Finding::VolumeTaken, key);
         } else if was_released && ["Delete", "Recycle"].contains(&policy) {
             self.plan.note(Finding::StorageMayBeDeleted, key);
@@ -112,9 +112,11 @@ impl<'a> Planner<'_, 'a> {
             findings.extend(missing.map(|name| (Finding::NoDefinition(name), key.clone())));
         }
         let single_keys = self.single_keys.iter();
-        findings.extend(single_keys.filter_map(|key| Some((self.orphaned(key)?, key.to_vec()))));
+        findings
+            .extend(single_keys.filter_map(|key| Some((self.check_owners(key)?, key.to_vec()))));
         let suspects = self.suspects.iter();
-        let left = suspects.filter(|key| self.result(key).is_none() && !self.plan.mentions(key));
+        let left =
+            suspects.filter(|key| self.planned_value(key).is_none() && !self.plan.mentions(key));
         findings.extend(left.map(|key| (Finding::MayDepend, key.to_vec())));
         for (finding, key) in findings {
             self.plan.note(finding, &key);
@@ -142,7 +144,7 @@ impl<'a> Planner<'_, 'a> {
             }
             let mut reported = self.plan.findings.values();
             let is_reported = reported.any(|keys| keys.contains(&namespace));
-            let value = self.result(&namespace);
+            let value = self.planned_value(&namespace);
             if !is_reported && value.is_none_or(|value| self.history.is_marked(&namespace, value)) {
                 return Err(PlanError::NoNamespace(key.clone(), name.to_owned()));
             }
@@ -162,7 +164,7 @@ impl<'a> Planner<'_, 'a> {
         let services = self.plan.puts.iter().filter_map(|(key, put)| {
             let place = self.service_place(key)?;
             let service = self.history.object(key, &put.value)?;
-            let is_new = self.history.live(key).is_none();
+            let is_new = self.history.live_value(key).is_none();
             is_new.then(|| (key.clone(), place.resource.to_vec(), allocations(&service)))
         });
         let services: Vec<_> = services.collect();
@@ -203,11 +205,11 @@ impl<'a> Planner<'_, 'a> {
                 let addresses = service.items_at(&["spec", "clusterIPs"]).iter();
                 for address in addresses.filter_map(Node::as_text) {
                     let key = format!("{}ipaddresses/{address}", place.root);
-                    services.insert(key.into_bytes(), names(&place));
+                    services.insert(key.into_bytes(), namespaced_name(&place));
                 }
             }
         }
-        services.retain(|key, _| self.history.live(key).is_none());
+        services.retain(|key, _| self.history.live_value(key).is_none());
         for (key, service) in services {
             let is_own = |change: &&Change<'_>| {
                 let address = self.history.object(&key, change.kv.value);
@@ -229,12 +231,12 @@ impl<'a> Planner<'_, 'a> {
         let (group, plural) = place.directory.split_once('/')?;
         let name = format!("{plural}.{group}");
         let definition = format!("{}{DEFINITIONS}/{name}", place.root);
-        (group.contains('.') && self.result(definition.as_bytes()).is_none()).then_some(name)
+        (group.contains('.') && self.planned_value(definition.as_bytes()).is_none()).then_some(name)
     }
 
     /// Returns a finding if the planned object at `key` has owners, and the result has none of
     /// them. Returns `None` also if that is unknown, as for an owner that is a custom resource.
-    fn orphaned(&self, key: &[u8]) -> Option<Finding> {
+    fn check_owners(&self, key: &[u8]) -> Option<Finding> {
         let place = self.history.place(key)?;
         let object = self.history.object(key, &self.plan.puts.get(key)?.value)?;
         let owners = object.items_at(&["metadata", "ownerReferences"]);
@@ -245,12 +247,12 @@ impl<'a> Planner<'_, 'a> {
             for scope in [namespace.unwrap_or_default(), String::new()] {
                 let name = owner.text_at(&["name"]);
                 let key = format!("{}{}/{scope}{name}", place.root, kind.directory).into_bytes();
-                if let Some(value) = self.result(&key)
+                if let Some(value) = self.planned_value(&key)
                     && uid(&self.history.object(&key, value)?) == owner.text_at(&["uid"])
                 {
                     return None;
                 }
-                if self.result(&key).is_some() || self.plan.mentions(&key) {
+                if self.planned_value(&key).is_some() || self.plan.mentions(&key) {
                     finding = Finding::OwnerRefused;
                 }
             }
@@ -264,7 +266,7 @@ fn uid(object: &Node) -> &str {
 }
 
 /// Returns the namespace and the name of an object.
-fn names(key: &ObjectKey<'_>) -> [String; 2] {
+fn namespaced_name(key: &ObjectKey<'_>) -> [String; 2] {
     [key.namespace.unwrap_or_default(), key.name].map(str::to_owned)
 }
 

@@ -19,14 +19,16 @@ pub fn resolve(
     let databases = history.databases;
     let selector = ResourceSelector::read(databases.live, databases.index, name, namespace);
     let directory = [name.strip_suffix(b"/").unwrap_or(name), b"/"].concat();
-    let last = |key| <[u8]>::rsplit(key, |&byte| byte == b'/').next();
+    let last_segment = |key| <[u8]>::rsplit(key, |&byte| byte == b'/').next();
     let mut objects = Vec::new();
-    if let (Some(selector), Some(segment)) = (&selector, last(name)) {
-        let keys = history.with_segment(segment).iter().copied();
-        objects.extend(keys.filter(|&key| last(key) == Some(segment) && selector.matches(key)));
+    if let (Some(selector), Some(segment)) = (&selector, last_segment(name)) {
+        let keys = history.keys_with_segment(segment).iter().copied();
+        objects.extend(
+            keys.filter(|&key| last_segment(key) == Some(segment) && selector.matches(key)),
+        );
     }
     let is_key = !history.changes(name).is_empty();
-    let below = history.below(&directory);
+    let below = history.keys_below(&directory);
     if let Some(namespace) = namespace {
         let is_outside = |key: &&[u8]| {
             let place = history.place_in_cluster(key);

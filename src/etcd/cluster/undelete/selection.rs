@@ -47,7 +47,7 @@ impl<'a> Planner<'_, 'a> {
         if ranges(start.revision()) > ranges(last) {
             self.plan.findings.entry(Finding::Unnamed).or_default();
         }
-        self.report(Subject::Incident(revision), &start, 0, None);
+        self.add_outcome(Subject::Incident(revision), &start, 0, None);
         Ok(())
     }
 
@@ -57,7 +57,7 @@ impl<'a> Planner<'_, 'a> {
     /// There is nothing to undo, or a value cannot be decrypted.
     pub fn add_target(&mut self, target: &Target, revision: Option<i64>) -> Result<(), PlanError> {
         if let Some(revision) = revision {
-            return self.add_at(target, &Start::after(revision));
+            return self.add_target_at(target, &Start::after(revision));
         }
         let own = self.incidents.deletions.of(&target.key);
         match (own, self.history.backup_end) {
@@ -69,11 +69,11 @@ impl<'a> Planner<'_, 'a> {
                 let previous = previous.map(|start| start.revision());
                 let previous = previous.filter(|&previous| previous >= self.history.oldest);
                 let subject = Subject::Key(target.key.clone());
-                self.report(subject, &start, deleted_earlier, previous);
+                self.add_outcome(subject, &start, deleted_earlier, previous);
                 Ok(())
             }
             ([], Some(_)) if target.has_content() => self.add_directory(target),
-            ([], Some(end)) => self.add_at(target, &Start::after(end)),
+            ([], Some(end)) => self.add_target_at(target, &Start::after(end)),
             ([], None) => Err(PlanError::NotDeleted(target.key.clone())),
         }
     }
@@ -93,7 +93,7 @@ impl<'a> Planner<'_, 'a> {
         });
         let Some(last) = last else {
             return match history.backup_end {
-                Some(end) => self.add_at(target, &Start::after(end)),
+                Some(end) => self.add_target_at(target, &Start::after(end)),
                 None => Err(PlanError::NotDeleted(target.key.clone())),
             };
         };
@@ -124,13 +124,13 @@ impl<'a> Planner<'_, 'a> {
             self.note_nearby(&inside, incidents.incident_of(last));
         }
         let left = keys.iter().filter(|key| self.is_left_out(key)).count() as u64;
-        self.report(Subject::Key(target.key.clone()), &start, left, None);
+        self.add_outcome(Subject::Key(target.key.clone()), &start, left, None);
         Ok(())
     }
 
     /// Returns true if `key` is gone and has not expired, and the plan says nothing about it.
     fn is_left_out(&self, key: &[u8]) -> bool {
-        self.history.live(key).is_none()
+        self.history.live_value(key).is_none()
             && !self.plan.mentions(key)
             && !self.history.has_expired(key)
     }
@@ -159,7 +159,7 @@ impl<'a> Planner<'_, 'a> {
 
     /// Brings back the keys of `target` that existed at `start`, and the dependents that they have
     /// lost since.
-    fn add_at(&mut self, target: &Target, start: &Start) -> Result<(), PlanError> {
+    fn add_target_at(&mut self, target: &Target, start: &Start) -> Result<(), PlanError> {
         let history = self.history;
         let deletions = &self.incidents.deletions;
         let mut keys = history.content(target);
@@ -190,7 +190,7 @@ impl<'a> Planner<'_, 'a> {
                 }
             }
         }
-        self.report(
+        self.add_outcome(
             Subject::Key(target.key.clone()),
             start,
             deleted_earlier,
@@ -240,7 +240,7 @@ impl<'a> Planner<'_, 'a> {
             // The content of a namespace can have dependents outside of it, such as volumes.
             for &dependent in &deletion.dependents {
                 if target.contains(deletions.all[dependent].key()) {
-                    self.undo_outside(dependent, &target, &mut pending);
+                    self.queue_outside_dependents(dependent, &target, &mut pending);
                 } else {
                     pending.push((dependent, Role::Selected));
                 }
@@ -254,7 +254,12 @@ impl<'a> Planner<'_, 'a> {
     }
 
     /// Adds the dependents of the deletion at `position` that are not in `target` to `pending`.
-    fn undo_outside(&mut self, position: usize, target: &Target, pending: &mut Vec<(usize, Role)>) {
+    fn queue_outside_dependents(
+        &mut self,
+        position: usize,
+        target: &Target,
+        pending: &mut Vec<(usize, Role)>,
+    ) {
         let deletions = &self.incidents.deletions;
         for dependent in deletions.with_dependents(position) {
             if target.contains(deletions.all[dependent].key()) {
@@ -283,7 +288,7 @@ impl<'a> Planner<'_, 'a> {
                 _ => false,
             };
             if was_deleted {
-                deleted_earlier += u64::from(history.live(key).is_none());
+                deleted_earlier += u64::from(history.live_value(key).is_none());
             } else {
                 self.restore(key, start, Role::Content)?;
             }
@@ -335,21 +340,24 @@ impl<'a> Planner<'_, 'a> {
 
     /// Counts the keys that stay deleted in each incident of which a part is undone, and in the
     /// other incidents of its burst.
-    pub fn count_the_rest(&mut self) {
+    pub fn count_remaining_deletions(&mut self) {
         let incidents = self.incidents;
         let all = &incidents.deletions.all;
         let mut nearby = self.nearby.clone();
-        nearby.retain(|&one| self.stays_deleted(one));
-        let starts = nearby.iter().map(|&one| self.start_of(one).revision());
+        nearby.retain(|&index| self.stays_deleted(index));
+        let starts = nearby.iter().map(|&index| self.start_of(index).revision());
         if let Some(revision) = starts.min() {
             for position in nearby {
                 self.plan
                     .note(Finding::Nearby(revision), all[position].key());
             }
         }
-        let undone = self.undone.iter().map(|&one| incidents.incident_of(one));
+        let undone = self
+            .undone
+            .iter()
+            .map(|&index| incidents.incident_of(index));
         let undone: BTreeSet<_> = undone.collect();
-        let bursts: HashSet<_> = undone.iter().map(|&one| incidents.burst(one)).collect();
+        let bursts: HashSet<_> = undone.iter().map(|&index| incidents.burst(index)).collect();
         for incident in bursts.into_iter().flatten() {
             let first = &all[incidents.all[incident][0]];
             let members = incidents.members(incident).into_iter();
@@ -370,12 +378,18 @@ impl<'a> Planner<'_, 'a> {
     fn stays_deleted(&self, position: usize) -> bool {
         let key = self.incidents.deletions.all[position].key();
         !self.undone.contains(&position)
-            && self.result(key).is_none()
+            && self.planned_value(key).is_none()
             && !self.history.has_expired(key)
     }
 
     /// Adds the outcome for one argument.
-    fn report(&mut self, subject: Subject, start: &Start, earlier: u64, previous: Option<i64>) {
+    fn add_outcome(
+        &mut self,
+        subject: Subject,
+        start: &Start,
+        earlier: u64,
+        previous: Option<i64>,
+    ) {
         let history = self.history;
         if history.is_damaged {
             self.plan.findings.entry(Finding::Unnamed).or_default();

@@ -58,17 +58,19 @@ pub(super) fn proved_index(
     members: &[MemberState<'_>],
     voters: &[u64],
 ) -> u64 {
-    let recorded = members.iter().map(|m| m.committed().min(shared(member, m)));
+    let recorded = members
+        .iter()
+        .map(|m| m.committed().min(last_shared_index(member, m)));
     let recorded = recorded.max().unwrap_or(0).max(member.committed());
     let newest = members.iter().filter_map(|m| m.position()?.term).max();
     // A voter whose WAL is unknown could have entries of a later term, and overwrite an entry that
     // a quorum stores (figure 8 of the raft paper). That takes the vote of one of the quorum.
-    let all_known = voters.iter().all(|&id| intact(members, id).is_some());
+    let all_known = voters.iter().all(|&id| find_intact(members, id).is_some());
     let stored = voters.iter().map(|&id| {
         let voter = members.iter().find(|voter| voter.id() == Some(id));
         let term = voter.and_then(|voter| Some(voter.wal.as_ref()?.hard_state.term));
         let voter = voter.filter(|_| all_known || term <= newest);
-        voter.map_or(0, |voter| shared(member, voter))
+        voter.map_or(0, |voter| last_shared_index(member, voter))
     });
     let on_quorum = reached_by_quorum(stored).filter(|&index| member.term(index) == newest);
     recorded.max(on_quorum.unwrap_or(0))
@@ -77,16 +79,16 @@ pub(super) fn proved_index(
 /// Returns the index up to which a quorum may have stored the entries of `member`.
 fn possible_index(member: &MemberState<'_>, members: &[MemberState<'_>], voters: &[u64]) -> u64 {
     let stored = voters.iter().map(|&id| {
-        let voter = intact(members, id);
+        let voter = find_intact(members, id);
         // A raft snapshot hides which entries a member had before it.
-        let bound = |voter| shared(member, voter).max(MemberState::committed(voter));
+        let bound = |voter| last_shared_index(member, voter).max(MemberState::committed(voter));
         voter.map_or(u64::MAX, bound)
     });
     reached_by_quorum(stored).unwrap_or(u64::MAX)
 }
 
 /// Returns the member with this ID, if its WAL has every entry that it ever acknowledged.
-fn intact<'m, 'a>(members: &'m [MemberState<'a>], id: u64) -> Option<&'m MemberState<'a>> {
+fn find_intact<'m, 'a>(members: &'m [MemberState<'a>], id: u64) -> Option<&'m MemberState<'a>> {
     let mut intact = members.iter().filter(|m| m.health == Health::Intact);
     intact.find(|member| member.id() == Some(id))
 }
@@ -100,7 +102,7 @@ fn reached_by_quorum(indexes: impl Iterator<Item = u64>) -> Option<u64> {
 
 /// Returns the last index, from the committed index of `member` on, at which `other` has the same
 /// entry; 0 if there is none. By raft's Log Matching Property all earlier entries are equal too.
-fn shared(member: &MemberState<'_>, other: &MemberState<'_>) -> u64 {
+fn last_shared_index(member: &MemberState<'_>, other: &MemberState<'_>) -> u64 {
     let own = member.entries_after(member.committed().saturating_sub(1));
     let same = own.filter(|entry| match other.entry(entry.index) {
         Some(others) => others == *entry,

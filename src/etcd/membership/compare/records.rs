@@ -48,7 +48,7 @@ impl Coverage<'_> {
 }
 
 /// Returns the records of a member in revision order, and the revisions that they cover.
-fn read<'a>(
+fn read_records<'a>(
     member: &'a MemberState<'_>,
 ) -> Option<(impl Iterator<Item = Record<'a>>, Coverage<'a>)> {
     // A damaged member is compared too, unless unreadable records would look like a divergence.
@@ -68,10 +68,10 @@ fn read<'a>(
 /// Compares the databases of two members in one pass. Returns `None` if they agree, or if one of
 /// the members has unreadable records.
 pub(super) fn compare(members: &[MemberState<'_>], pair: [usize; 2]) -> Option<RecordDivergence> {
-    let (left, left_covers) = read(&members[pair[0]])?;
-    let (right, right_covers) = read(&members[pair[1]])?;
+    let (left, left_covers) = read_records(&members[pair[0]])?;
+    let (right, right_covers) = read_records(&members[pair[1]])?;
     let (mut left, mut right) = (left.peekable(), right.peekable());
-    let mut found: Option<RecordDivergence> = None;
+    let mut divergence: Option<RecordDivergence> = None;
     loop {
         let order = match (left.peek(), right.peek()) {
             (Some(one), Some(other)) => one.key.revision.cmp(&other.key.revision),
@@ -86,7 +86,7 @@ pub(super) fn compare(members: &[MemberState<'_>], pair: [usize; 2]) -> Option<R
             [Some(one), Some(other)] => (one, one != other),
             [Some(one), None] => (one, right_covers.requires(one, &left_covers)),
             [None, Some(other)] => (other, left_covers.requires(other, &right_covers)),
-            [None, None] => return found,
+            [None, None] => return divergence,
         };
         if differs {
             let first = || RecordDivergence {
@@ -95,7 +95,7 @@ pub(super) fn compare(members: &[MemberState<'_>], pair: [usize; 2]) -> Option<R
                 keys: records.map(|record| record.map(|record| record.kv.key.to_vec())),
                 count: 0,
             };
-            found.get_or_insert_with(first).count += 1;
+            divergence.get_or_insert_with(first).count += 1;
         }
     }
 }

@@ -17,7 +17,7 @@ fn message(numbers: &[u64]) -> Vec<u8> {
 }
 
 /// Starts the WAL of member `id`, with one request for each of `terms`, from index 1 on.
-fn entries(id: u64, terms: &[u64]) -> WalWriter {
+fn start_wal(id: u64, terms: &[u64]) -> WalWriter {
     let mut writer = WalWriter::after(0);
     writer.record(RecordType::Metadata, &message(&[id, 99]));
     for (index, &term) in (1..).zip(terms) {
@@ -30,13 +30,13 @@ fn entries(id: u64, terms: &[u64]) -> WalWriter {
 
 /// Returns a WAL that ends in a HardState with `term` and `commit`.
 fn wal(id: u64, terms: &[u64], term: u64, commit: u64) -> Vec<u8> {
-    let mut writer = entries(id, terms);
+    let mut writer = start_wal(id, terms);
     writer.record(RecordType::HardState, &message(&[term, 0, commit]));
     writer.into_bytes()
 }
 
 /// Reads the WALs as those of intact members of a cluster with the IDs 1 to `voters`.
-fn states(files: &[Vec<u8>], voters: u64) -> Vec<MemberState<'_>> {
+fn read_members(files: &[Vec<u8>], voters: u64) -> Vec<MemberState<'_>> {
     let states = files.iter().map(|bytes| {
         let wal = Wal::read(vec![Segment { name: "wal", bytes }]);
         let mut state = MemberState::new(Some(wal), None, Health::Intact);
@@ -60,7 +60,7 @@ fn tail(files: &[Vec<u8>], voters: u64) -> [u64; 3] {
         committed,
         undecided,
         uncommitted,
-    } = choice(&states(files, voters)).tail;
+    } = choice(&read_members(files, voters)).tail;
     [committed, undecided, uncommitted]
 }
 
@@ -91,7 +91,7 @@ fn an_entry_of_an_older_term_on_a_quorum_is_no_proof() {
     files.push(wal(3, &[1], 4, 1));
     assert_eq!(tail(&files, 3), [1, 0, 0]);
     files[2] = wal(3, &[1, 3], 4, 1);
-    assert_eq!(choice(&states(&files, 3)).member, 2);
+    assert_eq!(choice(&read_members(&files, 3)).member, 2);
     assert_eq!(tail(&files, 3), [0, 0, 1]);
 }
 
@@ -103,7 +103,7 @@ fn a_damaged_wal_does_not_disprove_an_entry() {
         wal(3, &[2], 2, 1),
     ];
     assert_eq!(tail(&files, 3), [0, 0, 1]);
-    let mut members = states(&files, 3);
+    let mut members = read_members(&files, 3);
     members[1].health = Health::Lossy;
     assert_eq!(choice(&members).tail.undecided, 1);
 }
@@ -111,7 +111,7 @@ fn a_damaged_wal_does_not_disprove_an_entry() {
 #[test]
 fn a_member_that_has_lost_data_is_passed_over() {
     let files = [wal(1, &[2, 2], 2, 1), wal(2, &[2], 2, 1)];
-    let mut members = states(&files, 3);
+    let mut members = read_members(&files, 3);
     members[0].health = Health::Repairable;
     assert_eq!(choice(&members).member, 0);
     members[0].health = Health::Lossy;
@@ -125,7 +125,7 @@ fn a_damaged_member_is_chosen_if_more_of_it_can_be_recovered() {
     let (stale, deposed) = (wal(2, &[2, 3, 3], 3, 2), wal(2, &[2; 9], 2, 1));
     for (other, recoverable, chosen) in [(&stale, 3, 1), (&stale, 4, 0), (&deposed, 2, 0)] {
         let files = [ahead.clone(), other.clone()];
-        let mut members = states(&files, 3);
+        let mut members = read_members(&files, 3);
         (members[0].health, members[0].recoverable) = (Health::Lossy, recoverable);
         assert_eq!(choice(&members).member, chosen, "{recoverable}");
     }
@@ -135,7 +135,7 @@ fn a_damaged_member_is_chosen_if_more_of_it_can_be_recovered() {
 fn a_conflict_is_a_split_only_at_a_committed_entry() {
     for (commit, is_split) in [(1, false), (2, true)] {
         let files = [wal(1, &[2, 2, 2, 2], 2, commit), wal(2, &[2, 3], 3, 2)];
-        let comparison = Comparison::of(&states(&files, 3));
+        let comparison = Comparison::of(&read_members(&files, 3));
         let found = comparison.wals[0];
         assert_eq!(
             (found.members, found.index, found.terms),
@@ -147,12 +147,12 @@ fn a_conflict_is_a_split_only_at_a_committed_entry() {
 
 #[test]
 fn entries_that_a_snapshot_from_the_leader_has_replaced_are_ignored() {
-    let mut deposed = entries(1, &[2, 2, 2, 2, 2]);
+    let mut deposed = start_wal(1, &[2, 2, 2, 2, 2]);
     deposed.record(RecordType::HardState, &message(&[2, 0, 1]));
     deposed.record(RecordType::Snapshot, &message(&[3, 3]));
     deposed.record(RecordType::HardState, &message(&[3, 0, 3]));
     let files = [deposed.into_bytes(), wal(2, &[2, 3, 3, 3], 3, 4)];
-    let comparison = Comparison::of(&states(&files, 3));
+    let comparison = Comparison::of(&read_members(&files, 3));
     assert_eq!(comparison.wals, []);
     let position = comparison.positions[0].unwrap();
     assert_eq!((position.term, position.index), (Some(3), 3));
@@ -162,7 +162,7 @@ fn entries_that_a_snapshot_from_the_leader_has_replaced_are_ignored() {
 fn a_database_without_a_term_is_ranked_by_the_committed_index() {
     for (commit, chosen, term) in [(1, 1, None), (3, 0, Some(2))] {
         let files = [wal(1, &[2, 2, 2, 2], 2, commit)];
-        let mut members = states(&files, 3);
+        let mut members = read_members(&files, 3);
         members.push(MemberState::new(None, None, Health::Repairable));
         members[1].cluster.consistent_index = Some(3);
         assert_eq!(choice(&members).member, chosen);

@@ -23,7 +23,7 @@ pub fn from_wal(wal: &Wal<'_>, index: u64, minor: Option<u32>) -> Option<Members
     let snapshot =
         snapshot.filter(|snapshot| (first.saturating_sub(1)..=index).contains(&snapshot.index));
     // A WAL that etcd has started anew does not record the snapshot that is left of the old one.
-    let snapshot = snapshot.filter(|one| first > 1 || wal.has_snapshot(one.index, one.term));
+    let snapshot = snapshot.filter(|snap| first > 1 || wal.has_snapshot(snap.index, snap.term));
     let stored = snapshot.and_then(|s| Some((Membership::of_v2_store(s.v2_store)?, s.index)));
     let bootstrap = || (first == 1).then(|| (Membership::default(), 0));
     let (mut members, start) = stored.or_else(bootstrap).filter(|_| index <= last)?;
@@ -35,8 +35,8 @@ pub fn from_wal(wal: &Wal<'_>, index: u64, minor: Option<u32>) -> Option<Members
 /// must not be below the database's `consistent_index`.
 pub fn membership(database: &Cluster, wal: &Wal<'_>, index: u64) -> Membership {
     let minor = minor_version_of(database);
-    let mut members = in_bucket(database, wal, index);
-    correct(&mut members, wal, index, minor);
+    let mut members = members_in_bucket(database, wal, index);
+    correct_membership(&mut members, wal, index, minor);
     members
 }
 
@@ -45,13 +45,13 @@ pub fn former_members(database: &Cluster, wal: &Wal<'_>, index: u64) -> Vec<Memb
     let current = membership(database, wal, index);
     // The database of etcd 3.4 can hold changes from after its `consistent_index`.
     let later: BTreeSet<u64> = added_after(wal, index).collect();
-    let mut stored = in_bucket(database, wal, index).members;
+    let mut stored = members_in_bucket(database, wal, index).members;
     stored.retain(|id, _| !current.members.contains_key(id) && !later.contains(id));
     stored.into_values().collect()
 }
 
 /// Returns the content of bucket `members` after the entry `index`.
-fn in_bucket(database: &Cluster, wal: &Wal<'_>, index: u64) -> Membership {
+fn members_in_bucket(database: &Cluster, wal: &Wal<'_>, index: u64) -> Membership {
     let mut members = Membership::of_database(database);
     let applied = database.consistent_index.unwrap_or(0);
     apply_changes(
@@ -84,7 +84,7 @@ fn possible_ids(wal: &Wal<'_>, index: u64) -> Option<BTreeSet<u64>> {
 
 /// Replaces `members`, as a database has them after the entry `index`, by raft's membership. Names
 /// and client URLs are kept.
-pub(in crate::etcd) fn correct(
+pub(in crate::etcd) fn correct_membership(
     members: &mut Membership,
     wal: &Wal<'_>,
     index: u64,
@@ -121,8 +121,8 @@ fn add_published_names(members: &mut Membership, wal: &Wal<'_>) {
     for entry in wal.after(snapshot.map_or(0, |snapshot| snapshot.index)) {
         if let EntryData::Request(data) = entry.content {
             match Request::read(data) {
-                Ok(Request::V2 { path, value }) => published.publish_v2(path, value),
-                Ok(Request::Member(attributes)) => published.publish(attributes),
+                Ok(Request::V2 { path, value }) => published.publish_v2_attributes(path, value),
+                Ok(Request::Member(attributes)) => published.publish_attributes(attributes),
                 _ => {}
             }
         }
@@ -147,7 +147,7 @@ fn apply_changes(
 ) {
     for entry in wal.after(applied).take_while(|entry| entry.index <= last) {
         if let EntryData::ConfChange(data) = entry.content {
-            members.change(data, minor);
+            members.apply_conf_change(data, minor);
         }
     }
 }

@@ -64,7 +64,10 @@ impl Traces<'_> {
         lists.push(Listed::default());
 
         let has_own = |members: &Membership| members.iter().any(|m| own == 0 || m.id == own);
-        let mut members = lists.iter().map(|list| list.continued(wal)).find(has_own)?;
+        let mut members = lists
+            .iter()
+            .map(|list| list.apply_later_changes(wal))
+            .find(has_own)?;
         // The newest name of each member is set last.
         for list in lists.iter().rev() {
             members.copy_attributes(&list.members);
@@ -86,7 +89,9 @@ impl Listed {
     /// unknown, so the longest list is taken: a repair then asks before it splits a cluster.
     fn of_pages(database: &[u8], own: u64) -> Option<Listed> {
         let on_pages = database.chunks(PAGE).map(|page| {
-            let records = page.split(|&byte| byte == b'{').filter_map(member_record);
+            let records = page
+                .split(|&byte| byte == b'{')
+                .filter_map(parse_member_record);
             Vec::from_iter(records)
         });
         let with_own = on_pages.filter(|members| members.iter().any(|member| member.id == own));
@@ -98,11 +103,11 @@ impl Listed {
     }
 
     /// Returns the members after all later ConfChange entries, also those behind a gap.
-    fn continued(&self, wal: &Wal<'_>) -> Membership {
+    fn apply_later_changes(&self, wal: &Wal<'_>) -> Membership {
         let mut members = self.members.clone();
         for entry in wal.all_entries().filter(|entry| entry.index > self.index) {
             if let EntryData::ConfChange(data) = entry.content {
-                members.change(data, None);
+                members.apply_conf_change(data, None);
             }
         }
         members
@@ -110,7 +115,7 @@ impl Listed {
 }
 
 /// Parses a value of bucket `members`, `{"id":1,"peerURLs":[…],…}`, from the bytes after its brace.
-fn member_record(bytes: &[u8]) -> Option<Member> {
+fn parse_member_record(bytes: &[u8]) -> Option<Member> {
     let rest = bytes.strip_prefix(b"\"id\":")?;
     let (digits, rest) = rest.split_at(rest.iter().position(|&byte| byte == b',')?);
     let id = std::str::from_utf8(digits).ok()?.parse().ok()?;
@@ -127,8 +132,8 @@ fn publish_names(members: &mut Membership, wal: &Wal<'_>) {
             continue;
         };
         match Request::read(data) {
-            Ok(Request::V2 { path, value }) => members.publish_v2(path, value),
-            Ok(Request::Member(attributes)) => members.publish(attributes),
+            Ok(Request::V2 { path, value }) => members.publish_v2_attributes(path, value),
+            Ok(Request::Member(attributes)) => members.publish_attributes(attributes),
             _ => {}
         }
     }

@@ -69,11 +69,15 @@ pub struct Round<'i, 'p, 'a> {
 impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     pub fn new(inputs: &'i Inputs<'p, 'a>, timeline: Timeline) -> Self {
         let mut attached: HashMap<_, Vec<_>> = HashMap::new();
-        for one in inputs.by_key.iter().filter(|one| one.record.kv.lease != 0) {
+        for stored in inputs
+            .by_key
+            .iter()
+            .filter(|stored| stored.record.kv.lease != 0)
+        {
             attached
-                .entry(one.record.kv.lease)
+                .entry(stored.record.kv.lease)
                 .or_default()
-                .push(one.record.kv.key);
+                .push(stored.record.kv.key);
         }
         let start = timeline.at(0);
         let mut round = Round {
@@ -117,16 +121,16 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         let mut anchors = self.inputs.anchors.iter().peekable();
         for (number, step) in self.inputs.steps.steps.iter().enumerate() {
             self.step = number;
-            self.timeline.count_step(number);
+            self.timeline.propagate_step(number);
             self.move_to(self.timeline.at(number));
             let anchor = anchors.next_if(|anchor| anchor.step == number);
             match step.encoded {
                 Some(encoded) => self.execute(step, encoded, anchor.map(|anchor| anchor.put)),
                 None => self.skip_unreadable(step),
             }
-            self.timeline.count_step(number);
+            self.timeline.propagate_step(number);
         }
-        self.timeline.count();
+        self.timeline.propagate();
         let end = self.timeline.end();
         let last = last_revision(self.inputs.pages);
         self.move_to(end);
@@ -176,7 +180,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     /// Executes a request. `anchor` is the put that a record proves.
     fn execute(&mut self, step: &Step<'a>, encoded: &'a [u8], anchor: Option<Put<'a>>) {
         let request = Request::read(encoded).unwrap_or(Request::Nothing);
-        let is_admitted = self.admits(&request);
+        let is_admitted = self.is_admitted(&request);
         match request {
             Request::Revoke(id) => {
                 self.revoke(id, is_admitted);
@@ -195,14 +199,14 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             }
             request => {
                 if let Some(txn) = request.into_txn() {
-                    self.transaction(&txn, is_admitted, anchor);
+                    self.execute_txn(&txn, is_admitted, anchor);
                 }
             }
         }
     }
 
     /// Answers whether the request has passed etcd's checks of alarms and permissions.
-    fn admits(&self, request: &Request<'a>) -> Answer {
+    fn is_admitted(&self, request: &Request<'a>) -> Answer {
         let may_be_refused = match request {
             Request::Checkpoint(_) => false,
             Request::Grant { .. } => self.inputs.may_have_alarm,
@@ -210,14 +214,14 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         };
         // A request that has created a revision was admitted.
         if may_be_refused && self.timeline.wrote(self.step) != Answer::Yes {
-            Answer::likely(!self.alarms.refuse(request))
+            Answer::likely(!self.alarms.refuses(request))
         } else {
             Answer::Yes
         }
     }
 
     /// Executes a Txn: brings its keys to the present, evaluates it, and applies what may have run.
-    fn transaction(&mut self, txn: &Txn<'a>, is_admitted: Answer, anchor: Option<Put<'a>>) {
+    fn execute_txn(&mut self, txn: &Txn<'a>, is_admitted: Answer, anchor: Option<Put<'a>>) {
         txn.visit_keys(&mut |range| self.keys.catch_up(range, &self.now));
         let given = Given {
             has_written: self.timeline.wrote(self.step) == Answer::Yes,
@@ -226,17 +230,23 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         let evaluation = evaluate(txn, self, given);
         let writes = is_admitted.and(evaluation.writes(self));
         if evaluation.succeeds.guess() {
-            for compare in txn.comparisons.iter().filter(|one| one.keys.end.is_empty()) {
+            for compare in txn
+                .comparisons
+                .iter()
+                .filter(|condition| condition.keys.end.is_empty())
+            {
                 self.assume(compare, evaluation.succeeds);
             }
         }
-        if self.may_write(writes) {
+        if self.record_writes(writes) {
             let is_accepted = is_admitted.and(evaluation.is_accepted);
             for chosen in evaluation.actions {
                 let is_executed = is_accepted.and(chosen.is_chosen);
                 match chosen.action {
-                    Action::Put(put) => self.change(KeyRange::one(put.key), Some(put), is_executed),
-                    Action::Delete(range) => self.change(range, None, is_executed),
+                    Action::Put(put) => {
+                        self.change_keys(KeyRange::one(put.key), Some(put), is_executed)
+                    }
+                    Action::Delete(range) => self.change_keys(range, None, is_executed),
                     Action::Read(_) => {}
                 }
             }
@@ -254,7 +264,9 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             // The client has read that revision, so it probably exists.
             self.now.estimate = self.now.estimate.max(revision);
         }
-        self.keys.get(compare.keys.key).assume(compare, has_held);
+        self.keys
+            .get_or_insert(compare.keys.key)
+            .assume(compare, has_held);
     }
 
     /// Deletes the keys that are, or may be, attached to `lease`.
@@ -264,7 +276,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         candidates.dedup();
         let mut deletions = Vec::new();
         for &name in &candidates {
-            let key = self.keys.get(name);
+            let key = self.keys.get_or_insert(name);
             key.catch_up(&self.now);
             let guess = || Answer::likely(key.guess.is_some_and(|kv| kv.lease == lease));
             let is_attached = key.known.is_attached(lease).unless_unknown(guess);
@@ -278,9 +290,9 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         };
         let writes = deletions.iter().map(|&(_, is_executed)| is_executed);
         let writes = writes.fold(has_unnamed, Answer::or);
-        if self.may_write(writes) {
+        if self.record_writes(writes) {
             for (name, is_executed) in deletions {
-                self.change(KeyRange::one(name), None, is_executed);
+                self.change_keys(KeyRange::one(name), None, is_executed);
             }
         }
         self.now.estimate += i64::from(writes.guess());
@@ -308,10 +320,10 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     }
 
     /// Tells the timeline whether the current step writes. Returns false if it certainly does not.
-    fn may_write(&mut self, writes: Answer) -> bool {
+    fn record_writes(&mut self, writes: Answer) -> bool {
         if writes.is_certain() {
             self.timeline.set_wrote(self.step, writes);
-            self.timeline.count_step(self.step);
+            self.timeline.propagate_step(self.step);
         }
         match writes {
             Answer::Yes => true,
@@ -321,7 +333,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     }
 
     /// Puts a key, or deletes the keys of `range`. The keys have caught up.
-    fn change(&mut self, range: KeyRange<'a>, put: Option<Put<'a>>, is_executed: Answer) {
+    fn change_keys(&mut self, range: KeyRange<'a>, put: Option<Put<'a>>, is_executed: Answer) {
         if is_executed == Answer::No {
             return;
         }

@@ -1,7 +1,7 @@
 //! The checks that an entry passes before it runs: permissions, and the refusals that differ
 //! between etcd's releases and members.
 
-use super::permissions::{Access, Caller, Reads, Scope, required};
+use super::permissions::{Access, Caller, Reads, Scope, required_access};
 use super::rules::{Ambiguity, Cause, Patch, Release};
 use super::{Applier, ReplayError};
 use crate::etcd::membership::members::ConfChangeResult;
@@ -38,7 +38,7 @@ impl<'a> Applier<'a> {
     }
 
     fn change_members(&mut self, index: u64, data: &[u8]) -> Result<(), ReplayError> {
-        match self.members.change(data, self.minor) {
+        match self.members.apply_conf_change(data, self.minor) {
             ConfChangeResult::Applied => {}
             ConfChangeResult::Refused => self.refused += 1,
             ConfChangeResult::RefusedByDefault => self.note_ambiguity(index, Cause::SecondLearner),
@@ -102,7 +102,7 @@ impl<'a> Applier<'a> {
     ) -> Option<Cause> {
         let minor = self.minor;
         let release = Release { minor, patch };
-        if release.counts_nested_puts() && self.alarms.refuse_nested(request) {
+        if release.counts_nested_puts() && self.alarms.refuses_nested_put(request) {
             return Some(Cause::NestedPutWithoutSpace);
         }
         let is_unchecked = !self.auth.is_enabled
@@ -126,7 +126,8 @@ impl<'a> Applier<'a> {
             whole_transaction: release.checks_whole_transaction(),
             reads,
         };
-        let is_permitted = required(data, scope).is_ok_and(|all| all.into_iter().all(permits));
+        let is_permitted =
+            required_access(data, scope).is_ok_and(|all| all.into_iter().all(permits));
         (!is_permitted).then_some(Cause::Permission)
     }
 
@@ -140,8 +141,9 @@ impl<'a> Applier<'a> {
             _ => false,
         };
         let mut outermost = transaction.success.iter().chain(&transaction.failure);
-        outermost.any(|one| matches!(*one, Operation::Read(revision) if is_unavailable(revision)))
-            && self.evaluate(transaction).actions.iter().any(reads)
+        outermost.any(
+            |operation| matches!(*operation, Operation::Read(revision) if is_unavailable(revision)),
+        ) && self.evaluate(transaction).actions.iter().any(reads)
     }
 }
 

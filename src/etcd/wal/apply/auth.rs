@@ -13,7 +13,7 @@ use base64::alphabet::BCRYPT;
 use base64::engine::general_purpose::{GeneralPurpose, NO_PAD, STANDARD};
 use sha2::{Digest, Sha256};
 
-use super::permissions::{Access, Caller, Reads, Scope, required};
+use super::permissions::{Access, Caller, Reads, Scope, required_access};
 use crate::bolt::Snapshot;
 use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::buckets::{AUTH_BUCKET, ROLES_BUCKET, USERS_BUCKET};
@@ -136,7 +136,8 @@ impl Auth {
             reads: Reads::Checked,
         };
         let permits = |access| self.permits(&Caller::read(data), access);
-        !self.is_enabled || required(data, scope).is_ok_and(|all| all.into_iter().all(permits))
+        !self.is_enabled
+            || required_access(data, scope).is_ok_and(|all| all.into_iter().all(permits))
     }
 
     /// Returns true if the union of the user's permissions covers `range`.

@@ -20,7 +20,7 @@ pub fn is_valid_grant(id: i64, ttl: i64) -> bool {
 }
 
 /// Encodes the lease that a grant creates.
-pub fn granted(id: i64, ttl: i64) -> Vec<u8> {
+pub fn encode_lease(id: i64, ttl: i64) -> Vec<u8> {
     let mut lease = Vec::new();
     put_number(&mut lease, 1, id.cast_unsigned());
     put_number(&mut lease, 2, ttl.max(MIN_TTL).cast_unsigned());
@@ -28,7 +28,7 @@ pub fn granted(id: i64, ttl: i64) -> Vec<u8> {
 }
 
 /// Returns the encoded lease `stored` after a checkpoint. A renewal resets `remaining` to 0.
-pub fn checkpointed(stored: &[u8], remaining: i64) -> Vec<u8> {
+pub fn with_remaining_ttl(stored: &[u8], remaining: i64) -> Vec<u8> {
     let kept = Fields::new(stored).flatten().filter(|f| f.number != 3);
     let mut lease: Vec<u8> = kept.flat_map(|field| field.raw).copied().collect();
     if remaining != 0 {
@@ -42,7 +42,7 @@ pub fn grant(id: i64, ttl: i64, base: &Snapshot, buckets: &mut Buckets) -> bool 
     if !is_valid_grant(id, ttl) || exists(id, base, buckets) {
         return false;
     }
-    buckets.set(LEASE_BUCKET, &id.to_be_bytes(), Some(granted(id, ttl)));
+    buckets.set(LEASE_BUCKET, &id.to_be_bytes(), Some(encode_lease(id, ttl)));
     true
 }
 
@@ -54,6 +54,6 @@ pub fn checkpoint(id: i64, remaining: i64, base: &Snapshot, buckets: &mut Bucket
     let Some(stored) = buckets.get(base, LEASE_BUCKET, &id.to_be_bytes()) else {
         return;
     };
-    let lease = checkpointed(stored, remaining);
+    let lease = with_remaining_ttl(stored, remaining);
     buckets.set(LEASE_BUCKET, &id.to_be_bytes(), Some(lease));
 }

@@ -65,7 +65,7 @@ pub enum Reads {
 /// `data`: that bounds the nesting.
 ///
 /// [`Request::read`]: crate::etcd::wal::request::Request::read
-pub fn required(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, WireError> {
+pub fn required_access(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, WireError> {
     let mut needs = Vec::new();
     let mut fields = Fields::new(data).flatten();
     let Some(field) = fields.find(|field| !matches!(field.number, 1 | 100)) else {
@@ -74,11 +74,11 @@ pub fn required(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, WireError>
     match field.number {
         4 => {
             let request = Message(field.bytes()?);
-            put(request, &mut needs);
-            put_options(request, &mut needs);
+            require_put(request, &mut needs);
+            require_put_options(request, &mut needs);
         }
-        5 => delete(Message(field.bytes()?), &mut needs),
-        6 => transaction(field.bytes()?, scope, &mut needs)?,
+        5 => require_delete(Message(field.bytes()?), &mut needs),
+        6 => require_txn(field.bytes()?, scope, &mut needs)?,
         9 => {
             let lease = Message(field.bytes()?).number(1);
             needs.push(Access::LeaseKeys(lease.cast_signed()));
@@ -90,12 +90,12 @@ pub fn required(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, WireError>
 }
 
 /// PutRequest {1 key}.
-fn put<'a>(put: Message<'a>, needs: &mut Vec<Access<'a>>) {
+fn require_put<'a>(put: Message<'a>, needs: &mut Vec<Access<'a>>) {
     needs.push(Access::Write(KeyRange::one(put.bytes(1))));
 }
 
 /// PutRequest {1 key, 3 lease, 4 prev_kv}.
-fn put_options<'a>(put: Message<'a>, needs: &mut Vec<Access<'a>>) {
+fn require_put_options<'a>(put: Message<'a>, needs: &mut Vec<Access<'a>>) {
     if put.number(3) != 0 {
         needs.push(Access::LeaseKeys(put.number(3).cast_signed()));
     }
@@ -105,7 +105,7 @@ fn put_options<'a>(put: Message<'a>, needs: &mut Vec<Access<'a>>) {
 }
 
 /// DeleteRangeRequest {1 key, 2 range_end, 3 prev_kv}.
-fn delete<'a>(delete: Message<'a>, needs: &mut Vec<Access<'a>>) {
+fn require_delete<'a>(delete: Message<'a>, needs: &mut Vec<Access<'a>>) {
     needs.push(Access::Write(delete.key_range(1, 2)));
     if delete.number(3) != 0 {
         needs.push(Access::Read(delete.key_range(1, 2)));
@@ -113,7 +113,7 @@ fn delete<'a>(delete: Message<'a>, needs: &mut Vec<Access<'a>>) {
 }
 
 /// TxnRequest {1 comparisons, 2 success, 3 failure}.
-fn transaction<'a>(
+fn require_txn<'a>(
     data: &'a [u8],
     scope: Scope,
     needs: &mut Vec<Access<'a>>,
@@ -122,7 +122,7 @@ fn transaction<'a>(
         let field = field?;
         match field.number {
             1 => needs.push(Access::Read(Message(field.bytes()?).key_range(3, 64))),
-            2 | 3 => operation(field.bytes()?, scope, needs)?,
+            2 | 3 => require_operation(field.bytes()?, scope, needs)?,
             _ => {}
         }
     }
@@ -130,7 +130,7 @@ fn transaction<'a>(
 }
 
 /// RequestOp {1 range, 2 put, 3 delete, 4 transaction}.
-fn operation<'a>(
+fn require_operation<'a>(
     data: &'a [u8],
     scope: Scope,
     needs: &mut Vec<Access<'a>>,
@@ -143,15 +143,15 @@ fn operation<'a>(
             }
             2 => {
                 let request = Message(field.bytes()?);
-                put(request, needs);
+                require_put(request, needs);
                 if scope.whole_transaction {
-                    put_options(request, needs);
+                    require_put_options(request, needs);
                 }
             }
-            3 => delete(Message(field.bytes()?), needs),
+            3 => require_delete(Message(field.bytes()?), needs),
             4 if scope.whole_transaction => {
                 let reads = Reads::Checked;
-                transaction(field.bytes()?, Scope { reads, ..scope }, needs)?;
+                require_txn(field.bytes()?, Scope { reads, ..scope }, needs)?;
             }
             _ => {}
         }

@@ -42,7 +42,7 @@ fn bound_from_above(
             .take_while(|attempt| timeline.at(attempt.step).min < put.revision)
             .position(|attempt| is_candidate(attempt, put, timeline) && !is_stale(attempt));
         if let Some(first) = first {
-            timeline.at_most(attempts[first].step, put.revision - 1);
+            timeline.lower_max(attempts[first].step, put.revision - 1);
             // The next revision of the key needs a later request.
             attempts = &attempts[first + 1..];
             previous = put.revision;
@@ -61,11 +61,11 @@ fn bound_from_below(key: &KeyEvidence<'_>, known: &[&KnownPut<'_>], timeline: &m
             .find(|&at| is_candidate(&attempts[at], put, timeline));
         match last {
             Some(last) => {
-                timeline.at_least(attempts[last].step + 1, put.revision);
+                timeline.raise_min(attempts[last].step + 1, put.revision);
                 attempts = &attempts[..last];
             }
             // No request can have created the stored revision, so it is older than the WAL.
-            None if put.is_stored => timeline.at_least(0, put.revision),
+            None if put.is_stored => timeline.raise_min(0, put.revision),
             // After a restore, clients still name revisions of the history that was lost.
             None => {}
         }

@@ -197,7 +197,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns the lowest revision that the second premise places inside the WAL.
-    pub fn created_in_wal(&self) -> Option<i64> {
+    pub fn first_revision_in_wal(&self) -> Option<i64> {
         self.series_ends.get(STALE_SERIES).copied()
     }
 
@@ -289,7 +289,7 @@ impl<'a> Evidence<'a> {
     }
 
     fn add_txn(&mut self, txn: &Txn<'a>) {
-        let guard = guard(txn);
+        let guard = revision_guard(txn);
         self.add_attempts(&txn.success, guard.map_or(0, |(_, revision)| revision));
         self.add_attempts(&txn.failure, 0);
         // The premises hold only for the Txns of kube-apiserver.
@@ -403,7 +403,7 @@ impl<'a> Evidence<'a> {
 
 /// Returns the key and N if `txn` is `if mod_revision(key) == N then put or delete key`, and writes
 /// nothing otherwise.
-pub fn guard<'a>(txn: &Txn<'a>) -> Option<(&'a [u8], i64)> {
+pub fn revision_guard<'a>(txn: &Txn<'a>) -> Option<(&'a [u8], i64)> {
     let ([compare], [operation]) = (&txn.comparisons[..], &txn.success[..]) else {
         return None;
     };

@@ -9,7 +9,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::evidence::{Evidence, guard, is_generated_lease};
+use super::evidence::{Evidence, is_generated_lease, revision_guard};
 use super::keys::KeyStates;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::etcd::wal::answer::Answer;
@@ -138,7 +138,7 @@ pub fn run<'a>(
             _ if without_alarm.contains(&step.alarm_period) => Answer::Yes,
             _ => Answer::UNKNOWN,
         };
-        simulation.timeline.count_step(number);
+        simulation.timeline.propagate_step(number);
         let plan = simulation.plan(number, step.encoded, is_accepted);
         if let Some(outcome) = simulation.execute(number, plan) {
             visit(&outcome);
@@ -189,7 +189,7 @@ impl<'a> Simulation<'a, '_> {
         };
         let evaluation = evaluate(txn, self, given);
         plan.is_accepted = plan.is_accepted.and(evaluation.is_accepted);
-        if let Some((key, revision)) = guard(txn) {
+        if let Some((key, revision)) = revision_guard(txn) {
             plan.creates = revision == 0;
             let is_open = !evaluation.succeeds.is_certain();
             // A key never returns to an earlier mod revision, so the compare has failed.
@@ -203,12 +203,12 @@ impl<'a> Simulation<'a, '_> {
             }
         }
         for chosen in evaluation.actions {
-            self.add(chosen, plan);
+            self.add_effects(chosen, plan);
         }
     }
 
     /// Adds the effects of one action to `plan`.
-    fn add(&self, chosen: Chosen<'a>, plan: &mut Plan<'a>) {
+    fn add_effects(&self, chosen: Chosen<'a>, plan: &mut Plan<'a>) {
         let effect = |key, put| Effect {
             key,
             put,
@@ -268,8 +268,8 @@ impl<'a> Simulation<'a, '_> {
         if plan.is_accepted == Answer::No {
             plan = Plan::new(Answer::No);
         }
-        self.decide(step, &mut plan);
-        self.timeline.count_step(step);
+        self.reconcile(step, &mut plan);
+        self.timeline.propagate_step(step);
         let wrote = self.timeline.wrote(step);
         let revision = self.timeline.created_by(step);
         let mut changes = Vec::new();
@@ -281,8 +281,8 @@ impl<'a> Simulation<'a, '_> {
                 before = KeyState::Absent;
             }
             let (after, mut change) = match effect.put {
-                Some(put) => self.put(&put, before, revision),
-                None => deletion(effect.key, before),
+                Some(put) => self.put_result(&put, before, revision),
+                None => deletion_result(effect.key, before),
             };
             if let Some(put) = effect.put.filter(|put| put.lease != 0) {
                 let attached = self.keys.attached.entry(put.lease).or_default();
@@ -313,7 +313,7 @@ impl<'a> Simulation<'a, '_> {
     }
 
     /// Exchanges conclusions between the plan and the timeline.
-    fn decide(&mut self, step: usize, plan: &mut Plan<'a>) {
+    fn reconcile(&mut self, step: usize, plan: &mut Plan<'a>) {
         if self.timeline.wrote(step) == Answer::Yes {
             plan.is_accepted = Answer::Yes;
         }
@@ -336,7 +336,7 @@ impl<'a> Simulation<'a, '_> {
             let exists = self.keys.get(effect.key).exists() == Answer::Yes;
             if is_accepted && effect.is_chosen && (effect.put.is_some() || exists) {
                 self.timeline.set_wrote(step, Answer::Yes);
-                self.timeline.at_most(step + 1, latest);
+                self.timeline.lower_max(step + 1, latest);
                 return true;
             }
             latest >= revision.min
@@ -353,7 +353,7 @@ impl<'a> Simulation<'a, '_> {
     }
 
     /// Returns the state of a key after `put` has created `revision`, and the change.
-    fn put(
+    fn put_result(
         &self,
         put: &Put<'a>,
         before: KeyState<'a>,
@@ -386,7 +386,7 @@ impl<'a> Simulation<'a, '_> {
     }
 }
 
-fn deletion<'a>(key: &'a [u8], before: KeyState<'a>) -> (KeyState<'a>, Change<'a>) {
+fn deletion_result<'a>(key: &'a [u8], before: KeyState<'a>) -> (KeyState<'a>, Change<'a>) {
     let change = Change {
         kv: KeyValue::tombstone(key),
         is_deletion: true,

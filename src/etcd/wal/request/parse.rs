@@ -5,7 +5,7 @@ use super::{
     Request, Txn,
 };
 use crate::codec::protobuf::{Field, Fields, Payload, WireError};
-use crate::etcd::wal::entry::numbers;
+use crate::etcd::wal::entry::parse_varint_fields;
 
 /// The deepest Txn nesting that is parsed. Real clients nest one or two levels.
 const MAX_DEPTH: usize = 64;
@@ -31,7 +31,7 @@ impl<'a> Request<'a> {
     /// # Errors
     /// The protobuf is malformed, or transactions are nested too deeply.
     pub fn read(data: &'a [u8]) -> Result<Request<'a>, RequestError> {
-        if let Some(request) = v2store(data) {
+        if let Some(request) = parse_v2(data) {
             return Ok(request);
         }
         for field in Fields::new(data) {
@@ -41,9 +41,9 @@ impl<'a> Request<'a> {
                 1 | 100 => {}
                 2 => {
                     let inner = field.bytes()?;
-                    return Ok(v2store(inner).unwrap_or(Request::Nothing));
+                    return Ok(parse_v2(inner).unwrap_or(Request::Nothing));
                 }
-                _ => return request(&field),
+                _ => return parse_request(&field),
             }
         }
         Ok(Request::Nothing)
@@ -51,13 +51,13 @@ impl<'a> Request<'a> {
 
     /// Returns true if the data of a raft entry is a request to the v2 store, with any method.
     pub fn is_v2(data: &[u8]) -> bool {
-        v2store(data).is_some() || v2store(Message(data).bytes(2)).is_some()
+        parse_v2(data).is_some() || parse_v2(Message(data).bytes(2)).is_some()
     }
 }
 
 /// Parses a v2 `etcdserverpb.Request` {2 method, 3 path, 4 value}. etcd 3.4 and 3.5 write it
 /// without the `InternalRaftRequest` around it.
-fn v2store(data: &[u8]) -> Option<Request<'_>> {
+fn parse_v2(data: &[u8]) -> Option<Request<'_>> {
     let mut method: &[u8] = &[];
     let mut path: &[u8] = &[];
     let mut value: &[u8] = &[];
@@ -77,24 +77,24 @@ fn v2store(data: &[u8]) -> Option<Request<'_>> {
     }
 }
 
-fn request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
+fn parse_request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
     Ok(match field.number {
-        4 => Request::Put(put(field.bytes()?)?),
-        5 => Request::Delete(delete_range(field.bytes()?)?),
-        6 => Request::Transaction(transaction(field.bytes()?, MAX_DEPTH)?),
+        4 => Request::Put(parse_put(field.bytes()?)?),
+        5 => Request::Delete(parse_delete_range(field.bytes()?)?),
+        6 => Request::Transaction(parse_txn(field.bytes()?, MAX_DEPTH)?),
         7 => {
-            let [revision] = numbers(field.bytes()?)?;
+            let [revision] = parse_varint_fields(field.bytes()?)?;
             Request::Compact(revision.cast_signed())
         }
         8 => {
-            let [ttl, id] = numbers(field.bytes()?)?.map(u64::cast_signed);
+            let [ttl, id] = parse_varint_fields(field.bytes()?)?.map(u64::cast_signed);
             Request::Grant { id, ttl }
         }
         9 => {
-            let [id] = numbers(field.bytes()?)?;
+            let [id] = parse_varint_fields(field.bytes()?)?;
             Request::Revoke(id.cast_signed())
         }
-        10 => match numbers(field.bytes()?)? {
+        10 => match parse_varint_fields(field.bytes()?)? {
             [ALARM_ACTIVATE, member, kind] if kind != 0 => Request::Alarm {
                 on: true,
                 member,
@@ -109,8 +109,12 @@ fn request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
         },
         11 => {
             let checkpoints = Message::checked(field.bytes()?)?.repeated(1).map(Message);
-            let pair =
-                |one: Message<'_>| (one.number(1).cast_signed(), one.number(2).cast_signed());
+            let pair = |checkpoint: Message<'_>| {
+                (
+                    checkpoint.number(1).cast_signed(),
+                    checkpoint.number(2).cast_signed(),
+                )
+            };
             Request::Checkpoint(checkpoints.map(pair).collect())
         }
         // Range, Authenticate, queries of users and roles, downgrades.
@@ -132,7 +136,7 @@ fn request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
     })
 }
 
-fn put(data: &[u8]) -> Result<Put<'_>, WireError> {
+fn parse_put(data: &[u8]) -> Result<Put<'_>, WireError> {
     let mut put = Put::default();
     for field in Fields::new(data) {
         let field = field?;
@@ -149,7 +153,7 @@ fn put(data: &[u8]) -> Result<Put<'_>, WireError> {
 }
 
 /// Parses a `DeleteRangeRequest` {1 key, 2 range_end}.
-fn delete_range(data: &[u8]) -> Result<KeyRange<'_>, WireError> {
+fn parse_delete_range(data: &[u8]) -> Result<KeyRange<'_>, WireError> {
     let mut range = KeyRange::default();
     for field in Fields::new(data) {
         let field = field?;
@@ -162,41 +166,41 @@ fn delete_range(data: &[u8]) -> Result<KeyRange<'_>, WireError> {
     Ok(range)
 }
 
-fn transaction(data: &[u8], depth: usize) -> Result<Txn<'_>, RequestError> {
+fn parse_txn(data: &[u8], depth: usize) -> Result<Txn<'_>, RequestError> {
     let depth = depth.checked_sub(1).ok_or(RequestError::TooDeep)?;
     let mut transaction = Txn::default();
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            1 => transaction.comparisons.push(comparison(field.bytes()?)?),
+            1 => transaction.comparisons.push(parse_compare(field.bytes()?)?),
             2 => transaction
                 .success
-                .extend(operation(field.bytes()?, depth)?),
+                .extend(parse_operation(field.bytes()?, depth)?),
             3 => transaction
                 .failure
-                .extend(operation(field.bytes()?, depth)?),
+                .extend(parse_operation(field.bytes()?, depth)?),
             _ => {}
         }
     }
     Ok(transaction)
 }
 
-fn operation(data: &[u8], depth: usize) -> Result<Option<Operation<'_>>, RequestError> {
+fn parse_operation(data: &[u8], depth: usize) -> Result<Option<Operation<'_>>, RequestError> {
     let mut last = None;
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            1 => last = Some(Operation::Read(revision_read(field.bytes()?)?)),
-            2 => last = Some(Operation::Put(put(field.bytes()?)?)),
-            3 => last = Some(Operation::Delete(delete_range(field.bytes()?)?)),
-            4 => last = Some(Operation::Transaction(transaction(field.bytes()?, depth)?)),
+            1 => last = Some(Operation::Read(parse_range_revision(field.bytes()?)?)),
+            2 => last = Some(Operation::Put(parse_put(field.bytes()?)?)),
+            3 => last = Some(Operation::Delete(parse_delete_range(field.bytes()?)?)),
+            4 => last = Some(Operation::Transaction(parse_txn(field.bytes()?, depth)?)),
             _ => {}
         }
     }
     Ok(last)
 }
 
-fn revision_read(data: &[u8]) -> Result<i64, WireError> {
+fn parse_range_revision(data: &[u8]) -> Result<i64, WireError> {
     let mut revision = 0;
     for field in Fields::new(data) {
         let field = field?;
@@ -207,7 +211,7 @@ fn revision_read(data: &[u8]) -> Result<i64, WireError> {
     Ok(revision)
 }
 
-fn comparison(data: &[u8]) -> Result<Compare<'_>, WireError> {
+fn parse_compare(data: &[u8]) -> Result<Compare<'_>, WireError> {
     let mut result = 0;
     let mut target = 0;
     let mut operand = None;
@@ -224,8 +228,8 @@ fn comparison(data: &[u8]) -> Result<Compare<'_>, WireError> {
         }
     }
     // An operand whose type does not match the target counts as zero or empty.
-    let is_of = |number: u32| operand.as_ref().filter(|field| field.number == number);
-    let number = |field| match is_of(field).map(|field| &field.payload) {
+    let operand_in = |number: u32| operand.as_ref().filter(|field| field.number == number);
+    let number = |field| match operand_in(field).map(|field| &field.payload) {
         Some(Payload::Varint(number)) => number.cast_signed(),
         _ => 0,
     };
@@ -233,7 +237,7 @@ fn comparison(data: &[u8]) -> Result<Compare<'_>, WireError> {
         0 => CompareTarget::Version(number(4)),
         1 => CompareTarget::Created(number(5)),
         2 => CompareTarget::Modified(number(6)),
-        3 => CompareTarget::Value(is_of(7).map_or(Ok(&[][..]), Field::bytes)?),
+        3 => CompareTarget::Value(operand_in(7).map_or(Ok(&[][..]), Field::bytes)?),
         _ => CompareTarget::Lease(number(8)),
     };
     let operator = match result {

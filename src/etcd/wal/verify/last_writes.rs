@@ -49,7 +49,7 @@ impl<'a> Later<'a> {
         self.leases.insert(id).then_some((id, must_exist))
     }
 
-    fn has(&self, key: &[u8]) -> bool {
+    fn may_have_changed(&self, key: &[u8]) -> bool {
         self.keys.contains(key)
             || self.ranges.len() >= MAX_RANGES
             || self.ranges.iter().any(|range| range.contains(key))
@@ -57,9 +57,16 @@ impl<'a> Later<'a> {
 
     /// Returns true if the final state of `records` rules out that etcd has executed `txn`, or has
     /// revoked the lease `revoked`.
-    pub fn contradict(&self, records: &Records<'a>, txn: &Txn<'a>, revoked: Option<i64>) -> bool {
+    pub fn is_contradicted(
+        &self,
+        records: &Records<'a>,
+        txn: &Txn<'a>,
+        revoked: Option<i64>,
+    ) -> bool {
         if let Some(lease) = revoked {
-            return records.attached(lease, FINAL).any(|key| !self.has(key));
+            return records
+                .attached_keys(lease, FINAL)
+                .any(|key| !self.may_have_changed(key));
         }
         let key = match txn.success[..] {
             [Operation::Put(put)] => put.key,
@@ -69,17 +76,17 @@ impl<'a> Later<'a> {
         let compares_only_key = txn
             .comparisons
             .iter()
-            .all(|one| one.keys == KeyRange::one(key));
+            .all(|compare| compare.keys == KeyRange::one(key));
         let failure_only_reads = txn
             .failure
             .iter()
-            .all(|one| matches!(one, Operation::Read(_)));
+            .all(|operation| matches!(operation, Operation::Read(_)));
         let is_simple = compares_only_key && failure_only_reads;
         let is_compared = !txn.comparisons.is_empty();
         // Had the request not written, its compares would have seen the final state.
         let live = records.state(key, FINAL);
         let may_have_expired = live.is_none() && self.has_revocation;
-        if !is_simple || is_compared && (self.has(key) || may_have_expired) {
+        if !is_simple || is_compared && (self.may_have_changed(key) || may_have_expired) {
             return false;
         }
         let [chosen] = records.evaluate(txn, FINAL).actions[..] else {
@@ -88,12 +95,14 @@ impl<'a> Later<'a> {
         match chosen.action {
             Action::Put(put) => {
                 let can_fail = put.lease != 0 || put.ignore_value || put.ignore_lease;
-                !can_fail && !self.has(key) && live.is_none_or(|kv| kv.value != put.value)
+                !can_fail
+                    && !self.may_have_changed(key)
+                    && live.is_none_or(|kv| kv.value != put.value)
             }
             // A range deletion that has succeeded leaves compares that no longer show it.
-            Action::Delete(range) if !is_compared || range.end.is_empty() => {
-                records.live(range, FINAL).any(|key| !self.has(key))
-            }
+            Action::Delete(range) if !is_compared || range.end.is_empty() => records
+                .live_keys(range, FINAL)
+                .any(|key| !self.may_have_changed(key)),
             _ => false,
         }
     }

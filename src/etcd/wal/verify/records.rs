@@ -47,24 +47,24 @@ impl<'a> Records<'a> {
         positions.filter_map(|&at| Some(self.records.get(at)?.kv.value))
     }
 
-    fn may_visit(&self) -> bool {
+    fn try_visit(&self) -> bool {
         self.visits.set(self.visits.get() + 1);
         self.visits.get() / VISITS <= self.records.len()
     }
 
     /// Iterates over the keys in `range` that exist at `revision`.
-    pub fn live(&self, range: KeyRange<'a>, revision: i64) -> impl Iterator<Item = &'a [u8]> {
+    pub fn live_keys(&self, range: KeyRange<'a>, revision: i64) -> impl Iterator<Item = &'a [u8]> {
         let keys = self.by_key.range(range.key..).map(|(&key, _)| key);
         keys.take_while(move |key| {
-            range.contains(key) && (range.end.is_empty() || self.may_visit())
+            range.contains(key) && (range.end.is_empty() || self.try_visit())
         })
         .filter(move |key| self.state(key, revision).is_some())
     }
 
     /// Iterates over the keys that are attached to `lease` at `revision`.
-    pub fn attached(&self, lease: i64, revision: i64) -> impl Iterator<Item = &'a [u8]> {
+    pub fn attached_keys(&self, lease: i64, revision: i64) -> impl Iterator<Item = &'a [u8]> {
         let keys = self.by_lease.get(&lease).into_iter().flatten().copied();
-        keys.take_while(|_| self.may_visit()).filter(move |key| {
+        keys.take_while(|_| self.try_visit()).filter(move |key| {
             self.state(key, revision)
                 .is_some_and(|kv| kv.lease == lease)
         })
@@ -105,7 +105,7 @@ impl<'a> Records<'a> {
         leases: &HashSet<i64>,
     ) -> bool {
         if let Some(lease) = revoked {
-            return self.attached(lease, revision).next().is_none();
+            return self.attached_keys(lease, revision).next().is_none();
         }
         let state = StateAt {
             records: self,
@@ -156,9 +156,9 @@ struct StateAt<'r, 'a> {
 
 impl<'a> Lookup<'a> for StateAt<'_, 'a> {
     fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>> {
-        let live = self.records.live(range, self.revision);
+        let live = self.records.live_keys(range, self.revision);
         let live = live.map(|key| KeyState::of(self.records.state(key, self.revision)));
-        let is_cut_short = move || !range.end.is_empty() && !self.records.may_visit();
+        let is_cut_short = move || !range.end.is_empty() && !self.records.try_visit();
         let unvisited = std::iter::once_with(move || is_cut_short().then_some(KeyState::Unknown));
         live.chain(unvisited.flatten())
     }

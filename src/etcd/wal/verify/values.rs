@@ -88,7 +88,7 @@ impl Match<'_> {
 
 /// Returns the changed values of `records`, in revision order. `last_foreign` is the revision of
 /// the last put whose key the WAL does not name. `applied` is `None` if records may be missing.
-pub fn changed<'a>(
+pub fn find_changed<'a>(
     wal: &Wal<'a>,
     records: &Records<'a>,
     last_foreign: Option<i64>,
@@ -100,36 +100,45 @@ pub fn changed<'a>(
         return Vec::new();
     }
     matches.reverse();
-    let is_applied = |attempt: &Attempt<'_>| applied.is_none_or(|db| attempt.index <= db.index);
-    let witnesses = matches.iter().filter(|one| is_applied(&one.attempt));
-    let witnesses = witnesses.filter(|one| attempts.is_witness(one));
+    let is_applied =
+        |attempt: &Attempt<'_>| applied.is_none_or(|state| attempt.index <= state.index);
+    let witnesses = matches
+        .iter()
+        .filter(|matched| is_applied(&matched.attempt));
+    let witnesses = witnesses.filter(|matched| attempts.is_witness(matched));
     let witnesses: Vec<_> = witnesses.take(WITNESSES).collect();
     let last_witness = witnesses.get(WITNESSES - 1);
-    let cannot_have_failed = |one: &Match<'a>| {
-        let Some(applied) = applied.filter(|db| !db.auth.is_enabled && !attempts.switches_auth)
+    let cannot_have_failed = |matched: &Match<'a>| {
+        let Some(applied) =
+            applied.filter(|state| !state.auth.is_enabled && !attempts.switches_auth)
         else {
             return false;
         };
         // A put that has succeeded under the same alarms shows that none was active.
-        let period = |one: &Match<'_>| attempts.alarms.partition_point(|&i| i < one.attempt.index);
+        let period = |matched: &Match<'_>| {
+            attempts
+                .alarms
+                .partition_point(|&i| i < matched.attempt.index)
+        };
         let had_no_alarm = attempts.alarms.is_empty() && !applied.has_alarm
-            || last_witness.is_some() && witnesses.iter().all(|w| period(w) == period(one));
-        let mut stored = records.values(one.record.kv.key);
+            || last_witness.is_some() && witnesses.iter().all(|w| period(w) == period(matched));
+        let mut stored = records.values(matched.record.kv.key);
         had_no_alarm
-            && one.attempt.is_unconditional
-            && is_applied(&one.attempt)
-            && !one.may_be_copy
-            && stored.all(|value| attempts.may_visit() && value != one.attempt.value)
+            && matched.attempt.is_unconditional
+            && is_applied(&matched.attempt)
+            && !matched.may_be_copy
+            && stored.all(|value| attempts.try_visit() && value != matched.attempt.value)
     };
-    let is_of_wal = |one: &&Match<'a>| {
+    let is_of_wal = |matched: &&Match<'a>| {
         attempts.starts_empty && has_all
-            || last_witness.is_some_and(|last| last.record.key.revision.main < one.written_from())
-            || cannot_have_failed(one)
+            || last_witness
+                .is_some_and(|last| last.record.key.revision.main < matched.written_from())
+            || cannot_have_failed(matched)
     };
-    let differing = matches.iter().filter(|one| !one.is_equal());
-    let changed = differing.filter(is_of_wal).map(|one| ChangedValue {
-        record: one.record.key,
-        entry: one.attempt.index,
+    let differing = matches.iter().filter(|matched| !matched.is_equal());
+    let changed = differing.filter(is_of_wal).map(|matched| ChangedValue {
+        record: matched.record.key,
+        entry: matched.attempt.index,
     });
     changed.collect()
 }
@@ -138,7 +147,7 @@ impl<'a> Attempts<'a> {
     fn read(wal: &Wal<'a>) -> Attempts<'a> {
         let superseded = wal.last_superseded();
         let is_first_run = wal.range().is_some_and(|run| run.first == 1);
-        let mut all = Attempts {
+        let mut attempts = Attempts {
             starts_empty: wal.begins_with_cluster() && is_first_run && superseded == 0,
             ..Attempts::default()
         };
@@ -148,21 +157,21 @@ impl<'a> Attempts<'a> {
             };
             let index = entry.index;
             match Request::read(data).unwrap_or(Request::Other(0)) {
-                Request::Alarm { .. } => all.alarms.push(index),
-                Request::Auth(change) => all.switches_auth |= change.is_switch(),
+                Request::Alarm { .. } => attempts.alarms.push(index),
+                Request::Auth(change) => attempts.switches_auth |= change.is_switch(),
                 // An unknown request may have written any value.
                 Request::Other(_) => {
-                    all.by_length.clear();
-                    all.starts_empty = false;
+                    attempts.by_length.clear();
+                    attempts.starts_empty = false;
                 }
                 request => {
                     if let Some(txn) = request.into_txn() {
-                        all.add(index, &txn);
+                        attempts.add(index, &txn);
                     }
                 }
             }
         }
-        all
+        attempts
     }
 
     fn add(&mut self, index: u64, txn: &Txn<'a>) {
@@ -191,13 +200,13 @@ impl<'a> Attempts<'a> {
         });
     }
 
-    fn may_visit(&self) -> bool {
+    fn try_visit(&self) -> bool {
         let left = self.visits_left.get();
         self.visits_left.set(left.saturating_sub(1));
         left > 0
     }
 
-    fn of_length(&self, record: &Record<'a>) -> &[Attempt<'a>] {
+    fn with_same_length(&self, record: &Record<'a>) -> &[Attempt<'a>] {
         let attempts = self.by_length.get(&(record.kv.key, record.kv.value.len()));
         attempts.map_or(&[], Vec::as_slice)
     }
@@ -213,14 +222,20 @@ impl<'a> Attempts<'a> {
         // The entry and the revision of the last match. One entry creates one revision.
         let mut entry = u64::MAX;
         let mut revision = i64::MAX;
-        for &record in records.iter().rev().filter(|one| !one.key.is_tombstone) {
+        for &record in records
+            .iter()
+            .rev()
+            .filter(|stored| !stored.key.is_tombstone)
+        {
             let main = record.key.revision.main;
             if last_foreign.is_some_and(|foreign| main <= foreign) {
                 return (matches, false);
             }
             let is_left = |index: u64| index < entry || index == entry && main == revision;
-            let attempts = leading(self.of_length(&record), |attempt| is_left(attempt.index));
-            let mut search = attempts.iter().rev().take_while(|_| self.may_visit());
+            let attempts = leading(self.with_same_length(&record), |attempt| {
+                is_left(attempt.index)
+            });
+            let mut search = attempts.iter().rev().take_while(|_| self.try_visit());
             let equal = search.find(|attempt| attempt.value == record.kv.value);
             let keeping = self.keeping.get(record.kv.key);
             let kept =
@@ -243,15 +258,15 @@ impl<'a> Attempts<'a> {
         (matches, last_foreign.is_none())
     }
 
-    fn is_witness(&self, one: &Match<'a>) -> bool {
-        let is_other = |other: &Attempt<'a>| {
-            other.index == one.attempt.index || other.value != one.attempt.value
+    fn is_witness(&self, matched: &Match<'a>) -> bool {
+        let is_no_rival = |other: &Attempt<'a>| {
+            other.index == matched.attempt.index || other.value != matched.attempt.value
         };
-        let mut all = self.of_length(&one.record).iter();
-        one.is_equal()
-            && one.attempt.can_witness
-            && !one.may_be_copy
-            && all.all(|other| self.may_visit() && is_other(other))
+        let mut all = self.with_same_length(&matched.record).iter();
+        matched.is_equal()
+            && matched.attempt.can_witness
+            && !matched.may_be_copy
+            && all.all(|other| self.try_visit() && is_no_rival(other))
     }
 }
 
