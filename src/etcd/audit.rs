@@ -68,7 +68,7 @@ impl<'a> LiveKeys<'a> {
     }
 }
 
-/// An input that can contradict a state.
+/// An input that can contradict a state. The database's own pages sort before all other inputs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Witness {
     /// The B+tree of the database.
@@ -104,7 +104,7 @@ pub struct Loss {
 /// The result of an audit.
 #[derive(Debug, Clone, Default)]
 pub struct Audit {
-    /// The keys that the state has lost, or has wrong.
+    /// The keys that the state lacks, or has with a wrong value.
     pub losses: BTreeMap<Vec<u8>, Loss>,
     /// The number of keys with the right value, and revisions that an input contradicts.
     pub renumbered: u64,

@@ -157,13 +157,13 @@ fn walk_bucket(
             problem,
         });
     };
-    let found = match bucket(snapshot, name) {
+    let root_bucket = match bucket(snapshot, name) {
         Ok(Some(bucket)) => bucket,
         Ok(None) if is_needed(name) => return fail(Problem::NoBucket, report),
         Ok(None) => return,
         Err(e) => return fail(Problem::Unreadable(e), report),
     };
-    for element in found.iter() {
+    for element in root_bucket.iter() {
         match element {
             Ok(element) => each(&element, report),
             Err(e) => fail(Problem::Unreadable(e), report),
@@ -261,17 +261,17 @@ fn check_objects(
         let slash = key.iter().skip(1).position(|&byte| byte == b'/')?;
         key.get(..slash + 2)
     }
-    // In file order, for the sake of the CPU's cache and the disk.
+    // Reading in file order is faster, both from the CPU cache and from the disk.
     let live = states.iter().filter(|state| state.live.is_some());
     let mut offsets = Vec::from_iter(live.map(|state| state.offset));
     offsets.sort_unstable();
-    let live = || {
+    let live_elements = || {
         offsets
             .iter()
             .filter_map(|&at| snapshot.element_at(at).ok())
     };
     let mut roots = HashSet::new();
-    for element in live() {
+    for element in live_elements() {
         if let Ok(Record { kv, .. }) = Record::read(&element)
             && kv.value.starts_with(MAGIC)
         {
@@ -281,7 +281,7 @@ fn check_objects(
     // kube-apiserver reads only the directories of resources. K3s has the key `/registry/health`.
     let is_object_key = |key: &[u8], root: &[u8]| key.iter().skip(root.len()).any(|&c| c == b'/');
     let mut broken = Vec::new();
-    for element in live() {
+    for element in live_elements() {
         if let Ok(Record { kv, .. }) = Record::read(&element)
             && key_prefix(kv.key)
                 .is_some_and(|root| roots.contains(root) && is_object_key(kv.key, root))

@@ -53,6 +53,7 @@ pub fn blockers(
     let applied = database.consistent_index.unwrap_or(0);
     let committed = wal.hard_state.commit.max(applied);
     let mut blockers = Vec::new();
+    // An unknown version (`None`) counts as older than every release.
     if version < Some(Version::V3_7) {
         blockers.extend(v2_blocker(wal, start, version));
     }
@@ -69,7 +70,7 @@ pub fn blockers(
     blockers
 }
 
-/// Returns the first trace of the v2 API that etcd meets. Its cure removes the later ones, too.
+/// Returns the first trace of the v2 API that etcd meets. Its fix removes the later ones, too.
 fn v2_blocker(wal: &Wal<'_>, start: u64, version: Option<Version>) -> Option<Blocker> {
     let snapshot = wal.snap_file.and_then(RaftSnapshot::read);
     let keys = v2keys::count(snapshot, wal);
@@ -90,7 +91,7 @@ fn v2_blocker(wal: &Wal<'_>, start: u64, version: Option<Version>) -> Option<Blo
     if of_clients > 0 {
         return Some(Blocker::V2ClientRequests(of_clients));
     }
-    // etcd 3.5 writes such a request at every start, so there is no cure before the upgrade to 3.6.
+    // etcd 3.5 writes such a request at every start, so there is no fix before the upgrade to 3.6.
     (of_members > 0 && version >= Some(Version::V3_6))
         .then_some(Blocker::V2MemberRequests(of_members))
 }

@@ -162,7 +162,10 @@ impl<'a> Evidence<'a> {
 
     /// Returns the highest revision that a page or another state has.
     pub fn revision(&self) -> i64 {
-        self.revisions().map(|(_, at)| at).max().unwrap_or(0)
+        self.revisions()
+            .map(|(_, revision)| revision)
+            .max()
+            .unwrap_or(0)
     }
 
     fn revisions(&self) -> impl Iterator<Item = (Witness, i64)> {
@@ -175,7 +178,9 @@ impl<'a> Evidence<'a> {
     pub fn audit(&self, live: &LiveKeys<'_>, database: &Snapshot) -> Audit {
         let cluster = Cluster::read(database);
         let applied = cluster.consistent_index.unwrap_or(0);
-        let later_revisions = self.revisions().filter(|&(_, at)| at > live.revision);
+        let later_revisions = self
+            .revisions()
+            .filter(|&(_, revision)| revision > live.revision);
         let is_confirmed = |kv: &&KeyValue<'_>| {
             let on_page = self.pages.newest.get(kv.key);
             on_page.is_some_and(|newest| newest.has_value(kv.value))
@@ -186,14 +191,14 @@ impl<'a> Evidence<'a> {
             live,
             has_all_requests: self.has_all_requests(live, applied),
             audit: Audit {
-                later_revision: later_revisions.max_by_key(|&(_, at)| at),
+                later_revision: later_revisions.max_by_key(|&(_, revision)| revision),
                 lacks_users: lacks_users(database, applied, &self.wal),
                 confirmed: live.keys.values().filter(is_confirmed).count() as u64,
                 ..Audit::default()
             },
         };
         comparison.compare_pages();
-        // Of a state that is ahead of the WAL, the last writes are unknown.
+        // The last writes of a state that is ahead of the WAL are unknown.
         let reaches_state = self.wal.range().is_some_and(|run| applied <= run.last);
         let last = match self.horizon {
             Some(horizon) => Some(horizon.entry),
@@ -352,7 +357,7 @@ impl Comparison<'_, '_> {
         } else if own.value == kv.value {
             self.audit.renumbered += u64::from(*own != kv);
         } else if own.mod_revision < kv.mod_revision || !is_intact(own) {
-            // Of two values at one revision, the own one is right only if the WAL has it.
+            // If two values have the same revision, the state's is right only if the WAL has it.
             self.record_loss(kv.key, Lack::Value, witness);
         }
     }
@@ -361,7 +366,11 @@ impl Comparison<'_, '_> {
     fn check_absent_key(&mut self, seen: Seen<'_>) {
         let evidence = self.evidence;
         let kv = seen.kv;
-        let on_page = evidence.pages.newest.get(kv.key).map(|new| new.record.key);
+        let on_page = evidence
+            .pages
+            .newest
+            .get(kv.key)
+            .map(|newest| newest.record.key);
         let on_page = on_page.filter(|key| key.is_tombstone);
         let on_page = on_page.map(|key| key.revision.main);
         let in_other = evidence.tombstones.get(kv.key).copied();

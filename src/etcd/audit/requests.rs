@@ -117,7 +117,8 @@ impl<'a> Requests<'a> {
             .deleted
             .extend(leased.into_iter().map(|(key, _)| key));
         requests.ranges.sort_unstable();
-        // With the highest end so far, the last range that starts before a key decides.
+        // Raise each end to the highest one so far. A lookup then needs only the last range that
+        // starts at or before the key.
         let mut highest = Some(&[][..]);
         for (_, end) in &mut requests.ranges {
             highest = highest.zip(*end).map(|(one, other)| one.max(other));

@@ -15,6 +15,12 @@ use crate::k8s::resources::{ROOTS, group_of};
 /// The prefix of the resources that OpenShift's own API servers store.
 const OPENSHIFT: &str = "/openshift.io/";
 
+/// The number of the field `name` in `ObjectMeta`.
+const NAME_FIELD: u32 = 1;
+
+/// The number of the field `namespace` in `ObjectMeta`.
+const NAMESPACE_FIELD: u32 = 3;
+
 /// The layout of a database after a set of writes. Each part is read on first use.
 pub struct Layout<'a> {
     snapshot: &'a Snapshot,
@@ -183,8 +189,8 @@ pub fn with_identity<T>(value: &[u8], with: impl FnOnce(&Identity<'_>) -> T) -> 
     Some(with(&Identity {
         api_version: envelope.api_version,
         kind: envelope.kind,
-        name: text(1),
-        namespace: text(3),
+        name: text(NAME_FIELD),
+        namespace: text(NAMESPACE_FIELD),
     }))
 }
 

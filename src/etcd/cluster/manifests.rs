@@ -94,8 +94,10 @@ const RUNTIME_KINDS: [&str; 9] = [
     "VolumeAttachment",
 ];
 
-/// The ranks of CRDs and of custom resources in the apply order.
+/// The rank of CRDs in the apply order.
 const DEFINITION: u8 = 1;
+
+/// The rank of custom resources in the apply order.
 const CUSTOM: u8 = 5;
 
 /// The relations between the objects.
@@ -152,8 +154,8 @@ impl Manifests {
             }
         }
         ranked.sort_unstable();
-        let has = |wanted| ranked.iter().any(|&(rank, _)| rank == wanted);
-        manifests.needs_second_pass = has(DEFINITION) && has(CUSTOM);
+        let has_rank = |wanted| ranked.iter().any(|&(rank, _)| rank == wanted);
+        manifests.needs_second_pass = has_rank(DEFINITION) && has_rank(CUSTOM);
         manifests.positions = ranked.into_iter().map(|(_, position)| position).collect();
         manifests
     }
@@ -283,8 +285,8 @@ impl Relations {
             "apps.openshift.io" => text(&["kind"]),
             _ => built_in_kind(&object).to_owned(),
         };
-        let selects = object.get("spec").and_then(|spec| spec.get("selector"));
-        if kind == "Service" && selects.is_some() {
+        let selector = object.get("spec").and_then(|spec| spec.get("selector"));
+        if kind == "Service" && selector.is_some() {
             let name = (
                 text(&["metadata", "namespace"]),
                 text(&["metadata", "name"]),

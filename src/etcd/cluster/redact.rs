@@ -32,12 +32,12 @@ pub enum Redacted {
     Bytes(Vec<u8>),
 }
 
-/// Replaces every byte of `value`.
+/// Returns as many filler bytes as `value` has.
 pub fn all(value: &[u8]) -> Vec<u8> {
     vec![FILL; value.len()]
 }
 
-/// The knowledge about a cluster that redaction needs.
+/// The facts about a cluster that redaction needs.
 #[derive(Debug, Default)]
 pub struct RedactionContext {
     /// The keys that decrypt its objects.
@@ -80,7 +80,9 @@ impl RedactionContext {
         };
         let (namespace, name) = (object_key.namespace, object_key.name);
         let map = || Node::new(Value::Map(Vec::new()));
-        let (mut object, mut metadata, mut annotations) = (map(), map(), map());
+        let mut object = map();
+        let mut metadata = map();
+        let mut annotations = map();
         annotations.set("redacted", Node::text("it was encrypted"));
         metadata.set("annotations", annotations);
         metadata.set("name", Node::text(name));

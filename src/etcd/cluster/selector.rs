@@ -161,9 +161,11 @@ fn custom_resources(snapshot: &Snapshot, index: &Index, roots: &[&str]) -> Vec<R
 /// Reads the names of a resource from its stored CRD.
 fn resource_of_crd(definition: &[u8]) -> Option<Resource> {
     let definition: Value = serde_json::from_slice(definition).ok()?;
-    let (spec, names) = (&definition["spec"], &definition["spec"]["names"]);
+    let spec = &definition["spec"];
+    let names = &spec["names"];
     let text = |value: &Value| value.as_str().map(str::to_owned);
-    let (name, group) = (text(&names["plural"])?, text(&spec["group"])?);
+    let name = text(&names["plural"])?;
+    let group = text(&spec["group"])?;
     let short = names["shortNames"].as_array().into_iter().flatten();
     Some(Resource {
         directory: format!("{group}/{name}"),

@@ -235,8 +235,10 @@ impl Validator<'_> {
         let read = || Allocations::read(snapshot, index, self.changes, root);
         let allocations = self.allocations.entry(root.to_owned()).or_insert_with(read);
         if let Some(address) = allocations.find_out_of_range(node, before) {
-            let (address, ranges) = (address.to_owned(), allocations.ranges.clone());
-            return Some(Concern::OutOfRange { address, ranges });
+            return Some(Concern::OutOfRange {
+                address: address.to_owned(),
+                ranges: allocations.ranges.clone(),
+            });
         }
         let (what, other) = allocations.find_conflict(key, node, before)?;
         Some(Concern::Allocated {

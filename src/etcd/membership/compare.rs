@@ -133,7 +133,8 @@ impl Comparison {
         let (Some(own), Some(other)) = (self.positions[lossy], self.positions[exact]) else {
             return false;
         };
-        // Only after a later term do the uncommitted entries of `exact` count for nothing.
+        // The uncommitted entries of `exact` are ignored only if `lossy` is in a later term.
+        // An unknown term (`None`) compares below every known one.
         let is_deposed = other.term.is_some() && own.term > other.term;
         let reached = if is_deposed {
             members[exact].committed()

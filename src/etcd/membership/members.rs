@@ -18,7 +18,7 @@ use crate::etcd::wal::request::Message;
 pub(in crate::etcd) const MEMBERS: &[u8] = b"members";
 pub(in crate::etcd) const REMOVED: &[u8] = b"members_removed";
 
-/// The types of a ConfChange {2 type, 3 member ID, 4 the member in JSON}.
+// The types of a ConfChange {2 type, 3 member ID, 4 the member in JSON}.
 const ADD: u64 = 0;
 const REMOVE: u64 = 1;
 const UPDATE: u64 = 2;
@@ -39,6 +39,7 @@ pub fn cluster_id(members: &[Member]) -> u64 {
     sha1_prefix(&bytes)
 }
 
+/// Returns the first eight bytes of the SHA-1 of `hashed`, as a big-endian number.
 fn sha1_prefix(hashed: &[u8]) -> u64 {
     let hash: [u8; 20] = Sha1::digest(hashed).into();
     hash.first_chunk().copied().map_or(0, u64::from_be_bytes)
@@ -166,7 +167,9 @@ impl Membership {
         minor: Option<u32>,
     ) -> ConfChangeResult {
         let change = Message(data);
-        let (kind, id, context) = (change.number(2), change.number(3), change.bytes(4));
+        let kind = change.number(2);
+        let id = change.number(3);
+        let context = change.bytes(4);
         if kind > ADD_LEARNER || id == 0 {
             return ConfChangeResult::Unreadable;
         }
@@ -226,7 +229,8 @@ impl Membership {
     pub(in crate::etcd) fn publish_attributes(&mut self, data: &[u8]) {
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
         let attributes = Message(Message(data).bytes(2));
-        let (name, client_urls) = (text(attributes.bytes(1)), attributes.repeated(2).map(text));
+        let name = text(attributes.bytes(1));
+        let client_urls = attributes.repeated(2).map(text);
         self.set_attributes(Message(data).number(1), name, client_urls.collect());
     }
 

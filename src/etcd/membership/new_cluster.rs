@@ -170,12 +170,12 @@ impl NewCluster {
 
     /// Encodes the `raftpb.ConfState` {1 voters, 5 auto_leave}.
     fn encode_conf_state(&self) -> Vec<u8> {
-        let mut voters = Vec::new();
+        let mut conf_state = Vec::new();
         for member in &self.members {
-            put_number(&mut voters, 1, member.id);
+            put_number(&mut conf_state, 1, member.id);
         }
-        put_number(&mut voters, 5, 0);
-        voters
+        put_number(&mut conf_state, 5, 0);
+        conf_state
     }
 
     /// Returns the keys and values of bucket `members`.

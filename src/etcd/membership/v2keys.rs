@@ -123,6 +123,11 @@ impl Store {
         let is_set = |field| number_field(request, field) != 0;
         let needs_old = is_set(PREVIOUS_EXISTS) || is_set(PREVIOUS_INDEX) || is_set(REFRESH);
         let needs_none = field(request, PREVIOUS_EXISTS).is_some() && !is_set(PREVIOUS_EXISTS);
+        let meets_precondition = if old.is_some() {
+            !needs_none
+        } else {
+            !needs_old
+        };
         let key = Key {
             value: match old {
                 Some(old) if is_set(REFRESH) => old.value.clone(),
@@ -143,7 +148,7 @@ impl Store {
                 let child = [path, b"/", &index.to_be_bytes()].concat();
                 self.0.insert(child, key);
             }
-            b"PUT" if old.map_or(!needs_old, |_| !needs_none) => {
+            b"PUT" if meets_precondition => {
                 self.0.insert(path.to_vec(), key);
             }
             _ => {}

@@ -100,9 +100,11 @@ pub fn append(
     if changes.contains_key(&[][..]) {
         return Err(EditError::EmptyKey);
     }
-    let before = earlier.records.last();
-    let before = before.map_or(0, |record| record.record.revision.main);
-    let mut last = last_revision(snapshot)?.max(before);
+    let last_appended = earlier
+        .records
+        .last()
+        .map_or(0, |record| record.record.revision.main);
+    let mut last = last_revision(snapshot)?.max(last_appended);
     let mut appended = earlier.clone();
     let bumped = match options.bump {
         // An earlier commit has already bumped the revision.
@@ -270,7 +272,7 @@ impl Appended {
             Ok((Cow::Borrowed(SCHEDULED), Edit::Put(Cow::Owned(revision))))
         });
         let both = root_edits(Box::new(records), Box::new(scheduled.into_iter()));
-        // Bucket `key` comes first.
+        // Bucket `key` comes first. The edit of `meta` is left out unless it has content.
         let count = if self.compact_at.is_some() { 2 } else { 1 };
         Box::new(both.take(count))
     }

@@ -102,9 +102,9 @@ pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan
 impl CompactionPlan {
     /// Returns true if there is nothing to do: the database is already compacted at this revision.
     pub fn is_empty(&self, snapshot: &Snapshot) -> bool {
-        let was = Compaction::read(snapshot);
+        let stored = Compaction::read(snapshot);
         let revision = Some(Revision::first_of(self.revision));
-        self.dropped == 0 && was.finished == revision && was.scheduled == revision
+        self.dropped == 0 && stored.finished == revision && stored.scheduled == revision
     }
 
     fn dropped_elements<'a>(&self, snapshot: &'a Snapshot) -> impl Iterator<Item = Element<'a>> {

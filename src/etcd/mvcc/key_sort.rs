@@ -43,10 +43,9 @@ fn piece_at(key: &[u8], start: usize) -> u64 {
         return u64::from_be_bytes(*piece);
     }
     let mut piece = [0; PIECE];
-    piece
-        .iter_mut()
-        .zip(rest)
-        .for_each(|(to, byte)| *to = *byte);
+    for (to, byte) in piece.iter_mut().zip(rest) {
+        *to = *byte;
+    }
     u64::from_be_bytes(piece)
 }
 
@@ -79,9 +78,9 @@ mod tests {
         let mut sorted: Vec<(&[u8], u64)> =
             (0..).zip(&keys).map(|(n, key)| (&key[..], n)).collect();
         sort(&mut sorted);
-        let mut wanted: Vec<(&[u8], u64)> =
+        let mut expected: Vec<(&[u8], u64)> =
             (0..).zip(&keys).map(|(n, key)| (&key[..], n)).collect();
-        wanted.sort();
-        assert_eq!(sorted, wanted);
+        expected.sort();
+        assert_eq!(sorted, expected);
     }
 }

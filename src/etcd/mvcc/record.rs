@@ -187,22 +187,22 @@ impl<'a> KeyValue<'a> {
                 .saturating_add(self.value.len())
                 .saturating_add(OVERHEAD),
         );
-        let bytes = |out: &mut Vec<u8>, field, bytes: &[u8]| {
+        let put_non_empty = |out: &mut Vec<u8>, field, bytes: &[u8]| {
             if !bytes.is_empty() {
                 put_bytes(out, field, bytes);
             }
         };
-        let number = |out: &mut Vec<u8>, field, number: i64| {
+        let put_non_zero = |out: &mut Vec<u8>, field, number: i64| {
             if number != 0 {
                 put_number(out, field, number.cast_unsigned());
             }
         };
-        bytes(&mut out, 1, self.key);
-        number(&mut out, 2, self.create_revision);
-        number(&mut out, 3, self.mod_revision);
-        number(&mut out, 4, self.version);
-        bytes(&mut out, 5, self.value);
-        number(&mut out, 6, self.lease);
+        put_non_empty(&mut out, 1, self.key);
+        put_non_zero(&mut out, 2, self.create_revision);
+        put_non_zero(&mut out, 3, self.mod_revision);
+        put_non_zero(&mut out, 4, self.version);
+        put_non_empty(&mut out, 5, self.value);
+        put_non_zero(&mut out, 6, self.lease);
         out
     }
 }

@@ -12,6 +12,7 @@ use super::steps::{Start, Steps};
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::request::Put;
 
+/// The number of anchors at the start of a WAL that may be false.
 const DISTRUSTED: usize = 2;
 
 /// A step that is known to have created a revision.
@@ -61,7 +62,7 @@ impl<'a> Anchors<'a> {
         anchors.sort_unstable_by_key(|anchor| anchor.step);
         // Revisions rise with the steps.
         let anchors = longest_rising(anchors, |anchor| (anchor.revision, 0));
-        // They rise by at most one in each, so the number of steps that wrote nothing never falls.
+        // A step adds at most one revision, so the number of steps that wrote nothing never falls.
         let idle = |anchor: &Anchor<'_>| {
             let position = steps.steps.get(anchor.step).map_or(0, |step| step.position);
             (position.saturating_sub(anchor.revision), anchor.step)

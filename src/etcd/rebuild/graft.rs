@@ -168,7 +168,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
     fn better_top(&self, named: Option<u64>) -> Option<u64> {
         let best = self.by_first.values().filter_map(|pgids| pgids.last());
         let best = best.filter_map(|pgid| Some((*pgid, self.subtrees.get(pgid)?)));
-        let (pgid, best) = best.max_by_key(|&(pgid, one)| (one.score(), one.reach, pgid))?;
+        let (pgid, best) = best.max_by_key(|&(pgid, tree)| (tree.score(), tree.reach, pgid))?;
         let Some(own) = named.and_then(|named| self.subtrees.get(&named)) else {
             return Some(pgid);
         };
@@ -203,7 +203,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
         }
     }
 
-    /// Like [`walk`](Self::walk), for an earlier version of a page. That lacks the later keys.
+    /// Like [`walk`](Self::walk), for an earlier version of a page, which lacks the later keys.
     fn graft(&mut self, pgid: u64, to: Option<&'a [u8]>, level: usize, seen: &mut HashSet<u64>) {
         self.is_grafted = true;
         self.walk(pgid, to, level, seen);

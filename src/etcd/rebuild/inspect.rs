@@ -103,7 +103,9 @@ pub(super) fn inspect_root<'a>(
 /// Returns an entry whose value the B+tree has with other bytes, if damage has split `wal` into
 /// several runs. The [`Verifier`] compares only one of them.
 fn changed_before_gap<'a>(file: &RawFile<'a>, root: &Root<'a>, wal: &Wal<'a>) -> Option<u64> {
-    wal.runs().nth(1)?;
+    if wal.runs().count() < 2 {
+        return None;
+    }
     let mut records = Vec::new();
     tree::walk(file, root, &mut |leaf| {
         records.extend(leaf.records.iter().map(|found| found.record));

@@ -60,7 +60,7 @@ impl WalPoint {
 pub struct MissedDeletions {
     /// The highest revision that one can have created, or 0.
     last: i64,
-    /// The same, of those whose records the B+tree may have lost.
+    /// Like `last`, for the deletions whose records the B+tree may have lost.
     last_in_gap: i64,
 }
 

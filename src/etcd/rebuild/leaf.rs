@@ -36,9 +36,10 @@ impl Found<'_> {
     /// Returns true if zeros replace the value from exactly a page boundary on, up to the next one
     /// or to its end. A real run of zeros starts there only by chance.
     pub fn has_aligned_zeros(&self, page_size: usize) -> bool {
-        let (Trust::ZeroPage(at @ 1..), value) = (self.trust, self.record.kv.value) else {
+        let Trust::ZeroPage(at @ 1..) = self.trust else {
             return false;
         };
+        let value = self.record.kv.value;
         let end = value.len().min(at + page_size);
         let is_data = |at: usize| value.get(at).is_none_or(|&byte| byte != 0);
         let page = value.get(at..end).filter(|page| page.len() >= ZERO_RUN);
@@ -52,9 +53,10 @@ impl Found<'_> {
 
     /// Returns true if `other` is this value as it was before one of its pages was zeroed.
     pub fn is_zeroed_copy_of(&self, other: &[u8]) -> bool {
-        let (Trust::ZeroPage(at), value) = (self.trust, self.record.kv.value) else {
+        let Trust::ZeroPage(at) = self.trust else {
             return false;
         };
+        let value = self.record.kv.value;
         // Without a common start, any value of the same length would match.
         let is_related = match at {
             0 => is_zeros(value.get(..MIN_ZEROS).unwrap_or(value)),
@@ -82,6 +84,7 @@ pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<Found<'a>>) -
         });
         let Some(record) = record else {
             // A wrong key shows that its page is stale, and the previous value ends in that page.
+            // An unparsable key is `None`, which compares below every previous key.
             let key = RecordKey::from_bytes(element.key).ok();
             let is_stale = key_at > page_size && key <= previous.map(|one| one.record.key);
             if is_stale && previous.is_some() {

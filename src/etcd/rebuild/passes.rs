@@ -233,7 +233,8 @@ impl<'a> Rebuilder<'a> {
         compacted: i64,
         steps: Option<&Steps<'a>>,
     ) -> PageRecords<'a> {
-        let (survey, root) = (&self.survey, self.survey.roots.first());
+        let survey = &self.survey;
+        let root = survey.roots.first();
         let grafted = pass
             .graft_until
             .and_then(|until| survey.grafted_records(&self.file, root, compacted, until));

@@ -57,7 +57,7 @@ enum Verdict {
 /// an etcd database whose bucket `key` is damaged. `tick` is called for each page.
 pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<SalvagedRecords<'a>> {
     let rebuilder = survey_etcd(map, tick)?;
-    let (file, survey) = (&rebuilder.file, &rebuilder.survey);
+    let Rebuilder { file, survey, .. } = &rebuilder;
     let root = survey.roots.first();
     let tree = root.map_or_else(Tree::default, |root| tree::walk(file, root, &mut |_| {}));
     // Without a root, any record may have been compacted.

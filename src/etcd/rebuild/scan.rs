@@ -282,7 +282,7 @@ fn with_coverage<'a>(
     walked: &Walked<'a>,
     start: Option<TreeStart>,
 ) -> PageRecords<'a> {
-    let (tree, spans) = (&walked.tree, &walked.spans);
+    let Walked { tree, spans, .. } = walked;
     let last = tree.last.map_or(1, |last| last.revision.main);
     let end = if tree.has_end {
         last.max(walked.compacted)
@@ -391,6 +391,7 @@ fn mark_removed(
         let first = position(span.first);
         let after_last = position(span.last) + 1;
         let next = span.next.map_or(after_last, position);
+        // The leaf covers `first..after_last`, and its extension `after_last..next`.
         for (at, leaves, extensions) in [(first, 1, 0), (after_last, -1, 1), (next, 0, -1)] {
             if let Some(change) = changes.get_mut(at) {
                 change.leaves += leaves;

@@ -69,7 +69,7 @@ pub struct Steps<'a> {
     pub steps: Vec<Step<'a>>,
     /// The revision of the last compaction that was requested.
     pub compacted: i64,
-    /// The same, of the requests before the first unreadable step.
+    /// Like `compacted`, for the requests before the first unreadable step.
     pub compacted_before_gap: i64,
     /// The WAL raises or disarms an alarm.
     pub changes_alarms: bool,

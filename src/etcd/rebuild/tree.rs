@@ -58,6 +58,7 @@ impl Tree {
         let mut is_whole = part
             .leaf
             .is_some_and(|page| leaf::read(&page, page_size, records));
+        // Before the first record `self.last` is `None`, which compares below every key.
         let is_in_place = |found: &Found<'_>| {
             self.last < Some(found.record.key) && to.is_none_or(|to| found.record.key < to)
         };

@@ -139,7 +139,8 @@ pub fn append<'a>(
         };
         (key.to_vec(), change)
     });
-    let (changes, options) = (changes.collect(), append::AppendOptions { bump });
+    let changes = changes.collect();
+    let options = append::AppendOptions { bump };
     let has_mark = Compaction::read(snapshot).scheduled.is_some();
     let empty = append::Appended::default();
     let earlier = earlier.map_or(&empty, |earlier| &earlier.records);

@@ -132,13 +132,19 @@ fn is_shown_as(value: &[u8], text: &[u8]) -> bool {
 
 /// Returns true if two values encode the same Kubernetes object, perhaps in different bytes.
 fn is_same_object(one: &[u8], other: &[u8]) -> bool {
-    let [one, other] = [one, other].map(|value| Shown::of(value, Form::Yaml));
+    let one = Shown::of(one, Form::Yaml);
+    let other = Shown::of(other, Form::Yaml);
     one != Shown::AsStored && one == other
 }
 
 /// Returns the sum of the lengths of the common prefix and the common suffix, plus one.
 fn similarity(one: &[u8], other: &[u8]) -> usize {
-    let start = one.iter().zip(other).take_while(|(a, b)| a == b).count();
-    let rest = one.iter().rev().zip(other.iter().rev());
-    start + rest.take_while(|(a, b)| a == b).count() + 1
+    let prefix = one.iter().zip(other).take_while(|(a, b)| a == b).count();
+    let suffix = one
+        .iter()
+        .rev()
+        .zip(other.iter().rev())
+        .take_while(|(a, b)| a == b)
+        .count();
+    prefix + suffix + 1
 }

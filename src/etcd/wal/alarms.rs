@@ -10,23 +10,25 @@ use crate::etcd::meta::{Alarm, AlarmKind};
 
 /// The active alarms, as member ID and alarm type.
 pub(in crate::etcd) struct Alarms {
-    on: BTreeSet<(u64, u64)>,
+    active: BTreeSet<(u64, u64)>,
 }
 
 impl Alarms {
     pub fn new(alarms: &[Alarm]) -> Alarms {
-        let on = alarms
+        let active = alarms
             .iter()
             .map(|alarm| (alarm.member, alarm.kind.number()));
-        Alarms { on: on.collect() }
+        Alarms {
+            active: active.collect(),
+        }
     }
 
     /// Activates or disarms an alarm.
     pub fn set(&mut self, on: bool, member: u64, kind: u64, buckets: &mut Buckets) {
         let has_changed = if on {
-            self.on.insert((member, kind))
+            self.active.insert((member, kind))
         } else {
-            self.on.remove(&(member, kind))
+            self.active.remove(&(member, kind))
         };
         if has_changed {
             let mut key = Vec::new();
@@ -39,11 +41,11 @@ impl Alarms {
     }
 
     pub fn is_any_active(&self) -> bool {
-        !self.on.is_empty()
+        !self.active.is_empty()
     }
 
     fn is_active(&self, wanted: AlarmKind) -> bool {
-        self.on.iter().any(|&(_, kind)| kind == wanted.number())
+        self.active.iter().any(|&(_, kind)| kind == wanted.number())
     }
 
     /// Returns true if NOSPACE is active and the request holds a put at any depth. Only some
@@ -61,7 +63,6 @@ impl Alarms {
     /// Returns true if every release of etcd refuses the request now. NOSPACE refuses lease grants
     /// and puts, whichever branch the comparisons choose; keys can still be deleted.
     pub fn refuses(&self, request: &Request<'_>) -> bool {
-        let is_on = |kind| self.is_active(kind);
         let is_change = matches!(
             request,
             Request::Put(_)
@@ -79,6 +80,8 @@ impl Alarms {
             }
             _ => false,
         };
-        is_change && (is_on(AlarmKind::Corrupt) || is_on(AlarmKind::NoSpace) && needs_space())
+        is_change
+            && (self.is_active(AlarmKind::Corrupt)
+                || self.is_active(AlarmKind::NoSpace) && needs_space())
     }
 }

@@ -149,18 +149,21 @@ fn choose_actions<'a>(
 }
 
 impl<'a> Given<'a> {
-    /// Returns true if the facts fit only the `success` branch, and false if only `failure`.
+    /// Returns true if the facts fit only the `success` branch, false if they fit only
+    /// `failure`, and `None` if they fit both or neither.
     fn implies_success(&self, txn: &Txn<'a>) -> Option<bool> {
         let is_given = |operation: &Operation<'a>| match (self.put, operation) {
             (Some(given), Operation::Put(put)) => given == *put,
             (None, Operation::Put(_) | Operation::Delete(_)) => self.has_written,
             _ => false,
         };
-        let [success, failure] = [&txn.success, &txn.failure].map(|branch| {
+        let fits_facts = |branch: &[Operation<'a>]| {
             let mut fits = false;
             Operation::visit(branch, &mut |operation| fits |= is_given(operation));
             fits
-        });
+        };
+        let success = fits_facts(&txn.success);
+        let failure = fits_facts(&txn.failure);
         (success != failure).then_some(success)
     }
 }

@@ -15,6 +15,8 @@ use crate::codec::varint;
 
 /// The size of the length field, and the alignment of records.
 pub(super) const UNIT: usize = 8;
+
+/// The number of low bits of the length field that hold the length of the record.
 const LEN_BITS: u32 = 56;
 
 /// The type of a `walpb.Record`.
@@ -98,7 +100,7 @@ pub(super) fn read(file: &[u8], at: usize) -> Option<Result<WalRecord<'_>, Frame
         return None;
     }
     let padding = if head >> 63 == 1 {
-        head >> LEN_BITS & 7
+        (head >> LEN_BITS) & 7
     } else {
         0
     };

@@ -7,7 +7,7 @@
 //!
 //! - `align` finds the requests that created known revisions of a key.
 //! - `simulate` executes the requests on partly known keys, to determine which of them wrote.
-//! - `timeline` counts: a request creates one revision or none.
+//! - `timeline` propagates the bounds: a request creates one revision or none.
 //!
 //! **Invariant.** Given the premises below, the true revision at each position lies within the
 //! bounds, and during a simulation the true state of each key is among the possible ones. The first
@@ -61,7 +61,7 @@ use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 /// Limits the time for a WAL whose bounds narrow slowly. Stopping early only leaves more guesses.
 const MAX_ROUNDS: usize = 24;
 
-/// The worth of the bounds of a timeline.
+/// The reliability of the bounds of a timeline.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Bounds {
     /// The bounds were narrowed without a contradiction.

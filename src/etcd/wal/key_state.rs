@@ -78,7 +78,8 @@ impl<'a> Fields<'a> {
             CompareTarget::Modified(operand) => (self.mod_revision, operand),
             CompareTarget::Lease(operand) => (self.lease, operand),
         };
-        // These three numbers show every order that a number of the interval has to the operand.
+        // The two ends and the number nearest to the operand cover every way in which a number of
+        // the interval can compare with the operand.
         let samples = [field.min, field.max, operand.min(field.max).max(field.min)];
         let [low, high, near] = samples.map(|n| compare.operator.accepts(n.cmp(&operand)));
         if low == high && low == near {

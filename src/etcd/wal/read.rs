@@ -1,4 +1,4 @@
-//! Reads the segment files of a WAL as raft entries, and reads on after damage.
+//! Reads the segment files of a WAL as raft entries, and continues after damage.
 
 mod snapshots;
 

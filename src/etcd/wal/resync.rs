@@ -6,7 +6,7 @@
 
 use super::frame::{self, RecordType, UNIT, WalRecord};
 
-/// The search may compute the CRC of this many times the size of a segment. An honest segment needs
+/// The search may compute the CRC of this many times the size of a segment. A genuine segment needs
 /// less than its size; a crafted one could need the square of it.
 const CRC_BUDGET: usize = 4;
 /// A disk writes a sector of this size completely or not at all.

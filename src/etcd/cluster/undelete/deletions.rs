@@ -59,8 +59,9 @@ pub struct Deletion<'a> {
     pub is_bookkeeping: bool,
     /// The content of the object; `None` if its value is unknown or cannot be decoded.
     pub facts: Option<Facts>,
-    /// The position of the deletion that caused this one, and of those that this one caused.
+    /// The position of the deletion that caused this one.
     pub cause: Option<usize>,
+    /// The positions of the deletions that this one caused.
     pub dependents: Vec<usize>,
 }
 

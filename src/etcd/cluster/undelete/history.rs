@@ -37,7 +37,7 @@ pub struct History<'a> {
     sources: Vec<Past<'a>>,
     /// The number of sources at the start that leave no revision out.
     continuous: usize,
-    /// The number of those that are not a backup.
+    /// The number of continuous sources that are not a backup.
     own: usize,
     /// The revision and key of each put, in order.
     puts: Vec<(Revision, &'a [u8])>,
@@ -125,11 +125,12 @@ impl<'a> History<'a> {
     fn verify_same_cluster(&self, backup: &Changes<'_>) -> Result<(), PlanError> {
         let markers = backup.iter();
         let markers = markers.filter(|(key, _)| Roots::marked_by(key).is_some());
-        let is_same = markers.filter_map(|(key, changes)| {
+        let uid_matches = markers.filter_map(|(key, changes)| {
             let old = self.uid(key, changes.last()?.kv.value)?;
             Some(old == self.uid(key, self.live_value(key)?)?)
         });
-        if is_same.max() == Some(false) {
+        // The maximum is false if some UIDs were compared, and none of them matches.
+        if uid_matches.max() == Some(false) {
             return Err(PlanError::OtherCluster);
         }
         Ok(())

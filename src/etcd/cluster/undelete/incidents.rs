@@ -88,7 +88,7 @@ impl<'a> Incidents<'a> {
         }
     }
 
-    /// Returns the deletion that has caused the one at `position`, in the end; or that one itself.
+    /// Returns the root cause of the deletion at `position`, which may be that deletion itself.
     pub fn top(&self, position: usize) -> &Deletion<'a> {
         &self.deletions.all[self.tops[position]]
     }
@@ -211,7 +211,7 @@ fn is_same_command(
     if !is_sweep && namespaces.is_some_and(|(one, other)| one != other) {
         return false;
     }
-    // Without a put, the clock of the history stands still.
+    // Only puts carry timestamps, so without one no pause can be shown.
     let after_next = Revision::first_of(next.begin.main.saturating_add(1));
     if history.is_one_run(last.begin, after_next) {
         return true;

@@ -11,8 +11,10 @@ use super::incidents::{Incidents, time_of};
 use crate::etcd::mvcc::history::authorship::Authorship;
 use crate::view::visible::{self, line};
 
-/// The list has at least this many incidents, and all within this time before the newest.
+/// The number of incidents that are listed whatever their age.
 const MIN_LISTED: usize = 20;
+
+/// Every incident within this time before the newest one is listed.
 const RECENT: SignedDuration = SignedDuration::from_hours(1);
 
 /// The recent incidents.
@@ -83,7 +85,8 @@ impl Listing {
                 let time = time_of(history, first);
                 newest = newest.or(time.time);
                 let age = newest.zip(time.time).map(|(a, b)| a.duration_since(b));
-                is_full = listing.incidents.len() >= MIN_LISTED && age.is_none_or(|a| a > RECENT);
+                is_full =
+                    listing.incidents.len() >= MIN_LISTED && age.is_none_or(|age| age > RECENT);
                 if !is_full {
                     let summary = Summary::new(history, &incidents, &members, time);
                     listing.incidents.push(summary);

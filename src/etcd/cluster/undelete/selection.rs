@@ -374,7 +374,7 @@ impl<'a> Planner<'_, 'a> {
         }
     }
 
-    /// Returns true if the plan does not undo the deletion at `position`, and its key stays away.
+    /// Returns true if the plan does not undo the deletion at `position`, and its key stays absent.
     fn stays_deleted(&self, position: usize) -> bool {
         let key = self.incidents.deletions.all[position].key();
         !self.undone.contains(&position)

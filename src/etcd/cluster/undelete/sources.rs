@@ -95,7 +95,7 @@ impl<'a> Past<'a> {
     }
 }
 
-/// Returns true if `newer` went on from the state in which `older` ends, at revision `end`. After
+/// Returns true if `newer` continues from the state in which `older` ends, at revision `end`. After
 /// the restore of a snapshot it did not: the old member then has writes that were discarded.
 pub(super) fn is_same_history(newer: &Changes<'_>, older: &Changes<'_>, end: i64) -> bool {
     newer.iter().all(|(key, changes)| {

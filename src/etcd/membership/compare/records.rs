@@ -70,7 +70,8 @@ fn read_records<'a>(
 pub(super) fn compare(members: &[MemberState<'_>], pair: [usize; 2]) -> Option<RecordDivergence> {
     let (left, left_covers) = read_records(&members[pair[0]])?;
     let (right, right_covers) = read_records(&members[pair[1]])?;
-    let (mut left, mut right) = (left.peekable(), right.peekable());
+    let mut left = left.peekable();
+    let mut right = right.peekable();
     let mut divergence: Option<RecordDivergence> = None;
     loop {
         let order = match (left.peek(), right.peek()) {

@@ -33,8 +33,9 @@ pub struct Changes<'a> {
 struct Link {
     /// The record's offset in the file.
     offset: u64,
-    /// The positions of the previous change of the same key, and of the previous put of any key.
+    /// The position of the previous change of the same key.
     previous: Option<usize>,
+    /// The position of the previous put of any key.
     previous_put: Option<usize>,
 }
 

@@ -66,10 +66,12 @@ impl<'a> Applier<'a> {
         } else {
             Reads::Checked
         };
-        let [first, latest] = [Patch::First, Patch::Latest].map(|patch| {
+        let refusal_by = |patch| {
             let patch = self.assumptions.patch.unwrap_or(patch);
             self.refusal(data, request, patch, reads)
-        });
+        };
+        let first = refusal_by(Patch::First);
+        let latest = refusal_by(Patch::Latest);
         let cause = match (first, latest) {
             (None, None) if !self.reads_unavailable_revision(request) => return true,
             // The patch releases disagree, and it matters.

@@ -28,12 +28,12 @@ const ROOT: &[u8] = b"root";
 /// The default of etcd's `--bcrypt-cost`.
 const BCRYPT_COST: u32 = 10;
 
-/// The types of a permission.
+// The types of a permission.
 const READ: u64 = 0;
 const WRITE: u64 = 1;
 const READ_WRITE: u64 = 2;
 
-/// The fields of `InternalRaftRequest` that change users and roles.
+// The fields of `InternalRaftRequest` that change users and roles.
 const USER_ADD: u32 = 1100;
 const USER_DELETE: u32 = 1101;
 const USER_CHANGE_PASSWORD: u32 = 1103;
@@ -384,6 +384,7 @@ impl User {
 fn bcrypt_hash(password: &[u8], salt: [u8; 16]) -> String {
     const ENCODING: GeneralPurpose = GeneralPurpose::new(&BCRYPT, NO_PAD);
     let key: Vec<u8> = password.iter().copied().chain([0]).take(72).collect();
+    // bcrypt's text form leaves out the last byte of the hash.
     let [hash @ .., _] = bcrypt::bcrypt(BCRYPT_COST, salt, &key);
     let (salt, hash) = (ENCODING.encode(salt), ENCODING.encode(hash));
     format!("$2a${BCRYPT_COST}${salt}{hash}")

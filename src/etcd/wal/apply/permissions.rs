@@ -6,6 +6,16 @@
 use crate::codec::protobuf::{Fields, WireError};
 use crate::etcd::wal::request::{KeyRange, Message};
 
+// Fields of `InternalRaftRequest`.
+const ID: u32 = 1;
+const PUT: u32 = 4;
+const DELETE_RANGE: u32 = 5;
+const TXN: u32 = 6;
+const LEASE_REVOKE: u32 = 9;
+const HEADER: u32 = 100;
+const FIRST_AUTH: u32 = 1000;
+const LAST_AUTH: u32 = 1204;
+
 /// The sender of a request: RequestHeader {1 ID, 2 user name, 3 auth revision}.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Caller<'a> {
@@ -19,7 +29,7 @@ pub struct Caller<'a> {
 impl<'a> Caller<'a> {
     /// Reads the header of the request in an entry's data.
     pub fn read(data: &'a [u8]) -> Caller<'a> {
-        let header = Message(Message(data).bytes(100));
+        let header = Message(Message(data).bytes(HEADER));
         Caller {
             request_id: header.number(1),
             user: header.bytes(2),
@@ -68,33 +78,33 @@ pub enum Reads {
 pub fn required_access(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, WireError> {
     let mut needs = Vec::new();
     let mut fields = Fields::new(data).flatten();
-    let Some(field) = fields.find(|field| !matches!(field.number, 1 | 100)) else {
+    let Some(field) = fields.find(|field| !matches!(field.number, ID | HEADER)) else {
         return Ok(needs);
     };
     match field.number {
-        4 => {
+        PUT => {
             let request = Message(field.bytes()?);
             require_put(request, &mut needs);
             require_put_options(request, &mut needs);
         }
-        5 => require_delete(Message(field.bytes()?), &mut needs),
-        6 => require_txn(field.bytes()?, scope, &mut needs)?,
-        9 => {
+        DELETE_RANGE => require_delete(Message(field.bytes()?), &mut needs),
+        TXN => require_txn(field.bytes()?, scope, &mut needs)?,
+        LEASE_REVOKE => {
             let lease = Message(field.bytes()?).number(1);
             needs.push(Access::LeaseKeys(lease.cast_signed()));
         }
-        1000..=1204 => needs.push(Access::Admin),
+        FIRST_AUTH..=LAST_AUTH => needs.push(Access::Admin),
         _ => {}
     }
     Ok(needs)
 }
 
-/// PutRequest {1 key}.
+/// Adds the permission for the key of a PutRequest {1 key}.
 fn require_put<'a>(put: Message<'a>, needs: &mut Vec<Access<'a>>) {
     needs.push(Access::Write(KeyRange::one(put.bytes(1))));
 }
 
-/// PutRequest {1 key, 3 lease, 4 prev_kv}.
+/// Adds the permissions for the options of a PutRequest {1 key, 3 lease, 4 prev_kv}.
 fn require_put_options<'a>(put: Message<'a>, needs: &mut Vec<Access<'a>>) {
     if put.number(3) != 0 {
         needs.push(Access::LeaseKeys(put.number(3).cast_signed()));
@@ -104,7 +114,7 @@ fn require_put_options<'a>(put: Message<'a>, needs: &mut Vec<Access<'a>>) {
     }
 }
 
-/// DeleteRangeRequest {1 key, 2 range_end, 3 prev_kv}.
+/// Adds the permissions for a DeleteRangeRequest {1 key, 2 range_end, 3 prev_kv}.
 fn require_delete<'a>(delete: Message<'a>, needs: &mut Vec<Access<'a>>) {
     needs.push(Access::Write(delete.key_range(1, 2)));
     if delete.number(3) != 0 {
@@ -112,7 +122,7 @@ fn require_delete<'a>(delete: Message<'a>, needs: &mut Vec<Access<'a>>) {
     }
 }
 
-/// TxnRequest {1 comparisons, 2 success, 3 failure}.
+/// Adds the permissions for a TxnRequest {1 comparisons, 2 success, 3 failure}.
 fn require_txn<'a>(
     data: &'a [u8],
     scope: Scope,
@@ -129,7 +139,7 @@ fn require_txn<'a>(
     Ok(())
 }
 
-/// RequestOp {1 range, 2 put, 3 delete, 4 transaction}.
+/// Adds the permissions for a RequestOp {1 range, 2 put, 3 delete, 4 transaction}.
 fn require_operation<'a>(
     data: &'a [u8],
     scope: Scope,

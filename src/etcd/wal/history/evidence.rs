@@ -14,9 +14,15 @@ use crate::etcd::wal::request::{
 };
 use crate::etcd::wal::timeline::Interval;
 
-/// The numbers in the second premise (see the parent module).
+/// The number of Txns on one key, with rising mod revisions, that form a series. See the second
+/// premise in the parent module.
 const RISING_GUARDS: usize = 3;
+
+/// The most series in one WAL that name only revisions from before the WAL.
 const STALE_SERIES: usize = 3;
+
+/// A request ID is less than this far above the lease ID that etcd has generated for the request.
+const MAX_ID_DISTANCE: i64 = 1 << 16;
 /// The field of the header in `etcdserverpb.InternalRaftRequest`.
 const HEADER: u32 = 100;
 
@@ -51,7 +57,9 @@ impl<'a> Database<'a> {
             compacted: cluster.compaction.lowest_shown().unwrap_or(0),
             records: Box::new(records),
             leases: leases.map(i64::from_be_bytes).collect(),
-            alarms: alarms.map(|on| (on.member, on.kind.number())).collect(),
+            alarms: alarms
+                .map(|alarm| (alarm.member, alarm.kind.number()))
+                .collect(),
             auth: cluster.auth,
         }
     }
@@ -101,6 +109,15 @@ pub struct Step<'a> {
     pub needs_space: bool,
 }
 
+/// The way in which a step changes keys or leases.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StepKind {
+    /// A lease grant, or a request with a put at its top level. Every alarm refuses it.
+    NeedsSpace,
+    /// Any other request on keys or leases.
+    Other,
+}
+
 /// A request that may have put a key.
 pub struct PutAttempt<'a> {
     pub step: usize,
@@ -140,8 +157,9 @@ pub struct KeyEvidence<'a> {
 pub struct Evidence<'a> {
     pub steps: Vec<Step<'a>>,
     pub keys: HashMap<&'a [u8], KeyEvidence<'a>>,
-    /// The database's current revision and compact revision.
+    /// The database's current revision.
     pub revision: i64,
+    /// The database's compact revision.
     pub compacted: i64,
     /// Leases that existed before the first step and still exist.
     pub old_leases: HashSet<i64>,
@@ -156,15 +174,17 @@ pub struct Evidence<'a> {
 impl<'a> Evidence<'a> {
     pub fn gather(database: Database<'a>, requests: &Requests<'a>) -> Evidence<'a> {
         // A request that cannot be decoded may have changed anything: start after it.
-        let mut unknown = requests.encoded.iter().map(|data| Request::read(data));
-        let skipped =
-            unknown.rposition(|request| matches!(request, Err(_) | Ok(Request::Other(_))));
-        let encoded = &requests.encoded[skipped.map_or(0, |last| last + 1)..];
+        let last_unknown = requests
+            .encoded
+            .iter()
+            .map(|data| Request::read(data))
+            .rposition(|request| matches!(request, Err(_) | Ok(Request::Other(_))));
+        let encoded = &requests.encoded[last_unknown.map_or(0, |last| last + 1)..];
         let mut evidence = Evidence {
             revision: database.revision.max(1),
             compacted: database.compacted,
             old_leases: database.leases,
-            starts_empty: requests.starts_empty && skipped.is_none(),
+            starts_empty: requests.starts_empty && last_unknown.is_none(),
             is_complete: requests.is_complete,
             ..Evidence::default()
         };
@@ -182,7 +202,8 @@ impl<'a> Evidence<'a> {
                 if is_same {
                     put.value = put.value.or(next.value);
                     put.is_stored |= next.is_stored;
-                    // A Txn can name a stored revision too early: as one of a lost history.
+                    // After a restore, a client can name a revision of the lost history before
+                    // etcd creates it anew. So a Txn does not date a stored revision.
                     put.before = if put.is_stored {
                         usize::MAX
                     } else {
@@ -204,7 +225,8 @@ impl<'a> Evidence<'a> {
     /// Adds the steps, and what is known of alarms and authentication before each. `alarms` and
     /// `auth` describe the state after the last request.
     fn add_steps(&mut self, encoded: &[&'a [u8]], mut alarms: HashSet<(u64, u64)>, auth: bool) {
-        // An alarm or authentication that the WAL ends can have been active from its start.
+        // If the WAL disarms an alarm or disables authentication, that may have been active since
+        // before the WAL begins.
         let mut uses_auth = auth;
         for data in encoded {
             match Request::read(data) {
@@ -240,7 +262,7 @@ impl<'a> Evidence<'a> {
                     continue;
                 }
                 Ok(request) => match self.add_request(request) {
-                    Some(needs_space) => needs_space,
+                    Some(kind) => kind == StepKind::NeedsSpace,
                     None => continue,
                 },
                 Err(_) => continue,
@@ -262,28 +284,32 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Adds the facts in the request of the next step. Returns true if it needs space, and `None`
-    /// if it changes no key and no lease.
-    fn add_request(&mut self, request: Request<'a>) -> Option<bool> {
+    /// Adds the facts in the request of the next step. Returns `None` if the request changes no
+    /// key and no lease, and so is not a step.
+    fn add_request(&mut self, request: Request<'a>) -> Option<StepKind> {
         match request {
             Request::Put(put) => {
                 self.add_attempts(&[Operation::Put(put)], 0);
-                Some(true)
+                Some(StepKind::NeedsSpace)
             }
             Request::Delete(range) => {
                 self.add_attempts(&[Operation::Delete(range)], 0);
-                Some(false)
+                Some(StepKind::Other)
             }
             Request::Transaction(txn) => {
                 self.add_txn(&txn);
                 let mut operations = txn.success.iter().chain(&txn.failure);
-                Some(operations.any(|operation| matches!(operation, Operation::Put(_))))
+                if operations.any(|operation| matches!(operation, Operation::Put(_))) {
+                    Some(StepKind::NeedsSpace)
+                } else {
+                    Some(StepKind::Other)
+                }
             }
             Request::Grant { id, .. } => {
                 self.old_leases.remove(&id);
-                Some(true)
+                Some(StepKind::NeedsSpace)
             }
-            Request::Revoke(_) => Some(false),
+            Request::Revoke(_) => Some(StepKind::Other),
             _ => None,
         }
     }
@@ -425,6 +451,8 @@ pub fn revision_guard<'a>(txn: &Txn<'a>) -> Option<(&'a [u8], i64)> {
 /// Returns true if etcd chose the ID that a LeaseGrant request grants, so that the lease is new.
 /// etcd takes the lease ID and then the request ID from the same counter.
 pub fn is_generated_lease(encoded: &[u8], lease: i64) -> bool {
-    let request = Message(Message(encoded).bytes(HEADER)).number(1);
-    (1..1 << 16).contains(&(request.cast_signed() & i64::MAX).wrapping_sub(lease))
+    let request_id = Message(Message(encoded).bytes(HEADER)).number(1);
+    // etcd clears the sign bit of a generated lease ID.
+    let distance = (request_id.cast_signed() & i64::MAX).wrapping_sub(lease);
+    (1..MAX_ID_DISTANCE).contains(&distance)
 }

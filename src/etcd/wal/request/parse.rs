@@ -10,7 +10,7 @@ use crate::etcd::wal::entry::parse_varint_fields;
 /// The deepest Txn nesting that is parsed. Real clients nest one or two levels.
 const MAX_DEPTH: usize = 64;
 
-/// The actions of an `AlarmRequest` {1 action, 2 member ID, 3 alarm type}.
+// The actions of an `AlarmRequest` {1 action, 2 member ID, 3 alarm type}.
 const ALARM_ACTIVATE: u64 = 1;
 const ALARM_DEACTIVATE: u64 = 2;
 

@@ -47,6 +47,7 @@ impl<'a> Records<'a> {
         positions.filter_map(|&at| Some(self.records.get(at)?.kv.value))
     }
 
+    /// Counts one visit. Returns false once the limit of [`VISITS`] is exceeded.
     fn try_visit(&self) -> bool {
         self.visits.set(self.visits.get() + 1);
         self.visits.get() / VISITS <= self.records.len()

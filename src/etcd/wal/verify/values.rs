@@ -200,6 +200,7 @@ impl<'a> Attempts<'a> {
         });
     }
 
+    /// Spends one visit. Returns false if none is left (see [`VISITS`]).
     fn try_visit(&self) -> bool {
         let left = self.visits_left.get();
         self.visits_left.set(left.saturating_sub(1));
@@ -211,8 +212,8 @@ impl<'a> Attempts<'a> {
         attempts.map_or(&[], Vec::as_slice)
     }
 
-    /// Matches `records`, newest first, up to one that no put resembles. Returns true as well if
-    /// there is no such record.
+    /// Matches `records`, newest first, up to one that no put resembles. Also returns
+    /// true if there is no such record.
     fn match_backwards(
         &self,
         records: &[Record<'a>],
