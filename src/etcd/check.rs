@@ -306,9 +306,11 @@ fn check_last_leases(
     states: &HashTable<KeyState>,
     report: &mut dyn FnMut(Finding),
 ) {
-    let lost = states.iter().filter(|state| state.has_lost_lease);
-    let lost = lost.filter_map(|state| snapshot.element_at(state.offset).ok());
-    let mut lost: Vec<_> = lost.collect();
+    let mut lost: Vec<_> = states
+        .iter()
+        .filter(|state| state.has_lost_lease)
+        .filter_map(|state| snapshot.element_at(state.offset).ok())
+        .collect();
     lost.sort_unstable_by_key(|element| element.key);
     for element in lost {
         if let Ok(Record { kv, .. }) = Record::read(&element)

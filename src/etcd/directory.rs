@@ -45,8 +45,10 @@ pub fn classify(path: &Path) -> PathKind {
 
 /// Returns true if the user may not find out whether `directory` has etcd's database.
 fn is_denied(directory: &Path) -> bool {
-    let database = directory.join("member/snap/db").try_exists();
-    database.is_err_and(|e| e.kind() == ErrorKind::PermissionDenied)
+    directory
+        .join("member/snap/db")
+        .try_exists()
+        .is_err_and(|e| e.kind() == ErrorKind::PermissionDenied)
 }
 
 /// The files of one etcd member.
@@ -65,9 +67,10 @@ impl DataDir {
         let has_parts = |found: &&DataDir| {
             found.snap().is_dir() || found.has_wal() && found.member.ends_with("member")
         };
-        let with_database = plausible().find(|found| found.database().is_file());
-        let found = with_database.or_else(|| plausible().find(has_parts));
-        found.cloned()
+        plausible()
+            .find(|found| found.database().is_file())
+            .or_else(|| plausible().find(has_parts))
+            .cloned()
     }
 
     /// Like [`find`](Self::find), but describes a data directory that does not exist yet, too.
@@ -117,11 +120,10 @@ impl DataDir {
     /// Returns the path to give to etcd and to boltfs: the parent of `member`, unless that
     /// directory has another name.
     pub fn root(&self) -> &Path {
-        let parent = self
-            .member
+        self.member
             .parent()
-            .filter(|_| self.member.ends_with("member"));
-        parent.unwrap_or(&self.member)
+            .filter(|_| self.member.ends_with("member"))
+            .unwrap_or(&self.member)
     }
 
     /// Returns the arguments that name this directory in a printed command: its path, and

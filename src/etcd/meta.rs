@@ -215,8 +215,11 @@ pub(super) fn elements<'a>(
     name: &[u8],
 ) -> impl Iterator<Item = Element<'a>> {
     let bucket = bucket(snapshot, name).ok().flatten();
-    let elements = bucket.into_iter().flat_map(|bucket| bucket.iter());
-    elements.flatten().filter(|element| !element.is_bucket())
+    bucket
+        .into_iter()
+        .flat_map(|bucket| bucket.iter())
+        .flatten()
+        .filter(|element| !element.is_bucket())
 }
 
 /// Parses a member ID in hex, as in the keys of bucket `members`.
@@ -235,9 +238,13 @@ impl Member {
         let json: Value = serde_json::from_slice(json).ok()?;
         let json = json.as_object()?;
         let list = |name: &str| {
-            let urls = json.get(name).and_then(Value::as_array);
-            let urls = urls.into_iter().flatten().filter_map(Value::as_str);
-            urls.map(str::to_owned).collect()
+            json.get(name)
+                .and_then(Value::as_array)
+                .into_iter()
+                .flatten()
+                .filter_map(Value::as_str)
+                .map(str::to_owned)
+                .collect()
         };
         let name = json.get("name").and_then(Value::as_str);
         let is_learner = json.get("isLearner").and_then(Value::as_bool);

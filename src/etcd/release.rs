@@ -53,12 +53,12 @@ impl Version {
     pub fn of_directory(database: Option<&Snapshot>, wal: &Wal<'_>) -> Option<Version> {
         let applied = database.and_then(meta::applied_index).unwrap_or(0);
         let wal = wal.continuing(applied);
-        let entries = wal.after(applied).chain(wal.behind_gap());
-        let latest = entries
+        wal.after(applied)
+            .chain(wal.behind_gap())
             .filter_map(|entry| version_set_by(entry.content))
-            .last();
-        let cluster = latest.or_else(|| cluster_version(database?));
-        cluster.max(database.and_then(storage_version))
+            .last()
+            .or_else(|| cluster_version(database?))
+            .max(database.and_then(storage_version))
     }
 }
 

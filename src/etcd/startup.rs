@@ -273,10 +273,10 @@ pub fn wal_faults(wal: &Wal<'_>, start: StartingSnapshot, taken: u64, applied: u
         .last_entry()
         .map_or(0, |entry| entry.index)
         .max(wal.snapshot);
-    let name = first_file
+    let first_index = first_file
         .strip_suffix(".wal")
-        .and_then(|name| name.split_once('-'));
-    let first_index = name.and_then(|(_, index)| u64::from_str_radix(index, 16).ok());
+        .and_then(|name| name.split_once('-'))
+        .and_then(|(_, index)| u64::from_str_radix(index, 16).ok());
     let source = match start.source {
         SnapshotSource::SnapFile => ".snap file",
         SnapshotSource::WalRecord | SnapshotSource::Unknown => "snapshot record",

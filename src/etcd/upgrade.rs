@@ -58,9 +58,11 @@ pub fn blockers(
         blockers.extend(v2_blocker(wal, start, version));
     }
     let former = raft::former_members(database, wal, committed);
-    let members = raft::membership(database, wal, committed);
-    let learners = members.iter().chain(&former).filter(|m| m.is_learner);
-    let learners = learners.count();
+    let learners = raft::membership(database, wal, committed)
+        .iter()
+        .chain(&former)
+        .filter(|m| m.is_learner)
+        .count();
     if learners > MAX_LEARNERS {
         blockers.push(Blocker::Learners(learners));
     }

@@ -84,8 +84,12 @@ impl<'a> Other<'a> {
         }
         // A later state has the same record of each key that was not written since. It lacks the
         // other keys of that time, so it is no longer a true state.
-        let keys = self.live.keys.values().copied();
-        let keys = keys.filter(|kv| kv.mod_revision <= revision);
+        let keys = self
+            .live
+            .keys
+            .values()
+            .copied()
+            .filter(|kv| kv.mod_revision <= revision);
         Other {
             state: OtherState {
                 is_true: false,
@@ -123,8 +127,10 @@ impl<'a> Evidence<'a> {
         for other in others.iter().filter(|other| other.live.revision > 0) {
             compacted = compacted.max(Compaction::read(other.state.database).revision());
             let records = bucket(other.state.database, KEY_BUCKET).ok().flatten();
-            let elements = records.iter().flat_map(|records| records.iter().flatten());
-            let records = elements.filter_map(|element| Record::read(&element).ok());
+            let records = records
+                .iter()
+                .flat_map(|records| records.iter().flatten())
+                .filter_map(|element| Record::read(&element).ok());
             for Record { key, kv } in records.filter(|record| record.key.is_tombstone) {
                 let newest = tombstones.entry(kv.key).or_insert(0);
                 *newest = key.revision.main.max(*newest);
@@ -169,9 +175,11 @@ impl<'a> Evidence<'a> {
     }
 
     fn revisions(&self) -> impl Iterator<Item = (Witness, i64)> {
-        let others = self.others.iter().enumerate();
-        let others = others.map(|(at, other)| (Witness::Other(at), other.live.revision));
-        others.chain([(Witness::Pages, self.pages.revision)])
+        self.others
+            .iter()
+            .enumerate()
+            .map(|(at, other)| (Witness::Other(at), other.live.revision))
+            .chain([(Witness::Pages, self.pages.revision)])
     }
 
     /// Audits the state with the keys `live`. `database` has its other buckets.
@@ -237,8 +245,10 @@ struct Comparison<'c, 'a> {
 impl Comparison<'_, '_> {
     /// Records a loss. The first witness of a key is kept.
     fn record_loss(&mut self, key: &[u8], lack: Lack, witness: Witness) {
-        let loss = self.audit.losses.entry(key.to_vec());
-        loss.or_insert(Loss { lack, witness });
+        self.audit
+            .losses
+            .entry(key.to_vec())
+            .or_insert(Loss { lack, witness });
     }
 
     /// Compares the newest record of each key on any page with the state.
@@ -370,9 +380,9 @@ impl Comparison<'_, '_> {
             .pages
             .newest
             .get(kv.key)
-            .map(|newest| newest.record.key);
-        let on_page = on_page.filter(|key| key.is_tombstone);
-        let on_page = on_page.map(|key| key.revision.main);
+            .map(|newest| newest.record.key)
+            .filter(|key| key.is_tombstone)
+            .map(|key| key.revision.main);
         let in_other = evidence.tombstones.get(kv.key).copied();
         let is_since = |at: i64| kv.mod_revision < at && at <= self.live.revision;
         let is_deleted = on_page.is_some_and(is_since)

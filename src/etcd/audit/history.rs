@@ -76,8 +76,9 @@ fn has_later_writes(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
     if !has_start || writes.peek().is_none_or(|first| first.index <= applied) {
         return false;
     }
-    let records = newest_records(database).into_iter();
-    let puts = records.filter(|record| !record.key.is_tombstone && !record.kv.key.is_empty());
+    let puts = newest_records(database)
+        .into_iter()
+        .filter(|record| !record.key.is_tombstone && !record.kv.key.is_empty());
     let mut newest = HashSet::new();
     for record in puts.rev() {
         if newest.len() < REPEATED_PUTS {
@@ -102,10 +103,11 @@ pub fn ends_like_wal(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
     let Some(&Record { key, kv }) = newest_records(database).last() else {
         return false;
     };
-    let indexes = (applied.saturating_sub(ENTRIES)..=applied).rev();
-    let entries = indexes.filter_map(|index| wal.entry(index));
-    let writes = entries.filter_map(|entry| Some((entry, Write::of(entry)?)));
-    let mut writes = writes.peekable();
+    let mut writes = (applied.saturating_sub(ENTRIES)..=applied)
+        .rev()
+        .filter_map(|index| wal.entry(index))
+        .filter_map(|entry| Some((entry, Write::of(entry)?)))
+        .peekable();
     // A database that a restore has written is older than all writes of its WAL.
     if writes.peek().is_none() {
         return true;
@@ -131,8 +133,9 @@ fn newest_records(database: &Snapshot) -> Vec<Record<'_>> {
         return Vec::new();
     };
     let from = Revision::first_of(last.saturating_sub(NEWEST_REVISIONS).max(0)).to_bytes();
-    let elements = records.iter_from(&from).flatten();
-    elements
+    records
+        .iter_from(&from)
+        .flatten()
         .filter_map(|element| Record::read(&element).ok())
         .collect()
 }

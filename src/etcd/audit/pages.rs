@@ -66,8 +66,12 @@ impl<'a> Pages<'a> {
     /// Returns true if the pages have other values than the `live` keys at most of the revisions
     /// that both have.
     pub fn conflicts_with(&self, live: &HashMap<&[u8], KeyValue<'_>>) -> bool {
-        let own = self.newest.values().map(|newest| newest.record);
-        let revisions: HashSet<_> = own.map(|record| record.key.revision.main).collect();
+        let revisions: HashSet<_> = self
+            .newest
+            .values()
+            .map(|newest| newest.record)
+            .map(|record| record.key.revision.main)
+            .collect();
         let shared = live
             .values()
             .filter(|kv| revisions.contains(&kv.mod_revision));
@@ -92,8 +96,12 @@ impl<'a> Pages<'a> {
                 if let Some(record) = intact_record(&inner) {
                     self.add(record);
                 } else if inner.key == SCHEDULED {
-                    let revision = inner.value.get(..KEY_LEN).map(Revision::from_bytes);
-                    let revision = revision.and_then(Result::ok).map_or(0, |at| at.main);
+                    let revision = inner
+                        .value
+                        .get(..KEY_LEN)
+                        .map(Revision::from_bytes)
+                        .and_then(Result::ok)
+                        .map_or(0, |at| at.main);
                     self.compacted = self.compacted.max(revision);
                 }
             }

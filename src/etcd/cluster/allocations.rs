@@ -27,17 +27,20 @@ impl Allocations {
     ) -> Allocations {
         let objects = |directory: &str| {
             let prefix = format!("{root}{directory}/").into_bytes();
-            let stored = index.range(snapshot, &prefix);
-            let stored = stored.filter_map(|position| index.read(snapshot, position));
-            let stored = stored.filter(|kv| !changes.contains_key(kv.key));
+            let stored = index
+                .range(snapshot, &prefix)
+                .filter_map(|position| index.read(snapshot, position))
+                .filter(|kv| !changes.contains_key(kv.key));
             let written = changes
                 .iter()
                 .filter_map(move |(key, change)| match change {
                     KeyChange::Put(value) if key.starts_with(&prefix) => Some((&key[..], *value)),
                     _ => None,
                 });
-            let all = stored.map(|kv| (kv.key, kv.value)).chain(written);
-            all.map(|(key, value)| (key, object::read(value)))
+            stored
+                .map(|kv| (kv.key, kv.value))
+                .chain(written)
+                .map(|(key, value)| (key, object::read(value)))
         };
         let mut users: HashMap<_, Vec<_>> = HashMap::new();
         for (key, object) in objects("services/specs") {
@@ -46,9 +49,10 @@ impl Allocations {
             }
         }
         let ranges: Option<Vec<_>> = objects("servicecidrs").map(|(_, object)| object).collect();
-        let ranges = ranges.iter().flatten();
-        let ranges = ranges.flat_map(|object| object.items_at(&["spec", "cidrs"]));
         let ranges = ranges
+            .iter()
+            .flatten()
+            .flat_map(|object| object.items_at(&["spec", "cidrs"]))
             .filter_map(Node::as_text)
             .map(str::to_owned)
             .collect();
@@ -68,11 +72,11 @@ impl Allocations {
                 .iter()
                 .any(|range| service::is_in_range(ip, range))
         };
-        let mut new =
-            service::addresses(written).filter(|address| !old_addresses.contains(address));
-        new.find(|address| {
-            !self.ranges.is_empty() && address.parse().is_ok_and(|ip| !is_inside(ip))
-        })
+        service::addresses(written)
+            .filter(|address| !old_addresses.contains(address))
+            .find(|address| {
+                !self.ranges.is_empty() && address.parse().is_ok_and(|ip| !is_inside(ip))
+            })
     }
 
     /// Returns a new allocation of the Service at `key` that another Service uses too, and the key
@@ -84,8 +88,9 @@ impl Allocations {
         before: Option<&Node>,
     ) -> Option<(String, &[u8])> {
         let old_allocations = before.map(service::allocations).unwrap_or_default();
-        let all = service::allocations(written).into_iter();
-        all.filter(|new| !old_allocations.contains(new))
+        service::allocations(written)
+            .into_iter()
+            .filter(|new| !old_allocations.contains(new))
             .find_map(|new| {
                 let other = self.users.get(&new)?.iter().find(|user| *user != key)?;
                 Some((new, &other[..]))

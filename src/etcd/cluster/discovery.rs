@@ -120,20 +120,22 @@ impl Discovery {
     /// database has no APIServices.
     pub fn served(&self, group: &str, kind: &str) -> Option<Vec<&str>> {
         let mut versions: Vec<&str> = match self.definition(group, kind) {
-            Some(definition) => {
-                let served = definition
-                    .versions
-                    .iter()
-                    .filter(|version| version.is_served);
-                served.map(|version| &*version.name).collect()
-            }
+            Some(definition) => definition
+                .versions
+                .iter()
+                .filter(|version| version.is_served)
+                .map(|version| &*version.name)
+                .collect(),
             None if self.served.is_empty() => return None,
             // This group has no APIService of its own.
             None if group == "apiregistration.k8s.io" => vec!["v1"],
-            None => {
-                let served = self.served.get(group);
-                served.into_iter().flatten().map(String::as_str).collect()
-            }
+            None => self
+                .served
+                .get(group)
+                .into_iter()
+                .flatten()
+                .map(String::as_str)
+                .collect(),
         };
         versions.sort_by_key(|version| std::cmp::Reverse(version_priority(version)));
         Some(versions)

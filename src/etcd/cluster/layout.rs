@@ -68,9 +68,10 @@ impl<'a> Layout<'a> {
 
     /// Returns the prefix of the cluster that `key` is in.
     pub fn cluster_of<'k>(&self, key: &'k str) -> Option<&'k str> {
-        let prefixes = key.rmatch_indices('/').filter_map(|(at, _)| key.get(..=at));
-        let mut prefixes = prefixes.filter(|prefix| may_be_root(prefix));
-        prefixes.find(|prefix| self.is_cluster(prefix))
+        key.rmatch_indices('/')
+            .filter_map(|(at, _)| key.get(..=at))
+            .filter(|prefix| may_be_root(prefix))
+            .find(|prefix| self.is_cluster(prefix))
     }
 
     /// Returns true if `root` is the key prefix of a cluster.
@@ -165,8 +166,12 @@ pub fn all_roots(snapshot: &Snapshot, index: &Index) -> Roots {
 /// prefix, or else all.
 pub fn default_roots(snapshot: &Snapshot, index: &Index) -> Roots {
     let markers = ROOTS.map(|root| format!("{root}{MARKER}"));
-    let markers = markers.iter().map(String::as_bytes);
-    let usual = Roots::find(markers.filter(|key| index.find(snapshot, key).is_ok()));
+    let usual = Roots::find(
+        markers
+            .iter()
+            .map(String::as_bytes)
+            .filter(|key| index.find(snapshot, key).is_ok()),
+    );
     match usual.all() {
         [] => all_roots(snapshot, index),
         _ => usual,
@@ -181,10 +186,13 @@ pub fn with_identity<T>(value: &[u8], with: impl FnOnce(&Identity<'_>) -> T) -> 
     };
     let (_, metadata) = object::metadata(value)?;
     let text = |number| {
-        let fields = Fields::new(metadata).flatten();
-        let field = fields.filter(|field| field.number == number).last();
-        let text = field.and_then(|field| std::str::from_utf8(field.bytes().ok()?).ok());
-        text.unwrap_or_default()
+        let field = Fields::new(metadata)
+            .flatten()
+            .filter(|field| field.number == number)
+            .last();
+        field
+            .and_then(|field| std::str::from_utf8(field.bytes().ok()?).ok())
+            .unwrap_or_default()
     };
     Some(with(&Identity {
         api_version: envelope.api_version,

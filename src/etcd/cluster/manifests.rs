@@ -146,10 +146,11 @@ impl Manifests {
             match manifests.classify(&kv, &relations, wanted) {
                 Ok(rank) => ranked.push((rank, position)),
                 Err(reason) => {
-                    let left_out = manifests
+                    manifests
                         .left_out
-                        .entry((reason, kind_name(&kv, wanted.roots)));
-                    left_out.or_default().push(kv.key.to_vec());
+                        .entry((reason, kind_name(&kv, wanted.roots)))
+                        .or_default()
+                        .push(kv.key.to_vec());
                 }
             }
         }
@@ -238,11 +239,10 @@ impl Manifests {
         snapshot: &'a Snapshot,
         index: &'a Index,
     ) -> impl Iterator<Item = Node> + use<'a> {
-        let values = self
-            .positions
+        self.positions
             .iter()
-            .filter_map(|&position| index.read(snapshot, position));
-        values.filter_map(|kv| self.applied(object::read(kv.value)?).ok())
+            .filter_map(|&position| index.read(snapshot, position))
+            .filter_map(|kv| self.applied(object::read(kv.value)?).ok())
     }
 }
 
@@ -325,17 +325,17 @@ impl Relations {
         let kind = built_in_kind(object);
         let owners = object.items_at(&["metadata", "ownerReferences"]).iter();
         let is_true = |node: &Node| node.value == Value::Bool(true);
-        let mut owners = owners.filter(|owner| owner.get("controller").is_some_and(is_true));
-        owners.any(|owner| {
-            let owner_kind = self.kinds.get(owner.text_at(&["uid"]));
-            let controller = owner_kind.and_then(|kind| {
-                CONTROLLERS
-                    .iter()
-                    .find(|(controller, _)| controller == kind)
-            });
-            controller.is_some_and(|(_, recreated)| recreated.contains(&kind))
+        owners
+            .filter(|owner| owner.get("controller").is_some_and(is_true))
+            .any(|owner| {
+                let controller = self.kinds.get(owner.text_at(&["uid"])).and_then(|kind| {
+                    CONTROLLERS
+                        .iter()
+                        .find(|(controller, _)| controller == kind)
+                });
+                controller.is_some_and(|(_, recreated)| recreated.contains(&kind))
                 // Nodes are cluster-scoped, so an export of one namespace does not see them.
                 || built_in_kind(owner) == "Node"
-        })
+            })
     }
 }

@@ -52,8 +52,9 @@ impl RedactionContext {
         let plaintext = match self.keys.decrypt(key, value) {
             Ok(plaintext) => plaintext,
             Err(error) => {
-                let placeholder = locate(key).and_then(|(_, found)| self.placeholder(&found));
-                let replacement = placeholder.unwrap_or_else(|| all(value));
+                let replacement = locate(key)
+                    .and_then(|(_, found)| self.placeholder(&found))
+                    .unwrap_or_else(|| all(value));
                 return Redacted::Undecryptable(replacement, error);
             }
         };
@@ -116,8 +117,11 @@ fn may_be_secret(key: &[u8], value: &[u8]) -> bool {
 /// directory, and the parts of the rest.
 fn locate(key: &[u8]) -> Option<(&[u8], ObjectKey<'_>)> {
     // An object's key has at most five parts, counted from the last part of the prefix.
-    let slashes = (0..key.len()).rev().filter(|&at| key[at] == b'/');
-    let starts: Vec<usize> = slashes.take(5).collect();
+    let starts: Vec<usize> = (0..key.len())
+        .rev()
+        .filter(|&at| key[at] == b'/')
+        .take(5)
+        .collect();
     starts.into_iter().rev().find_map(|start| {
         let found = ObjectKey::of(&key[start..])?;
         let is_resource = found.known.is_some() || found.directory.contains('/');
@@ -182,8 +186,10 @@ impl Remaining {
             None => {
                 let key = text(key);
                 let directory = key.rsplit_once('/').map(|(directory, _)| directory);
-                let directory = directory.filter(|directory| !directory.is_empty());
-                directory.unwrap_or(&key).to_owned()
+                directory
+                    .filter(|directory| !directory.is_empty())
+                    .unwrap_or(&key)
+                    .to_owned()
             }
         };
         self.0.entry(content).or_default().insert(prefix);
@@ -267,8 +273,10 @@ fn filler_node(node: &Node) -> Node {
         }
         Value::List(items) => Value::List(items.iter().map(filler_node).collect()),
         Value::Map(members) => {
-            let known = members.iter().filter(|member| member.name != UNKNOWN);
-            let known = known.map(|member| Member::new(&*member.name, filler_node(&member.node)));
+            let known = members
+                .iter()
+                .filter(|member| member.name != UNKNOWN)
+                .map(|member| Member::new(&*member.name, filler_node(&member.node)));
             Value::Map(known.collect())
         }
         value => value.clone(),

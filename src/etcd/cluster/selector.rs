@@ -52,22 +52,28 @@ impl<'a> ResourceSelector<'a> {
             return None;
         }
         let roots = default_roots(snapshot, index);
-        let others = roots.all().iter().map(String::as_str);
-        let others = others.filter(|root| !ROOTS.contains(root));
+        let others = roots
+            .all()
+            .iter()
+            .map(String::as_str)
+            .filter(|root| !ROOTS.contains(root));
         let prefixes: Vec<&str> = ROOTS.into_iter().chain(others).collect();
         let mut custom = None;
         let mut directories = Vec::new();
         for kind in kinds.split(',') {
-            let built_in = Resource::built_in()
+            let mut found: Vec<Cow<'_, Resource>> = Resource::built_in()
                 .iter()
-                .filter(|known| known.is_called(kind));
-            let mut found: Vec<Cow<'_, Resource>> = built_in.map(Cow::Borrowed).collect();
+                .filter(|known| known.is_called(kind))
+                .map(Cow::Borrowed)
+                .collect();
             // A built-in resource takes precedence over a custom resource with the same name,
             // unless few clusters serve it: Kueue has had Workloads for longer than Kubernetes.
             if !found.iter().any(|known| is_stable(known)) {
-                let custom =
-                    custom.get_or_insert_with(|| custom_resources(snapshot, index, &prefixes));
-                let matching = custom.iter().filter(|known| known.is_called(kind)).cloned();
+                let matching = custom
+                    .get_or_insert_with(|| custom_resources(snapshot, index, &prefixes))
+                    .iter()
+                    .filter(|known| known.is_called(kind))
+                    .cloned();
                 found.extend(matching.map(Cow::Owned));
             }
             if found.is_empty() {
@@ -90,8 +96,10 @@ impl<'a> ResourceSelector<'a> {
 
     /// Returns the positions of the matching objects in `index`, in key order.
     pub fn positions(&self, snapshot: &Snapshot, index: &Index) -> Vec<usize> {
-        let directories = self.directories.iter();
-        let all = directories.flat_map(|directory| index.range(snapshot, directory.as_bytes()));
+        let all = self
+            .directories
+            .iter()
+            .flat_map(|directory| index.range(snapshot, directory.as_bytes()));
         let is_selected = |&position: &usize| {
             let kv = index.get(snapshot, position);
             kv.is_some_and(|kv| self.matches(kv.key))
@@ -152,8 +160,9 @@ pub fn is_key(snapshot: &Snapshot, index: &Index, word: &[u8]) -> bool {
 /// Returns the resources that the cluster's CRDs define.
 fn custom_resources(snapshot: &Snapshot, index: &Index, roots: &[&str]) -> Vec<Resource> {
     let range = |root| index.range(snapshot, format!("{root}{DEFINITIONS}").as_bytes());
-    let definitions = roots.iter().flat_map(range);
-    definitions
+    roots
+        .iter()
+        .flat_map(range)
         .filter_map(|position| resource_of_crd(index.read(snapshot, position)?.value))
         .collect()
 }

@@ -41,9 +41,10 @@ impl NewUids {
     ) -> BTreeMap<Vec<u8>, Vec<u8>> {
         let mut shared = BTreeMap::new();
         for (root, wanted) in &self.0 {
-            let stored = index.range(snapshot, root.as_bytes());
-            let stored = stored.filter_map(|position| index.read(snapshot, position));
-            let stored = stored.filter(|kv| !changes.contains_key(kv.key));
+            let stored = index
+                .range(snapshot, root.as_bytes())
+                .filter_map(|position| index.read(snapshot, position))
+                .filter(|kv| !changes.contains_key(kv.key));
             let written = changes.iter().filter_map(|(key, change)| match change {
                 KeyChange::Put(value) if key.starts_with(root.as_bytes()) => {
                     Some((&key[..], *value))
@@ -86,6 +87,7 @@ fn wanted_uid<'w>(value: &[u8], wanted: &'w KeysByUid) -> Option<&'w [u8]> {
 fn uid_members(json: &[u8]) -> impl Iterator<Item = &[u8]> {
     let parts = || json.split(|&byte| byte == b'"');
     // The part between a name and its value is the colon.
-    let pairs = parts().zip(parts().skip(2));
-    pairs.filter_map(|(name, value)| (name == b"uid").then_some(value))
+    parts()
+        .zip(parts().skip(2))
+        .filter_map(|(name, value)| (name == b"uid").then_some(value))
 }

@@ -65,8 +65,9 @@ pub fn review(
             continue;
         };
         let position = index.find(snapshot, key).ok();
-        let before = position.and_then(|position| index.read(snapshot, position));
-        let before = before.map(|kv| kv.value);
+        let before = position
+            .and_then(|position| index.read(snapshot, position))
+            .map(|kv| kv.value);
         if before == Some(value) {
             continue;
         }
@@ -279,8 +280,10 @@ impl Validator<'_> {
         } = self.siblings;
         let stored = object_key.map_or(0..0, |key| index.range(snapshot, key.resource));
         let is_first = stored.is_empty();
-        let first = stored.into_iter().find_map(|at| index.read(snapshot, at));
-        let first = first.and_then(|kv| object::kind_of(kv.value));
+        let first = stored
+            .into_iter()
+            .find_map(|at| index.read(snapshot, at))
+            .and_then(|kv| object::kind_of(kv.value));
         let is_stored = first.is_some_and(|(first, _)| first == api_version);
         // A server may store a version that it does not serve, and does so with every CRD.
         let may_be_stored = is_first || api_version == "apiextensions.k8s.io/v1beta1";

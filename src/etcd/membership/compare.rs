@@ -91,17 +91,20 @@ impl Comparison {
 
     /// Returns true if two members have different entries or records, committed or not.
     pub fn have_conflict(&self, one: usize, other: usize) -> bool {
-        let wals = self.wals.iter().map(|divergence| divergence.members);
-        let mut pairs = wals.chain(self.diverged_pairs());
-        pairs.any(|pair| pair == [one, other] || pair == [other, one])
+        self.wals
+            .iter()
+            .map(|divergence| divergence.members)
+            .chain(self.diverged_pairs())
+            .any(|pair| pair == [one, other] || pair == [other, one])
     }
 
     /// Returns true if `member` differs from a majority of the members, which agree among
     /// themselves.
     pub fn is_outvoted(&self, member: usize) -> bool {
         let differ = |a, b| self.diverged_pairs().any(|p| p == [a, b] || p == [b, a]);
-        let all = 0..self.positions.len();
-        let others: Vec<usize> = all.filter(|&other| differ(member, other)).collect();
+        let others: Vec<usize> = (0..self.positions.len())
+            .filter(|&other| differ(member, other))
+            .collect();
         let agrees = |&one: &usize| others.iter().all(|&other| !differ(one, other));
         others.len() > self.positions.len() / 2 && others.iter().all(agrees)
     }
@@ -153,8 +156,10 @@ fn position(member: &MemberState<'_>, members: &[MemberState<'_>]) -> Option<Pos
         let has_committed = |other: &&MemberState<'_>| {
             quorum::proved_index(other, members, &other.voters()) >= index
         };
-        let mut others = members.iter().filter(has_committed);
-        others.find_map(|other| other.term(index))
+        members
+            .iter()
+            .filter(has_committed)
+            .find_map(|other| other.term(index))
     };
     let term = term.or_else(from_others);
     Some(Position { term, index })

@@ -142,9 +142,10 @@ impl ForceNewCluster {
     /// Returns the new cluster. `members` is the edited content of that bucket.
     fn build_cluster(&self, members: &Content) -> NewCluster {
         let id = self.own.id;
-        let edited = members.get(&member_key(id));
-        let edited = edited.and_then(|json| Member::from_json(id, json));
-        let edited = edited.unwrap_or_default();
+        let edited = members
+            .get(&member_key(id))
+            .and_then(|json| Member::from_json(id, json))
+            .unwrap_or_default();
         let name = if edited.name.is_empty() {
             self.own.name.clone()
         } else {
@@ -205,11 +206,10 @@ fn count_changes(before: &Content, after: &Content) -> [u64; 3] {
 
 /// Returns the keys and values of a root bucket, without nested buckets.
 fn read_content(base: &Snapshot, name: &[u8]) -> Result<Content, Error> {
-    let elements = bucket(base, name)?
+    bucket(base, name)?
         .into_iter()
-        .flat_map(|bucket| bucket.iter());
-    let elements = elements.filter(|element| !element.as_ref().is_ok_and(|e| e.is_bucket()));
-    elements
+        .flat_map(|bucket| bucket.iter())
+        .filter(|element| !element.as_ref().is_ok_and(|e| e.is_bucket()))
         .map(|element| element.map(|e| (e.key.to_vec(), e.value.to_vec())))
         .collect()
 }

@@ -118,8 +118,11 @@ impl Membership {
         let store: Value = serde_json::from_slice(json).ok()?;
         let children = |name: &str| {
             let directory = &store["Root"]["Children"]["0"]["Children"][name];
-            let children = directory["Children"].as_object().into_iter().flatten();
-            children.map(|(hex, node)| (u64::from_str_radix(hex, 16).ok(), node))
+            directory["Children"]
+                .as_object()
+                .into_iter()
+                .flatten()
+                .map(|(hex, node)| (u64::from_str_radix(hex, 16).ok(), node))
         };
         let mut membership = Membership::default();
         for (id, node) in children("members") {
@@ -256,12 +259,18 @@ impl Membership {
 
     /// Writes the differences from `stored` to the buckets.
     pub(in crate::etcd) fn save(&self, stored: &Membership, buckets: &mut Buckets) {
-        let changed = self.iter().filter(|m| stored.members.get(&m.id) != Some(m));
-        let changed = changed.map(|m| (MEMBERS, m.id, Some(member_json(m).into_bytes())));
-        let gone = stored.iter().filter(|m| !self.members.contains_key(&m.id));
-        let gone = gone.map(|member| (MEMBERS, member.id, None));
-        let removed = self.removed.difference(&stored.removed);
-        let removed = removed.map(|&id| (REMOVED, id, Some(b"removed".to_vec())));
+        let changed = self
+            .iter()
+            .filter(|m| stored.members.get(&m.id) != Some(m))
+            .map(|m| (MEMBERS, m.id, Some(member_json(m).into_bytes())));
+        let gone = stored
+            .iter()
+            .filter(|m| !self.members.contains_key(&m.id))
+            .map(|member| (MEMBERS, member.id, None));
+        let removed = self
+            .removed
+            .difference(&stored.removed)
+            .map(|&id| (REMOVED, id, Some(b"removed".to_vec())));
         for (bucket, id, value) in changed.chain(gone).chain(removed) {
             buckets.set(bucket, &member_key(id), value);
         }

@@ -183,8 +183,9 @@ impl NewCluster {
         &self,
     ) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> + '_ {
         let json = |member: &Member| member_json(member).into_bytes();
-        let members = self.members.iter();
-        members.map(move |member| (member_key(member.id), json(member)))
+        self.members
+            .iter()
+            .map(move |member| (member_key(member.id), json(member)))
     }
 
     /// Returns the raft state for bucket `meta`: consistent index, term and ConfState.

@@ -77,13 +77,15 @@ fn v2_request(entry: &[u8]) -> Option<&[u8]> {
 }
 
 fn bytes_field(message: &[u8], number: u32) -> &[u8] {
-    let found = field(message, number).and_then(|field| field.bytes().ok());
-    found.unwrap_or_default()
+    field(message, number)
+        .and_then(|field| field.bytes().ok())
+        .unwrap_or_default()
 }
 
 fn number_field(message: &[u8], number: u32) -> u64 {
-    let found = field(message, number).and_then(|field| field.number().ok());
-    found.unwrap_or_default()
+    field(message, number)
+        .and_then(|field| field.number().ok())
+        .unwrap_or_default()
 }
 
 impl Key {

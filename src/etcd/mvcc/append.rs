@@ -149,15 +149,16 @@ pub fn append(
 
 /// Returns the state of each key that earlier commits changed; `None` if it was deleted.
 fn earlier_states(earlier: &Appended) -> BTreeMap<&[u8], Option<KeyValue<'_>>> {
-    let records = earlier
+    let states = earlier
         .records
         .iter()
-        .filter(|record| !record.key.is_empty());
-    let states = records.map(|record| {
-        let kv = KeyValue::from_bytes(&record.bytes).ok();
-        let live = kv.filter(|_| !record.record.is_tombstone);
-        (&record.key[..], live)
-    });
+        .filter(|record| !record.key.is_empty())
+        .map(|record| {
+            let live = KeyValue::from_bytes(&record.bytes)
+                .ok()
+                .filter(|_| !record.record.is_tombstone);
+            (&record.key[..], live)
+        });
     states.collect()
 }
 
@@ -232,8 +233,8 @@ fn build_record(
 /// The end of bucket `key` is damaged.
 pub fn last_revision(snapshot: &Snapshot) -> Result<i64, EditError> {
     let compacted = Compaction::read(snapshot).revision();
-    let bucket = bucket(snapshot, KEY_BUCKET).map_err(EditError::RightEdge)?;
-    let mut page = bucket
+    let mut page = bucket(snapshot, KEY_BUCKET)
+        .map_err(EditError::RightEdge)?
         .ok_or(EditError::NotEtcd)?
         .root_page()
         .map_err(EditError::RightEdge)?;

@@ -109,8 +109,9 @@ impl CompactionPlan {
 
     fn dropped_elements<'a>(&self, snapshot: &'a Snapshot) -> impl Iterator<Item = Element<'a>> {
         let bucket = bucket(snapshot, KEY_BUCKET).ok().flatten();
-        let elements = bucket.into_iter().flat_map(|bucket| bucket.iter());
-        elements
+        bucket
+            .into_iter()
+            .flat_map(|bucket| bucket.iter())
             .flatten()
             .filter(|element| self.is_dropped(element))
     }

@@ -36,8 +36,9 @@ pub fn deleted(
     is_known: impl Fn(&[u8], i64) -> bool,
 ) -> Option<Deleted> {
     let keys = versions(snapshot, matches_key);
-    let changes = keys.values().flatten();
-    let mut changes: Vec<_> = changes
+    let mut changes: Vec<_> = keys
+        .values()
+        .flatten()
         .filter(|one| one.revision.main <= revision)
         .collect();
     changes.sort_unstable_by_key(|change| change.revision);
@@ -58,14 +59,14 @@ pub fn deleted(
     };
     // The revision before the deletion may be uncertain, or have a value that is older than the
     // WAL.
-    let puts = changes.iter().skip(last_put.unwrap_or(0));
-    let puts = puts
+    let puts = changes
+        .iter()
+        .skip(last_put.unwrap_or(0))
         .filter(|put| !put.is_tombstone)
         .map(|put| put.revision.main);
     let candidates = [first.revision.main.saturating_sub(1)]
         .into_iter()
-        .chain(puts);
-    let candidates = candidates
+        .chain(puts)
         .take(MAX_CANDIDATES)
         .map(|revision| revision.max(oldest));
     Some(Deleted {

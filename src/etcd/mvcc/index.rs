@@ -147,8 +147,10 @@ impl Index {
 
     /// Sets the keyring with which [`read`](Self::read) decrypts values.
     pub fn with_keys(mut self, snapshot: &Snapshot, keys: &Arc<EncryptionKeys>) -> Index {
-        let all = self.entries.iter();
-        let all = all.filter_map(|&offset| Some((offset, read_at(snapshot, offset)?)));
+        let all = self
+            .entries
+            .iter()
+            .filter_map(|&offset| Some((offset, read_at(snapshot, offset)?)));
         self.plaintexts = PlaintextCache::of(Arc::clone(keys), all);
         self
     }
@@ -304,8 +306,10 @@ impl Latest {
 
     /// Returns the offsets of the live keys, in key order.
     fn into_sorted_offsets(self, snapshot: &Snapshot) -> Vec<u64> {
-        let live = self.table.into_iter().filter(|last| !last.is_tombstone);
-        let mut keys: Vec<_> = live
+        let mut keys: Vec<_> = self
+            .table
+            .into_iter()
+            .filter(|last| !last.is_tombstone)
             .map(|last| (key_at(snapshot, last.offset), last.offset))
             .collect();
         key_sort::sort(&mut keys);

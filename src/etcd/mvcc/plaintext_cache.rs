@@ -27,8 +27,9 @@ impl PlaintextCache {
         if keys.is_empty() {
             return PlaintextCache::default();
         }
-        let encrypted = records.filter(|(_, kv)| kv.value.starts_with(ENCRYPTED));
-        let by_offset = encrypted.map(|(offset, _)| (offset, OnceLock::new()));
+        let by_offset = records
+            .filter(|(_, kv)| kv.value.starts_with(ENCRYPTED))
+            .map(|(offset, _)| (offset, OnceLock::new()));
         PlaintextCache {
             by_offset: Arc::new(by_offset.collect()),
             keys,

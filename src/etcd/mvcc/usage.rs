@@ -115,8 +115,9 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], limit: usize) -> Result<Usage> 
         if key.is_empty() || !key.starts_with(prefix) {
             continue;
         }
-        let known = keys.entry(hasher.hash_one(key));
-        known.or_insert_with(Records::none).add(&element, &record);
+        keys.entry(hasher.hash_one(key))
+            .or_insert_with(Records::none)
+            .add(&element, &record);
     }
     let roots = Roots::find(markers);
     let mut groups = BTreeMap::new();
@@ -183,12 +184,14 @@ fn group_of(key: &[u8], roots: &Roots) -> (String, Option<String>) {
         let directory = format!("{}{}", place.root, place.directory);
         return (directory, place.namespace.map(str::to_owned));
     }
-    let slashes = key
+    let end = key
         .iter()
         .enumerate()
         .skip(1)
-        .filter(|(_, byte)| **byte == b'/');
-    let end = slashes.map(|(at, _)| at).take(2).last();
+        .filter(|(_, byte)| **byte == b'/')
+        .map(|(at, _)| at)
+        .take(2)
+        .last();
     let directory = match end {
         Some(end) => key.get(..end).unwrap_or(key),
         None => b"",

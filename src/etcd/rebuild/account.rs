@@ -91,8 +91,12 @@ impl<'a> Account<'_, '_, 'a> {
     /// their leaves are in use, and a list of them would hide the keys that are really in doubt.
     fn summarize_free_pages(&self, report: &mut Report) {
         let gap_of = |(name, doubt): &(Vec<u8>, Doubt)| {
-            let key = self.joined.keys.get(&name[..]);
-            let last = key.filter(|_| *doubt == Doubt::FreePage)?.last_record?;
+            let last = self
+                .joined
+                .keys
+                .get(&name[..])
+                .filter(|_| *doubt == Doubt::FreePage)?
+                .last_record?;
             let Ranges(gaps) = &self.inputs.pages.gaps;
             Some(gaps.partition_point(|gap| gap.last < last.revision()))
         };
@@ -200,11 +204,11 @@ impl<'a> Account<'_, '_, 'a> {
 
     /// Returns true if most revisions before the WAL are missing.
     pub fn lacks_most_revisions(&self, report: &Report) -> bool {
-        let lengths = report
+        let missing = report
             .missing
             .iter()
-            .map(|range| range.last - range.first + 1);
-        let missing = lengths.fold(0, i64::saturating_add);
+            .map(|range| range.last - range.first + 1)
+            .fold(0, i64::saturating_add);
         let first = self.anchors.anchors.first();
         self.inputs.start == Start::Unknown
             && first.is_none_or(|first| missing >= first.revision / 2)
@@ -236,15 +240,16 @@ impl<'a> Account<'_, '_, 'a> {
 
 fn in_revision_order(mut live: Vec<KeyValue<'_>>) -> Vec<Record<'_>> {
     live.sort_by_key(|kv| kv.mod_revision);
-    let revisions = live.chunk_by(|one, other| one.mod_revision == other.mod_revision);
-    let numbered = revisions.flat_map(|same| (0..).zip(same));
-    let records = numbered.map(|(sub, &kv)| {
-        let main = kv.mod_revision.max(1);
-        let key = RecordKey {
-            revision: Revision { main, sub },
-            is_tombstone: false,
-        };
-        Record { key, kv }
-    });
+    let records = live
+        .chunk_by(|one, other| one.mod_revision == other.mod_revision)
+        .flat_map(|same| (0..).zip(same))
+        .map(|(sub, &kv)| {
+            let main = kv.mod_revision.max(1);
+            let key = RecordKey {
+                revision: Revision { main, sub },
+                is_tombstone: false,
+            };
+            Record { key, kv }
+        });
     records.collect()
 }

@@ -111,8 +111,9 @@ fn longest_rising<T: Copy>(items: Vec<T>, key: impl Fn(&T) -> (i64, usize)) -> V
             None => ends.push(at),
         }
     }
-    let chain = std::iter::successors(ends.last().copied(), |&at| before[at]);
-    let mut chain: Vec<_> = chain.map(|at| items[at]).collect();
+    let mut chain: Vec<_> = std::iter::successors(ends.last().copied(), |&at| before[at])
+        .map(|at| items[at])
+        .collect();
     chain.reverse();
     chain
 }

@@ -32,9 +32,11 @@ pub struct Base<'a> {
 impl<'a> Base<'a> {
     /// Reads `state`. Returns `None` if it is damaged.
     pub fn read(state: &'a Snapshot) -> Option<Base<'a>> {
-        let elements = bucket(state, KEY_BUCKET).ok()??.iter();
-        let records = elements.map(|element| Record::read(&element.ok()?).ok());
-        let records: Vec<_> = records.collect::<Option<_>>()?;
+        let records: Vec<_> = bucket(state, KEY_BUCKET)
+            .ok()??
+            .iter()
+            .map(|element| Record::read(&element.ok()?).ok())
+            .collect::<Option<_>>()?;
         let cluster = Cluster::read(state);
         let last = records.last().map_or(0, |last| last.key.revision.main);
         Some(Base {
@@ -48,8 +50,9 @@ impl<'a> Base<'a> {
 
     /// Returns true if `wal` begins no later than with the first entry after the snapshot.
     pub fn is_reached_by(&self, wal: &Wal<'_>) -> bool {
-        let first = wal.runs().next();
-        first.is_some_and(|run| run.first <= self.applied.saturating_add(1))
+        wal.runs()
+            .next()
+            .is_some_and(|run| run.first <= self.applied.saturating_add(1))
     }
 
     /// Returns true unless `pages` have other keys at the snapshot's revisions.

@@ -85,8 +85,9 @@ impl<'f, 'a> Grafts<'f, 'a> {
         before_wal: i64,
         compacted: i64,
     ) -> Self {
-        let leaves = leaves.map(|(pgid, first)| (pgid, Subtree::leaf(first)));
-        let mut subtrees: HashMap<_, _> = leaves.collect();
+        let mut subtrees: HashMap<_, _> = leaves
+            .map(|(pgid, first)| (pgid, Subtree::leaf(first)))
+            .collect();
         // After round N, the subtrees of at most N levels are final. So a cycle ends, too.
         for _ in 0..MAX_LEVELS {
             let rate = |(&pgid, children): (&u64, &Vec<_>)| {
@@ -118,8 +119,9 @@ impl<'f, 'a> Grafts<'f, 'a> {
     /// Returns the parts of bucket `key` of `root`, in key order. Returns `None` if no page is
     /// replaced.
     pub fn parts(mut self, root: Option<&Root<'a>>) -> Option<Vec<Part<'a>>> {
-        let named = root.and_then(|root| BucketRef::read(&root.records, 0).ok());
-        let named = named.map(|bucket| bucket.root);
+        let named = root
+            .and_then(|root| BucketRef::read(&root.records, 0).ok())
+            .map(|bucket| bucket.root);
         let mut seen = HashSet::new();
         let better = self.better_top(named);
         let top = better.or(named)?;
@@ -159,15 +161,19 @@ impl<'f, 'a> Grafts<'f, 'a> {
     /// Returns the best branch page among those that begin first after `pgid` ends.
     fn sibling_after(&self, pgid: u64) -> Option<u64> {
         let after = Bound::Excluded(self.subtrees.get(&pgid)?.reach);
-        let mut later = self.by_first.range((after, Bound::Unbounded));
-        later.find_map(|(_, pgids)| pgids.last().copied())
+        self.by_first
+            .range((after, Bound::Unbounded))
+            .find_map(|(_, pgids)| pgids.last().copied())
     }
 
     /// Returns the page that should replace the top page `named`. A top page that has not reached
     /// the disk can hold a well-formed leaf or lower branch page of an earlier commit.
     fn better_top(&self, named: Option<u64>) -> Option<u64> {
-        let best = self.by_first.values().filter_map(|pgids| pgids.last());
-        let best = best.filter_map(|pgid| Some((*pgid, self.subtrees.get(pgid)?)));
+        let best = self
+            .by_first
+            .values()
+            .filter_map(|pgids| pgids.last())
+            .filter_map(|pgid| Some((*pgid, self.subtrees.get(pgid)?)));
         let (pgid, best) = best.max_by_key(|&(pgid, tree)| (tree.score(), tree.reach, pgid))?;
         let Some(own) = named.and_then(|named| self.subtrees.get(&named)) else {
             return Some(pgid);

@@ -92,9 +92,10 @@ pub(super) fn inspect_root<'a>(
         auth: buckets.auth(),
         has_alarm: !buckets.cluster().alarms.is_empty(),
     };
-    let changed = verifier.changed_values(wal, Some(&applied));
-    let changed = changed.last().map(|value| value.entry);
-    changed
+    verifier
+        .changed_values(wal, Some(&applied))
+        .last()
+        .map(|value| value.entry)
         .or_else(|| verifier.first_unreflected(wal, &applied))
         .or_else(|| changed_before_gap(file, root, wal))
         .map(Defect::Write)
@@ -128,9 +129,10 @@ fn has_stale_top<'a>(
     tree: &Tree,
     verifier: &Verifier<'a>,
 ) -> bool {
-    let first_gap = tree.gaps.first();
-    let first_gap =
-        first_gap.filter(|gap| tree.first.is_some_and(|key| gap.last < key.revision.main));
+    let first_gap = tree
+        .gaps
+        .first()
+        .filter(|gap| tree.first.is_some_and(|key| gap.last < key.revision.main));
     // A search of all pages is slow, and a B+tree that has one of the last puts does not need it.
     let is_stored = |put: &Put<'_>| verifier.values(put.key).any(|value| value == put.value);
     let last_puts = last_puts(wal, root.applied);
@@ -157,8 +159,10 @@ fn has_stale_top<'a>(
             && !puts.is_empty()
             && puts.iter().all(is_applied)
     };
-    let mut records = pages.records.iter();
-    records.any(|stored| is_in_first_gap(stored) || is_applied_after_end(stored))
+    pages
+        .records
+        .iter()
+        .any(|stored| is_in_first_gap(stored) || is_applied_after_end(stored))
 }
 
 /// Returns the last few puts of any branch, up to the entry `applied`.
@@ -227,8 +231,10 @@ fn find_zeroed_value<'a>(
         if steps.values(kv.key).any(|value| value == kv.value) {
             return false;
         }
-        let position = copies.binary_search_by_key(&key, |copy| copy.record.key);
-        let copy = position.ok().and_then(|at| copies.get(at));
+        let copy = copies
+            .binary_search_by_key(&key, |copy| copy.record.key)
+            .ok()
+            .and_then(|at| copies.get(at));
         // A value that another record has belongs to a different revision.
         let is_unexplained = |value| verifier.values(kv.key).all(|own| own != value);
         let mut puts = steps.values(kv.key);

@@ -36,9 +36,9 @@ pub struct JoinedKeys<'p, 'a> {
 impl<'p, 'a> JoinedKeys<'p, 'a> {
     /// Creates the keys of `by_key`, which is sorted by key and revision, before their records.
     pub fn before(by_key: &'p [&'p PageRecord<'a>]) -> Self {
-        let groups = by_key.chunk_by(|a, b| a.record.kv.key == b.record.kv.key);
-        let keys =
-            groups.filter_map(|all| Some((all.first()?.record.kv.key, JoinedKey::before(all))));
+        let keys = by_key
+            .chunk_by(|a, b| a.record.kv.key == b.record.kv.key)
+            .filter_map(|all| Some((all.first()?.record.kv.key, JoinedKey::before(all))));
         JoinedKeys {
             active: keys.collect(),
             ..JoinedKeys::default()
@@ -116,15 +116,18 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
         &self,
         range: KeyRange<'a>,
     ) -> impl Iterator<Item = (&'a [u8], &JoinedKey<'p, 'a>)> {
-        let keys = self.active.range(range.key..);
-        let keys = keys.take_while(move |(name, _)| range.contains(name));
-        keys.map(|(&name, key)| (name, key))
+        self.active
+            .range(range.key..)
+            .take_while(move |(name, _)| range.contains(name))
+            .map(|(&name, key)| (name, key))
     }
 
     /// Iterates over the parked keys of `range` that may exist.
     pub fn undecided_in(&self, range: KeyRange<'a>) -> impl Iterator<Item = &'a [u8]> {
-        let names = self.undecided.range(range.key..).copied();
-        names.take_while(move |name| range.contains(name))
+        self.undecided
+            .range(range.key..)
+            .copied()
+            .take_while(move |name| range.contains(name))
     }
 
     /// Returns all keys, brought to `now`.

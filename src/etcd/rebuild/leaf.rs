@@ -98,9 +98,10 @@ pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<Found<'a>>) -
         let trust = rate_trust(page, page_size, &record, value_end, is_last);
         found.push(Found { record, trust });
     }
-    let padding = end.filter(|&end| end > page_size && page.overflow() > 0);
-    let padding = padding.and_then(|end| page.bytes().get(end..end.next_multiple_of(page_size)));
-    let is_clean = padding.is_none_or(is_zeros);
+    let is_clean = end
+        .filter(|&end| end > page_size && page.overflow() > 0)
+        .and_then(|end| page.bytes().get(end..end.next_multiple_of(page_size)))
+        .is_none_or(is_zeros);
     if !is_clean {
         // The last value ends in the stale page.
         found.pop();
@@ -138,23 +139,26 @@ fn rate_trust(
         .as_ptr()
         .addr()
         .saturating_sub(page.bytes().as_ptr().addr());
-    let mut pages = (at.next_multiple_of(page_size)..at + value.len()).step_by(page_size);
-    let zeroed = pages.find(|&start| {
-        page.bytes()
-            .get(start..start + page_size)
-            .is_some_and(is_zeros)
-    });
+    let zeroed = (at.next_multiple_of(page_size)..at + value.len())
+        .step_by(page_size)
+        .find(|&start| {
+            page.bytes()
+                .get(start..start + page_size)
+                .is_some_and(is_zeros)
+        });
     // The earlier content of a stale last page is longer, which shows in the padding, or shorter.
     let last_page = (end - 1) / page_size * page_size;
     let tail = page.bytes().get(end - 2..end).filter(|_| is_last);
-    let zeroed = zeroed.or(tail.is_some_and(is_zeros).then_some(last_page));
-    zeroed.map_or(Trust::Overflow, |start| {
-        Trust::ZeroPage(start.saturating_sub(at))
-    })
+    zeroed
+        .or(tail.is_some_and(is_zeros).then_some(last_page))
+        .map_or(Trust::Overflow, |start| {
+            Trust::ZeroPage(start.saturating_sub(at))
+        })
 }
 
 fn is_zeros(bytes: &[u8]) -> bool {
     // Without an early exit inside a chunk, the compiler uses vector instructions.
-    let mut chunks = bytes.chunks(256);
-    chunks.all(|chunk| chunk.iter().fold(0, |any, byte| any | byte) == 0)
+    bytes
+        .chunks(256)
+        .all(|chunk| chunk.iter().fold(0, |any, byte| any | byte) == 0)
 }

@@ -70,8 +70,11 @@ impl<'b> Leases<'b> {
                 LeaseChange::Checkpoint { .. } => continue,
             };
         }
-        let last_hole = steps.unreadable.last().and_then(|&at| steps.steps.get(at));
-        let last_hole = last_hole.map_or(0, |step| step.index);
+        let last_hole = steps
+            .unreadable
+            .last()
+            .and_then(|&at| steps.steps.get(at))
+            .map_or(0, |step| step.index);
         for request in requests {
             if request.index > applied || is_outdated.get(&request.id) == Some(&true) {
                 // The bucket may be right: an unreadable entry may have undone the request.

@@ -235,10 +235,10 @@ impl<'a> Rebuilder<'a> {
     ) -> PageRecords<'a> {
         let survey = &self.survey;
         let root = survey.roots.first();
-        let grafted = pass
+        let mut pages = pass
             .graft_until
-            .and_then(|until| survey.grafted_records(&self.file, root, compacted, until));
-        let mut pages = grafted.unwrap_or_else(|| survey.records(&self.file, root, compacted));
+            .and_then(|until| survey.grafted_records(&self.file, root, compacted, until))
+            .unwrap_or_else(|| survey.records(&self.file, root, compacted));
         if let Some(base) = pass.base {
             base.add_to(&mut pages, compacted, steps);
         }
@@ -346,9 +346,11 @@ fn with_cut<'a>(mut before: Rebuilt<'a>, full: &Outcome<'a>) -> Rebuilt<'a> {
         key: key.to_vec(),
         revision,
     });
-    let holes = full.holes.iter().filter(|hole| hole.last > before.revision);
-    let holes =
-        holes.map(|hole| RevisionRange::new(hole.first.max(before.revision + 1), hole.last));
+    let holes = full
+        .holes
+        .iter()
+        .filter(|hole| hole.last > before.revision)
+        .map(|hole| RevisionRange::new(hole.first.max(before.revision + 1), hole.last));
     before.report.cut = Some(Cut {
         lost_writes: full.highest.saturating_sub(before.revision).max(1) as u64,
         holes: Ranges::new(holes.collect()).0,

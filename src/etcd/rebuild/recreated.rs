@@ -28,8 +28,9 @@ pub(super) fn is_recreated<'a>(file: &RawFile<'a>, root: &Root<'a>, wal: &Wal<'_
     {
         return false;
     }
-    let applied = wal.all_entries();
-    let applied = applied.take_while(|entry| entry.index <= root.applied);
+    let applied = wal
+        .all_entries()
+        .take_while(|entry| entry.index <= root.applied);
     let mut origin = Origin {
         writes: applied.filter_map(puts_of),
         revision: 1,
@@ -38,9 +39,9 @@ pub(super) fn is_recreated<'a>(file: &RawFile<'a>, root: &Root<'a>, wal: &Wal<'_
     let mut is_explained = true;
     file.walk_bucket(&root.records, &mut |part| {
         if let Some(leaf) = part.leaf {
-            let records =
-                (0..leaf.count()).filter_map(|at| Record::read(&leaf.leaf(at).ok()?).ok());
-            let mut puts = records.filter(|record| !record.key.is_tombstone);
+            let mut puts = (0..leaf.count())
+                .filter_map(|at| Record::read(&leaf.leaf(at).ok()?).ok())
+                .filter(|record| !record.key.is_tombstone);
             is_explained = puts.all(|record| origin.advance_to(&record));
         }
         is_explained

@@ -76,8 +76,9 @@ pub struct Report {
 impl Report {
     /// Returns true if no branch page shows that the leaves of many keys are in use.
     pub fn has_unlinked_keys(&self) -> bool {
-        let mut doubts = self.unproved.iter();
-        doubts.any(|doubt| matches!(doubt, Unproved::UnlinkedKeys { .. }))
+        self.unproved
+            .iter()
+            .any(|doubt| matches!(doubt, Unproved::UnlinkedKeys { .. }))
     }
 
     /// Returns true if the state is provably the one that etcd had.

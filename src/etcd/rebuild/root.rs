@@ -56,8 +56,11 @@ impl SmallBuckets {
     }
 
     fn entries(&self, bucket: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> + use<'_> {
-        let entries = self.by_name.get(bucket).into_iter().flatten();
-        entries.map(|(key, value)| (&key[..], &value[..]))
+        self.by_name
+            .get(bucket)
+            .into_iter()
+            .flatten()
+            .map(|(key, value)| (&key[..], &value[..]))
     }
 
     pub fn cluster(&self) -> Cluster {
@@ -69,12 +72,11 @@ impl SmallBuckets {
     }
 
     pub fn lease_ids(&self) -> HashSet<i64> {
-        let keys = self
-            .by_name
+        self.by_name
             .get(LEASE_BUCKET)
             .into_iter()
-            .flat_map(Entries::keys);
-        keys.filter_map(|key| key.as_slice().try_into().ok())
+            .flat_map(Entries::keys)
+            .filter_map(|key| key.as_slice().try_into().ok())
             .map(i64::from_be_bytes)
             .collect()
     }
@@ -112,8 +114,9 @@ impl<'a> Root<'a> {
         let records = *named(KEY_BUCKET)?;
         let meta = read_bucket(file, named(META_BUCKET)?, MAX_ROOT_LEAVES)?;
         let cluster = Cluster::of(|bucket| {
-            let entries = meta.iter().filter(move |_| bucket == META_BUCKET);
-            entries.map(|element| (element.key, element.value))
+            meta.iter()
+                .filter(move |_| bucket == META_BUCKET)
+                .map(|element| (element.key, element.value))
         });
         let compaction = cluster.compaction;
         Some(Root {
@@ -145,11 +148,10 @@ impl<'a> Root<'a> {
 
     /// Returns true if users or roles lie on pages of their own, which can be stale.
     pub fn has_auth_pages(&self) -> bool {
-        let mut auth = self
-            .buckets
+        self.buckets
             .iter()
-            .filter(|e| AUTH_BUCKETS.contains(&e.key));
-        auth.any(|bucket| BucketRef::read(bucket, 0).is_ok_and(|bucket| !bucket.is_inline()))
+            .filter(|e| AUTH_BUCKETS.contains(&e.key))
+            .any(|bucket| BucketRef::read(bucket, 0).is_ok_and(|bucket| !bucket.is_inline()))
     }
 
     /// Reads the buckets other than `key`.

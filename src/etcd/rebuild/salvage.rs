@@ -126,8 +126,9 @@ fn survey_etcd<'a>(map: &'a Map, tick: &dyn Fn()) -> Option<Rebuilder<'a>> {
         meta: None,
         allow_truncated: true,
     };
-    let meta_root = Snapshot::open(map.clone(), options).ok();
-    let meta_root = meta_root.map(|state| state.meta().root);
+    let meta_root = Snapshot::open(map.clone(), options)
+        .ok()
+        .map(|state| state.meta().root);
     let current = meta_root.and_then(|pgid| Root::read(&file, pgid));
     let is_foreign = meta_root
         .and_then(|pgid| file.page(pgid))
@@ -156,14 +157,14 @@ fn judge_records(pages: &PageRecords<'_>, compacted: i64) -> Vec<Verdict> {
         .records
         .iter()
         .filter(|candidate| candidate.revision() <= compacted);
-    let last_old = old
+    let last_old: HashMap<_, _> = old
         .clone()
-        .map(|candidate| (candidate.record.kv.key, candidate.record.key));
-    let last_old: HashMap<_, _> = last_old.collect();
-    let in_tree = old
+        .map(|candidate| (candidate.record.kv.key, candidate.record.key))
+        .collect();
+    let in_tree: HashSet<_> = old
         .filter(|candidate| candidate.is_in_tree)
-        .map(|candidate| candidate.record.kv.key);
-    let in_tree: HashSet<_> = in_tree.collect();
+        .map(|candidate| candidate.record.kv.key)
+        .collect();
     let verdict = |candidate: &PageRecord<'_>| {
         let (revision, key) = (candidate.revision(), candidate.record.kv.key);
         let is_lost = candidate.removal == Removal::None && pages.gaps.contains(revision);

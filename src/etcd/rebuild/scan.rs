@@ -219,9 +219,9 @@ impl<'a> Survey<'a> {
 
     fn branches(&self, file: &RawFile<'a>) -> Branches {
         let parse = |&pgid: &u64| {
-            let children = children(file.page(pgid)?)?.into_iter();
-            let children =
-                children.map(|(key, child)| Some((RecordKey::from_bytes(key).ok()?, child)));
+            let children = children(file.page(pgid)?)?
+                .into_iter()
+                .map(|(key, child)| Some((RecordKey::from_bytes(key).ok()?, child)));
             Some((pgid, children.collect::<Option<Vec<_>>>()?))
         };
         self.branches.iter().filter_map(parse).collect()
@@ -297,8 +297,11 @@ fn with_coverage<'a>(
         let before = RevisionRange::new(FIRST_REVISION, start.key.revision.main - 1);
         let earlier = records.partition_point(|stored| stored.record.key < start.key);
         let is_current = records.last().map(|last| last.record.key) == tree.last && tree.has_end;
-        let firsts = spans.values().map(|span| span.first);
-        let leaves_before: HashSet<_> = firsts.filter(|&first| first < start.key).collect();
+        let leaves_before: HashSet<_> = spans
+            .values()
+            .map(|span| span.first)
+            .filter(|&first| first < start.key)
+            .collect();
         // A stale top page looks like a whole B+tree of fewer records.
         let is_top = earlier < start.records
             && (is_current || leaves_before.len() <= MAX_LEAVES_BEFORE)
@@ -348,21 +351,22 @@ fn best_copies(mut copies: Vec<RecordCopy<'_>>) -> (Vec<PageRecord<'_>>, Vec<i64
         let rank = (copy.found.trust, copy.is_in_tree);
         (copy.found.record.key, Reverse(rank))
     });
-    let groups = copies.chunk_by(|one, other| one.found.record.key == other.found.record.key);
-    let chosen = groups.filter_map(|group| {
-        let (RecordCopy { found: best, .. }, others) = group.split_first()?;
-        let is_rival = |RecordCopy { found, .. }: &RecordCopy<'_>| {
-            found.trust == best.trust && found.record != best.record
-        };
-        let record = PageRecord {
-            record: best.record,
-            is_in_tree: group.iter().any(|copy| copy.is_in_tree),
-            is_suspect: matches!(best.trust, Trust::ZeroPage(_)) || others.iter().any(is_rival),
-            origin: Origin::Pages,
-            removal: Removal::None,
-        };
-        Some((record, group.len() as i64))
-    });
+    let chosen = copies
+        .chunk_by(|one, other| one.found.record.key == other.found.record.key)
+        .filter_map(|group| {
+            let (RecordCopy { found: best, .. }, others) = group.split_first()?;
+            let is_rival = |RecordCopy { found, .. }: &RecordCopy<'_>| {
+                found.trust == best.trust && found.record != best.record
+            };
+            let record = PageRecord {
+                record: best.record,
+                is_in_tree: group.iter().any(|copy| copy.is_in_tree),
+                is_suspect: matches!(best.trust, Trust::ZeroPage(_)) || others.iter().any(is_rival),
+                origin: Origin::Pages,
+                removal: Removal::None,
+            };
+            Some((record, group.len() as i64))
+        });
     chosen.unzip()
 }
 

@@ -129,8 +129,10 @@ impl<'a> Rebuilder<'a> {
         let mut survey = Survey::of(&file, tick);
         // The root of a database that etcd has just created shows nothing of the lost one.
         survey.roots.retain(|root| root.applied > 0);
-        let newest = survey.roots.first();
-        let is_recreated = newest.is_some_and(|root| is_recreated(&file, root, wal));
+        let is_recreated = survey
+            .roots
+            .first()
+            .is_some_and(|root| is_recreated(&file, root, wal));
         if is_recreated {
             survey = Survey::default();
         }
@@ -139,8 +141,10 @@ impl<'a> Rebuilder<'a> {
         let later = survey.roots.partition_point(|root| root.applied > end);
         let mut passed_over = None;
         if wal.is_restored() && wal.unread_up_to().is_none() && later < survey.roots.len() {
-            let mut later = survey.roots.drain(..later);
-            let doubtful = later.find(|root| !root.lacks_member(&file, wal.metadata.member));
+            let doubtful = survey
+                .roots
+                .drain(..later)
+                .find(|root| !root.lacks_member(&file, wal.metadata.member));
             passed_over = doubtful.map(|root| root.applied);
         }
         survey.roots.truncate(MAX_ROOTS);
@@ -306,6 +310,7 @@ impl<'a> Rebuilder<'a> {
 
 /// Returns true if no entry is missing between the index `applied` and the last run of `wal`.
 fn is_continued(wal: &Wal<'_>, applied: u64) -> bool {
-    let last = wal.runs().last();
-    last.is_none_or(|run| run.first <= applied.saturating_add(1))
+    wal.runs()
+        .last()
+        .is_none_or(|run| run.first <= applied.saturating_add(1))
 }

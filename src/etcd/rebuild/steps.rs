@@ -180,8 +180,10 @@ impl<'a> Steps<'a> {
 
     /// Returns true if a request names its user, as all do while authentication is enabled.
     pub fn has_user(&self) -> bool {
-        let mut requests = self.steps.iter().filter_map(|step| step.encoded);
-        requests.any(|encoded| Caller::read(encoded).suggests_auth())
+        self.steps
+            .iter()
+            .filter_map(|step| step.encoded)
+            .any(|encoded| Caller::read(encoded).suggests_auth())
     }
 
     /// Returns true if a step, readable or not, may grant the lease `id`.
@@ -199,7 +201,10 @@ impl<'a> Steps<'a> {
 
     /// Iterates over the values that requests put to `key`.
     pub fn values(&self, key: &[u8]) -> impl Iterator<Item = &'a [u8]> + '_ {
-        let puts = self.puts.get(key).into_iter().flatten();
-        puts.filter_map(Attempt::value)
+        self.puts
+            .get(key)
+            .into_iter()
+            .flatten()
+            .filter_map(Attempt::value)
     }
 }

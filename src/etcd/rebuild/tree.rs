@@ -72,8 +72,10 @@ impl Tree {
         if !is_whole {
             // The gap reaches from the last record that is known, up to the next part.
             let known = records.last().map(|found| found.record.key);
-            let known = known.or(from).or(self.last);
-            let first = known.map_or(FIRST_REVISION, |key| key.revision.main);
+            let first = known
+                .or(from)
+                .or(self.last)
+                .map_or(FIRST_REVISION, |key| key.revision.main);
             let last = match to {
                 Some(to) if to.revision.sub == 0 => to.revision.main - 1,
                 Some(to) => to.revision.main,
@@ -116,7 +118,8 @@ impl Tree {
 
     /// Returns the revision of the transaction, if the tree is undamaged.
     pub fn revision(&self, root: &Root<'_>) -> i64 {
-        let last = self.last.map_or(1, |last| last.revision.main);
-        last.max(root.compacted)
+        self.last
+            .map_or(1, |last| last.revision.main)
+            .max(root.compacted)
     }
 }

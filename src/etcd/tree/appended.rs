@@ -38,8 +38,11 @@ impl Appended {
     }
 
     fn new(records: append::Appended, keys: &EncryptionKeys, has_mark: bool) -> Appended {
-        let numbered = records.records.iter().enumerate();
-        let last = numbered.map(|(index, record)| (record.key.clone(), index));
+        let last = records
+            .records
+            .iter()
+            .enumerate()
+            .map(|(index, record)| (record.key.clone(), index));
         let mut appended = Appended {
             last: last.collect(),
             records,
@@ -130,16 +133,19 @@ pub fn append<'a>(
             |(text, lease)| Ok((value_to_store(snapshot, index, key, text, earlier)?, lease));
         Ok((key, value.map(encrypt).transpose()?))
     });
-    let stored = stored.collect::<Result<Vec<_>, DecryptError>>();
-    let stored = stored.map_err(|e| Error::io("encrypt a value", io::Error::other(e)))?;
-    let changes = stored.iter().map(|(key, value)| {
-        let change = match value {
-            Some((value, lease)) => append::KeyChange::PutWithLease(value, *lease),
-            None => append::KeyChange::Delete,
-        };
-        (key.to_vec(), change)
-    });
-    let changes = changes.collect();
+    let stored = stored
+        .collect::<Result<Vec<_>, DecryptError>>()
+        .map_err(|e| Error::io("encrypt a value", io::Error::other(e)))?;
+    let changes = stored
+        .iter()
+        .map(|(key, value)| {
+            let change = match value {
+                Some((value, lease)) => append::KeyChange::PutWithLease(value, *lease),
+                None => append::KeyChange::Delete,
+            };
+            (key.to_vec(), change)
+        })
+        .collect();
     let options = append::AppendOptions { bump };
     let has_mark = Compaction::read(snapshot).scheduled.is_some();
     let empty = append::Appended::default();
@@ -165,7 +171,8 @@ fn value_to_store<'a>(
     earlier: Option<&'a Appended>,
 ) -> Result<Cow<'a, [u8]>, DecryptError> {
     let base = || index.get(snapshot, index.find(snapshot, key).ok()?);
-    let before = earlier.and_then(|earlier| earlier.stored(key));
-    let before = before.unwrap_or_else(|| base().map(|kv| kv.value));
+    let before = earlier
+        .and_then(|earlier| earlier.stored(key))
+        .unwrap_or_else(|| base().map(|kv| kv.value));
     index.keys().encrypt(key, text, before)
 }

@@ -57,8 +57,11 @@ pub fn originals(
             search.compare(&kv, RecordLocation::Appended(index));
         }
     }
-    let found = search.found.into_iter();
-    found.map(|(key, (_, original))| (key, original)).collect()
+    search
+        .found
+        .into_iter()
+        .map(|(key, (_, original))| (key, original))
+        .collect()
 }
 
 struct Search<'a> {

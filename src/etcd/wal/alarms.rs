@@ -74,10 +74,11 @@ impl Alarms {
         );
         let needs_space = || match request {
             Request::Put(_) | Request::Grant { .. } => true,
-            Request::Transaction(transaction) => {
-                let mut all = transaction.success.iter().chain(&transaction.failure);
-                all.any(|operation| matches!(operation, Operation::Put(_)))
-            }
+            Request::Transaction(transaction) => transaction
+                .success
+                .iter()
+                .chain(&transaction.failure)
+                .any(|operation| matches!(operation, Operation::Put(_))),
             _ => false,
         };
         is_change

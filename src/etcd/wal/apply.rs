@@ -238,9 +238,12 @@ impl<'a> Applier<'a> {
 
     /// Iterates over the keys that are attached to a lease, in their order.
     pub fn lease_keys(&self, lease: i64) -> impl Iterator<Item = KeyRange<'a>> + '_ {
-        let keys = self.attached.get(&lease).into_iter().flatten();
-        let keys = keys.filter(move |key| self.keys.get(key).is_some_and(|kv| kv.lease == lease));
-        keys.map(|key| KeyRange::one(key))
+        self.attached
+            .get(&lease)
+            .into_iter()
+            .flatten()
+            .filter(move |key| self.keys.get(key).is_some_and(|kv| kv.lease == lease))
+            .map(|key| KeyRange::one(key))
     }
 
     /// Deletes a lease and its keys. Returns false if there is no such lease.

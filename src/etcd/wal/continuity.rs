@@ -193,11 +193,12 @@ impl<'a> Walk<'a> {
         }
         let recent = recent.into_sorted_vec().into_iter().rev();
         // etcd 3.4 disarms an alarm without advancing `consistent_index`.
-        let mut later = wal.after(cluster.consistent_index.unwrap_or(0));
-        let is_disarmed = later.any(|entry| {
-            matches!(entry.content, EntryData::Request(data)
+        let is_disarmed = wal
+            .after(cluster.consistent_index.unwrap_or(0))
+            .any(|entry| {
+                matches!(entry.content, EntryData::Request(data)
                 if matches!(Request::read(data), Ok(Request::Alarm { on: false, .. })))
-        });
+            });
         let is_old = minor_version_of(cluster).is_none_or(|minor| minor < 5);
         Walk {
             base,

@@ -118,11 +118,11 @@ fn choose_actions<'a>(
     given: Given<'a>,
     actions: &mut Vec<Chosen<'a>>,
 ) -> Answer {
-    let compares = txn
+    let compared = txn
         .comparisons
         .iter()
-        .map(|compare| evaluate_compare(compare, lookup));
-    let compared = compares.fold(Answer::Yes, Answer::and);
+        .map(|compare| evaluate_compare(compare, lookup))
+        .fold(Answer::Yes, Answer::and);
     let succeeds =
         compared.unless_unknown(|| given.implies_success(txn).map_or(compared, Answer::certain));
     // Another operation may have created the revision, so it shows nothing of a nested Txn.

@@ -44,10 +44,10 @@ impl RecordType {
     ];
 
     fn of(number: u64) -> Result<RecordType, FrameError> {
-        let found = RecordType::ALL
+        RecordType::ALL
             .into_iter()
-            .find(|&kind| kind as u64 == number);
-        found.ok_or(FrameError::UnknownType(number))
+            .find(|&kind| kind as u64 == number)
+            .ok_or(FrameError::UnknownType(number))
     }
 }
 
@@ -137,8 +137,9 @@ pub(super) fn read_canonical(file: &[u8], at: usize) -> Option<WalRecord<'_>> {
     let padded = file.get(at + UNIT..next)?;
     let padding = usize::from(file.get(at + UNIT - 1)? & 7);
     let message = padded.get(..padded.len().checked_sub(padding)?)?;
-    let numbers = Fields::new(message).take(4);
-    let numbers = numbers.map(|field| field.map_or(0, |field| field.number));
+    let numbers = Fields::new(message)
+        .take(4)
+        .map(|field| field.map_or(0, |field| field.number));
     if !numbers.eq([1, 2, 3]) {
         return None;
     }

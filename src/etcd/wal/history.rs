@@ -175,9 +175,12 @@ impl<'a> RebuiltRevisions<'a> {
         let stored = bucket(base, KEY_BUCKET).ok().flatten();
         let is_new =
             move |key: &[u8]| stored.is_none_or(|stored| !matches!(stored.get(key), Ok(Some(_))));
-        let records = self.records.iter().map(|(key, kv)| (key.to_bytes(), kv));
-        let records = records.filter(move |(key, _)| is_new(key));
-        let records = records.map(|(key, kv)| Ok((key.into(), Edit::Put(kv.to_bytes().into()))));
+        let records = self
+            .records
+            .iter()
+            .map(|(key, kv)| (key.to_bytes(), kv))
+            .filter(move |(key, _)| is_new(key))
+            .map(|(key, kv)| Ok((key.into(), Edit::Put(kv.to_bytes().into()))));
         let first = self.first().unwrap_or(0);
         root_edits(Box::new(records), compacted_at(first))
     }

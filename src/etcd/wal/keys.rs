@@ -72,8 +72,9 @@ impl<'a> LiveKeys<'a> {
             .changed
             .range::<[u8], _>((Bound::Included(start), upper));
         let mut changed = changed.map(|(&key, &state)| (key, state)).peekable();
-        let stored = (self.first_from(start)..last).filter_map(|position| self.read(position));
-        let mut stored = stored.peekable();
+        let mut stored = (self.first_from(start)..last)
+            .filter_map(|position| self.read(position))
+            .peekable();
         let merged = std::iter::from_fn(move || {
             loop {
                 let Some(&(key, state)) = changed.peek() else {

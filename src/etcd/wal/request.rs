@@ -85,9 +85,10 @@ pub(in crate::etcd) struct Message<'a>(pub &'a [u8]);
 
 impl<'a> Message<'a> {
     pub fn repeated(self, number: u32) -> impl Iterator<Item = &'a [u8]> {
-        let fields = Fields::new(self.0).flatten();
-        let fields = fields.filter(move |field| field.number == number);
-        fields.filter_map(|field| field.bytes().ok())
+        Fields::new(self.0)
+            .flatten()
+            .filter(move |field| field.number == number)
+            .filter_map(|field| field.bytes().ok())
     }
 
     pub fn bytes(self, number: u32) -> &'a [u8] {
@@ -95,9 +96,12 @@ impl<'a> Message<'a> {
     }
 
     pub fn number(self, number: u32) -> u64 {
-        let fields = Fields::new(self.0).flatten();
-        let last = fields.filter(|field| field.number == number).last();
-        last.and_then(|field| field.number().ok()).unwrap_or(0)
+        Fields::new(self.0)
+            .flatten()
+            .filter(|field| field.number == number)
+            .last()
+            .and_then(|field| field.number().ok())
+            .unwrap_or(0)
     }
 
     /// Returns the key range in these two fields.

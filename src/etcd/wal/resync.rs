@@ -97,16 +97,21 @@ impl<'a> Search<'a> {
         };
         let in_first = (SECTOR - (at + UNIT) % SECTOR).min(record.len());
         let (first, rest) = record.split_at(in_first);
-        let mut parts = [first].into_iter().chain(rest.chunks(SECTOR));
-        parts.any(|part| part.iter().all(|&byte| byte == 0))
+        [first]
+            .into_iter()
+            .chain(rest.chunks(SECTOR))
+            .any(|part| part.iter().all(|&byte| byte == 0))
     }
 }
 
 /// Returns the offset after the last byte of `bytes` that is not zero.
 fn end_of_data(bytes: &[u8]) -> usize {
     static ZEROS: [u8; 4096] = [0; 4096];
-    let mut blocks = bytes.chunks(ZEROS.len()).enumerate().rev();
-    let last = blocks.find(|(_, block)| !ZEROS.starts_with(block));
+    let last = bytes
+        .chunks(ZEROS.len())
+        .enumerate()
+        .rev()
+        .find(|(_, block)| !ZEROS.starts_with(block));
     last.map_or(0, |(number, block)| {
         let within = block.iter().rposition(|&byte| byte != 0);
         number * ZEROS.len() + within.map_or(0, |last| last + 1)

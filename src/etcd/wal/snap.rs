@@ -34,6 +34,7 @@ impl<'a> RaftSnapshot<'a> {
 
 /// Finds field `number` of a protobuf message.
 pub(in crate::etcd) fn field(message: &[u8], number: u32) -> Option<Field<'_>> {
-    let mut fields = Fields::new(message).map_while(Result::ok);
-    fields.find(|field| field.number == number)
+    Fields::new(message)
+        .map_while(Result::ok)
+        .find(|field| field.number == number)
 }

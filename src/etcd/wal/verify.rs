@@ -165,8 +165,9 @@ fn request_of(entry: RaftEntry<'_>) -> Option<WalRequest<'_>> {
 
 /// Iterates over the requests of all runs after the entry `applied`.
 fn requests_after<'a>(wal: &Wal<'a>, applied: u64) -> impl Iterator<Item = WalRequest<'a>> {
-    let entries = wal.all_entries().filter(move |entry| entry.index > applied);
-    entries.filter_map(request_of)
+    wal.all_entries()
+        .filter(move |entry| entry.index > applied)
+        .filter_map(request_of)
 }
 
 fn changes_admission(request: &Request<'_>) -> bool {

@@ -32,11 +32,11 @@ struct Candidates<'d, 'a> {
 /// deletion at the top of its chain of causes.
 pub fn link_causes<'a>(history: &History<'a>, deletions: &mut Deletions<'a>) -> Vec<usize> {
     let candidates = Candidates::new(history, deletions);
-    let causes = deletions
+    let causes: Vec<_> = deletions
         .all
         .iter()
-        .map(|deletion| candidates.cause_of(deletion));
-    let causes: Vec<_> = causes.collect();
+        .map(|deletion| candidates.cause_of(deletion))
+        .collect();
     // A union-find forest, so that owner references that form a cycle still leave one top.
     let mut parents: Vec<usize> = (0..causes.len()).collect();
     for (position, cause) in causes.into_iter().enumerate() {
@@ -94,20 +94,22 @@ impl<'d, 'a> Candidates<'d, 'a> {
         if deletion.is_bookkeeping {
             return None;
         }
-        let cause = self
-            .owner_deletion(deletion)
-            .or_else(|| self.service_deletion(deletion));
-        let cause = cause.or_else(|| self.release_deletion(deletion));
-        cause.or_else(|| self.container_deletion(deletion))
+        self.owner_deletion(deletion)
+            .or_else(|| self.service_deletion(deletion))
+            .or_else(|| self.release_deletion(deletion))
+            .or_else(|| self.container_deletion(deletion))
     }
 
     /// Returns the deletion of the last owner. The garbage collector waits for all of them.
     fn owner_deletion(&self, deletion: &'d Deletion<'a>) -> Option<usize> {
-        let owners = deletion.facts.iter().flat_map(|facts| &facts.owners);
-        let references = owners.flat_map(|owner| {
-            let by_name = Reference::Name(deletion.namespace(), &owner.name);
-            [Reference::Uid(&owner.uid), by_name]
-        });
+        let references = deletion
+            .facts
+            .iter()
+            .flat_map(|facts| &facts.owners)
+            .flat_map(|owner| {
+                let by_name = Reference::Name(deletion.namespace(), &owner.name);
+                [Reference::Uid(&owner.uid), by_name]
+            });
         let causes = references.filter_map(|reference| {
             let cause = self.last_before(self.by_reference.get(&reference)?, deletion)?;
             let undone_at = self.deletions.all[cause].undone_at;
@@ -163,8 +165,13 @@ impl<'d, 'a> Candidates<'d, 'a> {
         keys.iter().find_map(|key| {
             let positions = self.deletions.of(key.as_bytes());
             let next = self.count_before(positions, deletion);
-            let mut nearest = positions.iter().copied().take(next + 1).rev().take(2);
-            nearest.find(|&position| self.includes(&self.deletions.all[position], deletion))
+            positions
+                .iter()
+                .copied()
+                .take(next + 1)
+                .rev()
+                .take(2)
+                .find(|&position| self.includes(&self.deletions.all[position], deletion))
         })
     }
 

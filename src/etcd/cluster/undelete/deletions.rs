@@ -164,8 +164,9 @@ impl<'a> Deletion<'a> {
         let next = changes.get(range.end() + 1);
         let key = first.kv.key;
         // The marked value, or else the one before the tombstone.
-        let mut known = [Some(&first), before].into_iter().flatten();
-        let value = known
+        let value = [Some(&first), before]
+            .into_iter()
+            .flatten()
             .find(|change| !change.is_tombstone)
             .map(|put| put.kv.value);
         let is_back = |next: &&Change<'_>| {

@@ -101,8 +101,11 @@ impl<'a> History<'a> {
             history.verify_same_cluster(&changes)?;
             history.add_source(backup, changes);
         }
-        let puts = history.keys.values().flatten();
-        let puts = puts.filter(|change| !change.is_tombstone);
+        let puts = history
+            .keys
+            .values()
+            .flatten()
+            .filter(|change| !change.is_tombstone);
         history.puts = puts.map(|put| (put.revision, put.kv.key)).collect();
         history.puts.sort_unstable_by_key(|&(revision, _)| revision);
         Ok(history)
@@ -123,12 +126,13 @@ impl<'a> History<'a> {
     /// Verifies that a backup has a `kube-system` namespace of the database, whose UID identifies a
     /// cluster.
     fn verify_same_cluster(&self, backup: &Changes<'_>) -> Result<(), PlanError> {
-        let markers = backup.iter();
-        let markers = markers.filter(|(key, _)| Roots::marked_by(key).is_some());
-        let uid_matches = markers.filter_map(|(key, changes)| {
-            let old = self.uid(key, changes.last()?.kv.value)?;
-            Some(old == self.uid(key, self.live_value(key)?)?)
-        });
+        let uid_matches = backup
+            .iter()
+            .filter(|(key, _)| Roots::marked_by(key).is_some())
+            .filter_map(|(key, changes)| {
+                let old = self.uid(key, changes.last()?.kv.value)?;
+                Some(old == self.uid(key, self.live_value(key)?)?)
+            });
         // The maximum is false if some UIDs were compared, and none of them matches.
         if uid_matches.max() == Some(false) {
             return Err(PlanError::OtherCluster);
@@ -177,15 +181,18 @@ impl<'a> History<'a> {
             let is_content = |key: &&[u8]| *key != target.key && target.contains(key);
             return keys.filter(is_content).collect();
         }
-        let keys = target.prefix().map(|prefix| self.keys_below(prefix));
-        keys.unwrap_or_default()
+        target
+            .prefix()
+            .map(|prefix| self.keys_below(prefix))
+            .unwrap_or_default()
     }
 
     /// Returns the revision and key of the puts from `first` up to, but not including, `end`.
     pub(super) fn puts(&self, first: Revision, end: Revision) -> &[(Revision, &'a [u8])] {
         let position = |at| self.puts.partition_point(|&(revision, _)| revision < at);
-        let puts = self.puts.get(position(first)..position(end));
-        puts.unwrap_or_default()
+        self.puts
+            .get(position(first)..position(end))
+            .unwrap_or_default()
     }
 
     /// Returns true if a run of deletions that begins `at` may have begun before the compaction:
@@ -323,8 +330,9 @@ impl<'a> History<'a> {
         if is_gone && before == changes.len() {
             return false;
         }
-        let nearest = changes.get(before.saturating_sub(1));
-        let uncertainty = nearest.and_then(|change| self.sources.get(change.source)?.uncertainty);
+        let uncertainty = changes
+            .get(before.saturating_sub(1))
+            .and_then(|change| self.sources.get(change.source)?.uncertainty);
         uncertainty.is_some_and(|uncertainty| uncertainty.is_unknown(key, start.revision()))
     }
 

@@ -105,9 +105,10 @@ impl<'a> Incidents<'a> {
 
     /// Returns the positions of all deletions of an incident.
     pub fn members(&self, incident: usize) -> Vec<usize> {
-        let roots = self.all[incident].iter();
-        let members = roots.flat_map(|&root| self.deletions.with_dependents(root));
-        members.collect()
+        self.all[incident]
+            .iter()
+            .flat_map(|&root| self.deletions.with_dependents(root))
+            .collect()
     }
 }
 
@@ -127,8 +128,7 @@ fn group_into_bursts(
         } else {
             &mut others
         };
-        let mut recent = open.iter().copied().rev().take(MAX_OPEN);
-        let found = recent.find(|&burst| {
+        let found = open.iter().copied().rev().take(MAX_OPEN).find(|&burst| {
             let last = all[burst].last().map(|&last| &deletions.all[last]);
             last.is_some_and(|last| continues_burst(history, last, deletion))
         });
@@ -181,11 +181,16 @@ fn continues_burst(history: &History<'_>, last: &Deletion<'_>, next: &Deletion<'
 
 /// Returns the revisions in which one request has deleted several keys.
 fn batch_revisions(deletions: &Deletions<'_>) -> HashSet<i64> {
-    let firsts = deletions.all.iter().map(|deletion| deletion.first);
-    let certain = firsts.filter(|first| !first.is_guess() && !first.is_inferred);
+    let certain = deletions
+        .all
+        .iter()
+        .map(|deletion| deletion.first)
+        .filter(|first| !first.is_guess() && !first.is_inferred);
     let mut seen = HashSet::new();
-    let revisions = certain.map(|first| first.revision.main);
-    revisions.filter(|&main| !seen.insert(main)).collect()
+    certain
+        .map(|first| first.revision.main)
+        .filter(|&main| !seen.insert(main))
+        .collect()
 }
 
 /// Returns true if nothing suggests that two commands have made `last` and `next`, which are
@@ -217,8 +222,10 @@ fn is_same_command(
         return true;
     }
     let limit = if is_sweep { MAX_PAUSE } else { MAX_STEP };
-    let times = time_of(history, last).time.zip(time_of(history, next).time);
-    times.is_none_or(|(last, next)| next.duration_since(last) <= limit)
+    time_of(history, last)
+        .time
+        .zip(time_of(history, next).time)
+        .is_none_or(|(last, next)| next.duration_since(last) <= limit)
 }
 
 /// Returns true if `next` deletes the first live key after that of `last`, as `kubectl delete
@@ -265,10 +272,14 @@ fn has_pause(history: &History<'_>, puts: &[(Revision, &[u8])]) -> bool {
 pub fn time_of(history: &History<'_>, deletion: &Deletion<'_>) -> Authorship {
     let own = time_of_put(history, deletion.key(), deletion.first.revision);
     let earlier = || {
-        let puts = history.puts(Revision::default(), deletion.begin).iter();
-        let puts = puts.rev().take(MAX_SEARCHED);
-        let times = puts.filter_map(|&(revision, key)| time_of_put(history, key, revision));
-        times.take(CLOCK_SAMPLES).max()
+        history
+            .puts(Revision::default(), deletion.begin)
+            .iter()
+            .rev()
+            .take(MAX_SEARCHED)
+            .filter_map(|&(revision, key)| time_of_put(history, key, revision))
+            .take(CLOCK_SAMPLES)
+            .max()
     };
     Authorship {
         manager: None,

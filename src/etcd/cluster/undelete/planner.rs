@@ -217,7 +217,10 @@ impl<'h, 'a> Planner<'h, 'a> {
 
     /// Returns the stored value that `key` has once the plan is committed.
     pub fn planned_value(&self, key: &[u8]) -> Option<&[u8]> {
-        let planned = self.plan.puts.get(key).map(|put| &put.value[..]);
-        planned.or_else(|| self.history.live_value(key))
+        self.plan
+            .puts
+            .get(key)
+            .map(|put| &put.value[..])
+            .or_else(|| self.history.live_value(key))
     }
 }

@@ -52,8 +52,12 @@ impl<'a> Planner<'_, 'a> {
     fn volumes_by_claim(&self) -> HashMap<[String; 2], Vec<&'a [u8]>> {
         let mut volumes: HashMap<_, Vec<_>> = HashMap::new();
         for &key in self.history.keys_with_segment(b"persistentvolumes") {
-            let changes = self.history.changes(key).iter();
-            let claims: HashSet<_> = changes.filter_map(|change| self.claim_in(change)).collect();
+            let claims: HashSet<_> = self
+                .history
+                .changes(key)
+                .iter()
+                .filter_map(|change| self.claim_in(change))
+                .collect();
             for claim in claims {
                 volumes.entry(claim).or_default().push(key);
             }
@@ -114,9 +118,10 @@ impl<'a> Planner<'_, 'a> {
         let single_keys = self.single_keys.iter();
         findings
             .extend(single_keys.filter_map(|key| Some((self.check_owners(key)?, key.to_vec()))));
-        let suspects = self.suspects.iter();
-        let left =
-            suspects.filter(|key| self.planned_value(key).is_none() && !self.plan.mentions(key));
+        let left = self
+            .suspects
+            .iter()
+            .filter(|key| self.planned_value(key).is_none() && !self.plan.mentions(key));
         findings.extend(left.map(|key| (Finding::MayDepend, key.to_vec())));
         for (finding, key) in findings {
             self.plan.note(finding, &key);
@@ -142,8 +147,11 @@ impl<'a> Planner<'_, 'a> {
             if !seen.insert((root, name)) || index.range(live, directory.as_bytes()).is_empty() {
                 continue;
             }
-            let mut reported = self.plan.findings.values();
-            let is_reported = reported.any(|keys| keys.contains(&namespace));
+            let is_reported = self
+                .plan
+                .findings
+                .values()
+                .any(|keys| keys.contains(&namespace));
             let value = self.planned_value(&namespace);
             if !is_reported && value.is_none_or(|value| self.history.is_marked(&namespace, value)) {
                 return Err(PlanError::NoNamespace(key.clone(), name.to_owned()));

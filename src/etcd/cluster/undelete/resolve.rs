@@ -44,8 +44,11 @@ pub fn resolve(
     if is_key && name != directory {
         return Ok(Target::of_key(name, databases.roots));
     }
-    let deleted = objects.iter().filter(|key| !deletions.of(key).is_empty());
-    let deleted: Vec<_> = deleted.map(|key| key.to_vec()).collect();
+    let deleted: Vec<_> = objects
+        .iter()
+        .filter(|key| !deletions.of(key).is_empty())
+        .map(|key| key.to_vec())
+        .collect();
     match (&deleted[..], &objects[..]) {
         ([key], _) => Ok(Target::of_key(key, databases.roots)),
         ([], [key]) => Ok(Target::of_key(key, databases.roots)),

@@ -26,8 +26,9 @@ impl<'a> Planner<'_, 'a> {
         });
         // Another source or key file can change the grouping, so any deletion identifies its
         // incident. Uncertain revisions can coincide; the one in the list is that of the first.
-        let found = found.map(|position| incidents.incident_of(position));
-        let incident = found.max_by_key(|&incident| all[incidents.all[incident][0]].begin.main);
+        let incident = found
+            .map(|position| incidents.incident_of(position))
+            .max_by_key(|&incident| all[incidents.all[incident][0]].begin.main);
         let roots = &incidents.all[incident.ok_or(PlanError::NoIncident(revision))?];
         for &root in roots {
             let deletion = &all[root];
@@ -65,8 +66,10 @@ impl<'a> Planner<'_, 'a> {
             ([earlier @ .., last], _) => {
                 let (start, deleted_earlier) = self.undo(*last, Role::Named)?;
                 self.note_unreadable_dependents(*last);
-                let previous = earlier.last().map(|&previous| self.start_of(previous));
-                let previous = previous.map(|start| start.revision());
+                let previous = earlier
+                    .last()
+                    .map(|&previous| self.start_of(previous))
+                    .map(|start| start.revision());
                 let previous = previous.filter(|&previous| previous >= self.history.oldest);
                 let subject = Subject::Key(target.key.clone());
                 self.add_outcome(subject, &start, deleted_earlier, previous);
@@ -84,8 +87,11 @@ impl<'a> Planner<'_, 'a> {
         let incidents = self.incidents;
         let all = &incidents.deletions.all;
         let keys = history.content(target);
-        let inside = keys.iter().flat_map(|key| incidents.deletions.of(key));
-        let inside: Vec<_> = inside.copied().collect();
+        let inside: Vec<_> = keys
+            .iter()
+            .flat_map(|key| incidents.deletions.of(key))
+            .copied()
+            .collect();
         // A replaced Pod must not hide the mistake before it.
         let last = inside.iter().copied().max_by_key(|&position| {
             let top = incidents.top(position);
@@ -100,9 +106,11 @@ impl<'a> Planner<'_, 'a> {
         let is_part =
             |&position: &usize| incidents.incident_of(position) == incidents.incident_of(last);
         let parts: Vec<_> = inside.iter().copied().filter(is_part).collect();
-        let starts = parts.iter().map(|&position| self.start_of(position));
-        let start = starts.min_by_key(|start| start.at);
-        let start = start.unwrap_or_else(|| self.start_of(last));
+        let start = parts
+            .iter()
+            .map(|&position| self.start_of(position))
+            .min_by_key(|start| start.at)
+            .unwrap_or_else(|| self.start_of(last));
         let is_before_history = start.is_before_history || history.touches_compaction(start.at);
         for &position in &inside {
             if is_part(&position) || is_before_history && all[position].first.is_inferred {
@@ -141,8 +149,9 @@ impl<'a> Planner<'_, 'a> {
         let all = &self.incidents.deletions.all;
         let parts = || parts.iter().map(|&part| &all[part]);
         let revisions: HashSet<_> = parts().map(|part| part.begin.main).collect();
-        let below = parts().filter_map(|part| part.key().strip_prefix(&target.key[..]));
-        let entries = below.map(|rest| rest.split(|&byte| byte == b'/').next());
+        let entries = parts()
+            .filter_map(|part| part.key().strip_prefix(&target.key[..]))
+            .map(|rest| rest.split(|&byte| byte == b'/').next());
         revisions.len() == 1 && entries.collect::<HashSet<_>>().len() > 1
     }
 
@@ -178,8 +187,10 @@ impl<'a> Planner<'_, 'a> {
         let deleted_earlier = self.add_content(target, start)?;
         let mut seen = HashSet::new();
         for key in keys {
-            let mut own = deletions.of(key).iter();
-            let next = own.find(|&&position| deletions.all[position].end >= start.at);
+            let next = deletions
+                .of(key)
+                .iter()
+                .find(|&&position| deletions.all[position].end >= start.at);
             let Some(&next) = next.filter(|&next| !seen.contains(next)) else {
                 continue;
             };
@@ -314,11 +325,12 @@ impl<'a> Planner<'_, 'a> {
                     .namespace()
                     .is_none_or(|own| other.namespace() == Some(own))
         };
-        let others = incidents.all[burst]
+        let suspects = incidents.all[burst]
             .iter()
             .flatten()
-            .map(|&other| &all[other]);
-        let suspects = others.filter(is_suspect).map(Deletion::key);
+            .map(|&other| &all[other])
+            .filter(is_suspect)
+            .map(Deletion::key);
         self.suspects.extend(suspects);
     }
 
@@ -352,11 +364,11 @@ impl<'a> Planner<'_, 'a> {
                     .note(Finding::Nearby(revision), all[position].key());
             }
         }
-        let undone = self
+        let undone: BTreeSet<_> = self
             .undone
             .iter()
-            .map(|&index| incidents.incident_of(index));
-        let undone: BTreeSet<_> = undone.collect();
+            .map(|&index| incidents.incident_of(index))
+            .collect();
         let bursts: HashSet<_> = undone.iter().map(|&index| incidents.burst(index)).collect();
         for incident in bursts.into_iter().flatten() {
             let first = &all[incidents.all[incident][0]];

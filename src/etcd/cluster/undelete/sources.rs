@@ -100,8 +100,10 @@ impl<'a> Past<'a> {
 pub(super) fn is_same_history(newer: &Changes<'_>, older: &Changes<'_>, end: i64) -> bool {
     newer.iter().all(|(key, changes)| {
         let last = |changes: &[Change<'_>]| {
-            let mut certain = changes.iter().filter(|change| !change.is_guess());
-            let last = certain.rfind(|change| change.revision.main <= end);
+            let last = changes
+                .iter()
+                .filter(|change| !change.is_guess())
+                .rfind(|change| change.revision.main <= end);
             last.filter(|last| !last.is_tombstone)
                 .map(|last| last.revision.main)
         };

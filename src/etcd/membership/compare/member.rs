@@ -86,8 +86,10 @@ impl<'a> MemberState<'a> {
 
     /// Returns the highest index that this member alone shows to be committed.
     pub fn committed(&self) -> u64 {
-        let recorded = self.wal.as_ref().map_or(0, |wal| wal.hard_state.commit);
-        recorded.max(self.cluster.consistent_index.unwrap_or(0))
+        self.wal
+            .as_ref()
+            .map_or(0, |wal| wal.hard_state.commit)
+            .max(self.cluster.consistent_index.unwrap_or(0))
     }
 
     /// Returns the last entry of the WAL, of a raft snapshot or of the database.
@@ -123,14 +125,18 @@ impl<'a> MemberState<'a> {
 
     /// Returns the entry with this index, unless a snapshot has replaced it.
     pub(super) fn entry(&self, index: u64) -> Option<RaftEntry<'a>> {
-        let entry = self.wal.as_ref()?.entry(index);
-        entry.filter(|_| !self.is_superseded(index))
+        self.wal
+            .as_ref()?
+            .entry(index)
+            .filter(|_| !self.is_superseded(index))
     }
 
     /// Iterates over the entries after `index` that no snapshot has replaced.
     pub(super) fn entries_after(&self, index: u64) -> impl Iterator<Item = RaftEntry<'a>> + '_ {
-        let entries = self.wal.iter().flat_map(move |wal| wal.after(index));
-        entries.filter(|entry| !self.is_superseded(entry.index))
+        self.wal
+            .iter()
+            .flat_map(move |wal| wal.after(index))
+            .filter(|entry| !self.is_superseded(entry.index))
     }
 
     /// Returns the term of the entry with this index, from the WAL.
@@ -143,17 +149,20 @@ impl<'a> MemberState<'a> {
     /// Returns the members of the cluster at the committed index.
     pub fn members(&self) -> Vec<Member> {
         match &self.wal {
-            Some(wal) => {
-                let members = raft::membership(&self.cluster, wal, self.committed());
-                members.iter().cloned().collect()
-            }
+            Some(wal) => raft::membership(&self.cluster, wal, self.committed())
+                .iter()
+                .cloned()
+                .collect(),
             None => self.cluster.members.clone(),
         }
     }
 
     /// Returns the IDs of the voting members at the committed index.
     pub(super) fn voters(&self) -> Vec<u64> {
-        let voters = self.members().into_iter().filter(|m| !m.is_learner);
-        voters.map(|member| member.id).collect()
+        self.members()
+            .into_iter()
+            .filter(|m| !m.is_learner)
+            .map(|member| member.id)
+            .collect()
     }
 }

@@ -60,8 +60,10 @@ pub(super) fn proved_index(
 ) -> u64 {
     let recorded = members
         .iter()
-        .map(|m| m.committed().min(last_shared_index(member, m)));
-    let recorded = recorded.max().unwrap_or(0).max(member.committed());
+        .map(|m| m.committed().min(last_shared_index(member, m)))
+        .max()
+        .unwrap_or(0)
+        .max(member.committed());
     let newest = members.iter().filter_map(|m| m.position()?.term).max();
     // A voter whose WAL is unknown could have entries of a later term, and overwrite an entry that
     // a quorum stores (figure 8 of the raft paper). That takes the vote of one of the quorum.
@@ -89,8 +91,10 @@ fn possible_index(member: &MemberState<'_>, members: &[MemberState<'_>], voters:
 
 /// Returns the member with this ID, if its WAL has every entry that it ever acknowledged.
 fn find_intact<'m, 'a>(members: &'m [MemberState<'a>], id: u64) -> Option<&'m MemberState<'a>> {
-    let mut intact = members.iter().filter(|m| m.health == Health::Intact);
-    intact.find(|member| member.id() == Some(id))
+    members
+        .iter()
+        .filter(|m| m.health == Health::Intact)
+        .find(|member| member.id() == Some(id))
 }
 
 /// Returns the highest index that a majority of `indexes` reaches.
@@ -103,10 +107,11 @@ fn reached_by_quorum(indexes: impl Iterator<Item = u64>) -> Option<u64> {
 /// Returns the last index, from the committed index of `member` on, at which `other` has the same
 /// entry; 0 if there is none. By raft's Log Matching Property all earlier entries are equal too.
 fn last_shared_index(member: &MemberState<'_>, other: &MemberState<'_>) -> u64 {
-    let own = member.entries_after(member.committed().saturating_sub(1));
-    let same = own.filter(|entry| match other.entry(entry.index) {
-        Some(others) => others == *entry,
-        None => other.term(entry.index) == Some(entry.term),
-    });
+    let same = member
+        .entries_after(member.committed().saturating_sub(1))
+        .filter(|entry| match other.entry(entry.index) {
+            Some(others) => others == *entry,
+            None => other.term(entry.index) == Some(entry.term),
+        });
     same.last().map_or(0, |entry| entry.index)
 }

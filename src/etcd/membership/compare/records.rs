@@ -60,8 +60,11 @@ fn read_records<'a>(
         cluster: &member.cluster,
         revision: last_revision(database).ok()?,
     };
-    let elements = bucket(database, KEY_BUCKET).ok()??.iter().flatten();
-    let records = elements.filter_map(|element| Record::read(&element).ok());
+    let records = bucket(database, KEY_BUCKET)
+        .ok()??
+        .iter()
+        .flatten()
+        .filter_map(|element| Record::read(&element).ok());
     Some((records, coverage))
 }
 

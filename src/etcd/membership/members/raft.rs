@@ -23,8 +23,9 @@ pub fn from_wal(wal: &Wal<'_>, index: u64, minor: Option<u32>) -> Option<Members
     let snapshot =
         snapshot.filter(|snapshot| (first.saturating_sub(1)..=index).contains(&snapshot.index));
     // A WAL that etcd has started anew does not record the snapshot that is left of the old one.
-    let snapshot = snapshot.filter(|snap| first > 1 || wal.has_snapshot(snap.index, snap.term));
-    let stored = snapshot.and_then(|s| Some((Membership::of_v2_store(s.v2_store)?, s.index)));
+    let stored = snapshot
+        .filter(|snap| first > 1 || wal.has_snapshot(snap.index, snap.term))
+        .and_then(|s| Some((Membership::of_v2_store(s.v2_store)?, s.index)));
     let bootstrap = || (first == 1).then(|| (Membership::default(), 0));
     let (mut members, start) = stored.or_else(bootstrap).filter(|_| index <= last)?;
     apply_changes(&mut members, wal, start, index, minor);

@@ -94,8 +94,9 @@ impl Listed {
                 .filter_map(parse_member_record);
             Vec::from_iter(records)
         });
-        let with_own = on_pages.filter(|members| members.iter().any(|member| member.id == own));
-        let members = with_own.max_by_key(|members| (identifies(members, own), members.len()))?;
+        let members = on_pages
+            .filter(|members| members.iter().any(|member| member.id == own))
+            .max_by_key(|members| (identifies(members, own), members.len()))?;
         Some(Listed::of_database(&Cluster {
             members,
             ..Cluster::default()

@@ -67,9 +67,10 @@ impl Authorship {
         if is_copy || !new.clone().any(|stamp| stamp.time == latest) {
             return Authorship::after(floor.max(newest(&old)).max(Some(latest)));
         }
-        let managers = new.filter(|stamp| !is_long_before(stamp.time, latest));
-        let managers = managers.filter_map(|stamp| Some((stamp.time, stamp.entry.as_ref()?)));
-        let last = managers.max_by_key(|&(time, _)| time);
+        let last = new
+            .filter(|stamp| !is_long_before(stamp.time, latest))
+            .filter_map(|stamp| Some((stamp.time, stamp.entry.as_ref()?)))
+            .max_by_key(|&(time, _)| time);
         Authorship {
             manager: last.map(|(_, [manager, ..])| manager.clone()),
             time: Some(latest),
@@ -118,14 +119,16 @@ fn stamps(value: &[u8]) -> Vec<Stamp> {
         .and_then(|end| end.checked_sub(SignedDuration::from_secs(grace)).ok());
     let own = [time(metadata, "creationTimestamp"), deleted];
     let own = own.into_iter().flatten();
-    let entries = metadata.items_at(&["managedFields"]).iter();
-    let entries = entries.filter_map(|entry| {
-        let names = ["manager", "operation", "subresource"];
-        Some(Stamp {
-            time: time(entry, "time")?,
-            entry: Some(names.map(|name| entry.text_at(&[name]).to_owned())),
-        })
-    });
+    let entries = metadata
+        .items_at(&["managedFields"])
+        .iter()
+        .filter_map(|entry| {
+            let names = ["manager", "operation", "subresource"];
+            Some(Stamp {
+                time: time(entry, "time")?,
+                entry: Some(names.map(|name| entry.text_at(&[name]).to_owned())),
+            })
+        });
     let own = own.map(|time| Stamp { time, entry: None });
     own.chain(entries).collect()
 }

@@ -55,8 +55,9 @@ impl<'a> Changes<'a> {
         let mut previous_put = None;
         let elements = bucket(snapshot, KEY_BUCKET)?.into_iter();
         for element in elements.flat_map(|bucket| bucket.iter()) {
-            let element = element.ok();
-            let record = element.and_then(|one| Some((one.offset, Record::read(&one).ok()?)));
+            let record = element
+                .ok()
+                .and_then(|one| Some((one.offset, Record::read(&one).ok()?)));
             let Some((offset, record)) = record else {
                 damaged += 1;
                 continue;
@@ -94,8 +95,9 @@ impl<'a> Changes<'a> {
 
     /// Returns the changes with their positions, newest first.
     pub fn newest_first(&self) -> impl Iterator<Item = (usize, Record<'a>)> + '_ {
-        let positions = (0..self.links.len()).rev();
-        positions.filter_map(|position| Some((position, self.record(position)?)))
+        (0..self.links.len())
+            .rev()
+            .filter_map(|position| Some((position, self.record(position)?)))
     }
 
     /// Returns the value that the change at `position` replaced, which is empty if the key did not
@@ -110,8 +112,12 @@ impl<'a> Changes<'a> {
 
     /// Returns who made the change at `position`, and when.
     pub fn authorship(&self, position: usize) -> Authorship {
-        let sampled = self.floors.get(position / self.stride).copied().flatten();
-        let floor = sampled.max(self.time_of_previous_put(position));
+        let floor = self
+            .floors
+            .get(position / self.stride)
+            .copied()
+            .flatten()
+            .max(self.time_of_previous_put(position));
         let Some(Record { kv, .. }) = self.record(position).filter(|put| !put.key.is_tombstone)
         else {
             return Authorship::after(floor);

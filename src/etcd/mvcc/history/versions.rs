@@ -32,10 +32,13 @@ pub type Versions<'a> = BTreeMap<&'a [u8], Vec<Version<'a>>>;
 pub fn records(snapshot: &Snapshot) -> impl Iterator<Item = Option<Record<'_>>> {
     let found = bucket(snapshot, KEY_BUCKET);
     let damage = found.is_err().then_some(None);
-    let found = found.ok().flatten().into_iter();
-    let elements = found.flat_map(|bucket| bucket.iter());
-    let records = elements.map(|element| Record::read(&element.ok()?).ok());
-    records.chain(damage)
+    found
+        .ok()
+        .flatten()
+        .into_iter()
+        .flat_map(|bucket| bucket.iter())
+        .map(|element| Record::read(&element.ok()?).ok())
+        .chain(damage)
 }
 
 /// Returns the changes of the keys that `is_selected` accepts. Scans all of bucket `key`, and skips

@@ -29,6 +29,10 @@ pub struct Inputs<'p, 'a> {
 
 /// Returns the highest revision that the pages show.
 pub fn last_revision(pages: &PageRecords<'_>) -> i64 {
-    let last = pages.records.last().map_or(1, PageRecord::revision);
-    last.max(pages.compacted).min(UNBOUNDED)
+    pages
+        .records
+        .last()
+        .map_or(1, PageRecord::revision)
+        .max(pages.compacted)
+        .min(UNBOUNDED)
 }

@@ -288,8 +288,10 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         } else {
             Answer::Unlikely
         };
-        let writes = deletions.iter().map(|&(_, is_executed)| is_executed);
-        let writes = writes.fold(has_unnamed, Answer::or);
+        let writes = deletions
+            .iter()
+            .map(|&(_, is_executed)| is_executed)
+            .fold(has_unnamed, Answer::or);
         if self.record_writes(writes) {
             for (name, is_executed) in deletions {
                 self.change_keys(KeyRange::one(name), None, is_executed);
@@ -368,8 +370,9 @@ impl<'a> Lookup<'a> for Round<'_, '_, 'a> {
     fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>> {
         let has_unknown = !range.end.is_empty() && !self.has_all_keys()
             || self.keys.undecided_in(range).next().is_some();
-        let named = self.keys_in(range).map(|key| key.known);
-        named.chain(has_unknown.then_some(KeyState::Unknown))
+        self.keys_in(range)
+            .map(|key| key.known)
+            .chain(has_unknown.then_some(KeyState::Unknown))
     }
 
     fn has_lease(&self, id: i64) -> Answer {

@@ -142,10 +142,15 @@ impl Auth {
 
     /// Returns true if the union of the user's permissions covers `range`.
     fn grants(&self, user: &[u8], kind: u64, range: KeyRange<'_>) -> bool {
-        let roles = self.users.get(user).into_iter().flat_map(|u| &u.roles);
-        let granted = roles.filter_map(|role| self.roles.get(role)).flatten();
-        let granted = granted.filter(|p| [kind, READ_WRITE].contains(&p.kind) && p.is_valid());
-        let mut granted = granted.map(Permission::range);
+        let mut granted = self
+            .users
+            .get(user)
+            .into_iter()
+            .flat_map(|u| &u.roles)
+            .filter_map(|role| self.roles.get(role))
+            .flatten()
+            .filter(|p| [kind, READ_WRITE].contains(&p.kind) && p.is_valid())
+            .map(Permission::range);
         // A range without keys needs permission for its start. (If it is reversed, etcd's search of
         // its interval tree can also miss that permission, depending on the shape of the tree.)
         if range.end.is_empty() || !range.contains(range.key) {
@@ -313,8 +318,11 @@ impl Auth {
         buckets: &mut Buckets,
     ) -> Option<AuthRevision> {
         let before = self.roles.get(role)?;
-        let kept = before.iter().filter(|old| old.range() != range);
-        let kept: Vec<_> = kept.cloned().collect();
+        let kept: Vec<_> = before
+            .iter()
+            .filter(|old| old.range() != range)
+            .cloned()
+            .collect();
         (kept.len() < before.len()).then(|| self.save_role(role, kept, buckets))
     }
 

@@ -29,8 +29,12 @@ pub fn encode_lease(id: i64, ttl: i64) -> Vec<u8> {
 
 /// Returns the encoded lease `stored` after a checkpoint. A renewal resets `remaining` to 0.
 pub fn with_remaining_ttl(stored: &[u8], remaining: i64) -> Vec<u8> {
-    let kept = Fields::new(stored).flatten().filter(|f| f.number != 3);
-    let mut lease: Vec<u8> = kept.flat_map(|field| field.raw).copied().collect();
+    let mut lease: Vec<u8> = Fields::new(stored)
+        .flatten()
+        .filter(|f| f.number != 3)
+        .flat_map(|field| field.raw)
+        .copied()
+        .collect();
     if remaining != 0 {
         put_number(&mut lease, 3, remaining.cast_unsigned());
     }

@@ -46,8 +46,11 @@ impl<'a> Database<'a> {
     /// Reads `base`, which is at `revision`.
     pub fn read(base: &'a Snapshot, cluster: &Cluster, revision: i64) -> Database<'a> {
         let elements = |name| {
-            let found = bucket(base, name).ok().flatten();
-            found.into_iter().flat_map(|bucket| bucket.iter())
+            bucket(base, name)
+                .ok()
+                .flatten()
+                .into_iter()
+                .flat_map(|bucket| bucket.iter())
         };
         let records = elements(KEY_BUCKET).map(|element| Record::read(&element.ok()?).ok());
         let leases = elements(LEASE_BUCKET).filter_map(|element| element.ok()?.key.try_into().ok());
@@ -79,13 +82,13 @@ impl<'a> Requests<'a> {
     /// Reads `wal` up to the entry with the index `applied`.
     pub fn read(wal: &Wal<'a>, applied: u64) -> Requests<'a> {
         let superseded = wal.last_superseded();
-        let entries = wal
+        let encoded = wal
             .after(superseded)
-            .take_while(|entry| entry.index <= applied);
-        let encoded = entries.filter_map(|entry| match entry.content {
-            EntryData::Request(data) => Some(data),
-            EntryData::ConfChange(_) => None,
-        });
+            .take_while(|entry| entry.index <= applied)
+            .filter_map(|entry| match entry.content {
+                EntryData::Request(data) => Some(data),
+                EntryData::ConfChange(_) => None,
+            });
         let IndexRange { first, last } = wal.range().unwrap_or_default();
         Requests {
             encoded: encoded.collect(),
@@ -395,8 +398,8 @@ impl<'a> Evidence<'a> {
 
     /// Returns the revision from which the database itself shows the state of `key`.
     pub fn known_from(&self, key: &[u8]) -> i64 {
-        let kept = self.last_change(key, self.compacted);
-        kept.unwrap_or(self.compacted.saturating_add(1))
+        self.last_change(key, self.compacted)
+            .unwrap_or(self.compacted.saturating_add(1))
     }
 
     /// Returns the highest revision up to `limit` at which `key` can have been changed.

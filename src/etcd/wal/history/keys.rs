@@ -48,15 +48,19 @@ impl<'a> KeyStates<'a> {
 
     /// Returns the keys in `range` that may exist, except older keys that no request has named.
     pub fn in_range(&self, range: KeyRange<'a>) -> impl Iterator<Item = &'a [u8]> + '_ {
-        let keys = self.live.range(range.key..).map(|(&key, _)| key);
-        keys.take_while(move |key| range.contains(key))
+        self.live
+            .range(range.key..)
+            .map(|(&key, _)| key)
+            .take_while(move |key| range.contains(key))
     }
 
     /// Iterates over the states of the keys in `range`, older keys included.
     pub fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>> {
         let is_one = range.end.is_empty();
-        let named = self.in_range(range).filter(move |_| !is_one);
-        let named = named.chain(is_one.then_some(range.key));
+        let named = self
+            .in_range(range)
+            .filter(move |_| !is_one)
+            .chain(is_one.then_some(range.key));
         let older = (self.has_older_keys && !is_one).then_some(KeyState::Unknown);
         named.map(|key| self.get(key)).chain(older)
     }

@@ -117,8 +117,10 @@ pub fn run<'a>(
     visit: &mut dyn FnMut(&Outcome<'a>),
 ) {
     let steps = evidence.steps.iter().enumerate();
-    let puts = steps.clone().filter(|(_, step)| step.needs_space);
-    let puts = puts.filter(|&(number, _)| timeline.wrote(number) == Answer::Yes);
+    let puts = steps
+        .clone()
+        .filter(|(_, step)| step.needs_space)
+        .filter(|&(number, _)| timeline.wrote(number) == Answer::Yes);
     // Every alarm refuses a put, so one that has written shows that its period had no alarm.
     let without_alarm: HashSet<_> = puts.map(|(_, step)| step.alarm_period).collect();
     let old_leases = evidence.old_leases.iter();

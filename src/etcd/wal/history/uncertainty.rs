@@ -49,26 +49,28 @@ impl Uncertainty {
 
     /// Returns the keys whose state at `revision` is unknown, in order.
     pub fn unknown_keys(&self, revision: i64) -> impl Iterator<Item = &[u8]> + Clone {
-        let keys = self.keys.iter();
-        let keys = keys.filter(move |(_, revisions)| revisions.contains(&revision));
-        keys.map(|(key, _)| &key[..])
+        self.keys
+            .iter()
+            .filter(move |(_, revisions)| revisions.contains(&revision))
+            .map(|(key, _)| &key[..])
     }
 
     /// Returns true if the state of `key` at `revision` is unknown.
     pub fn is_unknown(&self, key: &[u8], revision: i64) -> bool {
         let first = self.keys.partition_point(|(other, _)| &other[..] < key);
-        let mut own = self.keys[first..]
+        self.keys[first..]
             .iter()
-            .take_while(|(other, _)| other == key);
-        own.any(|(_, revisions)| revisions.contains(&revision))
+            .take_while(|(other, _)| other == key)
+            .any(|(_, revisions)| revisions.contains(&revision))
     }
 
     /// Returns the first revision after `revision` at which a range with `key` was deleted, if the
     /// key is older than the WAL.
     pub fn range_deletion(&self, key: &[u8], revision: i64) -> Option<i64> {
-        let later = self.deleted_after(revision);
-        let with_key = later.filter(|range| range.keys().contains(key));
-        with_key.map(|range| range.until).min()
+        self.deleted_after(revision)
+            .filter(|range| range.keys().contains(key))
+            .map(|range| range.until)
+            .min()
     }
 
     /// Returns the ranges, as first key and `range_end`, from which keys may be missing at
@@ -141,20 +143,24 @@ impl<'a> UncertaintyBuilder<'a> {
             }
             next = next.max(exact.saturating_add(1));
         }
-        let open = self.unknown_since.into_iter();
-        let open = open.filter_map(|(key, since)| Some((key, since?..i64::MAX)));
+        let open = self
+            .unknown_since
+            .into_iter()
+            .filter_map(|(key, since)| Some((key, since?..i64::MAX)));
         let keys = self.keys.into_iter().chain(open).map(|(key, run)| {
             let end = run.end.min(evidence.known_from(key));
             (key.to_vec(), run.start..end)
         });
         let mut keys: Vec<_> = keys.filter(|(_, run)| first < run.end).collect();
         keys.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
-        let ranges = self.ranges.into_iter();
-        let ranges = ranges.map(|((key, end), until)| DeletedRange {
-            key: key.to_vec(),
-            end: end.to_vec(),
-            until,
-        });
+        let ranges = self
+            .ranges
+            .into_iter()
+            .map(|((key, end), until)| DeletedRange {
+                key: key.to_vec(),
+                end: end.to_vec(),
+                until,
+            });
         let mut ranges: Vec<_> = ranges.collect();
         ranges.sort_unstable();
         Uncertainty {

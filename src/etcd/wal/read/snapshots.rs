@@ -13,14 +13,15 @@ impl SnapshotRecord {
 impl Wal<'_> {
     /// Returns true if the WAL has a snapshot record with this index and term.
     pub fn has_snapshot(&self, index: u64, term: u64) -> bool {
-        let mut records = self.snapshots.iter();
-        records.any(|record| (record.index, record.term()) == (index, term))
+        self.snapshots
+            .iter()
+            .any(|record| (record.index, record.term()) == (index, term))
     }
 
     /// Returns the index of the last snapshot record that is not beyond the committed index, or 0.
     pub fn committed_snapshot(&self) -> u64 {
-        let last = self.snapshot_up_to(self.hard_state.commit);
-        last.map_or(0, |record| record.index)
+        self.snapshot_up_to(self.hard_state.commit)
+            .map_or(0, |record| record.index)
     }
 
     fn snapshot_up_to(&self, index: u64) -> Option<&SnapshotRecord> {
@@ -51,9 +52,11 @@ impl Wal<'_> {
 
     /// Returns the term of the entry with this index, from a snapshot record or from the entry.
     pub fn term(&self, index: u64) -> Option<u64> {
-        let recorded = self.snapshots.iter().rfind(|record| record.index == index);
-        let term = recorded.map(SnapshotRecord::term);
-        term.or_else(|| self.entry(index).map(|entry| entry.term))
+        self.snapshots
+            .iter()
+            .rfind(|record| record.index == index)
+            .map(SnapshotRecord::term)
+            .or_else(|| self.entry(index).map(|entry| entry.term))
     }
 
     /// Returns the index up to which the entries must be ignored, or 0. The entries before a
@@ -72,15 +75,15 @@ impl Wal<'_> {
         let first = self.range().map_or(0, |run| run.first);
         // An entry that is missing between two runs was damaged, not superseded.
         let is_lost = |index| self.behind_gap().next().is_some() && self.entry(index).is_none();
-        let mut records = self
+        let received = self
             .snapshots
             .iter()
-            .filter(|record| !is_lost(record.index));
-        let received = records.find(|record| {
-            let term = self.entry(record.index).map(|entry| entry.term);
-            let is_relevant = record.index > applied && record.index >= first;
-            is_relevant && record.index <= self.hard_state.commit && term != Some(record.term())
-        });
+            .filter(|record| !is_lost(record.index))
+            .find(|record| {
+                let term = self.entry(record.index).map(|entry| entry.term);
+                let is_relevant = record.index > applied && record.index >= first;
+                is_relevant && record.index <= self.hard_state.commit && term != Some(record.term())
+            });
         received.map(|record| record.commit_before)
     }
 }

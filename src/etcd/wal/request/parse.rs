@@ -124,8 +124,10 @@ fn parse_request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
             message: Message::checked(field.bytes()?)?.0,
         }),
         1300 => {
-            let version = Fields::new(field.bytes()?).next().transpose()?;
-            let version = version.filter(|field| field.number == 1);
+            let version = Fields::new(field.bytes()?)
+                .next()
+                .transpose()?
+                .filter(|field| field.number == 1);
             Request::ClusterVersion(match version {
                 Some(version) => version.bytes()?,
                 None => &[],

@@ -43,8 +43,11 @@ impl<'a> Records<'a> {
 
     /// Iterates over the values of all records of `key`.
     pub fn values(&self, key: &[u8]) -> impl Iterator<Item = &'a [u8]> {
-        let positions = self.by_key.get(key).into_iter().flatten();
-        positions.filter_map(|&at| Some(self.records.get(at)?.kv.value))
+        self.by_key
+            .get(key)
+            .into_iter()
+            .flatten()
+            .filter_map(|&at| Some(self.records.get(at)?.kv.value))
     }
 
     /// Counts one visit. Returns false once the limit of [`VISITS`] is exceeded.
@@ -55,20 +58,27 @@ impl<'a> Records<'a> {
 
     /// Iterates over the keys in `range` that exist at `revision`.
     pub fn live_keys(&self, range: KeyRange<'a>, revision: i64) -> impl Iterator<Item = &'a [u8]> {
-        let keys = self.by_key.range(range.key..).map(|(&key, _)| key);
-        keys.take_while(move |key| {
-            range.contains(key) && (range.end.is_empty() || self.try_visit())
-        })
-        .filter(move |key| self.state(key, revision).is_some())
+        self.by_key
+            .range(range.key..)
+            .map(|(&key, _)| key)
+            .take_while(move |key| {
+                range.contains(key) && (range.end.is_empty() || self.try_visit())
+            })
+            .filter(move |key| self.state(key, revision).is_some())
     }
 
     /// Iterates over the keys that are attached to `lease` at `revision`.
     pub fn attached_keys(&self, lease: i64, revision: i64) -> impl Iterator<Item = &'a [u8]> {
-        let keys = self.by_lease.get(&lease).into_iter().flatten().copied();
-        keys.take_while(|_| self.try_visit()).filter(move |key| {
-            self.state(key, revision)
-                .is_some_and(|kv| kv.lease == lease)
-        })
+        self.by_lease
+            .get(&lease)
+            .into_iter()
+            .flatten()
+            .copied()
+            .take_while(|_| self.try_visit())
+            .filter(move |key| {
+                self.state(key, revision)
+                    .is_some_and(|kv| kv.lease == lease)
+            })
     }
 
     /// Returns the state of `key` at `revision`.
@@ -121,8 +131,10 @@ impl<'a> Records<'a> {
         let first = self
             .records
             .partition_point(|record| record.key.revision.main < revision);
-        let records = self.records.iter().skip(first);
-        let mut records = records
+        let mut records = self
+            .records
+            .iter()
+            .skip(first)
             .take_while(|record| record.key.revision.main == revision)
             .peekable();
         if records.peek().is_none() {
@@ -157,8 +169,10 @@ struct StateAt<'r, 'a> {
 
 impl<'a> Lookup<'a> for StateAt<'_, 'a> {
     fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>> {
-        let live = self.records.live_keys(range, self.revision);
-        let live = live.map(|key| KeyState::of(self.records.state(key, self.revision)));
+        let live = self
+            .records
+            .live_keys(range, self.revision)
+            .map(|key| KeyState::of(self.records.state(key, self.revision)));
         let is_cut_short = move || !range.end.is_empty() && !self.records.try_visit();
         let unvisited = std::iter::once_with(move || is_cut_short().then_some(KeyState::Unknown));
         live.chain(unvisited.flatten())

@@ -102,11 +102,12 @@ pub fn find_changed<'a>(
     matches.reverse();
     let is_applied =
         |attempt: &Attempt<'_>| applied.is_none_or(|state| attempt.index <= state.index);
-    let witnesses = matches
+    let witnesses: Vec<_> = matches
         .iter()
-        .filter(|matched| is_applied(&matched.attempt));
-    let witnesses = witnesses.filter(|matched| attempts.is_witness(matched));
-    let witnesses: Vec<_> = witnesses.take(WITNESSES).collect();
+        .filter(|matched| is_applied(&matched.attempt))
+        .filter(|matched| attempts.is_witness(matched))
+        .take(WITNESSES)
+        .collect();
     let last_witness = witnesses.get(WITNESSES - 1);
     let cannot_have_failed = |matched: &Match<'a>| {
         let Some(applied) =
@@ -135,11 +136,14 @@ pub fn find_changed<'a>(
                 .is_some_and(|last| last.record.key.revision.main < matched.written_from())
             || cannot_have_failed(matched)
     };
-    let differing = matches.iter().filter(|matched| !matched.is_equal());
-    let changed = differing.filter(is_of_wal).map(|matched| ChangedValue {
-        record: matched.record.key,
-        entry: matched.attempt.index,
-    });
+    let changed = matches
+        .iter()
+        .filter(|matched| !matched.is_equal())
+        .filter(is_of_wal)
+        .map(|matched| ChangedValue {
+            record: matched.record.key,
+            entry: matched.attempt.index,
+        });
     changed.collect()
 }
 
@@ -187,13 +191,15 @@ impl<'a> Attempts<'a> {
                 self.keeping.entry(put.key).or_default().push(index);
             }
             Operation::Put(put) => {
-                let attempts = self.by_length.entry((put.key, put.value.len()));
-                attempts.or_default().push(Attempt {
-                    index,
-                    value: put.value,
-                    can_witness,
-                    is_unconditional: is_plain && put.lease == 0 && !put.ignore_lease,
-                });
+                self.by_length
+                    .entry((put.key, put.value.len()))
+                    .or_default()
+                    .push(Attempt {
+                        index,
+                        value: put.value,
+                        can_witness,
+                        is_unconditional: is_plain && put.lease == 0 && !put.ignore_lease,
+                    });
                 *self.visits_left.get_mut() += VISITS;
             }
             _ => {}
@@ -208,8 +214,9 @@ impl<'a> Attempts<'a> {
     }
 
     fn with_same_length(&self, record: &Record<'a>) -> &[Attempt<'a>] {
-        let attempts = self.by_length.get(&(record.kv.key, record.kv.value.len()));
-        attempts.map_or(&[], Vec::as_slice)
+        self.by_length
+            .get(&(record.kv.key, record.kv.value.len()))
+            .map_or(&[], Vec::as_slice)
     }
 
     /// Matches `records`, newest first, up to one that no put resembles. Also returns
@@ -236,11 +243,15 @@ impl<'a> Attempts<'a> {
             let attempts = leading(self.with_same_length(&record), |attempt| {
                 is_left(attempt.index)
             });
-            let mut search = attempts.iter().rev().take_while(|_| self.try_visit());
-            let equal = search.find(|attempt| attempt.value == record.kv.value);
-            let keeping = self.keeping.get(record.kv.key);
-            let kept =
-                keeping.and_then(|all| leading(all, |&index| is_left(index)).last().copied());
+            let equal = attempts
+                .iter()
+                .rev()
+                .take_while(|_| self.try_visit())
+                .find(|attempt| attempt.value == record.kv.value);
+            let kept = self
+                .keeping
+                .get(record.kv.key)
+                .and_then(|all| leading(all, |&index| is_left(index)).last().copied());
             let attempt = equal.or(attempts.last());
             let is_cut_short = equal.is_none() && self.visits_left.get() == 0;
             if is_cut_short || attempt.is_none() && kept.is_none() {
