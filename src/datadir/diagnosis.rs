@@ -3,7 +3,7 @@
 use super::broken_segment::Discarded;
 use super::wal_files::WalFiles;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
-use crate::etcd::audit::history::{ends_like_wal, foreign};
+use crate::etcd::audit::history::{ends_like_wal, prove_foreign};
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::members::{Membership, raft};
 use crate::etcd::meta::Cluster;
@@ -191,7 +191,7 @@ impl Diagnosis {
         let tick = progress.each(Phase::Checking, state.meta().hwm);
         let defect = inspect(state.map(), state.meta().root, wal, &tick);
         let is_well_formed = matches!(defect, None | Some(Defect::Write(_)));
-        if is_well_formed && let Some(proof) = foreign(state, applied_of(state), wal) {
+        if is_well_formed && let Some(proof) = prove_foreign(state, applied_of(state), wal) {
             self.is_foreign = true;
             return Some(Fault {
                 symptom: Symptom::WrongKeys,

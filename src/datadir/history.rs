@@ -219,7 +219,7 @@ impl WalHistory {
         } = &self.replayed;
         let path = file.path();
         let cluster = Cluster::read(replayed);
-        let Some(compacted) = cluster.compaction.lowest_shown() else {
+        let Some(compacted) = cluster.compaction.compact_revision() else {
             return Ok(None);
         };
         let losses = replayed.map().losses();
@@ -251,7 +251,7 @@ impl WalHistory {
 
 impl keyspace::HistorySource for WalHistory {
     fn state(&self, revision: i64) -> std::result::Result<Option<Snapshot>, OpenError> {
-        let shown = Compaction::read(&self.replayed.snapshot).lowest_shown();
+        let shown = Compaction::read(&self.replayed.snapshot).compact_revision();
         if shown.is_none_or(|shown| revision >= shown) {
             return Ok(None);
         }

@@ -133,7 +133,9 @@ pub fn replay<T>(
     summary: &mut WalSummary,
     store: impl FnOnce(&Replayed<'_>) -> Result<T>,
 ) -> Result<Option<T>> {
-    if summary.last_entry <= summary.applied && !raft::corrects(&Cluster::read(base), wal) {
+    if summary.last_entry <= summary.applied
+        && !raft::differs_from_database(&Cluster::read(base), wal)
+    {
         return Ok(None);
     }
     let index = replay::index(base, wal).map_err(|e| not_applied(file.path(), &e))?;

@@ -117,7 +117,7 @@ impl DataDirTarget {
             is_edited = true;
             if !self
                 .new_cluster
-                .stores(&pending.path, pending.kind == PendingKind::Deleted)
+                .keeps_edit(&pending.path, pending.kind == PendingKind::Deleted)
             {
                 dropped.push(format!(
                     "{} ({})",

@@ -122,9 +122,9 @@ impl WalFiles {
         });
         let parsed = self.parsed.get_or_init(|| {
             let written = Vec::from_iter(self.files.iter().map(|file| file.written));
-            Wal::read_sparse(segments.clone().collect(), &written).over(Vec::new())
+            Wal::read_sparse(segments.clone().collect(), &written).with_segments(Vec::new())
         });
-        let wal = parsed.over(segments.collect());
+        let wal = parsed.with_segments(segments.collect());
         let mut wal = wal.continuing(self.applied.unwrap_or(u64::MAX));
         wal.snap_file = self.snap_file.as_deref();
         self.verify()?;

@@ -53,7 +53,7 @@ impl Compaction {
     }
 
     /// Returns the compact revision, the oldest that can be read; `None` if nothing was compacted.
-    pub fn lowest_shown(&self) -> Option<i64> {
+    pub fn compact_revision(&self) -> Option<i64> {
         self.scheduled
             .max(self.finished)
             .map(|revision| revision.main)
@@ -61,7 +61,7 @@ impl Compaction {
 
     /// Returns a lower bound for the current revision. An empty etcd is at revision 1.
     pub fn revision(&self) -> i64 {
-        self.lowest_shown().unwrap_or(0).max(1)
+        self.compact_revision().unwrap_or(0).max(1)
     }
 }
 

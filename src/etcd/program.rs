@@ -129,7 +129,7 @@ impl Program for Etcd {
         Some(json!({
             "directory": keys.directory,
             "revision": revision,
-            "oldest_revision": keys.oldest.or(cluster.compaction.lowest_shown()),
+            "oldest_revision": keys.oldest.or(cluster.compaction.compact_revision()),
             "raised_by": keys.bump,
             "keys": keys.count,
             "consistent_index": cluster.consistent_index,

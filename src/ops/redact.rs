@@ -259,7 +259,7 @@ impl Redaction<'_> {
     fn redact_value<'a>(&self, element: &Element<'a>, place: &Place<'a>) -> Cow<'a, [u8]> {
         let value = match place.top_level {
             Some(bucket) if self.is_etcd && bucket == KEY_BUCKET => self.redact_record(element),
-            Some(USERS_BUCKET) if self.is_etcd => Some(redact::user(element.value)),
+            Some(USERS_BUCKET) if self.is_etcd => Some(redact::redact_user(element.value)),
             // etcd could not start without its other buckets.
             _ if self.is_etcd && self.all => self.redact_stray(element),
             _ => {
@@ -269,7 +269,7 @@ impl Redaction<'_> {
                     is_named = true;
                 }
                 if is_named {
-                    Some(redact::all(element.value))
+                    Some(redact::filler(element.value))
                 } else {
                     self.redact_stray(element)
                 }
@@ -290,14 +290,14 @@ impl Redaction<'_> {
         if Record::read(element).is_ok() {
             return self.redact_record(element);
         }
-        redact::is_user(element.key, element.value).then(|| redact::user(element.value))
+        redact::is_user(element.key, element.value).then(|| redact::redact_user(element.value))
     }
 
     /// Returns the redacted form of an MVCC record; `None` if it has no secret.
     fn redact_record(&self, element: &Element<'_>) -> Option<Vec<u8>> {
         let Ok(Record { kv, .. }) = Record::read(element) else {
             // The key is unknown, so the value may be a secret.
-            return Some(redact::all(element.value));
+            return Some(redact::filler(element.value));
         };
         let is_selected = self.mark_matching_paths(&String::from_utf8_lossy(kv.key));
         if !is_selected && !redact::is_sensitive(kv.key, kv.value) {

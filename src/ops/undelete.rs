@@ -15,7 +15,7 @@ use crate::bolt::Snapshot;
 use crate::datadir::history::{HistoryRange, old_member, old_members};
 use crate::datadir::key_files::read_keys_for;
 use crate::etcd::cluster::layout::all_roots;
-use crate::etcd::cluster::selector::joined;
+use crate::etcd::cluster::selector::join_kind_and_names;
 use crate::etcd::cluster::undelete::{
     Databases, History, Listing, Location, Origin, Past, Plan, PlanError, Put, Request, Sources,
 };
@@ -165,7 +165,7 @@ impl Undelete<'_> {
             if databases.index.damaged() > 0 {
                 return Err(PlanError::Damaged);
             }
-            let names = joined(databases.live, databases.index, self.names);
+            let names = join_kind_and_names(databases.live, databases.index, self.names);
             let names: Vec<_> = names.iter().map(|name| name.as_encoded_bytes()).collect();
             let request = Request {
                 incidents: self.incidents,

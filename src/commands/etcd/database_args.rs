@@ -74,7 +74,7 @@ pub(super) fn state_at_revision(
     opened: Opened,
     revision: Option<i64>,
 ) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
-    let compacted = Compaction::read(&opened.snapshot).lowest_shown();
+    let compacted = Compaction::read(&opened.snapshot).compact_revision();
     let Some(asked) = revision.filter(|&asked| compacted.is_some_and(|least| asked < least)) else {
         return Ok((opened.snapshot, None));
     };

@@ -16,7 +16,7 @@ use super::database_args::{DatabaseArgs, open_as_recorded, with_history};
 use crate::commands::args::KeyFileArgs;
 use crate::datadir::history::{Unapplied, old_member};
 use crate::datadir::key_files::read_keys_for;
-use crate::etcd::cluster::selector::joined;
+use crate::etcd::cluster::selector::join_kind_and_names;
 use crate::etcd::mvcc::history::authorship::is_long_before;
 use crate::etcd::mvcc::history::changes::Changes;
 use crate::etcd::mvcc::history::rebuilt::GUESSED_SUB;
@@ -114,7 +114,7 @@ impl LogArgs {
             None
         };
         let names = match &index {
-            Some(index) => joined(&snapshot, index, &self.keys),
+            Some(index) => join_kind_and_names(&snapshot, index, &self.keys),
             None => Vec::new(),
         };
         let namespace = self.namespace.as_deref();

@@ -41,7 +41,7 @@ pub enum Foreign {
 }
 
 /// Compares `database`, whose `consistent_index` is `applied`, with `wal`.
-pub fn foreign(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> Option<Foreign> {
+pub fn prove_foreign(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> Option<Foreign> {
     if lacks_users(database, applied, wal) {
         return Some(Foreign::LacksUsers);
     }

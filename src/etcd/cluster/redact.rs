@@ -33,7 +33,7 @@ pub enum Redacted {
 }
 
 /// Returns as many filler bytes as `value` has.
-pub fn all(value: &[u8]) -> Vec<u8> {
+pub fn filler(value: &[u8]) -> Vec<u8> {
     vec![FILL; value.len()]
 }
 
@@ -54,7 +54,7 @@ impl RedactionContext {
             Err(error) => {
                 let replacement = locate(key)
                     .and_then(|(_, found)| self.placeholder(&found))
-                    .unwrap_or_else(|| all(value));
+                    .unwrap_or_else(|| filler(value));
                 return Redacted::Undecryptable(replacement, error);
             }
         };
@@ -68,7 +68,7 @@ impl RedactionContext {
         });
         match redacted {
             Some(object) => Redacted::Object(object),
-            None => Redacted::Bytes(all(value)),
+            None => Redacted::Bytes(filler(value)),
         }
     }
 
@@ -206,7 +206,7 @@ fn redact_secret(node: &mut Node) {
                 for member in members_mut(Some(&mut part.node)) {
                     let bytes = member.node.as_text().map(|text| STANDARD.decode(text));
                     member.node = match bytes {
-                        Some(Ok(bytes)) => Node::text(STANDARD.encode(all(&bytes))),
+                        Some(Ok(bytes)) => Node::text(STANDARD.encode(filler(&bytes))),
                         _ => filler_node(&member.node),
                     };
                 }
@@ -267,7 +267,7 @@ fn filler_node(node: &Node) -> Node {
             Value::Text(match bytes {
                 // kube-apiserver parses these strings as numbers or as base64.
                 _ if is_time || is_quantity(text) => ones(text),
-                Some(bytes) => STANDARD.encode(all(&bytes)),
+                Some(bytes) => STANDARD.encode(filler(&bytes)),
                 None => char::from(FILL).to_string().repeat(text.len()),
             })
         }
@@ -297,14 +297,14 @@ pub fn is_user(name: &[u8], value: &[u8]) -> bool {
 }
 
 /// Redacts the password hash of an etcd user (`authpb.User`).
-pub fn user(value: &[u8]) -> Vec<u8> {
+pub fn redact_user(value: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     for field in Fields::new(value) {
         let Ok(field) = field else {
-            return all(value);
+            return filler(value);
         };
         match (field.number, field.payload) {
-            (2, Payload::Bytes(password)) => put_bytes(&mut out, 2, &all(password)),
+            (2, Payload::Bytes(password)) => put_bytes(&mut out, 2, &filler(password)),
             _ => out.extend_from_slice(field.raw),
         }
     }

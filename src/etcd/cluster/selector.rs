@@ -125,7 +125,7 @@ impl<'a> ResourceSelector<'a> {
 
 /// Rewrites the arguments `pod web` to `pod/web`. As in kubectl, all words after a kind are names,
 /// even `secrets`. Keys are left unchanged.
-pub fn joined<'w>(
+pub fn join_kind_and_names<'w>(
     snapshot: &Snapshot,
     index: &Index,
     words: &'w [OsString],

@@ -57,7 +57,7 @@ impl ForceNewCluster {
     }
 
     /// Returns false if the new cluster overrides the edit of the key at `path`.
-    pub fn stores(&self, path: &[Vec<u8>], is_deletion: bool) -> bool {
+    pub fn keeps_edit(&self, path: &[Vec<u8>], is_deletion: bool) -> bool {
         let path: Vec<&[u8]> = path.iter().map(Vec::as_slice).collect();
         match path[..] {
             [MEMBERS] => !is_deletion,
@@ -128,7 +128,7 @@ impl ForceNewCluster {
         for key in before.keys().chain(edited.keys()) {
             let value = edited.get(key);
             let is_deletion = value.is_none();
-            if !self.stores(&[name.to_vec(), key.clone()], is_deletion) {
+            if !self.keeps_edit(&[name.to_vec(), key.clone()], is_deletion) {
                 continue;
             }
             match value {

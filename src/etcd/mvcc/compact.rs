@@ -64,7 +64,7 @@ pub enum CompactError {
 pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan, CompactError> {
     let last = last_revision(snapshot).map_err(CompactError::Edit)?;
     let revision = revision.unwrap_or(last);
-    if let Some(compacted) = Compaction::read(snapshot).lowest_shown()
+    if let Some(compacted) = Compaction::read(snapshot).compact_revision()
         && revision < compacted
     {
         let asked = revision;

@@ -48,7 +48,7 @@ pub fn deleted(
     let deletions = changes.get(last_put.map_or(0, |put| put + 1)..)?;
     let (first, last) = (deletions.first()?, deletions.last()?);
 
-    let oldest = Compaction::read(snapshot).lowest_shown().unwrap_or(0);
+    let oldest = Compaction::read(snapshot).compact_revision().unwrap_or(0);
     let shows_value = |&revision: &i64| {
         keys.iter().any(|(key, versions)| {
             let end = versions.partition_point(|version| version.revision.main <= revision);

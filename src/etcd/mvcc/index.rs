@@ -98,7 +98,7 @@ impl Index {
     ) -> Result<Index, IndexError> {
         let compaction = Compaction::read(snapshot);
         if let Some(asked) = asked
-            && let Some(compacted) = compaction.lowest_shown()
+            && let Some(compacted) = compaction.compact_revision()
             && asked < compacted
         {
             return Err(IndexError::Compacted { asked, compacted });

@@ -42,7 +42,7 @@ impl<'a> Base<'a> {
         Some(Base {
             buckets: SmallBuckets::read(state)?,
             revision: cluster.compaction.revision().max(last),
-            compacted: cluster.compaction.lowest_shown().unwrap_or(0),
+            compacted: cluster.compaction.compact_revision().unwrap_or(0),
             applied: cluster.consistent_index.unwrap_or(0),
             records,
         })

@@ -121,7 +121,7 @@ impl<'a> Root<'a> {
         let compaction = cluster.compaction;
         Some(Root {
             applied: cluster.consistent_index.unwrap_or(0),
-            compacted: compaction.lowest_shown().unwrap_or(0),
+            compacted: compaction.compact_revision().unwrap_or(0),
             is_compaction_finished: compaction.finished >= compaction.scheduled,
             records,
             buckets,

@@ -75,7 +75,7 @@ impl<'a> Applier<'a> {
             ambiguities: Vec::new(),
             records: Vec::new(),
             revision: index.revision(),
-            compacted: cluster.compaction.lowest_shown().unwrap_or(-1),
+            compacted: cluster.compaction.compact_revision().unwrap_or(-1),
             attached: BTreeMap::new(),
             refused: 0,
         }

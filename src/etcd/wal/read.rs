@@ -350,7 +350,7 @@ impl<'a> Wal<'a> {
     }
 
     /// Returns the parsed records over `segments`, which must be the same files, or none.
-    pub fn over<'s>(&self, segments: Vec<Segment<'s>>) -> Wal<'s> {
+    pub fn with_segments<'s>(&self, segments: Vec<Segment<'s>>) -> Wal<'s> {
         Wal {
             segments,
             snap_file: None,

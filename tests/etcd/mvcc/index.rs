@@ -108,7 +108,7 @@ fn cluster_metadata_is_read_from_the_other_buckets() {
     etcd.kill();
     let cluster = Cluster::read(&open(&database));
     assert!(cluster.consistent_index.is_some_and(|index| index > 0));
-    assert_eq!(cluster.compaction.lowest_shown(), Some(3));
+    assert_eq!(cluster.compaction.compact_revision(), Some(3));
     let [member] = &cluster.members[..] else {
         panic!("one member: {:?}", cluster.members);
     };

@@ -10,7 +10,7 @@ use os_display::Quotable;
 use super::args::{Format, GetArgs, Output};
 use crate::bolt::Snapshot;
 use crate::etcd::cluster::layout::all_roots;
-use crate::etcd::cluster::selector::{ResourceSelector, is_key, joined};
+use crate::etcd::cluster::selector::{ResourceSelector, is_key, join_kind_and_names};
 use crate::etcd::mvcc::index::Index;
 use crate::host::failure::Failure;
 use crate::k8s::object_key::Roots;
@@ -109,7 +109,7 @@ fn object_arguments(
     let roots = all_roots(snapshot, index);
     let mut namespaces = BTreeSet::new();
     let (mut kinds, mut names) = (Vec::new(), Vec::new());
-    for word in joined(snapshot, index, words) {
+    for word in join_kind_and_names(snapshot, index, words) {
         let word = if word.as_bytes().starts_with(b"/") {
             resource_from_key(word.as_bytes(), &roots, snapshot, index, &mut namespaces)
         } else {

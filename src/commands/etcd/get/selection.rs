@@ -6,7 +6,7 @@ use super::args::{Format, GetArgs, Output};
 use crate::bolt::Snapshot;
 use crate::commands::etcd::not_found::selected_prefix;
 use crate::etcd::cluster::layout::{all_roots, default_roots};
-use crate::etcd::cluster::selector::{ResourceSelector, joined};
+use crate::etcd::cluster::selector::{ResourceSelector, join_kind_and_names};
 use crate::etcd::mvcc::index::Index;
 use crate::k8s::object_key::Roots;
 
@@ -47,7 +47,7 @@ impl Selection {
         if get.keys.is_empty() {
             selection.positions = (0..index.len()).filter(is_inside).collect();
         }
-        let arguments = joined(snapshot, index, &get.keys);
+        let arguments = join_kind_and_names(snapshot, index, &get.keys);
         for argument in &arguments {
             let key = argument.as_bytes();
             let exact = index.find(snapshot, key).ok().filter(|_| !get.prefix);

@@ -295,7 +295,7 @@ impl<'a> History<'a> {
         let key = change.kv.key;
         let source = self.sources.get(change.source);
         let revision = change.revision.main.max(source.map_or(0, Past::oldest));
-        let compacted = Compaction::read(self.databases.live).lowest_shown();
+        let compacted = Compaction::read(self.databases.live).compact_revision();
         let origin = match change.source.checked_sub(1) {
             None if compacted.is_some_and(|compacted| revision < compacted) => Origin::Wal,
             None => Origin::Database,

@@ -55,7 +55,9 @@ impl Change<'_> {
 impl<'a> Past<'a> {
     /// Returns the oldest revision at which all keys are known; 0 if nothing was compacted.
     pub fn oldest(&self) -> i64 {
-        Compaction::read(self.snapshot).lowest_shown().unwrap_or(0)
+        Compaction::read(self.snapshot)
+            .compact_revision()
+            .unwrap_or(0)
     }
 
     /// Returns the last revision.

@@ -38,7 +38,7 @@ impl Coverage<'_> {
             .consistent_index
             .zip(holder.cluster.consistent_index);
         let is_reached = main <= self.revision || applied.is_some_and(|(own, other)| own >= other);
-        let compacted = self.cluster.compaction.lowest_shown().unwrap_or(0);
+        let compacted = self.cluster.compaction.compact_revision().unwrap_or(0);
         // A value that survives a compaction survives every earlier one. Releases differ in the
         // tombstones that they keep.
         let finished = holder.cluster.compaction.finished;

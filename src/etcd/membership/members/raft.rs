@@ -133,7 +133,7 @@ fn add_published_names(members: &mut Membership, wal: &Wal<'_>) {
 }
 
 /// Returns true if raft has other members than the database, at its `consistent_index`.
-pub fn corrects(database: &Cluster, wal: &Wal<'_>) -> bool {
+pub fn differs_from_database(database: &Cluster, wal: &Wal<'_>) -> bool {
     let known = membership(database, wal, database.consistent_index.unwrap_or(0));
     known.members != Membership::of_database(database).members
 }

@@ -57,7 +57,7 @@ impl<'a> Database<'a> {
         let alarms = cluster.alarms.iter();
         Database {
             revision,
-            compacted: cluster.compaction.lowest_shown().unwrap_or(0),
+            compacted: cluster.compaction.compact_revision().unwrap_or(0),
             records: Box::new(records),
             leases: leases.map(i64::from_be_bytes).collect(),
             alarms: alarms
