@@ -79,11 +79,7 @@ impl<'a> Verifier<'a> {
             may_refuse_all |= changes_admission(&request);
             later.add_lease(&request);
         }
-        let last_compaction = Request::Compact(applied.compacted);
-        let compaction = requests
-            .clone()
-            .find(|entry| entry.request == last_compaction);
-        let compaction = compaction.map(|entry| entry.index);
+        let compaction = find_compaction(requests.clone(), applied.compacted);
         let mut leases = applied.leases.clone();
         // The revisions that etcd can have had after the current entry.
         let mut revisions = BTreeSet::from([applied.revision]);
@@ -168,6 +164,16 @@ fn requests_after<'a>(wal: &Wal<'a>, applied: u64) -> impl Iterator<Item = WalRe
     wal.all_entries()
         .filter(move |entry| entry.index > applied)
         .filter_map(request_of)
+}
+
+/// Returns the raft index of the first of `requests` that compacts at `revision`.
+fn find_compaction<'a>(
+    mut requests: impl Iterator<Item = WalRequest<'a>>,
+    revision: i64,
+) -> Option<u64> {
+    requests
+        .find(|entry| entry.request == Request::Compact(revision))
+        .map(|entry| entry.index)
 }
 
 fn changes_admission(request: &Request<'_>) -> bool {
