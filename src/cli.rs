@@ -48,14 +48,14 @@ pub fn run() -> ExitCode {
     let args: Vec<OsString> = args.collect();
     ExitCode::from(match args.split_first() {
         Some((first, command)) if first == EXECUTE => execute(command),
-        _ => mounted::run_special(&name, &args).unwrap_or_else(|| run_first(&args)),
+        _ => mounted::run_special(&name, &args).unwrap_or_else(|| run_as_typed(&args)),
     })
 }
 
 /// Runs `boltfs` with the arguments as typed, after resolving aliases and common mistakes. Returns
 /// the exit status. Public for the tests that count the allocations of a command.
 #[doc(hidden)]
-pub fn run_first(args: &[OsString]) -> u8 {
+pub fn run_as_typed(args: &[OsString]) -> u8 {
     match suggestions::meaning(args, &definition()) {
         Meaning::Run(args) => run_with(&args, Process::Caller),
         Meaning::Mistake(message) => {

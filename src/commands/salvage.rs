@@ -136,7 +136,7 @@ fn describe_file(salvaged: &SalvagedFile) -> String {
         lines.push(format!(
             "Buckets that may be stale or incomplete: {}. A stale page in another bucket \
                  cannot be ruled out.",
-            lost_writes::buckets(buckets, total as u64)
+            lost_writes::list_buckets(buckets, total as u64)
         ));
     }
     if let Some(report) = &salvaged.report {

@@ -66,7 +66,11 @@ impl HistoryRange {
 
     /// Returns a warning that lists the `asked` keys whose value at `revision` is unknown; `None`
     /// if there are none. A deleted range counts as its first key.
-    pub fn unknown(&self, revision: i64, asked: impl Fn(&[u8]) -> bool) -> Option<String> {
+    pub fn unknown_keys_warning(
+        &self,
+        revision: i64,
+        asked: impl Fn(&[u8]) -> bool,
+    ) -> Option<String> {
         let keys = self.uncertainty.unknown_keys(revision);
         let keys = keys.filter(|key| asked(key));
         let keys = keys.map(|key| visible::key(key).to_string());
@@ -91,7 +95,7 @@ impl HistoryRange {
     }
 
     /// Returns a warning if keys that cannot even be named may be missing at `revision`.
-    pub fn unnamed(&self, revision: i64) -> Option<String> {
+    pub fn unnamed_keys_warning(&self, revision: i64) -> Option<String> {
         let has_ranges = self.uncertainty.incomplete_ranges(revision).count() > 0;
         let cause = match (has_ranges, self.uncertainty.may_lack_leased_keys(revision)) {
             (true, true) => "a range deletion or the end of a lease",
@@ -271,7 +275,10 @@ impl keyspace::HistorySource for WalHistory {
         if let Some(failure) = range.refusal(revision) {
             return Err(refused(failure));
         }
-        let warnings = [range.unknown(revision, |_| true), range.unnamed(revision)];
+        let warnings = [
+            range.unknown_keys_warning(revision, |_| true),
+            range.unnamed_keys_warning(revision),
+        ];
         for warning in warnings.into_iter().flatten() {
             log::warn!("{warning}");
         }

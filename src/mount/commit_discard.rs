@@ -156,7 +156,7 @@ impl CommitDiscardHandler {
     }
 
     fn discard(&self) -> Result<String, Error> {
-        let count = self.store.staged();
+        let count = self.store.staged_count();
         let vfs = self.store.vfs();
         if let Some(kernel) = self.kernel.get() {
             // Invalidation first writes back the dirty pages of mapped files, so those edits are
@@ -169,7 +169,7 @@ impl CommitDiscardHandler {
         if let Some(kernel) = self.kernel.get() {
             fuse::forget(kernel, &invalidations);
         }
-        Ok(finish::discarded(count))
+        Ok(finish::describe_discarded(count))
     }
 }
 

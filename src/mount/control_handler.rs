@@ -110,7 +110,9 @@ impl Respond for ControlHandler {
 
     fn refusal(&self, policy: CommitPolicy) -> Option<Refusal> {
         // An unmount without edits writes nothing, so it cannot overwrite a lost commit.
-        if self.store.staged() == Some(0) && self.store.refuse_overwriting_lost_commit().is_err() {
+        if self.store.staged_count() == Some(0)
+            && self.store.refuse_overwriting_lost_commit().is_err()
+        {
             return None;
         }
         let refusal = self.store.refusal(&self.vfs.staged_snapshot(), policy)?;

@@ -35,11 +35,11 @@ pub fn decide(
     if exit.status == 0 {
         return None;
     }
-    if !can_ask || store.staged() == Some(0) {
+    if !can_ask || store.staged_count() == Some(0) {
         return Some(FinalAction::CommandFailed);
     }
     let target = store.target().maybe_quote();
-    let pending = match store.staged() {
+    let pending = match store.staged_count() {
         Some(1) => format!("1 change to {target} is pending"),
         Some(n) => format!("{n} changes to {target} are pending"),
         None => format!("changes to {target} are pending"),
@@ -47,7 +47,7 @@ pub fn decide(
     let mut situation = format!(
         "the command ended with exit status {}, and {pending}: {}.",
         exit.status,
-        finish::names(store)
+        finish::list_pending(store)
     );
     if let Some(damage) = store.damage_to_confirm_at_end() {
         situation.push_str(&format!("\n{damage}"));

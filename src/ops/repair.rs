@@ -218,7 +218,7 @@ impl Repair {
         if let Some(refusal) = plan
             .refusals
             .iter()
-            .find(|refusal| refusal.stands(overrides))
+            .find(|refusal| refusal.applies_despite(overrides))
         {
             return Err(plan.failure(refusal, &given));
         }

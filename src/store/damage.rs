@@ -45,7 +45,7 @@ fn bytes_to_read(snapshot: &Snapshot) -> u64 {
 pub fn first_commit_reads_all(store: &Store) -> bool {
     let vfs = store.vfs();
     vfs.committed_txid().is_none()
-        && store.staged() != Some(0)
+        && store.staged_count() != Some(0)
         && bytes_to_read(vfs.snapshot()) > MAX_AT_ONCE
 }
 

@@ -40,7 +40,7 @@ impl LastWrite {
     /// Returns values to record, such that no later write has the same `ctime`. Waits for a clock
     /// tick if the last write was just now. The file must be locked, so that no write happens
     /// meanwhile. Returns `None` if the file's timestamps are unreliable.
-    pub fn to_note(file: &File) -> Option<LastWrite> {
+    pub fn settled(file: &File) -> Option<LastWrite> {
         let last = LastWrite::of(file)?;
 
         // Some file systems store only whole seconds.
@@ -97,7 +97,7 @@ mod tests {
         let file = tempfile::tempfile().unwrap();
         for n in 0..20 {
             file.write_all_at(&[n; 10], 0).unwrap();
-            let noted = LastWrite::to_note(&file).expect("no precise ctime in TMPDIR");
+            let noted = LastWrite::settled(&file).expect("no precise ctime in TMPDIR");
             assert_eq!(LastWrite::of(&file), Some(noted));
             assert_eq!(noted.to_string().parse(), Ok(noted));
             let time = file.metadata().unwrap().modified().unwrap();

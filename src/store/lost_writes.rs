@@ -81,7 +81,7 @@ pub fn refuse_stale(path: &Path, state: &Snapshot, report: &Report) -> Result<()
 }
 
 /// Names the state of `rollback`: "transaction 7".
-pub fn name(rollback: &Rollback) -> String {
+pub fn describe_state(rollback: &Rollback) -> String {
     match rollback.txid {
         Some(txid) => format!("transaction {txid}"),
         None => format!("the state of root page {}", rollback.state.meta().root),
@@ -89,7 +89,7 @@ pub fn name(rollback: &Rollback) -> String {
 }
 
 /// Says why the state of `rollback` is trusted, as a predicate.
-pub fn evidence(rollback: &Rollback) -> &'static str {
+pub fn describe_evidence(rollback: &Rollback) -> &'static str {
     if !rollback.examination.is_verified() {
         return "has a readable tree, but shows signs of a lost write itself";
     }
@@ -100,7 +100,7 @@ pub fn evidence(rollback: &Rollback) -> &'static str {
 }
 
 /// Says what `rollback` costs, in keys and buckets.
-pub fn cost(rollback: &Rollback) -> String {
+pub fn describe_cost(rollback: &Rollback) -> String {
     let cost = &rollback.cost;
     let mut text = format!(
         "{} instead of the {} that were readable: {} restored, {} lost, {} with another value",
@@ -111,14 +111,14 @@ pub fn cost(rollback: &Rollback) -> String {
         cost.changed
     );
     if cost.bucket_count > 0 {
-        let buckets = buckets(&cost.buckets, cost.bucket_count);
+        let buckets = list_buckets(&cost.buckets, cost.bucket_count);
         text.push_str(&format!(". Buckets that differ: {buckets}"));
     }
     text
 }
 
 /// Names the first of `total` buckets, and counts the others.
-pub fn buckets(paths: &[salvage::Path], total: u64) -> String {
+pub fn list_buckets(paths: &[salvage::Path], total: u64) -> String {
     let name = |path: &salvage::Path| {
         if path.is_empty() {
             "the root bucket".to_owned()

@@ -337,7 +337,7 @@ impl Store {
     }
 
     /// Returns the number of staged changes, for a message; `None` if counting would be slow.
-    pub fn staged(&self) -> Option<u64> {
+    pub fn staged_count(&self) -> Option<u64> {
         self.vfs.quick_pending_count()
     }
 

@@ -22,7 +22,7 @@ struct Cost {
 #[track_caller]
 fn measure(status: u8, args: &[&dyn AsRef<OsStr>]) -> Cost {
     let args: Vec<OsString> = args.iter().map(|arg| arg.as_ref().to_owned()).collect();
-    let run = || peak_in(|| boltfs::cli::run_first(&args));
+    let run = || peak_in(|| boltfs::cli::run_as_typed(&args));
     let ((ended_with, peak_bytes), allocations) = allocations_in(run);
     assert_eq!(ended_with, status, "{args:?}");
     Cost {

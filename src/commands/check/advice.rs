@@ -108,10 +108,10 @@ impl Situation<'_> {
     fn advise_rollback(&self, rollback: &Rollback, lines: &mut Vec<String>) {
         lines.push(format!(
             "Writes were lost, but {} {}.",
-            lost_writes::name(rollback),
-            lost_writes::evidence(rollback)
+            lost_writes::describe_state(rollback),
+            lost_writes::describe_evidence(rollback)
         ));
-        lines.push(format!("It has {}.", lost_writes::cost(rollback)));
+        lines.push(format!("It has {}.", lost_writes::describe_cost(rollback)));
         if !self.found.is_tree_damaged() {
             lines.push(format!(
                 "If the application has deleted the restored keys, keep the current state with \
@@ -131,7 +131,7 @@ impl Situation<'_> {
         lines.push(match excessive {
             Some(rollback) => format!(
                 "{keys} can be read. A rollback to {} would leave only {}.",
-                lost_writes::name(rollback),
+                lost_writes::describe_state(rollback),
                 rollback.keys_after()
             ),
             None if self.meta.is_some() => format!("{keys} can be read."),

@@ -192,10 +192,10 @@ fn warn_of_unknown(get: &GetArgs, range: &HistoryRange, revision: i64) -> bool {
         // An argument without a leading slash may be a kind, which can match any key.
         get.keys.is_empty() || asked.any(|asked| key.starts_with(asked) || !asked.starts_with(b"/"))
     };
-    if let Some(warning) = range.unnamed(revision) {
+    if let Some(warning) = range.unnamed_keys_warning(revision) {
         log::warn!("{warning}");
     }
-    let Some(unknown) = range.unknown(revision, is_asked) else {
+    let Some(unknown) = range.unknown_keys_warning(revision, is_asked) else {
         return false;
     };
     log::warn!("{unknown}");

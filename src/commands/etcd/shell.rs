@@ -86,7 +86,7 @@ impl ShellArgs {
         let roots = find_roots(&snapshot, &index, self.etcd_prefix.as_deref())?;
         let unnamed = rebuilt
             .as_ref()
-            .and_then(|range| range.unnamed(index.revision()));
+            .and_then(|range| range.unnamed_keys_warning(index.revision()));
         let mut get_command = self.file.command("etcd get");
         if let Some(revision) = self.revision {
             get_command.push_str(&format!(" --revision {revision}"));

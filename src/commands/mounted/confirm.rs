@@ -14,7 +14,7 @@ use crate::store::commit::policy::CommitPolicy;
 /// # Errors
 /// The user has declined.
 pub fn ask_if_damage(client: &mut Client, mount: &Mount, policy: CommitPolicy) -> Result<()> {
-    if !policy.asks() || !prompt::is_possible() {
+    if !policy.needs_confirmation() || !prompt::is_possible() {
         return Ok(());
     }
     let waiting = SlowNotice::new();

@@ -21,8 +21,8 @@ pub fn describe(repaired: &RepairedFile) -> Message {
     let result = match &commit.rollback {
         Some(rollback) => format!(
             "rolled back to {}, with {}",
-            lost_writes::name(rollback),
-            lost_writes::cost(rollback)
+            lost_writes::describe_state(rollback),
+            lost_writes::describe_cost(rollback)
         ),
         None => describe_structural_repair(commit, repaired.trust),
     };
@@ -100,7 +100,7 @@ fn describe_doubt(commit: &RepairCommit, trust: Trust) -> String {
         (Some(rollback), _) => format!(
             "this state {}. It is not proved: the disk has lost writes, and a stale page that fits \
              its place cannot be seen",
-            lost_writes::evidence(rollback)
+            lost_writes::describe_evidence(rollback)
         ),
         (None, _) => "the content is not verified: no freelist accounts for the tree, so any \
                       bucket may have a stale page"

@@ -46,7 +46,7 @@ impl Refusal {
     }
 
     /// Returns true if none of the `given` flags overrides the refusal.
-    pub fn stands(&self, given: Overrides) -> bool {
+    pub fn applies_despite(&self, given: Overrides) -> bool {
         match self.flag() {
             Some(FORCE) => !given.force,
             Some(_) => !given.force_new_cluster,

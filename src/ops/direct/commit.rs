@@ -45,7 +45,7 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> Result<Report> {
     if *store.destination() == Destination::DryRun {
         print_changes(store)?;
     }
-    if policy.asks()
+    if policy.needs_confirmation()
         && prompt::is_possible()
         && let Some(damage) = store.damage_to_confirm()
         && !prompt::confirm_damage(&damage)

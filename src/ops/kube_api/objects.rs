@@ -150,7 +150,7 @@ impl Objects {
         let unknown = self
             .rebuilt
             .as_ref()
-            .and_then(|range| range.unknown(self.index.revision(), is_asked));
+            .and_then(|range| range.unknown_keys_warning(self.index.revision(), is_asked));
         damage.into_iter().chain(unknown).collect()
     }
 }

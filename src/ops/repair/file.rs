@@ -280,8 +280,8 @@ fn explain_refusal(path: &Path, refusal: &Refusal) -> Failure {
         Refusal::Excessive(rollback) => {
             let what = format!(
                 "a rollback of {shown} to {} loses more than the damage did, and leaves {}",
-                lost_writes::name(rollback),
-                lost_writes::cost(rollback)
+                lost_writes::describe_state(rollback),
+                lost_writes::describe_cost(rollback)
             );
             (what, Some("rolls back"))
         }

@@ -62,7 +62,7 @@ impl Origin {
             database: store.path().to_owned(),
             txid: meta.txid,
             checksum: meta.checksum(),
-            written: LastWrite::to_note(store.file()),
+            written: LastWrite::settled(store.file()),
             is_first_format: false,
             base: Some(base),
             view: ViewOptions {
@@ -100,7 +100,7 @@ impl Origin {
         Origin {
             txid: meta.txid,
             checksum: meta.checksum(),
-            written: file.and_then(|file| LastWrite::to_note(&file)),
+            written: file.and_then(|file| LastWrite::settled(&file)),
             is_first_format: false,
             ..self.clone()
         }

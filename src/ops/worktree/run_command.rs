@@ -21,7 +21,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::terminal::logging::say;
 use crate::ops::direct::Source;
-use crate::store::commit::finish::names;
+use crate::store::commit::finish::list_pending;
 use crate::store::database;
 use crate::view::visible::line;
 
@@ -210,7 +210,7 @@ impl Drop for TempExport {
 fn describe_edits(directory: &Path) -> Result<String> {
     let exported = Worktree::open(directory)?;
     exported.stage()?;
-    Ok(names(&exported.base))
+    Ok(list_pending(&exported.base))
 }
 
 /// Locks a directory, if this user owns it and no other process holds its lock.

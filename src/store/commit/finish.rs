@@ -89,7 +89,7 @@ fn copy_unchanged(store: &Store) -> Report {
 
 /// Keeps the edits in the journal.
 fn keep(store: &Store) -> Report {
-    if store.staged() == Some(0) {
+    if store.staged_count() == Some(0) {
         return discard(store);
     }
     Report::failed(format!(
@@ -100,7 +100,7 @@ fn keep(store: &Store) -> Report {
 }
 
 /// Lists the first pending changes, and counts the rest.
-pub fn names(store: &Store) -> String {
+pub fn list_pending(store: &Store) -> String {
     let mut names = Vec::new();
     let mut note = |change: Change<'_>| {
         let Pending { kind, .. } = &change.pending;
@@ -129,7 +129,7 @@ fn drop_own_edits(store: &Store, reason: &str) -> String {
             journal.maybe_quote()
         ),
         _ => {
-            let names = names(store);
+            let names = list_pending(store);
             let mut text = discard(store).message.text;
             if !names.is_empty() {
                 text.push_str(&format!(", because {reason}: {names}"));
@@ -222,7 +222,7 @@ fn describe_target(store: &Store) -> String {
 }
 
 /// Returns the report for `count` discarded changes; `None` if they were not counted.
-pub fn discarded(count: Option<u64>) -> String {
+pub fn describe_discarded(count: Option<u64>) -> String {
     match count {
         Some(n) => format!("discarded {}", plural::count(n, "change")),
         None => "discarded all changes".to_owned(),
@@ -230,9 +230,9 @@ pub fn discarded(count: Option<u64>) -> String {
 }
 
 fn discard(store: &Store) -> Report {
-    let what = match store.staged() {
+    let what = match store.staged_count() {
         Some(0) => "nothing to discard".to_owned(),
-        count => discarded(count),
+        count => describe_discarded(count),
     };
     let message = format!("{what}, {}", describe_target(store));
     store.drop_edits();

@@ -25,7 +25,7 @@ impl CommitPolicy {
     }
 
     /// Returns true if neither option decides about damage, so that a user at a terminal is asked.
-    pub fn asks(self) -> bool {
+    pub fn needs_confirmation(self) -> bool {
         !self.force && !self.strict
     }
 }

@@ -57,7 +57,7 @@ impl Store {
     }
 
     fn describe_damage(&self, mount_point: Option<&str>) -> Option<String> {
-        if !self.policy.asks() || self.destination == Destination::DryRun {
+        if !self.policy.needs_confirmation() || self.destination == Destination::DryRun {
             return None;
         }
         let staged = self.vfs.staged_snapshot();

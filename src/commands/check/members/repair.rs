@@ -148,7 +148,8 @@ impl Planner<'_> {
             force: false,
             force_new_cluster: true,
         };
-        let is_forced = |refusal: &Refusal| refusal.stands(given) && !needs_backup(refusal);
+        let is_forced =
+            |refusal: &Refusal| refusal.applies_despite(given) && !needs_backup(refusal);
         if refusals.iter().any(needs_backup) {
             command.push_str(" --from SNAPSHOT");
         }
