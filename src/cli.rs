@@ -56,7 +56,7 @@ pub fn run() -> ExitCode {
 /// the exit status. Public for the tests that count the allocations of a command.
 #[doc(hidden)]
 pub fn run_as_typed(args: &[OsString]) -> u8 {
-    match suggestions::meaning(args, &definition()) {
+    match suggestions::interpret(args, &definition()) {
         Meaning::Run(args) => run_with(&args, Process::Caller),
         Meaning::Mistake(message) => {
             say(&message);
@@ -101,7 +101,7 @@ fn dispatch(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
     match cli.command {
         Some(TopCommand::Command(command)) => command.run(),
         Some(TopCommand::Generate(args)) => args.run(definition()),
-        None => match mounted::mount(in_shell(cli), args, process) {
+        None => match mounted::mount(expand_shell_option(cli), args, process) {
             Ok(status) => Ok(status),
             Err(NotMounted::Usage(e)) => Ok(usage(e)),
             Err(NotMounted::Failed(failure)) => Err(failure),
@@ -110,7 +110,7 @@ fn dispatch(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
 }
 
 /// Turns `--shell` into a COMMAND that starts a shell in the mount.
-fn in_shell(mut cli: Cli) -> Cli {
+fn expand_shell_option(mut cli: Cli) -> Cli {
     if cli.shell {
         say(&"this shell is in the database; leaving it (exit, Ctrl-D) commits your edits");
         let start = "cd \"$BOLTFS_MOUNT\" && exec \"${SHELL:-/bin/sh}\"";

@@ -22,7 +22,7 @@ Example: boltfs edit db members/dd212e7b59732e04
 ";
 
 /// Rewrites the released spelling `--generate man|bash|zsh|fish` to the `generate` command.
-pub fn generate(args: &[OsString]) -> Option<Vec<OsString>> {
+pub fn expand_generate(args: &[OsString]) -> Option<Vec<OsString>> {
     let first = args.first()?.to_str()?.strip_prefix("--generate")?;
     let what = match first.strip_prefix('=') {
         Some(what) => what,
@@ -38,37 +38,38 @@ pub fn generate(args: &[OsString]) -> Option<Vec<OsString>> {
 
 /// Returns the command line that the alias `word` stands for, or `None` if `word` is not an alias
 /// or is ambiguous here. `before` and `rest` are the arguments around `word`.
-pub fn line(word: &str, before: &[OsString], rest: &[OsString]) -> Option<Vec<OsString>> {
+pub fn expand(word: &str, before: &[OsString], rest: &[OsString]) -> Option<Vec<OsString>> {
     let is_option = |arg: &&OsString| arg.as_encoded_bytes().starts_with(b"-");
     let operands: Vec<_> = rest.iter().filter(|arg| !is_option(arg)).collect();
     let is_database = operands
         .first()
         .is_some_and(|file| guesses::is_database(Path::new(file)));
-    let with = |first: &[&str], last: &[&str]| {
-        let [first, last] = [first, last].map(|words| words.iter().map(OsString::from));
-        let all = first.chain(before.iter().chain(rest).cloned()).chain(last);
-        Some(all.collect())
+    let surround = |first: &[&str], last: &[&str]| {
+        let mut line: Vec<_> = first.iter().map(OsString::from).collect();
+        line.extend(before.iter().chain(rest).cloned());
+        line.extend(last.iter().map(OsString::from));
+        Some(line)
     };
     match (word, &operands[..]) {
-        ("mount", []) => with(&["status"], &[]),
-        ("mount" | "open", _) => with(&[], &[]),
-        ("sh" | "shell", [_]) if is_database => with(&[], &["--shell"]),
-        ("backup", [_, _]) if is_database => with(&["snapshot"], &[]),
+        ("mount", []) => surround(&["status"], &[]),
+        ("mount" | "open", _) => surround(&[], &[]),
+        ("sh" | "shell", [_]) if is_database => surround(&[], &["--shell"]),
+        ("backup", [_, _]) if is_database => surround(&["snapshot"], &[]),
         ("edit" | "vi" | "vim", [database, key]) if is_database => {
             let options = before.iter().chain(rest.iter().filter(is_option));
             let editor = "exec ${EDITOR:-vi} \"$BOLTFS_MOUNT/$0\"";
             let words = ["--", "/bin/sh", "-c", editor].map(OsString::from);
-            let all = options.chain([*database]).cloned().chain(words);
-            Some(all.chain([in_mount(key)]).collect())
+            let line = options.chain([*database]).cloned().chain(words);
+            Some(line.chain([path_in_mount(key)]).collect())
         }
         _ => None,
     }
 }
 
 /// Returns the path of `key` in a mount. A key with a leading slash is an etcd key.
-fn in_mount(key: &OsStr) -> OsString {
-    let is_of_etcd = key.as_encoded_bytes().starts_with(b"/");
-    let mut path = OsString::from(if is_of_etcd { ".etcd" } else { "" });
+fn path_in_mount(key: &OsStr) -> OsString {
+    let is_etcd_key = key.as_encoded_bytes().starts_with(b"/");
+    let mut path = OsString::from(if is_etcd_key { ".etcd" } else { "" });
     path.push(key);
     path
 }

@@ -30,7 +30,7 @@ pub enum NotMounted {
 }
 
 /// Applies the command-line flags to `view`, which holds the `-o` options.
-pub fn view(cli: &Cli, mut view: ViewOptions) -> ViewOptions {
+pub fn view_options(cli: &Cli, mut view: ViewOptions) -> ViewOptions {
     cli.view.apply_to(&mut view);
     view.read_only |= cli.read_only;
     view.keys_only |= cli.etcd;
@@ -39,7 +39,7 @@ pub fn view(cli: &Cli, mut view: ViewOptions) -> ViewOptions {
 }
 
 /// Returns `--force` and `--strict`.
-pub fn policy(cli: &Cli) -> CommitPolicy {
+pub fn commit_policy(cli: &Cli) -> CommitPolicy {
     CommitPolicy {
         force: cli.force,
         strict: cli.strict,
@@ -64,7 +64,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
     Some(CommandRequest {
         source: Source {
             database: cli.database.clone()?,
-            view: view(cli, ViewOptions::default()),
+            view: view_options(cli, ViewOptions::default()),
             wait,
             force: cli.force,
             snapshot: false,
@@ -72,7 +72,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
         command: cli.run.clone(),
         apply: ApplyRequest {
             destination: destination(cli.output.clone(), cli.backup.clone(), cli.dry_run),
-            policy: policy(cli),
+            policy: commit_policy(cli),
             merge: false,
             database: None,
             wal: cli.view.wal.options(),

@@ -98,7 +98,7 @@ impl GenerateArgs {
 
 /// Writes every man page below `directory`, in the layout that man(1) searches.
 fn write_pages(command: Command, directory: &Path) -> io::Result<()> {
-    for page in manual::all(command)? {
+    for page in manual::all_pages(command)? {
         let section = directory.join(format!("man{}", page.section));
         fs::create_dir_all(&section)?;
         let file = section.join(format!("{}.{}", page.name, page.section));
@@ -113,20 +113,20 @@ fn generate(kind: Kind, shell: Option<Shell>, command: Command) -> io::Result<Ve
     match (kind, shell) {
         (Kind::Man, _) => text = manual::overview(command)?.text,
         (Kind::Semantics, _) => text = manual::semantics()?.text,
-        (Kind::Helpers, _) => text = helpers(&std::env::current_exe()?).into_bytes(),
+        (Kind::Helpers, _) => text = helper_install_script(&std::env::current_exe()?).into_bytes(),
         (Kind::Completions, Some(Shell::Bash) | None) => {
-            complete(clap_complete::Shell::Bash, command, &mut text);
+            write_completions(clap_complete::Shell::Bash, command, &mut text);
             text.extend(include_bytes!("completions/paths.bash"));
         }
         (Kind::Completions, Some(Shell::Fish)) => {
-            complete(clap_complete::Shell::Fish, command, &mut text);
+            write_completions(clap_complete::Shell::Fish, command, &mut text);
             text.extend(include_bytes!("completions/paths.fish"));
         }
         (Kind::Completions, Some(Shell::Zsh)) => {
             let command = without_operands(&command);
-            complete(clap_complete::Shell::Zsh, command, &mut text);
-            let script = with_files(&String::from_utf8_lossy(&text));
-            text = with_paths(&script).into_bytes();
+            write_completions(clap_complete::Shell::Zsh, command, &mut text);
+            let script = add_file_completion(&String::from_utf8_lossy(&text));
+            text = add_path_completion(&script).into_bytes();
         }
     }
     Ok(text)
@@ -143,7 +143,7 @@ const ROOT_OWNED: [&str; 2] = ["/usr", "/opt"];
 const INSTALLED: &str = "/usr/local/bin/boltfs";
 
 /// Returns a shell script that installs the helpers of mount(8) and umount(8).
-fn helpers(program: &Path) -> String {
+fn helper_install_script(program: &Path) -> String {
     let mut script = "set -e\n".to_owned();
     let mut target = program;
     if !ROOT_OWNED.iter().any(|root| program.starts_with(root)) {
@@ -158,7 +158,7 @@ fn helpers(program: &Path) -> String {
     script
 }
 
-fn complete(shell: clap_complete::Shell, mut command: Command, out: &mut dyn Write) {
+fn write_completions(shell: clap_complete::Shell, mut command: Command, out: &mut dyn Write) {
     clap_complete::generate(shell, &mut command, "boltfs", out);
 }
 
@@ -174,7 +174,7 @@ fn without_operands(command: &Command) -> Command {
 }
 
 /// Makes zsh complete files as well as commands for the first word, and files after a database.
-fn with_files(script: &str) -> String {
+fn add_file_completion(script: &str) -> String {
     let commands = "_describe -t commands 'boltfs commands' commands \"$@\"\n";
     let script = script.replacen(commands, &format!("{commands}    _files\n"), 1);
     // The outermost case is the last one that ends. Nested commands have cases of their own.
@@ -186,7 +186,7 @@ fn with_files(script: &str) -> String {
 }
 
 /// Makes zsh complete paths inside the database for the operands that take such a path.
-fn with_paths(script: &str) -> String {
+fn add_path_completion(script: &str) -> String {
     const COMMANDS: [&str; 8] = ["ls", "cat", "put", "mv", "rm", "sequence", "export", "get"];
     let (head, rest) = script.split_once("\n_boltfs() {").unwrap_or((script, ""));
     let mut text = format!(
@@ -219,10 +219,10 @@ mod tests {
     fn helpers_link_to_a_root_owned_program() {
         let links = "ln -sfn /usr/local/bin/boltfs /sbin/mount.fuse.boltfs\n\
                      ln -sfn /usr/local/bin/boltfs /sbin/umount.fuse.boltfs\n";
-        let of = |program| helpers(Path::new(program));
-        assert_eq!(of(INSTALLED), format!("set -e\n{links}"));
+        let script_for = |program| helper_install_script(Path::new(program));
+        assert_eq!(script_for(INSTALLED), format!("set -e\n{links}"));
         assert_eq!(
-            of("/home/o'neill/.cargo/bin/boltfs"),
+            script_for("/home/o'neill/.cargo/bin/boltfs"),
             format!(
                 "set -e\ninstall -D -m 755 \"/home/o'neill/.cargo/bin/boltfs\" \
                  /usr/local/bin/boltfs\n{links}"

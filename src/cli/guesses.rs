@@ -19,7 +19,7 @@ use crate::view::name::{self, Decoded, Parent};
 pub struct Guess {
     /// The guessed words, separated by spaces.
     pub words: &'static str,
-    /// The operands that must follow the word. `fits` defines their names.
+    /// The operands that must follow the word. `is_valid_operand` defines their names.
     pub operands: &'static str,
     /// The purpose, which follows "To".
     pub purpose: &'static str,
@@ -128,8 +128,14 @@ pub const ONLY_HELP: &[(&str, &str)] = &[
 pub fn suggestion(word: &str, arguments: &[OsString]) -> Option<String> {
     let has_word = |guess: &&Guess| guess.words.split(' ').any(|known| known == word);
     let mut forms = GUESSES.iter().filter(has_word);
-    let filled = |guess: &Guess| Some(format!("To {}: {}", guess.purpose, fill(guess, arguments)?));
-    if let Some(suggestion) = forms.clone().find_map(filled) {
+    let suggest = |guess: &Guess| {
+        Some(format!(
+            "To {}: {}",
+            guess.purpose,
+            fill_template(guess, arguments)?
+        ))
+    };
+    if let Some(suggestion) = forms.clone().find_map(suggest) {
         return Some(suggestion);
     }
     if let Some(guess) = forms.next() {
@@ -146,13 +152,15 @@ pub fn see_help(command: &str) -> String {
 }
 
 /// Returns the line of `guess` with `arguments` in it, if these are the operands that it needs.
-fn fill(guess: &Guess, arguments: &[OsString]) -> Option<String> {
+fn fill_template(guess: &Guess, arguments: &[OsString]) -> Option<String> {
     let names: Vec<_> = guess.operands.split_whitespace().collect();
     let mut pairs = names.iter().zip(arguments);
-    if names.len() != arguments.len() || !pairs.all(|(name, argument)| fits(name, argument)) {
+    if names.len() != arguments.len()
+        || !pairs.all(|(name, argument)| is_valid_operand(name, argument))
+    {
         return None;
     }
-    if !names_keys(guess, arguments) {
+    if !names_existing_keys(guess, arguments) {
         return None;
     }
     // One pass over the template, because an operand may itself look like a placeholder.
@@ -161,7 +169,7 @@ fn fill(guess: &Guess, arguments: &[OsString]) -> Option<String> {
     for part in parts {
         let (name, text) = part.split_once('}')?;
         let argument = arguments.get(names.iter().position(|known| *known == name)?)?;
-        line.push_str(&quoted(name, argument));
+        line.push_str(&quote_operand(name, argument));
         line.push_str(text);
     }
     Some(line)
@@ -169,7 +177,7 @@ fn fill(guess: &Guess, arguments: &[OsString]) -> Option<String> {
 
 /// Returns true if `argument` can be the operand `name`. An option never can: it may change the
 /// meaning of the command, as `-n` does.
-fn fits(name: &str, argument: &OsStr) -> bool {
+fn is_valid_operand(name: &str, argument: &OsStr) -> bool {
     let (path, bytes) = (Path::new(argument), argument.as_encoded_bytes());
     let has_directory = || Path::new(".").join(path).parent().is_some_and(Path::is_dir);
     let is_mount = || path.join(".boltfs/info").exists();
@@ -180,7 +188,9 @@ fn fits(name: &str, argument: &OsStr) -> bool {
         "FILE" => path.is_file(),
         "LINES" => path.is_file() && starts_with_object(path),
         "NEW" => path.symlink_metadata().is_err() && has_directory(),
-        "EMPTY" => path.read_dir().is_ok_and(|mut all| all.next().is_none()),
+        "EMPTY" => path
+            .read_dir()
+            .is_ok_and(|mut entries| entries.next().is_none()),
         "MOUNT" => is_mount(),
         "EXPORT" => is_export(),
         "EDITED" => is_mount() || is_export(),
@@ -193,7 +203,7 @@ fn fits(name: &str, argument: &OsStr) -> bool {
 
 /// Returns false if `guess` is about keys that the database lacks. Only the database tells whether
 /// two operands are a bucket and its key, or two paths.
-fn names_keys(guess: &Guess, arguments: &[OsString]) -> bool {
+fn names_existing_keys(guess: &Guess, arguments: &[OsString]) -> bool {
     let [database, first, second] = arguments else {
         return true;
     };
@@ -217,9 +227,9 @@ fn is_key(database: &Path, path: &[u8]) -> Option<bool> {
         };
         keys.push(key);
     }
-    let (key, above) = keys.split_last()?;
+    let (key, ancestors) = keys.split_last()?;
     let mut bucket = opened.snapshot.root();
-    for key in above {
+    for key in ancestors {
         bucket = bucket.bucket(key).ok()??;
     }
     Some(!bucket.get(key).ok()??.is_bucket())
@@ -237,7 +247,7 @@ fn starts_with_object(path: &Path) -> bool {
 }
 
 /// Quotes the operand `name` for a shell.
-fn quoted(name: &str, argument: &OsStr) -> String {
+fn quote_operand(name: &str, argument: &OsStr) -> String {
     if name == "KEY" {
         let encoded = key_name(argument.as_encoded_bytes());
         return String::from_utf8_lossy(&encoded).maybe_quote().to_string();
@@ -245,8 +255,8 @@ fn quoted(name: &str, argument: &OsStr) -> String {
     argument.maybe_quote().to_string()
 }
 
-/// Returns the name in a mount for a `KEY`, unless it is such a name. Other programs take a key as
-/// it is stored.
+/// Encodes a `KEY` operand as a file name of a mount, unless it already is a valid one. Users of
+/// other programs are used to typing a key as it is stored.
 fn key_name(typed: &[u8]) -> Vec<u8> {
     name::decode(typed, Parent::Other)
         .map_or_else(|_| name::encode(typed, Parent::Other), |_| typed.to_vec())

@@ -35,33 +35,33 @@ struct Entry {
 pub fn definition() -> Command {
     let boltfs = Cli::command();
     let groups = groups(&boltfs);
-    let (mut words, mut lines) = (String::new(), String::new());
+    let mut short_list = String::new();
+    let mut long_list = String::new();
     for (group, entries) in &groups {
-        let all: Vec<_> = entries.iter().map(|entry| &*entry.name).collect();
-        let all = all.join(", ");
+        let names: Vec<_> = entries.iter().map(|entry| &*entry.name).collect();
         // Print the shared first word only once: `etcd status|get|…`.
-        let all = all.replace(&format!(", {group} "), "|");
-        words.push_str(&format!("\n{group:8}{all}"));
-        lines.push_str(&format!("\n\n{group}:"));
+        let names = names.join(", ").replace(&format!(", {group} "), "|");
+        short_list.push_str(&format!("\n{group:8}{names}"));
+        long_list.push_str(&format!("\n\n{group}:"));
         for Entry { name, about } in entries {
-            lines.push_str(&format!("\n  {name:13}  {about}"));
+            long_list.push_str(&format!("\n  {name:13}  {about}"));
         }
     }
     boltfs
-        .before_help(format!("{SHORT_INTRO}\n{words}"))
-        .before_long_help(format!("{LONG_INTRO}{lines}"))
+        .before_help(format!("{SHORT_INTRO}\n{short_list}"))
+        .before_long_help(format!("{LONG_INTRO}{long_list}"))
 }
 
 /// Returns the commands, grouped by task.
 fn groups(boltfs: &Command) -> Vec<(&'static str, Vec<Entry>)> {
-    let mut all = boltfs.get_subcommands();
+    let mut remaining = boltfs.get_subcommands();
     let mut groups = Vec::new();
     for &(group, count) in commands::Command::GROUPS {
-        let entries: Vec<_> = all.by_ref().take(count).flat_map(entries).collect();
+        let entries: Vec<_> = remaining.by_ref().take(count).flat_map(entries).collect();
         groups.push((group, entries));
     }
     // Commands defined in `cli` itself (`generate`) join the last group.
-    let others: Vec<_> = all.flat_map(entries).collect();
+    let others: Vec<_> = remaining.flat_map(entries).collect();
     if let Some((_, last)) = groups.last_mut() {
         last.extend(others);
     }

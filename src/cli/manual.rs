@@ -82,9 +82,9 @@ impl Subcommand {
 ///
 /// # Errors
 /// A page cannot be rendered.
-pub fn all(boltfs: Command) -> io::Result<Vec<Page>> {
+pub fn all_pages(boltfs: Command) -> io::Result<Vec<Page>> {
     let mut pages = vec![overview(boltfs.clone())?, semantics()?];
-    for command in subcommands(&built(boltfs)) {
+    for command in subcommands(&build_definition(boltfs)) {
         pages.push(command_page(&command)?);
     }
     Ok(pages)
@@ -95,7 +95,7 @@ pub fn all(boltfs: Command) -> io::Result<Vec<Page>> {
 /// # Errors
 /// The page cannot be rendered.
 pub fn overview(boltfs: Command) -> io::Result<Page> {
-    let boltfs = built(boltfs);
+    let boltfs = build_definition(boltfs);
     let mut page = Page::new("boltfs", 1, &summary(&boltfs))?;
     let out = &mut page.text;
     let man = Man::new(boltfs.clone());
@@ -201,7 +201,7 @@ fn subcommands(parent: &Command) -> Vec<Subcommand> {
 }
 
 /// Completes the definition, so that each command has its global options and its full name.
-fn built(boltfs: Command) -> Command {
+fn build_definition(boltfs: Command) -> Command {
     let mut boltfs = with_all_options(boltfs);
     boltfs.build();
     boltfs

@@ -22,7 +22,7 @@ use crate::store::recovery::prompt::Decision;
 /// # Errors
 /// The options are invalid, or mounting failed. The error has not been printed yet.
 pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMounted> {
-    let options = all_options(&cli)?;
+    let options = parse_mount_options(&cli)?;
     let mode = if !cli.run.is_empty() {
         Mode::Command(cli.run.clone())
     } else if process == Process::Server {
@@ -32,11 +32,11 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMou
     } else {
         return background::start(args, cli.point.as_deref()).map_err(NotMounted::Failed);
     };
-    let with_command = matches!(mode, Mode::Command(_));
-    let without_mount = command_fallback::request(&cli);
-    let request = request(cli, options, mode).map_err(NotMounted::Failed)?;
+    let has_command = matches!(mode, Mode::Command(_));
+    let fallback = command_fallback::request(&cli);
+    let request = build_request(cli, options, mode).map_err(NotMounted::Failed)?;
     match request::run(&request) {
-        Err(failure) if with_command => Ok(match without_mount {
+        Err(failure) if has_command => Ok(match fallback {
             Some(request) if failure.kind() == FailureKind::NoFuse => {
                 command_fallback::run(&request)
             }
@@ -46,13 +46,13 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMou
             }
         }),
         Err(failure) => Err(NotMounted::Failed(failure)),
-        Ok(ended) if with_command && ended.report.failed => Ok(FAILURE_WITH_COMMAND),
+        Ok(ended) if has_command && ended.report.failed => Ok(FAILURE_WITH_COMMAND),
         Ok(ended) => Ok(ended.command.unwrap_or(ended.report.exit_status())),
     }
 }
 
 /// Parses the `-o` options, and refuses those that conflict with other options.
-fn all_options(cli: &Cli) -> Result<MountOptions, NotMounted> {
+fn parse_mount_options(cli: &Cli) -> Result<MountOptions, NotMounted> {
     let usage = |kind, e: &dyn std::fmt::Display| NotMounted::Usage(Cli::command().error(kind, e));
     let mut options = MountOptions::default();
     for list in &cli.options {
@@ -60,14 +60,14 @@ fn all_options(cli: &Cli) -> Result<MountOptions, NotMounted> {
             .add(list)
             .map_err(|e| usage(ErrorKind::InvalidValue, &e))?;
     }
-    match contradiction(cli, &options) {
+    match find_conflict(cli, &options) {
         Some(e) => Err(usage(ErrorKind::ArgumentConflict, &e)),
         None => Ok(options),
     }
 }
 
 /// Returns a message for a conflict between options that clap cannot detect.
-fn contradiction(cli: &Cli, options: &MountOptions) -> Option<&'static str> {
+fn find_conflict(cli: &Cli, options: &MountOptions) -> Option<&'static str> {
     let (meta, backup) = (options.meta, &options.backup);
     if cli.meta.is_some() && meta.is_some() && cli.meta != meta {
         return Some("--meta and -o meta=N name different meta pages");
@@ -75,9 +75,10 @@ fn contradiction(cli: &Cli, options: &MountOptions) -> Option<&'static str> {
     if cli.backup.is_some() && backup.is_some() && cli.backup != *backup {
         return Some("--backup and -o backup=FILE name different files");
     }
-    let copies = cli.output.is_some() || backup.is_some() || cli.backup.is_some();
-    let edits = copies || cli.create || cli.dry_run || cli.recover || cli.recover_partial;
-    if options.salvage && edits {
+    let makes_copy = cli.output.is_some() || backup.is_some() || cli.backup.is_some();
+    let asks_for_edits =
+        makes_copy || cli.create || cli.dry_run || cli.recover || cli.recover_partial;
+    if options.salvage && asks_for_edits {
         return Some(
             "nothing can be edited with -o salvage: run `boltfs salvage DB OUT` and edit OUT",
         );
@@ -96,10 +97,10 @@ fn contradiction(cli: &Cli, options: &MountOptions) -> Option<&'static str> {
     None
 }
 
-fn request(cli: Cli, options: MountOptions, mode: Mode) -> Result<MountRequest, Failure> {
-    let mut view = command_fallback::view(&cli, options.view);
+fn build_request(cli: Cli, options: MountOptions, mode: Mode) -> Result<MountRequest, Failure> {
+    let mut view = command_fallback::view_options(&cli, options.view);
     view.read_only |= options.salvage;
-    let policy = command_fallback::policy(&cli).union(options.policy);
+    let policy = command_fallback::commit_policy(&cli).union(options.policy);
     let earlier_edits = if cli.recover_partial {
         Some(Decision::RecoverPartial)
     } else if cli.recover {

@@ -39,7 +39,7 @@ pub enum Helper {
 
 impl Helper {
     /// Returns the helper with this name; `None` if the program was called as `boltfs`.
-    pub fn called(name: &OsStr) -> Option<Helper> {
+    pub fn from_name(name: &OsStr) -> Option<Helper> {
         let [mount, umount] = HELPERS.map(OsStr::new);
         match Path::new(name).file_name()? {
             name if name == mount => Some(Helper::Mount),
@@ -132,8 +132,8 @@ pub fn mount_args(
         return Ok(None);
     }
     // So that a name such as `-r` or `umount` is not taken for an option or a command.
-    let here = |path: &OsString| Path::new(".").join(path).into_os_string();
-    let mut words = vec![here(database), here(point)];
+    let as_path = |path: &OsString| Path::new(".").join(path).into_os_string();
+    let mut words = vec![as_path(database), as_path(point)];
     for list in lists {
         words.extend([OsString::from("-o"), list]);
     }
@@ -164,7 +164,7 @@ pub fn umount_request(
 }
 
 /// Translates an exit status of `boltfs` to one of mount(8).
-pub fn status(boltfs: u8) -> u8 {
+pub fn translate_status(boltfs: u8) -> u8 {
     match boltfs {
         exit::SUCCESS => SUCCESS,
         exit::USAGE => USAGE,
@@ -182,11 +182,11 @@ mod tests {
 
     #[test]
     fn a_helper_is_known_by_its_name() {
-        let called = |name: &str| Helper::called(OsStr::new(name));
-        assert_eq!(called("/sbin/mount.fuse.boltfs"), Some(Helper::Mount));
-        assert_eq!(called("umount.fuse.boltfs"), Some(Helper::Umount));
-        assert_eq!(called("/usr/bin/boltfs"), None);
-        assert_eq!(called(""), None);
+        let from_name = |name: &str| Helper::from_name(OsStr::new(name));
+        assert_eq!(from_name("/sbin/mount.fuse.boltfs"), Some(Helper::Mount));
+        assert_eq!(from_name("umount.fuse.boltfs"), Some(Helper::Umount));
+        assert_eq!(from_name("/usr/bin/boltfs"), None);
+        assert_eq!(from_name(""), None);
     }
 
     #[test]
@@ -210,13 +210,13 @@ mod tests {
     fn umount_is_understood() {
         let (point, how) = umount_request(words("/mnt -lf -n -t fuse.boltfs")).unwrap();
         assert_eq!(point, Path::new("/mnt"));
-        let wanted = Unmount {
+        let expected = Unmount {
             discard: false,
             policy: CommitPolicy::default(),
             lazy: true,
             force: true,
         };
-        assert_eq!(how, wanted);
+        assert_eq!(how, expected);
         assert!(umount_request(words("/a /b")).is_err());
     }
 }

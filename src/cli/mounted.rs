@@ -30,34 +30,34 @@ pub fn run_special(name: &OsStr, args: &[OsString]) -> Option<u8> {
             println!("{}", identity::ask(arguments));
             Some(SUCCESS)
         }
-        _ => Some(run_helper(Helper::called(name)?, args.to_vec())),
+        _ => Some(run_helper(Helper::from_name(name)?, args.to_vec())),
     }
 }
 
 /// Runs as the helper of mount(8) or umount(8). Returns the exit status.
 fn run_helper(helper: Helper, args: Vec<OsString>) -> u8 {
-    let misused = |message: String| {
+    let report_usage_error = |message: String| {
         say(&message);
         mount_helper::USAGE
     };
     match helper {
         Helper::Mount => match mount_helper::mount_args(args) {
-            Ok(Some(args)) => mount_helper::status(run_with(&args, Process::Caller)),
+            Ok(Some(args)) => mount_helper::translate_status(run_with(&args, Process::Caller)),
             Ok(None) => mount_helper::SUCCESS,
-            Err(message) => misused(message),
+            Err(message) => report_usage_error(message),
         },
         Helper::Umount => match mount_helper::umount_request(args) {
             Ok((point, how)) => {
                 logging::start(0);
                 let report = umount::umount(&point, how);
-                mount_helper::status(report.map_or_else(failed, reported))
+                mount_helper::translate_status(report.map_or_else(report_failure, reported))
             }
-            Err(message) => misused(message),
+            Err(message) => report_usage_error(message),
         },
     }
 }
 
-fn failed(failure: Failure) -> u8 {
+fn report_failure(failure: Failure) -> u8 {
     say(&failure);
     FAILURE
 }

@@ -23,14 +23,14 @@ pub enum Meaning {
 }
 
 /// Interprets `args`. `boltfs` is the definition of the command line.
-pub fn meaning(args: &[OsString], boltfs: &Command) -> Meaning {
-    if let Some(args) = aliases::generate(args) {
+pub fn interpret(args: &[OsString], boltfs: &Command) -> Meaning {
+    if let Some(args) = aliases::expand_generate(args) {
         return Meaning::Run(args);
     }
     let line = Line::of(args, boltfs);
     let Some(first) = line.operands.first().copied() else {
         return match args.last() {
-            Some(last) if last == "--" => no_command(),
+            Some(last) if last == "--" => missing_command_mistake(),
             _ => Meaning::Run(args.to_owned()),
         };
     };
@@ -40,36 +40,37 @@ pub fn meaning(args: &[OsString], boltfs: &Command) -> Meaning {
     };
     if let Some(command) = boltfs.find_subcommand(word) {
         return match before {
-            // With a database, `-h` is the option of ls(1).
+            // With a database, `-h` means human-readable sizes, as in ls(1).
             [] if word == "ls" && asks_for_help(command, rest) => {
                 Meaning::Run(vec![word.clone(), "--help".into()])
             }
-            [] => path_joined_to_database(command, rest)
+            [] => detect_joined_path(command, rest)
                 .or_else(|| describe_as_get(command, rest))
                 .unwrap_or(Meaning::Run(args.to_owned())),
-            // With options it may be a database of that name.
+            // After options, the word may be a database that is named like a command.
             _ if exists(word) => Meaning::Run(args.to_owned()),
-            _ => moved_behind(before, command, rest, boltfs),
+            _ => move_options_after_command(before, command, rest, boltfs),
         };
     }
     if args.last().is_some_and(|last| last == "--") {
-        return no_command();
+        return missing_command_mistake();
     }
-    let creates = args.iter().any(|arg| arg == "--create");
+    let has_create = args.iter().any(|arg| arg == "--create");
     match word.to_str() {
-        Some(_) if creates => Meaning::Run(args.to_owned()),
-        Some(text) if is_plain(text) && !exists(word) => {
-            unknown_word(text, before, rest, boltfs).unwrap_or(Meaning::Run(args.to_owned()))
+        Some(_) if has_create => Meaning::Run(args.to_owned()),
+        Some(text) if may_be_command(text) && !exists(word) => {
+            interpret_unknown_word(text, before, rest, boltfs)
+                .unwrap_or(Meaning::Run(args.to_owned()))
         }
-        _ => swapped(args, &line, boltfs)
-            .or_else(|| missing_operand(args, &line))
+        _ => detect_swapped_operands(args, &line, boltfs)
+            .or_else(|| detect_missing_operand(args, &line))
             .unwrap_or(Meaning::Run(args.to_owned())),
     }
 }
 
 /// Detects a database without a mount point, or a mount point without a database.
-fn missing_operand(args: &[OsString], line: &Line) -> Option<Meaning> {
-    const WITHOUT: [&str; 6] = ["--", "--shell", "-h", "--help", "-V", "--version"];
+fn detect_missing_operand(args: &[OsString], line: &Line) -> Option<Meaning> {
+    const NEEDS_NO_MOUNT_POINT: [&str; 6] = ["--", "--shell", "-h", "--help", "-V", "--version"];
     let &[only] = line.operands.as_slice() else {
         return None;
     };
@@ -77,7 +78,7 @@ fn missing_operand(args: &[OsString], line: &Line) -> Option<Meaning> {
     let path = Path::new(only);
     if args
         .iter()
-        .any(|arg| WITHOUT.iter().any(|word| arg == word))
+        .any(|arg| NEEDS_NO_MOUNT_POINT.iter().any(|word| arg == word))
     {
         return None;
     }
@@ -86,7 +87,7 @@ fn missing_operand(args: &[OsString], line: &Line) -> Option<Meaning> {
         return Some(Meaning::Mistake(format!(
             "the mount point is missing: mkdir -p mnt && boltfs {} mnt. Or open a shell in it: \
              boltfs {shown} --shell; or list it: boltfs ls {shown}",
-            typed(args)
+            shell_join(args)
         )));
     }
     if !path.is_dir() {
@@ -106,7 +107,7 @@ fn asks_for_help(command: &Command, args: &[OsString]) -> bool {
 }
 
 /// Detects `boltfs cat DB/KEY`, with a slash instead of a space.
-fn path_joined_to_database(command: &Command, rest: &[OsString]) -> Option<Meaning> {
+fn detect_joined_path(command: &Command, rest: &[OsString]) -> Option<Meaning> {
     let name = command.get_name();
     if !["ls", "cat", "put", "mv", "rm"].contains(&name) {
         return None;
@@ -125,18 +126,18 @@ fn path_joined_to_database(command: &Command, rest: &[OsString]) -> Option<Meani
     Some(Meaning::Mistake(format!(
         "{} is a file; put a space before the path inside it. {}",
         database.maybe_quote(),
-        try_or_help(command, &corrected)
+        suggest_line_or_help(command, &corrected)
     )))
 }
 
 /// Returns a sentence that suggests `command` with `args`, or its help if they do not fit it.
-fn try_or_help(command: &Command, args: &[OsString]) -> String {
+fn suggest_line_or_help(command: &Command, args: &[OsString]) -> String {
     let name = command.get_name();
     let line: Vec<_> = [name.into()].into_iter().chain(args.to_owned()).collect();
     let program = [OsString::from("boltfs")];
     match definition().try_get_matches_from(program.iter().chain(&line)) {
         Err(e) if e.use_stderr() => see_help(name),
-        _ => format!("Try: boltfs {}", typed(&line)),
+        _ => format!("Try: boltfs {}", shell_join(&line)),
     }
 }
 
@@ -166,7 +167,7 @@ impl Line {
                 _ if is_value => is_value = false,
                 Some("--") => break,
                 Some(option) if option.starts_with('-') && option.len() > 1 => {
-                    is_value = wants_next(option, command);
+                    is_value = takes_next_argument(option, command);
                 }
                 _ => operands.push(at),
             }
@@ -176,7 +177,7 @@ impl Line {
 }
 
 /// Returns true if the next argument is the value of this option.
-fn wants_next(option: &str, command: &Command) -> bool {
+fn takes_next_argument(option: &str, command: &Command) -> bool {
     if let Some(long) = option.strip_prefix("--") {
         return long_option(long, command).is_some_and(takes_value) && !long.contains('=');
     }
@@ -205,7 +206,7 @@ fn takes_value(arg: &Arg) -> bool {
 }
 
 /// Moves options from before a command to after its name, if the command has them.
-fn moved_behind(
+fn move_options_after_command(
     before: &[OsString],
     command: &Command,
     rest: &[OsString],
@@ -215,9 +216,12 @@ fn moved_behind(
     if before.iter().any(|arg| arg == "-h" || arg == "--help") {
         return Meaning::Run(vec![name.into(), "--help".into()]);
     }
-    match before.iter().find(|arg| !is_known(arg, command, boltfs)) {
+    match before
+        .iter()
+        .find(|arg| !is_known_option(arg, command, boltfs))
+    {
         None => Meaning::Run([&[name.into()], before, rest].concat()),
-        // The line without the option could do what the option was to prevent.
+        // Do not suggest the line without the option: it could do what the option should prevent.
         Some(option) => Meaning::Mistake(format!(
             "`boltfs {name}` has no option {}, which is for a mount. {}",
             option.maybe_quote(),
@@ -228,25 +232,25 @@ fn moved_behind(
 
 /// Returns true if `command` has this option. Also returns true for an operand, which is the value
 /// of the preceding option.
-fn is_known(arg: &OsStr, command: &Command, boltfs: &Command) -> bool {
-    let everywhere = |arg: Option<&Arg>| arg.is_some_and(Arg::is_global_set);
+fn is_known_option(arg: &OsStr, command: &Command, boltfs: &Command) -> bool {
+    let is_global = |arg: Option<&Arg>| arg.is_some_and(Arg::is_global_set);
     let Some(option) = arg.to_str().filter(|arg| arg.starts_with('-')) else {
         return true;
     };
     match option.strip_prefix("--") {
-        Some(long) => long_option(long, command).is_some() || everywhere(long_option(long, boltfs)),
+        Some(long) => long_option(long, command).is_some() || is_global(long_option(long, boltfs)),
         None => option.chars().skip(1).all(|letter| {
-            short_option(letter, command).is_some() || everywhere(short_option(letter, boltfs))
+            short_option(letter, command).is_some() || is_global(short_option(letter, boltfs))
         }),
     }
 }
 
-fn no_command() -> Meaning {
+fn missing_command_mistake() -> Meaning {
     Meaning::Mistake("no command after --: is a variable empty?".to_owned())
 }
 
 /// Handles a first operand that is neither a file nor a command.
-fn unknown_word(
+fn interpret_unknown_word(
     word: &str,
     before: &[OsString],
     rest: &[OsString],
@@ -256,7 +260,7 @@ fn unknown_word(
         "help" => {
             let command = rest.first().cloned();
             let help: Vec<_> = command.into_iter().chain(["--help".into()]).collect();
-            return Some(meaning(&help, boltfs));
+            return Some(interpret(&help, boltfs));
         }
         "edit" if rest.iter().any(|arg| arg == "-h" || arg == "--help") => {
             return Some(Meaning::Help(aliases::EDIT_HELP));
@@ -264,40 +268,44 @@ fn unknown_word(
         "version" => return Some(Meaning::Run(vec!["--version".into()])),
         _ => {}
     }
-    if let Some(args) = aliases::line(word, before, rest) {
-        return Some(meaning(&args, boltfs));
+    if let Some(args) = aliases::expand(word, before, rest) {
+        return Some(interpret(&args, boltfs));
     }
     let others = [before, rest].concat();
-    let next = guesses::suggestion(word, &others)
-        .or_else(|| Some(try_or_help(closest(word, boltfs)?, &others)))?;
+    let next = guesses::suggestion(word, &others).or_else(|| {
+        Some(suggest_line_or_help(
+            closest_command(word, boltfs)?,
+            &others,
+        ))
+    })?;
     Some(Meaning::Mistake(format!(
         "{word} is neither a file nor a command. {next}"
     )))
 }
 
 /// Detects a mount point before the database, or a command after it.
-fn swapped(args: &[OsString], line: &Line, boltfs: &Command) -> Option<Meaning> {
-    let &[one, two, ..] = line.operands.as_slice() else {
+fn detect_swapped_operands(args: &[OsString], line: &Line, boltfs: &Command) -> Option<Meaning> {
+    let &[first_index, second_index, ..] = line.operands.as_slice() else {
         return None;
     };
-    let (point, db) = (args.get(one)?, args.get(two)?);
-    let command = boltfs.find_subcommand(db).filter(|_| !exists(db));
-    if let Some(command) = command.filter(|_| Path::new(point).is_file()) {
+    let (first, second) = (args.get(first_index)?, args.get(second_index)?);
+    let command = boltfs.find_subcommand(second).filter(|_| !exists(second));
+    if let Some(command) = command.filter(|_| Path::new(first).is_file()) {
         let mut others = args.to_owned();
-        others.remove(two);
-        let next = try_or_help(command, &others);
+        others.remove(second_index);
+        let next = suggest_line_or_help(command, &others);
         return Some(Meaning::Mistake(format!("the command comes first. {next}")));
     }
-    if !Path::new(point).is_dir() || !Path::new(db).is_file() {
+    if !Path::new(first).is_dir() || !Path::new(second).is_file() {
         return None;
     }
     let mut corrected = args.to_owned();
-    corrected.swap(one, two);
+    corrected.swap(first_index, second_index);
     Some(Meaning::Mistake(format!(
         "{} is a directory, and {} is a file; the database comes first: boltfs {}",
-        point.maybe_quote(),
-        db.maybe_quote(),
-        typed(&corrected)
+        first.maybe_quote(),
+        second.maybe_quote(),
+        shell_join(&corrected)
     )))
 }
 
@@ -306,12 +314,12 @@ fn exists(path: &OsStr) -> bool {
 }
 
 /// Returns true if `word` could be meant as a command: file names usually contain `.` or `/`.
-fn is_plain(word: &str) -> bool {
+fn may_be_command(word: &str) -> bool {
     !word.contains(['/', '.'])
 }
 
 /// Joins arguments into a shell-quoted command line.
-fn typed(args: &[OsString]) -> String {
+fn shell_join(args: &[OsString]) -> String {
     let words: Vec<_> = args
         .iter()
         .map(|arg| arg.maybe_quote().to_string())
@@ -321,7 +329,7 @@ fn typed(args: &[OsString]) -> String {
 
 /// Returns the command of which `word` is a typo. A word that is further from a command is more
 /// likely another word: "compare" is not "compact".
-fn closest<'a>(word: &str, boltfs: &'a Command) -> Option<&'a Command> {
+fn closest_command<'a>(word: &str, boltfs: &'a Command) -> Option<&'a Command> {
     let sorted = |word: &str| {
         let mut letters = word.as_bytes().to_vec();
         letters.sort_unstable();

@@ -17,12 +17,14 @@ use crate::host::file::xattr::{self, POSIX_ACL};
 use crate::view::plural;
 
 /// The UIDs of people, as opposed to system accounts: `UID_MIN` to `UID_MAX` of login.defs(5).
-const PEOPLE: Range<u32> = 1000..60001;
+const LOGIN_UIDS: Range<u32> = 1000..60001;
 
-/// The positions of the three `rwx` groups in a file mode.
-const OWNER: u32 = 6;
-const GROUP: u32 = 3;
-const OTHERS: u32 = 0;
+/// The position of the owner's `rwx` bits in a file mode.
+const OWNER_SHIFT: u32 = 6;
+/// The position of the group's bits.
+const GROUP_SHIFT: u32 = 3;
+/// The position of everyone else's bits.
+const OTHERS_SHIFT: u32 = 0;
 
 /// The account that etcd runs as, if that is not root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,9 +38,9 @@ pub struct EtcdUser {
 impl EtcdUser {
     /// Finds the user of the directory `member`, which need not exist. Returns `None` for root.
     ///
-    /// A restore or a copy by root makes all of `member` root's, or all of Debian's `default`. The
-    /// directory around it then shows the user, if that is a system account. Around a `member` of
-    /// root, a person's directory is usually the volume of a container in which etcd is root.
+    /// After a restore or a copy by root, root owns all of `member`, or all of Debian's `default`.
+    /// The owner of the parent directory then counts, if that is a system account. A parent that
+    /// belongs to a login user is usually the volume of a container in which etcd runs as root.
     pub fn of(member: &Path) -> Option<EtcdUser> {
         let owner = |path: &Path| {
             let metadata = fs::metadata(path).ok()?;
@@ -47,9 +49,11 @@ impl EtcdUser {
         };
         let root = member.parent();
         let debian = root.filter(|root| root.ends_with(DEBIAN_NAME));
-        let around = root.into_iter().chain(debian.and_then(Path::parent));
-        let mut around = around.filter_map(owner);
-        owner(member).or_else(|| around.find(|user| !PEOPLE.contains(&user.uid)))
+        let mut parent_owners = root
+            .into_iter()
+            .chain(debian.and_then(Path::parent))
+            .filter_map(owner);
+        owner(member).or_else(|| parent_owners.find(|user| !LOGIN_UIDS.contains(&user.uid)))
     }
 
     /// Returns true unless the owner and mode of `path` keep this user from using it as etcd does.
@@ -60,11 +64,11 @@ impl EtcdUser {
         let needed = needed_bits(path, &metadata);
         let allows = |class: u32| (metadata.mode() >> class) & needed == needed;
         if metadata.uid() == self.uid {
-            return allows(OWNER);
+            return allows(OWNER_SHIFT);
         }
         // The supplementary groups of the service are unknown, and can include any but root's.
         let may_be_in_group = metadata.gid() == self.gid || metadata.gid() != 0;
-        allows(OTHERS) || (allows(GROUP) && (may_be_in_group || has_acl(path)))
+        allows(OTHERS_SHIFT) || (allows(GROUP_SHIFT) && (may_be_in_group || has_acl(path)))
     }
 }
 
@@ -96,7 +100,7 @@ impl Inaccessible {
     /// Examines everything in `directory` that etcd opens at its start.
     pub fn find(directory: &DataDir) -> Option<Inaccessible> {
         let user = EtcdUser::of(directory.member())?;
-        let mut paths = opened_by_etcd(directory);
+        let mut paths = paths_opened_by_etcd(directory);
         paths.retain(|path| !user.can_open(path));
         (!paths.is_empty()).then_some(Inaccessible { user, paths })
     }
@@ -105,21 +109,23 @@ impl Inaccessible {
     ///
     /// # Errors
     /// Some paths are unchanged. The message has the command for them.
-    fn give_to_user(&self) -> Result<()> {
-        let failed = |path: &PathBuf| Some((path.clone(), self.give(path).err()?));
-        let (left, errors): (Vec<_>, Vec<_>) = self.paths.iter().filter_map(failed).unzip();
-        let (Some(first), Some(error)) = (left.first(), errors.first()) else {
+    fn repair_all(&self) -> Result<()> {
+        let try_repair = |path: &PathBuf| Some((path.clone(), self.repair_path(path).err()?));
+        let (unrepaired, errors): (Vec<_>, Vec<_>) =
+            self.paths.iter().filter_map(try_repair).unzip();
+        let (Some(first), Some(error)) = (unrepaired.first(), errors.first()) else {
             return Ok(());
         };
         let EtcdUser { uid, gid } = self.user;
-        let all = Vec::from_iter(left.iter().map(|path| path.maybe_quote().to_string())).join(" ");
+        let arguments =
+            Vec::from_iter(unrepaired.iter().map(|path| path.maybe_quote().to_string())).join(" ");
         let what = format!(
             "etcd's user (UID {uid}) cannot open {}, and boltfs cannot change that for {}: {error}",
-            plural::count(left.len() as u64, "file"),
+            plural::count(unrepaired.len() as u64, "file"),
             first.maybe_quote()
         );
         let next = format!(
-            "If these are etcd's files, run as root: chown {uid}:{gid} {all} && chmod u+rwX {all}"
+            "If these are etcd's files, run as root: chown {uid}:{gid} {arguments} && chmod u+rwX {arguments}"
         );
         Err(Failure::new(what, next).with_kind(FailureKind::PermissionDenied))
     }
@@ -137,7 +143,7 @@ impl Inaccessible {
     ///
     /// etcd's user can create links in the directory, and root runs the repair. So no file is
     /// changed that a symbolic link leads to, or that has another name.
-    fn give(&self, path: &Path) -> io::Result<()> {
+    fn repair_path(&self, path: &Path) -> io::Result<()> {
         let file = open_without_links(path)?;
         let metadata = file.metadata()?;
         if !metadata.is_dir() && metadata.nlink() > 1 {
@@ -146,7 +152,7 @@ impl Inaccessible {
         if metadata.uid() != self.user.uid {
             fchown(&file, Some(self.user.uid), Some(self.user.gid))?;
         }
-        let mode = (metadata.mode() & 0o3777) | (needed_bits(path, &metadata) << OWNER);
+        let mode = (metadata.mode() & 0o3777) | (needed_bits(path, &metadata) << OWNER_SHIFT);
         file.set_permissions(Permissions::from_mode(mode))?;
         file.sync_all()
     }
@@ -158,11 +164,11 @@ impl DataDir {
     /// # Errors
     /// Some files are unchanged. The message has the command for them.
     pub fn repair_access(&self) -> Result<Option<String>> {
-        let Some(found) = Inaccessible::find(self) else {
+        let Some(inaccessible) = Inaccessible::find(self) else {
             return Ok(None);
         };
-        found.give_to_user()?;
-        Ok(Some(found.note("corrected")))
+        inaccessible.repair_all()?;
+        Ok(Some(inaccessible.note("corrected")))
     }
 
     /// Returns the note on what [`repair_access`](Self::repair_access) would do, for a dry run.
@@ -180,7 +186,7 @@ fn open_without_links(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-fn opened_by_etcd(directory: &DataDir) -> Vec<PathBuf> {
+fn paths_opened_by_etcd(directory: &DataDir) -> Vec<PathBuf> {
     let entries = |directory: &Path| {
         let entries = fs::read_dir(directory).into_iter().flatten().flatten();
         let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));

@@ -69,10 +69,10 @@ impl DataDir {
     pub fn discarded_entries(&self, wal: &Wal<'_>, applied: u64) -> Option<Discarded> {
         let segment = self.last_segment(wal)?;
         let path = segment.with_extension(BROKEN);
-        let bytes = map(&path)?;
-        let broken = read(&bytes);
+        let bytes = map_file(&path)?;
+        let broken = read_segment(&bytes);
         let damage = broken.damage.iter().find(|damage| !damage.is_last)?;
-        let kept = read(bytes.get(..usize::try_from(damage.at).ok()?)?);
+        let kept = read_segment(bytes.get(..usize::try_from(damage.at).ok()?)?);
         let last_kept = kept.last_entry().map_or(0, |entry| entry.index);
         let commit = broken.hard_state.commit;
         let last = broken.entry(commit).or(broken.last_entry())?;
@@ -98,10 +98,10 @@ impl DataDir {
     /// of the truncated segment. `applied` then says nothing about the damaged entries.
     pub(super) fn has_run_truncated(&self, wal: &Wal<'_>, applied: u64) -> bool {
         let path = self.last_segment(wal);
-        let Some(bytes) = path.and_then(|path| map(&path.with_extension(TRUNCATED))) else {
+        let Some(bytes) = path.and_then(|path| map_file(&path.with_extension(TRUNCATED))) else {
             return false;
         };
-        let entry = read(&bytes).entry(applied);
+        let entry = read_segment(&bytes).entry(applied);
         entry.is_some() && entry != wal.entry(applied)
     }
 
@@ -110,11 +110,11 @@ impl DataDir {
     }
 }
 
-fn map(path: &Path) -> Option<Map> {
+fn map_file(path: &Path) -> Option<Map> {
     Map::of(&File::open(path).ok()?).ok()
 }
 
-fn read(bytes: &[u8]) -> Wal<'_> {
+fn read_segment(bytes: &[u8]) -> Wal<'_> {
     Wal::read(vec![Segment { name: "", bytes }])
 }
 

@@ -21,7 +21,7 @@ use crate::vfs::{Committing, StagedSnapshot, Vfs};
 impl DataDirTarget {
     /// Records the `latest` replacement. Only the backup from before the first commit of a mount is
     /// kept; the `member` and WAL directories of its earlier commits are removed.
-    fn record(&self, mut latest: Replacement) {
+    fn record_replacement(&self, mut latest: Replacement) {
         let earlier = self.committed.lock().take();
         if let Some(earlier) = earlier {
             for interim in latest.kept.member.iter().chain(&latest.kept.wal) {
@@ -67,13 +67,13 @@ impl CommitTarget for DataDirTarget {
                 let done = writer::commit(disk, base, prior, changes, &options);
                 let mut done = done.map_err(copy::abandoned)?;
                 uncounted.correct(&mut done.stats);
-                let kept = new.finish(&cluster, &done.meta, Some(store.placed(written)))?;
+                let kept = new.finish(&cluster, &done.meta, Some(store.file_at_path(written)))?;
                 replaced = Some(Replacement { kept, cluster });
                 Ok::<_, CommitError>(done)
             })
         })?;
         if let Some(replacement) = replaced {
-            self.record(replacement);
+            self.record_replacement(replacement);
         }
         let alarm = state_of(&database)
             .ok()
@@ -91,7 +91,7 @@ impl CommitTarget for DataDirTarget {
 
     fn undo(&self) -> Option<String> {
         let kept = self.committed.lock().clone()?.kept;
-        // For a cluster of one member, the way back is the last of these notes.
+        // For a cluster of one member, the undo command is the last of these notes.
         notices::after_replacement(&self.layout, &kept, 1).pop()
     }
 }

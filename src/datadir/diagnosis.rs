@@ -16,7 +16,7 @@ use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::database::OpenDatabase;
 
 /// The size of database and WAL up to which a diagnosis takes no noticeable time, in bytes.
-const SMALL: u64 = 16 << 20;
+const SMALL_SIZE: u64 = 16 << 20;
 
 /// The locked files of a data directory, any of which may be missing or damaged.
 pub struct DirectoryFiles {
@@ -94,7 +94,7 @@ impl DirectoryFiles {
         let wal = wal.continuing(applied);
         let next = applied.saturating_add(1);
         let is_continued = wal.range().is_none_or(|run| run.first <= next);
-        size > SMALL
+        size > SMALL_SIZE
             && is_continued
             && wal.behind_gap().next().is_none()
             && ends_like_wal(&state, applied, &wal)
@@ -171,8 +171,8 @@ impl DirectoryFiles {
             let committed = wal.hard_state.commit.max(applied);
             diagnosis.members =
                 raft::membership(&Cluster::read(&database.snapshot), wal, committed);
-            let quorum = Fault::lost_quorum(&diagnosis.members);
-            diagnosis.faults.extend(quorum);
+            let lost_quorum = Fault::lost_quorum(&diagnosis.members);
+            diagnosis.faults.extend(lost_quorum);
         }
         diagnosis.faults.sort_by_key(|fault| fault.symptom.rank());
         diagnosis

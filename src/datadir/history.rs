@@ -64,21 +64,25 @@ impl HistoryRange {
         ))
     }
 
-    /// Returns a warning that lists the `asked` keys whose value at `revision` is unknown; `None`
+    /// Returns a warning that lists the requested keys whose value at `revision` is unknown; `None`
     /// if there are none. A deleted range counts as its first key.
     pub fn unknown_keys_warning(
         &self,
         revision: i64,
-        asked: impl Fn(&[u8]) -> bool,
+        is_requested: impl Fn(&[u8]) -> bool,
     ) -> Option<String> {
-        let keys = self.uncertainty.unknown_keys(revision);
-        let keys = keys.filter(|key| asked(key));
-        let keys = keys.map(|key| visible::key(key).to_string());
+        let keys = self
+            .uncertainty
+            .unknown_keys(revision)
+            .filter(|key| is_requested(key))
+            .map(|key| visible::key(key).to_string());
         let ranges = self.uncertainty.incomplete_ranges(revision);
-        let ranges = ranges.filter(|(key, _)| asked(key)).map(|(key, end)| {
-            let (key, end) = (visible::key(key), visible::key(end));
-            format!("any older key from {key} to {end}")
-        });
+        let ranges = ranges
+            .filter(|(key, _)| is_requested(key))
+            .map(|(key, end)| {
+                let (key, end) = (visible::key(key), visible::key(end));
+                format!("any older key from {key} to {end}")
+            });
         let mut unknown = ranges.chain(keys);
         let listed: Vec<_> = unknown.by_ref().take(MAX_LISTED).collect();
         let rest = match unknown.count() {
@@ -134,9 +138,11 @@ pub fn old_members(database: &Path) -> Vec<PathBuf> {
 /// The entries of a WAL that its database lacks, and that replay could not add.
 pub struct Unapplied {
     files: WalFiles,
-    /// The `consistent_index` and the revision of the database.
+    /// The `consistent_index` of the database.
     applied: u64,
+    /// The revision of the database.
     revision: i64,
+    /// False if the replay has failed altogether.
     is_replayed: bool,
 }
 
@@ -188,7 +194,8 @@ pub struct WalHistory {
     files: WalFiles,
     /// The database after the WAL was replayed. The rebuilt revisions are layered over it.
     replayed: OpenDatabase,
-    /// The cached result of [`read`](Self::read). No other lock is taken under this one.
+    /// The result of [`read`](Self::read), or `None` before its first success. No other lock is
+    /// taken under this one.
     cached: Mutex<Option<Option<RebuiltHistory>>>,
 }
 
@@ -211,9 +218,9 @@ impl WalHistory {
         if let Some(cached) = &*cached {
             return Ok(cached.clone());
         }
-        let found = self.rebuild()?;
-        *cached = Some(found.clone());
-        Ok(found)
+        let history = self.rebuild()?;
+        *cached = Some(history.clone());
+        Ok(history)
     }
 
     fn rebuild(&self) -> Result<Option<RebuiltHistory>> {

@@ -35,7 +35,7 @@ impl Input {
         member.is_none_or(|member| member.plan.is_true_state())
     }
 
-    /// Returns true if the state has the member `id`, or if that is lost and so 0.
+    /// Returns true if the state has the member `id`. An `id` of 0, which means unknown, matches.
     pub fn has_member(&self, id: u64) -> bool {
         let members = Cluster::read(&self.state).members;
         id == 0 || members.iter().any(|member| member.id == id)
@@ -101,7 +101,7 @@ impl RaftLog {
         log
     }
 
-    fn term(&self, index: u64) -> Option<u64> {
+    fn term_at(&self, index: u64) -> Option<u64> {
         let after = self.terms.partition_point(|start| start.index <= index);
         let start = self.terms.get(after.checked_sub(1)?)?;
         (index <= self.last).then_some(start.term)
@@ -109,41 +109,44 @@ impl RaftLog {
 
     /// Returns the highest index up to which this log and `other` have the same entries, or 0. By
     /// raft's log matching property, one common index and term covers all earlier entries.
-    fn shared_with(&self, other: &RaftLog) -> u64 {
+    fn last_shared_index(&self, other: &RaftLog) -> u64 {
         let starts = self.terms.iter().chain(&other.terms);
-        let ends = starts.map(|start| start.index.saturating_sub(1));
+        let candidates = starts.map(|start| start.index.saturating_sub(1));
         let is_shared = |&index: &u64| {
-            self.term(index)
-                .is_some_and(|t| other.term(index) == Some(t))
+            self.term_at(index)
+                .is_some_and(|t| other.term_at(index) == Some(t))
         };
-        let ends = ends.chain([self.last, other.last]);
-        ends.filter(is_shared).max().unwrap_or(0)
+        let candidates = candidates.chain([self.last, other.last]);
+        candidates.filter(is_shared).max().unwrap_or(0)
     }
 
     /// Returns the highest index of this log that the `others` show to be committed: by their own
     /// commit index, or because a quorum of the `voters` has the entry.
     pub fn committed_by(&self, others: &[&RaftLog], voters: &[u64]) -> u64 {
         let recorded = others.iter();
-        let recorded = recorded.map(|other| self.shared_with(other).min(other.committed));
-        let all = others.iter().copied().chain([self]);
-        let mut held = Vec::from_iter(voters.iter().map(|&voter| {
-            let mut logs = all.clone();
+        let recorded = recorded.map(|other| self.last_shared_index(other).min(other.committed));
+        let all_logs = others.iter().copied().chain([self]);
+        let mut shared_indexes = Vec::from_iter(voters.iter().map(|&voter| {
+            let mut logs = all_logs.clone();
             let log = logs.find(|log| log.metadata.member == voter);
-            log.map_or(0, |log| self.shared_with(log))
+            log.map_or(0, |log| self.last_shared_index(log))
         }));
         // In descending order, a quorum has reached the index in the middle.
-        held.sort_unstable_by(|one, other| other.cmp(one));
-        let by_quorum = held.get(voters.len() / 2).copied();
+        shared_indexes.sort_unstable_by(|one, other| other.cmp(one));
+        let by_quorum = shared_indexes.get(voters.len() / 2).copied();
         recorded.chain(by_quorum).max().unwrap_or(0)
     }
 
     /// Returns true if a state that has applied `source` up to `index` has every request of this
-    /// log that raft can have committed. An entry of an earlier term after `index` never was.
+    /// log that raft can have committed. An entry after `index` with an earlier term was never
+    /// committed.
     fn is_covered_by(&self, source: &RaftLog, index: u64) -> bool {
         let last = self.last_request;
-        let is_stale = source.term(index).is_some_and(|term| last.term < term);
-        let is_applied =
-            last.index <= index && source.term(last.index).is_none_or(|term| last.term <= term);
+        let is_stale = source.term_at(index).is_some_and(|term| last.term < term);
+        let is_applied = last.index <= index
+            && source
+                .term_at(last.index)
+                .is_none_or(|term| last.term <= term);
         is_applied || is_stale
     }
 }

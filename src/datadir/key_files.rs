@@ -24,28 +24,31 @@ const MAX_LEN: u64 = 16 << 20;
 /// # Errors
 /// A file cannot be read, or has no keys.
 pub fn read_keys(files: &[PathBuf]) -> Result<Arc<EncryptionKeys>> {
-    let mut named = Vec::new();
+    let mut key_paths = Vec::new();
     let mut archives = Vec::new();
     for file in files {
         match openshift::backup_in(file)? {
             Some(backup) => archives.push(backup.resources),
-            None => named.push(file.clone()),
+            None => key_paths.push(file.clone()),
         }
     }
-    if named.is_empty() {
+    if key_paths.is_empty() {
         let variable = env::var_os(VARIABLE).unwrap_or_default();
-        named.extend(env::split_paths(&variable).filter(|path| !path.as_os_str().is_empty()));
+        key_paths.extend(env::split_paths(&variable).filter(|path| !path.as_os_str().is_empty()));
     }
     let mut keys = EncryptionKeys::default();
-    for file in &named {
-        let found = read(file)?;
-        if found.is_empty() && file.to_string_lossy().ends_with(".tar.gz") {
-            return Err(no_keys(file, &"the archive has no encryption-config"));
+    for file in &key_paths {
+        let file_keys = read_key_file(file)?;
+        if file_keys.is_empty() && file.to_string_lossy().ends_with(".tar.gz") {
+            return Err(no_keys_failure(
+                file,
+                &"the archive has no encryption-config",
+            ));
         }
-        keys.add(found);
+        keys.add(file_keys);
     }
     for archive in &archives {
-        keys.add(read(archive)?);
+        keys.add(read_key_file(archive)?);
     }
     Ok(Arc::new(keys))
 }
@@ -67,7 +70,7 @@ pub fn read_keys_for(database: &Path, files: &[PathBuf]) -> Result<Arc<Encryptio
 }
 
 /// Reads a key file, or the key files in an archive of OpenShift, which may have none.
-fn read(path: &Path) -> Result<EncryptionKeys> {
+fn read_key_file(path: &Path) -> Result<EncryptionKeys> {
     let unreadable = |e: io::Error| {
         Failure::new(
             format!("cannot read the key file {}: {e}", path.maybe_quote()),
@@ -76,7 +79,7 @@ fn read(path: &Path) -> Result<EncryptionKeys> {
         )
     };
     let file = File::open(path).map_err(unreadable)?;
-    let parse = |bytes: &[u8]| EncryptionKeys::read(bytes).map_err(|e| no_keys(path, &e));
+    let parse = |bytes: &[u8]| EncryptionKeys::read(bytes).map_err(|e| no_keys_failure(path, &e));
     if let Some(format) = Format::of(&file) {
         let mut keys = EncryptionKeys::default();
         for content in openshift::key_files(&file, format, path)? {
@@ -91,7 +94,7 @@ fn read(path: &Path) -> Result<EncryptionKeys> {
     parse(&bytes)
 }
 
-fn no_keys(path: &Path, why: &dyn Display) -> Failure {
+fn no_keys_failure(path: &Path, why: &dyn Display) -> Failure {
     Failure::new(
         format!("{} contains no keys: {why}", path.maybe_quote()),
         "Give the file that --encryption-provider-config of kube-apiserver names, or the \

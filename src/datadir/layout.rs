@@ -13,7 +13,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo;
 use crate::store::directory::verify_writable;
 
-const ELSEWHERE: &str = "To look only, add -r. To edit, work on a copy of the data directory \
+const WORK_ON_COPY_ADVICE: &str = "To look only, add -r. To edit, work on a copy of the data directory \
                          (cp -aL), or add --output FILE.";
 
 /// The directories that a commit or a restore replaces.
@@ -35,7 +35,7 @@ impl Layout {
     pub fn of(directory: &DataDir) -> Result<Layout> {
         directory.refuse_deleted_files()?;
         let member = directory.member().to_owned();
-        let wal = resolve(directory.wal(), &member)?;
+        let wal = resolve_wal_dir(directory.wal(), &member)?;
         let separate_wal = (!wal.starts_with(&member)).then(|| wal.clone());
         if member.starts_with(&wal) {
             return Err(Failure::new(
@@ -47,14 +47,14 @@ impl Layout {
             if link.is_symlink() {
                 let link = link.maybe_quote();
                 let what = format!("{link} is a symbolic link, which a new member would not keep");
-                return Err(Failure::new(what, ELSEWHERE));
+                return Err(Failure::new(what, WORK_ON_COPY_ADVICE));
             }
         }
         for part in [&member, &directory.snap(), &directory.database(), &wal] {
             if is_mount_point(part) {
                 let part = part.maybe_quote();
                 let what = format!("{part} is a mount point, so it cannot be replaced in one step");
-                return Err(Failure::new(what, ELSEWHERE));
+                return Err(Failure::new(what, WORK_ON_COPY_ADVICE));
             }
         }
         for replaced in separate_wal.iter().chain([&member]) {
@@ -69,8 +69,8 @@ impl Layout {
         }
         let link = member.join("wal");
         let wal_link = fs::read_link(&link).ok().map(|content| {
-            let is_right = link.canonicalize().is_ok_and(|target| target == wal);
-            if is_right { content } else { wal }
+            let points_to_wal = link.canonicalize().is_ok_and(|target| target == wal);
+            if points_to_wal { content } else { wal }
         });
         Ok(Layout {
             wal_link: wal_link.filter(|_| separate_wal.is_some()),
@@ -134,7 +134,7 @@ fn verify_not_shared(directory: &DataDir, wal: &Path, written: Option<SystemTime
 }
 
 /// Returns the WAL directory without symbolic links. Its last component need not exist.
-fn resolve(wal: &Path, member: &Path) -> Result<PathBuf> {
+fn resolve_wal_dir(wal: &Path, member: &Path) -> Result<PathBuf> {
     let error = match wal.canonicalize() {
         Ok(resolved) if resolved.is_dir() => return Ok(resolved),
         Ok(_) => std::io::ErrorKind::NotADirectory.into(),

@@ -15,7 +15,10 @@
 //!    such a process away, before the exchange and again after it.
 //!
 //! Before the first exchange, a failure removes the new directories. After it they are needed, and
-//! a failure is reported as [`CommitError::Unknown`].
+//! a failure to sync or to put the WAL in place is reported as [`CommitError::Unknown`]. A failure
+//! of the second attempt in step 4 is only a warning, so the invariant does not cover a process
+//! that opens the old database between the first attempt and the exchange and cannot be turned
+//! away.
 
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Write};
@@ -103,7 +106,9 @@ impl NewMember {
         old: Option<&DbFile>,
     ) -> Result<Kept, CommitError> {
         let place = self.member.place.clone();
-        let (mut member, mut wal) = self.fill(cluster).map_err(|e| cannot_make(&place, e))?;
+        let (mut member, mut wal) = self
+            .write_files(cluster)
+            .map_err(|e| cannot_make(&place, e))?;
         let database = place.join("snap/db");
         if old.is_none() && database.exists() {
             let e = io::Error::other("etcd has started there in the meantime; stop it");
@@ -133,7 +138,7 @@ impl NewMember {
         if let Some(wal) = &mut wal {
             wal.is_needed = true;
         }
-        // A process may have opened the old database since the first look.
+        // A process may have opened the old database since the first `turn_away`.
         if let (Some(old), Some(kept)) = (old_copy.as_ref().or(old), &kept)
             && let Err(CommitError::NotCommitted(e)) =
                 waiters::turn_away(old, &kept.join("snap/db"), meta)
@@ -149,7 +154,10 @@ impl NewMember {
     }
 
     /// Writes all files durably, with the owners and modes of those that they replace.
-    fn fill(self, cluster: &NewCluster) -> io::Result<(StagedDirectory, Option<StagedDirectory>)> {
+    fn write_files(
+        self,
+        cluster: &NewCluster,
+    ) -> io::Result<(StagedDirectory, Option<StagedDirectory>)> {
         let (member, wal) = (&self.member, &self.wal);
         let old = &member.place;
         let old_snap = old.join("snap");
@@ -170,11 +178,19 @@ impl NewMember {
             (Some(_), None) => {}
         }
         let (name, content) = cluster.snapshot();
-        let file = write(&snap.join(name), &content, 0o666, 0)?;
-        inherit(&file, any_file(&old_snap, "snap").as_deref(), owner)?;
-        let file = write(&new_wal.join(FIRST_SEGMENT), &cluster.wal(), 0o600, SEGMENT)?;
-        inherit(&file, any_file(&old_wal, "wal").as_deref(), owner)?;
-        inherit(
+        let file = write_new_file(&snap.join(name), &content, 0o666, 0)?;
+        inherit_owner_and_mode(
+            &file,
+            find_file_with_extension(&old_snap, "snap").as_deref(),
+            owner,
+        )?;
+        let file = write_new_file(&new_wal.join(FIRST_SEGMENT), &cluster.wal(), 0o600, SEGMENT)?;
+        inherit_owner_and_mode(
+            &file,
+            find_file_with_extension(&old_wal, "wal").as_deref(),
+            owner,
+        )?;
+        inherit_owner_and_mode(
             self.database.unnamed.file(),
             Some(&old_snap.join("db")),
             owner,
@@ -191,7 +207,7 @@ impl NewMember {
             (&new_wal, &old_wal),
             (&member.path, old),
         ] {
-            inherit(&File::open(new)?, Some(old), owner)?;
+            inherit_owner_and_mode(&File::open(new)?, Some(old), owner)?;
         }
         Ok((self.member, self.wal))
     }
@@ -266,7 +282,7 @@ impl StagedDirectory {
     }
 
     /// Keeps etcd from starting with the old WAL, by a link to this new one.
-    fn guard(&mut self) -> io::Result<()> {
+    fn guard_old_wal(&mut self) -> io::Result<()> {
         if !self.place.exists() {
             make_directory(&self.place)?;
         }
@@ -318,7 +334,7 @@ fn make_directory(path: &Path) -> io::Result<()> {
 }
 
 /// Returns some regular file in `directory` with this extension.
-fn any_file(directory: &Path, extension: &str) -> Option<PathBuf> {
+fn find_file_with_extension(directory: &Path, extension: &str) -> Option<PathBuf> {
     let paths = fs::read_dir(directory).ok()?.flatten();
     let mut paths = paths.map(|entry| entry.path());
     paths.find(|path| path.extension() == Some(extension.as_ref()) && path.is_file())
@@ -332,30 +348,30 @@ struct Owner {
 }
 
 /// Gives `file` the owner and mode of `model` as far as etcd can then open it, and syncs it.
-fn inherit(file: &File, model: Option<&Path>, owner: &Owner) -> io::Result<()> {
+fn inherit_owner_and_mode(file: &File, model: Option<&Path>, owner: &Owner) -> io::Result<()> {
     let metadata = model.and_then(|model| fs::metadata(model).ok());
     let is_usable = |etcd: EtcdUser| metadata.is_some() && model.is_some_and(|m| etcd.can_open(m));
     let (user, group) = match owner.etcd {
         Some(etcd) if !is_usable(etcd) => (etcd.uid, etcd.gid),
         _ => {
-            let like = metadata.as_ref().unwrap_or(&owner.directory);
-            (like.uid(), like.gid())
+            let template = metadata.as_ref().unwrap_or(&owner.directory);
+            (template.uid(), template.gid())
         }
     };
-    let now = file.metadata()?;
-    if (now.uid(), now.gid()) != (user, group) {
+    let current = file.metadata()?;
+    if (current.uid(), current.gid()) != (user, group) {
         fchown(file, Some(user), Some(group))?;
     }
     if let Some(model) = metadata {
         // etcd must be able to write, whatever protected the damaged file.
-        let needed = if now.is_dir() { 0o700 } else { 0o600 };
+        let needed = if current.is_dir() { 0o700 } else { 0o600 };
         file.set_permissions(Permissions::from_mode(model.mode() & 0o3777 | needed))?;
     }
     file.sync_all()
 }
 
 /// Writes a new file, `len` bytes long or as long as its content.
-fn write(path: &Path, content: &[u8], mode: u32, len: u64) -> io::Result<File> {
+fn write_new_file(path: &Path, content: &[u8], mode: u32, len: u64) -> io::Result<File> {
     let mut options = OpenOptions::new();
     let mut file = options.write(true).create_new(true).mode(mode).open(path)?;
     if len > 0 {
@@ -379,7 +395,7 @@ pub fn backup_name(place: &Path) -> PathBuf {
         1 => format!("{name}.old-{now}"),
         number => format!("{name}.old-{now}.{number}"),
     });
-    // The way back moves the new directory to `NAME.undone`, so that name must be free as well.
+    // The undo command moves the new directory to `NAME.undone`, so that name must be free as well.
     let is_free = |name: &str| place.with_file_name(name).symlink_metadata().is_err();
     let free = names.find(|name| is_free(name) && is_free(&format!("{name}.undone")));
     let free = free.map(|name| place.with_file_name(name));

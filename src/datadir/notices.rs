@@ -115,7 +115,7 @@ pub fn after_replacement(layout: &Layout, kept: &Kept, members: usize) -> Vec<St
     notes
 }
 
-/// Returns the notes on the `kept` directories, and on the way back to them.
+/// Returns the notes on the `kept` directories, and on how to put them back.
 pub fn kept_state(layout: &Layout, kept: &Kept) -> Vec<String> {
     let Some(command) = way_back(layout, kept) else {
         return Vec::new();

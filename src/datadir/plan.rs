@@ -111,17 +111,17 @@ pub struct Plan {
 impl Plan {
     /// Returns true if the state is provably the last one of the cluster.
     pub fn is_exact(&self) -> bool {
-        self.served.is_none() && self.has_only(|_| false)
+        self.served.is_none() && self.has_only_doubts(|_| false)
     }
 
     /// Returns true if the state is provably the last one of this member.
     pub fn is_complete(&self) -> bool {
-        self.has_only(|doubt| matches!(doubt, Unproved::OtherMembers { .. }))
+        self.has_only_doubts(|doubt| matches!(doubt, Unproved::OtherMembers { .. }))
     }
 
     /// Returns true if the cluster provably had the state, and only later writes may be lost.
     pub fn is_true_state(&self) -> bool {
-        self.has_only(|doubt| {
+        self.has_only_doubts(|doubt| {
             matches!(
                 doubt,
                 Unproved::OtherMembers { .. }
@@ -150,7 +150,7 @@ impl Plan {
     }
 
     /// Returns true if the audit is clean, and `is_allowed` accepts every doubt.
-    fn has_only(&self, is_allowed: fn(&Unproved) -> bool) -> bool {
+    fn has_only_doubts(&self, is_allowed: fn(&Unproved) -> bool) -> bool {
         let report = &self.report;
         self.audit.is_clean()
             && report.doubtful.is_empty()

@@ -11,9 +11,11 @@
 //! [`Plan::is_exact`] requires both to be empty. The audit compares keys and executes no request,
 //! so it does not repeat a mistake of the replay or the rebuild.
 //!
-//! Only one doubt of the chosen source is ever withdrawn: a lost end of the WAL, if the WALs of
-//! other members prove that the state has every acknowledged write. Without that proof, other
-//! members that may be ahead add a doubt. The files of the directory are only read.
+//! Two doubts can be withdrawn, and one proof decides both: that the WALs of the members show that
+//! the state has every acknowledged write. With that proof, a lost end of the WAL is no longer a
+//! doubt. An input's doubt about other members is always removed, because its own plan has compared
+//! no other WAL; without the proof, it is added again if other members may be ahead. The files of
+//! the directory are only read.
 
 mod candidate;
 mod options;
@@ -47,13 +49,13 @@ pub fn recover(
     progress: &Progress,
 ) -> Result<Recovered> {
     let wal = files.read_wal()?;
-    let evidence = evidence(files, &wal, options.inputs);
+    let evidence = gather_evidence(files, &wal, options.inputs);
     let peers = peer_logs(options.inputs, &wal);
     let mut sources = Sources::new(files, &wal, &evidence, options, progress);
     if let Some(input) = options.inputs.iter().find(|input| input.member.is_some()) {
         sources.committed = RaftLog::of(&wal, &[]).committed_by(&peers, &voters(&input.state));
     }
-    let mut best = sources.best(diagnosis)?;
+    let mut best = sources.best_candidate(diagnosis)?;
     let own_log = RaftLog::of(&wal, &best.report.unproved);
     let chosen_input = prefer_inputs(&mut best, &sources, options.inputs);
     let chosen_member = chosen_input.and_then(|input| input.member.as_ref());
@@ -65,7 +67,7 @@ pub fn recover(
     let index = applied_of(&best.snapshot);
     let voters = voters(&best.snapshot);
     let members = files.members(&best.snapshot, &wal, options.inputs);
-    let member_id = member_id(&wal, &voters, &peers);
+    let member_id = infer_member_id(&wal, &voters, &peers);
     let other_members = Peers::of(&members, member_id).possibly_ahead();
     let logs = Vec::from_iter(peers.iter().copied().chain([&own_log]));
     let applied = files.peek().as_ref().map_or(0, applied_of);
@@ -98,7 +100,7 @@ pub fn recover(
         not_replayed: sources.not_replayed,
         refusals: Vec::new(),
     };
-    plan.refusals = refusals(&plan, files, diagnosis);
+    plan.refusals = collect_refusals(&plan, files, diagnosis);
     Ok(Recovered {
         plan,
         file: best.file,
@@ -115,8 +117,8 @@ fn prefer_inputs<'a>(
 ) -> Option<&'a Input> {
     let mut chosen = None;
     for input in inputs {
-        if let Some(ahead) = sources.without_replay(input)
-            && ahead.replaces(best, input)
+        if let Some(ahead) = sources.candidate_without_replay(input)
+            && ahead.should_replace(best, input)
         {
             *best = ahead;
             chosen = Some(input);
@@ -125,15 +127,19 @@ fn prefer_inputs<'a>(
     chosen
 }
 
-fn evidence<'a>(files: &'a DirectoryFiles, wal: &Wal<'a>, inputs: &'a [Input]) -> Evidence<'a> {
+fn gather_evidence<'a>(
+    files: &'a DirectoryFiles,
+    wal: &Wal<'a>,
+    inputs: &'a [Input],
+) -> Evidence<'a> {
     let received = files.received.iter();
     let received = Vec::from_iter(received.map(|received| received.database.snapshot.map()));
-    let others = Vec::from_iter(inputs.iter().map(|input| witness(input, wal)));
+    let others = Vec::from_iter(inputs.iter().map(|input| to_other_state(input, wal)));
     Evidence::read(&files.map, &received, wal, &others)
 }
 
 /// Describes `input` for the audit.
-fn witness<'a>(input: &'a Input, wal: &Wal<'_>) -> OtherState<'a> {
+fn to_other_state<'a>(input: &'a Input, wal: &Wal<'_>) -> OtherState<'a> {
     let applied = Cluster::read(&input.state).consistent_index.unwrap_or(0);
     let wal = wal.continuing(applied);
     let index = Index::latest(&input.state).ok();
@@ -159,7 +165,7 @@ fn peer_logs<'a>(inputs: &'a [Input], wal: &Wal<'_>) -> Vec<&'a RaftLog> {
 
 /// Returns the member ID of `wal`. If that is lost, returns the only voter that is none of the
 /// `peers`, or else 0.
-fn member_id(wal: &Wal<'_>, voters: &[u64], peers: &[&RaftLog]) -> u64 {
+fn infer_member_id(wal: &Wal<'_>, voters: &[u64], peers: &[&RaftLog]) -> u64 {
     let is_peer = |id: u64| peers.iter().any(|peer| peer.metadata.member == id);
     let rest = Vec::from_iter(voters.iter().copied().filter(|&id| !is_peer(id)));
     match (wal.metadata.member, &rest[..]) {
@@ -169,10 +175,10 @@ fn member_id(wal: &Wal<'_>, voters: &[u64], peers: &[&RaftLog]) -> u64 {
 }
 
 /// Returns the reasons not to write the state of `plan`, the gravest first.
-fn refusals(plan: &Plan, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Vec<Refusal> {
+fn collect_refusals(plan: &Plan, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Vec<Refusal> {
     let is_own = !matches!(plan.source, Source::Input(_));
     let drops_most = plan.audit.drops_most_of_tree || plan.dropped_keys() > plan.keys;
-    let mut named = plan.members.iter().filter(|one| !one.name.is_empty());
+    let mut named = plan.members.iter().filter(|member| !member.name.is_empty());
     let has_name = named.clone().count() == 1 || named.any(|member| member.id == plan.member_id);
     let discarded = diagnosis.discarded.clone().filter(|_| is_own);
     let refusals = [

@@ -108,7 +108,9 @@ pub fn replay_over_snapshot<'a>(
     }
     if verified.is_some() {
         let checked = options.applied_beside_wal.unwrap_or(0);
-        replayed.ambiguities.retain(|one| one.entry > checked);
+        replayed
+            .ambiguities
+            .retain(|ambiguity| ambiguity.entry > checked);
     } else if continuity == Continuity::SharesMembers && from > 1 {
         log::warn!(
             "boltfs cannot prove that the WAL continues {shown}. The member IDs agree, but a \
@@ -138,13 +140,14 @@ pub(super) fn find_assumptions<'a>(
     wal: &Wal<'a>,
     options: ReplayOptions,
 ) -> Result<Option<Assumptions>, i64> {
-    let (Some(entry), Some(wanted)) = (options.applied_beside_wal, options.revision_beside_wal)
+    let (Some(entry), Some(expected_revision)) =
+        (options.applied_beside_wal, options.revision_beside_wal)
     else {
         return Ok(None);
     };
-    let valid = committed_limit(base, wal, options).entry;
+    let last_valid = committed_limit(base, wal, options).entry;
     let until = ReplayLimit {
-        entry: Some(valid.map_or(entry, |valid| valid.min(entry))),
+        entry: Some(last_valid.map_or(entry, |last_valid| last_valid.min(entry))),
         revision: None,
     };
     let mut reached = None;
@@ -153,7 +156,9 @@ pub(super) fn find_assumptions<'a>(
             let assumptions = Assumptions { patch, drops_reads };
             match replay_assuming(base, index, wal, until, assumptions) {
                 Ok(replayed) if replayed.applied != entry => return Ok(None),
-                Ok(replayed) if replayed.revision == wanted => return Ok(Some(assumptions)),
+                Ok(replayed) if replayed.revision == expected_revision => {
+                    return Ok(Some(assumptions));
+                }
                 Ok(replayed) => reached = reached.or(Some(replayed.revision)),
                 Err(ReplayError::Ambiguous(_)) => {}
                 // The replay itself reports the error, unless it stops earlier.

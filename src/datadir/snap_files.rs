@@ -21,7 +21,7 @@ struct SnapshotId {
 
 impl DataDir {
     /// Lists the files whose name ends in a hexadecimal raft index and `suffix`, newest first.
-    fn by_index(&self, suffix: &str) -> Vec<(u64, PathBuf)> {
+    fn indexed_files(&self, suffix: &str) -> Vec<(u64, PathBuf)> {
         let entries = fs::read_dir(self.snap()).into_iter().flatten().flatten();
         let indexed = entries.filter_map(|entry| {
             let name = entry.file_name().into_string().ok()?;
@@ -35,7 +35,7 @@ impl DataDir {
 
     /// Lists the databases received from the leader (`INDEX.snap.db`), newest first.
     pub fn received_databases(&self) -> Vec<(u64, PathBuf)> {
-        self.by_index(".snap.db")
+        self.indexed_files(".snap.db")
     }
 
     /// Returns the received database that etcd renames to `db` at its start: the database of the
@@ -44,32 +44,35 @@ impl DataDir {
     pub fn pending_snap_db(&self, wal: &Wal<'_>, consistent_index: u64) -> Option<PathBuf> {
         let newest = wal.snapshot.min(wal.hard_state.commit);
         let mut received = self.received_databases().into_iter();
-        let found = received.find(|&(index, _)| consistent_index < index && index <= newest);
-        found.map(|(_, path)| path)
+        received
+            .find(|&(index, _)| consistent_index < index && index <= newest)
+            .map(|(_, path)| path)
     }
 
     /// Reads all raft snapshots, intact or not.
     pub(super) fn snap_files(&self) -> Vec<Vec<u8>> {
-        let files = self.by_index(".snap").into_iter();
+        let files = self.indexed_files(".snap").into_iter();
         files.filter_map(|(_, path)| fs::read(path).ok()).collect()
     }
 
     /// Reads the newest intact raft snapshot.
     pub fn newest_snap_file(&self) -> Option<Vec<u8>> {
-        let files = self.by_index(".snap").into_iter();
+        let files = self.indexed_files(".snap").into_iter();
         let mut files = files.filter_map(|(_, path)| fs::read(path).ok());
         files.find(|file| RaftSnapshot::read(file).is_some())
     }
 
     /// Iterates over the intact raft snapshots, newest first.
     fn raft_snapshots(&self) -> impl Iterator<Item = SnapshotId> {
-        self.by_index(".snap").into_iter().filter_map(|(_, path)| {
-            let file = fs::read(path).ok()?;
-            RaftSnapshot::read(&file).map(|snapshot| SnapshotId {
-                index: snapshot.index,
-                term: snapshot.term,
+        self.indexed_files(".snap")
+            .into_iter()
+            .filter_map(|(_, path)| {
+                let file = fs::read(path).ok()?;
+                RaftSnapshot::read(&file).map(|snapshot| SnapshotId {
+                    index: snapshot.index,
+                    term: snapshot.term,
+                })
             })
-        })
     }
 
     /// Returns the raft snapshot that etcd starts from. `database` is `None` if it is unreadable.
@@ -80,7 +83,7 @@ impl DataDir {
     ) -> StartingSnapshot {
         let version = Version::of_directory(database, wal);
         let recorded = wal.committed_snapshot();
-        if version >= Some(Version::V3_7) {
+        if version.is_some_and(|version| version >= Version::V3_7) {
             return StartingSnapshot {
                 index: recorded,
                 source: SnapshotSource::WalRecord,
@@ -107,8 +110,9 @@ impl DataDir {
     pub fn last_own_snapshot(&self) -> u64 {
         let received = self.received_databases();
         let mut indexes = self.raft_snapshots().map(|id| id.index);
-        let own = indexes.find(|index| received.iter().all(|(other, _)| other != index));
-        own.unwrap_or(0)
+        indexes
+            .find(|index| received.iter().all(|(other, _)| other != index))
+            .unwrap_or(0)
     }
 
     /// Counts the keys of the v2 API, from the newest intact raft snapshot and `wal`.

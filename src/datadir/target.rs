@@ -111,7 +111,7 @@ impl DataDirTarget {
     pub(super) fn refusal_of_losses(&self, vfs: &Vfs, staged: &StagedSnapshot) -> Option<Failure> {
         let mut is_edited = vfs.pending_revision_bump().is_some();
         let mut dropped = Vec::new();
-        // The commit reports damage itself.
+        // An error here means corruption, which the commit reports itself.
         let _ = vfs.pending_at(staged, Selection::All, &mut |change| {
             let pending = &change.pending;
             is_edited = true;

@@ -43,15 +43,15 @@ pub fn turn_away(old: &DbFile, path: &Path, meta: &Meta) -> Result<Option<DbFile
         page_size: metas.map_or(meta.page_size, |metas| metas.page_size),
         ..*meta
     };
-    let quiet = Progress::default();
+    let no_progress = Progress::default();
     let replace = || -> Result<_, CommitError> {
-        let new = copy::start(&old, path, 0, &quiet)?;
+        let new = copy::start(&old, path, 0, &no_progress)?;
         let identical = new.finish(
             old.file(),
             &meta,
             SnapshotHash::None,
             Placement::OverSource,
-            &quiet,
+            &no_progress,
         )?;
         Ok(Some(identical))
     };

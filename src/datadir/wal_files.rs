@@ -50,7 +50,7 @@ impl WalFiles {
     /// # Errors
     /// The directory or a segment cannot be read.
     pub fn open(directory: &Path) -> Result<WalFiles> {
-        WalFiles::map(directory).map_err(|e| {
+        WalFiles::map_segments(directory).map_err(|e| {
             let next = match e.kind() {
                 io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => {
                     "Give the directory with the *.wal files."
@@ -62,7 +62,7 @@ impl WalFiles {
         })
     }
 
-    fn map(directory: &Path) -> io::Result<WalFiles> {
+    fn map_segments(directory: &Path) -> io::Result<WalFiles> {
         let mut files = Vec::new();
         let mut changed = None;
         let mut is_in_use = false;
@@ -134,10 +134,11 @@ impl WalFiles {
     /// Returns the member ID and cluster ID of the writer, from the start of each segment. Both are
     /// 0 if no segment has them.
     pub fn metadata(&self) -> Metadata {
-        const START: usize = 4096;
+        /// The number of bytes at the start of a segment that hold its metadata record.
+        const HEAD_LEN: usize = 4096;
         let segments = self.files.iter().map(|file| Segment {
             name: &file.name,
-            bytes: file.map.get(..START).unwrap_or(&file.map),
+            bytes: file.map.get(..HEAD_LEN).unwrap_or(&file.map),
         });
         Wal::read(segments.collect()).metadata
     }
@@ -183,6 +184,6 @@ fn is_locked(segment: &File) -> bool {
         l_len: 0,
         l_pid: 0,
     };
-    let answer = fcntl(segment, FcntlArg::F_GETLK(&mut lock));
-    answer.is_ok() && i64::from(lock.l_type) != i64::from(libc::F_UNLCK)
+    let result = fcntl(segment, FcntlArg::F_GETLK(&mut lock));
+    result.is_ok() && i64::from(lock.l_type) != i64::from(libc::F_UNLCK)
 }

@@ -5,7 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::damaged::{Idle, diagnose_if_idle};
-use super::data_dir::{WalRead, data_dir, included, pending_snap_db, wal_files};
+use super::data_dir::{
+    WalRead, find_data_dir, note_on_included_writes, pending_snap_db, wal_files,
+};
 use super::opened::Opened;
 use super::options::{Access, Options, WalMode};
 use super::rebuilt_file;
@@ -27,11 +29,11 @@ use crate::store::copy::salvaged::{self, SalvageLosses, Salvaged};
 /// # Errors
 /// No consistent copy can be made.
 pub fn in_use(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
-    let at_once = Options {
+    let without_waiting = Options {
         wait: Duration::ZERO,
         ..options.clone()
     };
-    let plan = match diagnose_if_idle(path, &at_once)? {
+    let plan = match diagnose_if_idle(path, &without_waiting)? {
         Idle::Recovered(opened) => return Ok(*opened),
         Idle::Replayable(plan) => Some(*plan),
         Idle::NoDamage => None,
@@ -39,7 +41,7 @@ pub fn in_use(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
     let stand_in = in_use::open_copy(path, options.wait.max(live::WAIT_LIMIT))?;
     let opened = Opened {
         plan,
-        ..Opened::standing_in(stand_in)
+        ..Opened::from_stand_in(stand_in)
     };
     opened.with_data_dir(access, wal, options)
 }
@@ -56,7 +58,7 @@ pub fn salvaged(path: &Path, options: &Options) -> Result<(Opened, SalvageLosses
     let place = copy::temporary();
     let salvaged = rebuilt_file::salvage(path, &place, state, options, &Progress::default())?;
     let (stand_in, lost) = salvaged::open_copy(path, &place, salvaged)?;
-    let opened = Opened::standing_in(stand_in);
+    let opened = Opened::from_stand_in(stand_in);
     // Replay over incomplete data would take the wrong branch of a transaction.
     let wal = if lost.is_whole {
         WalMode::Replay
@@ -85,18 +87,18 @@ pub fn snapshot(
     } else {
         Writers::LeaveRunning
     };
-    let taken = in_use::take(source, place, patience, writers)?;
+    let verified = in_use::take(source, place, patience, writers)?;
     let mode = if wal.ignore {
         WalMode::Leave
     } else {
         WalMode::Replay
     };
-    let note = match add_wal(path, &taken.copied.new.file, mode, wal)? {
+    let note = match add_wal(path, &verified.copied.new.file, mode, wal)? {
         FromWal::Nothing => None,
         FromWal::Included(_, note) => note,
         FromWal::LeftOut(note) => Some(note),
     };
-    Ok((taken, note))
+    Ok((verified, note))
 }
 
 /// Salvages the database at `path` into a file that will be named `place`. The writes of its WAL
@@ -154,22 +156,23 @@ fn add_wal(path: &Path, copy: &DbFile, mode: WalMode, options: &WalOptions) -> R
     let failed = |e| copy::failed(copy.path(), &e);
     let base = state_of(copy).map_err(failed)?;
     warn_if_untested(&base);
-    let Some(directory) = data_dir(path, &base, Access::Copy, WalMode::Replay, options)? else {
+    let Some(directory) = find_data_dir(path, &base, Access::Copy, WalMode::Replay, options)?
+    else {
         return Ok(FromWal::Nothing);
     };
     let files = wal_files(&directory, &base, options)?;
-    let mut read = WalRead::new(&directory, &files, &base)?;
+    let mut wal = WalRead::new(&directory, &files, &base)?;
     if mode == WalMode::Leave {
-        read.warn_of_v2_keys();
-        let writes = read.unapplied(copy, &base, options);
+        wal.warn_of_v2_keys();
+        let writes = wal.describe_unapplied_writes(copy, &base, options);
         return Ok(writes.map_or(FromWal::Nothing, |writes| {
             FromWal::LeftOut(format!("the copy lacks the {writes} that only the WAL has"))
         }));
     }
-    let done = read.replay(copy, &base, Access::Copy, options, |replayed| {
+    let done = wal.replay(copy, &base, Access::Copy, options, |replayed| {
         commit_to(copy, &base, replayed.edits()).map_err(failed)
     })?;
     files.verify()?;
-    let note = read.summary.as_ref().and_then(included);
+    let note = wal.summary.as_ref().and_then(note_on_included_writes);
     Ok(done.map_or(FromWal::Nothing, |meta| FromWal::Included(meta, note)))
 }

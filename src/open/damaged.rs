@@ -5,13 +5,22 @@
 //! | read, copy | the files, with a warning | the recovered state, with a warning |
 //! | edit, rewrite | the files, with a warning | refused without `--force` |
 //!
-//! Invariant: without `--force`, no command writes to a directory whose state has to be recovered
-//! from another source than its database and its WAL. The keys that such a recovery finds may exist
-//! only on free or stale pages, which a commit or a compaction would overwrite or drop.
-//! `--ignore-wal` lets an edit go on over a sound database, since the old `member` is kept.
+//! Invariant: without `--force`, an edit or a rewrite never writes to a directory whose diagnosis
+//! shows that its state has to be recovered from a source other than its database and its WAL. The
+//! keys that such a recovery finds may exist only on free or stale pages, which a commit or a
+//! compaction would overwrite or drop. `--ignore-wal` lets an edit go on over a sound database,
+//! since the old `member` is kept. The table does not apply to `boltfs repair` and `boltfs etcd
+//! restore`, which replace `member` and keep the old one. `repair` needs `--force` only for certain
+//! refusals of its plan.
 //!
-//! The source itself is chosen by [`recover`], in the same way for every command. So a reader sees
-//! the state that `boltfs repair` would write.
+//! The source itself is chosen by [`recover`], in the same way for every command. So the recovered
+//! state that a reader gets is the one that `boltfs repair` would write without `--from`. A reader
+//! gets the files instead:
+//!
+//! - with `--ignore-wal`, `--meta` or [`Depth::Skip`], which skip the diagnosis;
+//! - with [`Depth::Quick`], if the directory is large and the end of its database matches the WAL;
+//! - with any other mode than [`WalMode::Replay`];
+//! - with [`Access::ReadHistory`], if the source is [`Source::Pages`], which has no history.
 
 use std::path::{Path, PathBuf};
 
@@ -87,12 +96,16 @@ pub fn directory_files(
     mode: OpenMode,
     options: &Options,
 ) -> Result<DirectoryFiles> {
-    let mut files = without_wal(directory, mode, options)?;
-    files.wal = wal_of(&files, options)?;
+    let mut files = open_without_wal(directory, mode, options)?;
+    files.wal = open_wal(&files, options)?;
     Ok(files)
 }
 
-fn without_wal(directory: DataDir, mode: OpenMode, options: &Options) -> Result<DirectoryFiles> {
+fn open_without_wal(
+    directory: DataDir,
+    mode: OpenMode,
+    options: &Options,
+) -> Result<DirectoryFiles> {
     directory.refuse_deleted_files()?;
     let path = directory.database();
     let file = if matches!(path.try_exists(), Ok(false)) {
@@ -101,7 +114,11 @@ fn without_wal(directory: DataDir, mode: OpenMode, options: &Options) -> Result<
         let locked = database::lock(&path, mode, options.wait);
         Some(locked.map_err(|failure| running::with_wal_dir(failure, &path, &options.wal))?)
     };
-    let has_content = |file: &DbFile| file.file().metadata().is_ok_and(|found| found.len() > 0);
+    let has_content = |file: &DbFile| {
+        file.file()
+            .metadata()
+            .is_ok_and(|metadata| metadata.len() > 0)
+    };
     let map = match &file {
         Some(file) if has_content(file) => database::map(file)?,
         _ => Map::from(Vec::new()),
@@ -131,7 +148,7 @@ fn open_received(directory: &DataDir) -> Vec<ReceivedDatabase> {
     readable.collect()
 }
 
-fn wal_of(files: &DirectoryFiles, options: &Options) -> Result<Option<WalFiles>> {
+fn open_wal(files: &DirectoryFiles, options: &Options) -> Result<Option<WalFiles>> {
     let directory = &files.directory;
     if !directory.has_wal() && options.wal.dir.is_none() {
         return Ok(None);
@@ -167,9 +184,9 @@ impl Diagnosed {
         place: Option<&Path>,
         options: &Options,
     ) -> Result<Diagnosed> {
-        let mut files = without_wal(directory, mode, options)?;
+        let mut files = open_without_wal(directory, mode, options)?;
         let database = files.peek();
-        match wal_of(&files, options) {
+        match open_wal(&files, options) {
             Ok(wal) => files.wal = wal,
             Err(failure) if database.is_none() => return Err(failure),
             // The replay reports an unusable WAL, unless the command can do without.
@@ -212,18 +229,18 @@ impl Diagnosed {
 
     /// Diagnoses the data directory of the database at `path`. Returns `None` if there is none, or
     /// if the command shows or copies the file alone.
-    pub(super) fn around(
+    pub(super) fn of_database(
         path: &Path,
         access: Access,
         mode: WalMode,
         options: &Options,
     ) -> Result<Option<Diagnosed>> {
         let is_file_alone = options.wal.ignore && !access.writes();
-        let is_wanted = options.depth != Depth::Skip && options.state.meta.is_none();
+        let needs_diagnosis = options.depth != Depth::Skip && options.state.meta.is_none();
         let Some(directory) = DataDir::of_database(path) else {
             return Ok(None);
         };
-        if !is_wanted || is_file_alone {
+        if !needs_diagnosis || is_file_alone {
             return Ok(None);
         }
         let directory = directory.with_wal_dir(options.wal.dir.as_deref());
@@ -235,7 +252,7 @@ impl Diagnosed {
     ///
     /// # Errors
     /// The command would write to a damaged directory, or edit a copy that is not exact.
-    pub(super) fn decide(
+    pub(super) fn resolve_damage(
         &mut self,
         access: Access,
         mode: WalMode,
@@ -306,10 +323,10 @@ pub fn diagnose_if_idle(path: &Path, options: &Options) -> Result<Idle> {
         return Ok(Idle::NoDamage);
     }
     let (access, mode) = (Access::Copy, WalMode::Replay);
-    let Some(mut diagnosed) = Diagnosed::around(path, access, mode, options)? else {
+    let Some(mut diagnosed) = Diagnosed::of_database(path, access, mode, options)? else {
         return Ok(Idle::NoDamage);
     };
-    if let Some(opened) = diagnosed.decide(access, mode, options)? {
+    if let Some(opened) = diagnosed.resolve_damage(access, mode, options)? {
         return Ok(Idle::Recovered(Box::new(opened)));
     }
     Ok(match diagnosed.damage {

@@ -54,7 +54,7 @@ pub(super) fn pending_snap_db(path: &Path, options: &WalOptions) -> Option<PathB
 
 /// Finds the data directory of `base`, which was read from `path`. Returns `None` if there is none,
 /// or if it has no WAL.
-pub(super) fn data_dir(
+pub(super) fn find_data_dir(
     path: &Path,
     base: &Snapshot,
     access: Access,
@@ -106,10 +106,10 @@ pub(super) fn wal_files(
     let is_foreign = || !Cluster::read(base).members.is_empty() && !state::is_member(base, id);
     let wal = directory.wal();
     let member = directory.member().maybe_quote();
-    let give = "Give the --wal-dir that etcd was started with.";
+    let advice = "Give the --wal-dir that etcd was started with.";
     if options.dir.is_some() && files.is_empty() {
         let what = format!("{} has no *.wal file", wal.maybe_quote());
-        return Err(Failure::new(what, give));
+        return Err(Failure::new(what, advice));
     }
     let is_separate = options.dir.is_some() || wal.is_symlink();
     if is_separate && !files.is_empty() && is_foreign() {
@@ -121,7 +121,7 @@ pub(super) fn wal_files(
         let wal = wal.maybe_quote();
         return Err(Failure::new(
             format!("{wal} is the WAL of member {id:x}, which the database in {member} lacks"),
-            own.map_or(give.to_owned(), |own| {
+            own.map_or(advice.to_owned(), |own| {
                 let own = own.maybe_quote();
                 format!(
                     "Its own WAL is {own}. Put that back before etcd starts: mv -T {wal} \
@@ -181,7 +181,7 @@ impl<'a> WalRead<'a> {
     ) -> Result<Option<T>> {
         let mut stored = None;
         if let Some(summary) = &mut self.summary {
-            if !access.shows() {
+            if !access.only_shows() {
                 state::refuse_gap(self.directory, &self.wal)?;
             }
             stored = state::replay(
@@ -205,7 +205,7 @@ impl<'a> WalRead<'a> {
     }
 
     /// Counts the writes that `base` lacks: "3 writes". Returns `None` if it lacks none.
-    pub fn unapplied(
+    pub fn describe_unapplied_writes(
         &mut self,
         file: &DbFile,
         base: &Snapshot,
@@ -233,7 +233,7 @@ impl<'a> WalRead<'a> {
 }
 
 /// Returns a note on the writes that were replayed into a copy, if any.
-pub(super) fn included(wal: &WalSummary) -> Option<String> {
+pub(super) fn note_on_included_writes(wal: &WalSummary) -> Option<String> {
     (wal.writes > 0).then(|| {
         format!(
             "the copy includes {} that only etcd's WAL had, up to revision {}",

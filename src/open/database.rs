@@ -32,18 +32,18 @@ pub fn open(path: &Path, access: Access, wal: WalMode, options: &Options) -> Res
 
 fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
     // A diagnosis has already locked the database and parsed the WAL.
-    let mut locked = None;
-    let mut parsed = None;
+    let mut locked_file = None;
+    let mut parsed_wal = None;
     let mut plan = None;
-    if let Some(mut diagnosed) = Diagnosed::around(path, access, wal, options)? {
-        if let Some(recovered) = diagnosed.decide(access, wal, options)? {
+    if let Some(mut diagnosed) = Diagnosed::of_database(path, access, wal, options)? {
+        if let Some(recovered) = diagnosed.resolve_damage(access, wal, options)? {
             return Ok(recovered);
         }
-        locked = diagnosed.files.database;
-        parsed = diagnosed.files.wal;
+        locked_file = diagnosed.files.database;
+        parsed_wal = diagnosed.files.wal;
         plan = diagnosed.damage.map(|recovered| recovered.plan);
     }
-    let file = match locked {
+    let file = match locked_file {
         Some(file) => file,
         None => database::lock(path, access.open_mode(), options.wait)
             .map_err(|failure| running::with_wal_dir(failure, path, &options.wal))?,
@@ -61,5 +61,5 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
         plan,
         ..Opened::alone(file, snapshot)
     };
-    opened.with_wal(parsed, access, wal, options)
+    opened.with_wal(parsed_wal, access, wal, options)
 }

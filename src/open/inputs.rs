@@ -26,14 +26,14 @@ pub fn inputs(paths: &[PathBuf], options: &Options) -> Result<Vec<Input>> {
         ..Options::default()
     };
     input_options.wal.include_uncommitted = options.wal.include_uncommitted;
-    let open = |path: &PathBuf| match DataDir::find(path) {
-        Some(directory) => member(path, directory, &input_options),
-        None => snapshot(path, &input_options),
+    let open_input = |path: &PathBuf| match DataDir::find(path) {
+        Some(directory) => open_member(path, directory, &input_options),
+        None => open_snapshot(path, &input_options),
     };
-    paths.iter().map(open).collect()
+    paths.iter().map(open_input).collect()
 }
 
-fn snapshot(given: &Path, options: &Options) -> Result<Input> {
+fn open_snapshot(given: &Path, options: &Options) -> Result<Input> {
     let path = database::find(given)?;
     let opened = open(&path, Access::Copy, WalMode::Given, options)?;
     verify_etcd(&path, &opened.snapshot)?;
@@ -45,7 +45,7 @@ fn snapshot(given: &Path, options: &Options) -> Result<Input> {
     })
 }
 
-fn member(given: &Path, directory: DataDir, options: &Options) -> Result<Input> {
+fn open_member(given: &Path, directory: DataDir, options: &Options) -> Result<Input> {
     let files = directory_files(directory, OpenMode::Read, options)?;
     let wal = files.read_wal()?;
     let progress = Progress::shown(given);

@@ -23,7 +23,9 @@ use crate::store::copy::StandIn;
 use crate::store::database::{self, OpenDatabase, OpenMode};
 use crate::view::plural;
 
-use super::data_dir::{WalRead, data_dir, included, pending_snap_db, wal_files, warn_of_unapplied};
+use super::data_dir::{
+    WalRead, find_data_dir, note_on_included_writes, pending_snap_db, wal_files, warn_of_unapplied,
+};
 use super::options::{Access, Options, WalMode};
 use super::untested::warn_if_untested;
 
@@ -88,7 +90,7 @@ impl Opened {
     }
 
     /// Wraps a temporary copy of a database, without its data directory.
-    pub(super) fn standing_in(stand_in: StandIn) -> Opened {
+    pub(super) fn from_stand_in(stand_in: StandIn) -> Opened {
         let StandIn { original, copy } = stand_in;
         Opened {
             original: Some(original),
@@ -128,17 +130,17 @@ impl Opened {
         options: &Options,
     ) -> Result<Opened> {
         let path = self.file.path().to_owned();
-        let directory = data_dir(&path, &self.snapshot, access, wal, &options.wal)?;
+        let directory = find_data_dir(&path, &self.snapshot, access, wal, &options.wal)?;
         let Some(directory) = directory else {
             return Ok(self);
         };
-        let is_older = options.state.meta.is_some();
-        if !is_older && let Some(received) = pending_snap_db(&path, &options.wal) {
+        let has_chosen_meta = options.state.meta.is_some();
+        if !has_chosen_meta && let Some(received) = pending_snap_db(&path, &options.wal) {
             self.continue_with_received(&received, access, wal, options)?;
         }
         let wal = match wal {
             WalMode::Given => return Ok(self),
-            WalMode::Replay if is_older || options.wal.ignore => WalMode::Leave,
+            WalMode::Replay if has_chosen_meta || options.wal.ignore => WalMode::Leave,
             wal => wal,
         };
         let files = match parsed {
@@ -148,11 +150,12 @@ impl Opened {
             }
             None => wal_files(&directory, &self.snapshot, &options.wal),
         };
-        let read =
+        let result =
             files.and_then(|files| self.read_wal(directory, files, access, wal, &options.wal));
-        if let Err(failure) = read {
+        if let Err(failure) = result {
             // A result that outlives the command must not silently lack the WAL's writes.
-            let needs_wal = access == Access::Edit || (!access.shows() && wal == WalMode::Replay);
+            let needs_wal =
+                access == Access::Edit || (!access.only_shows() && wal == WalMode::Replay);
             if needs_wal {
                 return Err(failure);
             }
@@ -178,11 +181,11 @@ impl Opened {
         let mut received = database::open(path, mode, options.state, options.wait)?;
         if wal != WalMode::Leave {
             // Commits and their journal belong to the path of the database.
-            let same = received.file.file().try_clone().map_err(|e| {
+            let duplicate = received.file.file().try_clone().map_err(|e| {
                 let what = format!("cannot open {}: {e}", path.maybe_quote());
                 Failure::new(what, "Try again.")
             })?;
-            received.file = DbFile::from_file(same, self.file.path());
+            received.file = DbFile::from_file(duplicate, self.file.path());
         }
         self.continue_with(received);
         Ok(())
@@ -211,7 +214,7 @@ impl Opened {
         if mode == WalMode::Replay {
             let layered = |replayed: &Replayed<'_>| state::layered(file, base, replayed);
             replayed = read.replay(file, base, access, options, layered)?;
-        } else if let Some(writes) = read.unapplied(file, base, options) {
+        } else if let Some(writes) = read.describe_unapplied_writes(file, base, options) {
             warn_of_unapplied(&directory, &writes);
             lacks_writes = true;
         }
@@ -260,6 +263,6 @@ impl Opened {
     pub fn note_on_copy(&self) -> Option<String> {
         // Only a replay sets the history.
         self.history.as_ref()?;
-        included(self.wal.as_ref()?)
+        note_on_included_writes(self.wal.as_ref()?)
     }
 }

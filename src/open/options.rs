@@ -39,7 +39,7 @@ impl Access {
     }
 
     /// Returns true if the command only shows the database.
-    pub(super) fn shows(self) -> bool {
+    pub(super) fn only_shows(self) -> bool {
         matches!(self, Access::Read | Access::ReadHistory)
     }
 }

@@ -49,14 +49,14 @@ pub(super) fn salvage(
     if state.meta.is_none()
         && state.root.is_none()
         && directory_with_wal(path, options).is_none()
-        && let Some(rebuilt) = rebuilt(path, place, state.likely, options, progress)?
+        && let Some(rebuilt) = rebuild_records(path, place, state.likely, options, progress)?
     {
         return Ok(rebuilt);
     }
     salvaged::salvage(path, place, state, options.wait, progress)
 }
 
-fn rebuilt(
+fn rebuild_records(
     path: &Path,
     place: &Path,
     likely: bool,
@@ -88,7 +88,7 @@ fn rebuilt(
         let mut start = start.or_else(|_| Start::find(written.map(), SalvageOptions::default()))?;
         // The rebuild has chosen its own root.
         start.candidates.clear();
-        Ok((new, meta, start, losses(&records, &written, likely)))
+        Ok((new, meta, start, collect_losses(&records, &written, likely)))
     };
     let (new, meta, start, lost) = write().map_err(|e| copy::failed(place, &e))?;
     Ok(Some(Salvaged {
@@ -100,7 +100,11 @@ fn rebuilt(
     }))
 }
 
-fn losses(records: &SalvagedRecords<'_>, written: &Snapshot, likely: bool) -> SalvageLosses {
+fn collect_losses(
+    records: &SalvagedRecords<'_>,
+    written: &Snapshot,
+    likely: bool,
+) -> SalvageLosses {
     let key_of = |main| Revision::first_of(main).to_bytes().to_vec();
     let page = records.damaged_pages.first().copied();
     let why = match page {
@@ -131,7 +135,7 @@ fn losses(records: &SalvagedRecords<'_>, written: &Snapshot, likely: bool) -> Sa
             keys: (first.key.to_bytes(), last.key.to_bytes()),
             kind: Kind::Free,
         });
-    let older = older_values(records, written, likely).into_iter();
+    let older = describe_effect_on_keys(records, written, likely).into_iter();
     SalvageLosses {
         is_whole: false,
         is_verified: false,
@@ -144,7 +148,11 @@ fn losses(records: &SalvagedRecords<'_>, written: &Snapshot, likely: bool) -> Sa
 }
 
 /// Describes the effect of the losses on etcd's keys.
-fn older_values(records: &SalvagedRecords<'_>, written: &Snapshot, likely: bool) -> Vec<String> {
+fn describe_effect_on_keys(
+    records: &SalvagedRecords<'_>,
+    written: &Snapshot,
+    likely: bool,
+) -> Vec<String> {
     let mut lines = Vec::new();
     let probable = plural::count(records.probable as u64, "record");
     if records.probable > 0 && likely {

@@ -11,6 +11,7 @@ use crate::store::file_type;
 /// Advice for an incomplete copy of a database.
 pub const COPY_AGAIN: &str =
     "Copy it again while nothing writes to it, or take a snapshot (etcdctl snapshot save).";
+/// Advice for a file that cannot be used.
 const ANOTHER: &str = "Take another copy or a backup of the database.";
 
 /// Returns the command that mounts the state of meta page `meta`, or the current state, read-only.
@@ -27,16 +28,16 @@ pub fn unusable(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure 
         && let Some(kind) = file_type::of_file(path)
     {
         let what = format!("{shown} is {}, not a bbolt database", kind.name);
-        return Failure::new(what, kind.next(path));
+        return Failure::new(what, kind.advice_for(path));
     }
     let next = match e {
-        Error::Open(e) => advice(path, map, meta, *e),
+        Error::Open(e) => advice_for_open_error(path, map, meta, *e),
         _ => format!("Find out more with: boltfs check {shown}"),
     };
     Failure::new(format!("{shown}: {e}"), next)
 }
 
-fn advice(path: &Path, map: &Map, meta: Option<u8>, e: OpenError) -> String {
+fn advice_for_open_error(path: &Path, map: &Map, meta: Option<u8>, e: OpenError) -> String {
     let shown = path.maybe_quote();
     // The state of the other meta page may be usable. In a truncated file it counts only if it is
     // complete.

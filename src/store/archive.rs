@@ -46,10 +46,10 @@ impl Format {
     pub fn of(file: &File) -> Option<Format> {
         let mut magic = [0; 4];
         file.read_exact_at(&mut magic, 0).ok()?;
-        Format::of_start(&magic)
+        Format::from_magic(&magic)
     }
 
-    fn of_start(bytes: &[u8]) -> Option<Format> {
+    fn from_magic(bytes: &[u8]) -> Option<Format> {
         match *bytes.first_chunk::<4>()? {
             [0x1f, 0x8b, 8, _] => Some(Format::Gzip),
             // pzstd starts with a skippable frame.
@@ -176,7 +176,7 @@ impl Problem {
 }
 
 /// Returns the refusal to write to the archive or backup folder at `path`.
-pub fn read_only(path: &Path) -> Failure {
+pub fn write_refusal(path: &Path) -> Failure {
     let shown = path.maybe_quote();
     Failure::new(
         format!("{shown} is an archived backup, which boltfs never changes"),
@@ -192,7 +192,7 @@ pub fn warn_of_dry_run(file: &DbFile) {
     if file.is_contained() {
         log::warn!(
             "without --dry-run this is refused: {}",
-            read_only(file.path())
+            write_refusal(file.path())
         );
     }
 }

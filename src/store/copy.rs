@@ -66,9 +66,9 @@ pub enum Placement {
 /// # Errors
 /// The file cannot be created or locked.
 pub fn start_empty(path: &Path) -> Result<NewDatabase, CommitError> {
-    let making = format!("create a new file for {}", path.maybe_quote());
-    let unnamed = NewFile::start(path).map_err(cannot(&making))?;
-    let file = unnamed.file().try_clone().map_err(cannot(&making))?;
+    let action = format!("create a new file for {}", path.maybe_quote());
+    let unnamed = NewFile::start(path).map_err(cannot(&action))?;
+    let file = unnamed.file().try_clone().map_err(cannot(&action))?;
     let file = DbFile::from_file(file, path);
     // Locked before it has a name: a process that opens it waits until boltfs is done.
     let cannot_lock = cannot("lock the new file");
@@ -91,11 +91,11 @@ pub fn start(
     progress: &Progress,
 ) -> Result<NewDatabase, CommitError> {
     let new = start_empty(path)?;
-    let making = format!("create a new file for {}", path.maybe_quote());
-    fill(&new.unnamed, source, progress).map_err(cannot(&making))?;
-    if new.file.size().map_err(cannot(&making))? < min_len {
+    let action = format!("create a new file for {}", path.maybe_quote());
+    copy_content(&new.unnamed, source, progress).map_err(cannot(&action))?;
+    if new.file.size().map_err(cannot(&action))? < min_len {
         // The last commit may have shortened the file; the pages of the mounted state need more.
-        new.file.set_len(min_len).map_err(cannot(&making))?;
+        new.file.set_len(min_len).map_err(cannot(&action))?;
     }
     Ok(new)
 }
@@ -110,7 +110,7 @@ pub fn abandoned(e: CommitError) -> CommitError {
 }
 
 /// Fills `new` with the content of `source`.
-fn fill(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Result<()> {
+fn copy_content(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Result<()> {
     let mut show_progress = progress.of(Phase::Copying);
     new.fill(source.file(), &mut show_progress)?;
     let Some((layer, below)) = source.layer() else {
@@ -170,7 +170,7 @@ impl NewDatabase {
             }
         })?;
         if placement == Placement::OverSource
-            && let Err(e) = retire(source, meta.page_size)
+            && let Err(e) = invalidate_replaced(source, meta.page_size)
         {
             log::debug!("{place}: the old file: {e}");
         }
@@ -196,7 +196,7 @@ impl NewDatabase {
 }
 
 /// Erases the magic numbers of a replaced file, unless it has another hard link.
-fn retire(old: &File, page_size: u32) -> io::Result<()> {
+fn invalidate_replaced(old: &File, page_size: u32) -> io::Result<()> {
     if old.metadata()?.nlink() == 0 {
         for page in [0, u64::from(page_size)] {
             old.write_all_at(&[0; 4], page + HEADER as u64)?;
@@ -308,7 +308,7 @@ pub fn unchanged(
 ) -> failure::Result<()> {
     let copy = || {
         let new = NewFile::start(path).map_err(PutError::NotNamed)?;
-        fill(&new, source, progress).map_err(PutError::NotNamed)?;
+        copy_content(&new, source, progress).map_err(PutError::NotNamed)?;
         new.put_as_copy(source.file())
     };
     copy().map_err(|e| {

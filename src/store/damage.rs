@@ -31,7 +31,7 @@ use crate::store::open_store::Store;
 use crate::vfs::Vfs;
 
 /// Largest database that is checked before the mount, in bytes. That takes no noticeable time.
-const MAX_AT_ONCE: u64 = 16 << 20;
+const MAX_BEFORE_MOUNT: u64 = 16 << 20;
 /// Largest database that is checked in the background, in bytes.
 const MAX_IN_BACKGROUND: u64 = 1 << 30;
 
@@ -46,7 +46,7 @@ pub fn first_commit_reads_all(store: &Store) -> bool {
     let vfs = store.vfs();
     vfs.committed_txid().is_none()
         && store.staged_count() != Some(0)
-        && bytes_to_read(vfs.snapshot()) > MAX_AT_ONCE
+        && bytes_to_read(vfs.snapshot()) > MAX_BEFORE_MOUNT
 }
 
 impl Store {
@@ -73,12 +73,12 @@ pub fn check_before_mount(store: &Store) {
     let vfs = store.vfs();
     let base = vfs.snapshot();
     if base.is_cut() {
-        let fits = base.metas().get(1 - base.slot()).filter(|other| {
-            let need = other.bytes_in_use();
-            need.is_some_and(|need| need <= base.file_len())
+        let complete_other = base.metas().get(1 - base.slot()).filter(|other| {
+            let in_use = other.bytes_in_use();
+            in_use.is_some_and(|in_use| in_use <= base.file_len())
         });
-        let other = match fits {
-            Some(_) => format!(" {}", other_state(store.path(), 1 - base.slot())),
+        let other = match complete_other {
+            Some(_) => format!(" {}", describe_other_state(store.path(), 1 - base.slot())),
             None => String::new(),
         };
         let shown = store.path().maybe_quote();
@@ -97,7 +97,7 @@ pub fn check_before_mount(store: &Store) {
     {
         log::warn!("a commit will be refused: {refusal}");
     }
-    if bytes_to_read(base) <= MAX_AT_ONCE {
+    if bytes_to_read(base) <= MAX_BEFORE_MOUNT {
         store.check();
     }
 }
@@ -115,17 +115,17 @@ pub fn report_losses(store: &Store, lost: &SalvageLosses) {
             "{} is damaged, and this mount shows the salvaged data: {}. Full list: {}",
             store.path().maybe_quote(),
             lost.verdict(),
-            listed_in(&store.vfs()).maybe_quote()
+            damage_file(&store.vfs()).maybe_quote()
         );
     }
 }
 
 /// Returns the path of `.boltfs/damage`, which lists all damage.
-fn listed_in(vfs: &Vfs) -> PathBuf {
+fn damage_file(vfs: &Vfs) -> PathBuf {
     Path::new(&vfs.options().about.mountpoint).join(".boltfs/damage")
 }
 
-fn other_state(path: &Path, slot: u8) -> String {
+fn describe_other_state(path: &Path, slot: u8) -> String {
     format!(
         "Its other state, that of meta page {slot}, has no such error: {}.",
         read_only_mount_command(path, Some(slot))
@@ -135,18 +135,18 @@ fn other_state(path: &Path, slot: u8) -> String {
 /// Warns of the errors that a check of the mounted state has found. Only the first call for a mount
 /// has an effect.
 pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
-    let errors = report.findings.count(Severity::Error);
-    let found = report.findings.iter();
-    let mut found = found.filter(|finding| finding.severity() == Severity::Error);
-    let more = errors.saturating_sub(found.clone().count() as u64);
-    let lines = found
+    let error_count = report.findings.count(Severity::Error);
+    let errors = report.findings.iter();
+    let mut errors = errors.filter(|finding| finding.severity() == Severity::Error);
+    let more = error_count.saturating_sub(errors.clone().count() as u64);
+    let lines = errors
         .clone()
-        .map(|found| (found.pgid, format!("{}: {}", found.place, found.text)));
+        .map(|error| (error.pgid, format!("{}: {}", error.place, error.text)));
     let is_first_call = vfs.note_check(lines, more);
     if !is_first_call {
         return;
     }
-    let Some(first) = found.next() else {
+    let Some(first) = errors.next() else {
         return;
     };
     for finding in report.findings.iter() {
@@ -157,12 +157,12 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
     if vfs.snapshot().is_cut() {
         return; // `check_before_mount` has warned of the truncation, the cause of the rest
     }
-    let more = match errors {
+    let more = match error_count {
         1 => String::new(),
         n => format!(" (and {} more)", n - 1),
     };
     let other = match &report.other {
-        Some(other) if other.is_sound() => format!("{} ", other_state(path, other.slot)),
+        Some(other) if other.is_sound() => format!("{} ", describe_other_state(path, other.slot)),
         _ => String::new(),
     };
     let rest = match vfs.snapshot().root().root_page() {
@@ -173,7 +173,7 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
     let listed = if vfs.options().about.mountpoint.is_empty() {
         format!("boltfs check {}", path.maybe_quote())
     } else {
-        listed_in(vfs).maybe_quote().to_string()
+        damage_file(vfs).maybe_quote().to_string()
     };
     let shown = path.maybe_quote();
     let base = vfs.snapshot();
@@ -209,7 +209,7 @@ impl Drop for BackgroundCheck {
 pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
     let vfs = store.vfs();
     let base = vfs.snapshot();
-    let is_medium = (MAX_AT_ONCE + 1..=MAX_IN_BACKGROUND).contains(&bytes_to_read(base));
+    let is_medium = (MAX_BEFORE_MOUNT + 1..=MAX_IN_BACKGROUND).contains(&bytes_to_read(base));
     if !is_medium || vfs.is_checked() {
         return None;
     }

@@ -84,7 +84,7 @@ fn find_with_advice(given: &Path, if_missing: &str) -> Result<PathBuf> {
         deleted::refuse(given)?;
     }
     let path = path.map_err(|e| match e.kind() {
-        io::ErrorKind::NotFound if given.exists() => without_path(given),
+        io::ErrorKind::NotFound if given.exists() => no_canonical_path(given),
         io::ErrorKind::NotFound => Failure::new(format!("{shown} does not exist"), if_missing),
         io::ErrorKind::PermissionDenied => no_permission(given, "reached"),
         _ => Failure::new(format!("{shown}: {e}"), "Check the path."),
@@ -117,7 +117,7 @@ fn find_with_advice(given: &Path, if_missing: &str) -> Result<PathBuf> {
 
 /// Returns the error for a file that exists but has no canonical path: a pipe, a deleted file, or a
 /// path relative to a deleted working directory.
-fn without_path(given: &Path) -> Failure {
+fn no_canonical_path(given: &Path) -> Failure {
     let shown = given.maybe_quote();
     if given.is_relative() && std::env::current_dir().is_err() {
         return Failure::new(
@@ -215,12 +215,15 @@ pub fn open_file(path: &Path, mode: OpenMode) -> Result<DbFile> {
         return file;
     }
     if mode == OpenMode::Write {
-        return Err(archive::read_only(path));
+        return Err(archive::write_refusal(path));
     }
     let file = file?;
     let database = match format {
         Some(format) => archive::unpack(file.file(), format, inner)?,
-        None => (file.file().try_clone()).map_err(|e| cannot_open(inner, mode, &e))?,
+        None => file
+            .file()
+            .try_clone()
+            .map_err(|e| cannot_open(inner, mode, &e))?,
     };
     Ok(DbFile::contained_in(database, path))
 }
@@ -304,7 +307,7 @@ impl Created {
 /// The file exists, or cannot be created.
 pub fn create(path: &Path) -> Result<Created> {
     let shown = path.maybe_quote();
-    let cannot = |e: io::Error| match e.kind() {
+    let cannot_create = |e: io::Error| match e.kind() {
         io::ErrorKind::AlreadyExists => Failure::new(
             format!("{shown} exists already"),
             "Mount it without --create, or give another name.",
@@ -315,23 +318,23 @@ pub fn create(path: &Path) -> Result<Created> {
         ),
     };
     if path.symlink_metadata().is_ok() {
-        return Err(cannot(io::ErrorKind::AlreadyExists.into()));
+        return Err(cannot_create(io::ErrorKind::AlreadyExists.into()));
     }
-    let new = NewFile::start(path).map_err(cannot)?;
-    let file = fill_new(&new).map_err(cannot)?;
+    let new = NewFile::start(path).map_err(cannot_create)?;
+    let file = write_empty_database(&new).map_err(cannot_create)?;
     let created = Created(DbFile::from_file(file, path));
     match new.put(Replace::Nothing) {
         Ok(()) => Ok(created),
-        Err(PutError::NotNamed(e)) => Err(cannot(e)),
+        Err(PutError::NotNamed(e)) => Err(cannot_create(e)),
         Err(PutError::NotDurable(e)) => {
             created.remove();
-            Err(cannot(e))
+            Err(cannot_create(e))
         }
     }
 }
 
 /// Locks a new file, and writes an empty database to it.
-fn fill_new(new: &NewFile) -> io::Result<fs::File> {
+fn write_empty_database(new: &NewFile) -> io::Result<fs::File> {
     let mut file = new.file().try_clone()?;
     file.try_lock()?;
     // bbolt also uses the page size of the system.
@@ -404,7 +407,7 @@ mod tests {
         assert!(find(Path::new("/dev/null")).starts_with("/dev/null is not a regular file."));
 
         let file = directory.join("file");
-        let refuse = |content: &[u8]| {
+        let open_error = |content: &[u8]| {
             fs::write(&file, content).unwrap();
             open(
                 &file,
@@ -416,12 +419,14 @@ mod tests {
             .unwrap()
             .to_string()
         };
-        assert!(refuse(b"").contains("the file is empty (0 bytes). There is nothing in it. Take"));
-        assert!(refuse(&[b'a'; 9000]).contains("not a bbolt database. Check the path"));
-        assert!(refuse(b"text").contains("not a bbolt database. Check the path"));
-        assert!(refuse(&[0; 16384]).contains("never finished. There is nothing in it."));
+        assert!(
+            open_error(b"").contains("the file is empty (0 bytes). There is nothing in it. Take")
+        );
+        assert!(open_error(&[b'a'; 9000]).contains("not a bbolt database. Check the path"));
+        assert!(open_error(b"text").contains("not a bbolt database. Check the path"));
+        assert!(open_error(&[0; 16384]).contains("never finished. There is nothing in it."));
         let whole = empty_database(4096);
-        let torn = refuse(&whole[..whole.len() - 1]);
+        let torn = open_error(&whole[..whole.len() - 1]);
         assert!(
             torn.contains("(a torn copy). Copy it again while nothing writes to it"),
             "{torn}"

@@ -16,8 +16,8 @@ use crate::programs;
 /// the advice for a directory that boltfs knows nothing about.
 pub fn refusal(given: &Path, otherwise: &str) -> Failure {
     // `member` may be a link to another disk.
-    let running = deleted::refuse(given).and_then(|()| deleted::refuse(&given.join("member")));
-    if let Err(failure) = running {
+    let not_in_use = deleted::refuse(given).and_then(|()| deleted::refuse(&given.join("member")));
+    if let Err(failure) = not_in_use {
         return failure;
     }
     let shown = given.maybe_quote();

@@ -13,7 +13,7 @@ use crate::programs;
 /// The page sizes at which a file without a first meta page is recognized.
 const PAGE_SIZES: [u64; 3] = [4096, 16384, 65536];
 /// Number of pages after the meta pages whose headers are read.
-const PROBED: u64 = 4;
+const PROBED_PAGES: u64 = 4;
 
 /// A result of the search.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ pub fn databases(paths: &[PathBuf]) -> Vec<Found> {
         let mut to_visit = vec![path.join("")];
         while let Some(path) = to_visit.pop() {
             match visit(&path, &mut seen, &mut to_visit) {
-                Ok(one) => found.extend(one),
+                Ok(result) => found.extend(result),
                 // A running application removes files at any time.
                 Err(e) if e.kind() == io::ErrorKind::NotFound => {}
                 Err(e) => found.push(Found::Unreadable(path, e)),
@@ -92,26 +92,26 @@ fn classify(path: &Path) -> io::Result<Option<Found>> {
     }
     let file = File::open(path)?;
     let len = file.metadata()?.len();
-    let head = |offset: u64| {
-        let mut head = [0; HEADER + META_LEN];
-        if offset + head.len() as u64 <= len {
-            file.read_exact_at(&mut head, offset)?;
+    let read_head = |offset: u64| {
+        let mut read_head = [0; HEADER + META_LEN];
+        if offset + read_head.len() as u64 <= len {
+            file.read_exact_at(&mut read_head, offset)?;
         }
-        io::Result::Ok(head)
+        io::Result::Ok(read_head)
     };
-    if Meta::read(&head(0)?).is_ok() {
+    if Meta::read(&read_head(0)?).is_ok() {
         return Ok(Some(Found::Database(path.to_owned())));
     }
     for size in PAGE_SIZES
         .into_iter()
         .filter(|&size| len.is_multiple_of(size))
     {
-        if Meta::read(&head(size)?).is_ok_and(|meta| u64::from(meta.page_size) == size) {
+        if Meta::read(&read_head(size)?).is_ok_and(|meta| u64::from(meta.page_size) == size) {
             return Ok(Some(Found::Database(path.to_owned())));
         }
         let mut own_headers = 0;
-        for pgid in 2..2 + PROBED {
-            let is_own = Header::read(&head(pgid * size)?).is_some_and(|header| {
+        for pgid in 2..2 + PROBED_PAGES {
+            let is_own = Header::read(&read_head(pgid * size)?).is_some_and(|header| {
                 header.id == pgid && [BRANCH, LEAF, FREELIST].contains(&header.flags)
             });
             own_headers += u32::from(is_own);
@@ -121,9 +121,9 @@ fn classify(path: &Path) -> io::Result<Option<Found>> {
         }
     }
     // A power failure can leave nothing but the name and the length.
-    let is_named = path
+    let has_database_extension = path
         .extension()
         .is_some_and(|end| end == "db" || end == "bolt");
-    let is_zeroed = is_named && head(0)?.iter().all(|&byte| byte == 0);
+    let is_zeroed = has_database_extension && read_head(0)?.iter().all(|&byte| byte == 0);
     Ok(is_zeroed.then(|| Found::Database(path.to_owned())))
 }

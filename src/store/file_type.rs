@@ -18,13 +18,13 @@ pub struct FileType {
 
 impl FileType {
     /// Returns the advice for the file `path` of this type.
-    pub fn next(&self, path: &Path) -> String {
+    pub fn advice_for(&self, path: &Path) -> String {
         self.next.replace("{}", &path.maybe_quote().to_string())
     }
 }
 
 /// The position of a magic number.
-enum At {
+enum Position {
     /// Offset from the start, in bytes.
     Start(u64),
     /// Offset back from the end, in bytes.
@@ -50,9 +50,9 @@ const IN_DATA_DIR: &str = "etcd cannot start on it. Move it out of the data dire
                            new directory from it: boltfs etcd restore FILE NEW_DIRECTORY";
 
 /// The formats with a magic number. The first ones may contain a bbolt database.
-const KINDS: &[(At, &[u8], FileType)] = &[
+const MAGIC_NUMBERS: &[(Position, &[u8], FileType)] = &[
     (
-        At::Start(0),
+        Position::Start(0),
         b"\x1f\x8b",
         FileType {
             name: "a gzip file",
@@ -60,7 +60,7 @@ const KINDS: &[(At, &[u8], FileType)] = &[
         },
     ),
     (
-        At::Start(0),
+        Position::Start(0),
         b"PK\x03\x04",
         FileType {
             name: "a zip file",
@@ -68,7 +68,7 @@ const KINDS: &[(At, &[u8], FileType)] = &[
         },
     ),
     (
-        At::Start(0),
+        Position::Start(0),
         b"\x28\xb5\x2f\xfd",
         FileType {
             name: "a Zstandard file",
@@ -76,7 +76,7 @@ const KINDS: &[(At, &[u8], FileType)] = &[
         },
     ),
     (
-        At::Start(0),
+        Position::Start(0),
         b"\xfd7zXZ\0",
         FileType {
             name: "an xz file",
@@ -84,7 +84,7 @@ const KINDS: &[(At, &[u8], FileType)] = &[
         },
     ),
     (
-        At::Start(0),
+        Position::Start(0),
         b"BZh",
         FileType {
             name: "a bzip2 file",
@@ -92,7 +92,7 @@ const KINDS: &[(At, &[u8], FileType)] = &[
         },
     ),
     (
-        At::Start(257),
+        Position::Start(257),
         b"ustar",
         FileType {
             name: "a tar archive",
@@ -100,7 +100,7 @@ const KINDS: &[(At, &[u8], FileType)] = &[
         },
     ),
     (
-        At::Start(0),
+        Position::Start(0),
         b"SQLite format 3\0",
         FileType {
             name: "an SQLite database",
@@ -108,51 +108,65 @@ const KINDS: &[(At, &[u8], FileType)] = &[
         },
     ),
     // MDB_MAGIC, after the header of the first page.
-    (At::Start(16), b"\xde\xc0\xef\xbe", LMDB),
-    (At::Start(0), b"Bdgr", BADGER),
+    (Position::Start(16), b"\xde\xc0\xef\xbe", LMDB),
+    (Position::Start(0), b"Bdgr", BADGER),
     // The magic number at the end of a table.
-    (At::End(8), b"\x57\xfb\x80\x8b\x24\x75\x47\xdb", LEVELDB),
-    (At::End(8), b"\xf7\xcf\xf4\x85\xb7\x41\xe2\x88", LEVELDB),
+    (
+        Position::End(8),
+        b"\x57\xfb\x80\x8b\x24\x75\x47\xdb",
+        LEVELDB,
+    ),
+    (
+        Position::End(8),
+        b"\xf7\xcf\xf4\x85\xb7\x41\xe2\x88",
+        LEVELDB,
+    ),
 ];
 
 /// Returns the type of the file at `path`; `None` if it is not recognised.
 pub fn of_file(path: &Path) -> Option<FileType> {
     let file = File::open(path).ok()?;
     let len = file.metadata().ok()?.len();
-    let has = |at: &At, wanted: &[u8]| {
+    let has_magic = |at: &Position, magic: &[u8]| {
         let at = match at {
-            At::Start(at) => Some(*at),
-            At::End(before) => len.checked_sub(*before),
+            Position::Start(at) => Some(*at),
+            Position::End(before) => len.checked_sub(*before),
         };
-        let mut bytes = vec![0; wanted.len()];
-        at.is_some_and(|at| file.read_exact_at(&mut bytes, at).is_ok()) && bytes == wanted
+        let mut bytes = vec![0; magic.len()];
+        at.is_some_and(|at| file.read_exact_at(&mut bytes, at).is_ok()) && bytes == magic
     };
-    let found = KINDS.iter().find(|(at, wanted, _)| has(at, wanted));
+    let found = MAGIC_NUMBERS
+        .iter()
+        .find(|(at, magic, _)| has_magic(at, magic));
     found.map(|&(.., kind)| kind)
 }
 
 /// Returns a description and advice if the directory `path` is a database of another engine.
 pub fn of_directory(path: &Path) -> Option<(&'static str, String)> {
-    let has = |test: &dyn Fn(&str) -> bool| {
+    let has_entry = |test: &dyn Fn(&str) -> bool| {
         let names = fs::read_dir(path).into_iter().flatten().flatten();
         names
             .filter_map(|entry| entry.file_name().into_string().ok())
             .any(|name| test(&name))
     };
-    if has(&|name| name == "data.mdb") {
+    if has_entry(&|name| name == "data.mdb") {
         return Some((
             "the directory of an LMDB database",
-            LMDB.next(&path.join("data.mdb")),
+            LMDB.advice_for(&path.join("data.mdb")),
         ));
     }
-    if has(&|name| name == "CURRENT") && has(&|name| name.starts_with("MANIFEST-")) {
-        return Some(("a database of LevelDB or RocksDB", DIRECTORY.to_owned()));
+    if has_entry(&|name| name == "CURRENT") && has_entry(&|name| name.starts_with("MANIFEST-")) {
+        return Some((
+            "a database of LevelDB or RocksDB",
+            DIRECTORY_ADVICE.to_owned(),
+        ));
     }
-    let is_badger = has(&|name| name == "MANIFEST") && has(&|name| name.ends_with(".vlog"));
-    is_badger.then(|| ("a database of Badger", DIRECTORY.to_owned()))
+    let is_badger =
+        has_entry(&|name| name == "MANIFEST") && has_entry(&|name| name.ends_with(".vlog"));
+    is_badger.then(|| ("a database of Badger", DIRECTORY_ADVICE.to_owned()))
 }
 
-const DIRECTORY: &str = "boltfs reads only bbolt databases, which are single files.";
+const DIRECTORY_ADVICE: &str = "boltfs reads only bbolt databases, which are single files.";
 
 #[cfg(test)]
 mod tests {
@@ -162,13 +176,13 @@ mod tests {
     fn each_magic_number_is_found_at_its_offset() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("file");
-        for (at, wanted, kind) in KINDS {
+        for (at, magic, kind) in MAGIC_NUMBERS {
             let mut bytes = vec![b'x'; 1000];
             let at = match at {
-                At::Start(at) => *at as usize,
-                At::End(before) => bytes.len() - *before as usize,
+                Position::Start(at) => *at as usize,
+                Position::End(before) => bytes.len() - *before as usize,
             };
-            bytes[at..at + wanted.len()].copy_from_slice(wanted);
+            bytes[at..at + magic.len()].copy_from_slice(magic);
             fs::write(&path, &bytes).unwrap();
             assert_eq!(of_file(&path), Some(*kind));
             bytes[at] ^= 1;

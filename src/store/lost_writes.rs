@@ -20,7 +20,7 @@ pub const COPY_DATA_DIRECTORY: &str = "Before the application starts again, copy
     directory: containerd and Docker delete the data that their database does not mention.";
 
 /// Maximum number of buckets that a sentence names.
-const NAMED: usize = 5;
+const MAX_NAMED: usize = 5;
 
 /// Runs all tests on `state`.
 pub fn examine(state: &Snapshot, progress: &Progress) -> Examination {
@@ -29,13 +29,13 @@ pub fn examine(state: &Snapshot, progress: &Progress) -> Examination {
 
 /// Like [`examine`], for a state whose check gave `report`.
 pub fn examine_checked(state: &Snapshot, report: Report, progress: &Progress) -> Examination {
-    let mut found = recovery::examine(state, report);
+    let mut examination = recovery::examine(state, report);
     // etcd deletes most of its records at every compaction.
     if programs::of(state).is_none() {
         let tick = progress.each(Phase::Searching, state.meta().hwm);
-        found.compare_with_other_roots(state, &tick);
+        examination.compare_with_other_roots(state, &tick);
     }
-    found
+    examination
 }
 
 /// Returns `report`, the check of `state`, with an error for each stale page that its warnings
@@ -47,13 +47,18 @@ pub fn before_commit(state: &Snapshot, report: Report) -> Report {
     recovery::examine(state, report).report
 }
 
-/// Finds the cure for `state`, whose tests gave `found`. A state that the user has chosen with
+/// Finds the cure for `state`, given its `examination`. A state that the user has chosen with
 /// `meta` is not exchanged for another one.
-pub fn cure(state: &Snapshot, found: &Examination, meta: Option<u8>, progress: &Progress) -> Cure {
+pub fn cure(
+    state: &Snapshot,
+    examination: &Examination,
+    meta: Option<u8>,
+    progress: &Progress,
+) -> Cure {
     if meta.is_none() {
         let tick = progress.each(Phase::Searching, state.meta().hwm);
-        recovery::cure(state, found, &tick)
-    } else if found.is_tree_damaged() {
+        recovery::cure(state, examination, &tick)
+    } else if examination.is_tree_damaged() {
         Cure::Salvage(None)
     } else {
         Cure::Keep
@@ -65,9 +70,9 @@ pub fn cure(state: &Snapshot, found: &Examination, meta: Option<u8>, progress: &
 /// # Errors
 /// A page of `state` is proved to be stale.
 pub fn refuse_stale(path: &Path, state: &Snapshot, report: &Report) -> Result<()> {
-    let found = recovery::examine(state, report.duplicate());
-    let first = found.report.findings.iter().next();
-    let Some(first) = first.filter(|_| found.is_tree_damaged()) else {
+    let examination = recovery::examine(state, report.duplicate());
+    let first = examination.report.findings.iter().next();
+    let Some(first) = first.filter(|_| examination.is_tree_damaged()) else {
         return Ok(());
     };
     let shown = path.maybe_quote();
@@ -88,7 +93,7 @@ pub fn describe_state(rollback: &Rollback) -> String {
     }
 }
 
-/// Says why the state of `rollback` is trusted, as a predicate.
+/// Says why the state of `rollback` is trusted, as the rest of a sentence about it.
 pub fn describe_evidence(rollback: &Rollback) -> &'static str {
     if !rollback.examination.is_verified() {
         return "has a readable tree, but shows signs of a lost write itself";
@@ -126,7 +131,7 @@ pub fn list_buckets(paths: &[salvage::Path], total: u64) -> String {
             show_path(path)
         }
     };
-    let names: Vec<_> = paths.iter().take(NAMED).map(name).collect();
+    let names: Vec<_> = paths.iter().take(MAX_NAMED).map(name).collect();
     match total.saturating_sub(names.len() as u64) {
         0 => names.join(", "),
         more => format!("{}, and {more} more", names.join(", ")),

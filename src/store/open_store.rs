@@ -74,7 +74,8 @@ pub trait CommitTarget: Send + Sync {
     /// Returns the notes for the commit report.
     fn notes(&self) -> Vec<String>;
 
-    /// Returns the one of these notes that has the command to undo the commit.
+    /// Returns the note, among those of [`notes`](Self::notes), with the command that undoes the
+    /// commit.
     fn undo(&self) -> Option<String>;
 }
 
@@ -121,7 +122,7 @@ impl Store {
         };
         let metadata = file.file().metadata().map_err(unreadable)?;
         let mode = permissions::mode(file.file()).map_err(unreadable)?;
-        let about = about(&view, &destination, file.path(), point);
+        let about = mount_info(&view, &destination, file.path(), point);
         let mut options = file_system_options(view, &destination, &metadata, mode);
         options.about = about;
         let written_to = destination.output().and_then(Path::parent);
@@ -169,7 +170,7 @@ impl Store {
     }
 
     /// Returns the file that must still be at its path when a commit starts.
-    pub fn placed<'a>(&'a self, written: &'a CommitState) -> &'a DbFile {
+    pub fn file_at_path<'a>(&'a self, written: &'a CommitState) -> &'a DbFile {
         written.file_or(self.original.as_ref().unwrap_or(&self.base))
     }
 
@@ -309,20 +310,20 @@ impl Store {
                 self.path().maybe_quote()
             );
         }
-        let mut first = String::new();
+        let mut first_step = String::new();
         let mut options = String::new();
         if let Some(file) = self.destination.output() {
             let shown = file.maybe_quote();
             options = format!("--output {shown} ");
             if file.symlink_metadata().is_ok() {
-                first = format!("move {shown} away first, then ");
+                first_step = format!("move {shown} away first, then ");
             }
         }
         let base = self.vfs.snapshot();
         if base.newer().is_some() {
             options.push_str(&format!("--meta {} ", base.slot()));
         }
-        format!("{first}mount again with {options}{wal}--recover")
+        format!("{first_step}mount again with {options}{wal}--recover")
     }
 
     /// Returns the mount point, unless there is none or the mount is ending.
@@ -344,10 +345,14 @@ impl Store {
     /// Returns the path of the journal, if the next mount can recover the edits from it.
     pub fn journal(&self) -> Option<PathBuf> {
         let written = self.written.lock();
-        let file = self.placed(&written);
+        let file = self.file_at_path(&written);
         // If a disk error hides the file, it was probably not moved.
-        let found = self.vfs.has_journal() && file.is_in_place().unwrap_or(true);
-        if found { self.vfs.journal_path() } else { None }
+        let is_recoverable = self.vfs.has_journal() && file.is_in_place().unwrap_or(true);
+        if is_recoverable {
+            self.vfs.journal_path()
+        } else {
+            None
+        }
     }
 
     /// Drops the edits of this mount, but keeps those that it recovered from an earlier one.
@@ -418,10 +423,10 @@ fn file_system_options(
     let time = metadata.modified().unwrap_or(std::time::UNIX_EPOCH);
     let mut options = vfs::VfsOptions::of_file(metadata.uid(), metadata.gid(), mode, time);
     let Owner { uid, gid, umask } = view.owner;
-    let me = rustix::process::geteuid();
-    if !view.read_only && !destination.writes_database() && uid.is_none() && !me.is_root() {
+    let euid = rustix::process::geteuid();
+    if !view.read_only && !destination.writes_database() && uid.is_none() && !euid.is_root() {
         // A user who can read the database may edit the copy that `--output` makes of it.
-        options.uid = me.as_raw();
+        options.uid = euid.as_raw();
         options.file_mode |= 0o600;
         options.dir_mode |= 0o700;
     }
@@ -448,7 +453,7 @@ fn free_space(path: PathBuf) -> Arc<vfs::Space> {
 }
 
 /// Returns the part of `.boltfs/info` that does not change while the mount lives.
-fn about(
+fn mount_info(
     view: &ViewOptions,
     destination: &Destination,
     database: &Path,

@@ -1,13 +1,17 @@
 //! Verifies that a new state of a database is sound before it becomes visible.
 //!
-//! Commands and mounts write through [`VerifyingDisk`], to the database itself or to a file that
-//! will replace it. The disk sees only offsets and bytes, so it does not depend on the writer's own
-//! account of which pages are free.
+//! Every commit to an existing database goes through [`VerifyingDisk`], as do most writes to a file
+//! that will replace one. The disk sees only offsets and bytes, so it does not depend on the
+//! writer's own account of which pages are free. Some new files, such as those of
+//! `ops/restore/write.rs` and `ops/load/create.rs`, are written directly, and pass [`prove`] before
+//! they are put in place.
 //!
 //! # Invariant
 //!
 //! After any prefix of the writes, a reader finds a protected state with all of its pages intact.
-//! The protected states are those that a power cut may leave, and the one that a mount shows.
+//! The protected states are the base of the writes, the one that a mount shows, and each later one
+//! that a power cut may leave. If the base is the older of the file's two states, the newer one is
+//! not protected here: only the writer's allocator keeps off its pages.
 //!
 //! 1. A write to a page of a protected state is refused, and so is a truncation that cuts one.
 //! 2. The meta page of a later transaction with a new tree is written only after that tree was read
@@ -48,8 +52,8 @@ pub fn prove(
     progress: &Progress,
 ) -> Result<Report, Error> {
     let mut show_progress = progress.of(Phase::Checking);
-    let report = check(now, Default::default(), &mut |far| {
-        show_progress(far.done, far.pages);
+    let report = check(now, Default::default(), &mut |position| {
+        show_progress(position.done, position.pages);
     });
     let worst = report.findings.iter().next();
     if let Some(error) = worst.filter(|found| found.severity() == Severity::Error) {
@@ -82,9 +86,9 @@ struct Mounted<'a> {
 #[derive(Default)]
 struct State {
     /// The protected states, oldest first: the mounted one is the first, the current one the last.
-    live: Vec<Live>,
+    protected: Vec<ProtectedState>,
     /// A verified state whose meta page is not written yet.
-    next: Option<Live>,
+    next: Option<ProtectedState>,
     /// Bytes that were written.
     written: u64,
     /// The lowest offset at which pages other than the meta pages were written.
@@ -102,9 +106,9 @@ impl State {
 
     /// Returns the first page of a protected state that overlaps these bytes.
     fn protected_page_in(&self, bytes: Range<u64>) -> Option<u64> {
-        self.live.iter().find_map(|live| {
-            let size = u64::from(live.meta.page_size);
-            let page = live.pages.next_from(bytes.start / size)?;
+        self.protected.iter().find_map(|state| {
+            let size = u64::from(state.meta.page_size);
+            let page = state.pages.next_from(bytes.start / size)?;
             (page < bytes.end.div_ceil(size)).then_some(page)
         })
     }
@@ -113,8 +117,8 @@ impl State {
     /// written on its own, and may be a bbolt file itself: only the offset tells the two apart.
     fn meta_in(&self, buf: &[u8], offset: u64) -> Option<(u8, Meta)> {
         let meta = Meta::read(buf).ok()?;
-        let page_size = match self.live.last() {
-            Some(live) => live.meta.page_size,
+        let page_size = match self.protected.last() {
+            Some(protected) => protected.meta.page_size,
             // In a new file, a value follows the header of its page, which is already written.
             None if self.first_page.is_some_and(|first| first < offset) => return None,
             None => meta.page_size,
@@ -125,19 +129,19 @@ impl State {
 }
 
 /// A protected state, and the pages that it uses.
-struct Live {
+struct ProtectedState {
     meta: Meta,
     pages: PageSet,
 }
 
-impl Live {
-    fn new(meta: &Meta, report: &Report) -> Live {
+impl ProtectedState {
+    fn new(meta: &Meta, report: &Report) -> ProtectedState {
         let mut pages = report.reachable.clone();
         // The pages of a wrong freelist need no protection.
         if report.freelist_ok {
             pages.insert_run(meta.freelist, report.counts.freelist);
         }
-        Live { meta: *meta, pages }
+        ProtectedState { meta: *meta, pages }
     }
 }
 
@@ -165,9 +169,9 @@ impl<'a> VerifyingDisk<'a> {
         extra_check: &'a ExtraCheck<'a>,
         progress: &'a Progress,
     ) -> VerifyingDisk<'a> {
-        let proved = VerifyingDisk::empty(disk, extra_check, progress);
-        proved.state.lock().live = vec![Live::new(base.meta(), report)];
-        proved
+        let verifying = VerifyingDisk::empty(disk, extra_check, progress);
+        verifying.state.lock().protected = vec![ProtectedState::new(base.meta(), report)];
+        verifying
     }
 
     /// Wraps a file whose state `base` is mounted, and whose check returned `report`. `prior` is
@@ -179,14 +183,14 @@ impl<'a> VerifyingDisk<'a> {
         prior: Option<&Committed>,
         progress: &'a Progress,
     ) -> VerifyingDisk<'a> {
-        let mut proved = VerifyingDisk::over(disk, base, report, &accept_all, progress);
-        proved.mounted = Some(Mounted { base, report });
-        let live = prior.map(|prior| Live {
+        let mut verifying = VerifyingDisk::over(disk, base, report, &accept_all, progress);
+        verifying.mounted = Some(Mounted { base, report });
+        let protected = prior.map(|prior| ProtectedState {
             meta: prior.meta,
             pages: PageSet::clone(prior.pages()),
         });
-        proved.state.lock().live.extend(live);
-        proved
+        verifying.state.lock().protected.extend(protected);
+        verifying
     }
 
     /// Returns the result of the writes. If a write was refused, reports that as the cause.
@@ -211,28 +215,28 @@ impl<'a> VerifyingDisk<'a> {
         let mut state = self.state.lock();
         self.verify_next(&mut state, meta, (meta.txid % 2) as u8)
             .map_err(failed)?;
-        let now = state.next.as_ref().or(state.live.last());
-        let (Some(mounted), Some(now)) = (self.mounted, now) else {
+        let next = state.next.as_ref().or(state.protected.last());
+        let (Some(mounted), Some(next)) = (self.mounted, next) else {
             return Ok(Vec::new());
         };
-        let mut new = now.pages.clone();
+        let mut new = next.pages.clone();
         for (first, pages) in mounted.report.reachable.runs() {
             new.remove_run(first, pages);
         }
         let (map, size) = (self.disk.map().map_err(failed)?, u64::from(meta.page_size));
-        let mut found = Vec::new();
+        let mut marks = Vec::new();
         for (first, pages) in new.runs() {
             let (start, end) = (first * size, (first + pages) * size);
             let bytes = map.get(start as usize..end as usize).unwrap_or_default();
             let pieces = (start..).step_by(MARKED).zip(bytes.chunks(MARKED));
-            found.extend(pieces.map(|(offset, piece)| (offset, journal::mark(piece))));
+            marks.extend(pieces.map(|(offset, piece)| (offset, journal::mark(piece))));
         }
-        Ok(found)
+        Ok(marks)
     }
 
     /// Verifies the state of `meta`, which is to be written to `slot`, and makes it `state.next`.
     fn verify_next(&self, state: &mut State, meta: &Meta, slot: u8) -> io::Result<()> {
-        if let Some(now) = state.live.last() {
+        if let Some(now) = state.protected.last() {
             let tree = |meta: &Meta| (meta.root, meta.freelist, meta.hwm);
             // This meta page does not become the current one, or leads to the current tree.
             if meta.txid <= now.meta.txid || tree(meta) == tree(&now.meta) {
@@ -243,15 +247,15 @@ impl<'a> VerifyingDisk<'a> {
             return Ok(());
         }
         let now = Snapshot::as_if(self.disk.map()?, *meta, slot);
-        let live = now.and_then(|now| match self.mounted {
+        let verified = now.and_then(|now| match self.mounted {
             Some(mounted) => mounted.verify_changes(&now, state.written),
-            None => Ok(Live::new(
+            None => Ok(ProtectedState::new(
                 meta,
                 &prove(&now, self.extra_check, self.progress)?,
             )),
         });
-        match live {
-            Ok(live) => state.next = Some(live),
+        match verified {
+            Ok(verified) => state.next = Some(verified),
             Err(e) => return Err(state.refuse(e.to_string())),
         }
         Ok(())
@@ -263,7 +267,7 @@ impl Mounted<'_> {
     ///
     /// # Errors
     /// A changed page is damaged.
-    fn verify_changes(self, now: &Snapshot, written: u64) -> Result<Live, Error> {
+    fn verify_changes(self, now: &Snapshot, written: u64) -> Result<ProtectedState, Error> {
         let Mounted { base, report } = self;
         let meta = *now.meta();
         // Nothing can be verified over a damaged base. The writer ensures that it adds no damage.
@@ -274,7 +278,7 @@ impl Mounted<'_> {
         } else {
             PageSet::new()
         };
-        Ok(Live { meta, pages })
+        Ok(ProtectedState { meta, pages })
     }
 }
 
@@ -293,7 +297,7 @@ impl Disk for VerifyingDisk<'_> {
         if let Some((slot, meta)) = state.meta_in(buf, offset) {
             self.verify_next(&mut state, &meta, slot)?;
             let verified = state.next.take();
-            state.live.extend(verified);
+            state.protected.extend(verified);
         } else {
             state.first_page = Some(state.first_page.unwrap_or(offset).min(offset));
             // This write may change a page that the check has read.
@@ -309,8 +313,10 @@ impl Disk for VerifyingDisk<'_> {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         let mut state = self.state.lock();
-        let is_cut = |live: &Live| live.meta.bytes_in_use().is_none_or(|used| used > len);
-        if state.live.iter().any(is_cut) {
+        let is_cut = |protected: &ProtectedState| {
+            protected.meta.bytes_in_use().is_none_or(|used| used > len)
+        };
+        if state.protected.iter().any(is_cut) {
             return Err(state.refuse(format!("{len} bytes are too few")));
         }
         state.next = None;
@@ -320,11 +326,11 @@ impl Disk for VerifyingDisk<'_> {
 
     fn sync(&self) -> io::Result<()> {
         self.disk.sync()?;
-        let live = &mut self.state.lock().live;
+        let protected = &mut self.state.lock().protected;
         // The current state is durable now. Of the older ones, only a mounted one is still read.
         let first_obsolete = usize::from(self.mounted.is_some());
-        let current = live.len().saturating_sub(1);
-        live.drain(first_obsolete..current.max(first_obsolete));
+        let current = protected.len().saturating_sub(1);
+        protected.drain(first_obsolete..current.max(first_obsolete));
         Ok(())
     }
 

@@ -29,7 +29,7 @@ use crate::vfs::{JournalBase, JournalStorage, Resumed};
 use journal_file::{JournalOpenError, abandoned_output};
 use journal_state::{JournalDamage, JournalRelation, relation_of};
 use prompt::{Decision, ask};
-use resume::{DAMAGED, LeftoverJournal, journal_file, keep, recover, recover_partial};
+use resume::{DAMAGED, LeftoverJournal, journal_file, keep_journal_copy, recover, recover_partial};
 use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery};
 
 pub use uncommitted::{refuse_if_journal_exists, warn_of_edits};
@@ -41,8 +41,8 @@ pub use uncommitted::{refuse_if_journal_exists, warn_of_edits};
 /// The edits need a decision, or cannot be replayed. Nothing was changed.
 pub fn prepare(store: &Store, decision: Option<Decision>) -> Result<()> {
     let vfs = store.vfs();
-    let mut own = path_of(store.target());
-    let leftover = find(store, &own, decision);
+    let mut own_path = path_of(store.target());
+    let leftover = find_leftover(store, &own_path, decision);
     if vfs.options().view.read_only || *store.destination() == Destination::DryRun {
         if let Some(leftover) = leftover {
             warn_of_hidden(store.path(), &leftover.path, Some(vfs.snapshot()));
@@ -53,30 +53,34 @@ pub fn prepare(store: &Store, decision: Option<Decision>) -> Result<()> {
     match &leftover {
         Some(leftover) => {
             if !leftover.is_read_only {
-                own.clone_from(&leftover.path);
+                own_path.clone_from(&leftover.path);
             }
-            resumed = recover_or_drop(store, leftover, &own, decision)?;
+            resumed = recover_or_drop(store, leftover, &own_path, decision)?;
         }
-        None if wants_edits(decision) => warn_of_no_journal(store, &own),
+        None if asks_for_recovery(decision) => warn_of_no_journal(store, &own_path),
         None => {}
     }
     if resumed.is_none() {
-        warn_if_not_writable(&own);
+        warn_if_not_writable(&own_path);
     }
-    vfs.keep_journal(Box::new(journal_file(store, own)), resumed);
+    vfs.keep_journal(Box::new(journal_file(store, own_path)), resumed);
     Ok(())
 }
 
-fn wants_edits(decision: Option<Decision>) -> bool {
+fn asks_for_recovery(decision: Option<Decision>) -> bool {
     matches!(decision, Some(Decision::Recover | Decision::RecoverPartial))
 }
 
-/// Finds the journal of an earlier mount: at `own` (the path of this mount's journal), next to the
-/// database, or next to another name of the database.
-fn find(store: &Store, own: &Path, decision: Option<Decision>) -> Option<LeftoverJournal> {
-    if own.symlink_metadata().is_ok() {
+/// Finds the journal of an earlier mount: at `own_path` (the path of this mount's journal), next to
+/// the database, or next to another name of the database.
+fn find_leftover(
+    store: &Store,
+    own_path: &Path,
+    decision: Option<Decision>,
+) -> Option<LeftoverJournal> {
+    if own_path.symlink_metadata().is_ok() {
         return Some(LeftoverJournal {
-            path: own.to_owned(),
+            path: own_path.to_owned(),
             is_read_only: false,
         });
     }
@@ -86,7 +90,7 @@ fn find(store: &Store, own: &Path, decision: Option<Decision>) -> Option<Leftove
     match relation {
         Relation::Own => {}
         _ if is_read_only => return None,
-        _ if wants_edits(decision) => {
+        _ if asks_for_recovery(decision) => {
             if store.destination().writes_database() {
                 warn_of_orphan_recovery(store.path(), &journal);
             }
@@ -103,15 +107,15 @@ fn find(store: &Store, own: &Path, decision: Option<Decision>) -> Option<Leftove
 }
 
 /// Recovers or drops the edits of a journal. If the edits are pending again, returns the journal to
-/// continue, at `own`.
+/// continue, at `own_path`.
 fn recover_or_drop(
     store: &Store,
     leftover: &LeftoverJournal,
-    own: &Path,
+    own_path: &Path,
     decision: Option<Decision>,
 ) -> Result<Option<Resumed>> {
     let path = &leftover.path;
-    let Some(file) = open(path, store)? else {
+    let Some(file) = open_journal(path, store)? else {
         return Ok(None);
     };
     let bytes = map_journal(path, &file)?;
@@ -121,7 +125,7 @@ fn recover_or_drop(
         return Err(refusals::unreadable(path));
     }
     match relation {
-        JournalRelation::Empty if wants_edits(decision) => {
+        JournalRelation::Empty if asks_for_recovery(decision) => {
             log::warn!("nothing to recover: {} held no edit", path.maybe_quote());
         }
         JournalRelation::Empty => {}
@@ -137,7 +141,8 @@ fn recover_or_drop(
                 JournalRelation::Pending(_) => JournalBase::Same,
                 _ => JournalBase::Changed,
             };
-            return recover_partial(store, leftover, own, file, &bytes, base, damage).map(Some);
+            return recover_partial(store, leftover, own_path, file, &bytes, base, damage)
+                .map(Some);
         }
         JournalRelation::Pending(reader) => {
             let decision = match decision {
@@ -146,7 +151,7 @@ fn recover_or_drop(
             };
             match decision {
                 Decision::Recover | Decision::RecoverPartial => {
-                    return recover(store, leftover, own, file, reader, damage).map(Some);
+                    return recover(store, leftover, own_path, file, reader, damage).map(Some);
                 }
                 Decision::Discard => note_discarded(leftover, damage),
             }
@@ -172,7 +177,7 @@ fn recover_or_drop(
         }
         JournalRelation::Outdated(origin) => return Err(refusals::outdated(path, store, origin)),
     }
-    remove(store, leftover).map(|()| None)
+    remove_journal(store, leftover).map(|()| None)
 }
 
 fn map_journal(path: &Path, file: &DbFile) -> Result<Map> {
@@ -183,7 +188,7 @@ fn map_journal(path: &Path, file: &DbFile) -> Result<Map> {
 }
 
 /// Removes a journal that is no longer needed, unless this mount must leave it alone.
-fn remove(store: &Store, leftover: &LeftoverJournal) -> Result<()> {
+fn remove_journal(store: &Store, leftover: &LeftoverJournal) -> Result<()> {
     if leftover.is_read_only {
         return Ok(());
     }
@@ -195,7 +200,7 @@ fn remove(store: &Store, leftover: &LeftoverJournal) -> Result<()> {
 }
 
 /// Opens and locks the journal at `path`, if there is one.
-fn open(path: &Path, store: &Store) -> Result<Option<DbFile>> {
+fn open_journal(path: &Path, store: &Store) -> Result<Option<DbFile>> {
     let db_owner = store.base.file().metadata().map(|db| db.uid());
     let shown = path.maybe_quote();
     let opened = journal_file::open(path, db_owner.ok()).map_err(|e| match e {
@@ -227,7 +232,7 @@ fn note_committed(
     let database = store.path().maybe_quote();
     log::info!("the edits of an earlier mount are in {database} already, as transaction {txid}");
     if let Some(damage) = damage.filter(|_| !leftover.is_read_only) {
-        let kept = keep(&leftover.path, file, DAMAGED)?;
+        let kept = keep_journal_copy(&leftover.path, file, DAMAGED)?;
         log::warn!(
             "its journal was damaged at byte {}, and is kept as {1}. Remove that when you have \
              seen that nothing is missing: boltfs journal {1}",
@@ -252,8 +257,8 @@ fn note_discarded(leftover: &LeftoverJournal, damage: Option<&JournalDamage>) {
 }
 
 /// Warns that `--recover` found no journal, and points to another output file's journal, if any.
-fn warn_of_no_journal(store: &Store, own: &Path) {
-    let directories = [store.path().parent(), own.parent()];
+fn warn_of_no_journal(store: &Store, own_path: &Path) {
+    let directories = [store.path().parent(), own_path.parent()];
     let directories: Vec<_> = directories.into_iter().flatten().collect();
     let other = abandoned_output(store.path(), &directories).map_or(String::new(), |output| {
         format!(
@@ -262,8 +267,8 @@ fn warn_of_no_journal(store: &Store, own: &Path) {
             output.maybe_quote()
         )
     });
-    let own = own.maybe_quote();
-    log::warn!("nothing to recover: {own} does not exist{other}");
+    let own_path = own_path.maybe_quote();
+    log::warn!("nothing to recover: {own_path} does not exist{other}");
 }
 
 fn warn_if_not_writable(journal: &Path) {

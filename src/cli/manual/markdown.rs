@@ -9,19 +9,19 @@ pub fn write(text: &str, out: &mut dyn Write) -> io::Result<()> {
     let mut roff = Roff::new();
     let mut blocks = Blocks {
         roff: &mut roff,
-        open: Open::Nothing,
+        open: BlockKind::Nothing,
         words: String::new(),
     };
     for line in text.lines() {
-        blocks.line(line);
+        blocks.push_line(line);
     }
-    blocks.close();
+    blocks.close_block();
     roff.to_writer(out)
 }
 
 /// The kind of block that the last lines belong to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Open {
+enum BlockKind {
     Nothing,
     Paragraph,
     Item,
@@ -33,38 +33,38 @@ enum Open {
 /// Collects lines into blocks, and writes each block when it ends.
 struct Blocks<'a> {
     roff: &'a mut Roff,
-    open: Open,
+    open: BlockKind,
     /// The text of the open paragraph or item.
     words: String,
 }
 
 impl Blocks<'_> {
-    fn line(&mut self, line: &str) {
+    fn push_line(&mut self, line: &str) {
         let trimmed = line.trim();
-        let indented = line
-            .strip_prefix("    ")
-            .filter(|_| self.open != Open::Item);
-        if let Some(code) = indented.filter(|_| self.open != Open::Paragraph) {
-            if self.open != Open::Code {
-                self.close();
+        let is_in_text = matches!(self.open, BlockKind::Item | BlockKind::Paragraph);
+        if let Some(code) = line.strip_prefix("    ")
+            && !is_in_text
+        {
+            if self.open != BlockKind::Code {
+                self.close_block();
                 self.roff.control("PP", []);
                 self.roff.control("RS", ["4"]);
                 self.roff.control("EX", []);
-                self.open = Open::Code;
+                self.open = BlockKind::Code;
             }
             self.roff.text([roman(code)]);
         } else if trimmed.is_empty() {
-            self.close();
+            self.close_block();
         } else if let Some(title) = trimmed.strip_prefix("# ") {
-            self.close();
+            self.close_block();
             self.roff.control("SH", [title]);
         } else if let Some(title) = trimmed.strip_prefix("## ") {
-            self.close();
+            self.close_block();
             self.roff.control("SS", [title]);
         } else if let Some(cells) = trimmed.strip_prefix('|') {
-            self.row(cells.strip_suffix('|').unwrap_or(cells));
+            self.push_row(cells.strip_suffix('|').unwrap_or(cells));
         } else if let Some(item) = line.strip_prefix("- ") {
-            self.close();
+            self.close_block();
             let labelled = item
                 .strip_prefix("**")
                 .and_then(|item| item.split_once(' '));
@@ -74,13 +74,13 @@ impl Blocks<'_> {
                 None => ("\\(bu", "2", item.to_owned()),
             };
             self.roff.control("IP", [label, width]);
-            self.open = Open::Item;
+            self.open = BlockKind::Item;
             self.words = words;
         } else {
-            if !matches!(self.open, Open::Paragraph | Open::Item) {
-                self.close();
+            if !matches!(self.open, BlockKind::Paragraph | BlockKind::Item) {
+                self.close_block();
                 self.roff.control("PP", []);
-                self.open = Open::Paragraph;
+                self.open = BlockKind::Paragraph;
             }
             if !self.words.is_empty() {
                 self.words.push(' ');
@@ -90,41 +90,41 @@ impl Blocks<'_> {
     }
 
     /// Writes a row of a table: the first cell as a term, the others as its description.
-    fn row(&mut self, cells: &str) {
+    fn push_row(&mut self, cells: &str) {
         match self.open {
             // The separator below the header row.
-            Open::Table if cells.starts_with(" ---") => {}
-            Open::Table => {
+            BlockKind::Table if cells.starts_with(" ---") => {}
+            BlockKind::Table => {
                 let (term, meaning) = cells.split_once(" | ").unwrap_or((cells, ""));
                 self.roff.control("TP", []);
-                self.roff.text(inlines(term.trim()));
+                self.roff.text(parse_inlines(term.trim()));
                 self.roff
-                    .text(inlines(&meaning.trim().replace(" | ", "; ")));
+                    .text(parse_inlines(&meaning.trim().replace(" | ", "; ")));
             }
-            Open::TableHead => self.open = Open::Table,
+            BlockKind::TableHead => self.open = BlockKind::Table,
             _ => {
-                self.close();
-                self.open = Open::TableHead;
+                self.close_block();
+                self.open = BlockKind::TableHead;
             }
         }
     }
 
-    fn close(&mut self) {
-        if self.open == Open::Code {
+    fn close_block(&mut self) {
+        if self.open == BlockKind::Code {
             self.roff.control("EE", []);
             self.roff.control("RE", []);
         }
         if !self.words.is_empty() {
             let words = std::mem::take(&mut self.words);
-            self.roff.text(inlines(&words));
+            self.roff.text(parse_inlines(&words));
         }
-        self.open = Open::Nothing;
+        self.open = BlockKind::Nothing;
     }
 }
 
 /// Renders `code` and **strong** words in bold and *emphasised* ones in italics. A link becomes its
 /// text.
-fn inlines(text: &str) -> Vec<Inline> {
+fn parse_inlines(text: &str) -> Vec<Inline> {
     let mut parts = Vec::new();
     let mut rest = text;
     while let Some(start) = rest.find(['`', '*', '[']) {
@@ -142,7 +142,7 @@ fn inlines(text: &str) -> Vec<Inline> {
         parts.push(roman(before));
         match mark {
             "[" => {
-                parts.extend(inlines(inner));
+                parts.extend(parse_inlines(inner));
                 rest = after.split_once(')').map_or("", |(_, after)| after);
                 continue;
             }

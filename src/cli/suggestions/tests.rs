@@ -4,21 +4,21 @@ fn words(line: &str) -> Vec<OsString> {
     line.split_whitespace().map(OsString::from).collect()
 }
 
-fn of(line: &str) -> Meaning {
-    meaning(&words(line), &definition())
+fn meaning_of(line: &str) -> Meaning {
+    interpret(&words(line), &definition())
 }
 
 #[track_caller]
 fn message_for(line: &str) -> String {
-    match of(line) {
+    match meaning_of(line) {
         Meaning::Mistake(text) => text,
         other => panic!("{line} means {other:?}"),
     }
 }
 
 #[test]
-fn slips_are_counted() {
-    for (a, b, wanted) in [
+fn edit_distance_counts_typos() {
+    for (a, b, expected) in [
         ("", "", 0),
         ("diff", "diff", 0),
         ("dif", "diff", 1),
@@ -27,24 +27,28 @@ fn slips_are_counted() {
         ("", "abc", 3),
         ("unmount", "umount", 1),
     ] {
-        assert_eq!(edit_distance(a.as_bytes(), b.as_bytes()), wanted, "{a} {b}");
+        assert_eq!(
+            edit_distance(a.as_bytes(), b.as_bytes()),
+            expected,
+            "{a} {b}"
+        );
     }
 }
 
 #[test]
 fn a_word_near_a_command_gets_a_suggestion() {
-    let meant = |line| {
+    let suggestion_for = |line| {
         let message = message_for(line);
         let (_, command) = message.rsplit_once(": ").unwrap();
         command.to_owned()
     };
-    assert_eq!(meant("unmount mnt"), "boltfs umount mnt");
-    assert_eq!(meant("-v unmount mnt"), "boltfs umount -v mnt");
-    assert_eq!(meant("unmount"), "boltfs umount --help");
-    assert_eq!(meant("stauts"), "boltfs status");
-    assert_eq!(meant("staus"), "boltfs status");
-    assert_eq!(meant("dif mnt"), "boltfs diff mnt");
-    for fine in [
+    assert_eq!(suggestion_for("unmount mnt"), "boltfs umount mnt");
+    assert_eq!(suggestion_for("-v unmount mnt"), "boltfs umount -v mnt");
+    assert_eq!(suggestion_for("unmount"), "boltfs umount --help");
+    assert_eq!(suggestion_for("stauts"), "boltfs status");
+    assert_eq!(suggestion_for("staus"), "boltfs status");
+    assert_eq!(suggestion_for("dif mnt"), "boltfs diff mnt");
+    for line in [
         "umount mnt",
         "check --",
         "db mnt",
@@ -60,15 +64,15 @@ fn a_word_near_a_command_gets_a_suggestion() {
         "--wait 3 db mnt -vo ro",
         "",
     ] {
-        assert_eq!(of(fine), Meaning::Run(words(fine)), "{fine}");
+        assert_eq!(meaning_of(line), Meaning::Run(words(line)), "{line}");
     }
     assert!(message_for("db mnt --").starts_with("no command after --"));
     assert!(message_for("-r --").starts_with("no command after --"));
 }
 
 #[test]
-fn a_word_that_means_one_thing_is_done() {
-    for (line, wanted) in [
+fn an_unambiguous_alias_is_expanded() {
+    for (line, expected) in [
         ("mount db mnt -r", "db mnt -r"),
         ("-r open db mnt", "-r db mnt"),
         ("mount", "status"),
@@ -77,9 +81,9 @@ fn a_word_that_means_one_thing_is_done() {
         ("--generate man", "generate man"),
         ("--generate=fish", "generate completions fish"),
     ] {
-        assert_eq!(of(line), Meaning::Run(words(wanted)), "{line}");
+        assert_eq!(meaning_of(line), Meaning::Run(words(expected)), "{line}");
     }
-    let Meaning::Run(args) = of("--dry-run edit Cargo.toml /registry/a") else {
+    let Meaning::Run(args) = meaning_of("--dry-run edit Cargo.toml /registry/a") else {
         panic!("an editor is started");
     };
     assert_eq!(args[..3], words("--dry-run Cargo.toml --"));
@@ -90,7 +94,7 @@ fn a_word_that_means_one_thing_is_done() {
 
 #[test]
 fn options_may_stand_before_a_command() {
-    for (line, wanted) in [
+    for (line, expected) in [
         ("-v umount mnt", "umount -v mnt"),
         ("-vv status", "status -vv"),
         ("--discard umount mnt", "umount --discard mnt"),
@@ -98,7 +102,7 @@ fn options_may_stand_before_a_command() {
         ("--meta=1 check db", "check --meta=1 db"),
         ("--help umount", "umount --help"),
     ] {
-        assert_eq!(of(line), Meaning::Run(words(wanted)), "{line}");
+        assert_eq!(meaning_of(line), Meaning::Run(words(expected)), "{line}");
     }
     assert_eq!(
         message_for("-r check db"),
@@ -107,27 +111,30 @@ fn options_may_stand_before_a_command() {
 }
 
 #[test]
-fn a_path_that_goes_on_behind_the_database_gets_a_suggestion() {
+fn a_key_path_joined_to_the_database_gets_a_suggestion() {
     assert_eq!(
         message_for("cat --raw Cargo.toml/members/7"),
         "Cargo.toml is a file; put a space before the path inside it. Try: boltfs cat --raw \
          Cargo.toml members/7"
     );
-    for fine in [
+    for line in [
         "cat Cargo.toml members/7",
         "check Cargo.toml/x",
         "ls none/x",
     ] {
-        assert_eq!(of(fine), Meaning::Run(words(fine)), "{fine}");
+        assert_eq!(meaning_of(line), Meaning::Run(words(line)), "{line}");
     }
 }
 
 #[test]
 fn help_and_version_are_commands() {
-    assert_eq!(of("help"), Meaning::Run(words("--help")));
-    assert_eq!(of("help umount"), Meaning::Run(words("umount --help")));
-    assert_eq!(of("version"), Meaning::Run(words("--version")));
-    assert_eq!(of("db help"), Meaning::Run(words("db help")));
+    assert_eq!(meaning_of("help"), Meaning::Run(words("--help")));
+    assert_eq!(
+        meaning_of("help umount"),
+        Meaning::Run(words("umount --help"))
+    );
+    assert_eq!(meaning_of("version"), Meaning::Run(words("--version")));
+    assert_eq!(meaning_of("db help"), Meaning::Run(words("db help")));
 }
 
 #[test]

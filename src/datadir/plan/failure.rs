@@ -26,8 +26,8 @@ impl Plan {
     pub fn failure(&self, refusal: &Refusal, given: &Invocation<'_>) -> Failure {
         let shown = given.directory.maybe_quote();
         let reason = match refusal {
-            Refusal::LostUsers => return not_repaired(&self.without_users(given)),
-            Refusal::LostDatabase => return not_repaired(&self.without_database(given)),
+            Refusal::LostUsers => return not_repaired(&self.explain_lost_users(given)),
+            Refusal::LostDatabase => return not_repaired(&self.explain_lost_database(given)),
             Refusal::DiscardedEntries(discarded) => {
                 let what = discarded.what();
                 format!("{what}. --force repairs without those entries.")
@@ -61,7 +61,7 @@ impl Plan {
         not_repaired(&lines)
     }
 
-    fn without_users(&self, given: &Invocation<'_>) -> Vec<String> {
+    fn explain_lost_users(&self, given: &Invocation<'_>) -> Vec<String> {
         let shown = given.directory.maybe_quote();
         let reason = format!(
             "The users and roles of {shown} are lost, and authentication may have been enabled. A \
@@ -70,7 +70,7 @@ impl Plan {
         let Some(backup) = &given.backup else {
             return vec![reason, self.step_with_backup(given)];
         };
-        let look = given.wal.command("etcd get", given.directory);
+        let get_command = given.wal.command("etcd get", given.directory);
         vec![
             reason,
             format!(
@@ -78,13 +78,13 @@ impl Plan {
                 backup.path.maybe_quote()
             ),
             format!(
-                "Without one, save the {} left: {look}",
+                "Without one, save the {} left: {get_command}",
                 count(self.keys, "key")
             ),
         ]
     }
 
-    fn without_database(&self, given: &Invocation<'_>) -> Vec<String> {
+    fn explain_lost_database(&self, given: &Invocation<'_>) -> Vec<String> {
         let mut lines = vec![format!(
             "The database of {} is lost, and the WAL does not begin with the cluster, so most \
              keys would be missing. To start etcd with the {} left, add --force.",
@@ -95,7 +95,7 @@ impl Plan {
             lines.push(self.step_with_backup(given));
             return lines;
         };
-        lines.extend(self.why_unused(backup, given));
+        lines.extend(self.explain_unused_backup(backup, given));
         lines.push(format!(
             "A later snapshot loses less. Without one, go back to revision {}: {}",
             backup.revision,
@@ -105,7 +105,7 @@ impl Plan {
     }
 
     /// Says why the WAL was not replayed over `backup`.
-    fn why_unused(&self, backup: &Backup, given: &Invocation<'_>) -> Vec<String> {
+    fn explain_unused_backup(&self, backup: &Backup, given: &Invocation<'_>) -> Vec<String> {
         let mut unused = self.not_replayed.iter();
         let Some(&(_, reason)) = unused.find(|(path, _)| *path == backup.path) else {
             return Vec::new();

@@ -26,7 +26,7 @@ impl Plan {
                 Lack::Value => "value",
                 Lack::Deletion => "deletion",
             };
-            json!({"key": key(name), "lacks": lacks, "why": self.why(loss)})
+            json!({"key": key(name), "lacks": lacks, "why": self.explain_loss(loss)})
         });
         let missing = self.report.missing.iter();
         let missing = missing.map(|range| json!({"first": range.first, "last": range.last}));
@@ -34,7 +34,8 @@ impl Plan {
         let doubtful =
             doubtful.map(|(name, why)| json!({"key": key(name), "why": why.to_string()}));
         let refusals = self.refusals.iter();
-        let refusals = refusals.map(|one| json!({"reason": one.name(), "flag": one.flag()}));
+        let refusals =
+            refusals.map(|refusal| json!({"reason": refusal.name(), "flag": refusal.flag()}));
         json!({
             "is_exact": self.is_exact(),
             "summary": self.outcome(),
@@ -60,7 +61,8 @@ fn later_writes(cut: &Cut) -> Value {
     let holes = cut.holes.iter();
     let holes = holes.map(|range| json!({"first": range.first, "last": range.last}));
     let fragments = cut.fragments.iter();
-    let fragments = fragments.map(|one| json!({"key": key(&one.key), "revision": one.revision}));
+    let fragments =
+        fragments.map(|fragment| json!({"key": key(&fragment.key), "revision": fragment.revision}));
     json!({
         "lost": cut.lost_writes,
         "missing_revisions": Vec::from_iter(holes),

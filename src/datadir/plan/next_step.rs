@@ -96,7 +96,7 @@ impl Plan {
 
     /// Returns the step that asks for a backup, without which the plan is refused.
     pub(super) fn step_with_backup(&self, given: &Invocation<'_>) -> String {
-        // The backup is to end the loss of keys, which --force would accept.
+        // Omit the --force that would accept lost keys: the backup should supply them.
         let command = self.command(given, |refusal| {
             !matches!(refusal, Refusal::LostDatabase | Refusal::MostKeysDropped)
         });
@@ -160,7 +160,7 @@ impl Plan {
         let dir = given.wal.dir.as_ref();
         command.extend(dir.map(|dir| format!(" --wal-dir {}", dir.maybe_quote())));
         let mut refusals = self.refusals.iter();
-        if refusals.any(|one| matches!(one, Refusal::NoWalDirectory | Refusal::V2Keys)) {
+        if refusals.any(|refusal| matches!(refusal, Refusal::NoWalDirectory | Refusal::V2Keys)) {
             command.push_str(" --force");
         }
         command

@@ -44,7 +44,7 @@ impl Plan {
             return format!("only {keys}; most keys are lost: the database is gone{missing}.");
         }
         let mut losses = self.later_losses();
-        let doubts = self.counted_losses();
+        let doubts = self.loss_counts();
         if self.is_mixture() {
             losses.splice(..0, doubts);
             let kind = match &self.report.base {
@@ -67,14 +67,17 @@ impl Plan {
 
     /// Describes the writes after the state.
     fn later_losses(&self) -> Vec<String> {
-        let has = |test: fn(&Unproved) -> bool| self.report.unproved.iter().any(test);
-        let counted = self.report.cut.as_ref().map_or(0, |cut| cut.lost_writes);
+        let has_doubt = |test: fn(&Unproved) -> bool| self.report.unproved.iter().any(test);
+        let lost_writes = self.report.cut.as_ref().map_or(0, |cut| cut.lost_writes);
         let mut losses = Vec::new();
-        if counted > 0 {
-            losses.push(format!("at least {} lost", subject(counted, "later write")));
-        } else if has(|doubt| matches!(doubt, Unproved::LostWalEnd { .. })) {
+        if lost_writes > 0 {
+            losses.push(format!(
+                "at least {} lost",
+                subject(lost_writes, "later write")
+            ));
+        } else if has_doubt(|doubt| matches!(doubt, Unproved::LostWalEnd { .. })) {
             losses.push("the end of the WAL is lost, and with it any later write".to_owned());
-        } else if has(ends_state_early) {
+        } else if has_doubt(ends_state_early) {
             losses.push("any later write is lost".to_owned());
         }
         for doubt in &self.report.unproved {
@@ -94,14 +97,14 @@ impl Plan {
     }
 
     /// Counts the keys and revisions of the state that are lost or in doubt.
-    fn counted_losses(&self) -> Vec<String> {
+    fn loss_counts(&self) -> Vec<String> {
         let losses = self.audit.losses.values();
         let outdated = losses.filter(|loss| loss.lack != Lack::Key).count();
         let counts = [
             (self.dropped_keys(), "key", "lost"),
             (outdated as u64, "key", "outdated"),
             (self.missing_revisions(), "revision", "missing"),
-            (self.kept_in_doubt().len() as u64, "key", "doubtful"),
+            (self.doubtful_kept_keys().len() as u64, "key", "doubtful"),
         ];
         let counts = counts.into_iter().filter(|&(number, ..)| number > 0);
         counts
@@ -110,7 +113,7 @@ impl Plan {
     }
 
     /// Returns the doubtful keys that do not count as lost.
-    fn kept_in_doubt(&self) -> Vec<&[u8]> {
+    fn doubtful_kept_keys(&self) -> Vec<&[u8]> {
         let doubtful = self.report.doubtful.iter();
         let kept = doubtful.filter(|(_, doubt)| *doubt != Doubt::LeftOut);
         let keys = kept.map(|(key, _)| key.as_slice());
@@ -142,13 +145,13 @@ impl Plan {
                 format!("{first} to {last}")
             }
         });
-        let doubtful = self.kept_in_doubt().into_iter().map(shorten_key);
+        let doubtful = self.doubtful_kept_keys().into_iter().map(shorten_key);
         let offered = self.offered_keys().into_iter().map(shorten_key);
         let lists = [
-            first_items("lost:", lost),
-            first_items("missing: revisions", missing),
-            first_items("doubtful:", doubtful),
-            first_items("only in the snapshot:", offered),
+            list_first_items("lost:", lost),
+            list_first_items("missing: revisions", missing),
+            list_first_items("doubtful:", doubtful),
+            list_first_items("only in the snapshot:", offered),
         ];
         let mut lines = Vec::from_iter(lists.into_iter().flatten());
         lines.extend(self.notes_on_inputs().take(1));
@@ -159,12 +162,12 @@ impl Plan {
                 count(fragments as u64, "key")
             ));
         }
-        let texts = |test: fn(&Unproved) -> bool| {
+        let doubt_texts = |test: fn(&Unproved) -> bool| {
             let doubts = report.unproved.iter().filter(|doubt| test(doubt));
             Vec::from_iter(doubts.map(ToString::to_string))
         };
-        let minor = texts(is_minor);
-        let in_outcome = texts(is_in_outcome);
+        let minor = doubt_texts(is_minor);
+        let in_outcome = doubt_texts(is_in_outcome);
         let mut major = self.doubts();
         major.retain(|doubt| !minor.contains(doubt) && !in_outcome.contains(doubt));
         let not_proved = |doubt: &String| format!("not proved: {doubt}");
@@ -208,7 +211,7 @@ fn is_minor(doubt: &Unproved) -> bool {
 }
 
 /// Returns a line with the first `items` and the number of the others, if there are any items.
-fn first_items(label: &str, items: impl ExactSizeIterator<Item = String>) -> Option<String> {
+fn list_first_items(label: &str, items: impl ExactSizeIterator<Item = String>) -> Option<String> {
     let more = match items.len().saturating_sub(SHOWN_ITEMS) {
         0 => String::new(),
         more => format!(", and {more} more"),
@@ -219,7 +222,7 @@ fn first_items(label: &str, items: impl ExactSizeIterator<Item = String>) -> Opt
 
 fn shorten_key(key: &[u8]) -> String {
     match key.split_at_checked(SHOWN_KEY_LEN) {
-        Some((head, [_, ..])) => quoted(head) + "…",
+        Some((head, rest)) if !rest.is_empty() => quoted(head) + "…",
         _ => quoted(key),
     }
 }

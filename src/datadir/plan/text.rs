@@ -72,13 +72,16 @@ impl Plan {
             ));
         }
         let mut omitted = 0;
-        let mut list = |items: &mut dyn ExactSizeIterator<Item = String>| {
+        let mut push_list = |items: &mut dyn ExactSizeIterator<Item = String>| {
             omitted += items.len().saturating_sub(max_keys);
             lines.extend(items.take(max_keys));
         };
         let losses = self.audit.losses.iter();
-        list(&mut losses.map(|(name, loss)| format!("lost: {}: {}", quoted(name), self.why(loss))));
-        list(&mut report.missing.iter().map(|range| {
+        push_list(
+            &mut losses
+                .map(|(name, loss)| format!("lost: {}: {}", quoted(name), self.explain_loss(loss))),
+        );
+        push_list(&mut report.missing.iter().map(|range| {
             let RevisionRange { first, last } = range;
             format!(
                 "missing: revisions {first} to {last}: a key last written there is lost or has an \
@@ -86,15 +89,17 @@ impl Plan {
             )
         }));
         let doubtful = report.doubtful.iter();
-        list(&mut doubtful.map(|(name, doubt)| format!("doubtful: {}: {doubt}", quoted(name))));
+        push_list(
+            &mut doubtful.map(|(name, doubt)| format!("doubtful: {}: {doubt}", quoted(name))),
+        );
         let offered = self.offered_keys().into_iter();
-        list(&mut offered.map(|name| format!("only in the snapshot: {}", quoted(name))));
+        push_list(&mut offered.map(|name| format!("only in the snapshot: {}", quoted(name))));
         if let Some(cut) = &report.cut {
-            list(&mut cut.holes.iter().map(|range| {
+            push_list(&mut cut.holes.iter().map(|range| {
                 let RevisionRange { first, last } = range;
                 format!("later, and in no file: revisions {first} to {last}")
             }));
-            list(&mut cut.fragments.iter().map(|fragment| {
+            push_list(&mut cut.fragments.iter().map(|fragment| {
                 let key = quoted(&fragment.key);
                 match fragment.revision {
                     Some(revision) => {
@@ -147,7 +152,7 @@ impl Plan {
             doubts.push(format!("the revisions or versions of {records} differ"));
         }
         doubts.extend(self.audit.later_revision.map(|(witness, revision)| {
-            let witness = self.name_of(witness);
+            let witness = self.witness_name(witness);
             format!("{witness} has the later revision {revision}")
         }));
         doubts.extend(self.served.iter().map(|served| {
@@ -170,8 +175,8 @@ impl Plan {
         })
     }
 
-    pub(super) fn why(&self, loss: &Loss) -> String {
-        let witness = self.name_of(loss.witness);
+    pub(super) fn explain_loss(&self, loss: &Loss) -> String {
+        let witness = self.witness_name(loss.witness);
         match loss.lack {
             Lack::Key => format!("{witness} has this key, and no known request deletes it"),
             Lack::Value => format!("{witness} has another value"),
@@ -179,7 +184,7 @@ impl Plan {
         }
     }
 
-    fn name_of(&self, witness: Witness) -> String {
+    fn witness_name(&self, witness: Witness) -> String {
         match witness {
             Witness::Tree => "the database".to_owned(),
             Witness::Pages => "a page of the database".to_owned(),

@@ -51,9 +51,9 @@ impl Candidate {
     /// Returns true if this state of an input is better than `own`. The state must lose nothing
     /// that any input has. A restore by etcdutl reuses member IDs, so the directory must also know
     /// one of the values of a snapshot, or have none.
-    pub fn replaces(&self, own: &Candidate, input: &Input) -> bool {
+    pub fn should_replace(&self, own: &Candidate, input: &Input) -> bool {
         let is_related = input.member.is_some() || self.audit.confirmed > 0 || own.keys == 0;
-        // A state without history that is in doubt gives way to an input that is in doubt too.
+        // An inexact state from pages has no history, so even an inexact input is preferred.
         let is_more_certain =
             !own.report.is_exact() && (self.report.is_exact() || own.source == Source::Pages);
         let is_better = !own.audit.is_clean() || is_more_certain;

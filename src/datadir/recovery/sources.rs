@@ -99,14 +99,14 @@ impl<'a> Sources<'a> {
     }
 
     /// Returns the first candidate with a clean audit, or else the least contradicted one.
-    pub fn best(&mut self, diagnosis: &Diagnosis) -> Result<Candidate> {
+    pub fn best_candidate(&mut self, diagnosis: &Diagnosis) -> Result<Candidate> {
         let mut refuted = Vec::new();
         for attempt in self.attempts(diagnosis) {
-            let Some(candidate) = self.attempt(&attempt)? else {
+            let Some(candidate) = self.build_candidate(&attempt)? else {
                 continue;
             };
             if candidate.audit.is_clean() {
-                return Ok(self.with_doubts(candidate, diagnosis));
+                return Ok(self.add_directory_doubts(candidate, diagnosis));
             }
             // etcd also starts a WAL at entry 1 beside an existing database.
             if candidate.source == Source::WalAlone && candidate.audit.is_refuted_by_pages() {
@@ -117,13 +117,13 @@ impl<'a> Sources<'a> {
         }
         // The pages of a foreign database refute the right state, and are no source for it.
         if diagnosis.is_foreign && !refuted.is_empty() {
-            return Ok(self.with_doubts(refuted.swap_remove(0), diagnosis));
+            return Ok(self.add_directory_doubts(refuted.swap_remove(0), diagnosis));
         }
         let best = self.least_contradicted(refuted, diagnosis)?;
         // An input that the join has used as its base was of use after all.
         self.not_replayed
             .retain(|(path, _)| best.report.base.as_ref() != Some(path));
-        Ok(self.with_doubts(best, diagnosis))
+        Ok(self.add_directory_doubts(best, diagnosis))
     }
 
     /// Chooses among the join of all pages, a contradicted database, and the `refuted` replays.
@@ -145,8 +145,8 @@ impl<'a> Sources<'a> {
                 best = candidate;
             }
         }
-        // In reverse, so that the earliest source wins a tie. A new WAL alone wins none: it has
-        // numbered its revisions anew.
+        // In reverse, so that the earliest source wins a tie. A new WAL by itself never wins one,
+        // because its revisions start again from 1.
         for candidate in refuted.into_iter().rev() {
             let wins_tie = !self.is_new_wal || candidate.source != Source::WalAlone;
             let order = candidate.cmp_contradictions(&best);
@@ -168,7 +168,7 @@ impl<'a> Sources<'a> {
         {
             attempts.push(Attempt::Database(database));
         }
-        // The same B+tree is not tried twice.
+        // If the database is an attempt already, the newest B+tree must be strictly newer.
         let lowest = self.applied.saturating_add(attempts.len() as u64);
         let has_newer_tree = self.rebuilder.applied() >= lowest;
         let received = self.files.received.iter();
@@ -182,7 +182,7 @@ impl<'a> Sources<'a> {
     }
 
     /// Builds the candidate of one source. Returns `None` if the source gives none.
-    fn attempt(&mut self, attempt: &Attempt<'_>) -> Result<Option<Candidate>> {
+    fn build_candidate(&mut self, attempt: &Attempt<'_>) -> Result<Option<Candidate>> {
         // An older source needs the WAL up to where the database was.
         let last = self.wal.last_entry().map_or(0, |entry| entry.index);
         match *attempt {
@@ -210,7 +210,7 @@ impl<'a> Sources<'a> {
                 let OpenDatabase {
                     file,
                     snapshot: state,
-                } = self.write(&Content::default())?;
+                } = self.write_database(&Content::default())?;
                 self.replay(&file, &state, Source::WalAlone)
             }
             Attempt::Backup(input) if last < self.applied && self.is_of_cluster(input) => {
@@ -227,14 +227,14 @@ impl<'a> Sources<'a> {
                 let OpenDatabase {
                     file,
                     snapshot: state,
-                } = self.write(&content)?;
+                } = self.write_database(&content)?;
                 self.replay(&file, &state, Source::NewestTree)
             }
         }
     }
 
     /// Adds the doubts that concern the directory, whatever the source.
-    fn with_doubts(&self, mut best: Candidate, diagnosis: &Diagnosis) -> Candidate {
+    fn add_directory_doubts(&self, mut best: Candidate, diagnosis: &Diagnosis) -> Candidate {
         let wal = self.wal.continuing(self.applied);
         let has_run_truncated = self.files.directory.has_run_truncated(&wal, self.applied);
         let is_from_file = matches!(best.source, Source::NewestTree | Source::Pages);
@@ -254,7 +254,7 @@ impl<'a> Sources<'a> {
     }
 
     /// Returns the state of `input` without the WAL, unless it is of another cluster.
-    pub fn without_replay(&self, input: &Input) -> Option<Candidate> {
+    pub fn candidate_without_replay(&self, input: &Input) -> Option<Candidate> {
         if !self.is_of_cluster(input) {
             return None;
         }
@@ -418,7 +418,7 @@ impl<'a> Sources<'a> {
     }
 
     /// Writes `content` to an unnamed file. Messages and journals use the path of the database.
-    fn write(&self, content: &Content<'_>) -> Result<OpenDatabase> {
+    fn write_database(&self, content: &Content<'_>) -> Result<OpenDatabase> {
         let temporary = copy::temporary();
         let place = self.options.place.unwrap_or(&temporary);
         let write = || -> std::result::Result<_, CommitError> {

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek};
+use std::ops::Range;
 
 use flate2::read::DeflateDecoder;
 use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive};
@@ -12,6 +13,12 @@ use super::{Format, LIMIT_GIB, Problem};
 
 /// The most bytes that an archive may unpack to.
 pub const LIMIT: u64 = LIMIT_GIB << 30;
+/// The size of a tar header, in bytes.
+const TAR_HEADER: u64 = 512;
+/// The position of the magic number in a tar header.
+const TAR_MAGIC: Range<usize> = 257..262;
+/// The size of the read buffer, in bytes.
+const BUFFER_LEN: usize = 128 << 10;
 /// The most bytes of a tar archive between the contents of two files, and after the last one. The
 /// `tar` crate holds long names and extended headers in memory.
 const MAX_TAR_HEADERS: u64 = 16 << 20;
@@ -55,7 +62,7 @@ impl<'f> Archive<'f> {
     pub fn walk(&mut self, visit: &mut Visitor<'_>) -> Result<(), Problem> {
         let mut file = self.file;
         file.rewind()?;
-        let source = BufReader::with_capacity(1 << 17, file);
+        let source = BufReader::with_capacity(BUFFER_LEN, file);
         match self.format {
             Format::Zip => self.walk_zip(visit),
             Format::Gzip => self.walk_stream(Gzip::new(source), 0, visit),
@@ -68,10 +75,9 @@ impl<'f> Archive<'f> {
     }
 
     /// Counts a member of `len` bytes against the limit, before it is read.
-    fn declare(&mut self, len: u64) -> Result<(), Problem> {
-        /// The size of a tar header, so that empty members count too.
-        const HEADER: u64 = 512;
-        self.declared = self.declared.saturating_add(len).saturating_add(HEADER);
+    fn count_toward_limit(&mut self, len: u64) -> Result<(), Problem> {
+        // The header is added so that empty members count too.
+        self.declared = self.declared.saturating_add(len).saturating_add(TAR_HEADER);
         if self.declared > LIMIT {
             return Err(Problem::TooLarge);
         }
@@ -85,13 +91,13 @@ impl<'f> Archive<'f> {
         visit: &mut Visitor<'_>,
     ) -> Result<(), Problem> {
         let mut head = Vec::new();
-        stream.by_ref().take(512).read_to_end(&mut head)?;
-        self.is_tar = head.get(257..262) == Some(b"ustar");
+        stream.by_ref().take(TAR_HEADER).read_to_end(&mut head)?;
+        self.is_tar = head.get(TAR_MAGIC) == Some(b"ustar");
         let mut content = head.as_slice().chain(stream);
         if self.is_tar {
             return self.walk_tar(content, visit);
         }
-        self.declare(min_len)?;
+        self.count_toward_limit(min_len)?;
         visit(Member {
             name: String::new(),
             min_len,
@@ -105,7 +111,7 @@ impl<'f> Archive<'f> {
         for entry in archive.entries()? {
             let mut entry = entry?;
             let (len, kind) = (entry.size(), entry.header().entry_type());
-            self.declare(len.saturating_add(MAX_TAR_HEADERS - left.get()))?;
+            self.count_toward_limit(len.saturating_add(MAX_TAR_HEADERS - left.get()))?;
             left.set(u64::MAX);
             let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
             let mut content = entry.by_ref().take(len);
@@ -116,14 +122,14 @@ impl<'f> Archive<'f> {
                     content: &mut content,
                 })?;
             }
-            skip(&mut content)?;
+            read_to_sink(&mut content)?;
             if content.limit() > 0 {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
             }
             left.set(MAX_TAR_HEADERS);
         }
         // The checksum of the stream follows the end of the archive.
-        skip(&mut archive.into_inner())
+        read_to_sink(&mut archive.into_inner())
     }
 
     fn walk_zip(&mut self, visit: &mut Visitor<'_>) -> Result<(), Problem> {
@@ -136,7 +142,7 @@ impl<'f> Archive<'f> {
             count += 1;
             let name = String::from_utf8_lossy(record.file_path().as_ref()).into_owned();
             let min_len = record.uncompressed_size_hint();
-            self.declare(min_len.max(record.compressed_size_hint()))?;
+            self.count_toward_limit(min_len.max(record.compressed_size_hint()))?;
             if record.is_dir() {
                 continue;
             }
@@ -155,7 +161,7 @@ impl<'f> Archive<'f> {
                 min_len,
                 content: &mut content,
             })?;
-            skip(&mut content)?;
+            read_to_sink(&mut content)?;
         }
         if count < archive.entries_hint() {
             return Err(io::Error::other("files are missing from its directory").into());
@@ -164,7 +170,7 @@ impl<'f> Archive<'f> {
     }
 }
 
-fn skip(content: &mut impl Read) -> Result<(), Problem> {
+fn read_to_sink(content: &mut impl Read) -> Result<(), Problem> {
     io::copy(content, &mut io::sink())?;
     Ok(())
 }

@@ -32,14 +32,14 @@ pub fn backup_in(folder: &Path) -> Result<Option<Backup>> {
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
     let mut names: Vec<String> = names.collect();
     names.sort_unstable();
-    let named = |start: &str, ends: &[&str]| {
+    let files_named = |start: &str, ends: &[&str]| {
         let has_end = |name: &&String| ends.iter().any(|end| name.ends_with(end));
-        let found = names.iter().filter(|name| name.starts_with(start));
-        let paths = found.filter(has_end).map(|name| folder.join(name));
+        let matching = names.iter().filter(|name| name.starts_with(start));
+        let paths = matching.filter(has_end).map(|name| folder.join(name));
         Vec::from_iter(paths.filter(|path| path.is_file()))
     };
-    let mut snapshots = named("snapshot_", &[".db", ".db.gz", ".db.zst", ".db.zip"]);
-    let mut archives = named("static_kuberesources_", &[".tar.gz"]);
+    let mut snapshots = files_named("snapshot_", &[".db", ".db.gz", ".db.zst", ".db.zip"]);
+    let mut archives = files_named("static_kuberesources_", &[".tar.gz"]);
     // The dates in the names sort by time.
     let (Some(snapshot), Some(resources)) = (snapshots.pop(), archives.pop()) else {
         return Ok(None);
@@ -70,24 +70,26 @@ pub fn backup_in(folder: &Path) -> Result<Option<Backup>> {
 /// # Errors
 /// The archive is truncated, corrupted or too large.
 pub fn key_files(archive: &File, format: Format, path: &Path) -> Result<Vec<Vec<u8>>> {
-    let mut found = Vec::new();
-    let mut left = MAX_LEN;
-    let mut walk = Archive::new(archive, format);
-    let walked = walk.walk(&mut |member| {
+    let mut files = Vec::new();
+    let mut bytes_left = MAX_LEN;
+    let mut walker = Archive::new(archive, format);
+    let walked = walker.walk(&mut |member| {
         if member.name.ends_with(KEY_FILE) {
-            left = left.checked_sub(member.min_len).ok_or(Problem::TooLarge)?;
+            bytes_left = bytes_left
+                .checked_sub(member.min_len)
+                .ok_or(Problem::TooLarge)?;
             let mut content = Vec::new();
             member.content.read_to_end(&mut content)?;
-            found.push((member.name, content));
+            files.push((member.name, content));
         }
         Ok(())
     });
     walked.map_err(|problem| {
-        let failure = problem.explain(path, &unpack_command(path, format, walk.is_tar));
+        let failure = problem.explain(path, &unpack_command(path, format, walker.is_tar));
         let next = "Take another copy of the backup, or give its snapshot file alone.";
         Failure::new(failure.what(), next)
     })?;
     // The names differ only in the revision: `kube-apiserver-pod-10` follows `…-pod-9`.
-    found.sort_by(|(a, _), (b, _)| (b.len(), b).cmp(&(a.len(), a)));
-    Ok(found.into_iter().map(|(_, content)| content).collect())
+    files.sort_by(|(a, _), (b, _)| (b.len(), b).cmp(&(a.len(), a)));
+    Ok(files.into_iter().map(|(_, content)| content).collect())
 }

@@ -23,7 +23,7 @@ impl<R: BufRead> Read for Gzip<R> {
             if len > 0 || buffer.is_empty() {
                 return Ok(len);
             }
-            let is_last = only_padding_is_left(member.get_mut())?;
+            let is_last = skip_padding(member.get_mut())?;
             let ended = self.0.take().filter(|_| !is_last);
             self.0 = ended.map(|ended| GzDecoder::new(ended.into_inner()));
         }
@@ -32,7 +32,7 @@ impl<R: BufRead> Read for Gzip<R> {
 }
 
 /// Skips zeros, with which bsdtar fills its last block. Returns true at the end of the file.
-fn only_padding_is_left(source: &mut impl BufRead) -> io::Result<bool> {
+fn skip_padding(source: &mut impl BufRead) -> io::Result<bool> {
     loop {
         let bytes = source.fill_buf()?;
         let zeros = bytes.iter().take_while(|&&byte| byte == 0).count();
@@ -90,7 +90,9 @@ impl<R: BufRead> Zstd<R> {
         if stored.is_some() && stored != self.frame.get_calculated_checksum() {
             return Err(io::Error::other("the checksum does not match"));
         }
-        if ![0, yielded].contains(&self.frame.content_size()) {
+        // A size of 0 means that the header omits it.
+        let declared = self.frame.content_size();
+        if declared != 0 && declared != yielded {
             return Err(io::Error::other("the size does not match"));
         }
         Ok(())
@@ -115,9 +117,9 @@ impl<R: BufRead> Read for Zstd<R> {
                 self.verify_frame(yielded)?;
                 self.yielded = None;
             } else {
-                let one = BlockDecodingStrategy::UptoBlocks(1);
-                let decoded = self.frame.decode_blocks(&mut self.source, one);
-                decoded.map_err(io::Error::other)?;
+                self.frame
+                    .decode_blocks(&mut self.source, BlockDecodingStrategy::UptoBlocks(1))
+                    .map_err(io::Error::other)?;
             }
         }
     }

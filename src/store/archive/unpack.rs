@@ -22,7 +22,7 @@ const CHUNK: u64 = 256 << 10;
 
 /// The archive that was unpacked last, and its database. A command may open its database more than
 /// once, and nothing writes to the unpacked file.
-static LAST: Mutex<Option<(LastWrite, File)>> = Mutex::new(None);
+static LAST_UNPACKED: Mutex<Option<(LastWrite, File)>> = Mutex::new(None);
 
 /// Unpacks the database in `archive`, which was opened at `path`, to an unnamed file with mode
 /// 0600. The member is recognized by its content, whatever its name.
@@ -32,18 +32,21 @@ static LAST: Mutex<Option<(LastWrite, File)>> = Mutex::new(None);
 /// exceeds the size limit or the space of the temporary directory.
 pub fn unpack(archive: &File, format: Format, path: &Path) -> Result<File> {
     let stamp = LastWrite::of(archive);
-    let last = LAST.lock().take().filter(|(last, _)| Some(*last) == stamp);
-    let mut walk = Archive::new(archive, format);
-    let database = match last {
+    let cached = LAST_UNPACKED
+        .lock()
+        .take()
+        .filter(|(cached, _)| Some(*cached) == stamp);
+    let mut walker = Archive::new(archive, format);
+    let database = match cached {
         Some((_, file)) => file,
-        None => find_database(&mut walk, path)
-            .map_err(|e| e.explain(path, &unpack_command(path, format, walk.is_tar)))?,
+        None => find_database(&mut walker, path)
+            .map_err(|e| e.explain(path, &unpack_command(path, format, walker.is_tar)))?,
     };
     // A mount shows the time of its database.
     if let Ok(time) = archive.metadata().and_then(|metadata| metadata.modified()) {
         let _ = database.set_modified(time);
     }
-    *LAST.lock() = stamp.zip(database.try_clone().ok());
+    *LAST_UNPACKED.lock() = stamp.zip(database.try_clone().ok());
     Ok(database)
 }
 
@@ -61,7 +64,7 @@ fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem
         has_database |= in_use.is_some();
         read?;
         let Some(in_use) = in_use else {
-            if Format::of_start(&head).is_some() || has_archive_name(Path::new(&member.name)) {
+            if Format::from_magic(&head).is_some() || has_archive_name(Path::new(&member.name)) {
                 nested.get_or_insert(member.name);
             }
             return Ok(());
@@ -70,7 +73,7 @@ fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem
             return Err(Problem::Several([first, member.name]));
         }
         let name = member.name.clone();
-        found = Some((name, write(head, member, in_use)?));
+        found = Some((name, extract_member(head, member, in_use)?));
         Ok(())
     });
     walked.map_err(|problem| match problem {
@@ -117,13 +120,13 @@ fn database_size(head: &[u8]) -> Option<u64> {
 }
 
 /// Writes `chunk` and the rest of `member` to an unnamed file. Chunks of zeros become holes.
-fn write(mut chunk: Vec<u8>, member: Member<'_>, in_use: u64) -> Result<File, Problem> {
+fn extract_member(mut chunk: Vec<u8>, member: Member<'_>, in_use: u64) -> Result<File, Problem> {
     let needed = member.min_len.max(in_use);
     if needed > LIMIT {
         return Err(Problem::TooLarge);
     }
     signals::survive_limits();
-    let file = unnamed_file().map_err(Problem::Unwritable)?;
+    let file = create_unnamed_file().map_err(Problem::Unwritable)?;
     let disk = rustix::fs::fstatvfs(&file);
     let free = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     if needed > free {
@@ -148,7 +151,7 @@ fn write(mut chunk: Vec<u8>, member: Member<'_>, in_use: u64) -> Result<File, Pr
 }
 
 /// Creates a file with mode 0600. On a file system without `O_TMPFILE` it loses its name at once.
-fn unnamed_file() -> io::Result<File> {
+fn create_unnamed_file() -> io::Result<File> {
     let place = std::env::temp_dir().join(format!("boltfs-unpacked-{}", std::process::id()));
     NewFile::start(&place)?.file().try_clone()
 }

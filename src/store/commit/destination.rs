@@ -125,14 +125,14 @@ pub fn resolve_new(
         let what = format!("the {option} file {shown} is not a file name");
         return Err(Failure::new(what, "Give a file."));
     };
-    let cannot = |e: &dyn std::fmt::Display, next| {
+    let cannot_create = |e: &dyn std::fmt::Display, next| {
         let parent = parent.maybe_quote();
         let what = format!("the {option} file {shown} cannot be created in {parent}: {e}");
         Failure::new(what, next)
     };
     let directory = parent
         .canonicalize()
-        .map_err(|e| cannot(&e, "Give a file in a directory that exists."))?;
+        .map_err(|e| cannot_create(&e, "Give a file in a directory that exists."))?;
     let path = directory.join(name);
     if point.is_some_and(|point| path.starts_with(point)) {
         return Err(Failure::new(
@@ -142,7 +142,7 @@ pub fn resolve_new(
     }
     if path.symlink_metadata().is_ok() || path == journal::path_of(database) {
         let next = match option {
-            NewFileOption::Output => next_with_journal(&path, given, database),
+            NewFileOption::Output => advice_for_output_with_journal(&path, given, database),
             NewFileOption::Backup | NewFileOption::Report => None,
         };
         return Err(Failure::new(
@@ -152,7 +152,7 @@ pub fn resolve_new(
     }
     verify_writable(&directory).map_err(|e| {
         let next = "Give a file in a directory that you can write to.";
-        cannot(&e, next)
+        cannot_create(&e, next)
     })?;
     if option != NewFileOption::Report && has_archive_name(given) {
         log::warn!("despite its name, {shown} will be a plain database: boltfs writes no archives");
@@ -161,7 +161,7 @@ pub fn resolve_new(
 }
 
 /// Returns the advice for an existing output file that has a journal.
-fn next_with_journal(output: &Path, given: &Path, database: &Path) -> Option<String> {
+fn advice_for_output_with_journal(output: &Path, given: &Path, database: &Path) -> Option<String> {
     let (journal, shown) = (journal::path_of(output), given.maybe_quote());
     journal.symlink_metadata().ok()?;
     if is_in_use(&journal) {

@@ -39,7 +39,7 @@ impl<'a> DryRunDisk<'a> {
     }
 
     /// Reads a block of the file. Bytes past its end read as zeros.
-    fn original(&self, number: u64) -> io::Result<Box<[u8; BLOCK]>> {
+    fn read_file_block(&self, number: u64) -> io::Result<Box<[u8; BLOCK]>> {
         let mut block = Box::new([0; BLOCK]);
         let start = number * BLOCK as u64;
         let in_file = self.file.size()?.saturating_sub(start).min(BLOCK as u64) as usize;
@@ -59,7 +59,7 @@ struct Piece {
 }
 
 /// Splits `len` bytes from `offset` on at the boundaries of blocks.
-fn pieces(offset: u64, len: usize) -> impl Iterator<Item = Piece> {
+fn split_into_blocks(offset: u64, len: usize) -> impl Iterator<Item = Piece> {
     let mut at = offset;
     let mut left = len;
     std::iter::from_fn(move || {
@@ -86,12 +86,12 @@ impl Disk for DryRunDisk<'_> {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         let mut rest = buf;
-        for piece in pieces(offset, rest.len()) {
+        for piece in split_into_blocks(offset, rest.len()) {
             let original;
             let block = match state.blocks.get(&piece.block) {
                 Some(block) => block,
                 None => {
-                    original = self.original(piece.block)?;
+                    original = self.read_file_block(piece.block)?;
                     &original
                 }
             };
@@ -105,10 +105,10 @@ impl Disk for DryRunDisk<'_> {
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         let mut state = self.state.lock();
         let mut rest = buf;
-        for piece in pieces(offset, buf.len()) {
+        for piece in split_into_blocks(offset, buf.len()) {
             let block = match state.blocks.entry(piece.block) {
                 Entry::Occupied(block) => block.into_mut(),
-                Entry::Vacant(place) => place.insert(self.original(piece.block)?),
+                Entry::Vacant(place) => place.insert(self.read_file_block(piece.block)?),
             };
             let (part, after) = rest.split_at(piece.bytes.len());
             block[piece.bytes].copy_from_slice(part);
@@ -150,13 +150,13 @@ mod tests {
         fs::write(&path, &before).unwrap();
         let file = OpenMode::Read.open(&path).unwrap();
         let disk = DryRunDisk::new(&file).unwrap();
-        let mut wanted = before.clone();
+        let mut expected = before.clone();
         for (offset, len, byte) in [(0, 1, 1), (4090, 12, 2), (8191, 4098, 3), (20_000, 5, 4)] {
             let bytes = vec![byte; len];
             disk.write_all_at(&bytes, offset as u64).unwrap();
-            wanted.resize(wanted.len().max(offset + len), 0);
-            wanted[offset..offset + len].copy_from_slice(&bytes);
-            assert_eq!(disk.map().unwrap()[..], wanted);
+            expected.resize(expected.len().max(offset + len), 0);
+            expected[offset..offset + len].copy_from_slice(&bytes);
+            assert_eq!(disk.map().unwrap()[..], expected);
         }
         disk.set_len(30_000).unwrap();
         assert_eq!(disk.size().unwrap(), 30_000);

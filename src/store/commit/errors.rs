@@ -67,14 +67,16 @@ impl Store {
                 let next = space_advice(source).unwrap_or_default();
                 (String::new(), next.to_owned())
             }
-            Error::Page { pgid, .. } => (self.damaged_bucket(*pgid), AVOID_DAMAGE.to_owned()),
+            Error::Page { pgid, .. } => {
+                (self.damaged_bucket_prefix(*pgid), AVOID_DAMAGE.to_owned())
+            }
             _ => (String::new(), String::new()),
         };
         Failure::new(format!("{bucket}{why}. {shown} is as it was"), next)
     }
 
     /// Names the bucket in which page `pgid` is damaged, for the start of a message.
-    fn damaged_bucket(&self, pgid: u64) -> String {
+    fn damaged_bucket_prefix(&self, pgid: u64) -> String {
         let mut findings = self.check().findings.iter();
         match findings.find(|finding| finding.pgid == Some(pgid)) {
             Some(finding) => format!("{}: ", finding.place),
@@ -102,7 +104,7 @@ const AVOID_DAMAGE: &str = "That bucket is damaged, and it or a nested bucket wa
                             commit again.";
 
 /// Returns the error for a database that is no longer at its path.
-pub(in crate::store) fn replaced(path: &Path) -> Failure {
+pub(in crate::store) fn replaced_failure(path: &Path) -> Failure {
     let shown = path.maybe_quote();
     let what = match path.symlink_metadata() {
         Ok(_) => format!("another file was put in the place of {shown} while it was mounted"),

@@ -57,7 +57,7 @@ pub fn finish(store: &Store, action: FinalAction) -> Report {
             }
             report
         }
-        FinalAction::Keep => keep(store),
+        FinalAction::Keep => keep_edits(store),
         FinalAction::Discard => discard(store),
         FinalAction::CommandFailed => Report::done(drop_own_edits(store, "the command failed")),
         FinalAction::Declined => Report::failed(drop_own_edits(store, "you declined the commit")),
@@ -88,7 +88,7 @@ fn copy_unchanged(store: &Store) -> Report {
 }
 
 /// Keeps the edits in the journal.
-fn keep(store: &Store) -> Report {
+fn keep_edits(store: &Store) -> Report {
     if store.staged_count() == Some(0) {
         return discard(store);
     }
@@ -102,11 +102,11 @@ fn keep(store: &Store) -> Report {
 /// Lists the first pending changes, and counts the rest.
 pub fn list_pending(store: &Store) -> String {
     let mut names = Vec::new();
-    let mut note = |change: Change<'_>| {
+    let mut add_name = |change: Change<'_>| {
         let Pending { kind, .. } = &change.pending;
         names.push(format!("{} {}", kind.name(), change.pending.shown_path()));
     };
-    match store.vfs().pending(Selection::All, &mut note) {
+    match store.vfs().pending(Selection::All, &mut add_name) {
         Ok(()) => plural::names(&names),
         Err(e) => format!("which cannot be listed: {e}"),
     }
@@ -246,14 +246,14 @@ fn catch_panic<T>(step: impl FnOnce() -> T) -> Result<T, String> {
 
 /// Commits the staged edits, and reports.
 pub fn commit(store: &Store, policy: CommitPolicy) -> Report {
-    let commit = catch_panic(|| store.commit(policy)).unwrap_or_else(|panic| {
+    let result = catch_panic(|| store.commit(policy)).unwrap_or_else(|panic| {
         Err(Failure::new(
             format!("internal error in boltfs ({panic}); please report this"),
             "The state before the commit is intact.",
         ))
     });
     let mut undo = None;
-    let mut report = match commit {
+    let mut report = match result {
         Ok(None) => {
             let more = match store.vfs().committed_txid() {
                 Some(_) => " more",
@@ -265,7 +265,7 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> Report {
             ))
         }
         Ok(Some(outcome)) => {
-            let text = describe(&outcome, store.target(), store.path());
+            let text = describe_outcome(&outcome, store.target(), store.path());
             let mut notes = outcome.notes;
             undo = outcome.undo;
             notes.retain(|note| Some(note) != undo.as_ref());
@@ -275,13 +275,13 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> Report {
     };
     let refused = store.vfs().take_refused_mappings();
     report.message.notes.extend(refused);
-    // A report of damage ends with the way back.
+    // A report of damage ends with the undo command.
     report.message.notes.extend(undo);
     report
 }
 
 /// Lists the counts that are not zero: "2 keys added, 1 deleted". Only the first has the `noun`.
-fn counts(mut noun: Option<&str>, counts: [(u64, &str); 3]) -> Option<String> {
+fn list_counts(mut noun: Option<&str>, counts: [(u64, &str); 3]) -> Option<String> {
     let nonzero = counts.into_iter().filter(|&(n, _)| n > 0);
     let parts = nonzero.map(|(n, verb)| match noun.take() {
         Some(noun) => format!("{} {verb}", plural::count(n, noun)),
@@ -309,11 +309,11 @@ fn describe_key_space(keys: &KeyStats) -> String {
         (keys.changed, "changed"),
         (keys.deleted, "deleted"),
     ];
-    let changes = counts(None, changes).unwrap_or_else(|| "unchanged".to_owned());
+    let changes = list_counts(None, changes).unwrap_or_else(|| "unchanged".to_owned());
     format!("{program} keys: {changes}, {revisions}{compacts}")
 }
 
-fn describe(outcome: &CommitOutcome, target: &Path, database: &Path) -> String {
+fn describe_outcome(outcome: &CommitOutcome, target: &Path, database: &Path) -> String {
     let CommitOutcome {
         txid, stats, keys, ..
     } = outcome;
@@ -338,9 +338,9 @@ fn describe(outcome: &CommitOutcome, target: &Path, database: &Path) -> String {
         (stats.buckets_deleted, "deleted"),
     ];
     let parts = [
-        counts(Some("key"), in_buckets),
+        list_counts(Some("key"), in_buckets),
         keys.as_ref().map(describe_key_space),
-        counts(Some("bucket"), buckets),
+        list_counts(Some("bucket"), buckets),
     ];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
     let changes = if parts.is_empty() {
@@ -386,7 +386,7 @@ mod tests {
             ..CommitOutcome::default()
         };
         assert_eq!(
-            describe(&outcome, Path::new("/db"), Path::new("/db")),
+            describe_outcome(&outcome, Path::new("/db"), Path::new("/db")),
             "committed transaction 1234 to /db: 1 key changed, 2 deleted"
         );
         let stats = Stats {
@@ -401,7 +401,7 @@ mod tests {
             ..CommitOutcome::default()
         };
         assert_eq!(
-            describe(&outcome, Path::new("/db"), Path::new("/db")),
+            describe_outcome(&outcome, Path::new("/db"), Path::new("/db")),
             "committed transaction 1 to /db: 1 key added; 1 bucket added"
         );
     }

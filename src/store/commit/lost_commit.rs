@@ -12,9 +12,10 @@ use crate::bolt::meta::{META_LEN, fnv1a};
 use crate::bolt::page::{HEADER, u64_at};
 use crate::host::failure::{Failure, Result};
 
-/// Offsets of the transaction ID and of the checksum in a meta record.
-const TXID: usize = 48;
-const CHECKSUM: usize = 56;
+/// The offset of the transaction ID in a meta record.
+const TXID_OFFSET: usize = 48;
+/// The offset of the checksum in a meta record.
+const CHECKSUM_OFFSET: usize = 56;
 
 /// Refuses to write to the database at `path` if that could destroy a commit newer than `base`.
 /// `open` calls this for every command that rewrites a file, and `Store` before its first commit.
@@ -27,7 +28,7 @@ pub fn refuse_overwriting(path: &Path, base: &Snapshot) -> Result<()> {
         "Save them first: boltfs salvage {shown} OUT (see its bucket lost+found). Then give up \
          that commit by adding --force."
     );
-    refuse(path, base, next)
+    refuse_with_advice(path, base, next)
 }
 
 /// Like [`refuse_overwriting`], for a mount. The mount holds the lock that `salvage` needs, so the
@@ -41,10 +42,10 @@ pub fn refuse_overwriting_mounted(path: &Path, base: &Snapshot, point: &str) -> 
         "Save them first: cp {shown} COPY; boltfs salvage COPY OUT (see its bucket lost+found). \
          Then give up that commit: boltfs umount --force {point}"
     );
-    refuse(path, base, next)
+    refuse_with_advice(path, base, next)
 }
 
-fn refuse(path: &Path, base: &Snapshot, next: String) -> Result<()> {
+fn refuse_with_advice(path: &Path, base: &Snapshot, next: String) -> Result<()> {
     let Some(slot) = damaged_newer_meta(base) else {
         return Ok(());
     };
@@ -66,24 +67,24 @@ pub fn damaged_newer_meta(base: &Snapshot) -> Option<u8> {
     }
     let start = usize::from(slot) * base.page_size() + HEADER;
     let record = base.map().get(start..).and_then(<[u8]>::first_chunk);
-    let is_older = record.is_some_and(|record| precedes(record, base.meta().txid));
+    let is_older = record.is_some_and(|record| is_previous_meta(record, base.meta().txid));
     (!is_older).then_some(slot)
 }
 
 /// Returns true if the damaged meta `record` belongs to the transaction before `txid`.
-fn precedes(record: &[u8; META_LEN], txid: u64) -> bool {
+fn is_previous_meta(record: &[u8; META_LEN], txid: u64) -> bool {
     let Some(previous) = txid.checked_sub(1) else {
         return false;
     };
-    let checksum = u64_at(record, CHECKSUM);
+    let checksum = u64_at(record, CHECKSUM_OFFSET);
     // If the transaction ID itself is the damaged field, the checksum reveals the original one.
     let checksum_fits = |txid: u64| {
         let mut repaired = *record;
-        repaired[TXID..CHECKSUM].copy_from_slice(&txid.to_le_bytes());
-        Some(fnv1a(&repaired[..CHECKSUM])) == checksum
+        repaired[TXID_OFFSET..CHECKSUM_OFFSET].copy_from_slice(&txid.to_le_bytes());
+        Some(fnv1a(&repaired[..CHECKSUM_OFFSET])) == checksum
     };
-    let says_previous = u64_at(record, TXID) == Some(previous) && checksum != Some(0);
-    checksum_fits(previous) || (says_previous && !checksum_fits(txid.wrapping_add(1)))
+    let claims_previous = u64_at(record, TXID_OFFSET) == Some(previous) && checksum != Some(0);
+    checksum_fits(previous) || (claims_previous && !checksum_fits(txid.wrapping_add(1)))
 }
 
 /// Warns if a copy of `base` may lack the last commit of the database at `path`.
@@ -125,10 +126,14 @@ mod tests {
                 for (other, is_older) in [(txid - 1, true), (txid + 1, false)] {
                     let mut record = record(other);
                     record[bit / 8] ^= 1 << (bit % 8);
-                    assert_eq!(precedes(&record, txid), is_older, "{txid} {other} {bit}");
+                    assert_eq!(
+                        is_previous_meta(&record, txid),
+                        is_older,
+                        "{txid} {other} {bit}"
+                    );
                 }
             }
-            assert!(!precedes(&[0; META_LEN], txid));
+            assert!(!is_previous_meta(&[0; META_LEN], txid));
         }
     }
 }

@@ -21,11 +21,11 @@ const MAX_SHOWN: usize = 10;
 /// Collects the warnings on staged changes.
 #[derive(Default)]
 pub struct NoteCollector {
-    damage: Listed,
+    damage: CappedList,
     /// Leftovers are damage too. They are listed last, so that they hide no damaged value.
-    leftovers: Listed,
-    cautions: Listed,
-    notes: Listed,
+    leftovers: CappedList,
+    cautions: CappedList,
+    notes: CappedList,
     /// The notes by their short form.
     kinds: BTreeMap<String, NoteKind>,
     /// The sequence that a bucket needs, by its path.
@@ -34,12 +34,12 @@ pub struct NoteCollector {
 
 /// The first lines of a list of changes, and the number of all.
 #[derive(Default)]
-struct Listed {
+struct CappedList {
     lines: Vec<String>,
     count: u64,
 }
 
-impl Listed {
+impl CappedList {
     fn add(&mut self, pending: &Pending<'_>) {
         self.count += 1;
         if self.lines.len() < MAX_SHOWN {
@@ -68,7 +68,7 @@ impl NoteCollector {
     /// Starts with `warnings`, each about one change that is damage.
     pub fn with_damage(warnings: &[String]) -> NoteCollector {
         NoteCollector {
-            damage: Listed {
+            damage: CappedList {
                 lines: warnings.iter().take(MAX_SHOWN).cloned().collect(),
                 count: warnings.len() as u64,
             },
@@ -114,13 +114,13 @@ impl NoteCollector {
     }
 
     /// Returns the number of changes that are damage.
-    pub fn damaged(&self) -> u64 {
+    pub fn damage_count(&self) -> u64 {
         self.damage.count + self.leftovers.count
     }
 
     /// Returns the damage of a commit that has not happened yet, as an indented list. Each of its
-    /// lines starts with a line feed. `mount_point` is given if the mount goes on. `is_load`: the
-    /// edits are the input of `boltfs load`.
+    /// lines starts with a line feed. `mount_point` is given if the mount continues. `is_load` is
+    /// true if the edits are the input of `boltfs load`.
     pub fn damage_list(
         &self,
         about: &MountInfo,
@@ -132,26 +132,30 @@ impl NoteCollector {
             if is_load {
                 dump::write::sequence_advice(bucket, id)
             } else {
-                set_sequence(about, mount_point, bucket, id)
+                sequence_command_before_commit(about, mount_point, bucket, id)
             }
         }));
         lines.iter().flat_map(|line| ["\n  ", line]).collect()
     }
 
     /// Returns the notes for a commit to the database that `about` describes. `mount_point` is
-    /// given if the mount goes on.
+    /// given if the mount continues.
     pub fn finish(self, about: &MountInfo, mount_point: Option<&str>) -> CommitNotes {
         let warnings = self.warnings().into_iter();
         let mut notes: Vec<_> = warnings.map(|line| format!("{WARNING}{line}")).collect();
-        notes.extend(
-            self.sequence_advice(|bucket, id| raise_sequence(about, mount_point, bucket, id)),
-        );
+        notes.extend(self.sequence_advice(|bucket, id| {
+            sequence_command_after_commit(about, mount_point, bucket, id)
+        }));
         let cautions = self.cautions.lines.clone();
-        notes.extend(with_rest(cautions, self.cautions.count, "a note"));
+        notes.extend(append_omitted_count(
+            cautions,
+            self.cautions.count,
+            "a note",
+        ));
         notes.extend(self.storage_note());
         CommitNotes {
             notes,
-            has_damage: self.damaged() > 0,
+            has_damage: self.damage_count() > 0,
             counted: None,
         }
     }
@@ -159,14 +163,15 @@ impl NoteCollector {
     fn warnings(&self) -> Vec<String> {
         let lines = self.damage.lines.iter().chain(&self.leftovers.lines);
         let shown = lines.take(MAX_SHOWN).cloned().collect();
-        with_rest(shown, self.damaged(), "a warning")
+        append_omitted_count(shown, self.damage_count(), "a warning")
     }
 
-    /// Returns one line for each bucket whose sequence is too low. `how` gives the commands.
-    fn sequence_advice(&self, how: impl Fn(&str, u64) -> String) -> Vec<String> {
+    /// Returns one line for each bucket whose sequence is too low. `command_for` gives the
+    /// commands.
+    fn sequence_advice(&self, command_for: impl Fn(&str, u64) -> String) -> Vec<String> {
         let shown = self.sequences.iter().take(MAX_SHOWN).map(|(bucket, id)| {
             let bucket = name::path(bucket.iter().map(Vec::as_slice));
-            format!("raise the sequence: {}", how(&bucket, *id))
+            format!("raise the sequence: {}", command_for(&bucket, *id))
         });
         let mut lines: Vec<_> = shown.collect();
         if self.sequences.len() > MAX_SHOWN {
@@ -196,7 +201,7 @@ impl NoteCollector {
 }
 
 /// Appends a line that counts the changes which `lines` leaves out. Each of them has `warning`.
-fn with_rest(mut lines: Vec<String>, count: u64, warning: &str) -> Vec<String> {
+fn append_omitted_count(mut lines: Vec<String>, count: u64, warning: &str) -> Vec<String> {
     let more = count.saturating_sub(lines.len() as u64);
     if more > 0 {
         let more = plural::count(more, "more change");
@@ -206,19 +211,29 @@ fn with_rest(mut lines: Vec<String>, count: u64, warning: &str) -> Vec<String> {
 }
 
 /// Returns the commands that raise the sequence of `bucket` to `id` after a commit.
-fn raise_sequence(about: &MountInfo, mount_point: Option<&str>, bucket: &str, id: u64) -> String {
+fn sequence_command_after_commit(
+    about: &MountInfo,
+    mount_point: Option<&str>,
+    bucket: &str,
+    id: u64,
+) -> String {
     let database = about.output.as_ref().unwrap_or(&about.database);
     let (database, shown) = (database.maybe_quote(), bucket.maybe_quote());
     let command = format!("boltfs sequence {database} {shown} {id}");
     if mount_point.is_none() {
         return command;
     }
-    let mounted = set_sequence(about, mount_point, bucket, id);
+    let mounted = sequence_command_before_commit(about, mount_point, bucket, id);
     format!("{command}; or, while mounted: {mounted}")
 }
 
 /// Returns the command that raises the sequence of `bucket` to `id` before a commit.
-fn set_sequence(about: &MountInfo, mount_point: Option<&str>, bucket: &str, id: u64) -> String {
+fn sequence_command_before_commit(
+    about: &MountInfo,
+    mount_point: Option<&str>,
+    bucket: &str,
+    id: u64,
+) -> String {
     let directory = Path::new(mount_point.unwrap_or_default()).join(bucket);
     let directory = directory.maybe_quote();
     let command = format!("setfattr -n user.bbolt.sequence -v {id} {directory}");
@@ -228,12 +243,12 @@ fn set_sequence(about: &MountInfo, mount_point: Option<&str>, bucket: &str, id: 
     if !about.mountpoint.is_empty() {
         return format!("mount again with --recover, and run in the mount point: {command}");
     }
-    let after = raise_sequence(about, None, bucket, id);
+    let after = sequence_command_after_commit(about, None, bucket, id);
     format!("{after}; or, in an exported directory: {command}")
 }
 
 /// Returns the note for a commit that succeeded although its changes could not be inspected.
-pub fn failed(why: &str) -> CommitNotes {
+pub fn inspection_failed(why: &str) -> CommitNotes {
     let note = format!("the edits could not be checked for damage ({why})");
     CommitNotes {
         notes: vec![note],
@@ -244,7 +259,7 @@ pub fn failed(why: &str) -> CommitNotes {
 
 /// Returns the note for edits to the key space of a cluster with several `members`. Some of them
 /// may be former members that a restore has left in the database.
-pub fn one_of_several(members: usize) -> Option<String> {
+pub fn several_members(members: usize) -> Option<String> {
     (members > 1).then(|| {
         format!(
             "the database names {members} members that have started: restore each that is still in \

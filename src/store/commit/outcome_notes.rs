@@ -1,4 +1,4 @@
-//! The notes that a commit adds to its report: on its edits, its transaction, and the way back.
+//! The notes that a commit adds to its report: on its edits, its transaction, and how to undo it.
 
 use os_display::Quotable;
 
@@ -65,16 +65,18 @@ impl Store {
     /// Collects the warnings for the report. After the first commit of a mount, also counts the
     /// changes since the last one.
     pub(super) fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
-        let mut survey = NoteCollector::with_damage(&self.known_damage.lock());
+        let mut collector = NoteCollector::with_damage(&self.known_damage.lock());
         let counted = self
             .vfs
-            .survey_at(staged, &mut |change| survey.add(&change.pending));
-        let mut surveyed = survey.finish(&self.vfs.options().about, self.live_mount_point());
+            .survey_at(staged, &mut |change| collector.add(&change.pending));
+        let mut commit_notes = collector.finish(&self.vfs.options().about, self.live_mount_point());
         match counted {
-            Ok(counted) => surveyed.counted = counted,
-            Err(e) => surveyed.notes.extend(notes::failed(&e.to_string()).notes),
+            Ok(counted) => commit_notes.counted = counted,
+            Err(e) => commit_notes
+                .notes
+                .extend(notes::inspection_failed(&e.to_string()).notes),
         }
-        surveyed
+        commit_notes
     }
 
     /// Returns the note on how to undo the last commit; `None` after a dry run.

@@ -23,8 +23,9 @@ pub struct OutputLock {
     _listener: UnixListener,
 }
 
-/// Number of attempts, and the delay between them: the holder may be about to exit.
+/// The number of attempts to claim a path. Its holder may be about to exit.
 const ATTEMPTS: u32 = 10;
+/// The delay between two attempts.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
 /// A function that returns the mount point of the mount that has claimed an output path.

@@ -62,15 +62,15 @@ impl Store {
         }
         let staged = self.vfs.staged_snapshot();
         // The commit reports edits that cannot be inspected.
-        let found = self.collect_damage(&staged).ok()?;
-        if found.damaged() == 0 || self.refusal(&staged, self.policy).is_some() {
+        let collected = self.collect_damage(&staged).ok()?;
+        if collected.damage_count() == 0 || self.refusal(&staged, self.policy).is_some() {
             return None;
         }
         Some(format!(
             "{} would damage {}:{}",
-            plural::count(found.damaged(), "change"),
+            plural::count(collected.damage_count(), "change"),
             self.target().maybe_quote(),
-            self.damage_list(&found, mount_point)
+            self.damage_list(&collected, mount_point)
         ))
     }
 
@@ -79,9 +79,9 @@ impl Store {
         self.is_load.store(true, Ordering::Relaxed);
     }
 
-    fn damage_list(&self, found: &NoteCollector, mount_point: Option<&str>) -> String {
+    fn damage_list(&self, collected: &NoteCollector, mount_point: Option<&str>) -> String {
         let is_load = self.is_load.load(Ordering::Relaxed);
-        found.damage_list(&self.vfs.options().about, mount_point, is_load)
+        collected.damage_list(&self.vfs.options().about, mount_point, is_load)
     }
 
     fn refusal_without_force(&self, staged: &StagedSnapshot) -> Option<Failure> {
@@ -99,11 +99,11 @@ impl Store {
             return None;
         }
         // After an error, the commit reports the corruption and its location.
-        let found = self
-            .collect(staged, Warning::is_refusal, NoteCollector::default())
+        let collected = self
+            .collect_matching(staged, Warning::is_refusal, NoteCollector::default())
             .ok()?;
-        (found.damaged() > 0).then(|| {
-            let list = self.damage_list(&found, self.live_mount_point());
+        (collected.damage_count() > 0).then(|| {
+            let list = self.damage_list(&collected, self.live_mount_point());
             Failure::new(
                 format!("the application could not use these edits:{list}"),
                 "\nFix them.\nOr store them anyway with --force.",
@@ -119,12 +119,12 @@ impl Store {
             ""
         };
         match self.collect_damage(staged) {
-            Ok(found) if found.damaged() == 0 => None,
-            Ok(found) => Some(Failure::new(
+            Ok(collected) if collected.damage_count() == 0 => None,
+            Ok(collected) => Some(Failure::new(
                 format!(
                     "--strict commits no damage, and found it in {}:{}",
-                    plural::count(found.damaged(), "change"),
-                    self.damage_list(&found, self.live_mount_point())
+                    plural::count(collected.damage_count(), "change"),
+                    self.damage_list(&collected, self.live_mount_point())
                 ),
                 format!("\nFix the edits.\nOr commit them{place} without --strict."),
             )),
@@ -140,22 +140,22 @@ impl Store {
 
     fn collect_damage(&self, staged: &StagedSnapshot) -> Result<NoteCollector, bolt::Error> {
         let known = NoteCollector::with_damage(&self.known_damage.lock());
-        self.collect(staged, Warning::is_damage, known)
+        self.collect_matching(staged, Warning::is_damage, known)
     }
 
-    /// Adds to `found` the `staged` changes that have a warning for which `is_wanted` is true.
-    fn collect(
+    /// Adds to `collected` the `staged` changes that have a warning for which `is_match` is true.
+    fn collect_matching(
         &self,
         staged: &StagedSnapshot,
-        is_wanted: fn(&Warning) -> bool,
-        mut found: NoteCollector,
+        is_match: fn(&Warning) -> bool,
+        mut collected: NoteCollector,
     ) -> Result<NoteCollector, bolt::Error> {
         let selection = Selection::WithoutDeletions;
         self.vfs.pending_at(staged, selection, &mut |change| {
-            if change.pending.warnings.iter().any(is_wanted) {
-                found.add(&change.pending);
+            if change.pending.warnings.iter().any(is_match) {
+                collected.add(&change.pending);
             }
         })?;
-        Ok(found)
+        Ok(collected)
     }
 }

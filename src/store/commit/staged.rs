@@ -38,7 +38,7 @@ use crate::overlay::FileSet;
 use crate::panic_message;
 use crate::store::commit::destination::{Destination, NewFileOption};
 use crate::store::commit::dry_run::DryRunDisk;
-use crate::store::commit::errors::replaced;
+use crate::store::commit::errors::replaced_failure;
 use crate::store::commit::notes::{self, CommitNotes};
 use crate::store::commit::policy::CommitPolicy;
 use crate::store::copy::snapshot_hash;
@@ -94,7 +94,7 @@ impl Store {
         {
             return Ok(None);
         }
-        // Edits that come from here on belong to the next commit.
+        // Later edits belong to the next commit.
         let committing = self.vfs.begin_commit();
         if let Some(refusal) = self.refusal(committing.snapshot(), policy) {
             return Err(refusal);
@@ -111,7 +111,7 @@ impl Store {
             } = match surveyor {
                 Ok(surveyor) => surveyor
                     .join()
-                    .unwrap_or_else(|panic| notes::failed(panic_message::of(&*panic))),
+                    .unwrap_or_else(|panic| notes::inspection_failed(panic_message::of(&*panic))),
                 Err(_) => survey(),
             };
             let mut outcome = outcome?;
@@ -170,7 +170,7 @@ impl Store {
             stats.keys_changed = stats.keys_changed.saturating_sub(keys.elements_changed);
         }
         if written.prior.is_none() && keys.is_some() && self.commit_target.is_none() {
-            notes.extend(notes::one_of_several(self.vfs.member_count()));
+            notes.extend(notes::several_members(self.vfs.member_count()));
         }
         let outcome = CommitOutcome {
             txid: done.meta.txid,
@@ -277,10 +277,10 @@ impl Store {
         edits: EditsInCopy<'_>,
     ) -> Result<(Committed, DbFile), CommitError> {
         let source = written.file_or(&self.base);
-        let mounted = self.vfs.snapshot().file_len();
-        let new = copy::start(source, path, mounted, &self.progress)?;
+        let mounted_len = self.vfs.snapshot().file_len();
+        let new = copy::start(source, path, mounted_len, &self.progress)?;
         let copy = new.file.clone();
-        let put = |done: Committed| {
+        let finish = |done: Committed| {
             let trailer = self.trailer();
             new.finish(
                 source.file(),
@@ -295,7 +295,7 @@ impl Store {
         let done = self.write_verified(&copy, prior, |disk, options| match edits {
             EditsInCopy::Commit(committing) => committing.commit(disk, |disk, base, changes| {
                 let done = writer::commit(disk, base, prior, changes, &options);
-                done.map_err(copy::abandoned).and_then(put)
+                done.map_err(copy::abandoned).and_then(finish)
             }),
             EditsInCopy::Rescue(lost) => {
                 let options = CommitOptions {
@@ -304,7 +304,7 @@ impl Store {
                 };
                 self.vfs.copy(disk, Some(lost), |disk, base, changes| {
                     let done = writer::commit(disk, base, prior, changes, &options);
-                    done.map_err(copy::abandoned).and_then(put)
+                    done.map_err(copy::abandoned).and_then(finish)
                 })
             }
         })?;
@@ -384,26 +384,26 @@ impl Store {
     /// recover them, because the meta pages are the same.
     fn verify_undisturbed(&self, written: &CommitState) -> Result<()> {
         let file = written.file_or(&self.base);
-        let placed = self.placed(written);
-        let gone = |e: io::Error| {
+        let placed = self.file_at_path(written);
+        let inaccessible = |e: io::Error| {
             let what = format!("{} is no longer accessible: {e}", file.path().maybe_quote());
             Failure::new(what, "Its disk fails. Nothing was written.")
         };
         let must_stay = self.destination.writes_database() || written.file.is_some();
-        if must_stay && !placed.is_in_place().map_err(gone)? {
-            return Err(replaced(file.path()));
+        if must_stay && !placed.is_in_place().map_err(inaccessible)? {
+            return Err(replaced_failure(file.path()));
         }
         let expected = written.stamp;
-        let found = FileStamp::of(&file.file().metadata().map_err(gone)?);
+        let actual = FileStamp::of(&file.file().metadata().map_err(inaccessible)?);
         // The file may have grown again since the memory map ran into its end.
         let truncated_to = match written.file {
             None => self.vfs.snapshot().map().cut(),
             Some(_) => None,
         };
-        let len = truncated_to.map_or(found.len, |len| len.min(found.len));
+        let len = truncated_to.map_or(actual.len, |len| len.min(actual.len));
         let what = if len < expected.len {
             format!("it was truncated from {} to {len} bytes", expected.len)
-        } else if found != expected {
+        } else if actual != expected {
             "its size or modification time has changed since boltfs last used it".to_owned()
         } else {
             return Ok(());

@@ -112,7 +112,10 @@ impl Transaction {
         let progress = Progress::shown(&path);
         let report = snapshot_hash::check(&base, &progress);
         if base.map().has_lost_since(0) {
-            return Err(failed(&path, &CommitError::NotCommitted(Error::lost())));
+            return Err(commit_failure(
+                &path,
+                &CommitError::NotCommitted(Error::lost()),
+            ));
         }
         Ok(Transaction {
             file,
@@ -190,11 +193,11 @@ impl Transaction {
     ) -> Result<TransactionResult> {
         let mut notes = Vec::new();
         if self.dry_run {
-            let cannot = |e| CommitError::NotCommitted(Error::io("read it", e));
+            let cannot_read = |e| CommitError::NotCommitted(Error::io("read it", e));
             let committed = DryRunDisk::new(&self.file)
-                .map_err(cannot)
+                .map_err(cannot_read)
                 .and_then(|disk| write(&disk))
-                .map_err(|e| failed(self.path(), &e))?;
+                .map_err(|e| commit_failure(self.path(), &e))?;
             return Ok(TransactionResult { committed, notes });
         }
         if let Some(backup) = &self.backup {
@@ -205,21 +208,21 @@ impl Transaction {
             ));
         }
         let trailer = snapshot_hash::of(&self.base, &self.progress);
-        let replaces = self.output.is_none() && trailer != SnapshotHash::None;
+        let replaces_file = self.output.is_none() && trailer != SnapshotHash::None;
         let write = |disk: &dyn Disk| {
             let disk =
                 VerifyingDisk::over(disk, &self.base, &self.report, extra_check, &self.progress);
             disk.explain_refusal(write(&disk))
         };
-        if replaces {
+        if replaces_file {
             notes.extend(copy::note_other_names(self.file.file(), self.path()));
         }
         let committed = if self.output.is_some() {
             self.write_copy(trailer, Placement::NewName, write)?
-        } else if replaces {
+        } else if replaces_file {
             self.write_copy(trailer, Placement::OverSource, write)?
         } else {
-            write(&self.file).map_err(|e| failed(self.target(), &e))?
+            write(&self.file).map_err(|e| commit_failure(self.target(), &e))?
         };
         if trailer == SnapshotHash::Wrong {
             notes.push(format!(
@@ -254,11 +257,11 @@ impl Transaction {
             )?;
             Ok(done)
         };
-        write().map_err(|e| failed(self.target(), &e))
+        write().map_err(|e| commit_failure(self.target(), &e))
     }
 }
 
-fn failed(path: &Path, e: &CommitError) -> Failure {
+fn commit_failure(path: &Path, e: &CommitError) -> Failure {
     let advice = match e {
         CommitError::NotCommitted(Error::Io { source, .. })
         | CommitError::Unknown {

@@ -86,7 +86,7 @@ pub fn take(
         .page_size;
     let progress = Progress::shown(path);
     let trailer = if is_idle {
-        let base = open(&map).map_err(cannot_use)?;
+        let base = open_snapshot(&map).map_err(cannot_use)?;
         // With a writer, an invalid meta page may only be in the middle of its write.
         lost_commit::warn_of_copy(path, &base);
         snapshot_hash::of(&base, &progress)
@@ -95,18 +95,18 @@ pub fn take(
     };
     let stopped = match lock {
         Lock::Taken => None,
-        Lock::Busy { to_freeze } => stop(&to_freeze)?,
+        Lock::Busy { to_freeze } => freeze_holders(&to_freeze)?,
     };
     let copied = live::copy(&file, page_size, place, patience, &progress);
     drop(progress);
-    // Resume the processes: the remaining steps use only the copy.
+    // Dropping `frozen` resumes the processes: the remaining steps use only the copy.
     let stopped = stopped.map(|(names, frozen)| (names, frozen.elapsed()));
     let copied = copied.map_err(|e| copy_failed(path, place, e))?;
     if !file.is_in_place().unwrap_or(false) {
         let what = format!("{} was replaced while it was copied", path.maybe_quote());
         return Err(Failure::new(what, "There is no copy. Try again."));
     }
-    copied.verify().map_err(|e| damaged(path, &e))?;
+    copied.verify().map_err(|e| damaged_failure(path, &e))?;
     let how = match (stopped, copied.tries) {
         _ if is_idle => "nobody was writing to it".to_owned(),
         (Some((names, time)), _) => {
@@ -148,7 +148,7 @@ fn try_lock(file: &DbFile, writers: Writers, patience: Duration) -> Result<Lock>
             let what = "is in use by a process that cannot be seen from here";
             return Err(Failure::new(
                 format!("{} {what}", file.path().maybe_quote()),
-                how_to_stop(),
+                advice_for_unstoppable(),
             ));
         }
         thread::sleep(RETRY_AFTER);
@@ -156,7 +156,7 @@ fn try_lock(file: &DbFile, writers: Writers, patience: Duration) -> Result<Lock>
 }
 
 /// Returns the advice for a process that cannot be stopped.
-fn how_to_stop() -> String {
+fn advice_for_unstoppable() -> String {
     let first = if rustix::process::geteuid().is_root() {
         "Run boltfs outside of containers"
     } else {
@@ -166,7 +166,7 @@ fn how_to_stop() -> String {
 }
 
 /// Freezes these processes, and returns their names with the guard; `None` if none is alive.
-fn stop(holders: &[u32]) -> Result<Option<(String, Frozen)>> {
+fn freeze_holders(holders: &[u32]) -> Result<Option<(String, Frozen)>> {
     let is_alive = |pid: &&u32| procfs::is_alive(**pid);
     let holders: Vec<_> = holders.iter().filter(is_alive).copied().collect();
     if holders.is_empty() {
@@ -181,7 +181,7 @@ fn stop(holders: &[u32]) -> Result<Option<(String, Frozen)>> {
         Err(_) if !holders.iter().any(|&pid| procfs::is_alive(pid)) => Ok(None),
         Err(e) => {
             let what = format!("{names} cannot be stopped: {e}");
-            Err(Failure::new(what, how_to_stop()))
+            Err(Failure::new(what, advice_for_unstoppable()))
         }
     }
 }
@@ -192,11 +192,11 @@ fn stop(holders: &[u32]) -> Result<Option<(String, Frozen)>> {
 /// As [`take`].
 pub fn open_copy(path: &Path, patience: Duration) -> Result<StandIn> {
     let place = copy::temporary();
-    let taken = take(path, &place, patience, Writers::LeaveRunning)?;
-    let copy = taken.copied.new.stand_in_for(&taken.source);
+    let verified = take(path, &place, patience, Writers::LeaveRunning)?;
+    let copy = verified.copied.new.stand_in_for(&verified.source);
     let copy = copy.map_err(|e| copy::failed(&place, &e.into()))?;
     let map = copy.map().map_err(|e| Error::io("map the copy", e));
-    let snapshot = map.and_then(|map| open(&map));
+    let snapshot = map.and_then(|map| open_snapshot(&map));
     let snapshot = snapshot.map_err(|e| copy::failed(&place, &e.into()))?;
     // Reopened without the lock, so that applications can use the database.
     let original = database::open_file(path, OpenMode::Read)?;
@@ -209,11 +209,11 @@ pub fn open_copy(path: &Path, patience: Duration) -> Result<StandIn> {
     })
 }
 
-fn open(map: &Map) -> std::result::Result<Snapshot, Error> {
+fn open_snapshot(map: &Map) -> std::result::Result<Snapshot, Error> {
     Snapshot::open(map.clone(), OpenOptions::default())
 }
 
-fn damaged(path: &Path, e: &Error) -> Failure {
+fn damaged_failure(path: &Path, e: &Error) -> Failure {
     let shown = path.maybe_quote();
     Failure::new(
         format!("{shown} itself is damaged, and there is no copy: {e}"),

@@ -30,13 +30,13 @@ use crate::store::proof::{accept_all, prove};
 pub const WAIT_LIMIT: Duration = Duration::from_secs(10);
 
 /// Number of bytes that are read between two checks of the meta pages.
-const PART: usize = 1 << 20;
+const CHUNK_LEN: usize = 1 << 20;
 
 /// Length of the used part of a meta page, in bytes.
-const META: usize = 80;
+const META_PREFIX_LEN: usize = 80;
 
 /// Both meta pages, as they are in the file.
-type Records = [[u8; META]; 2];
+type RawMetas = [[u8; META_PREFIX_LEN]; 2];
 
 /// The reason why a copy failed.
 #[derive(Debug)]
@@ -96,7 +96,7 @@ pub fn copy(
     progress: &Progress,
 ) -> Result<LiveCopy, CopyError> {
     let new = copy::start_empty(place)?;
-    if let Some(meta) = share_blocks(file, page_size, &new.file)? {
+    if let Some(meta) = try_reflink(file, page_size, &new.file)? {
         return Ok(LiveCopy {
             new,
             meta,
@@ -108,7 +108,7 @@ pub fn copy(
     let mut tries = 0;
     loop {
         tries += 1;
-        if let Some(meta) = try_once(file, page_size, &new.file, progress)? {
+        if let Some(meta) = try_copy(file, page_size, &new.file, progress)? {
             return Ok(LiveCopy {
                 new,
                 meta,
@@ -124,24 +124,24 @@ pub fn copy(
 
 /// Clones `file` with a reflink. Returns the meta page of the cloned state; `None` if the file
 /// system has no reflinks.
-fn share_blocks(file: &DbFile, page_size: u32, copy: &DbFile) -> Result<Option<Meta>, Error> {
-    let writing = |e| Error::io("write the copy", e);
+fn try_reflink(file: &DbFile, page_size: u32, copy: &DbFile) -> Result<Option<Meta>, Error> {
+    let write_error = |e| Error::io("write the copy", e);
     if !new_file::share_blocks(copy.file(), file.file()) {
         return Ok(None);
     }
-    let metas = records(copy, page_size).map_err(|e| Error::io("read the copy", e))?;
-    let (slot, meta) = current(&metas, page_size).ok_or(OpenError::Checksum)?;
+    let metas = read_metas(copy, page_size).map_err(|e| Error::io("read the copy", e))?;
+    let (slot, meta) = current_meta(&metas, page_size).ok_or(OpenError::Checksum)?;
     let len = meta.bytes_in_use();
     let len = len.ok_or(OpenError::HighWaterMark(meta.hwm))?;
-    if copy.size().map_err(writing)? > len {
-        copy.set_len(len).map_err(writing)?;
+    if copy.size().map_err(write_error)? > len {
+        copy.set_len(len).map_err(write_error)?;
     }
-    point_metas_at(copy, slot, meta).map_err(writing)?;
+    point_metas_at(copy, slot, meta).map_err(write_error)?;
     Ok(Some(meta))
 }
 
 /// Returns the slot and content of the current meta page, if either one is valid.
-fn current(records: &Records, page_size: u32) -> Option<(u8, Meta)> {
+fn current_meta(records: &RawMetas, page_size: u32) -> Option<(u8, Meta)> {
     // A record for another page size is not a meta of this file.
     let read = |record: &[u8]| match Meta::read(record)? {
         meta if meta.page_size == page_size => Ok(meta),
@@ -169,18 +169,18 @@ fn point_metas_at(copy: &DbFile, slot: u8, meta: Meta) -> io::Result<()> {
 }
 
 /// Makes one attempt. Returns the meta page of the copied state; `None` if a commit intervened.
-fn try_once(
+fn try_copy(
     file: &DbFile,
     page_size: u32,
     copy: &DbFile,
     progress: &Progress,
 ) -> Result<Option<Meta>, Error> {
-    let reading = |e| Error::io("read the database", e);
-    let writing = |e| Error::io("write the copy", e);
-    let before = records(file, page_size).map_err(reading)?;
-    let Some((slot, meta)) = current(&before, page_size) else {
+    let read_error = |e| Error::io("read the database", e);
+    let write_error = |e| Error::io("write the copy", e);
+    let before = read_metas(file, page_size).map_err(read_error)?;
+    let Some((slot, meta)) = current_meta(&before, page_size) else {
         // Both reads may have been torn by concurrent writes.
-        return if records(file, page_size).map_err(reading)? == before {
+        return if read_metas(file, page_size).map_err(read_error)? == before {
             Err(OpenError::Checksum.into())
         } else {
             Ok(None)
@@ -188,38 +188,41 @@ fn try_once(
     };
     let len = meta.bytes_in_use();
     let len = len.ok_or(OpenError::HighWaterMark(meta.hwm))?;
-    copy.set_len(0).map_err(writing)?;
-    let readable = file.size().map_err(reading)?.min(len);
-    let mut part = vec![0; PART];
-    let mut at = 0;
+    copy.set_len(0).map_err(write_error)?;
+    let readable = file.size().map_err(read_error)?.min(len);
+    let mut chunk = vec![0; CHUNK_LEN];
+    let mut offset = 0;
     let mut show_progress = progress.of(Phase::Copying);
     // Holes are skipped: every page in use was written earlier, so none is in a hole.
-    while let Some(data) = new_file::next_data(file.file(), at, readable).map_err(reading)? {
+    while let Some(data) = new_file::next_data(file.file(), offset, readable).map_err(read_error)? {
         let start = data.start;
-        let wanted = usize::try_from(data.end - start).unwrap_or(PART).min(PART);
-        let got = file.file().read_at(&mut part[..wanted], start);
-        let got = got.map_err(reading)?;
-        if records(file, page_size).map_err(reading)? != before {
+        let chunk_len = usize::try_from(data.end - start)
+            .unwrap_or(CHUNK_LEN)
+            .min(CHUNK_LEN);
+        let read_len = file.file().read_at(&mut chunk[..wanted], start);
+        let read_len = read_len.map_err(read_error)?;
+        if read_metas(file, page_size).map_err(read_error)? != before {
             return Ok(None);
         }
-        if got == 0 {
+        if read_len == 0 {
             break; // The file is truncated, which `verify` reports.
         }
-        copy.write_all_at(&part[..got], start).map_err(writing)?;
-        at = start + got as u64;
-        show_progress(at, len);
+        copy.write_all_at(&chunk[..got], start)
+            .map_err(write_error)?;
+        offset = start + read_len as u64;
+        show_progress(offset, len);
     }
-    copy.set_len(readable).map_err(writing)?;
-    if records(file, page_size).map_err(reading)? != before {
+    copy.set_len(readable).map_err(write_error)?;
+    if read_metas(file, page_size).map_err(read_error)? != before {
         return Ok(None);
     }
-    point_metas_at(copy, slot, meta).map_err(writing)?;
+    point_metas_at(copy, slot, meta).map_err(write_error)?;
     Ok(Some(meta))
 }
 
 /// Reads both meta pages as they are now.
-fn records(file: &DbFile, page_size: u32) -> io::Result<Records> {
-    let mut records = [[0; META]; 2];
+fn read_metas(file: &DbFile, page_size: u32) -> io::Result<RawMetas> {
+    let mut records = [[0; META_PREFIX_LEN]; 2];
     file.read_exact_at(&mut records[0], 0)?;
     file.read_exact_at(&mut records[1], u64::from(page_size))?;
     Ok(records)

@@ -67,8 +67,11 @@ impl SalvageLosses {
             1 => Some(format!("1 {one}")),
             n => Some(format!("{n} {many}")),
         };
-        let refilled = self.missing.iter().filter(|part| part.found.is_some());
-        let refilled = refilled.count();
+        let refilled = self
+            .missing
+            .iter()
+            .filter(|part| part.found.is_some())
+            .count();
         let unfilled = self.missing.iter().filter(|part| part.found.is_none());
         let mixed = unfilled.filter(|part| part.records > 0).count();
         let strays = self.strays.iter().filter(|stray| stray.kind != Kind::Free);
@@ -120,7 +123,7 @@ pub fn salvage(
         Failure::new(what, "Copy it to a local disk and try there.")
     })?;
     let start = map.steady(|| Start::find(&map, state));
-    let mut start = start.map_err(|e| no_state(path, &map, state.meta, &e))?;
+    let mut start = start.map_err(|e| no_state_failure(path, &map, state.meta, &e))?;
 
     // Most pages are visited four times.
     let pages = map.len() as u64 / u64::from(start.page_size.max(1));
@@ -139,7 +142,11 @@ pub fn salvage(
     };
     // etcd has rules of its own, and is never given older values by a guess.
     let is_etcd = named_state.is_some_and(|state| programs::of(&state).is_some());
-    let written = if is_etcd || examination.as_ref().is_some_and(|f| !f.is_tree_damaged()) {
+    let written = if is_etcd
+        || examination
+            .as_ref()
+            .is_some_and(|tests| !tests.is_tree_damaged())
+    {
         // Read errors here are not lost: the next pass meets them again.
         job.write(
             map.steady(|| Salvage::plan(&map, &start, None, &tick)),
@@ -150,12 +157,12 @@ pub fn salvage(
         // Plain keys in the root bucket remain a warning only if they are the application's own.
         let has_own_root = examination
             .as_ref()
-            .is_some_and(|f| f.has(check::Kind::RootKey));
+            .is_some_and(|tests| tests.has(check::Kind::RootKey));
         if state.meta.is_none() && state.root.is_none() && !has_own_root {
             search.replace_stale_root(&mut start);
         }
         let is_accounted = match &examination {
-            Some(found) => start.slot.is_some() && found.is_accounted(),
+            Some(tests) => start.slot.is_some() && tests.is_accounted(),
             None => search.accounts_for(start.root),
         };
         job.is_verified = examination.is_none() && state.root.is_some() && is_accounted;
@@ -224,10 +231,10 @@ impl Job<'_> {
     fn damaged_buckets(&self, salvage: &Salvage<'_>) -> Vec<salvage::Path> {
         let holes = salvage.missing.iter().map(|missing| &missing.bucket);
         let mut buckets: BTreeSet<_> = holes.collect();
-        if let Some(found) = self.examination {
-            let errors = found.report.findings.iter();
-            let errors = errors.filter(|found| found.kind.hides_pages());
-            let hints = found.hints.iter().map(|hint| &hint.place);
+        if let Some(examination) = self.examination {
+            let errors = examination.report.findings.iter();
+            let errors = errors.filter(|finding| finding.kind.hides_pages());
+            let hints = examination.hints.iter().map(|hint| &hint.place);
             for place in errors.map(|error| &error.place).chain(hints) {
                 if let Place::Bucket(path) = place {
                     buckets.insert(path);
@@ -269,7 +276,7 @@ pub fn open_copy(
 }
 
 /// Returns the error for a file without a state to salvage.
-fn no_state(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure {
+fn no_state_failure(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure {
     use OpenError::{Checksum, MetasLost, Truncated};
     match e {
         Error::Open(MetasLost { .. } | Checksum | Truncated { .. }) => {

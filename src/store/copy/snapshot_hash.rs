@@ -31,12 +31,12 @@ pub enum SnapshotHash {
 
 /// Returns true if the file has the length of an etcd snapshot. The hash may be wrong.
 pub fn is_snapshot(snapshot: &Snapshot) -> bool {
-    split(snapshot).is_some()
+    split_trailer(snapshot).is_some()
 }
 
 /// Verifies the hash at the end of the file. Reads all of an etcd snapshot.
 pub fn of(snapshot: &Snapshot, progress: &Progress) -> SnapshotHash {
-    match split(snapshot) {
+    match split_trailer(snapshot) {
         None => SnapshotHash::None,
         Some((content, hash)) if hash_of(content, progress) == *hash => SnapshotHash::Right,
         Some(_) => SnapshotHash::Wrong,
@@ -46,11 +46,11 @@ pub fn of(snapshot: &Snapshot, progress: &Progress) -> SnapshotHash {
 /// Returns the hash that belongs at the end of a snapshot with this content.
 pub fn hash_of(content: &[u8], progress: &Progress) -> [u8; LEN] {
     /// Number of bytes between two progress reports.
-    const PART: usize = 16 << 20;
+    const CHUNK_LEN: usize = 16 << 20;
     let mut show_progress = progress.of(Phase::Hashing);
     let mut hash = Sha256::new();
     let mut done = 0;
-    for part in content.chunks(PART) {
+    for part in content.chunks(CHUNK_LEN) {
         hash.update(part);
         done += part.len() as u64;
         show_progress(done, content.len() as u64);
@@ -58,32 +58,32 @@ pub fn hash_of(content: &[u8], progress: &Progress) -> [u8; LEN] {
     hash.finalize().into()
 }
 
-fn split(snapshot: &Snapshot) -> Option<(&[u8], &[u8; LEN])> {
+fn split_trailer(snapshot: &Snapshot) -> Option<(&[u8], &[u8; LEN])> {
     let file: &[u8] = snapshot.map();
     let (content, hash) = file.split_last_chunk()?;
-    let need = snapshot.meta().bytes_in_use()?;
-    (content.len() % 512 == 0 && content.len() as u64 >= need).then_some((content, hash))
+    let in_use = snapshot.meta().bytes_in_use()?;
+    (content.len() % 512 == 0 && content.len() as u64 >= in_use).then_some((content, hash))
 }
 
 /// Checks the whole database, including the hash of an etcd snapshot.
 pub fn check(snapshot: &Snapshot, progress: &Progress) -> Report {
     let mut show_progress = progress.of(Phase::Checking);
-    check::check(snapshot, check_options(), &mut |far| {
-        show_progress(far.done, far.pages);
+    check::check(snapshot, check_options(), &mut |position| {
+        show_progress(position.done, position.pages);
     })
 }
 
 /// Returns the options of a check that also verifies the hash of an etcd snapshot.
 pub fn check_options() -> Options {
     Options {
-        trailing: Some(describe),
+        trailing: Some(describe_trailer),
         ..Options::default()
     }
 }
 
 /// Returns the finding of a check about the hash of an etcd snapshot; `None` if it is not a
 /// snapshot.
-fn describe(snapshot: &Snapshot) -> Option<(Kind, String)> {
+fn describe_trailer(snapshot: &Snapshot) -> Option<(Kind, String)> {
     let (kind, text) = match of(snapshot, &Progress::default()) {
         SnapshotHash::None => return None,
         SnapshotHash::Right => (

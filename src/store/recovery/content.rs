@@ -52,8 +52,8 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
     let mut printer = OperationPrinter::new(Style::default());
     let mut files = Files::new();
     for op in journal {
-        printer.follow(&op);
-        follow(&mut files, op, &printer);
+        printer.track_dirs(&op);
+        apply_op(&mut files, op, &printer);
     }
     DirBuilder::new().mode(0o700).create(to).map_err(|e| {
         let what = format!("cannot create the directory {}: {e}", to.maybe_quote());
@@ -69,7 +69,7 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
             to.join(PARTIAL)
         };
         let path = top.join(path_in_mount(&keys));
-        write(&path, &edits, keyring.filter(|_| is_in_tree(&keys))).map_err(|e| {
+        write_file(&path, &edits, keyring.filter(|_| is_in_tree(&keys))).map_err(|e| {
             let what = format!("cannot save {}: {e}", path.maybe_quote());
             let next = "The journal is unchanged. Fix that, and save to a new directory.";
             Failure::new(what, next)
@@ -84,7 +84,7 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
 }
 
 /// Applies one operation to `files`.
-fn follow<'a>(files: &mut Files<'a>, op: Op<'a>, printer: &OperationPrinter) {
+fn apply_op<'a>(files: &mut Files<'a>, op: Op<'a>, printer: &OperationPrinter) {
     let slot = |place: &DirKey<'_>| (place.dir, place.key.to_vec());
     // A new file replaces the one that has the same key under its other name.
     let remove_twin = |files: &mut Files<'a>, at: &DirKey<'_>| {
@@ -141,7 +141,7 @@ fn path_in_mount(keys: &[Vec<u8>]) -> PathBuf {
     OsString::from_vec(names.join(&b'/')).into()
 }
 
-fn write(path: &Path, edits: &Edits<'_>, keyring: Option<&dyn Keyring>) -> io::Result<()> {
+fn write_file(path: &Path, edits: &Edits<'_>, keyring: Option<&dyn Keyring>) -> io::Result<()> {
     if let Some(parent) = path.parent() {
         DirBuilder::new()
             .mode(0o700)
@@ -158,8 +158,8 @@ fn write(path: &Path, edits: &Edits<'_>, keyring: Option<&dyn Keyring>) -> io::R
         match (op, keyring) {
             (Op::Write { offset, data, .. }, None) => file.write_all_at(data, *offset)?,
             (Op::Write { offset, data, .. }, Some(keyring)) => {
-                let unknown = || io::Error::other("no key of --encryption-config decrypts it");
-                file.write_all_at(&keyring.decrypt_edit(data).ok_or_else(unknown)?, *offset)?;
+                let no_key = || io::Error::other("no key of --encryption-config decrypts it");
+                file.write_all_at(&keyring.decrypt_edit(data).ok_or_else(no_key)?, *offset)?;
             }
             (Op::Resize { size, .. }, _) => file.set_len(*size)?,
             _ => {}

@@ -72,7 +72,7 @@ impl JournalStorage for JournalFile {
             .create_new(true)
             .mode(0o600)
             .open(&self.path)?;
-        let begun = match file.try_lock() {
+        let prepared = match file.try_lock() {
             Ok(()) => {
                 self.record_in_xattr();
                 sync_directory(&self.path)
@@ -82,7 +82,7 @@ impl JournalStorage for JournalFile {
             Err(TryLockError::WouldBlock) => return Err(io::ErrorKind::WouldBlock.into()),
             Err(TryLockError::Error(e)) => Err(e),
         };
-        if let Err(e) = begun {
+        if let Err(e) = prepared {
             // The next attempt needs the name.
             let _ = fs::remove_file(&self.path);
             return Err(e);
@@ -164,8 +164,8 @@ pub fn open(path: &Path, db_owner: Option<u32>) -> Result<Option<File>, JournalO
         }
     };
     let metadata = file.metadata().map_err(JournalOpenError::Open)?;
-    let me = rustix::process::geteuid().as_raw();
-    let is_trusted = metadata.uid() == me || (me == 0 && db_owner == Some(metadata.uid()));
+    let euid = rustix::process::geteuid().as_raw();
+    let is_trusted = metadata.uid() == euid || (euid == 0 && db_owner == Some(metadata.uid()));
     if !metadata.is_file() || !is_trusted {
         return Err(JournalOpenError::NotOurs);
     }
@@ -210,7 +210,7 @@ pub fn keep_copy(path: &Path, journal: &File, suffix: &str) -> io::Result<PathBu
 
 /// Journals of a database that are not named after the path it was mounted by.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Others {
+pub struct OtherJournals {
     /// The journal of another name (hard link) of the database.
     pub of_link: Option<PathBuf>,
     /// A journal that fits the database and whose own database does not exist: the database was
@@ -222,14 +222,14 @@ pub struct Others {
 
 /// Searches for journals of `database` under other names: in its directory, and at the path in its
 /// xattr.
-pub fn others(database: &Path) -> Others {
+pub fn find_other_journals(database: &Path) -> OtherJournals {
     let Ok(own) = fs::metadata(database) else {
-        return Others::default();
+        return OtherJournals::default();
     };
     let directory = database.parent().unwrap_or(Path::new("/"));
     let is_link = |path: &Path| {
-        let found = path.symlink_metadata();
-        found.is_ok_and(|found| (found.dev(), found.ino()) == (own.dev(), own.ino()))
+        path.symlink_metadata()
+            .is_ok_and(|other| (other.dev(), other.ino()) == (own.dev(), own.ino()))
     };
     let recorded = journal_xattr::read(database);
     let elsewhere = match &recorded {
@@ -254,11 +254,11 @@ pub fn others(database: &Path) -> Others {
             if is_link(&name) {
                 of_link.get_or_insert(path);
             }
-        } else if is_left_for(&path, database) {
+        } else if is_abandoned_journal_of(&path, database) {
             orphan.get_or_insert(path);
         }
     }
-    Others {
+    OtherJournals {
         of_link,
         orphan,
         has_links_elsewhere: recorded == RecordedJournal::Unsupported && own.nlink() > links.max(1),
@@ -276,23 +276,24 @@ pub fn abandoned_output(database: &Path, directories: &[&Path]) -> Option<PathBu
         .filter(|path| path.symlink_metadata().is_ok_and(|m| m.is_file()))
         .find_map(|path| {
             let output = database_of(&path)?;
-            let is_abandoned = output.symlink_metadata().is_err() && is_left_for(&path, database);
+            let is_abandoned =
+                output.symlink_metadata().is_err() && is_abandoned_journal_of(&path, database);
             is_abandoned.then_some(output)
         })
 }
 
 /// Returns true if the journal fits `database` and no mount writes to it.
-fn is_left_for(journal: &Path, database: &Path) -> bool {
+fn is_abandoned_journal_of(journal: &Path, database: &Path) -> bool {
     journal_state::fits(journal, database) && !is_in_use(journal)
 }
 
 /// Returns true if a mount writes to this journal. A journal that cannot be locked at all counts as
 /// abandoned; [`open`] then reports the cause.
 pub fn is_in_use(journal: &Path) -> bool {
-    let is_begun = |file: &File| file.metadata().is_ok_and(|m| m.len() > 0);
+    let has_content = |file: &File| file.metadata().is_ok_and(|m| m.len() > 0);
     match journal_state::open_to_read(journal) {
         // A mount may be creating an empty journal, and must not find it locked by this probe.
-        Ok(file) if is_begun(&file) => {
+        Ok(file) if has_content(&file) => {
             matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock))
         }
         // Only its owner can read it.
@@ -312,29 +313,32 @@ mod tests {
         fs::create_dir_all(dir.join("elsewhere")).unwrap();
         let (db, link) = (dir.join("db"), dir.join("link"));
         fs::write(&db, "not looked into").unwrap();
-        assert_eq!(others(&db), Others::default());
+        assert_eq!(find_other_journals(&db), OtherJournals::default());
 
         fs::hard_link(&db, &link).unwrap();
         fs::write(path_of(&link), "").unwrap();
         let journal = Some(path_of(&link));
-        assert_eq!(others(&db).of_link, journal);
-        assert!(!others(&db).has_links_elsewhere);
+        assert_eq!(find_other_journals(&db).of_link, journal);
+        assert!(!find_other_journals(&db).has_links_elsewhere);
         // The journal of another database is left alone.
         fs::write(dir.join("other"), "").unwrap();
         fs::write(path_of(&dir.join("other")), "").unwrap();
-        assert_eq!(others(&db).of_link, journal);
+        assert_eq!(find_other_journals(&db).of_link, journal);
 
         // From another directory the xattr leads to the journal, or its absence is reported.
         let elsewhere = dir.join("elsewhere/db");
         fs::hard_link(&db, &elsewhere).unwrap();
         let is_supported = journal_xattr::read(&db) != RecordedJournal::Unsupported;
-        assert_eq!(others(&elsewhere).has_links_elsewhere, !is_supported);
+        assert_eq!(
+            find_other_journals(&elsewhere).has_links_elsewhere,
+            !is_supported
+        );
         if is_supported {
             let database = File::open(&db).unwrap();
             journal_xattr::write(&database, &path_of(&link)).unwrap();
-            assert_eq!(others(&elsewhere).of_link, journal);
+            assert_eq!(find_other_journals(&elsewhere).of_link, journal);
             journal_xattr::remove(&database);
-            assert_eq!(others(&elsewhere), Others::default());
+            assert_eq!(find_other_journals(&elsewhere), OtherJournals::default());
         }
     }
 }

@@ -72,7 +72,7 @@ pub fn relation_of<'a>(
     };
     let origin = reader.origin();
     let mut committed = None;
-    let mut count = |op: &Op<'_>, edits: &mut u64| match *op {
+    let mut scan_op = |op: &Op<'_>, edits: &mut u64| match *op {
         // A value may contain another journal. Its commit records have a lower transaction ID, or
         // are not in the database.
         Op::Commit { txid, checksum } => {
@@ -83,6 +83,7 @@ pub fn relation_of<'a>(
         Op::Bytes { offset, mark } => {
             let has_bytes = || {
                 let start = usize::try_from(offset).ok()?;
+                // The upper half of a mark is the length.
                 let bytes = mounted.map().get(start..)?.get(..(mark >> 32) as usize)?;
                 Some(journal::mark(bytes) == mark)
             };
@@ -91,14 +92,15 @@ pub fn relation_of<'a>(
         Op::Directory { .. } | Op::Stored { .. } => {}
         _ => *edits += 1,
     };
-    let (mut edits, mut edits_after_damage) = (0, 0);
+    let mut edits = 0;
+    let mut edits_after_damage = 0;
     for op in reader.by_ref() {
-        count(&op, &mut edits);
+        scan_op(&op, &mut edits);
     }
     let is_damaged = reader.is_damaged();
     if is_damaged {
         for op in reader.search_rest() {
-            count(&op, &mut edits_after_damage);
+            scan_op(&op, &mut edits_after_damage);
         }
     }
     let damage = is_damaged.then(|| JournalDamage {

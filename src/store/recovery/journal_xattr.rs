@@ -1,9 +1,9 @@
 //! The extended attribute `user.boltfs.journal`, which records the path of a database's journal.
 //!
-//! A journal is next to the name by which its database was mounted. That does not find it from a
-//! hard link in another directory, or after a move to one. So while a journal exists, the database
-//! carries its path in an xattr. A copy may carry the xattr too, so the path counts only if the
-//! journal there fits.
+//! A journal is next to the name by which its database was mounted. So it cannot be found by name
+//! from a hard link in another directory, or after the database was moved. Therefore, while a
+//! journal exists, the database carries its path in an xattr. A copy may carry the xattr too, so
+//! the path counts only if the journal there fits.
 
 use std::ffi::OsString;
 use std::fs::File;

@@ -28,13 +28,13 @@ pub fn summary(journal: &[u8], names: Style) -> String {
 }
 
 /// Returns the path of the stored value that operation `number` (from 1) of a journal refers to.
-pub fn value_of(journal: Reader<'_>, number: u64, names: Style) -> String {
+pub fn value_path(journal: Reader<'_>, number: u64, names: Style) -> String {
     let mut printer = OperationPrinter::new(names);
     for (n, op) in (1..).zip(journal) {
         match &op {
             Op::Stored { at, .. } if n == number => return printer.path(at),
-            _ => printer.describe(&op),
-        };
+            _ => printer.track_dirs(&op),
+        }
     }
     String::new()
 }
@@ -65,7 +65,7 @@ impl OperationPrinter {
 
     fn path(&self, place: &DirKey<'_>) -> String {
         let path = naming::path(&self.keys(place), self.names);
-        if self.knows(place.dir) {
+        if self.is_known_dir(place.dir) {
             path
         } else {
             format!("(directory {})/{path}", place.dir)
@@ -73,21 +73,21 @@ impl OperationPrinter {
     }
 
     /// Returns true if the path of the directory with this number is known.
-    fn knows(&self, dir: u64) -> bool {
+    fn is_known_dir(&self, dir: u64) -> bool {
         dir == ROOT || self.dirs.contains_key(&dir)
     }
 
     /// Describes one operation; `None` for a record that is not an edit.
     pub fn describe(&mut self, op: &Op<'_>) -> Option<String> {
-        let line = self.line(op);
-        self.follow(op);
+        let line = self.format_op(op);
+        self.track_dirs(op);
         line
     }
 
     /// Tracks the directories that an operation numbers or moves.
-    pub fn follow(&mut self, op: &Op<'_>) {
+    pub fn track_dirs(&mut self, op: &Op<'_>) {
         match op {
-            Op::Directory { at, number } if self.knows(at.dir) => {
+            Op::Directory { at, number } if self.is_known_dir(at.dir) => {
                 self.dirs.insert(*number, self.keys(at));
             }
             Op::Rename { from, to, exchange } => self.rename_dirs(from, to, *exchange),
@@ -95,7 +95,7 @@ impl OperationPrinter {
         }
     }
 
-    fn line(&self, op: &Op<'_>) -> Option<String> {
+    fn format_op(&self, op: &Op<'_>) -> Option<String> {
         Some(match op {
             Op::Create { at } => format!("create {}", self.path(at)),
             Op::Mkdir { at } => format!("mkdir {}/", self.path(at)),

@@ -77,7 +77,7 @@ pub fn other_meta(path: &Path, store: &Store, origin: Origin) -> Failure {
         format!(
             "They cannot be combined automatically. {}{with} To drop them, add --discard. See \
              them with: boltfs journal {journal}",
-            same_wal(store)
+            wal_options_hint(store)
         ),
     )
 }
@@ -96,14 +96,14 @@ pub fn outdated(path: &Path, store: &Store, origin: Origin) -> Failure {
             "They cannot be combined automatically. {}{PARTIAL} See them with: boltfs journal \
              {journal}. To mount without them, move the journal away, or drop it: boltfs \
              --discard {database} MOUNTPOINT",
-            same_wal(store)
+            wal_options_hint(store)
         ),
     )
 }
 
 /// Returns a hint for a data directory, where the base state depends on how much of the WAL is
 /// replayed.
-fn same_wal(store: &Store) -> &'static str {
+fn wal_options_hint(store: &Store) -> &'static str {
     match store.commit_target {
         Some(_) => "If that mount had --include-uncommitted or --ignore-wal, give the same here. ",
         None => "",
@@ -140,7 +140,7 @@ pub fn not_replayed(path: &Path, number: u64, e: &vfs::Error) -> Failure {
 }
 
 /// Reports that the edits and this mount differ in `option`, so that the same content would be
-/// stored differently. `was_given`: the earlier mount had the option.
+/// stored differently. `was_given` is true if the earlier mount had the option.
 pub fn option_differs(path: &Path, option: &str, was_given: bool) -> Failure {
     let journal = path.maybe_quote();
     let (with, change) = if was_given {

@@ -55,17 +55,17 @@ pub fn recover(
     adopt_origin(store, path, reader.origin())?;
     let replayed = replay(store, path, &mut reader)?;
     warn_of_lost_end(leftover, &file, &reader, damage)?;
-    report(store, path, &replayed)?;
+    report_recovered(store, path, &replayed)?;
     let valid = reader.valid_len();
     let disk: Box<dyn Disk> = if leftover.is_read_only {
-        copy_to(own, &file, valid).map_err(|e| {
+        copy_journal(own, &file, valid).map_err(|e| {
             let what = format!("cannot copy {journal} to {}: {e}", own.maybe_quote());
             Failure::new(what, "Nothing was changed. Give a place with more room.")
         })?
     } else {
         Box::new(file)
     };
-    resume(path, disk, valid, replayed)
+    resume_journal(path, disk, valid, replayed)
 }
 
 /// Like [`recover`], for a three-way merge with the database. The result gets a new journal at
@@ -91,7 +91,7 @@ pub fn recover_partial(
     let kept_path = if leftover.is_read_only {
         path.clone()
     } else {
-        keep(path, &file, KEPT)?
+        keep_journal_copy(path, &file, KEPT)?
     };
     let kept = kept_path.maybe_quote();
     let failed = |e: io::Error| {
@@ -107,12 +107,12 @@ pub fn recover_partial(
             Ok(())
         }
     };
-    let new = JournalFile::new(own.to_owned()).replace(&mut write);
-    let disk = new
+    let disk = JournalFile::new(own.to_owned())
+        .replace(&mut write)
         .and_then(|new| new.named.map(|()| new.disk))
         .map_err(failed)?;
-    let new = disk.map().map_err(failed)?;
-    let mut reader = Reader::new(&new).ok_or_else(|| refusals::unreadable(own))?;
+    let new_bytes = disk.map().map_err(failed)?;
+    let mut reader = Reader::new(&new_bytes).ok_or_else(|| refusals::unreadable(own))?;
     let replayed = replay(store, own, &mut reader)?;
     let changes = count_pending(store, path)?;
     log::warn!(
@@ -120,7 +120,7 @@ pub fn recover_partial(
         plural::count(changes, "change")
     );
     report_skipped(store, &merged, &kept_path, damage);
-    resume(own, disk, reader.valid_len(), replayed)
+    resume_journal(own, disk, reader.valid_len(), replayed)
 }
 
 /// Reports all that a partial recovery of the journal `kept` leaves out.
@@ -175,11 +175,11 @@ fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
         return Err(refusals::format_differs(path, objects));
     }
     let bump = i64::try_from(origin.bump).unwrap_or(i64::MAX);
-    let raises = vfs.recover_bump(bump).map_err(|e| {
+    let raises_revision = vfs.recover_bump(bump).map_err(|e| {
         let what = format!("the edits in {journal} raise etcd's revision: {e}");
         Failure::new(what, "Nothing was changed. --discard drops the edits.")
     })?;
-    if raises {
+    if raises_revision {
         log::warn!(
             "the commit raises etcd's revision by {bump} and marks all older ones as compacted, as \
              requested for the earlier mount"
@@ -194,7 +194,7 @@ fn replay(store: &Store, path: &Path, reader: &mut Reader<'_>) -> Result<Replaye
     vfs.replay(reader).map_err(|(number, e)| match e {
         vfs::Error::OtherValue => {
             let names = vfs.options().view.names;
-            let place = operations::value_of(reader.again(), number, names);
+            let place = operations::value_path(reader.again(), number, names);
             refusals::restored(path, store, &place)
         }
         e => refusals::not_replayed(path, number, &e),
@@ -202,7 +202,7 @@ fn replay(store: &Store, path: &Path, reader: &mut Reader<'_>) -> Result<Replaye
 }
 
 /// Reports how much was recovered from the journal at `path`.
-fn report(store: &Store, path: &Path, replayed: &Replayed) -> Result<()> {
+fn report_recovered(store: &Store, path: &Path, replayed: &Replayed) -> Result<()> {
     log::warn!(
         "recovered {} of an earlier mount: {} pending",
         plural::count(replayed.count, "operation"),
@@ -223,7 +223,12 @@ fn count_pending(store: &Store, path: &Path) -> Result<u64> {
 }
 
 /// Continues the journal at `path` after its first `valid` bytes.
-fn resume(path: &Path, disk: Box<dyn Disk>, valid: u64, replayed: Replayed) -> Result<Resumed> {
+fn resume_journal(
+    path: &Path,
+    disk: Box<dyn Disk>,
+    valid: u64,
+    replayed: Replayed,
+) -> Result<Resumed> {
     let journal = path.maybe_quote();
     let journal = Journal::resume(disk, valid).map_err(|e| {
         let what = format!("cannot continue {journal}: {e}");
@@ -246,7 +251,7 @@ fn warn_of_lost_end(
             log::warn!("{journal} is {damage}. Only the edits before the damage were recovered")
         }
         Some(damage) => {
-            let kept = keep(&leftover.path, file, DAMAGED)?;
+            let kept = keep_journal_copy(&leftover.path, file, DAMAGED)?;
             log::warn!(
                 "{journal} is {damage}. Only the edits before the damage were recovered; the whole \
                  journal is kept as {0}. See what it holds: boltfs journal {0}",
@@ -263,7 +268,7 @@ fn warn_of_lost_end(
 }
 
 /// Creates a journal at `own` from the first `len` bytes of `journal`.
-fn copy_to(own: &Path, journal: &DbFile, len: u64) -> io::Result<Box<dyn Disk>> {
+fn copy_journal(own: &Path, journal: &DbFile, len: u64) -> io::Result<Box<dyn Disk>> {
     let mut place = JournalFile::new(own.to_owned());
     let new = place.create()?;
     match Journal::copy(journal, &*new, len) {
@@ -276,7 +281,7 @@ fn copy_to(own: &Path, journal: &DbFile, len: u64) -> io::Result<Box<dyn Disk>> 
 }
 
 /// Keeps a copy of a journal under its name with `suffix`. Returns the path of the copy.
-pub fn keep(path: &Path, file: &DbFile, suffix: &str) -> Result<PathBuf> {
+pub fn keep_journal_copy(path: &Path, file: &DbFile, suffix: &str) -> Result<PathBuf> {
     keep_copy(path, file.file(), suffix).map_err(|e| {
         let why = match suffix {
             DAMAGED => "is damaged",

@@ -18,29 +18,32 @@ const SHOWN: usize = 50;
 /// Lists the `skipped` changes. A long list goes to a file named after the `kept` journal, with the
 /// same owner and permissions.
 pub fn report(skipped: &[Skipped], view: &ViewOptions, kept: &Path) {
-    let lines: Vec<_> = skipped.iter().map(|one| describe(one, view)).collect();
+    let lines: Vec<_> = skipped
+        .iter()
+        .map(|change| describe(change, view))
+        .collect();
     // Without the file, the terminal gets the whole list.
     let file = if lines.len() > SHOWN {
-        save(&lines, kept).ok()
+        save_list(&lines, kept).ok()
     } else {
         None
     };
-    let shown = if file.is_some() { SHOWN } else { lines.len() };
-    for text in lines.iter().take(shown) {
+    let shown_count = if file.is_some() { SHOWN } else { lines.len() };
+    for text in lines.iter().take(shown_count) {
         log::warn!("not recovered: {text}");
     }
     if let Some(file) = file {
-        let (more, file) = (lines.len() - shown, file.maybe_quote());
+        let (more, file) = (lines.len() - shown_count, file.maybe_quote());
         log::warn!("not recovered: {more} more; the whole list is in {file}");
     }
 }
 
 /// Warns that the buckets which were moved to `paths` were not compared with their earlier state.
 pub fn warn_of_moves(paths: &[Vec<Vec<u8>>], view: &ViewOptions) {
-    let shown = |keys: &Vec<Vec<u8>>| format!("{}/", naming::shown_path(keys, view));
-    let shown: Vec<_> = paths.iter().map(shown).collect();
-    if !shown.is_empty() {
-        let shown = plural::names(&shown);
+    let bucket_name = |keys: &Vec<Vec<u8>>| format!("{}/", naming::shown_path(keys, view));
+    let names: Vec<_> = paths.iter().map(bucket_name).collect();
+    if !names.is_empty() {
+        let shown = plural::names(&names);
         log::warn!(
             "a moved bucket takes along what was changed in it meanwhile: {}",
             line(&shown)
@@ -48,7 +51,7 @@ pub fn warn_of_moves(paths: &[Vec<Vec<u8>>], view: &ViewOptions) {
     }
 }
 
-fn save(lines: &[String], kept: &Path) -> io::Result<PathBuf> {
+fn save_list(lines: &[String], kept: &Path) -> io::Result<PathBuf> {
     let path = side_file::path(kept, ".txt");
     let new = NewFile::start(&path)?;
     new.file().write_all((lines.join("\n") + "\n").as_bytes())?;
@@ -59,14 +62,14 @@ fn save(lines: &[String], kept: &Path) -> io::Result<PathBuf> {
 }
 
 fn describe(skipped: &Skipped, view: &ViewOptions) -> String {
-    let shown = |keys: &[Vec<u8>]| line(&naming::shown_path(keys, view)).into_owned();
-    let path = shown(&skipped.path);
+    let show_path = |keys: &[Vec<u8>]| line(&naming::shown_path(keys, view)).into_owned();
+    let path = show_path(&skipped.path);
     let edit = match &skipped.edit {
         SkippedEdit::Write => format!("the write to {path}"),
         SkippedEdit::RemoveKey => format!("the removal of {path}"),
         SkippedEdit::RemoveBucket => format!("the removal of {path}/"),
         SkippedEdit::CreateBucket => format!("the new bucket {path}/"),
-        SkippedEdit::Move(from) => format!("the move of {} to {path}", shown(from)),
+        SkippedEdit::Move(from) => format!("the move of {} to {path}", show_path(from)),
         SkippedEdit::Sequence(sequence) => format!("the sequence {sequence} of {path}/"),
     };
     let reason = match &skipped.reason {

@@ -8,7 +8,7 @@ use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
 use crate::journal::{database_of, path_of};
 use crate::store::database::OpenMode;
-use crate::store::recovery::journal_file::{is_in_use, others};
+use crate::store::recovery::journal_file::{find_other_journals, is_in_use};
 use crate::store::recovery::journal_state::{JournalRelation, open_to_read, relation_of};
 use crate::store::recovery::journal_xattr::{self, RecordedJournal};
 
@@ -36,12 +36,14 @@ pub enum Relation {
 
 /// Returns the journal of `database`, whichever name the database was mounted by.
 pub fn find(database: &Path) -> Option<Uncommitted> {
-    let found = |journal, relation| Some(Uncommitted { journal, relation });
     let beside = path_of(database);
     if beside.symlink_metadata().is_ok() {
-        return found(beside, Relation::Own);
+        return Some(Uncommitted {
+            journal: beside,
+            relation: Relation::Own,
+        });
     }
-    let others = others(database);
+    let others = find_other_journals(database);
     if others.has_links_elsewhere {
         log::warn!(
             "{} has hard links in other directories, and its file system keeps no extended \
@@ -50,25 +52,35 @@ pub fn find(database: &Path) -> Option<Uncommitted> {
         );
     }
     if let Some(journal) = others.of_link {
-        return found(journal, Relation::Own);
+        return Some(Uncommitted {
+            journal,
+            relation: Relation::Own,
+        });
     }
     let orphan = others.orphan?;
     let relation = match journal_xattr::read(database) {
         RecordedJournal::Nothing => Relation::Unsure,
         RecordedJournal::At(_) | RecordedJournal::Unsupported => Relation::Renamed,
     };
-    found(orphan, relation)
+    Some(Uncommitted {
+        journal: orphan,
+        relation,
+    })
 }
 
 /// Warns that `database` lacks the edits of a journal, if there is one.
 pub fn warn_of_edits(database: &Path) {
-    let Some(found) = find(database) else {
+    let Some(uncommitted) = find(database) else {
         return;
     };
-    if found.relation != Relation::Own {
-        return warn_of_orphan(database, &found.journal);
+    if uncommitted.relation != Relation::Own {
+        return warn_of_orphan(database, &uncommitted.journal);
     }
-    warn_of_hidden(database, &found.journal, current_state(database).as_ref());
+    warn_of_hidden(
+        database,
+        &uncommitted.journal,
+        current_state(database).as_ref(),
+    );
 }
 
 fn current_state(database: &Path) -> Option<Snapshot> {
@@ -95,7 +107,7 @@ enum Recovery {
     Impossible,
 }
 
-fn recovery(journal: &Path, snapshot: Option<&Snapshot>) -> Recovery {
+fn needed_recovery(journal: &Path, snapshot: Option<&Snapshot>) -> Recovery {
     let bytes = open_to_read(journal).and_then(|file| Map::of(&file));
     let (Ok(bytes), Some(snapshot)) = (bytes, snapshot) else {
         return Recovery::Whole;
@@ -116,7 +128,7 @@ pub(super) fn warn_of_orphan(database: &Path, journal: &Path) {
         "{0} holds edits of an earlier mount that fit {1}. {2}. See them with: boltfs journal {0}",
         journal.maybe_quote(),
         database.maybe_quote(),
-        both_recoveries(database, journal)
+        describe_both_recoveries(database, journal)
     );
 }
 
@@ -135,7 +147,7 @@ pub(super) fn warn_of_orphan_recovery(database: &Path, journal: &Path) {
 
 /// Returns both ways to recover a journal that is named after a missing file. Only the user
 /// knows whether that file is the old name of `database` or an output that was never created.
-fn both_recoveries(database: &Path, journal: &Path) -> String {
+fn describe_both_recoveries(database: &Path, journal: &Path) -> String {
     let other = database_of(journal).unwrap_or_default();
     let (database, other) = (database.maybe_quote(), other.maybe_quote());
     format!(
@@ -155,7 +167,7 @@ pub(super) fn warn_of_hidden(database: &Path, journal: &Path, snapshot: Option<&
         return;
     }
     let path = journal.maybe_quote();
-    let next = match recovery(journal, snapshot) {
+    let next = match needed_recovery(journal, snapshot) {
         Recovery::NotNeeded => return,
         Recovery::Whole => format!("To recover them: boltfs --recover {shown} MOUNTPOINT"),
         Recovery::Partial => format!(
@@ -189,7 +201,7 @@ pub fn refuse_if_journal_exists(database: &Path) -> Result<()> {
             ));
         }
         Relation::Own => {
-            let option = match recovery(&journal, current_state(database).as_ref()) {
+            let option = match needed_recovery(&journal, current_state(database).as_ref()) {
                 Recovery::Partial => "--recover-partial",
                 _ => "--recover",
             };
@@ -200,7 +212,7 @@ pub fn refuse_if_journal_exists(database: &Path) -> Result<()> {
         }
         Relation::Renamed => format!(
             "Commit them first, or move the journal to another directory. {}",
-            both_recoveries(database, &journal)
+            describe_both_recoveries(database, &journal)
         ),
         Relation::Unsure => {
             warn_of_orphan(database, &journal);

@@ -40,7 +40,7 @@ impl<'a> Sources<'a> {
         let rebuilt = self.rebuilder.join(wal, options);
         // A state that ends early is audited against the evidence up to its own end.
         let has_horizon = rebuilt.report.cut.is_some() || rebuilt.wal_revision < rebuilt.revision;
-        let earlier = has_horizon.then(|| {
+        let earlier_evidence = has_horizon.then(|| {
             self.evidence.up_to(Horizon {
                 revision: rebuilt.revision,
                 entry: rebuilt.last_entry,
@@ -69,12 +69,12 @@ impl<'a> Sources<'a> {
         let OpenDatabase {
             file,
             snapshot: state,
-        } = self.write(&content)?;
+        } = self.write_database(&content)?;
         let changes = replay::replay_cluster_state(&state, wal, last);
         let done = commit_to(&file, &state, changes.edits(&state)).and_then(|_| state_of(&file));
         let snapshot = done.map_err(|e| copy::failed(file.path(), &e))?;
         live.revision = Compaction::read(&snapshot).revision().max(newest);
-        let evidence = earlier.as_ref().unwrap_or(self.evidence);
+        let evidence = earlier_evidence.as_ref().unwrap_or(self.evidence);
         Ok(Candidate::of(
             Source::Pages,
             &file,
@@ -117,7 +117,7 @@ impl<'a> Sources<'a> {
                 let wal = self.wal.continuing(applied_of(&input.state));
                 match continuity::check(&input.state, &index, &wal) {
                     Ok(continuity) => Some((input, continuity)),
-                    // The pages may go on where the WAL ends.
+                    // The pages may continue where the WAL ends.
                     Err(Mismatch::EndsEarlier { .. }) => Some((input, Continuity::SharesMembers)),
                     Err(_) => None,
                 }
