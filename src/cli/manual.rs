@@ -132,8 +132,11 @@ fn command_page(command: &Subcommand) -> io::Result<Page> {
     for form in usage.trim_start_matches("Usage:").lines() {
         text += &format!("\n`{}`\n", form.trim());
     }
-    let about = definition.get_long_about().or(definition.get_about());
-    let about = about.map(ToString::to_string).unwrap_or_default();
+    let about = definition
+        .get_long_about()
+        .or(definition.get_about())
+        .map(ToString::to_string)
+        .unwrap_or_default();
     // The first paragraph is the summary, from which clap may have removed the full stop.
     let (first, details) = split_before(&about, "\n\n");
     let first = first.trim_end_matches('.');
@@ -214,8 +217,11 @@ fn with_all_options(command: Command) -> Command {
 
 /// Returns the one-line description of `command`, without Markdown.
 fn summary(command: &Command) -> String {
-    let about = command.get_about().map(ToString::to_string);
-    about.unwrap_or_default().replace('`', "")
+    command
+        .get_about()
+        .map(ToString::to_string)
+        .unwrap_or_default()
+        .replace('`', "")
 }
 
 /// Splits `text` before the first `mark`.

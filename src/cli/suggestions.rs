@@ -343,8 +343,9 @@ fn closest_command<'a>(word: &str, boltfs: &'a Command) -> Option<&'a Command> {
         1 if word.len() > 3 => Some(2),
         _ => None,
     };
-    let commands = boltfs.get_subcommands();
-    let ranked = commands.filter_map(|command| Some((rank(command.get_name())?, command)));
+    let ranked = boltfs
+        .get_subcommands()
+        .filter_map(|command| Some((rank(command.get_name())?, command)));
     let (_, command) = ranked.min_by_key(|&(rank, _)| rank)?;
     Some(command)
 }

@@ -125,7 +125,8 @@ impl Inaccessible {
             first.maybe_quote()
         );
         let next = format!(
-            "If these are etcd's files, run as root: chown {uid}:{gid} {arguments} && chmod u+rwX {arguments}"
+            "If these are etcd's files, run as root: chown {uid}:{gid} {arguments} && \
+             chmod u+rwX {arguments}"
         );
         Err(Failure::new(what, next).with_kind(FailureKind::PermissionDenied))
     }

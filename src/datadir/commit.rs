@@ -64,8 +64,8 @@ impl CommitTarget for DataDirTarget {
                 } = self.new_cluster.merge(base, changes.edits)?;
                 let moved = changes.moved;
                 let changes = Changes { edits, moved };
-                let done = writer::commit(disk, base, prior, changes, &options);
-                let mut done = done.map_err(copy::abandoned)?;
+                let mut done = writer::commit(disk, base, prior, changes, &options)
+                    .map_err(copy::abandoned)?;
                 uncounted.correct(&mut done.stats);
                 let kept = new.finish(&cluster, &done.meta, Some(store.file_at_path(written)))?;
                 replaced = Some(Replacement { kept, cluster });
@@ -79,8 +79,10 @@ impl CommitTarget for DataDirTarget {
             .ok()
             .and_then(|now| notices::alarms(&now));
         *self.alarm.lock() = alarm;
-        let file = database.file().try_clone();
-        let file = file.map_err(|e| Error::io("open the new database", e))?;
+        let file = database
+            .file()
+            .try_clone()
+            .map_err(|e| Error::io("open the new database", e))?;
         let path = self.facts.directory.database();
         Ok((done, DbFile::from_file(file, &path)))
     }

@@ -76,8 +76,9 @@ impl HistoryRange {
             .unknown_keys(revision)
             .filter(|key| is_requested(key))
             .map(|key| visible::key(key).to_string());
-        let ranges = self.uncertainty.incomplete_ranges(revision);
-        let ranges = ranges
+        let ranges = self
+            .uncertainty
+            .incomplete_ranges(revision)
             .filter(|(key, _)| is_requested(key))
             .map(|(key, end)| {
                 let (key, end) = (visible::key(key), visible::key(end));

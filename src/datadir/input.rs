@@ -116,15 +116,19 @@ impl RaftLog {
             self.term_at(index)
                 .is_some_and(|t| other.term_at(index) == Some(t))
         };
-        let candidates = candidates.chain([self.last, other.last]);
-        candidates.filter(is_shared).max().unwrap_or(0)
+        candidates
+            .chain([self.last, other.last])
+            .filter(is_shared)
+            .max()
+            .unwrap_or(0)
     }
 
     /// Returns the highest index of this log that the `others` show to be committed: by their own
     /// commit index, or because a quorum of the `voters` has the entry.
     pub fn committed_by(&self, others: &[&RaftLog], voters: &[u64]) -> u64 {
-        let recorded = others.iter();
-        let recorded = recorded.map(|other| self.last_shared_index(other).min(other.committed));
+        let recorded = others
+            .iter()
+            .map(|other| self.last_shared_index(other).min(other.committed));
         let all_logs = others.iter().copied().chain([self]);
         let mut shared_indexes = Vec::from_iter(voters.iter().map(|&voter| {
             let mut logs = all_logs.clone();
@@ -170,8 +174,9 @@ pub fn are_current(logs: &[&RaftLog], committed: u64, voters: &[u64]) -> bool {
         .map(|log| log.committed)
         .fold(committed, u64::max);
     let lacks_entry = |voter: &&u64| {
-        let mut own = logs.iter().filter(|log| log.metadata.member == **voter);
-        own.any(|log| log.has_end && log.last.max(log.committed) < committed)
+        logs.iter()
+            .filter(|log| log.metadata.member == **voter)
+            .any(|log| log.has_end && log.last.max(log.committed) < committed)
     };
     let may_have_entry = voters.len() - voters.iter().filter(lacks_entry).count();
     may_have_entry > voters.len() / 2
@@ -181,8 +186,8 @@ pub fn are_current(logs: &[&RaftLog], committed: u64, voters: &[u64]) -> bool {
 /// state that has applied `source` up to `index`.
 pub fn has_every_write(logs: &[&RaftLog], source: &RaftLog, index: u64, voters: &[u64]) -> bool {
     let is_compared = |voter: &&u64| {
-        let mut logs = logs.iter();
-        logs.any(|log| log.metadata.member == **voter && log.has_end)
+        logs.iter()
+            .any(|log| log.metadata.member == **voter && log.has_end)
     };
     let unseen = voters.iter().filter(|voter| !is_compared(voter)).count();
     unseen <= voters.len() / 2
@@ -192,9 +197,12 @@ pub fn has_every_write(logs: &[&RaftLog], source: &RaftLog, index: u64, voters: 
 
 /// Returns the IDs of the voting members of `state`.
 pub fn voters(state: &Snapshot) -> Vec<u64> {
-    let members = Cluster::read(state).members.into_iter();
-    let voters = members.filter(|member| !member.is_learner);
-    voters.map(|member| member.id).collect()
+    Cluster::read(state)
+        .members
+        .into_iter()
+        .filter(|member| !member.is_learner)
+        .map(|member| member.id)
+        .collect()
 }
 
 #[cfg(test)]

@@ -13,8 +13,8 @@ use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo;
 use crate::store::directory::verify_writable;
 
-const WORK_ON_COPY_ADVICE: &str = "To look only, add -r. To edit, work on a copy of the data directory \
-                         (cp -aL), or add --output FILE.";
+const WORK_ON_COPY_ADVICE: &str = "To look only, add -r. To edit, work on a copy of the data \
+    directory (cp -aL), or add --output FILE.";
 
 /// The directories that a commit or a restore replaces.
 #[derive(Debug, Clone)]

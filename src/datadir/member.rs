@@ -118,7 +118,7 @@ impl NewMember {
             Some(old) => waiters::turn_away(old, &database, meta)?,
             None => None,
         };
-        let guarded = wal.as_mut().map(StagedDirectory::guard).transpose();
+        let guarded = wal.as_mut().map(StagedDirectory::guard_old_wal).transpose();
         let kept = guarded.and_then(|_| member.put()).map_err(|e| {
             if let Some(wal) = &wal {
                 let _ = fs::remove_file(wal.place.join(GUARD));
@@ -335,9 +335,11 @@ fn make_directory(path: &Path) -> io::Result<()> {
 
 /// Returns some regular file in `directory` with this extension.
 fn find_file_with_extension(directory: &Path, extension: &str) -> Option<PathBuf> {
-    let paths = fs::read_dir(directory).ok()?.flatten();
-    let mut paths = paths.map(|entry| entry.path());
-    paths.find(|path| path.extension() == Some(extension.as_ref()) && path.is_file())
+    fs::read_dir(directory)
+        .ok()?
+        .flatten()
+        .map(|entry| entry.path())
+        .find(|path| path.extension() == Some(extension.as_ref()) && path.is_file())
 }
 
 /// The owner of a new file that has no model, or a model that etcd cannot open.
@@ -397,21 +399,23 @@ pub fn backup_name(place: &Path) -> PathBuf {
     });
     // The undo command moves the new directory to `NAME.undone`, so that name must be free as well.
     let is_free = |name: &str| place.with_file_name(name).symlink_metadata().is_err();
-    let free = names.find(|name| is_free(name) && is_free(&format!("{name}.undone")));
-    let free = free.map(|name| place.with_file_name(name));
-    free.unwrap_or_default() // `names` is endless, so one is found
+    names
+        .find(|name| is_free(name) && is_free(&format!("{name}.undone")))
+        .map(|name| place.with_file_name(name))
+        .unwrap_or_default() // `names` is endless, so one is found
 }
 
 /// Lists the backups of the directory `place` that commits and restores have left, oldest first.
 pub fn backups_of(place: &Path) -> Vec<PathBuf> {
     let name = place.file_name().unwrap_or_default().to_string_lossy();
     let prefix = format!("{name}.old-");
-    let entries = fs::read_dir(parent_of(place))
+    let mut backups: Vec<_> = fs::read_dir(parent_of(place))
         .into_iter()
         .flatten()
-        .flatten();
-    let backups = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(&prefix));
-    let mut backups: Vec<_> = backups.map(|entry| entry.path()).collect();
+        .flatten()
+        .filter(|entry| entry.file_name().to_string_lossy().starts_with(&prefix))
+        .map(|entry| entry.path())
+        .collect();
     backups.sort_unstable();
     backups
 }

@@ -162,8 +162,9 @@ pub fn deleted_values_remain(directory: &DataDir) -> String {
     let wal = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
     let received = directory.received_databases().into_iter();
     let others = [backups_of(directory.member()), backups_of(&wal)].concat();
-    let others = others.into_iter().chain(received.map(|(_, path)| path));
     let others: String = others
+        .into_iter()
+        .chain(received.map(|(_, path)| path))
         .map(|path| format!(", and in {}", path.maybe_quote()))
         .collect();
     let root = directory.root().maybe_quote();

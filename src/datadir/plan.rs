@@ -163,9 +163,11 @@ impl Plan {
     pub fn dropped_keys(&self) -> u64 {
         let losses = &self.audit.losses;
         let lost = losses.values().filter(|loss| loss.lack == Lack::Key);
-        let doubtful = self.report.doubtful.iter();
-        let left_out =
-            doubtful.filter(|(key, doubt)| *doubt == Doubt::LeftOut && !losses.contains_key(key));
+        let left_out = self
+            .report
+            .doubtful
+            .iter()
+            .filter(|(key, doubt)| *doubt == Doubt::LeftOut && !losses.contains_key(key));
         (lost.count() + left_out.count()) as u64
     }
 }

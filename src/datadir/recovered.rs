@@ -79,7 +79,7 @@ pub fn save(
 /// # Errors
 /// Bucket `key` cannot be read.
 pub fn checksum_of(state: &Snapshot) -> Result<u64, CommitError> {
-    let live = LiveKeys::read(state);
-    let live = live.map_err(|e| Error::io("read the keys", std::io::Error::other(e)))?;
+    let live =
+        LiveKeys::read(state).map_err(|e| Error::io("read the keys", std::io::Error::other(e)))?;
     Ok(live.checksum())
 }

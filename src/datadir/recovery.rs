@@ -156,8 +156,10 @@ fn to_other_state<'a>(input: &'a Input, wal: &Wal<'_>) -> OtherState<'a> {
 /// Returns the logs of the inputs that are other members of the cluster of `wal`.
 fn peer_logs<'a>(inputs: &'a [Input], wal: &Wal<'_>) -> Vec<&'a RaftLog> {
     let own = wal.metadata;
-    let logs = inputs.iter().filter_map(|input| input.member.as_ref());
-    logs.map(|member| &member.log)
+    inputs
+        .iter()
+        .filter_map(|input| input.member.as_ref())
+        .map(|member| &member.log)
         .filter(|log| log.metadata.member != own.member)
         .filter(|log| own.cluster == 0 || log.metadata.cluster == own.cluster)
         .collect()

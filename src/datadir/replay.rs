@@ -94,11 +94,11 @@ pub fn replay_over_snapshot<'a>(
              match its WAL: give an older, intact snapshot. Or leave out --wal.",
         )
     })?;
-    let verified = find_assumptions(base, index, wal, options);
-    let verified = verified.map_err(|reached| not_continued(path, reached, options))?;
+    let verified = find_assumptions(base, index, wal, options)
+        .map_err(|reached| not_continued(path, reached, options))?;
     let until = committed_limit(base, wal, options);
-    let replayed = replay_assuming(base, index, wal, until, verified.unwrap_or_default());
-    let mut replayed = replayed.map_err(|e| not_replayed(path, &e))?;
+    let mut replayed = replay_assuming(base, index, wal, until, verified.unwrap_or_default())
+        .map_err(|e| not_replayed(path, &e))?;
     let to = replayed.revision;
     if let Some(asked) = options.revision.filter(|&asked| to < asked) {
         return Err(Failure::new(

@@ -22,12 +22,15 @@ struct SnapshotId {
 impl DataDir {
     /// Lists the files whose name ends in a hexadecimal raft index and `suffix`, newest first.
     fn indexed_files(&self, suffix: &str) -> Vec<(u64, PathBuf)> {
-        let entries = fs::read_dir(self.snap()).into_iter().flatten().flatten();
-        let indexed = entries.filter_map(|entry| {
-            let name = entry.file_name().into_string().ok()?;
-            let index = name.strip_suffix(suffix)?.rsplit('-').next()?;
-            Some((u64::from_str_radix(index, 16).ok()?, entry.path()))
-        });
+        let indexed = fs::read_dir(self.snap())
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(|entry| {
+                let name = entry.file_name().into_string().ok()?;
+                let index = name.strip_suffix(suffix)?.rsplit('-').next()?;
+                Some((u64::from_str_radix(index, 16).ok()?, entry.path()))
+            });
         let mut files: Vec<_> = indexed.collect();
         files.sort_unstable_by(|one, other| other.cmp(one));
         files
@@ -43,23 +46,26 @@ impl DataDir {
     /// `consistent_index`.
     pub fn pending_snap_db(&self, wal: &Wal<'_>, consistent_index: u64) -> Option<PathBuf> {
         let newest = wal.snapshot.min(wal.hard_state.commit);
-        let mut received = self.received_databases().into_iter();
-        received
+        self.received_databases()
+            .into_iter()
             .find(|&(index, _)| consistent_index < index && index <= newest)
             .map(|(_, path)| path)
     }
 
     /// Reads all raft snapshots, intact or not.
     pub(super) fn snap_files(&self) -> Vec<Vec<u8>> {
-        let files = self.indexed_files(".snap").into_iter();
-        files.filter_map(|(_, path)| fs::read(path).ok()).collect()
+        self.indexed_files(".snap")
+            .into_iter()
+            .filter_map(|(_, path)| fs::read(path).ok())
+            .collect()
     }
 
     /// Reads the newest intact raft snapshot.
     pub fn newest_snap_file(&self) -> Option<Vec<u8>> {
-        let files = self.indexed_files(".snap").into_iter();
-        let mut files = files.filter_map(|(_, path)| fs::read(path).ok());
-        files.find(|file| RaftSnapshot::read(file).is_some())
+        self.indexed_files(".snap")
+            .into_iter()
+            .filter_map(|(_, path)| fs::read(path).ok())
+            .find(|file| RaftSnapshot::read(file).is_some())
     }
 
     /// Iterates over the intact raft snapshots, newest first.
@@ -109,8 +115,8 @@ impl DataDir {
     /// The WAL had reached that index. A snapshot from the leader comes with a database.
     pub fn last_own_snapshot(&self) -> u64 {
         let received = self.received_databases();
-        let mut indexes = self.raft_snapshots().map(|id| id.index);
-        indexes
+        self.raft_snapshots()
+            .map(|id| id.index)
             .find(|index| received.iter().all(|(other, _)| other != index))
             .unwrap_or(0)
     }

@@ -139,8 +139,8 @@ pub fn replay<T>(
         return Ok(None);
     }
     let index = replay::index(base, wal).map_err(|e| not_applied(file.path(), &e))?;
-    let replayed = replay::replay(base, &index, wal, committed_limit(base, wal, options));
-    let replayed = replayed.map_err(|e| not_applied(file.path(), &e))?;
+    let replayed = replay::replay(base, &index, wal, committed_limit(base, wal, options))
+        .map_err(|e| not_applied(file.path(), &e))?;
     warn_of_ambiguities(&replayed.ambiguities);
     summary.left_out = replayed.uncommitted;
     summary.revision_in_database = replayed.revision_before;

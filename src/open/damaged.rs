@@ -138,14 +138,17 @@ fn open_without_wal(
 
 /// Opens the readable databases that the leader has sent, without locking them.
 fn open_received(directory: &DataDir) -> Vec<ReceivedDatabase> {
-    let received = directory.received_databases().into_iter();
-    let readable = received.filter_map(|(index, path)| {
-        let file = database::open_file(&path, OpenMode::Read).ok()?;
-        let snapshot = Snapshot::open(database::map(&file).ok()?, OpenOptions::default()).ok()?;
-        let database = OpenDatabase { file, snapshot };
-        Some(ReceivedDatabase { index, database })
-    });
-    readable.collect()
+    directory
+        .received_databases()
+        .into_iter()
+        .filter_map(|(index, path)| {
+            let file = database::open_file(&path, OpenMode::Read).ok()?;
+            let snapshot =
+                Snapshot::open(database::map(&file).ok()?, OpenOptions::default()).ok()?;
+            let database = OpenDatabase { file, snapshot };
+            Some(ReceivedDatabase { index, database })
+        })
+        .collect()
 }
 
 fn open_wal(files: &DirectoryFiles, options: &Options) -> Result<Option<WalFiles>> {

@@ -114,8 +114,8 @@ impl Problem {
     /// Explains the problem with the archive at `path`. `command` unpacks it by hand.
     fn explain(&self, path: &Path, command: &str) -> Failure {
         let shown = path.maybe_quote();
-        let temporary = std::env::temp_dir();
-        let temporary = temporary.maybe_quote();
+        let temp_dir = std::env::temp_dir();
+        let temporary = temp_dir.maybe_quote();
         let elsewhere = "Use another directory: TMPDIR=DIRECTORY boltfs …".to_owned();
         let (what, next) = match self {
             Problem::Unreadable(e) => (

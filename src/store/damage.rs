@@ -36,8 +36,11 @@ const MAX_BEFORE_MOUNT: u64 = 16 << 20;
 const MAX_IN_BACKGROUND: u64 = 1 << 30;
 
 fn bytes_to_read(snapshot: &Snapshot) -> u64 {
-    let in_use = snapshot.meta().bytes_in_use().unwrap_or(u64::MAX);
-    in_use.min(snapshot.file_len())
+    snapshot
+        .meta()
+        .bytes_in_use()
+        .unwrap_or(u64::MAX)
+        .min(snapshot.file_len())
 }
 
 /// Returns true if the next commit first reads the whole database, and that may take a noticeable
@@ -105,8 +108,10 @@ pub fn check_before_mount(store: &Store) {
 /// Reports the losses of a mount with `-o salvage`.
 pub fn report_losses(store: &Store, lost: &SalvageLosses) {
     let missing = lost.missing.iter().map(ToString::to_string);
-    let strays = lost.strays.iter();
-    let strays = strays.map(|stray| format!(".boltfs/lost+found/{stray}"));
+    let strays = lost
+        .strays
+        .iter()
+        .map(|stray| format!(".boltfs/lost+found/{stray}"));
     let older = lost.older.iter().cloned();
     let lines = missing.chain(older).chain(strays).map(|line| (None, line));
     store.vfs().note_check(lines, 0);
@@ -136,8 +141,10 @@ fn describe_other_state(path: &Path, slot: u8) -> String {
 /// has an effect.
 pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
     let error_count = report.findings.count(Severity::Error);
-    let errors = report.findings.iter();
-    let mut errors = errors.filter(|finding| finding.severity() == Severity::Error);
+    let mut errors = report
+        .findings
+        .iter()
+        .filter(|finding| finding.severity() == Severity::Error);
     let more = error_count.saturating_sub(errors.clone().count() as u64);
     let lines = errors
         .clone()

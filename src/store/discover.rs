@@ -71,8 +71,9 @@ fn visit(
     if programs::database_in(path).is_some() {
         return Ok(Some(Found::DataDirectory(path.to_owned())));
     }
-    let entries = fs::read_dir(path)?.map(|entry| entry.map(|entry| entry.path()));
-    let mut entries = entries.collect::<io::Result<Vec<_>>>()?;
+    let mut entries = fs::read_dir(path)?
+        .map(|entry| entry.map(|entry| entry.path()))
+        .collect::<io::Result<Vec<_>>>()?;
     entries.retain(|entry| !is_kept_original(entry));
     entries.sort_unstable_by(|a, b| b.cmp(a));
     to_visit.extend(entries);

@@ -135,17 +135,19 @@ pub fn of_file(path: &Path) -> Option<FileType> {
         let mut bytes = vec![0; magic.len()];
         at.is_some_and(|at| file.read_exact_at(&mut bytes, at).is_ok()) && bytes == magic
     };
-    let found = MAGIC_NUMBERS
+    MAGIC_NUMBERS
         .iter()
-        .find(|(at, magic, _)| has_magic(at, magic));
-    found.map(|&(.., kind)| kind)
+        .find(|(at, magic, _)| has_magic(at, magic))
+        .map(|&(.., kind)| kind)
 }
 
 /// Returns a description and advice if the directory `path` is a database of another engine.
 pub fn of_directory(path: &Path) -> Option<(&'static str, String)> {
     let has_entry = |test: &dyn Fn(&str) -> bool| {
-        let names = fs::read_dir(path).into_iter().flatten().flatten();
-        names
+        fs::read_dir(path)
+            .into_iter()
+            .flatten()
+            .flatten()
             .filter_map(|entry| entry.file_name().into_string().ok())
             .any(|name| test(&name))
     };

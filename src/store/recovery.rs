@@ -192,11 +192,12 @@ fn remove_journal(store: &Store, leftover: &LeftoverJournal) -> Result<()> {
     if leftover.is_read_only {
         return Ok(());
     }
-    let removed = journal_file(store, leftover.path.clone()).remove();
-    removed.map_err(|e| {
-        let what = format!("cannot remove {}: {e}", leftover.path.maybe_quote());
-        Failure::new(what, "Remove it yourself.")
-    })
+    journal_file(store, leftover.path.clone())
+        .remove()
+        .map_err(|e| {
+            let what = format!("cannot remove {}: {e}", leftover.path.maybe_quote());
+            Failure::new(what, "Remove it yourself.")
+        })
 }
 
 /// Opens and locks the journal at `path`, if there is one.

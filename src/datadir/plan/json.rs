@@ -28,14 +28,20 @@ impl Plan {
             };
             json!({"key": key(name), "lacks": lacks, "why": self.explain_loss(loss)})
         });
-        let missing = self.report.missing.iter();
-        let missing = missing.map(|range| json!({"first": range.first, "last": range.last}));
-        let doubtful = self.report.doubtful.iter();
-        let doubtful =
-            doubtful.map(|(name, why)| json!({"key": key(name), "why": why.to_string()}));
-        let refusals = self.refusals.iter();
-        let refusals =
-            refusals.map(|refusal| json!({"reason": refusal.name(), "flag": refusal.flag()}));
+        let missing = self
+            .report
+            .missing
+            .iter()
+            .map(|range| json!({"first": range.first, "last": range.last}));
+        let doubtful = self
+            .report
+            .doubtful
+            .iter()
+            .map(|(name, why)| json!({"key": key(name), "why": why.to_string()}));
+        let refusals = self
+            .refusals
+            .iter()
+            .map(|refusal| json!({"reason": refusal.name(), "flag": refusal.flag()}));
         json!({
             "is_exact": self.is_exact(),
             "summary": self.outcome(),
@@ -58,11 +64,14 @@ impl Plan {
 }
 
 fn later_writes(cut: &Cut) -> Value {
-    let holes = cut.holes.iter();
-    let holes = holes.map(|range| json!({"first": range.first, "last": range.last}));
-    let fragments = cut.fragments.iter();
-    let fragments =
-        fragments.map(|fragment| json!({"key": key(&fragment.key), "revision": fragment.revision}));
+    let holes = cut
+        .holes
+        .iter()
+        .map(|range| json!({"first": range.first, "last": range.last}));
+    let fragments = cut
+        .fragments
+        .iter()
+        .map(|fragment| json!({"key": key(&fragment.key), "revision": fragment.revision}));
     json!({
         "lost": cut.lost_writes,
         "missing_revisions": Vec::from_iter(holes),

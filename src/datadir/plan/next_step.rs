@@ -66,8 +66,10 @@ impl Plan {
     /// Returns the next step for this member alone.
     fn own_step(&self, given: &Invocation<'_>) -> String {
         let command = self.command(given, |_| true);
-        let mut refusals = self.refusals.iter();
-        let gravest = refusals.find(|refusal| !matches!(refusal, Refusal::OtherMembers));
+        let gravest = self
+            .refusals
+            .iter()
+            .find(|refusal| !matches!(refusal, Refusal::OtherMembers));
         match gravest {
             Some(Refusal::DiscardedEntries(discarded)) => discarded.advice(),
             Some(Refusal::LostUsers | Refusal::LostDatabase) => self.step_with_backup(given),
@@ -123,15 +125,19 @@ impl Plan {
 
     /// Returns true if `boltfs repair` cannot tell which member the directory is.
     pub fn lacks_member_name(&self) -> bool {
-        let mut refusals = self.refusals.iter();
-        refusals.any(|refusal| matches!(refusal, Refusal::NoMemberName))
+        self.refusals
+            .iter()
+            .any(|refusal| matches!(refusal, Refusal::NoMemberName))
     }
 
     /// Returns `wal` with `--include-uncommitted` if the plan has skipped requests. Their clients
     /// may have had an answer.
     pub fn keeping_last_requests(&self, wal: &WalOptions) -> WalOptions {
-        let mut doubts = self.report.unproved.iter();
-        let has_skipped = doubts.any(|doubt| matches!(doubt, Unproved::Uncommitted { .. }));
+        let has_skipped = self
+            .report
+            .unproved
+            .iter()
+            .any(|doubt| matches!(doubt, Unproved::Uncommitted { .. }));
         WalOptions {
             include_uncommitted: wal.include_uncommitted || has_skipped,
             ..wal.clone()
@@ -145,8 +151,12 @@ impl Plan {
         flags.sort_unstable();
         flags.dedup();
         flags.retain(|flag| given.options.iter().all(|option| option != flag));
-        let options = given.options.iter().chain(&given.files);
-        let options = options.map(String::as_str).chain(flags);
+        let options = given
+            .options
+            .iter()
+            .chain(&given.files)
+            .map(String::as_str)
+            .chain(flags);
         let wal = self.keeping_last_requests(given.wal);
         let mut command = wal.command("repair", given.directory);
         command.extend(options.flat_map(|option| [" ", option]));
@@ -172,8 +182,9 @@ impl Plan {
         // `salvage` exits with 1 for an inexact state, so the restore runs whatever it does, and
         // must not find an older file of that name.
         let mut names = (1..).map(|number| PathBuf::from(format!("saved-{number}.db")));
-        let saved = names.find(|name| name.symlink_metadata().is_err());
-        let saved = saved.unwrap_or_default();
+        let saved = names
+            .find(|name| name.symlink_metadata().is_err())
+            .unwrap_or_default();
         let salvage = self.keeping_last_requests(wal).command("salvage", given);
         let restore = self.restore_command(&saved, &Invocation::new(given, wal));
         let url = if self.other_members == 0 {

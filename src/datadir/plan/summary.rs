@@ -98,32 +98,43 @@ impl Plan {
 
     /// Counts the keys and revisions of the state that are lost or in doubt.
     fn loss_counts(&self) -> Vec<String> {
-        let losses = self.audit.losses.values();
-        let outdated = losses.filter(|loss| loss.lack != Lack::Key).count();
+        let outdated = self
+            .audit
+            .losses
+            .values()
+            .filter(|loss| loss.lack != Lack::Key)
+            .count();
         let counts = [
             (self.dropped_keys(), "key", "lost"),
             (outdated as u64, "key", "outdated"),
             (self.missing_revisions(), "revision", "missing"),
             (self.doubtful_kept_keys().len() as u64, "key", "doubtful"),
         ];
-        let counts = counts.into_iter().filter(|&(number, ..)| number > 0);
         counts
+            .into_iter()
+            .filter(|&(number, ..)| number > 0)
             .map(|(number, noun, state)| format!("{} {state}", subject(number, noun)))
             .collect()
     }
 
     /// Returns the doubtful keys that do not count as lost.
     fn doubtful_kept_keys(&self) -> Vec<&[u8]> {
-        let doubtful = self.report.doubtful.iter();
-        let kept = doubtful.filter(|(_, doubt)| *doubt != Doubt::LeftOut);
-        let keys = kept.map(|(key, _)| key.as_slice());
-        keys.filter(|key| !self.audit.losses.contains_key(*key))
+        let kept = self
+            .report
+            .doubtful
+            .iter()
+            .filter(|(_, doubt)| *doubt != Doubt::LeftOut);
+        kept.map(|(key, _)| key.as_slice())
+            .filter(|key| !self.audit.losses.contains_key(*key))
             .collect()
     }
 
     fn missing_revisions(&self) -> u64 {
-        let lengths = self.report.missing.iter().map(|range| range.count());
-        lengths.fold(0, u64::saturating_add)
+        self.report
+            .missing
+            .iter()
+            .map(|range| range.count())
+            .fold(0, u64::saturating_add)
     }
 
     /// Returns the gravest findings in at most `max_lines` lines. `rest` names the place that has

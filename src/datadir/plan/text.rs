@@ -122,9 +122,12 @@ impl Plan {
 
     /// Returns the keys of the inputs that may fill the gaps of an incomplete state.
     pub fn offered_keys(&self) -> Vec<&[u8]> {
-        let keys = self.audit.maybe_deleted.iter();
-        let keys = keys.filter(|_| !self.is_true_state());
-        keys.map(Vec::as_slice).collect()
+        self.audit
+            .maybe_deleted
+            .iter()
+            .filter(|_| !self.is_true_state())
+            .map(Vec::as_slice)
+            .collect()
     }
 
     /// Says how to read the [`offered_keys`](Self::offered_keys), if there are any.
@@ -168,11 +171,13 @@ impl Plan {
     /// Says why inputs were of no use, unless the state needs none.
     pub(super) fn notes_on_inputs(&self) -> impl Iterator<Item = String> {
         let is_needed = !self.is_complete() && !matches!(self.source, Source::Input(_));
-        let unused = self.not_replayed.iter().filter(move |_| is_needed);
-        unused.map(|(path, why)| {
-            let path = path.maybe_quote();
-            format!("The snapshot was not replayed with the WAL ({path}): {why}.")
-        })
+        self.not_replayed
+            .iter()
+            .filter(move |_| is_needed)
+            .map(|(path, why)| {
+                let path = path.maybe_quote();
+                format!("The snapshot was not replayed with the WAL ({path}): {why}.")
+            })
     }
 
     pub(super) fn explain_loss(&self, loss: &Loss) -> String {

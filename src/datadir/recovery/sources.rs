@@ -385,8 +385,10 @@ impl<'a> Sources<'a> {
     /// Returns true if the WAL may have had more entries, given a state that ends at entry `last`.
     fn has_lost_end(&self, last: u64) -> bool {
         let wal = &self.wal;
-        let end = wal.last_entry().map_or(0, |entry| entry.index);
-        let end = end.max(wal.snapshot);
+        let end = wal
+            .last_entry()
+            .map_or(0, |entry| entry.index)
+            .max(wal.snapshot);
         let last_damage = wal.damage.last().filter(|damage| damage.is_last);
         // etcd preallocates a segment, so an interrupted write does not end the file.
         if last_damage.is_some_and(|damage| damage.error == FrameError::Truncated) {
@@ -431,8 +433,10 @@ impl<'a> Sources<'a> {
             let records = content.records.len() as u64;
             let tick = self.progress.each(Phase::Writing, records);
             write_whole(&file, shape, content.edits(), &mut || tick())?;
-            let file = file.file().try_clone();
-            let file = file.map_err(|e| Error::io("open the new database", e))?;
+            let file = file
+                .file()
+                .try_clone()
+                .map_err(|e| Error::io("open the new database", e))?;
             let file = DbFile::from_file(file, &self.files.directory.database());
             let snapshot = state_of(&file)?;
             Ok(OpenDatabase { file, snapshot })

@@ -134,8 +134,8 @@ impl<'f> Archive<'f> {
 
     fn walk_zip(&mut self, visit: &mut Visitor<'_>) -> Result<(), Problem> {
         let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
-        let archive = ZipArchive::from_file(self.file.try_clone()?, &mut buffer);
-        let archive = archive.map_err(io::Error::other)?;
+        let archive =
+            ZipArchive::from_file(self.file.try_clone()?, &mut buffer).map_err(io::Error::other)?;
         let mut records = archive.entries(&mut buffer);
         let mut count = 0;
         while let Some(record) = records.next_entry().map_err(io::Error::other)? {
@@ -146,8 +146,9 @@ impl<'f> Archive<'f> {
             if record.is_dir() {
                 continue;
             }
-            let entry = archive.get_entry(record.wayfinder());
-            let entry = entry.map_err(io::Error::other)?;
+            let entry = archive
+                .get_entry(record.wayfinder())
+                .map_err(io::Error::other)?;
             let decoded: Box<dyn Read> = match record.compression_method() {
                 _ if record.flags().is_encrypted() => return Err(Problem::Unsupported(name)),
                 CompressionMethod::STORE => Box::new(entry.reader()),
@@ -184,8 +185,11 @@ struct Budgeted<'a, R> {
 impl<R: Read> Read for Budgeted<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let len = self.stream.read(buffer)?;
-        let left = self.left.get().checked_sub(len as u64);
-        let left = left.ok_or_else(|| io::Error::other("it has too much data outside of files"))?;
+        let left = self
+            .left
+            .get()
+            .checked_sub(len as u64)
+            .ok_or_else(|| io::Error::other("it has too much data outside of files"))?;
         self.left.set(left);
         Ok(len)
     }

@@ -28,9 +28,12 @@ pub struct Backup {
 /// # Errors
 /// The folder holds several backups.
 pub fn backup_in(folder: &Path) -> Result<Option<Backup>> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-    let mut names: Vec<String> = names.collect();
+    let mut names: Vec<String> = fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter_map(|entry| entry.file_name().into_string().ok())
+        .collect();
     names.sort_unstable();
     let files_named = |start: &str, ends: &[&str]| {
         let has_end = |name: &&String| ends.iter().any(|end| name.ends_with(end));

@@ -95,10 +95,9 @@ fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem
 /// Returns true for a name such as `member/wal/0000000000000000-0000000000000000.wal`.
 fn is_wal_segment(name: &str) -> bool {
     let file = name.rsplit('/').next().unwrap_or_default();
-    let numbers = file
-        .strip_suffix(".wal")
-        .and_then(|stem| stem.split_once('-'));
-    numbers.is_some_and(|(sequence, index)| sequence.len() == 16 && index.len() == 16)
+    file.strip_suffix(".wal")
+        .and_then(|stem| stem.split_once('-'))
+        .is_some_and(|(sequence, index)| sequence.len() == 16 && index.len() == 16)
 }
 
 /// Returns the bytes in use of the database that starts with `head`, which is 0 if its meta pages
@@ -136,8 +135,8 @@ fn extract_member(mut chunk: Vec<u8>, member: Member<'_>, in_use: u64) -> Result
     let mut len = 0;
     while !chunk.is_empty() {
         if chunk != zeros {
-            let written = file.write_all_at(&chunk, len);
-            written.map_err(Problem::Unwritable)?;
+            file.write_all_at(&chunk, len)
+                .map_err(Problem::Unwritable)?;
         }
         len += chunk.len() as u64;
         if len > LIMIT {

@@ -145,8 +145,8 @@ fn locate_edits(store: &Store) -> String {
     if *store.destination() == Destination::DryRun {
         return "It was a dry run: the edits are dropped.".to_owned();
     }
-    let journal = store.journal();
-    let journal = journal.as_ref().map(|path| path.maybe_quote());
+    let journal_path = store.journal();
+    let journal = journal_path.as_ref().map(|path| path.maybe_quote());
     let recover = store.how_to_recover();
     let state = store.vfs().journal_state();
     if let (Some(journal), JournalState::Safe) = (&journal, state) {

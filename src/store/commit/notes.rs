@@ -141,8 +141,11 @@ impl NoteCollector {
     /// Returns the notes for a commit to the database that `about` describes. `mount_point` is
     /// given if the mount continues.
     pub fn finish(self, about: &MountInfo, mount_point: Option<&str>) -> CommitNotes {
-        let warnings = self.warnings().into_iter();
-        let mut notes: Vec<_> = warnings.map(|line| format!("{WARNING}{line}")).collect();
+        let mut notes: Vec<_> = self
+            .warnings()
+            .into_iter()
+            .map(|line| format!("{WARNING}{line}"))
+            .collect();
         notes.extend(self.sequence_advice(|bucket, id| {
             sequence_command_after_commit(about, mount_point, bucket, id)
         }));
@@ -234,8 +237,8 @@ fn sequence_command_before_commit(
     bucket: &str,
     id: u64,
 ) -> String {
-    let directory = Path::new(mount_point.unwrap_or_default()).join(bucket);
-    let directory = directory.maybe_quote();
+    let path = Path::new(mount_point.unwrap_or_default()).join(bucket);
+    let directory = path.maybe_quote();
     let command = format!("setfattr -n user.bbolt.sequence -v {id} {directory}");
     if mount_point.is_some() {
         return command;

@@ -89,8 +89,9 @@ impl Store {
             return Some(refusal);
         }
         let target = self.commit_target.as_ref();
-        let refusal = target.and_then(|target| target.refusal(&self.vfs, staged));
-        refusal.or_else(|| self.refusal_of_unusable(staged))
+        target
+            .and_then(|target| target.refusal(&self.vfs, staged))
+            .or_else(|| self.refusal_of_unusable(staged))
     }
 
     fn refusal_of_unusable(&self, staged: &StagedSnapshot) -> Option<Failure> {

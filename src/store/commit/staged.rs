@@ -294,8 +294,9 @@ impl Store {
         let prior = written.prior.as_ref();
         let done = self.write_verified(&copy, prior, |disk, options| match edits {
             EditsInCopy::Commit(committing) => committing.commit(disk, |disk, base, changes| {
-                let done = writer::commit(disk, base, prior, changes, &options);
-                done.map_err(copy::abandoned).and_then(finish)
+                writer::commit(disk, base, prior, changes, &options)
+                    .map_err(copy::abandoned)
+                    .and_then(finish)
             }),
             EditsInCopy::Rescue(lost) => {
                 let options = CommitOptions {
@@ -303,8 +304,9 @@ impl Store {
                     ..options
                 };
                 self.vfs.copy(disk, Some(lost), |disk, base, changes| {
-                    let done = writer::commit(disk, base, prior, changes, &options);
-                    done.map_err(copy::abandoned).and_then(finish)
+                    writer::commit(disk, base, prior, changes, &options)
+                        .map_err(copy::abandoned)
+                        .and_then(finish)
                 })
             }
         })?;

@@ -193,11 +193,15 @@ fn freeze_holders(holders: &[u32]) -> Result<Option<(String, Frozen)>> {
 pub fn open_copy(path: &Path, patience: Duration) -> Result<StandIn> {
     let place = copy::temporary();
     let verified = take(path, &place, patience, Writers::LeaveRunning)?;
-    let copy = verified.copied.new.stand_in_for(&verified.source);
-    let copy = copy.map_err(|e| copy::failed(&place, &e.into()))?;
+    let copy = verified
+        .copied
+        .new
+        .stand_in_for(&verified.source)
+        .map_err(|e| copy::failed(&place, &e.into()))?;
     let map = copy.map().map_err(|e| Error::io("map the copy", e));
-    let snapshot = map.and_then(|map| open_snapshot(&map));
-    let snapshot = snapshot.map_err(|e| copy::failed(&place, &e.into()))?;
+    let snapshot = map
+        .and_then(|map| open_snapshot(&map))
+        .map_err(|e| copy::failed(&place, &e.into()))?;
     // Reopened without the lock, so that applications can use the database.
     let original = database::open_file(path, OpenMode::Read)?;
     Ok(StandIn {

@@ -131,8 +131,9 @@ fn try_reflink(file: &DbFile, page_size: u32, copy: &DbFile) -> Result<Option<Me
     }
     let metas = read_metas(copy, page_size).map_err(|e| Error::io("read the copy", e))?;
     let (slot, meta) = current_meta(&metas, page_size).ok_or(OpenError::Checksum)?;
-    let len = meta.bytes_in_use();
-    let len = len.ok_or(OpenError::HighWaterMark(meta.hwm))?;
+    let len = meta
+        .bytes_in_use()
+        .ok_or(OpenError::HighWaterMark(meta.hwm))?;
     if copy.size().map_err(write_error)? > len {
         copy.set_len(len).map_err(write_error)?;
     }
@@ -186,8 +187,9 @@ fn try_copy(
             Ok(None)
         };
     };
-    let len = meta.bytes_in_use();
-    let len = len.ok_or(OpenError::HighWaterMark(meta.hwm))?;
+    let len = meta
+        .bytes_in_use()
+        .ok_or(OpenError::HighWaterMark(meta.hwm))?;
     copy.set_len(0).map_err(write_error)?;
     let readable = file.size().map_err(read_error)?.min(len);
     let mut chunk = vec![0; CHUNK_LEN];
@@ -199,15 +201,17 @@ fn try_copy(
         let chunk_len = usize::try_from(data.end - start)
             .unwrap_or(CHUNK_LEN)
             .min(CHUNK_LEN);
-        let read_len = file.file().read_at(&mut chunk[..wanted], start);
-        let read_len = read_len.map_err(read_error)?;
+        let read_len = file
+            .file()
+            .read_at(&mut chunk[..chunk_len], start)
+            .map_err(read_error)?;
         if read_metas(file, page_size).map_err(read_error)? != before {
             return Ok(None);
         }
         if read_len == 0 {
             break; // The file is truncated, which `verify` reports.
         }
-        copy.write_all_at(&chunk[..got], start)
+        copy.write_all_at(&chunk[..read_len], start)
             .map_err(write_error)?;
         offset = start + read_len as u64;
         show_progress(offset, len);

@@ -232,8 +232,11 @@ impl Job<'_> {
         let holes = salvage.missing.iter().map(|missing| &missing.bucket);
         let mut buckets: BTreeSet<_> = holes.collect();
         if let Some(examination) = self.examination {
-            let errors = examination.report.findings.iter();
-            let errors = errors.filter(|finding| finding.kind.hides_pages());
+            let errors = examination
+                .report
+                .findings
+                .iter()
+                .filter(|finding| finding.kind.hides_pages());
             let hints = examination.hints.iter().map(|hint| &hint.place);
             for place in errors.map(|error| &error.place).chain(hints) {
                 if let Place::Bucket(path) = place {

@@ -12,8 +12,11 @@ use crate::view::plural;
 pub fn summary(journal: &[u8], names: Style) -> String {
     const SHOWN: usize = 5;
     let mut printer = OperationPrinter::new(names);
-    let ops = Reader::new(journal).into_iter().flatten();
-    let lines: Vec<String> = ops.filter_map(|op| printer.describe(&op)).collect();
+    let lines: Vec<String> = Reader::new(journal)
+        .into_iter()
+        .flatten()
+        .filter_map(|op| printer.describe(&op))
+        .collect();
     let count = match lines.len() {
         0 => return "no edit".to_owned(),
         n => plural::count(n as u64, "edit"),

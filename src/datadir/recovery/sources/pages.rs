@@ -61,8 +61,10 @@ impl<'a> Sources<'a> {
             report.unproved.extend(self.wal_gaps_after(applied));
         }
         let mut live = LiveKeys::new(content.records.iter().map(|record| record.kv), 0);
-        let newest = content.records.last();
-        let newest = newest.map_or(0, |record| record.key.revision.main);
+        let newest = content
+            .records
+            .last()
+            .map_or(0, |record| record.key.revision.main);
         if self.options.place.is_none() {
             content.records.clear();
         }
@@ -71,8 +73,9 @@ impl<'a> Sources<'a> {
             snapshot: state,
         } = self.write_database(&content)?;
         let changes = replay::replay_cluster_state(&state, wal, last);
-        let done = commit_to(&file, &state, changes.edits(&state)).and_then(|_| state_of(&file));
-        let snapshot = done.map_err(|e| copy::failed(file.path(), &e))?;
+        let snapshot = commit_to(&file, &state, changes.edits(&state))
+            .and_then(|_| state_of(&file))
+            .map_err(|e| copy::failed(file.path(), &e))?;
         live.revision = Compaction::read(&snapshot).revision().max(newest);
         let evidence = earlier_evidence.as_ref().unwrap_or(self.evidence);
         Ok(Candidate::of(
@@ -109,8 +112,8 @@ impl<'a> Sources<'a> {
 
     /// Returns the newest input that is an earlier state of this cluster, as far as the WAL shows.
     fn base_input(&self) -> Option<(&'a Input, Continuity)> {
-        let inputs = self.true_inputs().into_iter();
-        inputs
+        self.true_inputs()
+            .into_iter()
             .filter(|input| self.is_of_cluster(input))
             .find_map(|input| {
                 let index = Index::latest(&input.state).ok()?;
