@@ -63,8 +63,20 @@ pub fn prove(
     Ok(report)
 }
 
+/// The operation that an error of this module names: "cannot rely on the new pages: CAUSE".
+const RELY: &str = "rely on the new pages";
+
 fn unproved(why: String) -> Error {
-    Error::io("rely on the new pages", io::Error::other(why))
+    Error::io(RELY, io::Error::other(why))
+}
+
+/// Returns the text of `e` without the prefix that [`unproved`] adds, so that it can be wrapped
+/// again.
+fn cause_of(e: &Error) -> String {
+    match e {
+        Error::Io { doing, source } if doing == RELY => source.to_string(),
+        e => e.to_string(),
+    }
 }
 
 /// A database file that refuses every write that would break the [invariant](self).
@@ -211,7 +223,7 @@ impl<'a> VerifyingDisk<'a> {
     /// # Errors
     /// The new state is damaged or cannot be read.
     pub fn new_bytes(&self, meta: &Meta) -> Result<Vec<(u64, u64)>, Error> {
-        let failed = |e| Error::io("rely on the new pages", e);
+        let failed = |e| Error::io(RELY, e);
         let mut state = self.state.lock();
         self.verify_next(&mut state, meta, (meta.txid % 2) as u8)
             .map_err(failed)?;
@@ -256,7 +268,7 @@ impl<'a> VerifyingDisk<'a> {
         });
         match verified {
             Ok(verified) => state.next = Some(verified),
-            Err(e) => return Err(state.refuse(e.to_string())),
+            Err(e) => return Err(state.refuse(cause_of(&e))),
         }
         Ok(())
     }
@@ -382,7 +394,8 @@ mod tests {
         };
         disk.set_len((next.hwm + 1) * size).unwrap();
         let slot = 1 - base.slot();
-        refused(disk.write_all_at(&next.to_page(slot), u64::from(slot) * size));
+        let why = refused(disk.write_all_at(&next.to_page(slot), u64::from(slot) * size));
+        assert_eq!(why.matches(RELY).count(), 1, "{why}");
 
         let now = Snapshot::open(file.map().unwrap(), OpenOptions::default()).unwrap();
         assert_eq!(now.meta(), base.meta());
