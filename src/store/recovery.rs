@@ -124,6 +124,7 @@ fn recover_or_drop(
     if bytes.has_lost_since(0) {
         return Err(refusals::unreadable(path));
     }
+    let is_discard = decision == Some(Decision::Discard);
     match relation {
         JournalRelation::Empty if asks_for_recovery(decision) => {
             log::warn!("nothing to recover: {} held no edit", path.maybe_quote());
@@ -156,9 +157,7 @@ fn recover_or_drop(
                 Decision::Discard => note_discarded(leftover, damage),
             }
         }
-        JournalRelation::OtherMeta(_) | JournalRelation::Outdated(_)
-            if decision == Some(Decision::Discard) =>
-        {
+        JournalRelation::OtherMeta(_) | JournalRelation::Outdated(_) if is_discard => {
             note_discarded(leftover, damage);
         }
         // This mount leaves the journal and its database as they are.
