@@ -57,9 +57,13 @@ impl Page {
         })
     }
 
-    /// Prevents the hyphenation of options: a user who copies one would copy the hyphen too.
+    /// Adjusts the roff that clap_mangen has written.
     fn finish(mut self) -> Page {
-        let text = String::from_utf8_lossy(&self.text).replace(r"\fB\-\-", r"\%\fB\-\-");
+        let text = String::from_utf8_lossy(&self.text)
+            // Never hyphenate an option: a user who copies it would copy the hyphen too.
+            .replace(r"\fB\-\-", r"\%\fB\-\-")
+            // Start each list item of a help text on a new line.
+            .replace("\n\\- ", "\n.br\n\\- ");
         self.text = text.into_bytes();
         self
     }

@@ -95,6 +95,10 @@ fn every_command_has_a_page_that_the_overview_names() {
         assert_eq!(words, ["boltfs", first_word], "{text}");
     }
     assert!(
+        PAGES["boltfs-put.1"].contains("   - a Kubernetes object"),
+        "a list item does not start a line"
+    );
+    assert!(
         PAGES["boltfs-wipe.1"].contains("Btrfs"),
         "the notes are missing"
     );
@@ -184,7 +188,7 @@ fn the_semantics_page_has_every_statement() {
     for part in [
         "\nError codes\n",
         "\n   Recovery after a crash\n",
-        " N1    Text keys.",
+        " N1    Text",
         "\nEncryption at rest\n",
     ] {
         assert!(text.contains(part), "no {part} in {text}");
