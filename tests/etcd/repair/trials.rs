@@ -342,6 +342,7 @@ fn after_power_failures_no_loss_is_silent_and_most_repairs_keep_all_values() {
         }
         println!("seed {seed}: {counts:?}");
         assert!(counts.damaged >= CUTS / 2, "{counts:?}");
+        assert!(counts.exact * 2 >= counts.damaged, "{counts:?}");
         assert!(
             counts.same_values * 100 >= counts.damaged * 70,
             "{counts:?}"

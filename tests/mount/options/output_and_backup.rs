@@ -77,7 +77,6 @@ fn an_existing_file_is_never_replaced() {
     let case = Case::rich();
     case.sh("echo mine > there; ln -s nowhere link; mkdir dir ro; ln -s dir linked")
         .expect_success();
-    let before = fs::read(case.db()).unwrap();
     for option in ["--backup", "--output"] {
         for file in [
             "there",
@@ -95,6 +94,7 @@ fn an_existing_file_is_never_replaced() {
             assert_eq!(output.code(), Some(2), "{output}");
         }
         // The file appears while the database is mounted.
+        let mounted = fs::read(case.db()).unwrap();
         let output = case
             .sh(&format!(
                 "boltfs {option} new db mnt; echo x > mnt/b/text; ln -s there new
@@ -107,12 +107,9 @@ fn an_existing_file_is_never_replaced() {
         assert!(text.starts_with("NOT COMMITTED: "), "{output}");
         assert!(text.contains("still pending, and kept in "), "{output}");
         assert!(text.contains("\nchanged\tb/text\t9\t1\t"), "{output}");
-        if option == "--output" {
-            assert!(
-                fs::read(case.db()).unwrap() != before,
-                "the backup's commit was made"
-            );
-        } else {
+        let is_unchanged = fs::read(case.db()).unwrap() == mounted;
+        assert_eq!(is_unchanged, option == "--output", "{option}");
+        if option == "--backup" {
             case.sh("boltfs db mnt; printf 'some text' > mnt/b/text; boltfs umount mnt")
                 .expect_success();
         }
