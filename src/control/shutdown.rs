@@ -50,7 +50,7 @@ pub(super) struct Decided {
 pub(super) struct Waiter {
     pub number: u64,
     pub stream: Arc<UnixStream>,
-    /// Counts only if the client unmounts by itself, in another mount namespace.
+    /// Honoured only if the client unmounts by itself, in another mount namespace.
     pub intent: UnmountRequest,
     /// The client has unmounted by itself.
     pub unmounted: bool,
@@ -95,12 +95,12 @@ impl ShutdownState {
 
     /// Records that a client has unmounted by itself; or that it found nothing to unmount, which
     /// voids its request.
-    pub fn note_unmounted(&self, number: u64, itself: bool) {
+    pub fn note_unmounted(&self, number: u64, did_unmount: bool) {
         let mut state = self.state.lock();
         let waiter = state.waiters.iter_mut().find(|w| w.number == number);
         if let Some(waiter) = waiter {
-            waiter.unmounted = itself;
-            if !itself {
+            waiter.unmounted = did_unmount;
+            if !did_unmount {
                 waiter.intent = UnmountRequest::default();
             }
         }
@@ -125,7 +125,7 @@ impl ShutdownState {
         let state = self.state.lock();
         let mut waiters = state.waiters.iter();
         if let Some(Decided { by, intent }) = *decided {
-            // A command that has given up drops nothing.
+            // Keep the edits if the client that asked to discard them has disconnected.
             let is_client = |w: &Waiter| w.number == by && is_connected(&w.stream);
             if intent.discard && !waiters.any(is_client) {
                 return UnmountRequest::KEEP;

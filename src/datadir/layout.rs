@@ -28,7 +28,8 @@ pub struct Layout {
 }
 
 impl Layout {
-    /// Verifies that `directory` can be replaced. Neither `member` nor the WAL need exist yet.
+    /// Resolves the parts of `directory`, and verifies that they can be replaced. Neither `member`
+    /// nor the WAL need exist yet.
     ///
     /// # Errors
     /// A part is a mount point, an unsupported link, in use, or in a read-only directory.

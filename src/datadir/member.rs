@@ -118,8 +118,10 @@ impl NewMember {
             Some(old) => waiters::turn_away(old, &database, meta)?,
             None => None,
         };
+        // The guard keeps etcd from starting with the new `member` and the old WAL.
         let guarded = wal.as_mut().map(StagedDirectory::guard_old_wal).transpose();
         let kept = guarded.and_then(|_| member.put()).map_err(|e| {
+            // The old `member` is still in place, and needs its WAL.
             if let Some(wal) = &wal {
                 let _ = fs::remove_file(wal.place.join(GUARD));
             }
@@ -136,7 +138,7 @@ impl NewMember {
         }
         // The new database needs this WAL now, whatever fails.
         if let Some(wal) = &mut wal {
-            wal.is_needed = true;
+            wal.keep_on_drop = true;
         }
         // A process may have opened the old database since the first `turn_away`.
         if let (Some(old), Some(kept)) = (old_copy.as_ref().or(old), &kept)
@@ -231,12 +233,12 @@ fn link_journals(old: &Path, new: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// A new directory that will replace `place`. It is removed on drop unless it is needed.
+/// A new directory that will replace `place`. It is removed on drop by default.
 struct StagedDirectory {
     place: PathBuf,
     /// The path of the new directory and, after the exchange, of the old one.
     path: PathBuf,
-    is_needed: bool,
+    keep_on_drop: bool,
     /// Locked, so that no other process removes it as a leftover.
     _lock: File,
 }
@@ -249,7 +251,7 @@ impl StagedDirectory {
             _lock: new_file::create_locked_directory(&path)?,
             place: place.to_owned(),
             path,
-            is_needed: false,
+            keep_on_drop: false,
         })
     }
 
@@ -263,7 +265,7 @@ impl StagedDirectory {
 
     fn exchange(&mut self) -> io::Result<()> {
         renameat_with(CWD, &self.path, CWD, &self.place, RenameFlags::EXCHANGE)?;
-        self.is_needed = true;
+        self.keep_on_drop = true;
         Ok(())
     }
 
@@ -273,7 +275,7 @@ impl StagedDirectory {
             Ok(_) => self.move_aside().and_then(|()| self.exchange())?,
             Err(e) if e.kind() == io::ErrorKind::NotFound => {
                 renameat_with(CWD, &self.path, CWD, &self.place, RenameFlags::NOREPLACE)?;
-                self.is_needed = true;
+                self.keep_on_drop = true;
                 return Ok(None);
             }
             Err(e) => return Err(e),
@@ -315,7 +317,7 @@ impl StagedDirectory {
 
 impl Drop for StagedDirectory {
     fn drop(&mut self) {
-        if !self.is_needed {
+        if !self.keep_on_drop {
             let _ = fs::remove_dir_all(&self.path);
         }
     }

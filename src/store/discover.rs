@@ -94,11 +94,11 @@ fn classify(path: &Path) -> io::Result<Option<Found>> {
     let file = File::open(path)?;
     let len = file.metadata()?.len();
     let read_head = |offset: u64| {
-        let mut read_head = [0; HEADER + META_LEN];
-        if offset + read_head.len() as u64 <= len {
-            file.read_exact_at(&mut read_head, offset)?;
+        let mut head = [0; HEADER + META_LEN];
+        if offset + head.len() as u64 <= len {
+            file.read_exact_at(&mut head, offset)?;
         }
-        io::Result::Ok(read_head)
+        io::Result::Ok(head)
     };
     if Meta::read(&read_head(0)?).is_ok() {
         return Ok(Some(Found::Database(path.to_owned())));

@@ -27,18 +27,18 @@ use std::fmt;
 /// The evidence by which orphaned pages were reattached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rule {
-    /// The previous state has the page at this position.
+    /// Rule 1: the previous state has the page at this position.
     Before,
     /// The previous state has the page at this position, and nothing was deleted since. Keys added
     /// since may be missing.
     Grown,
-    /// The other link to the page was wrong.
+    /// Rule 2: the other link to the page was wrong.
     Other,
-    /// The page's first key equals the key in the parent branch page.
+    /// Rule 3: the page's first key equals the key in the parent branch page.
     FirstKey,
-    /// The page's keys lie between those of its neighbours.
+    /// Rule 4: the page's keys lie between those of its neighbours.
     Neighbours,
-    /// No other orphaned pages have keys that form such a sequence.
+    /// Rule 5: no other orphaned pages have keys that form such a sequence.
     Order,
 }
 
@@ -94,7 +94,7 @@ struct Search<'s, 'a> {
     /// For each hole, the height of the missing page, if its neighbours reveal it.
     levels: Vec<Option<usize>>,
     /// Number of lost pages of unknown height.
-    lost_of_unknown_level: usize,
+    lost_of_unknown_height: usize,
     /// Number of lost pages that may have been leaves with buckets.
     lost_with_buckets: usize,
     filled: HashSet<usize>,
@@ -110,7 +110,7 @@ impl<'s, 'a> Search<'s, 'a> {
             roots: orphans.iter().map(|orphan| orphan.page.pgid()).collect(),
             orphans,
             levels: missing_levels(survey),
-            lost_of_unknown_level: 0,
+            lost_of_unknown_height: 0,
             lost_with_buckets: 0,
             filled: HashSet::new(),
             found: Vec::new(),
@@ -118,7 +118,7 @@ impl<'s, 'a> Search<'s, 'a> {
         let lost: Vec<_> = (0..survey.holes.len())
             .filter(|&hole| survey.holes[hole].is_page_lost)
             .collect();
-        search.lost_of_unknown_level = lost
+        search.lost_of_unknown_height = lost
             .iter()
             .filter(|&&hole| search.levels[hole].is_none())
             .count();
@@ -211,7 +211,7 @@ impl<'s, 'a> Search<'s, 'a> {
         }
         // Nothing gives the height of the lost page, so it must be the only such page.
         let survey = self.survey;
-        let is_proved = self.lost_of_unknown_level == 1
+        let is_proved = self.lost_of_unknown_height == 1
             && found.len() > 1
             && found
                 .windows(2)

@@ -229,8 +229,7 @@ fn describe_change(
         Some(entry) if entry.is_bucket() => sequence(vfs, entry),
         _ => Ok(None),
     };
-    let sequences =
-        [sequence_of(old, a)?, sequence_of(new, b)?].map(|sequence_of| sequence_of.unwrap_or(0));
+    let sequences = [sequence_of(old, a)?, sequence_of(new, b)?].map(|number| number.unwrap_or(0));
     let kind = match (a, b) {
         (None, _) => ShownKind::Added,
         (_, None) => ShownKind::Deleted,

@@ -85,15 +85,16 @@ impl KeyPattern {
         })
     }
 
-    /// Returns true if the pattern selects the entry `name`, whose key `key` returns.
+    /// Returns true if the pattern selects the entry `name`. `key` supplies the entry's key,
+    /// and is called only if the name does not decide.
     pub fn matches(&self, name: &[u8], key: impl FnOnce() -> Option<Vec<u8>>) -> bool {
         let typed = self.name.as_str();
         if typed == "*" {
             return true;
         }
         let by_name = self.name.matches(&String::from_utf8_lossy(name));
-        let is_own_key = !name.starts_with(b"0x") && !name.contains(&b'%');
-        if is_own_key && !typed.contains('%') {
+        let name_is_unescaped = !name.starts_with(b"0x") && !name.contains(&b'%');
+        if name_is_unescaped && !typed.contains('%') {
             return by_name;
         }
         key().map_or(by_name, |key| self.selects(name, &key, by_name))
@@ -102,16 +103,17 @@ impl KeyPattern {
     /// Returns true if the pattern selects `key`. `by_name` is true if it matches `name`.
     fn selects(&self, name: &[u8], key: &[u8], by_name: bool) -> bool {
         let by_hex = || !is_text(key) && self.name.matches(&format!("0x{}", hex::encode(key)));
+        let has_negated_class = self.name.as_str().contains("[!");
         match self.form {
             Form::Name => by_name,
             Form::Hex => by_name || by_hex(),
             Form::Either => by_name || self.matches_key(key),
             _ if self.has_suffix(name, key) => {
-                by_name || (!self.name.as_str().contains("[!") && self.matches_key(key))
+                by_name || (!has_negated_class && self.matches_key(key))
             }
             Form::Digits if !starts_with_text(key) => {
                 // With a negated class, both the name and the bytes must match.
-                by_name && (!self.name.as_str().contains("[!") || self.matches_key(key))
+                by_name && (!has_negated_class || self.matches_key(key))
             }
             Form::Digits | Form::Key => self.matches_key(key),
         }
