@@ -6,7 +6,7 @@ pub mod background;
 pub mod command;
 #[cfg(mounts)]
 pub mod fd_reserve;
-#[cfg_attr(not(target_os = "linux"), path = "no_freeze.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "process/no_freeze.rs")]
 pub mod freeze;
 pub mod limits;
 pub mod procfs;

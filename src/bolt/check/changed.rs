@@ -123,8 +123,7 @@ fn walk(
 fn fail_on_error(findings: &Findings) -> Result<(), String> {
     findings
         .iter()
-        .filter(|found| found.severity() == Severity::Error)
-        .next()
+        .find(|found| found.severity() == Severity::Error)
         .map_or(Ok(()), |found| Err(found.to_string()))
 }
 

@@ -169,7 +169,11 @@ fn faults_that_are_not_ours_are_not_hidden() {
             let _ours = Map::of(&file).unwrap();
             // Rust's own handler lets the first one pass.
             for _ in 0..2 {
-                let _ = nix::sys::signal::raise(nix::sys::signal::Signal::SIGBUS);
+                // SAFETY: `raise` takes a plain integer, and this process exists for the signal.
+                #[allow(unsafe_code)]
+                unsafe {
+                    libc::raise(libc::SIGBUS)
+                };
             }
             std::process::exit(0);
         }

@@ -117,11 +117,11 @@ impl Progress {
     /// Returns a callback to call once for each of `all` completed items.
     pub fn each(&self, phase: Phase, all: u64) -> impl Fn() + '_ {
         const ITEMS_PER_REPORT: u64 = 1024;
-        let done = Cell::new(0);
+        let done = Cell::new(0_u64);
         let report = RefCell::new(self.of(phase));
         move || {
             done.set(done.get() + 1);
-            if done.get() % ITEMS_PER_REPORT == 0 {
+            if done.get().is_multiple_of(ITEMS_PER_REPORT) {
                 report.borrow_mut()(done.get(), all);
             }
         }

@@ -198,8 +198,7 @@ impl Trees {
     /// Returns an open state with more revisions than `snapshot`, or else `snapshot`.
     pub fn longest_history<'a>(&'a self, snapshot: &'a Snapshot) -> &'a Snapshot {
         self.all()
-            .filter(|(_, opened)| opened.state.is_some())
-            .next()
+            .find(|(_, opened)| opened.state.is_some())
             .map_or(snapshot, |(_, opened)| opened.state(snapshot))
     }
 

@@ -94,8 +94,10 @@ fn every_command_has_a_page_that_the_overview_names() {
         let words: Vec<_> = synopsis.split_whitespace().take(2).collect();
         assert_eq!(words, ["boltfs", first_word], "{text}");
     }
+    // man(1) pads the words of a line with spaces.
+    let starts_item = |line: &str| line.replace(' ', "").starts_with("-aKubernetesobject");
     assert!(
-        PAGES["boltfs-put.1"].contains("   - a Kubernetes object"),
+        PAGES["boltfs-put.1"].lines().any(starts_item),
         "a list item does not start a line"
     );
     assert!(
