@@ -14,6 +14,8 @@ mod fast_paths;
 mod messages;
 mod names;
 mod redact;
+#[path = "../released/program.rs"]
+mod released;
 #[cfg(feature = "mount")]
 mod suggestions;
 mod without_fuse;

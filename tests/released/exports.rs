@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::RELEASED;
+use super::RELEASED;
 use crate::common::case::Case;
 use crate::common::steps::at_each_step;
 

@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use crate::RELEASED;
+use super::RELEASED;
 use crate::common::case::Case;
 
 /// Returns a database and its journal, as a killed mount of 0.2.0 left them. That mount had

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use crate::RELEASED;
+use super::RELEASED;
 use crate::common::case::Case;
 
 #[test]

@@ -1,20 +1,6 @@
-//! Programs and files of the released versions keep working.
+//! A program written against the released library keeps working.
 //!
-//! The directories named after a version hold files that this version wrote. Never regenerate them.
+//! No test of this binary may start a process: until its `exec`, a child would keep the file locks
+//! that another test has released. `program.rs` is therefore part of the binary `commands`.
 
-#[cfg(feature = "cli")]
-#[path = "../common/mod.rs"]
-mod common;
-#[cfg(feature = "cli")]
-mod exports;
-#[cfg(feature = "cli")]
-mod flags;
-#[cfg(feature = "mount")]
-mod journals;
-#[cfg(feature = "mount")]
-mod json_keys;
 mod library;
-
-/// The directory with the files of each version.
-#[cfg(feature = "cli")]
-const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
