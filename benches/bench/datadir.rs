@@ -150,7 +150,7 @@ pub fn editing(place: &Place, runner: &mut Runner<'_>) {
                 run(Command::new(BOLTFS)
                     .arg("put")
                     .arg(&copy)
-                    .args(["/key", "/dev/null"]));
+                    .args([".etcd/bench-key", "/dev/null"]));
             });
             remove(&copy);
             sample
@@ -205,7 +205,7 @@ fn repair(place: &Place, damaged: &Path, output: &Path) -> Sample {
     remove(output);
     let mut command = Command::new(BOLTFS);
     command
-        .arg("repair")
+        .args(["repair", "--json"])
         .arg(damaged)
         .arg("--output")
         .arg(output);
@@ -217,13 +217,9 @@ fn repair(place: &Place, damaged: &Path, output: &Path) -> Sample {
     let mut result = None;
     let sample = time_and_watch(child.id(), || result = child.wait_with_output().ok());
     // The exit status is 1 if the result is not provably exact.
-    let report = result
-        .as_ref()
-        .map(|ended| String::from_utf8_lossy(&ended.stdout));
-    assert!(
-        report.is_some_and(|report| report.contains("all pages")),
-        "{result:?}"
-    );
+    let result = result.unwrap();
+    let report: serde_json::Value = serde_json::from_slice(&result.stdout).unwrap();
+    assert_eq!(report["plan"]["source"], "pages", "{result:?}");
     let repaired = Index::latest(&snapshot(&output.join(DATABASE)));
     assert_eq!(repaired.unwrap().len(), keys(place) as usize);
     remove(output);
