@@ -8,7 +8,9 @@ use os_display::Quotable;
 use rustix::fs::{Mode, OFlags};
 
 use crate::host::mount::mountinfo::{Device, Mount};
-use crate::host::process::procfs::{LEARN, all, argument, descriptors, mount_in, mount_of, name};
+use crate::host::process::procfs::{
+    DescriptorInfo, LEARN, all, argument, descriptor_info, descriptors, mount_of, name,
+};
 
 /// A process that keeps a mount from being unmounted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,13 +59,23 @@ fn use_of(pid: u32, mount: &Mount) -> Option<String> {
         }
     }
     for (number, path) in descriptors(pid) {
-        if mount_in(&format!("/proc/{pid}/fdinfo/{number}")) == Some(mount.id) {
+        let Some(info) = descriptor_info(&format!("/proc/{pid}/fdinfo/{number}")) else {
+            continue;
+        };
+        if info.mount_id == mount.id && !is_inspection(pid, info) {
             let open = fs::read_link(path).unwrap_or_else(|_| mount.point.clone());
             return Some(format!("has {} open", open.maybe_quote()));
         }
     }
     let is_mapped = !mapped_by(pid, mount.device).is_empty();
     is_mapped.then(|| "has a file of it mapped".to_owned())
+}
+
+/// Returns true if the descriptor is one with which boltfs identifies a mount: in [`mount_behind`],
+/// or in the mount daemon before it unmounts. Such a descriptor is closed in a moment, and the user
+/// must not be told to stop the daemon.
+fn is_inspection(pid: u32, descriptor: DescriptorInfo) -> bool {
+    descriptor.is_path_only && name(pid) == "boltfs"
 }
 
 /// Returns the inode numbers of the mount's files that visible processes have mapped.
@@ -99,26 +111,53 @@ fn mount_behind(link: &str) -> Option<u64> {
 mod tests {
     use std::path::Path;
     use std::process::Command;
+    use std::thread;
 
     use super::*;
     use crate::host::mount::mountinfo;
 
-    #[test]
-    fn a_process_uses_the_mount_that_it_works_in() {
-        let mut child = Command::new("sleep")
-            .arg("60")
-            .current_dir("/proc/sys")
-            .spawn()
-            .unwrap();
+    /// Runs `sleep` as `program`, and returns its entry among the users of `/proc`.
+    fn user_of_proc(program: &str, configure: impl FnOnce(&mut Command)) -> Option<User> {
+        let directory = tempfile::tempdir().unwrap();
+        let link = directory.path().join(program);
+        std::os::unix::fs::symlink("/bin/sleep", &link).unwrap();
+        let mut command = Command::new(link);
+        configure(command.arg("60"));
+        let mut child = command.spawn().unwrap();
+        // `spawn` can return before the kernel has renamed the child.
+        while name(child.id()) != program {
+            thread::yield_now();
+        }
         let proc = mountinfo::at(Path::new("/proc")).unwrap().unwrap();
         let users = users(&proc);
         child.kill().unwrap();
         child.wait().unwrap();
+        users.into_iter().find(|user| user.pid == child.id())
+    }
 
-        let user = users.iter().find(|user| user.pid == child.id()).unwrap();
+    #[test]
+    fn a_process_uses_the_mount_that_it_works_in() {
+        let user = user_of_proc("sleep", |command| {
+            command.current_dir("/proc/sys");
+        });
+        let user = user.unwrap();
         assert_eq!(
             user.to_string(),
-            format!("sleep (pid {}) has its working directory in it", child.id())
+            format!("sleep (pid {}) has its working directory in it", user.pid)
         );
+    }
+
+    #[test]
+    fn boltfs_does_not_use_a_mount_that_it_only_inspects() {
+        let is_user = |program, flags| {
+            let open = rustix::fs::open("/proc/sys", flags | OFlags::CLOEXEC, Mode::empty());
+            let user = user_of_proc(program, |command| {
+                command.stdin(open.unwrap());
+            });
+            user.is_some()
+        };
+        assert!(!is_user("boltfs", OFlags::PATH));
+        assert!(is_user("boltfs", OFlags::RDONLY));
+        assert!(is_user("sleep", OFlags::PATH));
     }
 }

@@ -207,7 +207,7 @@ fn is_lock(line: &str, lock_id: &str) -> bool {
 /// Returns the mount ID of an open file.
 pub fn mount_of(file: &impl AsFd) -> Option<u64> {
     let number = file.as_fd().as_raw_fd();
-    mount_in(&format!("/proc/self/fdinfo/{number}"))
+    descriptor_info(&format!("/proc/self/fdinfo/{number}")).map(|info| info.mount_id)
 }
 
 /// Returns the path in `/proc` of one of our descriptors, which survives a rename.
@@ -225,12 +225,25 @@ pub fn is_connected(connection: &impl AsFd) -> bool {
     !is_closed
 }
 
-/// Parses the mount ID in an `fdinfo` file.
-pub(in crate::host) fn mount_in(fdinfo: &str) -> Option<u64> {
-    fs::read_to_string(fdinfo)
-        .ok()?
-        .lines()
-        .find_map(|line| line.strip_prefix("mnt_id:")?.trim().parse().ok())
+/// An open file, as its `fdinfo` file describes it.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::host) struct DescriptorInfo {
+    /// The ID of the mount that holds the file.
+    pub mount_id: u64,
+    /// The file was opened with `O_PATH`.
+    pub is_path_only: bool,
+}
+
+/// Parses an `fdinfo` file, which has lines such as `flags: 012000000` (octal) and `mnt_id: 25`.
+pub(in crate::host) fn descriptor_info(fdinfo: &str) -> Option<DescriptorInfo> {
+    const O_PATH: u32 = 0o10_000_000;
+    let text = fs::read_to_string(fdinfo).ok()?;
+    let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
+    let flags = u32::from_str_radix(field("flags:")?.trim(), 8).ok()?;
+    Some(DescriptorInfo {
+        mount_id: field("mnt_id:")?.trim().parse().ok()?,
+        is_path_only: flags & O_PATH != 0,
+    })
 }
 
 #[cfg(test)]
