@@ -162,9 +162,10 @@ fn announce_and_start(
     let command = match mode {
         Mode::Background => {
             print_keys_location(plan, store);
+            // The user's next command can cause a message as soon as the parent has the report.
+            logging::start_syslog();
             background::detach_and_report()
                 .map_err(undo.on_error("the parent process has exited"))?;
-            logging::start_syslog();
             logging::record_event(&mounted_message(plan));
             None
         }

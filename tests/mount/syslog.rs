@@ -135,10 +135,12 @@ fn a_failed_commit_is_in_syslog_as_root() {
 #[test]
 fn a_warning_is_in_syslog_as_root() {
     needs_root!();
-
     let syslog = SyslogCase::new();
-    let log =
-        syslog.log_of("boltfs db mnt; echo nonsense > mnt/.boltfs/control || boltfs umount mnt");
+    // strace holds up the daemon just after it has reported the mount, when it redirects its input.
+    let log = syslog.log_of(
+        "strace -D -f -o /dev/null -e inject=?dup2,dup3:delay_exit=200000 boltfs db mnt
+         echo nonsense > mnt/.boltfs/control || boltfs umount mnt",
+    );
     let warned = log
         .iter()
         .any(|line| line.starts_with("<28>boltfs[PID]: warning: control: unknown command"));
