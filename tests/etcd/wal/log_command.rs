@@ -168,8 +168,9 @@ fn log_lists_correct_revisions_wherever_the_wal_begins() {
             let all = history.range(first as i64..compacted).count();
             let missing = all - listed.range(first as i64..compacted).count();
             assert!(missing <= uncertain, "from {first}: {missing}, {uncertain}");
-            // The number of uncertain revisions depends on the clients' writes.
-            assert!(uncertain * 4 < all, "from {first}: {uncertain} of {all}");
+            // Only the first writes in the WAL are uncertain, so their number does not grow with
+            // the history. It depends on the order of the clients' writes: about 55 ± 15.
+            assert!(uncertain < 160, "from {first}: {uncertain} of {all}");
         }
     });
 }
