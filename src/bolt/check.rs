@@ -179,7 +179,7 @@ fn check_once(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Pr
 
     let mut context = WalkContext::new(snapshot, &list);
     let threads = match options.threads {
-        0 if context.pages < MIN_PAGES_FOR_THREADS => 1,
+        0 if context.page_count < MIN_PAGES_FOR_THREADS => 1,
         0 => cpu_count(),
         n => n,
     };
@@ -203,7 +203,7 @@ fn check_once(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Pr
         counts
     });
 
-    let reachable = context.claimed.to_set();
+    let reachable = context.reached_pages.to_set();
     let free = account_free_pages(&context, &reachable, &list, &mut findings, &mut counts);
     let is_unreached = |pgid: &u64| !reachable.contains(*pgid);
     let freelist_pages = list.run.clone().filter(is_unreached).collect();
@@ -284,7 +284,7 @@ fn walk_in_parallel<'a>(
                 walker.run_task(task, tick);
             }
             if !walker.findings.is_empty() {
-                context.stop.store(true, Relaxed);
+                context.needs_serial_walk.store(true, Relaxed);
             }
         }
     };
@@ -326,12 +326,12 @@ fn progress_ticker<'p>(
 ) -> impl FnMut() + 'p {
     let mut reported = 0;
     move || {
-        let done = context.done.load(Relaxed);
+        let done = context.run_count.load(Relaxed);
         if done >= reported + PROGRESS_INTERVAL {
             reported = done;
             progress(Progress {
                 done,
-                pages: context.pages,
+                pages: context.page_count,
             });
         }
     }
@@ -400,7 +400,7 @@ fn account_free_pages(
     findings: &mut Findings,
     counts: &mut Counts,
 ) -> PageSet {
-    let mut free = reachable.absent_in(2, context.pages);
+    let mut free = reachable.absent_in(2, context.page_count);
     let run = &context.freelist_run;
     free.remove_run(run.start, run.end - run.start);
     counts.free = free.len();

@@ -6,10 +6,10 @@ use super::walk::{BucketFrame, Walker};
 impl Walker<'_, '_> {
     /// Marks a page as used. Returns `false` if it was already marked.
     pub(super) fn claim(&mut self, pgid: u64) -> bool {
-        if !self.context.claimed.insert(pgid) {
+        if !self.context.reached_pages.insert(pgid) {
             return false;
         }
-        if self.context.listed.contains(pgid) {
+        if self.context.free_pages.contains(pgid) {
             self.report(Kind::FreelistLive, pgid, || {
                 format!(
                     "page {pgid} is in use and the freelist lists it as free: bbolt's next write \

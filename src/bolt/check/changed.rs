@@ -115,8 +115,8 @@ fn walk(
         fail_on_error(&walker.findings)?;
     }
     Ok(Reached {
-        all: walked.claimed.to_set(),
-        known: walked.kept.to_set(),
+        all: walked.reached_pages.to_set(),
+        known: walked.reached_checked_roots.to_set(),
     })
 }
 

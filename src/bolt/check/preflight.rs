@@ -16,30 +16,30 @@ const MAX_TRAILING_BYTES: usize = 16 << 20;
 /// The state shared by all threads of one check.
 pub(super) struct WalkContext<'a> {
     pub(super) snapshot: &'a Snapshot,
-    /// Pages that are below the high-water mark and begin inside the file. Memory is allocated by
-    /// this number and not by the high-water mark, which may be damaged.
-    pub(super) pages: u64,
-    /// The ids of the stored freelist that are pages of the database.
-    pub(super) listed: &'a PageSet,
+    /// The number of pages below the high-water mark that begin inside the file. Memory is
+    /// allocated by this number and not by the high-water mark, which may be damaged.
+    pub(super) page_count: u64,
+    /// The IDs of the stored freelist that are pages of the database.
+    pub(super) free_pages: &'a PageSet,
     /// The stored freelist's own pages.
     pub(super) freelist_run: Range<u64>,
-    /// Every page of every run that was reached.
-    pub(super) claimed: AtomicPageSet,
+    /// Every page of every run (a page with its overflow pages) that was reached.
+    pub(super) reached_pages: AtomicPageSet,
     /// The first page of every run that was reached.
-    pub(super) started: AtomicPageSet,
+    pub(super) reached_runs: AtomicPageSet,
     /// Roots of subtrees that were already checked, and are not entered.
-    pub(super) known: Option<&'a PageSet>,
-    /// The pages of `known` that were reached.
-    pub(super) kept: AtomicPageSet,
+    pub(super) checked_roots: Option<&'a PageSet>,
+    /// The pages of `checked_roots` that were reached.
+    pub(super) reached_checked_roots: AtomicPageSet,
     /// The childless leaves of this state, if an earlier check found it consistent. The walk then
-    /// only computes reachability, and reads neither these leaves nor `known`.
+    /// only computes reachability, and reads neither these leaves nor `checked_roots`.
     pub(super) checked_leaves: Option<&'a PageSet>,
     /// The leaves that were read, and have no overflow pages and no nested buckets.
     pub(super) plain_leaves: AtomicPageSet,
-    /// Runs reached so far.
-    pub(super) done: AtomicU64,
+    /// The number of runs reached so far, for the progress report.
+    pub(super) run_count: AtomicU64,
     /// A thread found something that only a walk by one thread can report.
-    pub(super) stop: AtomicBool,
+    pub(super) needs_serial_walk: AtomicBool,
 }
 
 impl<'a> WalkContext<'a> {
@@ -47,26 +47,26 @@ impl<'a> WalkContext<'a> {
         WalkContext::skipping(snapshot, list, None)
     }
 
-    /// Like [`new`](Self::new), but skips the subtrees in `known`.
+    /// Like [`new`](Self::new), but skips the subtrees in `checked_roots`.
     pub(super) fn skipping(
         snapshot: &'a Snapshot,
         list: &'a StoredFreelist,
-        known: Option<&'a PageSet>,
+        checked_roots: Option<&'a PageSet>,
     ) -> WalkContext<'a> {
-        let pages = pages_in_file(snapshot);
+        let page_count = pages_in_file(snapshot);
         WalkContext {
             snapshot,
-            pages,
-            listed: &list.listed,
+            page_count,
+            free_pages: &list.listed,
             freelist_run: list.run.clone(),
-            claimed: AtomicPageSet::new(pages),
-            started: AtomicPageSet::new(pages),
-            known,
-            kept: AtomicPageSet::new(pages),
+            reached_pages: AtomicPageSet::new(page_count),
+            reached_runs: AtomicPageSet::new(page_count),
+            checked_roots,
+            reached_checked_roots: AtomicPageSet::new(page_count),
             checked_leaves: None,
-            plain_leaves: AtomicPageSet::new(pages),
-            done: AtomicU64::new(0),
-            stop: AtomicBool::default(),
+            plain_leaves: AtomicPageSet::new(page_count),
+            run_count: AtomicU64::new(0),
+            needs_serial_walk: AtomicBool::default(),
         }
     }
 }

@@ -156,7 +156,7 @@ impl<'g, 'a> Walker<'g, 'a> {
     pub(super) fn run_task(&mut self, task: Task<'a>, tick: &mut dyn FnMut()) {
         self.buckets.push(task.bucket);
         self.stack.push(task.frame);
-        while !self.stack.is_empty() && !self.context.stop.load(Relaxed) {
+        while !self.stack.is_empty() && !self.context.needs_serial_walk.load(Relaxed) {
             if self.step() {
                 tick();
             }
@@ -376,13 +376,13 @@ impl<'g, 'a> Walker<'g, 'a> {
                 &Error::page(pgid, Damage::OutOfRange { hwm }),
             );
         }
-        if pgid >= self.context.pages {
+        if pgid >= self.context.page_count {
             return self.report_lost_page(pgid, bounds, &Error::page(pgid, Damage::PastEndOfFile));
         }
         // A second visit to the same run ends the descent. A page that was only claimed as another
         // run's overflow is reported, and still entered: the claim may be what is corrupted.
         let is_unclaimed = self.claim(pgid);
-        if !self.context.started.insert(pgid) {
+        if !self.context.reached_runs.insert(pgid) {
             self.report_second_visit(pgid);
             return false;
         }
@@ -392,7 +392,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         if self.skip_known(pgid, &bounds) {
             return false;
         }
-        self.context.done.fetch_add(1, Relaxed);
+        self.context.run_count.fetch_add(1, Relaxed);
         if bounds.level as usize > MAX_LEVELS {
             self.findings.mark_unfollowed();
             return self.report_lost_page(pgid, bounds, &Error::page(pgid, Damage::TooDeep));
@@ -434,10 +434,10 @@ impl<'g, 'a> Walker<'g, 'a> {
     fn skip_known(&mut self, pgid: u64, bounds: &Bounds<'a>) -> bool {
         let context = self.context;
         let is_in = |set: Option<&PageSet>| set.is_some_and(|set| set.contains(pgid));
-        if !is_in(context.known) {
+        if !is_in(context.checked_roots) {
             return is_in(context.checked_leaves);
         }
-        context.kept.insert(pgid);
+        context.reached_checked_roots.insert(pgid);
         if context.checked_leaves.is_none() {
             self.inspect_ends(pgid, bounds);
         }

@@ -187,39 +187,51 @@ impl<'s, 'a> Search<'s, 'a> {
         }
     }
 
-    /// Applies rules 3 to 5.
+    /// Applies the one of rules 3 to 5 that fits the kind of hole.
     fn by_keys(&self, index: usize) -> Option<(Rule, Vec<u64>)> {
         let hole = self.survey.holes.get(index)?;
-        let (link, level) = (&hole.link, *self.levels.get(index)?);
-        let pages = |found: &[Orphan<'_>]| found.iter().map(|found| found.page.pgid()).collect();
+        let level = *self.levels.get(index)?;
         if !hole.is_page_lost {
-            let first = link.branch_key()?;
-            let mut found = self.orphans_between(Some(first), link.high);
-            found.retain(|orphan| orphan.first == first && Some(orphan.height) == level);
-            return (found.len() == 1).then(|| (Rule::FirstKey, pages(&found)));
+            return self.by_first_key(&hole.link, level?);
         }
-        // An orphaned subtree may be one of the buckets that a lost leaf held.
+        // An orphaned subtree may be one of the buckets that another lost leaf held.
         if self.lost_with_buckets > usize::from(self.may_hold_buckets(index)) {
             return None;
         }
-        let mut found = self.orphans_between(link.low, link.high);
-        if let Some(level) = level {
-            let below = level.checked_sub(1)?;
-            found.retain(|orphan| orphan.height == below);
-            let is_proved = !found.is_empty() && are_disjoint(&found);
-            return is_proved.then(|| (Rule::Neighbours, pages(&found)));
+        match level {
+            Some(level) => self.by_key_range(&hole.link, level),
+            None => self.by_order(&hole.link),
         }
-        // Nothing gives the height of the lost page, so it must be the only such page.
+    }
+
+    /// Applies rule 3 to a wrong link, whose target has the height `level`.
+    fn by_first_key(&self, link: &Link<'_>, level: usize) -> Option<(Rule, Vec<u64>)> {
+        let first = link.branch_key()?;
+        let mut found = self.orphans_between(Some(first), link.high);
+        found.retain(|orphan| orphan.first == first && orphan.height == level);
+        (found.len() == 1).then(|| (Rule::FirstKey, root_pages(&found)))
+    }
+
+    /// Applies rule 4 to a lost page of the height `level`.
+    fn by_key_range(&self, link: &Link<'_>, level: usize) -> Option<(Rule, Vec<u64>)> {
+        let child_height = level.checked_sub(1)?;
+        let mut found = self.orphans_between(link.low, link.high);
+        found.retain(|orphan| orphan.height == child_height);
+        let is_proved = !found.is_empty() && are_disjoint(&found);
+        is_proved.then(|| (Rule::Neighbours, root_pages(&found)))
+    }
+
+    /// Applies rule 5 to a lost page of unknown height, which must be the only such page.
+    fn by_order(&self, link: &Link<'_>) -> Option<(Rule, Vec<u64>)> {
         let survey = self.survey;
+        let found = self.orphans_between(link.low, link.high);
         let is_proved = self.lost_of_unknown_height == 1
             && found.len() > 1
-            && found
-                .windows(2)
-                .all(|pair| pair[0].height == pair[1].height)
+            && found.iter().all(|orphan| orphan.height == found[0].height)
             && are_disjoint(&found)
             && (!have_distinct_prefixes(&found) || had_a_branch(survey, &found))
             && (link.at != 0 || found.iter().all(|orphan| holds_buckets(survey, orphan)));
-        is_proved.then(|| (Rule::Order, pages(&found)))
+        is_proved.then(|| (Rule::Order, root_pages(&found)))
     }
 
     /// Returns the subtrees whose keys lie in `[low, high)`, in key order.
@@ -260,6 +272,10 @@ fn missing_levels(survey: &Survey<'_>) -> Vec<Option<usize>> {
         *known.entry(parent.pgid()).or_insert_with(level)
     });
     levels.collect()
+}
+
+fn root_pages(trees: &[Orphan<'_>]) -> Vec<u64> {
+    trees.iter().map(|tree| tree.page.pgid()).collect()
 }
 
 /// Returns true if the key ranges of consecutive subtrees do not overlap.
