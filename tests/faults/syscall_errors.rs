@@ -436,7 +436,9 @@ fn a_database_that_is_replaced_during_a_commit_is_left_alone_as_root() {
     case.sh("cp db new; boltfs db mnt; echo edited > mnt/b/k")
         .expect_success();
     let _strace = inject(&case, "pwrite64", "delay_enter=1000000");
-    let output = case.sh("boltfs umount mnt & sleep 0.5; mv new db; wait $!");
+    let output = case.sh(
+        "boltfs umount mnt & until grep -q pwrite64 trace; do sleep 0.01; done; mv new db; wait $!",
+    );
     assert_failed(&output, 1, "it was moved or replaced meanwhile");
     assert_failed(&output, 1, "Your edits are safe");
 }
