@@ -19,7 +19,8 @@ pub fn whole_buckets(place: &Place, runner: &mut Runner<'_>) {
     }
     let database = place.database("random", place.many, 200);
     let copy = place.disk("ours.copy");
-    let (old, new) = (text(&database), text(&copy));
+    let old = text(&database);
+    let new = text(&copy);
     runner.row(
         &remove,
         &mut || {
@@ -126,7 +127,8 @@ pub fn applying(place: &Place, runner: &mut Runner<'_>) {
 
 /// `redact` of buckets inside each other.
 pub fn redacting(place: &Place, runner: &mut Runner<'_>) {
-    let (database, copy) = (place.shm("deep.db"), place.shm("redacted.db"));
+    let database = place.shm("deep.db");
+    let copy = place.shm("redacted.db");
     let redact = |depth: usize| {
         let spec = serde_json::json!({"keys": 1, "value": 8});
         place.oracle("create", &database, Some(spec));

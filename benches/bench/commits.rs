@@ -38,8 +38,10 @@ fn commit_row(
         return;
     }
     let database = place.large();
-    let (mine, theirs) = (place.disk("ours.copy"), place.disk("theirs.copy"));
-    let (mut our_samples, mut their_samples) = (Vec::new(), Vec::new());
+    let mine = place.disk("ours.copy");
+    let theirs = place.disk("theirs.copy");
+    let mut our_samples = Vec::new();
+    let mut their_samples = Vec::new();
     eprint!("{name} ");
     for round in 0..runner.rounds {
         let mut ours = || {
@@ -71,7 +73,8 @@ fn commit_row(
 }
 
 pub fn committing(place: &Place, runner: &mut Runner<'_>) {
-    let (keys, many) = (thousand(place.keys), thousand(place.many));
+    let keys = thousand(place.keys);
+    let many = thousand(place.many);
     let change = format!("commit of {keys} scattered changes in {many} keys");
     let stride = 7919; // a prime: the keys come in no order
     commit_row(
@@ -172,10 +175,8 @@ pub fn checking(place: &Place, runner: &mut Runner<'_>) {
 /// `compact` and `salvage`, which copy all content to a new file.
 pub fn copying(place: &Place, runner: &mut Runner<'_>) {
     let keys = thousand(place.many);
-    let (compact, salvage) = (
-        format!("compact of {keys} keys"),
-        format!("salvage of {keys} keys"),
-    );
+    let compact = format!("compact of {keys} keys");
+    let salvage = format!("salvage of {keys} keys");
     if !runner.wants(&[&compact, &salvage]) {
         return;
     }

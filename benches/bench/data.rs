@@ -179,7 +179,8 @@ impl Place {
         let base = Snapshot::open(disk.map().unwrap(), Default::default());
         let base = base.unwrap();
         let size = base.page_size() as u64;
-        let (old, pages) = (*base.meta(), self.sparse / base.page_size() as u64);
+        let old = *base.meta();
+        let pages = self.sparse / base.page_size() as u64;
         let mut meta = Meta {
             hwm: pages,
             freelist: boltfs::bolt::meta::NO_FREELIST,

@@ -41,10 +41,8 @@ fn data_directory(place: &Place) -> PathBuf {
     if path.exists() {
         return path;
     }
-    let (database, new) = (
-        place.etcd(keys(place), records(place), VALUE),
-        path.with_extension("new"),
-    );
+    let database = place.etcd(keys(place), records(place), VALUE);
+    let new = path.with_extension("new");
     eprintln!("making {}", path.display());
     remove(&new);
     run(&mut etcdutl_restore(&database, &new));
@@ -117,7 +115,8 @@ pub fn mounting(place: &Place, runner: &mut Runner<'_>) {
         return;
     }
     let directory = data_directory(place);
-    let (mut mounts, mut statuses) = (Vec::new(), Vec::new());
+    let mut mounts = Vec::new();
+    let mut statuses = Vec::new();
     for _ in 0..runner.rounds {
         let mut mounted = None;
         mounts.push(time(None, || {
@@ -173,7 +172,8 @@ pub fn repairing(place: &Place, runner: &mut Runner<'_>) {
         return;
     }
     let directory = data_directory(place);
-    let (damaged, output) = (place.disk("damaged"), place.disk("repaired"));
+    let damaged = place.disk("damaged");
+    let output = place.disk("repaired");
     remove(&damaged);
     run(Command::new("cp").arg("-a").args([&directory, &damaged]));
     // The writes of the WAL have appended one page each.
@@ -185,7 +185,8 @@ pub fn repairing(place: &Place, runner: &mut Runner<'_>) {
         let zeroed = database.write_all_at(&[0; 8192], page * 4096);
         zeroed.and(database.sync_all()).unwrap();
     }
-    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    let mut ours = Vec::new();
+    let mut theirs = Vec::new();
     eprint!("{name} ");
     for _ in 0..runner.rounds {
         ours.push(repair(place, &damaged, &output));
@@ -234,7 +235,8 @@ pub fn maintaining(place: &Place, runner: &mut Runner<'_>) {
         return;
     }
     // etcdutl reads no WAL, so both programs get the database file alone.
-    let (alone, output) = (place.disk("alone"), place.disk("output"));
+    let alone = place.disk("alone");
+    let output = place.disk("output");
     let database = alone.join("snapshot.db");
     fs::create_dir_all(&alone).unwrap();
     place.copy(&data_directory(place).join(DATABASE), &database);

@@ -17,7 +17,8 @@ use std::process::{Child, Command, Stdio};
 
 /// The index that the first access to etcd's keys builds.
 pub fn indexing(place: &Place, runner: &mut Runner<'_>) {
-    let (records, keys) = (place.many, place.many / 5);
+    let records = place.many;
+    let keys = place.many / 5;
     let name = format!(
         "index of {} revisions of {} keys of etcd",
         thousand(records),
@@ -102,7 +103,8 @@ fn edit(database: &Path, count: usize) {
         .collect();
     let changes = edited.iter();
     let changes = changes.map(|(key, value)| (key.clone(), KeyChange::Put(value)));
-    let (changes, none) = (changes.collect(), Appended::default());
+    let changes = changes.collect();
+    let none = Appended::default();
     let appended = append(&snapshot, &index, &changes, AppendOptions::default(), &none);
     let appended = appended.unwrap();
     let disk = open_writable(database);
@@ -167,7 +169,8 @@ struct Etcd {
 impl Etcd {
     fn start(place: &Place, database: &Path) -> Etcd {
         const PEER: &str = "http://127.0.0.1:23380";
-        let (data, client) = (place.shm("etcd"), "http://127.0.0.1:23379".to_owned());
+        let data = place.shm("etcd");
+        let client = "http://127.0.0.1:23379".to_owned();
         let etcdctl = || {
             let mut command = Command::new("etcdctl");
             command.env("ETCDCTL_API", "3");

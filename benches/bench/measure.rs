@@ -48,7 +48,8 @@ pub fn anonymous(pid: u32) -> u64 {
 /// Times `work`; `server` is the process whose time counts as well.
 pub fn time(server: Option<u32>, work: impl FnOnce()) -> Sample {
     let cpu = || children_cpu() + server.map_or(0.0, process_cpu);
-    let (before, started) = (cpu(), Instant::now());
+    let before = cpu();
+    let started = Instant::now();
     work();
     let wall = started.elapsed().as_secs_f64();
     Sample {

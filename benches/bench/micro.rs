@@ -62,13 +62,15 @@ pub fn finding(place: &Place, runner: &mut Runner<'_>) {
 /// Sorted changes merged with the leaves they fall in, in one pass, and bbolt's insertion node by
 /// node.
 pub fn merging(place: &Place, runner: &mut Runner<'_>) {
-    let (keys, many) = (thousand(place.keys), thousand(place.many));
+    let keys = thousand(place.keys);
+    let many = thousand(place.many);
     let name = format!("library only: the writer, {keys} scattered changes in {many} keys");
     if !runner.wants(&[&name]) {
         return;
     }
     let database = place.large();
-    let (mine, theirs) = (place.disk("ours.copy"), place.disk("theirs.copy"));
+    let mine = place.disk("ours.copy");
+    let theirs = place.disk("theirs.copy");
     let mut changed: Vec<(String, Vec<u8>)> = (0..place.keys)
         .map(|n| {
             let key = u64::from(n) * STRIDE % u64::from(place.many);
@@ -85,7 +87,8 @@ pub fn merging(place: &Place, runner: &mut Runner<'_>) {
             let disk = open_writable(&mine);
             let base = snapshot(&mine);
             let puts = changed.iter().map(|(key, value)| {
-                let (key, value) = (Cow::Borrowed(key.as_bytes()), Cow::Borrowed(&value[..]));
+                let key = Cow::Borrowed(key.as_bytes());
+                let value = Cow::Borrowed(&value[..]);
                 Ok((key, Edit::Put(value)))
             });
             let edit = BucketEdit {

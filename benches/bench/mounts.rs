@@ -103,7 +103,8 @@ pub fn removing(place: &Place, runner: &mut Runner<'_>) {
         return;
     }
     let database = place.usual();
-    let (files, copy) = (place.files(&database), place.shm("copy"));
+    let files = place.files(&database);
+    let copy = place.shm("copy");
     runner.row(
         &name,
         &mut || {
@@ -125,7 +126,8 @@ pub fn copying(place: &Place, runner: &mut Runner<'_>) {
         return;
     }
     let database = place.usual();
-    let (files, copy) = (place.files(&database), place.shm("copy"));
+    let files = place.files(&database);
+    let copy = place.shm("copy");
     let cp = |to: &Path| sh(&format!("cp -r {} {}", text(&files), text(to)));
     runner.row(
         &name,
@@ -151,7 +153,8 @@ pub fn keeping(place: &Place, runner: &mut Runner<'_>) {
     let database = place.usual();
     let files = place.files(&database);
     let pack = |dir: &Path| {
-        let (up, name) = (dir.parent(), dir.file_name());
+        let up = dir.parent();
+        let name = dir.file_name();
         let (up, name) = up.zip(name).unwrap();
         sh(&format!("tar c -C {} {}", text(up), name.display()));
     };
@@ -167,7 +170,8 @@ pub fn keeping(place: &Place, runner: &mut Runner<'_>) {
         return;
     }
     let sync = |to: &Path| sh(&format!("rsync -a {}/ {}", text(&files), text(to)));
-    let (mount, copy) = (Mount::new(&database, &[]), place.shm("copy"));
+    let mount = Mount::new(&database, &[]);
+    let copy = place.shm("copy");
     let target = mount.bucket();
     sync(&target);
     sync(&copy);
@@ -181,7 +185,8 @@ pub fn keeping(place: &Place, runner: &mut Runner<'_>) {
 
 pub fn large_value(place: &Place, runner: &mut Runner<'_>) {
     let size = format!("a value of {} MiB", place.large >> 20);
-    let (read, write) = (format!("reading {size}"), format!("writing {size}"));
+    let read = format!("reading {size}");
+    let write = format!("writing {size}");
     if !runner.wants(&[&read, &write]) {
         return;
     }

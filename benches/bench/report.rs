@@ -118,7 +118,8 @@ pub fn svg(results: &[Outcome]) -> String {
     }
     for (row, outcome) in rows.into_iter().enumerate() {
         let y = TOP + ROW * row as f64;
-        let (from, to) = (x(1.0), x(outcome.ratio));
+        let from = x(1.0);
+        let to = x(outcome.ratio);
         let fill = if to <= from { "#4a8" } else { "#d93" };
         let name = outcome.name.replace('&', "&amp;").replace('<', "&lt;");
         let baseline = outcome.baseline.as_ref().map_or("", |(label, _)| label);

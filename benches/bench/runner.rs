@@ -61,7 +61,8 @@ impl<'a> Runner<'a> {
             return;
         }
         eprint!("{name} ");
-        let (mut mine, mut theirs) = (Vec::new(), Vec::new());
+        let mut mine = Vec::new();
+        let mut theirs = Vec::new();
         let label = baseline.as_ref().map(|(label, _)| *label);
         let mut baseline = baseline.map(|(_, contestant)| contestant);
         for round in 0..self.rounds {

@@ -17,7 +17,8 @@ pub struct Layer {
 impl Layer {
     /// Fills `buf` from `offset`, reading the middle range from `under`.
     pub fn read_exact_at(&self, under: &File, buf: &mut [u8], offset: u64) -> io::Result<()> {
-        let (mut rest, mut at) = (buf, offset);
+        let mut rest = buf;
+        let mut at = offset;
         while !rest.is_empty() {
             let (file, end) = match at {
                 at if at < self.below.start => (&self.file, self.below.start),

@@ -289,7 +289,8 @@ impl<'a> Page<'a> {
         let (at, h) = self.element_header(index)?;
         let [flags, pos, ksize, vsize] = header_words(h);
         let start = at as u64 + u64::from(pos);
-        let (ksize, vsize) = (u64::from(ksize), u64::from(vsize));
+        let ksize = u64::from(ksize);
+        let vsize = u64::from(vsize);
         let data = self.data(index, start, ksize + vsize)?;
         // ksize is at most data.len(), which fits usize.
         let (key, value) = data.split_at(ksize as usize);
@@ -335,7 +336,8 @@ impl<'a> Page<'a> {
 
     /// Binary-searches for the first key not less than `key`. The index is `Ok` if it is equal.
     pub fn search(&self, key: &[u8]) -> Result<std::result::Result<usize, usize>> {
-        let (mut lo, mut hi) = (0, self.count);
+        let mut lo = 0;
+        let mut hi = self.count;
         while lo < hi {
             let mid = lo + (hi - lo) / 2;
             match self.key(mid)?.cmp(key) {
@@ -406,7 +408,8 @@ pub(crate) fn element_at(file: &[u8], offset: u64) -> Option<Element<'_>> {
     let start = at.checked_add(pos as usize)?;
     let mid = start.checked_add(ksize as usize)?;
     let end = mid.checked_add(vsize as usize)?;
-    let (key, value) = (file.get(start..mid)?, file.get(mid..end)?);
+    let key = file.get(start..mid)?;
+    let value = file.get(mid..end)?;
     (!key.is_empty()).then_some(Element {
         flags,
         key,

@@ -234,7 +234,8 @@ mod tests {
             (state >> 33) % n
         };
         for span in [70, 200, 70_000, 10_000_000] {
-            let (mut set, mut model) = (PageSet::new(), BTreeSet::new());
+            let mut set = PageSet::new();
+            let mut model = BTreeSet::new();
             for _ in 0..3000 {
                 let pgid = random(span);
                 if random(3) == 0 {
@@ -247,7 +248,8 @@ mod tests {
             assert_eq!(set.len(), model.len() as u64);
             assert!(set.iter().eq(model.iter().copied()));
             for _ in 0..200 {
-                let (from, n) = (random(span + 70), 1 + random(6));
+                let from = random(span + 70);
+                let n = 1 + random(6);
                 let fit = |&first: &u64| (first..first + n).all(|p| model.contains(&p));
                 let expected = model.range(from..).copied().find(fit);
                 assert_eq!(set.first_fit(n, from), expected, "{n} pages from {from}");

@@ -83,7 +83,8 @@ impl<'a> RawFile<'a> {
     /// Returns the leaf or branch page `pgid`. Its run ends early at the end of the file, and at an
     /// overflow page that has a header of its own.
     pub fn page(&self, pgid: u64) -> Option<Page<'a>> {
-        let (header, start) = (self.header(pgid)?, self.offset(pgid)?);
+        let header = self.header(pgid)?;
+        let start = self.offset(pgid)?;
         let mut overflow = (pgid + 1..self.pages()).take(header.overflow as usize);
         let intact = overflow
             .by_ref()

@@ -180,7 +180,8 @@ impl<'a> Walk<'a> {
     fn run(mut self, progress: &mut dyn FnMut(u64)) -> Stats<'a> {
         let mut pages = 0;
         while let Some(frame) = self.frames.last_mut() {
-            let (page, index) = (frame.page, frame.next);
+            let page = frame.page;
+            let index = frame.next;
             if index >= page.count() {
                 let role = frame.role;
                 self.frames.pop();
@@ -229,7 +230,8 @@ impl<'a> Walk<'a> {
             }
             return;
         }
-        let (key, value) = (element.key.len(), element.value.len());
+        let key = element.key.len();
+        let value = element.value.len();
         let totals = self.totals_mut();
         totals.keys += 1;
         totals.key_bytes = totals.key_bytes.saturating_add(key as u64);

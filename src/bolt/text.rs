@@ -14,7 +14,8 @@ pub fn escaped_head(key: &[u8]) -> usize {
 pub fn is_text(key: &[u8]) -> bool {
     // The loop is branchless. The only control characters outside ASCII are C1: 0xC2 followed by a
     // byte below 0xA0.
-    let (mut control, mut before) = (false, 0);
+    let mut control = false;
+    let mut before = 0;
     for &b in key {
         control |= (b < 0x20) | (b == 0x7f) | ((before == 0xc2) & (b < 0xa0));
         before = b;

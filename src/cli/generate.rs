@@ -148,7 +148,8 @@ fn helper_install_script(program: &Path) -> String {
     let mut target = program;
     if !ROOT_OWNED.iter().any(|root| program.starts_with(root)) {
         target = Path::new(INSTALLED);
-        let (from, to) = (program.maybe_quote(), target.maybe_quote());
+        let from = program.maybe_quote();
+        let to = target.maybe_quote();
         script.push_str(&format!("install -D -m 755 {from} {to}\n"));
     }
     let target = target.maybe_quote();

@@ -178,7 +178,8 @@ fn fill_template(guess: &Guess, arguments: &[OsString]) -> Option<String> {
 /// Returns true if `argument` can be the operand `name`. An option never can: it may change the
 /// meaning of the command, as `-n` does.
 fn is_valid_operand(name: &str, argument: &OsStr) -> bool {
-    let (path, bytes) = (Path::new(argument), argument.as_encoded_bytes());
+    let path = Path::new(argument);
+    let bytes = argument.as_encoded_bytes();
     let has_directory = || Path::new(".").join(path).parent().is_some_and(Path::is_dir);
     let is_mount = || path.join(".boltfs/info").exists();
     let is_export = || path.join(".boltfs/origin").exists();
@@ -207,7 +208,8 @@ fn names_existing_keys(guess: &Guess, arguments: &[OsString]) -> bool {
     let [database, first, second] = arguments else {
         return true;
     };
-    let (first, second) = (first.as_encoded_bytes(), second.as_encoded_bytes());
+    let first = first.as_encoded_bytes();
+    let second = second.as_encoded_bytes();
     let has_key = |path: &[u8]| is_key(Path::new(database), path) == Some(true);
     match guess.operands {
         "DB BUCKET KEY" => has_key(&[first, b"/", &key_name(second)].concat()),

@@ -68,7 +68,8 @@ fn parse_mount_options(cli: &Cli) -> Result<MountOptions, NotMounted> {
 
 /// Returns a message for a conflict between options that clap cannot detect.
 fn find_conflict(cli: &Cli, options: &MountOptions) -> Option<&'static str> {
-    let (meta, backup) = (options.meta, &options.backup);
+    let meta = options.meta;
+    let backup = &options.backup;
     if cli.meta.is_some() && meta.is_some() && cli.meta != meta {
         return Some("--meta and -o meta=N name different meta pages");
     }

@@ -288,7 +288,8 @@ fn detect_swapped_operands(args: &[OsString], line: &Line, boltfs: &Command) -> 
     let &[first_index, second_index, ..] = line.operands.as_slice() else {
         return None;
     };
-    let (first, second) = (args.get(first_index)?, args.get(second_index)?);
+    let first = args.get(first_index)?;
+    let second = args.get(second_index)?;
     let command = boltfs.find_subcommand(second).filter(|_| !exists(second));
     if let Some(command) = command.filter(|_| Path::new(first).is_file()) {
         let mut others = args.to_owned();

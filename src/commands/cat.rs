@@ -111,7 +111,8 @@ impl Cat<'_> {
     /// Prints the values of the keys that `path` matches. Like cat(1), reports each failure and
     /// continues.
     fn print_matches(&mut self, path: &OsStr) {
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         let found = find_each(self.store, path, &mut |entry| {
             // A batch is printed only at the next match, so `has_several` is set before any output.
             self.has_several |= !batch.is_empty();

@@ -53,7 +53,8 @@ impl DiffArgs {
     /// # Errors
     /// A database cannot be read, or the path is neither a mount nor an exported directory.
     pub fn run(self) -> Result<u8> {
-        let (old, stat) = (&self.old, self.stat);
+        let old = &self.old;
+        let stat = self.stat;
         let view = self.names.applied_to(self.view.view());
         match &self.new {
             Some(new) => {

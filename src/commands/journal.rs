@@ -191,7 +191,8 @@ impl Printer<'_> {
         for op in reader.by_ref() {
             self.print_op("", &op)?;
         }
-        let (at, rest) = (reader.valid_len(), reader.rest());
+        let at = reader.valid_len();
+        let rest = reader.rest();
         if reader.is_damaged() {
             writeln!(
                 self.out,

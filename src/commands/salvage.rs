@@ -132,7 +132,8 @@ fn describe_file(salvaged: &SalvagedFile) -> String {
         lost.verdict()
     ));
     if !lost.damaged_buckets.is_empty() {
-        let (buckets, total) = (&lost.damaged_buckets, lost.damaged_buckets.len());
+        let buckets = &lost.damaged_buckets;
+        let total = lost.damaged_buckets.len();
         lines.push(format!(
             "Buckets that may be stale or incomplete: {}. A stale page in another bucket \
                  cannot be ruled out.",

@@ -119,7 +119,8 @@ fn find_bucket<'a>(
     let failure =
         |what: &str| Failure::new(format!("{} {what}", database.maybe_quote()), advice.clone());
     let damaged = |e| failure(&format!("is damaged on the way to {shown}: {e}"));
-    let (mut names, mut current) = (Vec::new(), snapshot.root());
+    let mut names = Vec::new();
+    let mut current = snapshot.root();
     let given = given.as_os_str().as_encoded_bytes();
     for name in given.split(|&b| b == b'/').filter(|name| !name.is_empty()) {
         let missing = || failure(&format!("has no bucket {shown}"));
@@ -295,7 +296,8 @@ impl StatsReport<'_> {
 
     /// Summarizes the pages of the whole file, and the space that compaction would save.
     fn describe_file(&self) -> String {
-        let (path, len) = (self.path.maybe_quote(), self.snapshot.file_len());
+        let path = self.path.maybe_quote();
+        let len = self.snapshot.file_len();
         let Unused { free, list } = self.unused_pages();
         let page_size = self.snapshot.page_size();
         let at_most = match self.stats.damaged {

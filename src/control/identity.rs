@@ -299,8 +299,10 @@ mod tests {
 
     #[test]
     fn a_proof_is_valid_only_for_its_secret_side_and_nonces() {
-        let (secret, other) = (Secret::new().unwrap(), Secret::new().unwrap());
-        let (client, server) = (nonce().unwrap(), nonce().unwrap());
+        let secret = Secret::new().unwrap();
+        let other = Secret::new().unwrap();
+        let client = nonce().unwrap();
+        let server = nonce().unwrap();
         let proof = secret.proof(Side::Server, &client, &server);
         assert!(secret.verify_proof(&proof, Side::Server, &client, &server));
         assert!(!secret.verify_proof(&proof, Side::Client, &client, &server));

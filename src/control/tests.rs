@@ -162,7 +162,8 @@ fn a_command_before_the_server_waits_for_it() {
 fn the_first_unmount_decides_and_all_clients_get_the_report() {
     for first_discards in [true, false] {
         let mounted = start();
-        let (mut first, mut second) = (mounted.connect(), mounted.connect());
+        let mut first = mounted.connect();
+        let mut second = mounted.connect();
         let (first_answer, second_answer) = if first_discards {
             (unmount_discarding(&mut first), unmount(&mut second))
         } else {
@@ -289,10 +290,12 @@ fn a_command_that_has_to_unmount_by_itself_decides_if_it_does() {
 #[test]
 fn an_ended_mount_replies_only_with_its_report() {
     let mounted = start();
-    let (mut asking, mut late) = (mounted.connect(), mounted.connect());
+    let mut asking = mounted.connect();
+    let mut late = mounted.connect();
     let mut phases = Vec::new();
     let done = asking.execute(ControlRequest::Discard, &mut |phase| phases.push(phase));
-    let (doing, percent) = (Phase::Copying, 7);
+    let doing = Phase::Copying;
+    let percent = 7;
     assert_eq!(done.unwrap(), report("discard"));
     assert_eq!(phases, [MountPhase::Progress { doing, percent }]);
     let mut first = mounted.connect();
@@ -322,7 +325,8 @@ fn an_ended_mount_replies_only_with_its_report() {
 // Proves T31.
 #[test]
 fn a_peer_without_the_secret_is_rejected() {
-    let (secret, other) = (Secret::new().unwrap(), Secret::new().unwrap());
+    let secret = Secret::new().unwrap();
+    let other = Secret::new().unwrap();
     let squatted = UnixListener::bind_addr(&secret.address().unwrap()).unwrap();
     let squatter = thread::spawn(move || {
         let (stream, _) = squatted.accept().unwrap();

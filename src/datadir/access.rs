@@ -44,7 +44,8 @@ impl EtcdUser {
     pub fn of(member: &Path) -> Option<EtcdUser> {
         let owner = |path: &Path| {
             let metadata = fs::metadata(path).ok()?;
-            let (uid, gid) = (metadata.uid(), metadata.gid());
+            let uid = metadata.uid();
+            let gid = metadata.gid();
             (uid != 0).then_some(EtcdUser { uid, gid })
         };
         let root = member.parent();
@@ -194,7 +195,8 @@ fn paths_opened_by_etcd(directory: &DataDir) -> Vec<PathBuf> {
         paths.sort_unstable();
         paths
     };
-    let (root, member) = (directory.root(), directory.member());
+    let root = directory.root();
+    let member = directory.member();
     // `member` may have been copied into a directory that has other purposes.
     let belongs_to_etcd = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().as_encoded_bytes();

@@ -87,7 +87,8 @@ impl RaftLog {
             ..RaftLog::default()
         };
         for entry in wal.continuing(u64::MAX).after(0) {
-            let (index, term) = (entry.index, entry.term);
+            let index = entry.index;
+            let term = entry.term;
             if log.terms.last().is_none_or(|last| last.term != term) {
                 log.terms.push(Position { index, term });
             }
@@ -221,7 +222,9 @@ mod tests {
 
     #[test]
     fn a_committed_entry_that_no_quorum_has_shows_an_older_copy() {
-        let (ahead, behind, voters) = (log(1, 149), log(3, 74), [1, 2, 3]);
+        let ahead = log(1, 149);
+        let behind = log(3, 74);
+        let voters = [1, 2, 3];
         assert!(are_current(&[&ahead, &behind], 149, &voters));
         assert!(!are_current(&[&ahead, &behind], 163, &voters));
         assert!(!are_current(&[&ahead, &log(2, 100), &behind], 0, &voters));

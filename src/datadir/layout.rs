@@ -116,7 +116,8 @@ fn verify_not_shared(directory: &DataDir, wal: &Path, written: Option<SystemTime
     if !looks_like_copy {
         return Ok(());
     }
-    let (shown, wal) = (member.maybe_quote(), wal.maybe_quote());
+    let shown = member.maybe_quote();
+    let wal = wal.maybe_quote();
     let what = format!(
         "{shown} looks like a copy, and the WAL in {wal}, which a commit replaces, may still be \
          that of the original"

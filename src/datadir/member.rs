@@ -160,7 +160,8 @@ impl NewMember {
         self,
         cluster: &NewCluster,
     ) -> io::Result<(StagedDirectory, Option<StagedDirectory>)> {
-        let (member, wal) = (&self.member, &self.wal);
+        let member = &self.member;
+        let wal = &self.wal;
         let old = &member.place;
         let old_snap = old.join("snap");
         let parent = fs::metadata(old).or_else(|_| fs::metadata(parent_of(old)))?;
@@ -425,7 +426,8 @@ pub fn backups_of(place: &Path) -> Vec<PathBuf> {
 /// Describes the step after the exchange of `member`, for an error message.
 fn describe_last_step(place: &Path, kept: Option<&Path>) -> String {
     let kept = kept.map(|kept| format!(", and the old one is {}", kept.maybe_quote()));
-    let (place, kept) = (place.maybe_quote(), kept.unwrap_or_default());
+    let place = place.maybe_quote();
+    let kept = kept.unwrap_or_default();
     format!("make the new directory durable (the new {place} is in place{kept})")
 }
 

@@ -139,7 +139,8 @@ pub fn way_back(layout: &Layout, kept: &Kept) -> Option<String> {
         (layout.separate_wal.as_ref(), &kept.wal),
     ];
     let mut steps = Vec::from_iter(places.into_iter().filter_map(|(place, kept)| {
-        let (place, kept) = (place?.maybe_quote(), kept.as_ref()?.maybe_quote());
+        let place = place?.maybe_quote();
+        let kept = kept.as_ref()?.maybe_quote();
         Some(format!(
             "mv -T {place} {kept}.undone && mv -T {kept} {place}"
         ))

@@ -75,7 +75,8 @@ pub fn open_wal(directory: &DataDir, base: &Snapshot) -> Result<WalFiles> {
     let old = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
     // The guard links to the new WAL. If the database has its member, `member` was exchanged.
     let is_exchanged = WalFiles::open(&new).is_ok_and(|new| is_member(base, new.metadata().member));
-    let (shown, new) = (old.maybe_quote(), new.maybe_quote());
+    let shown = old.maybe_quote();
+    let new = new.maybe_quote();
     let next = if is_exchanged && old != fs::read_link(&guard).unwrap_or_default() {
         format!(
             "The new database is in place. Move its WAL there too:\n    mv {shown} {new}.replaced \

@@ -311,7 +311,8 @@ impl<'a> Stream<'a> {
                 out.value(name, format_args!("{n}"));
             }
             COMPLEX => {
-                let (real, imaginary) = (self.read_float()?, self.read_float()?);
+                let real = self.read_float()?;
+                let imaginary = self.read_float()?;
                 out.value(name, format_args!("{real} + {imaginary}i"));
             }
             BYTES | TEXT => write_field(out, name, self.read_bytes()?, depth + 1),

@@ -222,7 +222,8 @@ fn vault_ciphertext_is_recognized() {
 
 #[test]
 fn an_unknown_format_is_shown_in_hex() {
-    let (full, dots) = ("ff ".repeat(16), ".".repeat(16));
+    let full = "ff ".repeat(16);
+    let dots = ".".repeat(16);
     let lines = format!(
         "  00000000: {full} {dots}\n  00000010: {:<48} ..\n",
         "ff ff"

@@ -412,7 +412,8 @@ fn check_small_buckets(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
 
 /// Returns the reason why etcd would fail to start with `element` in this root bucket.
 pub fn startup_problem(bucket: &[u8], element: &Element<'_>) -> Option<Problem> {
-    let (key, value) = (element.key, element.value);
+    let key = element.key;
+    let value = element.value;
     let (is_valid, requirement) = match (bucket, key) {
         (KEY_BUCKET, _) => return Record::read(element).err().map(Problem::Record),
         (LEASE_BUCKET, _) if key.len() != 8 => (false, "its key must be a lease ID of 8 bytes"),

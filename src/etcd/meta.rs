@@ -260,7 +260,8 @@ impl Member {
 
 /// Parses a key of bucket `alarm`: `etcdserverpb.AlarmMember` {1 member ID, 2 alarm type}.
 pub(super) fn alarm(key: &[u8]) -> Option<Alarm> {
-    let (mut member, mut kind) = (0, 0);
+    let mut member = 0;
+    let mut kind = 0;
     for field in Fields::new(key) {
         let field = field.ok()?;
         match field.number {

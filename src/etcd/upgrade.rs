@@ -79,7 +79,8 @@ fn v2_blocker(wal: &Wal<'_>, start: u64, version: Option<Version>) -> Option<Blo
     if keys > 0 || snapshot.is_some_and(v2keys::has_client_data) {
         return Some(Blocker::V2Content { keys });
     }
-    let (mut of_clients, mut of_members) = (0, 0);
+    let mut of_clients = 0;
+    let mut of_members = 0;
     for entry in wal.after(start) {
         if let EntryData::Request(data) = entry.content
             && Request::is_v2(data)

@@ -372,7 +372,8 @@ impl<'a> Payload<'a> {
                 at: self.read_place()?,
             },
             code::RENAME => {
-                let (from, to) = (self.read_place()?, self.read_place()?);
+                let from = self.read_place()?;
+                let to = self.read_place()?;
                 let exchange = match self.read_number()? {
                     0 => false,
                     1 => true,
@@ -381,7 +382,8 @@ impl<'a> Payload<'a> {
                 Op::Rename { from, to, exchange }
             }
             code::WRITE => {
-                let (at, offset) = (self.read_place()?, self.read_number()?);
+                let at = self.read_place()?;
+                let offset = self.read_number()?;
                 let data = Cow::Borrowed(std::mem::take(&mut self.0));
                 Op::Write { at, offset, data }
             }

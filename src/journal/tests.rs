@@ -236,10 +236,12 @@ fn read_to_end(bytes: &[u8]) -> Reader<'_> {
 // Proves T24.
 #[test]
 fn all_records_after_a_damaged_one_are_found() {
-    let (bytes, ops) = (journal_bytes(), ops());
+    let bytes = journal_bytes();
+    let ops = ops();
     let ends = record_ends(&bytes);
     for (number, record) in ends.windows(2).enumerate() {
-        let (start, end) = (record[0], record[1]);
+        let start = record[0];
+        let end = record[1];
         for at in (start..end).step_by(1 + (end - start) / 50) {
             let mut bytes = bytes.clone();
             bytes[at] ^= 0x10;
@@ -389,7 +391,8 @@ fn hostile_payloads_are_refused() {
 #[test]
 fn a_journal_moves_to_another_disk() {
     let mut journal = Journal::in_memory(ORIGIN).unwrap();
-    let (before, after) = (ops()[..3].to_vec(), ops()[3..].to_vec());
+    let before = ops()[..3].to_vec();
+    let after = ops()[3..].to_vec();
     append_each(&mut journal, &before);
     let data = vec![7; 5000];
     let write = Op::Write {

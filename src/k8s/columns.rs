@@ -319,7 +319,9 @@ pub fn age(created: &str, now: Timestamp) -> String {
 /// Formats the time from `then` to `now` in one or two units, as kubectl does.
 fn format_elapsed(then: Timestamp, now: Timestamp) -> String {
     let seconds = now.duration_since(then).as_secs().max(0);
-    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
+    let minutes = seconds / 60;
+    let hours = seconds / 3600;
+    let days = seconds / 86_400;
     let two_units = |large: i64, unit: &str, small: i64, other: &str| match small {
         0 => format!("{large}{unit}"),
         small => format!("{large}{unit}{small}{other}"),

@@ -10,7 +10,8 @@ use super::validation_error::FieldPath;
 
 /// Converts the object to `api_version`. Returns `None` if that version lacks one of its fields.
 pub fn convert(schema: &Schema, object: &Node, api_version: &str) -> Option<Node> {
-    let (from, kind) = (object.text_at(&["apiVersion"]), object.text_at(&["kind"]));
+    let from = object.text_at(&["apiVersion"]);
+    let kind = object.text_at(&["kind"]);
     let mut converted = object.clone();
     converted.set("apiVersion", Node::text(api_version));
     if from == api_version {

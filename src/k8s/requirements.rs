@@ -160,7 +160,8 @@ pub fn changed_immutable(object: &Node, before: &Node) -> Option<&'static str> {
         "Service" => "spec.clusterIP",
         _ => return None,
     };
-    let (now, was) = (nonempty_at(object, field)?, nonempty_at(before, field)?);
+    let now = nonempty_at(object, field)?;
+    let was = nonempty_at(before, field)?;
     (!is_same(now, was)).then_some(field)
 }
 

@@ -146,7 +146,8 @@ impl FieldPath<'_> {
 
     /// Returns the number of segments of the path.
     pub fn depth(&self) -> usize {
-        let (mut depth, mut place) = (0, self);
+        let mut depth = 0;
+        let mut place = self;
         while let FieldPath::Field(above, _) | FieldPath::Item(above, _) = place {
             depth += 1;
             place = above;

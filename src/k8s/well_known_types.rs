@@ -133,7 +133,8 @@ pub fn write_duration(nanos: i64) -> String {
 
 /// Formats `size / unit` without trailing zeros. `unit` is a power of ten.
 fn format_decimal(size: u64, unit: u64) -> String {
-    let (whole, rest) = (size / unit, size % unit);
+    let whole = size / unit;
+    let rest = size % unit;
     if rest == 0 {
         return whole.to_string();
     }

@@ -325,7 +325,8 @@ pub fn diagnose_if_idle(path: &Path, options: &Options) -> Result<Idle> {
     if DataDir::of_database(path).is_none() || is_locked() {
         return Ok(Idle::NoDamage);
     }
-    let (access, mode) = (Access::Copy, WalMode::Replay);
+    let access = Access::Copy;
+    let mode = WalMode::Replay;
     let Some(mut diagnosed) = Diagnosed::of_database(path, access, mode, options)? else {
         return Ok(Idle::NoDamage);
     };

@@ -196,7 +196,8 @@ impl<'a> WalRead<'a> {
         let applied = self.summary.map_or(0, |summary| summary.applied);
         state::warn_of_damage(self.files, &self.wal, applied);
         if let Some(discarded) = self.directory.discarded_entries(&self.wal, applied) {
-            let (what, check) = (discarded.what(), self.directory.arguments());
+            let what = discarded.what();
+            let check = self.directory.arguments();
             log::warn!("{what}. They are not replayed. For the next step: boltfs check {check}");
         }
         state::warn_of_uncommitted(self.summary.map_or(0, |summary| summary.left_out));

@@ -207,7 +207,8 @@ impl Opened {
         mode: WalMode,
         options: &WalOptions,
     ) -> Result<()> {
-        let (file, base) = (&self.file, &self.snapshot);
+        let file = &self.file;
+        let base = &self.snapshot;
         let mut read = WalRead::new(&directory, &files, base)?;
         let mut replayed = None;
         let mut lacks_writes = false;
@@ -244,7 +245,8 @@ impl Opened {
     }
 
     fn finish_replay(&mut self, files: WalFiles, wal: &WalSummary) {
-        let (from, to) = (wal.revision_in_database, wal.revision_after_replay);
+        let from = wal.revision_in_database;
+        let to = wal.revision_after_replay;
         if from != to {
             log::info!(
                 "{} ends at revision {from}; the WAL adds {}, up to revision {to}",

@@ -134,7 +134,8 @@ fn refuse_copy_without_wal(
     if !lacks_writes || request.force || whole_directory(&request.database, options).is_none() {
         return Ok(());
     }
-    let (given, output) = (request.database.maybe_quote(), output.maybe_quote());
+    let given = request.database.maybe_quote();
+    let output = output.maybe_quote();
     let mut paths = format!("{given} {output}");
     if let Some(dir) = &options.wal.dir {
         paths.push_str(&format!(" --wal-dir {}", dir.maybe_quote()));

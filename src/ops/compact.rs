@@ -74,7 +74,8 @@ impl Compaction {
         } else {
             open::open(&path, Access::Copy, WalMode::Replay, options)?
         };
-        let (file, base) = (&opened.file, &opened.snapshot);
+        let file = &opened.file;
+        let base = &opened.snapshot;
         let target = output.as_deref().unwrap_or(file.path());
         refuse_if_journal_exists(target)?;
         warn_of_edits(&path);

@@ -53,7 +53,9 @@ pub fn examine(path: &Path, opened: &Opened) -> Result<Option<Doubt>> {
     }
     // The application itself may have caused a hint, so it is only a warning, as in `boltfs check`.
     if let Some(hint) = examination.hints.first() {
-        let (shown, place, text) = (path.maybe_quote(), &hint.place, &hint.text);
+        let shown = path.maybe_quote();
+        let place = &hint.place;
+        let text = &hint.text;
         log::warn!("{place}: {text}. Details: boltfs check {shown}");
     }
     Ok(if opened.is_inexact() {

@@ -98,7 +98,8 @@ impl EtcdCompaction {
         let path = open::find(&self.database, &self.options.wal)?;
         let destination = self.destination.resolve(&path, None)?;
         let opened = self.open(&path, &destination)?;
-        let (file, base) = (&opened.file, &opened.snapshot);
+        let file = &opened.file;
+        let base = &opened.snapshot;
         let keeps_alarm = stays_in_cluster(&path, &destination, base);
         let progress = Progress::shown(&path);
         refuse_damaged(&path, base, &progress)?;
@@ -231,7 +232,8 @@ fn write_result(
     progress: &Progress,
     notes: &mut Vec<String>,
 ) -> Result<u64> {
-    let (file, path) = (job.file, job.file.path());
+    let file = job.file;
+    let path = job.file.path();
     let _claim = destination.output().map(output_lock::claim).transpose()?;
     if let Some(backup) = destination.backup() {
         copy::unchanged(file, backup, NewFileOption::Backup, progress)?;

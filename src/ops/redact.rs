@@ -118,7 +118,8 @@ fn write_copy(
     opened: &Opened,
     target: &Path,
 ) -> Result<()> {
-    let (file, base) = (&opened.file, &opened.snapshot);
+    let file = &opened.file;
+    let base = &opened.snapshot;
     let shown = path.maybe_quote();
     let progress = Progress::shown(path);
     let failed = |e: CommitError| {

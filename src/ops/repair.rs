@@ -209,7 +209,8 @@ impl Repair {
         recovered: Recovered,
         progress: &Progress,
     ) -> Result<RepairReport> {
-        let (plan, given) = (&recovered.plan, self.invocation(inputs));
+        let plan = &recovered.plan;
+        let given = self.invocation(inputs);
 
         let overrides = Overrides {
             force: self.force,
@@ -401,7 +402,8 @@ impl Repair {
         other: &Path,
         own: &DataDir,
     ) -> Failure {
-        let (shown, other) = (self.database.maybe_quote(), other.maybe_quote());
+        let shown = self.database.maybe_quote();
+        let other = other.maybe_quote();
         let restore = format!("boltfs etcd restore {other} {}", own.arguments());
         let keep = format!("--force keeps {shown} as it is.");
         let behind = plan.highest_revision.saturating_sub(alone.revision);

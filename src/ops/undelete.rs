@@ -146,7 +146,8 @@ impl Undelete<'_> {
             ..self.source.clone()
         };
         let (store, found) = source.open_to_edit_with(destination, |opened| self.plan(opened))?;
-        let (vfs, plan) = (store.vfs(), Arc::new(found.result));
+        let vfs = store.vfs();
+        let plan = Arc::new(found.result);
         damage::check_before_mount(&store);
         vfs.set_history_source(Arc::new(Planned(Arc::clone(&plan))));
         for (key, put) in &plan.puts {
@@ -321,7 +322,8 @@ impl Undelete<'_> {
         key: &[u8],
         location: &Location,
     ) -> Option<String> {
-        let (wal, database) = (&self.source.view.wal, &self.source.database);
+        let wal = &self.source.view.wal;
+        let database = &self.source.database;
         let is_plain = |key: &&str| !key.starts_with('-') && !key.contains(char::is_control);
         let key = std::str::from_utf8(key).ok().filter(is_plain)?;
         let moved = old_member(database).filter(|newest| !found.old_members.contains(newest));
@@ -340,12 +342,14 @@ impl Undelete<'_> {
             Some(path) => format!("boltfs {name} {}", path.maybe_quote()),
             None => wal.command(name, database),
         };
-        let (key, key_options) = (key.maybe_quote(), self.key_options());
+        let key = key.maybe_quote();
+        let key_options = self.key_options();
         Some(format!("{line} {key} {option}{key_options}"))
     }
 
     fn advice(&self, e: &PlanError, older_sources: &str) -> String {
-        let (wal, database) = (&self.source.view.wal, &self.source.database);
+        let wal = &self.source.view.wal;
+        let database = &self.source.database;
         let changes = format!("List the changes: {}", wal.command("etcd log", database));
         let list = format!("List the deletions: {}", self.command());
         match e {
@@ -423,7 +427,8 @@ fn stage_key(vfs: &Vfs, key: &[u8], put: &Put) -> vfs::Result<()> {
     }
     store_value(vfs, dir, &name, Arc::new(put.value.clone().into()))?;
     if put.lease != 0 {
-        let (file, lease) = (vfs.lookup(dir, &name)?.ino, format!("{:016x}", put.lease));
+        let file = vfs.lookup(dir, &name)?.ino;
+        let lease = format!("{:016x}", put.lease);
         vfs.setxattr(
             file,
             well_known.lease.as_bytes(),

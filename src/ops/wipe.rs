@@ -89,7 +89,8 @@ impl Wipe {
             wait: self.wait,
         };
         let transaction = open::transaction(&request, self.wal.clone())?;
-        let (base, report) = (&transaction.base, &transaction.report);
+        let base = &transaction.base;
+        let report = &transaction.report;
         let path = transaction.path();
         if report.findings.count(Severity::Error) > 0 {
             return Err(damage_refusal(path, report));
@@ -140,7 +141,8 @@ fn commit_and_overwrite(
     unused: &Unused,
     notes: &mut Vec<String>,
 ) -> Result<Effect> {
-    let (base, report) = (&transaction.base, &transaction.report);
+    let base = &transaction.base;
+    let report = &transaction.report;
     // A failure to overwrite comes after the commit, so it must not be reported as a failed commit.
     let overwritten = RefCell::new(Ok(0));
     let write = |disk: &dyn Disk| {
@@ -151,7 +153,8 @@ fn commit_and_overwrite(
         Ok(committed)
     };
     let has_all_keys = |_: &Snapshot, now: &Report| {
-        let (keys, before) = (now.counts.keys, report.counts.keys);
+        let keys = now.counts.keys;
+        let before = report.counts.keys;
         if keys != before {
             return Err(format!("it has {keys} keys, {before} before"));
         }

@@ -235,10 +235,12 @@ impl<'a> VerifyingDisk<'a> {
         for (first, pages) in mounted.report.reachable.runs() {
             new.remove_run(first, pages);
         }
-        let (map, size) = (self.disk.map().map_err(failed)?, u64::from(meta.page_size));
+        let map = self.disk.map().map_err(failed)?;
+        let size = u64::from(meta.page_size);
         let mut marks = Vec::new();
         for (first, pages) in new.runs() {
-            let (start, end) = (first * size, (first + pages) * size);
+            let start = first * size;
+            let end = (first + pages) * size;
             let bytes = map.get(start as usize..end as usize).unwrap_or_default();
             let pieces = (start..).step_by(MARKED).zip(bytes.chunks(MARKED));
             marks.extend(pieces.map(|(offset, piece)| (offset, journal::mark(piece))));

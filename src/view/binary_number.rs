@@ -57,7 +57,8 @@ impl Layout {
         if !matches!(value.len(), 1 | 2 | 4 | 8) || is_text(value) {
             return None;
         }
-        let (big, little) = (BigEndian.read(value), LittleEndian.read(value));
+        let big = BigEndian.read(value);
+        let little = LittleEndian.read(value);
         let is_small = |number: u64| number >> (value.len() * 4) == 0;
         // Round floats end in zeros, so in the other byte order they are small integers. And a
         // small integer can be a timestamp in the other byte order.

@@ -227,7 +227,8 @@ mod tests {
         ];
         for key in encoders {
             let check = |id, sequence| check_new_key(&key(id), &[key(1), key(2)], sequence);
-            let (id, sequence) = (3, 2);
+            let id = 3;
+            let sequence = 2;
             assert_eq!(check(3, 2), Some(Warning::AboveSequence { id, sequence }));
             assert_eq!(check(3, 3), None);
             assert_eq!(check(3, 0), None);

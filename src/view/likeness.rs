@@ -50,7 +50,8 @@ impl Sketch {
 
     /// Returns the share of sequences that both values have, from 0 to 1 (the Dice coefficient).
     pub fn likeness(&self, other: &Sketch) -> f64 {
-        let (mut common, mut total) = (0, 0);
+        let mut common = 0;
+        let mut total = 0;
         for (a, b) in self.0.iter().zip(&other.0) {
             common += (a & b).count_ones();
             total += a.count_ones() + b.count_ones();

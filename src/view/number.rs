@@ -23,7 +23,8 @@ pub fn rounded<'a>(old: &'a [u8], new: &[u8]) -> Option<&'a str> {
         return None;
     }
     let by_double: HashMap<u64, &str> = inexact.iter().map(|&(n, d)| (d.to_bits(), n)).collect();
-    let (mut kept, mut rounded_to) = (HashSet::new(), HashSet::new());
+    let mut kept = HashSet::new();
+    let mut rounded_to = HashSet::new();
     for token in number_tokens(new) {
         let Ok(double) = token.parse::<f64>() else {
             continue;

@@ -73,7 +73,8 @@ mod tests {
 
     #[test]
     fn a_cell_can_be_wider_than_a_format_width() {
-        let (long, padding) = ("x".repeat(70_000), " ".repeat(69_999));
+        let long = "x".repeat(70_000);
+        let padding = " ".repeat(69_999);
         let left = left_aligned(&[row(&[&long, "a"]), row(&["y", "b"])]);
         assert_eq!(left, format!("{long}   a\ny{padding}   b\n"));
         let rows = [long.clone(), "y".to_owned()].map(|cell| ([cell], String::new()));

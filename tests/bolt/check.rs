@@ -51,7 +51,8 @@ fn assert_stats_agree(snapshot: &Snapshot, report: &Report) {
     if report.worst() >= Some(Severity::Warning) {
         return;
     }
-    let (total, counts) = (stats.total, report.counts);
+    let total = stats.total;
+    let counts = report.counts;
     assert_eq!(stats.damaged, 0, "{:?}", stats.damage);
     assert_eq!(stats.reached, report.reachable);
     assert_eq!(
@@ -111,7 +112,8 @@ fn bbolt_reports_error(fixture: &Fixture) -> bool {
 fn findings_on_fixtures_match_the_manifest() {
     for fixture in Fixture::all() {
         let (_directory, path) = fixture.copy();
-        let (name, class) = (fixture.name(), fixture.class());
+        let name = fixture.name();
+        let class = fixture.class();
         let snapshot = match open(read(&path)) {
             Ok(snapshot) => snapshot,
             Err(e) => {

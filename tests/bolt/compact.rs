@@ -148,7 +148,8 @@ fn a_snapshot_that_is_replaced_keeps_its_attributes() {
 #[test]
 fn pages_are_filled_to_the_requested_percentage() {
     let directory = TempDir::new("fill");
-    let (path, theirs) = (directory.join("db"), directory.join("theirs"));
+    let path = directory.join("db");
+    let theirs = directory.join("theirs");
     let bulk = Bulk {
         buckets: 3,
         keys: 5000,
@@ -190,7 +191,8 @@ fn pages_are_filled_to_the_requested_percentage() {
 fn long_values_share_pages() {
     let directory = TempDir::new("long-values");
     for value in [4100, 5000, 6000, 9000, 17_000, 33_000] {
-        let (path, copy) = (directory.join("db"), directory.join("made"));
+        let path = directory.join("db");
+        let copy = directory.join("made");
         let bulk = Bulk {
             keys: 300,
             value,
@@ -273,7 +275,8 @@ fn an_interrupted_compaction_leaves_no_partial_file() {
         ("etcd-snapshot.db", "--in-place"),
     ] {
         let (directory, path) = Fixture::named(fixture).copy();
-        let (content, bytes) = (read_all(&path), fs::read(&path).unwrap());
+        let content = read_all(&path);
+        let bytes = fs::read(&path).unwrap();
         let copy = directory.join("made");
         let target = match target {
             "made" => copy.to_str().unwrap(),

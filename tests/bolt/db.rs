@@ -130,7 +130,8 @@ fn random_edit(rng: &mut Rng, model: &Tree) -> Edit {
                 0 => rng.below(9000),
                 _ => rng.below(200),
             };
-            let (key, value) = (random_name(rng), rng.bytes(len));
+            let key = random_name(rng);
+            let value = rng.bytes(len);
             Edit::Put { path, key, value }
         }
     }
@@ -140,7 +141,8 @@ fn random_edit(rng: &mut Rng, model: &Tree) -> Edit {
 fn first_edits() -> Vec<Edit> {
     let path = vec![b"first".to_vec()];
     let bucket = Edit::CreateBucket { path: path.clone() };
-    let (key, value) = (b"k".to_vec(), vec![7; 8192]);
+    let key = b"k".to_vec();
+    let value = vec![7; 8192];
     vec![bucket, Edit::Put { path, key, value }]
 }
 
@@ -171,7 +173,8 @@ fn db_and_bbolt_edit_the_same_file_in_turn() {
                 let result = db.update(|root| {
                     for _ in 0..rng.range(1, 60) {
                         let edit = random_edit(rng, &next);
-                        let (ours, expected) = (apply(root, &edit), next.apply(&edit));
+                        let ours = apply(root, &edit);
+                        let expected = next.apply(&edit);
                         assert_eq!(
                             ours.is_ok(),
                             expected.is_ok(),

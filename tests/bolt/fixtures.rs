@@ -15,7 +15,8 @@ use crate::common::{Fixture, Oracle};
 
 /// Returns the content of a bucket in the format of the manifest.
 fn describe(bucket: Bucket<'_>) -> Value {
-    let (mut keys, mut buckets) = (Object::new(), Object::new());
+    let mut keys = Object::new();
+    let mut buckets = Object::new();
     for element in bucket.iter() {
         let element = element.expect("the bucket is readable");
         let name = to_hex(element.key);

@@ -9,7 +9,8 @@ use crate::common::read::read_all;
 #[test]
 fn nothing_is_left_on_a_full_disk_as_root() {
     let case = Case::with(with_deleted_secret);
-    let (content, bytes) = (read_all(&case.db()), fs::read(case.db()).unwrap());
+    let content = read_all(&case.db());
+    let bytes = fs::read(case.db()).unwrap();
     case.sh("mkdir full; $as_root mount -t tmpfs -o size=64k,mode=777 tmpfs full")
         .expect_success();
     for (line, status) in [

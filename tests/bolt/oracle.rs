@@ -179,7 +179,8 @@ fn bulk_databases_are_the_same_for_the_same_seed() {
         seed: 5,
         ..Bulk::default()
     };
-    let (a, b) = (dir.join("a"), dir.join("b"));
+    let a = dir.join("a");
+    let b = dir.join("b");
     oracle.create_bulk(&a, &bulk, Options::default()).unwrap();
     oracle.create_bulk(&b, &bulk, Options::default()).unwrap();
     let content = oracle.dump(&a).unwrap();

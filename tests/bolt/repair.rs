@@ -160,7 +160,8 @@ fn a_power_cut_leaves_all_content() {
             if let Op::Write { offset, bytes } = &op {
                 let torn = bytes[..bytes.len().min(60)].to_vec();
                 let mut torn_file = written.clone();
-                let (offset, bytes) = (*offset, torn);
+                let offset = *offset;
+                let bytes = torn;
                 apply(&mut torn_file, &Op::Write { offset, bytes });
                 assert_holds(&torn_file, &before, name);
             }
@@ -238,7 +239,8 @@ fn backup_output_and_dry_run() {
     let before = content(&path, None);
     let bytes = fs::read(&path).unwrap();
     let in_directory = |name: &str| directory.join(name).display().to_string();
-    let (made, kept) = (in_directory("made"), in_directory("kept"));
+    let made = in_directory("made");
+    let kept = in_directory("kept");
 
     let dry = repair(&path, &["--dry-run"]);
     assert_stderr(
@@ -357,7 +359,8 @@ fn copies_of_a_sparse_file_are_sparse() {
     let len = 4 << 30;
     file.set_len(len).unwrap();
     file.write_all_at(b"far", 3 << 30).unwrap();
-    let (made, kept) = (directory.join("made"), directory.join("kept"));
+    let made = directory.join("made");
+    let kept = directory.join("kept");
     repair(&path, &["--output", made.to_str().unwrap()]).expect_success();
     repair(&path, &["--backup", kept.to_str().unwrap()]).expect_success();
     for copy in [&made, &kept] {

@@ -188,7 +188,8 @@ fn corrupted_fixtures_lose_only_the_expected_entries() {
 #[test]
 fn missing_key_ranges_are_reported() {
     let (directory, path) = Fixture::named("page-zeroed.db").copy();
-    let (out, report) = (directory.join("made"), directory.join("report"));
+    let out = directory.join("made");
+    let report = directory.join("report");
     let output = salvage(&[&path, &out, &"--report", &report]);
     assert_output(
         &output,
@@ -225,7 +226,8 @@ fn without_meta_pages_the_root_is_found_or_chosen() {
     ] {
         let (directory, path) = Fixture::named(name).copy();
         let current = open(&path).unwrap();
-        let (whole, root) = (read(&current).tree, current.meta().root);
+        let whole = read(&current).tree;
+        let root = current.meta().root;
         let mut bytes = fs::read(&path).unwrap();
         bytes[..2 * current.page_size()].fill(0);
         fs::write(&path, &bytes).unwrap();
@@ -261,7 +263,8 @@ fn without_meta_pages_the_root_is_found_or_chosen() {
 // Proves R16, R18.
 #[test]
 fn an_earlier_root_page_takes_the_place_of_a_lost_one() {
-    let (directory, sample) = (TempDir::new("lost-root"), "tests/fixtures/etcd-sample.db");
+    let directory = TempDir::new("lost-root");
+    let sample = "tests/fixtures/etcd-sample.db";
     let path = directory.join("db");
     fs::copy(Path::new(env!("CARGO_MANIFEST_DIR")).join(sample), &path).unwrap();
     let before = read_all(&path);
@@ -291,7 +294,8 @@ fn an_earlier_root_page_takes_the_place_of_a_lost_one() {
 fn a_fallback_to_an_older_state_is_reported() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
     let current = open(&path).unwrap();
-    let (txid, root) = (current.meta().txid, current.meta().root as usize);
+    let txid = current.meta().txid;
+    let root = current.meta().root as usize;
     let whole = fs::read(&path).unwrap();
     let mut bytes = whole.clone();
     bytes[current.page_size() * root..][..current.page_size()].fill(0);
@@ -382,7 +386,8 @@ fn deleted_keys_are_recovered_from_free_pages() {
 #[test]
 fn stale_branch_pages_hide_no_leaf() {
     let directory = TempDir::new("old-links");
-    let (path, out) = (directory.join("db"), directory.join("made"));
+    let path = directory.join("db");
+    let out = directory.join("made");
     let mut build = Build::new(4096);
     let kept = build.leaf(&[plain(b"kept", b"1")]);
     build.root = build.leaf(&[paged(b"b", kept)]);

@@ -82,7 +82,8 @@ fn verify_and_remove(copy: &Path) -> u64 {
 #[test]
 fn each_copy_holds_one_committed_state() {
     let directory = TempDir::new("snapshot");
-    let (path, copy) = (directory.join("db"), directory.join("copy"));
+    let path = directory.join("db");
+    let copy = directory.join("copy");
     let _writer = Writer::start(&path, 16);
     let mut last = 0;
     for _ in 0..20 {
@@ -100,7 +101,8 @@ fn each_copy_holds_one_committed_state() {
 #[test]
 fn there_is_no_copy_if_commits_come_too_fast() {
     let directory = TempDir::new("too-fast");
-    let (path, copy) = (directory.join("db"), directory.join("copy"));
+    let path = directory.join("db");
+    let copy = directory.join("copy");
     let writer = Writer::start(&path, 30_000);
     wait_until("a commit ends meanwhile", WAIT_LIMIT, || {
         let output = snapshot(&[&path, &copy, &"--wait", &"0"]);
@@ -159,7 +161,8 @@ impl Drop for Disk {
 fn a_file_system_with_reflinks_clones_atomically_as_root() {
     for kind in ["btrfs", "xfs"] {
         let disk = Disk::new(kind);
-        let (path, copy) = (disk.0.join("point/db"), disk.0.join("point/copy"));
+        let path = disk.0.join("point/db");
+        let copy = disk.0.join("point/copy");
         let _writer = Writer::start(&path, 30_000);
         for _ in 0..5 {
             let output = snapshot(&[&path, &copy, &"--wait", &"0"]);
@@ -182,7 +185,8 @@ fn await_commit(path: &Path) {
 #[test]
 fn freeze_stops_the_writer_during_the_copy() {
     let directory = TempDir::new("frozen");
-    let (path, copy) = (directory.join("db"), directory.join("copy"));
+    let path = directory.join("db");
+    let copy = directory.join("copy");
     let writer = Writer::start(&path, 30_000);
     for _ in 0..3 {
         let output = snapshot(&[&path, &copy, &"--freeze"]);
@@ -198,9 +202,11 @@ fn freeze_stops_the_writer_during_the_copy() {
 #[test]
 fn the_writer_resumes_after_a_killed_freeze() {
     let directory = TempDir::new("frozen-killed");
-    let (path, copy) = (directory.join("db"), directory.join("copy"));
+    let path = directory.join("db");
+    let copy = directory.join("copy");
     let _writer = Writer::start(&path, 3_000);
-    let (from, to) = (path.to_str().unwrap(), copy.to_str().unwrap());
+    let from = path.to_str().unwrap();
+    let to = copy.to_str().unwrap();
     let command = [BOLTFS, "snapshot", "--freeze", from, to];
     let steps = at_each_step(&command, |_| {
         await_commit(&path);
@@ -256,7 +262,8 @@ fn invalid_input_is_refused_with_a_reason() {
     }
     let again = snapshot(&[&path, &path]);
     assert_stderr(&again, 1, "exists already, and is never replaced");
-    let (from, to) = (path.display(), copy.display());
+    let from = path.display();
+    let to = copy.display();
     let limited = format!("ulimit -f 8; exec {BOLTFS} snapshot {from} {to}");
     let output = run(Command::new("bash").args(["-c", &limited]));
     assert_stderr(&output, 1, "Try again with a higher limit (ulimit -f).");

@@ -160,7 +160,8 @@ fn one_bucket_can_be_selected() {
 // Proves R32.
 #[test]
 fn counts_of_a_corrupted_file_are_reported_as_incomplete() {
-    let (mut incomplete, mut refused) = (0, 0);
+    let mut incomplete = 0;
+    let mut refused = 0;
     for fixture in Fixture::of_class("corrupt") {
         let (_directory, path) = fixture.copy();
         let bytes = fs::read(&path).unwrap();

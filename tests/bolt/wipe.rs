@@ -99,7 +99,8 @@ fn a_deleted_secret_is_overwritten() {
     let directory = TempDir::new("wipe");
     let path = directory.join("db");
     with_deleted_secret(&path);
-    let (content, before) = (read_all(&path), fs::metadata(&path).unwrap().len());
+    let content = read_all(&path);
+    let before = fs::metadata(&path).unwrap().len();
     assert!(count_secrets(&path) > 900);
     assert_stderr(&wipe(&[&path]), 0, "of unused space overwritten with zeros");
     assert_eq!(count_secrets(&path), 0);
@@ -146,17 +147,20 @@ fn a_power_cut_leaves_all_content() {
         "freelist-missing.db",
     ] {
         let (_directory, path) = Fixture::named(name).copy();
-        let (content, bytes) = (read_all(&path), fs::read(&path).unwrap());
+        let content = read_all(&path);
+        let bytes = fs::read(&path).unwrap();
         let disk = MemDisk::new(bytes.clone());
         let base = disk.snapshot();
         let report = check(&base, Default::default(), &mut |_| {});
         let done = renew(&disk, &base, &report).unwrap();
         overwrite(&disk, &base, &report, &done, &mut |_| {}).unwrap();
-        let (mut synced, mut written) = (bytes.clone(), bytes);
+        let mut synced = bytes.clone();
+        let mut written = bytes;
         for op in disk.ops() {
             if let Op::Write { offset, bytes } = &op {
                 for len in [60, bytes.len() / 2, bytes.len()] {
-                    let (offset, bytes) = (*offset, bytes[..bytes.len().min(len)].to_vec());
+                    let offset = *offset;
+                    let bytes = bytes[..bytes.len().min(len)].to_vec();
                     let part = Op::Write { offset, bytes };
                     for before in [&synced, &written] {
                         let mut file = before.clone();
@@ -181,7 +185,8 @@ fn a_kill_or_an_error_leaves_all_content() {
     let directory = TempDir::new("wipe-steps");
     let path = directory.join("db");
     with_deleted_secret(&path);
-    let (content, bytes) = (read_all(&path), fs::read(&path).unwrap());
+    let content = read_all(&path);
+    let bytes = fs::read(&path).unwrap();
     let command = [BOLTFS, "wipe", path.to_str().unwrap()];
     let steps = at_each_step(&command, |step| {
         content.assert_same(&read_all(&path), &step.what);
@@ -250,7 +255,8 @@ fn stale_data_in_live_pages_is_reported() {
 #[test]
 fn backup_and_dry_run() {
     let directory = TempDir::new("wipe-backup");
-    let (path, backup) = (directory.join("db"), directory.join("before"));
+    let path = directory.join("db");
+    let backup = directory.join("before");
     with_deleted_secret(&path);
     let bytes = fs::read(&path).unwrap();
     assert_stderr(&wipe(&[&path, &"--dry-run"]), 0, "nothing was written; ");

@@ -71,7 +71,8 @@ fn a_deep_tree_shrinks() {
             let mut staged = Staged::new(&db.tree, vec![]);
             let bucket = staged.bucket_mut(&[b"b".to_vec()]);
             for _ in 0..rng.range(1, 5) {
-                let (a, b) = (rng.below(keys + 1), rng.below(keys + 1));
+                let a = rng.below(keys + 1);
+                let b = rng.below(keys + 1);
                 let near = (a + rng.below(40)).min(keys);
                 let range = match rng.below(4) {
                     0 => 0..a,

@@ -152,7 +152,8 @@ fn output_and_backup_preserve_the_original() {
 #[test]
 fn an_interrupted_command_is_atomic() {
     let case = Case::rich();
-    let (db, before) = (case.db(), fs::read(case.db()).unwrap());
+    let db = case.db();
+    let before = fs::read(case.db()).unwrap();
     let db = db.to_str().unwrap();
     let count_files = || fs::read_dir(case.dir()).unwrap().count();
     let initial_count = count_files();

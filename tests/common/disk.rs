@@ -111,7 +111,8 @@ impl MemDisk {
 pub fn apply(bytes: &mut Vec<u8>, op: &Op) {
     match op {
         Op::Write { offset, bytes: new } => {
-            let (start, end) = (*offset as usize, *offset as usize + new.len());
+            let start = *offset as usize;
+            let end = *offset as usize + new.len();
             bytes.resize(bytes.len().max(end), 0);
             bytes[start..end].copy_from_slice(new);
         }

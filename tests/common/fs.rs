@@ -389,7 +389,8 @@ impl Fs {
     pub fn commit_while(&mut self, meanwhile: impl FnOnce(&Vfs)) {
         let (report, _) = commits::findings(self.vfs.snapshot());
         let options = CommitOptions::proven_by(&report);
-        let (prior, vfs) = (self.prior.as_ref(), &self.vfs);
+        let prior = self.prior.as_ref();
+        let vfs = &self.vfs;
         let done = vfs.commit(&self.disk, |disk, base, changes| {
             meanwhile(vfs);
             commit(disk, base, prior, changes, &options)

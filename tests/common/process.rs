@@ -127,7 +127,8 @@ fn capture_output(timeout: Duration, command: &mut Command, input: &[u8]) -> Out
         .map(OsStr::to_string_lossy)
         .collect::<Vec<_>>()
         .join(" ");
-    let (mut stdout, mut stderr) = (output_file(), output_file());
+    let mut stdout = output_file();
+    let mut stderr = output_file();
     let mut child = command
         .stdout(stdout.try_clone().unwrap())
         .stderr(stderr.try_clone().unwrap())

@@ -248,7 +248,8 @@ impl RoundTrip<'_> {
             Transfer::Copy => "cp -a",
             Transfer::Move => "mv",
         };
-        let (from, place) = (display_path(&path), display_path(&to));
+        let from = display_path(&path);
+        let place = display_path(&to);
         self.history.push(format!("{command} {from} {place}"));
         self.case
             .sh(&format!("cd out; {command} {from} {place}"))
@@ -265,7 +266,8 @@ impl RoundTrip<'_> {
     /// Runs an apply that is killed at a random system call. Returns false if the apply finished
     /// first.
     fn apply_killed(&mut self) -> bool {
-        let (call, number) = (*self.rng.pick(&CALLS), self.rng.range(1, 10));
+        let call = *self.rng.pick(&CALLS);
+        let number = self.rng.range(1, 10);
         let output = self.case.sh(&format!(
             "strace -qq -f -o trace -e trace={call} -e inject={call}:signal=KILL:when={number} \
              {BOLTFS} apply --merge out"

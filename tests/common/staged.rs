@@ -330,7 +330,8 @@ impl Staged {
                 self.bucket_mut(&to).nodes.insert(name, item);
             }
             5 if others.len() > 1 => {
-                let (a, b) = (rng.pick(&others).clone(), rng.pick(&others).clone());
+                let a = rng.pick(&others).clone();
+                let b = rng.pick(&others).clone();
                 if a.starts_with(&b) || b.starts_with(&a) {
                     return;
                 }

@@ -128,7 +128,8 @@ fn adapt_to_server(resources: &[Resource], stream: &str) -> String {
             let mut lines = object.lines();
             lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
         };
-        let (version, kind) = (field("apiVersion")?, field("kind")?);
+        let version = field("apiVersion")?;
+        let kind = field("kind")?;
         let group = |version: &str| {
             version
                 .rsplit_once('/')

@@ -14,7 +14,8 @@ use crate::support::keys::{
 
 /// Returns the edit that puts one key into a bucket.
 pub fn put_edit<'a>(bucket: &'static [u8], key: &[u8], value: &[u8]) -> Edits<'a> {
-    let (key, value) = (key.to_vec(), value.to_vec());
+    let key = key.to_vec();
+    let value = value.to_vec();
     let edit = BucketEdit {
         source: Source::Existing,
         sequence: None,

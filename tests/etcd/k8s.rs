@@ -299,7 +299,8 @@ fn any_string_round_trips_through_yaml_and_pyyaml_agrees() {
 fn damaged_objects_and_texts_never_panic_and_still_round_trip() {
     let mut rng = Rng::new(23);
     let objects: Vec<Vec<u8>> = protobuf_objects().into_values().collect();
-    let (mut shown, mut taken) = (0, 0);
+    let mut shown = 0;
+    let mut taken = 0;
     for round in 0..6000 {
         let stored = &objects[round % objects.len()];
         let damaged = mutate(&mut rng, stored);

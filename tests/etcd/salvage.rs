@@ -34,7 +34,8 @@ fn records(snapshot: &Snapshot) -> BTreeMap<Vec<u8>, Vec<u8>> {
 /// Returns the ID of each page of the bucket `key`, and its length in pages.
 fn key_bucket_pages(snapshot: &Snapshot) -> Vec<(u64, u64)> {
     let root = snapshot.root().bucket(b"key").unwrap().unwrap().at().root;
-    let (mut found, mut left) = (Vec::new(), vec![root]);
+    let mut found = Vec::new();
+    let mut left = vec![root];
     while let Some(pgid) = left.pop() {
         let page = snapshot.page(pgid).unwrap();
         found.push((pgid, u64::from(page.overflow()) + 1));
@@ -73,7 +74,8 @@ fn salvage_bytes(bytes: Vec<u8>, confidence: Confidence) -> Snapshot {
 /// record, and no outdated value unless it reports missing revisions.
 fn lose_each_page(file: &Path) {
     let sound = open(file);
-    let (whole, bytes) = (records(&sound), fs::read(file).unwrap());
+    let whole = records(&sound);
+    let bytes = fs::read(file).unwrap();
     for (pgid, run) in key_bucket_pages(&sound) {
         let mut damaged = bytes.clone();
         let page_size = sound.page_size();
@@ -129,10 +131,12 @@ fn last_traces(snapshot: &Snapshot) -> BTreeSet<Vec<u8>> {
 /// and a compacted one only if it is the last trace of its key. Returns the number of those.
 fn lose_each_branch(file: &Path) -> usize {
     let sound = open(file);
-    let (whole, bytes) = (records(&sound), fs::read(file).unwrap());
+    let whole = records(&sound);
+    let bytes = fs::read(file).unwrap();
     let last_traces = last_traces(&sound);
     let page_size = sound.page_size();
-    let (mut branches, mut returned) = (0, 0);
+    let mut branches = 0;
+    let mut returned = 0;
     for (pgid, _) in key_bucket_pages(&sound) {
         if sound.page(pgid).unwrap().is_leaf() {
             continue;
@@ -331,7 +335,8 @@ fn a_stale_top_page_loses_no_key_of_a_file_or_a_data_directory() {
 
     // The top page is the first leaf again, as it was before the first split.
     let sound = open(&file);
-    let (size, pages) = (sound.page_size(), key_bucket_pages(&sound));
+    let size = sound.page_size();
+    let pages = key_bucket_pages(&sound);
     let (top, _) = pages[0];
     let (leaf, _) = pages[pages.len() - 1];
     let mut bytes = fs::read(&file).unwrap();

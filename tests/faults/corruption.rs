@@ -42,7 +42,8 @@ pub fn daemon_stderr(case: &Case) -> String {
 /// Reads all files below `directory`. Returns their content by path, and the number of errors, each
 /// of which must be EIO.
 pub fn read_files(directory: &Path) -> (BTreeMap<String, Vec<u8>>, usize) {
-    let (mut files, mut errors) = (BTreeMap::new(), 0);
+    let mut files = BTreeMap::new();
+    let mut errors = 0;
     let mut count_error = |e: &std::io::Error, path: &Path| {
         assert_eq!(
             Errno::from_io_error(e),

@@ -69,7 +69,8 @@ fn create_large(file: &Path, buckets: usize, keys: usize) -> Tree {
 /// Reads every value of `tree` through the mount, and asserts that it is correct or gives EIO.
 /// Returns the numbers of correct and of failed reads.
 fn read_through(point: &Path, tree: &Tree) -> (usize, usize) {
-    let (mut correct, mut failed) = (0, 0);
+    let mut correct = 0;
+    let mut failed = 0;
     for (name, node) in &tree.nodes {
         let Node::Bucket(bucket) = node else { continue };
         let directory = point.join(String::from_utf8_lossy(name).as_ref());

@@ -166,7 +166,8 @@ impl Killed {
 // Proves T6, T50.
 #[test]
 fn acknowledged_edits_survive_a_kill() {
-    let (mut kills, mut operations) = (0, 0);
+    let mut kills = 0;
+    let mut operations = 0;
     seeded(200, |seed, rng| {
         let killed = run_until_killed(seed, rng, Fsync::Never);
         let found = killed.recover();
@@ -183,7 +184,8 @@ fn acknowledged_edits_survive_a_kill() {
 // Proves T88.
 #[test]
 fn edits_before_fsync_survive_a_power_cut() {
-    let (mut cuts, mut lost) = (0, 0);
+    let mut cuts = 0;
+    let mut lost = 0;
     seeded(40, |seed, rng| {
         let killed = run_until_killed(seed, rng, Fsync::Sometimes);
         let synced_state = killed.script.synced_state;

@@ -86,7 +86,8 @@ fn the_next_wipe_finishes_one_that_was_interrupted() {
     case.sh("seq -f TOPSECRET%g 1000 | boltfs put db b/secret; boltfs rm db b/secret")
         .expect_success();
     append_hash(&case);
-    let (db, before) = (case.db(), fs::read(case.db()).unwrap());
+    let db = case.db();
+    let before = fs::read(case.db()).unwrap();
     let command = [env!("CARGO_BIN_EXE_boltfs"), "wipe", db.to_str().unwrap()];
     let steps = at_each_step(&command, |step| {
         let output = case.sh("boltfs wipe db; not grep -rl TOPSECRET .");

@@ -56,7 +56,8 @@ fn verify_content<'t>(
         old
     } else {
         let difference = |tree: &Tree| tree.difference(&reading.tree).unwrap_or_default();
-        let (old, new) = (difference(old), difference(new));
+        let old = difference(old);
+        let new = difference(new);
         return Err(format!(
             "{allowed:?} content expected; old: {old}; new: {new}"
         ));
@@ -115,7 +116,8 @@ impl Case {
             page_size,
         };
         for _ in 0..rng.range(1, 4) {
-            let (free_pages, mut staged) = (case.free_pages(), Staged::new(&case.tree, vec![]));
+            let free_pages = case.free_pages();
+            let mut staged = Staged::new(&case.tree, vec![]);
             staged.mutate(rng, page_size.min(1024));
             case.remove_root_keys(&mut staged);
             let options = CommitOptions {
@@ -291,7 +293,8 @@ fn every_power_cut_leaves_the_old_content_or_the_new() {
     // With this many cases, the thresholds at the end hold for any seed.
     seeded(900, |_, rng| {
         let mut case = Case::random(rng);
-        let (base, free_pages) = (case.disk.snapshot(), case.free_pages());
+        let base = case.disk.snapshot();
+        let free_pages = case.free_pages();
         let options = CommitOptions {
             free: free_pages.as_ref().filter(|_| !rng.one_in(3)),
             abandon_freelist: rng.one_in(10),
@@ -308,7 +311,8 @@ fn every_power_cut_leaves_the_old_content_or_the_new() {
             let changes = staged.changes(&base, &case.tree);
             let done = commit(&case.disk, &base, prior.as_ref(), changes, &options);
             prior = Some(done.expect("the in-memory disk does not fail"));
-            let (new, ops) = (staged.tree(), case.disk.ops());
+            let new = staged.tree();
+            let ops = case.disk.ops();
             let cuts = PowerCuts {
                 before: &before,
                 ops: &ops,
@@ -357,10 +361,12 @@ fn a_writer_without_syncs_is_detected() {
         }),
     ];
     for (what, sabotage) in writers {
-        let (mut detected, mut commits) = (0, 0);
+        let mut detected = 0;
+        let mut commits = 0;
         seeded(12, |_, rng| {
             let case = Case::random(rng);
-            let (before, base) = (case.disk.bytes(), case.disk.snapshot());
+            let before = case.disk.bytes();
+            let base = case.disk.snapshot();
             let mut staged = Staged::new(&case.tree, vec![]);
             staged
                 .nodes
@@ -400,7 +406,8 @@ fn options_reusing(free: Option<&FreePages>) -> CommitOptions<'_> {
 /// torn, the older one. Neither it nor a second commit overwrites a page of the newest state.
 #[test]
 fn a_commit_on_the_older_state_survives_power_cuts() {
-    let (mut states, mut commits) = (0, 0);
+    let mut states = 0;
+    let mut commits = 0;
     seeded_from(0xf024_ad69_0a5d, 150, |_, rng| {
         let case = Case::random(rng);
         let older = case.disk.snapshot();
@@ -441,7 +448,8 @@ fn a_commit_on_the_older_state_survives_power_cuts() {
             // A freelist is stored if the base has one.
             let has_list = |meta: &Meta| meta.freelist != u64::MAX;
             assert_eq!(has_list(&done.meta), has_list(base.meta()));
-            let (new, ops) = (staged.tree(), case.disk.ops());
+            let new = staged.tree();
+            let ops = case.disk.ops();
             let cuts = PowerCuts {
                 before: &before,
                 ops: &ops,

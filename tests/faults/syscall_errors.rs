@@ -85,7 +85,8 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
     let States { old, new } = States::record();
     let case = Case::with(create_database);
     let original = std::fs::read(case.db()).unwrap();
-    let (mut old_count, mut new_count) = (0, 0);
+    let mut old_count = 0;
+    let mut new_count = 0;
     for commit in COMMITS {
         for call in CALLS {
             for number in 1.. {
@@ -184,7 +185,8 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
     let new = &states.new;
     let case = Case::with(create_database);
     let original = std::fs::read(case.db()).unwrap();
-    let (mut failed, mut unknown) = (0, 0);
+    let mut failed = 0;
+    let mut unknown = 0;
     for commit in COMMITS {
         for (call, error, reason) in [
             ("pwrite64", "EIO", "Input/output error"),

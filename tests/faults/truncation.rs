@@ -118,7 +118,9 @@ fn assert_still_refused(disk: &TruncatingDisk, base: &Snapshot, options: &Commit
 #[test]
 fn truncated_pages_are_never_committed() {
     let dir = TempDir::new("cut");
-    let (mut refused, mut committed, mut unknown) = (0, 0, 0);
+    let mut refused = 0;
+    let mut committed = 0;
+    let mut unknown = 0;
     seeded_from(0x1500_41d4_e936, 250, |seed, rng| {
         let path = dir.join(&format!("{seed}.db"));
         let page_size = *rng.pick(&[512, 1024, 4096]);
@@ -182,7 +184,8 @@ fn truncated_pages_are_never_committed() {
 
 /// Walks the file system. Returns the content of each readable file by path, and the error count.
 fn walk(vfs: &Vfs) -> (Vec<(String, Vec<u8>)>, usize) {
-    let (mut found, mut errors) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut errors = 0;
     let mut dirs = vec![(String::new(), Ino::ROOT)];
     while let Some((path, dir)) = dirs.pop() {
         let mut entries = Vec::new();

@@ -204,7 +204,8 @@ fn pages_that_two_buckets_use_are_kept() {
         let full = [&name[..1], b"z"].concat();
         build.leaf(&[paged(name, shared), plain(&full, &[b'.'; 300])])
     };
-    let (one, two) = (leaf(&mut build, b"1"), leaf(&mut build, b"2"));
+    let one = leaf(&mut build, b"1");
+    let two = leaf(&mut build, b"2");
     let root = build.branch(&[(b"1", one), (b"2", two)]);
     build.root = build.leaf(&[paged(b"b", root)]);
     build.list(&[]);
@@ -243,7 +244,8 @@ fn corrupt(rng: &mut Rng, bytes: &mut [u8], page_size: usize) {
     let pages = bytes.len() / page_size;
     let random_page_offset = |rng: &mut Rng| (2 + rng.below(pages - 2)) * page_size;
     for _ in 0..rng.range(1, 3) {
-        let (a, b) = (random_page_offset(rng), random_page_offset(rng));
+        let a = random_page_offset(rng);
+        let b = random_page_offset(rng);
         match rng.below(9) {
             0 => bytes[a + rng.below(page_size)] ^= 1 << rng.below(8),
             1 => bytes[a + rng.below(48)] = rng.next() as u8,
@@ -268,7 +270,8 @@ fn corrupt(rng: &mut Rng, bytes: &mut [u8], page_size: usize) {
                 }
             }
             7 => {
-                let (n, m) = (rng.below(page_size), 1 + rng.below(64));
+                let n = rng.below(page_size);
+                let m = 1 + rng.below(64);
                 let end = (a + n + m).min(bytes.len());
                 bytes[a + n..end].fill(if rng.one_in(2) { 0 } else { 0xff });
             }
@@ -279,7 +282,9 @@ fn corrupt(rng: &mut Rng, bytes: &mut [u8], page_size: usize) {
 
 #[test]
 fn mutations_lose_nothing() {
-    let (mut committed, mut refused, mut unopened) = (0, 0, 0);
+    let mut committed = 0;
+    let mut refused = 0;
+    let mut unopened = 0;
     seeded_from(0x9d30_9164_c251, 150, |_, rng| {
         let page_size = *rng.pick(&[512, 512, 1024]);
         let mut db = Db {

@@ -138,7 +138,8 @@ fn spawn(fs: &Arc<Fs>, work: impl FnOnce(&Fs) + Send + 'static) -> thread::JoinH
 
 fn all_at_once() {
     let fs = Arc::new(mounted());
-    let (b, c) = (fs.at("b").unwrap(), fs.at("c").unwrap());
+    let b = fs.at("b").unwrap();
+    let c = fs.at("c").unwrap();
     let k = fs.at("b/k").unwrap();
     let threads = [
         spawn(&fs, move |fs| {

@@ -16,7 +16,9 @@ fn assert_range(bucket: Bucket<'_>, all: &BTreeSet<Vec<u8>>, bounds: [Bound<&[u8
     let mut expected: Vec<_> = all.iter().map(Vec::as_slice).filter(inside).collect();
     assert_eq!(keys(bucket.range(bounds)), expected, "{bounds:?}");
 
-    let (mut range, mut front, mut back) = (bucket.range(bounds), Vec::new(), Vec::new());
+    let mut range = bucket.range(bounds);
+    let mut front = Vec::new();
+    let mut back = Vec::new();
     while let Some(element) = range.next() {
         front.push(element);
         back.extend(range.next_back());

@@ -106,7 +106,8 @@ fn apply_of_renamed_buckets_is_linear() {
 #[test]
 fn redact_of_nested_buckets_takes_linear_memory() {
     let [few, many] = [1_000, 4_000].map(|depth| {
-        let (case, key) = (Case::new(), "a/".repeat(depth) + "k");
+        let case = Case::new();
+        let key = "a/".repeat(depth) + "k";
         case.sh(&format!("printf secret | boltfs put -p db {key}"))
             .expect_success();
         let cost = measure(0, &[&"redact", &case.db(), &case.join("out"), &"a/a"]);

@@ -41,7 +41,8 @@ fn numbered_key(n: usize) -> Vec<u8> {
 
 /// Returns up to `batch_size` names of `dir` after `cookie`, and the next cookie.
 fn list_batch(fs: &Fs, dir: Ino, cookie: u64, batch_size: usize) -> (Vec<Vec<u8>>, u64) {
-    let (mut names, mut end) = (Vec::new(), cookie);
+    let mut names = Vec::new();
+    let mut end = cookie;
     fs.vfs
         .readdir(dir, cookie, &mut |entry| {
             end = entry.cookie;
@@ -59,7 +60,8 @@ fn a_directory_that_is_emptied_while_it_is_read() {
     run_within_limit(|| {
         let mut fs = Fs::new(&large_bucket(numbered_key));
         let dir = fs.at("b").unwrap();
-        let (mut cookie, mut removed) = (0, 0);
+        let mut cookie = 0;
+        let mut removed = 0;
         loop {
             let (names, end) = list_batch(&fs, dir, cookie, 1);
             let Some(name) = names.first() else { break };

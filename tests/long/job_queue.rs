@@ -17,7 +17,8 @@ const ALARM: u32 = 10;
 
 /// Encodes a request whose arguments are the bytes fields 1, 2, and so on.
 fn encode_request(field: u32, arguments: &[&str]) -> Vec<u8> {
-    let (mut inner, mut outer) = (Vec::new(), Vec::new());
+    let mut inner = Vec::new();
+    let mut outer = Vec::new();
     for (number, argument) in (1..).zip(arguments) {
         put_bytes(&mut inner, number, argument.as_bytes());
     }
@@ -38,7 +39,8 @@ fn keys_after(first: Vec<u8>) -> Vec<Vec<u8>> {
         put_bytes(&mut entry, 4, &request);
         writer.record(RecordType::Entry, &entry);
     }
-    let (map, bytes) = (Map::from(Vec::new()), &writer.into_bytes()[..]);
+    let map = Map::from(Vec::new());
+    let bytes = &writer.into_bytes()[..];
     let wal = Wal::read(vec![Segment { name: "", bytes }]);
     let rebuilt = Rebuilder::new(&map, &wal, &|| {}).join(&wal, JoinOptions::up_to(u64::MAX));
     rebuilt
@@ -57,7 +59,8 @@ fn deletions_that_are_certain() {
 #[test]
 fn deletions_that_an_alarm_may_have_stopped() {
     // Action 2 disarms alarm 1, NOSPACE.
-    let (mut disarm, mut first) = (Vec::new(), Vec::new());
+    let mut disarm = Vec::new();
+    let mut first = Vec::new();
     put_number(&mut disarm, 1, 2);
     put_number(&mut disarm, 3, 1);
     put_bytes(&mut first, ALARM, &disarm);

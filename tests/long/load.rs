@@ -55,7 +55,8 @@ fn run_random_operation(
     range: Range<usize>,
     number: usize,
 ) {
-    let (at, len) = (range.start, range.len());
+    let at = range.start;
+    let len = range.len();
     match rng.below(16) {
         0..=5 => {
             let mut buffer = vec![0; len];
@@ -193,7 +194,8 @@ fn sixteen_processes_in_the_same_buckets() {
             .map(|number| {
                 let root = mount.path().to_owned();
                 std::thread::spawn(move || {
-                    let (name, seed) = (format!("w{number}"), (seed + number).to_string());
+                    let name = format!("w{number}");
+                    let seed = (seed + number).to_string();
                     let mut python = Command::new("python3");
                     python
                         .args(["-c", WORKER, &name])

@@ -246,8 +246,10 @@ fn truncation_needs_memory_only_for_the_rest() {
     let mut fs = Fs::new(&tree([("b", bucket([]))]));
     fs.keep_journal();
     // The content of one file stays in memory, and that of the other only in the journal.
-    let (in_memory, in_journal) = (fs.create("b/held"), fs.create("b/kept"));
-    let (in_memory, in_journal) = (in_memory.unwrap(), in_journal.unwrap());
+    let in_memory = fs.create("b/held");
+    let in_journal = fs.create("b/kept");
+    let in_memory = in_memory.unwrap();
+    let in_journal = in_journal.unwrap();
     let whole = vec![b'x'; 4 << 20];
     fs.vfs.write(in_memory, 1, &whole).unwrap();
     fs.vfs.write(in_memory, 0, b"x").unwrap();
@@ -300,7 +302,8 @@ fn an_edit_without_memory_is_refused() {
     // This content stays in the journal until a write changes it.
     let kept = fs.save("b/kept", [b'x'; 1000]).unwrap();
     let old = fs.at("b/old").unwrap();
-    let (pending, journal) = (fs.pending(), fs.journal().unwrap().bytes());
+    let pending = fs.pending();
+    let journal = fs.journal().unwrap().bytes();
     for ino in [old, new, committed, kept] {
         let content = fs.read_node(ino).unwrap();
         memory::with_allocation_limit(1 << 20, || {

@@ -6,7 +6,8 @@ use crate::common::round_trip::round_trip;
 // Proves U5.
 #[test]
 fn export_and_apply_lose_nothing() {
-    let (mut all_killed, mut all_refused) = (0, 0);
+    let mut all_killed = 0;
+    let mut all_refused = 0;
     seeded_from(0xe47e_d098_8bc8, 150, |_, rng| {
         let [killed, refused] = round_trip(rng, 8);
         all_killed += killed;

@@ -57,7 +57,8 @@ fn read_in_time(mut file: Vec<u8>, part: impl Fn(usize) -> Vec<u8>) {
     }
     file.resize(SIZE, 1);
     run_within_limit(move || {
-        let (name, bytes) = ("wal", &file[..]);
+        let name = "wal";
+        let bytes = &file[..];
         let mut wal = Wal::read(vec![Segment { name, bytes }]);
         assert_ne!(wal.damage, []);
         wal = wal.continuing(0);

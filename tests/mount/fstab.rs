@@ -171,7 +171,8 @@ fn uid_gid_and_umask_options_set_owner_and_mode() {
          boltfs -o umask=072,uid=12,gid=34 db mnt -o gid=56; show
          boltfs -o umask=0 db mnt; show",
     );
-    let (uid, gid) = (id("-u"), id("-g"));
+    let uid = id("-u");
+    let gid = id("-g");
     let expected = format!(
         "{uid} {gid} 750\n{uid} {gid} 750\n{uid} {gid} 640\n\n12 56 705\n12 56 705\n12 56 604\n\n\
          {uid} {gid} 777\n{uid} {gid} 777\n{uid} {gid} 666\n\n"

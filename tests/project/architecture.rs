@@ -209,7 +209,8 @@ impl Declarations<'_> {
                 self.add_name(name.clone(), name, prefix, exported);
             }
             syn::UseTree::Rename(rename) => {
-                let (name, alias) = (rename.ident.to_string(), rename.rename.to_string());
+                let name = rename.ident.to_string();
+                let alias = rename.rename.to_string();
                 self.add_name(name, alias, prefix, exported);
             }
             syn::UseTree::Glob(_) => {
@@ -335,7 +336,8 @@ fn no_files_import_each_other_in_a_cycle() {
     let sources = Crate::read();
     let imports = sources.imports();
     let reach = |from: &str| {
-        let (mut seen, mut next) = (BTreeSet::new(), vec![from]);
+        let mut seen = BTreeSet::new();
+        let mut next = vec![from];
         while let Some(file) = next.pop() {
             for &import in imports.get(file).into_iter().flatten() {
                 if seen.insert(import) {
@@ -418,7 +420,8 @@ const MAY_OPEN: [&str; 6] = [
 /// A command that opened its database by itself would lose the writes in etcd's WAL.
 #[test]
 fn databases_are_opened_in_one_place() {
-    let (mut callers, mut used) = (Vec::new(), BTreeSet::new());
+    let mut callers = Vec::new();
+    let mut used = BTreeSet::new();
     for source in Crate::read().0.values() {
         for path in source.paths.iter().map(|path| path.join("::")) {
             let is_opener = |opener: &&str| path.ends_with(&format!("::{opener}"));

@@ -46,7 +46,8 @@ fn label_of(statement: &str) -> String {
 
 /// Returns the tests in `source` that name statements, each with its labels.
 fn proofs(source: &str) -> Vec<(String, Vec<String>)> {
-    let (mut found, mut pending_labels) = (Vec::new(), String::new());
+    let mut found = Vec::new();
+    let mut pending_labels = String::new();
     for line in source.lines().map(str::trim) {
         if let Some(labels) = line.strip_prefix("// Proves ") {
             pending_labels = labels.to_owned();

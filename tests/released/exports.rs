@@ -53,7 +53,8 @@ fn an_interrupted_apply_of_a_released_export_is_completed() {
 }
 
 fn assert_completes_interrupted_apply(case: &Case) {
-    let (db, out) = (case.db(), case.join("out"));
+    let db = case.db();
+    let out = case.join("out");
     let before = fs::read(&db).unwrap();
     case.sh("cp -a out kept").expect_success();
     let command = [env!("CARGO_BIN_EXE_boltfs"), "apply", out.to_str().unwrap()];

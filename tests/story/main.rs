@@ -202,7 +202,8 @@ fn a_database_is_refused_while_etcd_runs_and_left_unchanged_afterwards() {
     // etcd batches its writes, and commits them to the database before it takes a snapshot.
     let snapshot = dir.join("unused.snapshot");
     etcd.ask(&["snapshot", "save", snapshot.to_str().unwrap()]);
-    let (data, peer) = (etcd.data.clone(), etcd.peer().to_string());
+    let data = etcd.data.clone();
+    let peer = etcd.peer().to_string();
     etcd.kill();
 
     let before = fs::read(&database).unwrap();

@@ -48,10 +48,8 @@ fn new_nodes_belong_to_their_creator() {
     let fs = Fs::new(&sample());
     fs.create("b/file").unwrap();
     fs.mkdir("dir").unwrap();
-    let (file, dir) = (
-        fs.stat("b/file").unwrap().attrs,
-        fs.stat("dir").unwrap().attrs,
-    );
+    let file = fs.stat("b/file").unwrap().attrs;
+    let dir = fs.stat("dir").unwrap().attrs;
     assert_eq!((file.uid, file.gid, file.mode), (UID, GID, 0o644));
     assert_eq!((dir.uid, dir.gid, dir.mode), (UID, GID, 0o755));
 }
@@ -164,7 +162,8 @@ fn the_link_count_is_one_and_zero_after_unlink() {
     ] {
         assert_eq!(fs.stat(path).unwrap().nlink, 1, "{path}");
     }
-    let (k, new) = (fs.at("b/k").unwrap(), fs.create("b/new").unwrap());
+    let k = fs.at("b/k").unwrap();
+    let new = fs.create("b/new").unwrap();
     fs.mv("b/k", "b/k2").unwrap();
     assert_eq!(fs.vfs.getattr(k).unwrap().nlink, 1);
     fs.rm("b/k2").unwrap();
@@ -228,10 +227,8 @@ fn new_nodes_inherit_the_group_of_a_set_group_id_directory() {
     );
     fs.create("b/file").unwrap();
     fs.mkdir("b/sub").unwrap();
-    let (file, sub) = (
-        fs.stat("b/file").unwrap().attrs,
-        fs.stat("b/sub").unwrap().attrs,
-    );
+    let file = fs.stat("b/file").unwrap().attrs;
+    let sub = fs.stat("b/sub").unwrap().attrs;
     assert_eq!((file.gid, file.mode), (77, 0o644));
     assert_eq!((sub.gid, sub.mode), (77, 0o2755));
 }

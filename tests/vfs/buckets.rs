@@ -218,7 +218,8 @@ fn a_recreated_bucket_is_new() {
 #[test]
 fn a_removed_directory_is_empty() {
     let fs = Fs::new(&sample());
-    let (a, new) = (fs.at("a").unwrap(), fs.mkdir("b/new").unwrap());
+    let a = fs.at("a").unwrap();
+    let new = fs.mkdir("b/new").unwrap();
     fs.rm_r("a").unwrap();
     fs.rmdir("b/new").unwrap();
     for gone in [a, new] {
@@ -226,7 +227,8 @@ fn a_removed_directory_is_empty() {
         assert_refused!(fs.vfs.lookup(gone, b"k"), Error::NotFound);
         assert_refused!(fs.vfs.create(gone, b"x", 0o644, 0, 0), Error::NotFound);
         assert_refused!(fs.vfs.mkdir(gone, b"x", 0o755, 0, 0), Error::NotFound);
-        let (b, root) = (fs.at("b").unwrap(), fs.at("").unwrap());
+        let b = fs.at("b").unwrap();
+        let root = fs.at("").unwrap();
         assert_refused!(
             fs.vfs.rename(b, b"k", gone, b"k", RenameMode::Replace),
             Error::NotFound
@@ -289,7 +291,9 @@ fn a_listing_ends_while_entries_are_renamed() {
     for name in ["4", "5", "6"] {
         fs.create(&format!("b/{name}")).unwrap();
     }
-    let (dir, mut cookie, mut seen) = (fs.at("b").unwrap(), 0, Vec::new());
+    let dir = fs.at("b").unwrap();
+    let mut cookie = 0;
+    let mut seen = Vec::new();
     loop {
         let mut next = None;
         fs.vfs

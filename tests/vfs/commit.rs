@@ -213,7 +213,8 @@ fn after_a_commit_the_journal_starts_from_it() {
     );
     assert!(fs.journal().is_none());
 
-    let (text, json) = (fs.at("b/text").unwrap(), fs.at("b/json").unwrap());
+    let text = fs.at("b/text").unwrap();
+    let json = fs.at("b/json").unwrap();
     let append = |fs: &Fs, ino, bytes: &[u8]| {
         let size = fs.vfs.getattr(ino).unwrap().size;
         fs.vfs.write(ino, size, bytes)

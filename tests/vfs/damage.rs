@@ -335,7 +335,8 @@ fn every_damaged_fixture_can_be_walked_and_cleared() {
 #[test]
 fn each_place_is_noted_once_with_its_bucket() {
     let fs = with_zeroed_leaf();
-    let (root, bad) = (fs.at("").unwrap(), fs.at("bad").unwrap());
+    let root = fs.at("").unwrap();
+    let bad = fs.at("bad").unwrap();
     assert!(fs.vfs.damage().is_empty());
     for name in ["m", "o", "m"] {
         let e = fs.vfs.lookup(bad, name.as_bytes()).unwrap_err();

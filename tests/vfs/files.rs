@@ -209,11 +209,9 @@ fn a_full_disk_refuses_an_edit_and_changes_nothing() {
     let fs = Fs::new(&content);
     fs.keep_journal();
     fs.save("b/new", "content").unwrap();
-    let (k, new, sub) = (
-        fs.at("b/k").unwrap(),
-        fs.at("b/new").unwrap(),
-        fs.at("b/sub").unwrap(),
-    );
+    let k = fs.at("b/k").unwrap();
+    let new = fs.at("b/new").unwrap();
+    let sub = fs.at("b/sub").unwrap();
     let set_sequence = |text: &[u8]| {
         let name = b"user.bbolt.sequence";
         fs.vfs.setxattr(sub, name, text, SetXattr::Any)

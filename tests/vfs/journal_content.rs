@@ -68,7 +68,8 @@ fn a_file_has_what_was_written_after_any_operations() {
                 }
             }
             assert_eq!(fs.vfs.getattr(ino).unwrap().size, model.len() as u64);
-            let (offset, size) = (rng.below(model.len() + 2), rng.below(400_000));
+            let offset = rng.below(model.len() + 2);
+            let size = rng.below(400_000);
             let read = fs.vfs.read(ino, offset as u64, size, <[u8]>::to_vec);
             let end = model.len().min(offset + size);
             let expected = model.get(offset..end).unwrap_or_default();

@@ -72,7 +72,8 @@ impl Recorder {
         let Some(journal) = self.fs.journal() else {
             return;
         };
-        let (journal, database) = (journal.bytes(), self.fs.disk.bytes());
+        let journal = journal.bytes();
+        let database = self.fs.disk.bytes();
         let mut views_by_len: BTreeMap<u64, View> = BTreeMap::new();
         for end in 0..=journal.len() {
             let Some(mut reader) = Reader::new(&journal[..end]) else {
@@ -116,7 +117,8 @@ fn difference(found: &View, expected: &View) -> Vec<(String, Option<usize>, Opti
 fn run_random_operation(fs: &Fs, rng: &mut Rng, dirs: &[&str], open: &mut Vec<Ino>) {
     let names = ["a", "b", "c", "d"];
     let mut path = || format!("{}/{}", rng.pick(dirs), rng.pick(&names));
-    let (source, target) = (path(), path());
+    let source = path();
+    let target = path();
     let size = rng.below(40) as u64;
     let content = vec![b'a' + rng.below(26) as u8; rng.range(1, 30)];
     let lookup = fs.at(&source);

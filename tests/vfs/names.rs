@@ -139,7 +139,9 @@ fn a_hashed_name_with_another_prefix_is_not_found() {
 // Proves N11.
 #[test]
 fn a_hashed_name_cannot_be_created_in_a_new_bucket() {
-    let (long, binary, longest_unhashed) = ([b'x'; 300], [0xff; 127], [0xff; 126]);
+    let long = [b'x'; 300];
+    let binary = [0xff; 127];
+    let longest_unhashed = [0xff; 126];
     let fs = Fs::new(&tree_with_keys(&[&long, &binary, &longest_unhashed]));
     let names = fs.ls("b");
     let longest = names.iter().map(String::len).max();

@@ -22,7 +22,8 @@ pub fn merge_into(fs: &Fs, killed: &Fs) -> Vec<Skipped> {
         .vfs
         .merge_journal(&Reader::new(&journal).unwrap(), JournalBase::Changed);
     assert_eq!((fs.pending().len(), merged.invalid), (0, 0));
-    let (origin, disk) = (fs.vfs.origin(fs.vfs.snapshot().meta()), MemDisk::default());
+    let origin = fs.vfs.origin(fs.vfs.snapshot().meta());
+    let disk = MemDisk::default();
     Journal::write_all(&disk, origin, &merged.records).unwrap();
     let journal = disk.bytes();
     // The new journal must have the fingerprints for another partial recovery.
@@ -46,7 +47,8 @@ fn recover_over(killed: &Fs, content: &Tree) -> (Fs, usize) {
 
 fn tree_with_keys(keys: &BTreeMap<String, String>) -> Tree {
     let nodes = keys.iter().map(|(k, v)| (k.clone().into_bytes(), value(v)));
-    let (seq, nodes) = (0, nodes.collect());
+    let seq = 0;
+    let nodes = nodes.collect();
     tree([("b", Node::Bucket(Tree { seq, nodes }))])
 }
 
@@ -83,7 +85,9 @@ fn the_application_wins_each_conflict() {
         let killed = Fs::new(&tree_with_keys(&old));
         killed.keep_journal();
         killed.mkdir("new").unwrap();
-        let (mut now, mut expected, mut conflicts) = (old.clone(), old.clone(), 0);
+        let mut now = old.clone();
+        let mut expected = old.clone();
+        let mut conflicts = 0;
         let set = |keys: &mut BTreeMap<_, _>, key: &String, content: Option<&str>| {
             match content {
                 Some(content) => keys.insert(key.clone(), content.to_owned()),
@@ -96,7 +100,8 @@ fn the_application_wins_each_conflict() {
                 let removes = old.contains_key(key) && rng.one_in(3);
                 rng.one_in(2).then_some((!removes).then_some(text))
             };
-            let (by_user, by_application) = (change(rng, "user"), change(rng, "application"));
+            let by_user = change(rng, "user");
+            let by_application = change(rng, "application");
             if let Some(content) = by_user {
                 edit(&killed, &format!("b/{key}"), content, rng);
                 set(&mut expected, key, content);
@@ -128,7 +133,8 @@ fn edits_of_buckets_do_not_reach_what_the_application_has_added() {
     killed.rm_r("gone").unwrap();
     killed.mv("old", "taken").unwrap();
     killed.save("taken/mine", "user").unwrap();
-    let (ids, sequence) = (killed.at("ids").unwrap(), b"user.bbolt.sequence");
+    let ids = killed.at("ids").unwrap();
+    let sequence = b"user.bbolt.sequence";
     killed
         .vfs
         .setxattr(ids, sequence, b"5", SetXattr::Any)
@@ -160,7 +166,8 @@ fn a_bucket_that_was_replaced_by_an_edited_copy_is_merged_key_by_key() {
         let keys = keys.iter().map(|(k, v)| (k.to_string(), v.to_string()));
         tree_with_keys(&keys.collect())
     };
-    let (old, theirs) = ("{\"n\":1}", "{\"n\":2}");
+    let old = "{\"n\":1}";
+    let theirs = "{\"n\":2}";
     let killed = Fs::new(&users(&[("1", old), ("2", old), ("3", old), ("4", old)]));
     killed.keep_journal();
     let copy = killed.text("b/1");

@@ -39,7 +39,9 @@ fn a_discard_racing_with_forget_keeps_committed_content() {
             .collect();
         let unlinked = AtomicBool::default();
         thread::scope(|scope| {
-            let (vfs, unlinked, nodes) = (&fs.vfs, &unlinked, &nodes);
+            let vfs = &fs.vfs;
+            let unlinked = &unlinked;
+            let nodes = &nodes;
             for start in 0..4 {
                 scope.spawn(move || {
                     for number in (start..KEYS).step_by(4) {
@@ -130,7 +132,8 @@ fn a_discarded_file_has_a_new_number_and_the_old_one_is_refused() {
         }
     }
     // An unedited file keeps its inode number, so that its readers are not disturbed.
-    let (k, committed) = (fs.at("b/k").unwrap(), fs.at("b/committed").unwrap());
+    let k = fs.at("b/k").unwrap();
+    let committed = fs.at("b/committed").unwrap();
     fs.save("b/k", "edited").unwrap();
     fs.vfs.discard().unwrap();
     assert_ne!(fs.at("b/k").unwrap(), k);
@@ -150,7 +153,8 @@ fn fallocate_does_not_truncate_a_growing_file() {
         let ino = fs.at("b/k").unwrap();
         let grown = AtomicBool::default();
         thread::scope(|scope| {
-            let (vfs, grown) = (&fs.vfs, &grown);
+            let vfs = &fs.vfs;
+            let grown = &grown;
             scope.spawn(move || {
                 for _ in 0..PIECES {
                     let len = vfs.getattr(ino).unwrap().size;
@@ -178,7 +182,8 @@ fn a_slow_reader_blocks_no_other_operation() {
     const TIMEOUT: Duration = Duration::from_secs(60);
     let mut fs = fs_with_keys(3);
     fs.save("b/new", "new").unwrap();
-    let (vfs, b) = (&fs.vfs, fs.at("b").unwrap());
+    let vfs = &fs.vfs;
+    let b = fs.at("b").unwrap();
     let mut names = Vec::new();
     thread::scope(|scope| {
         let listed = vfs.readdir(b, 0, &mut |entry| {

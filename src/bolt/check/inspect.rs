@@ -85,7 +85,8 @@ impl<'a> Walker<'_, 'a> {
         }
         if let Err(e) = page.verify_count() {
             scan.broken = true;
-            let (last, below) = (scan.keys.last, bounds.below);
+            let last = scan.keys.last;
+            let below = bounds.below;
             self.report(Kind::Unreadable, page.pgid(), || {
                 let to = below.map_or(String::new(), |key| {
                     format!(", to before {},", show_key(key))
@@ -194,7 +195,8 @@ impl<'a> Walker<'_, 'a> {
         }
         if let Some(key) = scan.too_long {
             self.report(Kind::Oversize, pgid, || {
-                let (name, len) = (show_key(key), key.len());
+                let name = show_key(key);
+                let len = key.len();
                 format!("page {pgid}: {name} has {len} bytes, bbolt takes keys up to {MAX_KEY}")
             });
         }
@@ -261,7 +263,8 @@ impl<'a> Walker<'_, 'a> {
         {
             let more = keys.out_of_order - 1;
             self.report(Kind::KeyOrder, pgid, || {
-                let (a, b) = (show_key(key), show_key(previous));
+                let a = show_key(key);
+                let b = show_key(previous);
                 let relation = if key == previous { "again" } else { "after" };
                 let more = match more {
                     0 => String::new(),
@@ -281,14 +284,16 @@ impl<'a> Walker<'_, 'a> {
         if let (Some(lowest), Some(branch_key)) = (keys.first, bounds.first) {
             match lowest.cmp(branch_key) {
                 std::cmp::Ordering::Less => self.report(Kind::KeyOrder, pgid, || {
-                    let (a, b) = (show_key(lowest), show_key(branch_key));
+                    let a = show_key(lowest);
+                    let b = show_key(branch_key);
                     format!(
                         "page {pgid} starts with {a}, the branch above says {b}: it may be an \
                          older copy of the page, and look-ups miss keys on it"
                     )
                 }),
                 std::cmp::Ordering::Greater => self.report(Kind::BranchKey, pgid, || {
-                    let (a, b) = (show_key(lowest), show_key(branch_key));
+                    let a = show_key(lowest);
+                    let b = show_key(branch_key);
                     format!(
                         "page {pgid} starts with {a}, the branch above says {b}: bbolt can read \
                          it, its next write may damage the file"
@@ -301,7 +306,8 @@ impl<'a> Walker<'_, 'a> {
             && highest >= below
         {
             self.report(Kind::KeyOrder, pgid, || {
-                let (a, b) = (show_key(highest), show_key(below));
+                let a = show_key(highest);
+                let b = show_key(below);
                 format!(
                     "page {pgid} holds {a}, and its neighbour begins with {b}: it may be an older \
                      copy of the page, and look-ups miss keys on it"
@@ -312,7 +318,8 @@ impl<'a> Walker<'_, 'a> {
 
     /// Verifies that the run or inline page is as long as its content needs, and zero-padded.
     fn check_extent(&mut self, page: &Page<'a>, used: usize, inline: bool) {
-        let (pgid, len) = (page.pgid(), page.bytes().len());
+        let pgid = page.pgid();
+        let len = page.bytes().len();
         if inline {
             if used < len {
                 self.report(Kind::BucketValue, pgid, || {
@@ -327,7 +334,8 @@ impl<'a> Walker<'_, 'a> {
         // Old boltdb took one page more where the content fills its pages exactly.
         if len / page_size > used / page_size + 1 {
             self.report(Kind::Surplus, pgid, || {
-                let (pages, need) = (len / page_size, used.div_ceil(page_size));
+                let pages = len / page_size;
+                let need = used.div_ceil(page_size);
                 format!("page {pgid} claims {pages} pages, its content needs {need}")
             });
         }

@@ -91,7 +91,8 @@ pub(super) struct StoredFreelist {
 impl StoredFreelist {
     pub(super) fn read(snapshot: &Snapshot, findings: &mut Findings) -> StoredFreelist {
         let mut list = StoredFreelist::default();
-        let (pages, hwm) = (pages_in_file(snapshot), snapshot.meta().hwm);
+        let pages = pages_in_file(snapshot);
+        let hwm = snapshot.meta().hwm;
         let pgid = snapshot.meta().freelist;
         if pgid == NO_FREELIST {
             findings.add(Kind::NoFreelist, || {

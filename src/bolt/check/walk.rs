@@ -294,7 +294,8 @@ impl<'g, 'a> Walker<'g, 'a> {
     }
 
     fn enter_inline(&mut self, element: &Element<'a>, frame: &Frame<'a>, inline: u32) -> bool {
-        let (pgid, value) = (frame.page.pgid(), element.value);
+        let pgid = frame.page.pgid();
+        let value = element.value;
         self.counts.inline_buckets += 1;
         if frame.facts.overlap {
             return false;

@@ -90,7 +90,8 @@ fn a_write_over_a_page_in_use_is_refused() {
     let file = open_writable(&create_database(&directory));
     let base = open(&file);
     let layer = Layered::new(&file, &base, tempfile().unwrap()).unwrap();
-    let (below, size) = (layer.layer.below.clone(), file.size().unwrap());
+    let below = layer.layer.below.clone();
+    let size = file.size().unwrap();
     for (offset, len, is_accepted) in [
         (0, 4096, true),
         (below.start - 1, 2, false),

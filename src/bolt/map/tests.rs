@@ -125,7 +125,8 @@ fn many_readers_while_the_file_shrinks() {
         let stop = AtomicBool::default();
         std::thread::scope(|scope| {
             for reader in 1..4_u64 {
-                let (map, stop) = (&map, &stop);
+                let map = &map;
+                let stop = &stop;
                 scope.spawn(move || {
                     let mut state = reader;
                     while !stop.load(Ordering::Relaxed) {

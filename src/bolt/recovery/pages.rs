@@ -76,7 +76,8 @@ fn repeats_root(root: &Page<'_>, page: &Page<'_>) -> bool {
 
 /// Returns the first page on which the text value of `element` ends in zeros.
 fn find_zeroed_text(state: &Snapshot, element: &Element<'_>) -> Option<u64> {
-    let (value, size) = (element.value, state.page_size());
+    let value = element.value;
+    let size = state.page_size();
     let on_first_page = size - (element.value_offset % size as u64) as usize;
     if element.is_bucket()
         || value.len() <= on_first_page

@@ -153,7 +153,8 @@ impl<'a> Catalog<'a> {
         let Some(frame) = stack.last_mut() else {
             return;
         };
-        let (page, index) = (frame.page, frame.next);
+        let page = frame.page;
+        let index = frame.next;
         frame.next += 1;
         if index == page.count() {
             let slot = page.pgid() as usize;

@@ -24,7 +24,8 @@ pub(in crate::bolt) struct Pages<'a> {
 impl<'a> Pages<'a> {
     /// Creates a reader for the whole file of `state`.
     pub fn of(state: &'a Snapshot) -> Pages<'a> {
-        let (map, page_size) = (state.map(), state.page_size());
+        let map = state.map();
+        let page_size = state.page_size();
         Pages {
             map,
             page_size,

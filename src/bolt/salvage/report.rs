@@ -114,7 +114,8 @@ impl fmt::Display for Missing {
             [] => "root bucket".to_owned(),
             path => format!("bucket {}", show_path(path)),
         };
-        let (keys, why) = (self.keys_in_words(), &self.why);
+        let keys = self.keys_in_words();
+        let why = &self.why;
         match &self.found {
             None => write!(f, "missing: {bucket}: {keys}: {why}")?,
             Some(found) => write!(f, "filled: {bucket}: {keys}: {why}; {found}")?,

@@ -213,7 +213,8 @@ impl Start {
 
     /// Starts from the state of a meta page.
     fn from_state(state: &Snapshot, other: Option<Snapshot>) -> Start {
-        let (meta, pages) = (state.meta(), Pages::of(state));
+        let meta = state.meta();
+        let pages = Pages::of(state);
         let hwm = meta.hwm.min(pages.end);
         // Pages past the high-water marks of both states were never committed.
         let end = match &other {

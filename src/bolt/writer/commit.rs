@@ -179,7 +179,8 @@ impl<'a> Commit<'a, '_> {
             let what = format!("it had {min_len} bytes and has {size}");
             return Err(CommitError::Changed { what });
         }
-        let (expected, found) = (self.expected_metas(), self.read_metas()?);
+        let expected = self.expected_metas();
+        let found = self.read_metas()?;
         if expected != found {
             let show = |metas| match current_txid(metas) {
                 Some(txid) => format!("transaction {txid}"),

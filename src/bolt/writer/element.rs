@@ -50,7 +50,8 @@ pub(super) fn element_headers(items: &[Item<'_>]) -> impl Iterator<Item = [u8; H
     let mut pos = HEADER * items.len();
     items.iter().map(move |item| {
         let mut header = [0; HEADER];
-        let (ksize, vsize) = (item.key.len(), item.value.len());
+        let ksize = item.key.len();
+        let vsize = item.value.len();
         // `Sink::write_header` has already rejected sizes that do not fit.
         for (at, n) in [item.flags, pos as u32, ksize as u32, vsize as u32]
             .into_iter()

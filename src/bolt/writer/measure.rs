@@ -85,7 +85,8 @@ impl Measure {
 
     /// Adds an entry to a branch level (0 is just above the leaves), and propagates splits upwards.
     fn push_entry(&mut self, level: usize, entry: Branch) {
-        let (mut level, mut entries) = (level, vec![entry]);
+        let mut level = level;
+        let mut entries = vec![entry];
         while !entries.is_empty() {
             if self.branches.len() == level {
                 self.branches.push(self.leaves.empty_like());

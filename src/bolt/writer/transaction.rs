@@ -255,7 +255,8 @@ impl<'a> Transaction<'a> {
 
 /// Prefetches the headers of these pages into the CPU cache, so that the cache misses overlap.
 fn prefetch(base: &Snapshot, pages: &[u64]) {
-    let (map, size) = (base.map(), base.page_size() as u64);
+    let map = base.map();
+    let size = base.page_size() as u64;
     let heads = pages
         .iter()
         .flat_map(|pgid| [0, 64, 128].map(|at| pgid.saturating_mul(size) | at));

@@ -148,7 +148,8 @@ impl Situation<'_> {
 
     fn repair_command(&self) -> String {
         let force = damaged_newer_meta(self.state).map_or("", |_| " --force");
-        let (shown, meta) = (self.path.maybe_quote(), self.meta_option());
+        let shown = self.path.maybe_quote();
+        let meta = self.meta_option();
         format!("boltfs repair {shown}{meta}{force}")
     }
 

@@ -60,7 +60,8 @@ impl Verdict {
     /// # Errors
     /// The files cannot be read.
     pub fn of_files(path: &Path, files: &DirectoryFiles, options: &Options) -> Result<Verdict> {
-        let (wal, progress) = (files.read_wal()?, Progress::shown(path));
+        let wal = files.read_wal()?;
+        let progress = Progress::shown(path);
         let diagnosis = files.diagnose(&wal, &progress);
         let database = diagnosis.database.as_ref().map(|db| db.snapshot.clone());
         if diagnosis.faults.is_empty() {
@@ -136,7 +137,8 @@ impl Verdict {
         let Some(plan) = &self.plan else {
             return String::new();
         };
-        let (shown, outcome) = (path.maybe_quote(), plan.outcome());
+        let shown = path.maybe_quote();
+        let outcome = plan.outcome();
         let mut lines = vec![format!(
             "{shown} is damaged. After a repair it has {outcome}"
         )];

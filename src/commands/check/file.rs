@@ -38,7 +38,8 @@ impl FileCheck {
     /// The file cannot be opened or locked, or was truncated during the check.
     pub fn of(path: &Path, options: &Options, keys: &Arc<EncryptionKeys>) -> Result<FileCheck> {
         let opened = open::to_check(path, options)?;
-        let (file, state) = (opened.file, opened.snapshot);
+        let file = opened.file;
+        let state = opened.snapshot;
         warn_of_edits(file.path());
         let progress = Progress::shown(path);
         let found = lost_writes::examine(&state, &progress);
@@ -79,7 +80,8 @@ impl FileCheck {
         if self.is_of_directory {
             return self.text_for_directory(path);
         }
-        let (findings, etcd) = (&self.found.report.findings, &self.etcd);
+        let findings = &self.found.report.findings;
+        let etcd = &self.etcd;
         let mut lines: Vec<String> = findings.iter().map(ToString::to_string).collect();
         if findings.dropped() > 0 {
             lines.push(format!("… and {} more", findings.dropped()));
@@ -153,7 +155,8 @@ impl FileCheck {
     }
 
     fn statistics(&self) -> String {
-        let (counts, meta) = (&self.found.report.counts, self.state.meta());
+        let counts = &self.found.report.counts;
+        let meta = self.state.meta();
         let inline = match counts.inline_buckets {
             0 => String::new(),
             n => format!(" ({n} inline)"),

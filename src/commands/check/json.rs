@@ -45,7 +45,8 @@ pub(super) fn report_json(
     etcd: &EtcdReport,
     advice: &[String],
 ) -> Value {
-    let (findings, counts) = (&report.findings, &report.counts);
+    let findings = &report.findings;
+    let counts = &report.counts;
     let listed = findings
         .iter()
         .map(|f| bbolt_finding(f.severity(), &f.place, f.pgid, &f.text))

@@ -128,7 +128,8 @@ fn usage_text(report: &Usage) -> String {
         text.push_str("\nMost revisions\n");
     }
     for usage in &report.most_written {
-        let (records, bytes) = (usage.amount.records(), size(usage.amount.bytes()));
+        let records = usage.amount.records();
+        let bytes = size(usage.amount.bytes());
         text.push_str(&format!(
             "{records:>10}  {} ({bytes})\n",
             visible::key(&usage.key)

@@ -204,7 +204,8 @@ fn warn_of_unknown(get: &GetArgs, range: &HistoryRange, revision: i64) -> bool {
 
 /// Returns the warning that damage may hide keys, or their latest values.
 fn damage_warning(file: &DatabaseArgs, places: u64) -> String {
-    let (check, salvage) = (file.command("check"), file.command("salvage"));
+    let check = file.command("check");
+    let salvage = file.command("salvage");
     format!(
         "{} of etcd's records cannot be read: keys may be missing, or show an earlier value. See \
          what is damaged: {check}; save the rest: {salvage} SAVED",

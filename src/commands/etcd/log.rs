@@ -139,7 +139,8 @@ impl LogArgs {
             Err(e) => return Err(Failure::new(format!("cannot print: {e}"), "Try again.")),
         }
         if let Some(range) = rebuilt {
-            let (first, compacted) = (range.first, range.compacted);
+            let first = range.first;
+            let compacted = range.compacted;
             log::info!("revisions {first} to {compacted} are compacted, and rebuilt from the WAL");
         }
         if !requested.is_empty() {
@@ -183,7 +184,8 @@ impl<W: Write> Listing<'_, W> {
             if self.is_full() || !self.selection.overlaps(write.keys) {
                 continue;
             }
-            let (key, value) = (write.keys.key, write.value.unwrap_or_default());
+            let key = write.keys.key;
+            let value = write.value.unwrap_or_default();
             let change = Change {
                 record: RecordKey {
                     revision: Revision {

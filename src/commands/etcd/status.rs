@@ -131,7 +131,8 @@ fn status_text(cluster: &Cluster, index: &Index) -> String {
     add_line(&mut text, "records", Some(index.records()));
     let damaged = Some(index.damaged()).filter(|&damaged| damaged > 0);
     add_line(&mut text, "damaged places", damaged);
-    let (finished, scheduled) = (cluster.compaction.finished, cluster.compaction.scheduled);
+    let finished = cluster.compaction.finished;
+    let scheduled = cluster.compaction.scheduled;
     add_line(&mut text, "compacted at", finished);
     let begun = scheduled.filter(|_| scheduled != finished);
     add_line(&mut text, "to compact at", begun);
@@ -160,7 +161,8 @@ fn status_text(cluster: &Cluster, index: &Index) -> String {
             name => name,
         };
         let learner = if member.is_learner { ", a learner" } else { "" };
-        let (id, urls) = (member.id, member.peer_urls.join(","));
+        let id = member.id;
+        let urls = member.peer_urls.join(",");
         let member = format!("{id:x} {name} {urls}{learner}");
         add_line(&mut text, "member", Some(member));
     }
@@ -194,7 +196,8 @@ fn last_written(wal: &WalSummary) -> Option<ZonedDateTime> {
 
 /// Adds the lines about the WAL.
 fn add_wal(text: &mut String, wal: &WalSummary) {
-    let (first, last) = (wal.first_entry, wal.last_entry);
+    let first = wal.first_entry;
+    let last = wal.last_entry;
     let files = plural::count(wal.segments as u64, "segment");
     let bytes = size(wal.bytes);
     let all = format!("entries {first} to {last}, {files}, {bytes}");
@@ -222,7 +225,8 @@ fn format_entry_count(count: u64) -> String {
 
 /// Describes the `count` entries of `wal` that the database lacks.
 fn only_in_wal(count: u64, wal: &WalSummary) -> String {
-    let (from, to) = (wal.revision_in_database, wal.revision_after_replay);
+    let from = wal.revision_in_database;
+    let to = wal.revision_after_replay;
     let counts = format!(
         "{}, {}",
         format_entry_count(count),

@@ -136,10 +136,8 @@ impl UndeleteArgs {
         report_neighbours(plan, &undelete);
         say(&summary(plan));
         for (finding, keys) in &plan.findings {
-            let (text, keys) = (
-                describe_finding(finding, &found.older_sources),
-                format_keys(keys),
-            );
+            let text = describe_finding(finding, &found.older_sources);
+            let keys = format_keys(keys);
             if finding.is_loss() || *finding == Finding::StorageMayBeDeleted {
                 log::warn!("{text}{keys}");
             } else {
@@ -276,7 +274,8 @@ fn report_target(target: &TargetOutcome, undelete: &Undelete<'_>) {
 
 /// Names the nearby incidents, which the same client command may have caused.
 fn report_neighbours(plan: &Plan, undelete: &Undelete<'_>) {
-    let (neighbours, command) = (&plan.neighbours, undelete.command());
+    let neighbours = &plan.neighbours;
+    let command = undelete.command();
     if neighbours.is_empty() {
         return;
     }

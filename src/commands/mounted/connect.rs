@@ -57,11 +57,13 @@ pub fn mount_at(given: &Path, command: &str) -> Result<Mount> {
 /// `given` is not the mount point.
 pub fn require_mount_point(given: &Path, mount: &Mount, command: &str) -> Result<()> {
     let part = mountinfo::resolve(given).unwrap_or_else(|_| given.to_owned());
-    let (point, base) = (mount.point.maybe_quote(), mount.point.join(".boltfs/base"));
+    let point = mount.point.maybe_quote();
+    let base = mount.point.join(".boltfs/base");
     let undo = match part.strip_prefix(&mount.point) {
         Ok(below) if below.as_os_str().is_empty() => return Ok(()),
         Ok(below) => {
-            let (before, part) = (base.join(below), part.maybe_quote());
+            let before = base.join(below);
+            let part = part.maybe_quote();
             // Without its extended attributes, a bucket would lose its sequence.
             let options = if before.is_dir() {
                 "-r --preserve=xattr"
@@ -99,7 +101,8 @@ fn not_mounted(given: &Path, command: &str, point: &Path, table: &[Mount]) -> Fa
     // Users often pass the database instead of the mount point.
     let meant = table.iter().rfind(|m| m.is_ours() && m.source == point);
     if let Some(mount) = meant {
-        let (source, point) = (mount.source.maybe_quote(), mount.point.maybe_quote());
+        let source = mount.source.maybe_quote();
+        let point = mount.point.maybe_quote();
         return Failure::new(
             what,
             format!("{source} is mounted on {point}: boltfs {command} {point}"),
@@ -138,7 +141,8 @@ pub struct DeadMount {
 
 /// Describes a mount whose daemon has died, and how to recover its edits.
 pub fn describe_dead_mount(mount: &Mount) -> DeadMount {
-    let (point, source) = (mount.point.maybe_quote(), mount.source.maybe_quote());
+    let point = mount.point.maybe_quote();
+    let source = mount.source.maybe_quote();
     let what =
         format!("the process that served {point} has died; {source} is as its last commit left it");
     let journal = journal::path_of(&mount.source);

@@ -162,14 +162,16 @@ fn request(
 }
 
 fn print_foreign(out: &mut dyn Write, mount: &Mount, owner: ForeignMount) -> io::Result<()> {
-    let (point, database) = (mount.point.maybe_quote(), mount.source.maybe_quote());
+    let point = mount.point.maybe_quote();
+    let database = mount.source.maybe_quote();
     writeln!(out, "{database} is mounted on {point}")?;
     writeln!(out, "  It {}.", owner.describe())
 }
 
 /// Prints the status that the daemon of `mount` has sent.
 fn print_status(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Result<()> {
-    let (point, database) = (mount.point.maybe_quote(), mount.source.maybe_quote());
+    let point = mount.point.maybe_quote();
+    let database = mount.source.maybe_quote();
     writeln!(out, "{database} is mounted on {point}")?;
     print_mount(out, &status["info"])?;
     let writes = status["info"]["mode"] != "read-only";

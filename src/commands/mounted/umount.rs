@@ -173,7 +173,8 @@ fn explain_refusal(mount: &Mount, refusal: Refusal) -> Failure {
         // The same file system mounted at two places (mount --bind) ends only with the last of
         // them.
         Refusal::Elsewhere(other) => {
-            let (source, other) = (mount.source.maybe_quote(), other.maybe_quote());
+            let source = mount.source.maybe_quote();
+            let other = other.maybe_quote();
             Failure::new(
                 format!("{source} is mounted on {other} as well"),
                 format!("Unmount that first: umount {other}"),
@@ -219,7 +220,8 @@ fn busy_failure(mount: &Mount, seen: &[String]) -> Failure {
         |other: &&Mount| other.point != mount.point && other.point.starts_with(&mount.point);
     // Unmounting must start with the last one, which has no mounts inside it.
     if let Some(inner) = all.iter().rev().find(is_inside) {
-        let (point, inside) = (mount.point.maybe_quote(), inner.point.maybe_quote());
+        let point = mount.point.maybe_quote();
+        let inside = inner.point.maybe_quote();
         let next = if inner.is_ours() {
             format!("boltfs umount {inside}")
         } else {
@@ -270,7 +272,8 @@ fn detached_report(mount: &Mount, users: &[String]) -> Report {
 
 /// Aborts the FUSE connection of a hung daemon and unmounts. Blocked processes get an error.
 fn abort_connection(mount: &Mount) -> Failure {
-    let (point, source) = (mount.point.maybe_quote(), mount.source.maybe_quote());
+    let point = mount.point.maybe_quote();
+    let source = mount.source.maybe_quote();
     let what = format!("the process that serves {point} does not answer");
     let mut unmounted = syscall::unmount(&mount.point, UnmountMode::Force);
     for _ in 0..ATTEMPTS {

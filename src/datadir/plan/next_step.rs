@@ -165,7 +165,8 @@ impl Plan {
 
     /// Returns the `boltfs etcd restore` command that replaces the directory by `source`.
     pub(super) fn restore_command(&self, source: &Path, given: &Invocation<'_>) -> String {
-        let (source, shown) = (source.maybe_quote(), given.directory.maybe_quote());
+        let source = source.maybe_quote();
+        let shown = given.directory.maybe_quote();
         let mut command = format!("boltfs etcd restore {source} {shown}");
         let dir = given.wal.dir.as_ref();
         command.extend(dir.map(|dir| format!(" --wal-dir {}", dir.maybe_quote())));

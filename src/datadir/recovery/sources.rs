@@ -272,7 +272,8 @@ impl<'a> Sources<'a> {
         let doubts = &mut report.unproved;
         doubts.retain(|doubt| !matches!(doubt, Unproved::OtherMembers { .. }));
         let source = Source::Input(input.path.clone());
-        let (file, state) = (&input.file, &input.state);
+        let file = &input.file;
+        let state = &input.state;
         Some(Candidate::of(
             source,
             file,

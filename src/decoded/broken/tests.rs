@@ -96,7 +96,8 @@ fn put_gob_text(out: &mut Vec<u8>, text: &str) {
 
 /// Returns the type ID and the encoded value of `fields`, and adds the definition to `types`.
 fn encode_gob_struct(types: &mut Vec<Vec<u8>>, fields: &Fields) -> (usize, Vec<u8>) {
-    let (mut value, mut members) = (Vec::new(), Vec::new());
+    let mut value = Vec::new();
+    let mut members = Vec::new();
     for (name, item) in fields {
         value.push(1);
         let id = match item {

@@ -55,7 +55,8 @@ impl Signature {
     /// values apart when a bucket is copied.
     fn all(address: Address<'_>, node: &Node) -> [Signature; 5] {
         let Address { bucket, key } = address;
-        let (content, shape) = (digest(node), shape(node));
+        let content = digest(node);
+        let shape = shape(node);
         [
             Signature::Content(hash((key, content))),
             Signature::Content(content),

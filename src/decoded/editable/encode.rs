@@ -90,7 +90,8 @@ impl<'a> Edited<'a> {
         let (Value::Number(digits) | Value::Text(digits)) = &self.node.value else {
             return Err(self.expected("an integer"));
         };
-        let (low, high) = (i128::from(i64::MIN), i128::from(u64::MAX));
+        let low = i128::from(i64::MIN);
+        let high = i128::from(u64::MAX);
         match digits.parse() {
             Ok(number) if (low..=high).contains(&number) => Ok(number),
             Ok(_) => {

@@ -79,7 +79,8 @@ impl RedactionContext {
             (None, Some((group, plural))) => self.api.version_and_kind(group, plural)?,
             (None, None) => return None,
         };
-        let (namespace, name) = (object_key.namespace, object_key.name);
+        let namespace = object_key.namespace;
+        let name = object_key.name;
         let map = || Node::new(Value::Map(Vec::new()));
         let mut object = map();
         let mut metadata = map();

@@ -88,7 +88,8 @@ pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan
         kept_offsets: index.into_offsets(),
     };
     plan.kept_offsets.sort_unstable();
-    let (mut dropped, mut bytes) = (0, 0);
+    let mut dropped = 0;
+    let mut bytes = 0;
     for element in plan.dropped_elements(snapshot) {
         dropped += 1;
         bytes += (element.key.len() + element.value.len()) as u64;

@@ -46,7 +46,8 @@ pub fn deleted(
     let is_deletion = |change: &&Version<'_>| change.is_tombstone || is_marked(change.kv.value);
     let last_put = changes.iter().rposition(|change| !is_deletion(change));
     let deletions = changes.get(last_put.map_or(0, |put| put + 1)..)?;
-    let (first, last) = (deletions.first()?, deletions.last()?);
+    let first = deletions.first()?;
+    let last = deletions.last()?;
 
     let oldest = Compaction::read(snapshot).compact_revision().unwrap_or(0);
     let shows_value = |&revision: &i64| {

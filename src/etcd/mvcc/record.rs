@@ -37,7 +37,8 @@ impl Revision {
     /// Encodes the revision as in a record key and in bucket `meta`.
     pub fn to_bytes(self) -> [u8; KEY_LEN] {
         let mut bytes = [SEPARATOR; KEY_LEN];
-        let (main, sub) = (self.main.to_be_bytes(), self.sub.to_be_bytes());
+        let main = self.main.to_be_bytes();
+        let sub = self.sub.to_be_bytes();
         bytes[..8].copy_from_slice(&main);
         bytes[9..].copy_from_slice(&sub);
         bytes
@@ -58,7 +59,8 @@ impl Revision {
         if separator != SEPARATOR {
             return Err(KeyError::Separator(separator));
         }
-        let (main, sub) = (i64::from_be_bytes(*main), i64::from_be_bytes(sub));
+        let main = i64::from_be_bytes(*main);
+        let sub = i64::from_be_bytes(sub);
         if main < 0 || sub < 0 {
             return Err(KeyError::Negative);
         }

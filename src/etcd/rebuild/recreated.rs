@@ -63,7 +63,8 @@ impl<'a, I: Iterator<Item = Puts<'a>>> Origin<'a, I> {
     /// Advances to the request that has written `record`. Returns false if there is none. Each
     /// revision takes a request of its own; a request that has failed creates none.
     fn advance_to(&mut self, record: &Record<'_>) -> bool {
-        let (key, value) = (record.kv.key, record.kv.value);
+        let key = record.kv.key;
+        let value = record.kv.value;
         let has_put =
             |puts: &Puts<'_>| puts.contains(&(key, Some(value))) || puts.contains(&(key, None));
         while self.revision < record.key.revision.main || !has_put(&self.puts) {

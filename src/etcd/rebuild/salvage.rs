@@ -166,7 +166,8 @@ fn judge_records(pages: &PageRecords<'_>, compacted: i64) -> Vec<Verdict> {
         .map(|candidate| candidate.record.kv.key)
         .collect();
     let verdict = |candidate: &PageRecord<'_>| {
-        let (revision, key) = (candidate.revision(), candidate.record.kv.key);
+        let revision = candidate.revision();
+        let key = candidate.record.kv.key;
         let is_lost = candidate.removal == Removal::None && pages.gaps.contains(revision);
         if candidate.is_in_tree && candidate.removal != Removal::ByLeaf
             || is_lost && revision > compacted

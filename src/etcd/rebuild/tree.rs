@@ -53,7 +53,8 @@ impl Tree {
         records: &'l mut Vec<Found<'a>>,
     ) -> Leaf<'l, 'a> {
         let bound = |key: Option<&[u8]>| key.and_then(|key| RecordKey::from_bytes(key).ok());
-        let (from, to) = (bound(part.from), bound(part.to));
+        let from = bound(part.from);
+        let to = bound(part.to);
         records.clear();
         let mut is_whole = part
             .leaf

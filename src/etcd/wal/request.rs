@@ -106,7 +106,8 @@ impl<'a> Message<'a> {
 
     /// Returns the key range in these two fields.
     pub fn key_range(self, key: u32, end: u32) -> KeyRange<'a> {
-        let (key, end) = (self.bytes(key), self.bytes(end));
+        let key = self.bytes(key);
+        let end = self.bytes(end);
         KeyRange { key, end }
     }
 

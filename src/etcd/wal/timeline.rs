@@ -170,7 +170,8 @@ impl Timeline {
 
     /// Narrows the bounds on both sides of `step`.
     pub fn propagate_step(&mut self, step: usize) {
-        let (before, after) = (self.at(step), self.at(step + 1));
+        let before = self.at(step);
+        let after = self.at(step + 1);
         if before.max < after.min {
             self.set_wrote(step, Answer::Yes);
         } else if after.max <= before.min {

@@ -84,7 +84,8 @@ mod tests {
         let reserve = Reserve::new().unwrap();
         let kept = || reserve.0.lock().files.len();
         assert_eq!(kept(), UNMOUNT_FDS);
-        let (first, second) = (reserve.lend(), reserve.lend());
+        let first = reserve.lend();
+        let second = reserve.lend();
         assert_eq!(kept(), 0);
         drop(first);
         assert_eq!(kept(), 0);

@@ -240,7 +240,8 @@ pub fn external_ips(row: &Row<'_>) -> String {
 
 pub fn service_ports(row: &Row<'_>) -> String {
     let ports = row.items("spec.ports").map(|port| {
-        let (number, protocol) = (port.text("port"), port.text("protocol"));
+        let number = port.text("port");
+        let protocol = port.text("protocol");
         match &*port.text("nodePort") {
             "" => format!("{number}/{protocol}"),
             node_port => format!("{number}:{node_port}/{protocol}"),

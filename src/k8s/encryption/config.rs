@@ -135,7 +135,8 @@ fn decode_text(file: &[u8]) -> Option<String> {
 fn split_documents(text: &str) -> Vec<(usize, &str)> {
     let mut documents = Vec::new();
     // The offset of the current document, and the number of lines before it.
-    let (mut start, mut before) = (0, 0);
+    let mut start = 0;
+    let mut before = 0;
     let mut at = 0;
     for (number, line) in text.split_inclusive('\n').enumerate() {
         let is_separator = line

@@ -246,10 +246,8 @@ mod tests {
         let mut out = String::new();
         let text = "\"\\/\u{8}\u{c}\n\r\t\0\u{1f}\u{7f}<>&\u{2028}\u{2029}ü";
         write(&mut out, &Node::text(text));
-        let (before, after) = (
-            r#""\"\\/\b\f\n\r\t\u0000\u001f"#,
-            r#"\u003c\u003e\u0026\u2028\u2029ü""#,
-        );
+        let before = r#""\"\\/\b\f\n\r\t\u0000\u001f"#;
+        let after = r#"\u003c\u003e\u0026\u2028\u2029ü""#;
         assert_eq!(out, format!("{before}\u{7f}{after}"));
     }
 }

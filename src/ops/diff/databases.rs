@@ -140,7 +140,8 @@ fn stored_view(view: &ViewOptions) -> ViewOptions {
 /// total is an estimate: it includes free pages and the unused parts of pages.
 fn progress_counter<'p>(progress: &'p Progress, vfs: &Vfs) -> impl FnMut(u64) + use<'p> {
     let total = vfs.snapshot().meta().bytes_in_use().unwrap_or(u64::MAX);
-    let (mut done, mut report) = (0u64, progress.of(Phase::Comparing));
+    let mut done = 0u64;
+    let mut report = progress.of(Phase::Comparing);
     move |bytes| {
         done = done.saturating_add(bytes);
         report(done, total);

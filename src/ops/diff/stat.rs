@@ -45,14 +45,14 @@ impl Stat {
             Some(side) => text_of(side, form),
             None => Some(String::new()),
         });
-        let (old, new) = (old?, new?);
-        let (old, new) = (split_lines(&old), split_lines(&new));
+        let old = old?;
+        let new = new?;
+        let old = split_lines(&old);
+        let new = split_lines(&new);
         let diff = compare(&old, &new);
         let count_tagged = |tag| diff.iter_all_changes().filter(|c| c.tag() == tag).count();
-        let (added, removed) = (
-            count_tagged(ChangeTag::Insert),
-            count_tagged(ChangeTag::Delete),
-        );
+        let added = count_tagged(ChangeTag::Insert);
+        let removed = count_tagged(ChangeTag::Delete);
         self.added += added;
         self.removed += removed;
         Some(format!("+{added} -{removed}"))
@@ -82,7 +82,8 @@ impl fmt::Display for Stat {
             writeln!(f, " {path:<width$} | {words}")?;
         }
         let rows = count(self.rows.len() as u64, "change");
-        let (added, removed) = (self.added as u64, self.removed as u64);
+        let added = self.added as u64;
+        let removed = self.removed as u64;
         writeln!(
             f,
             " {rows}, {} added, {} removed",

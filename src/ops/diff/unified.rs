@@ -88,7 +88,8 @@ impl<W: Write> Diff<W> {
                 self.write_binary(change, "differ", &old, &new)
             }
             (old_shown, new_shown) => {
-                let (old_text, new_text) = (old_shown.text(), new_shown.text());
+                let old_text = old_shown.text();
+                let new_text = new_shown.text();
                 let old_lines = split_lines(old_text.unwrap_or_default());
                 let new_lines = split_lines(new_text.unwrap_or_default());
                 if old_lines == new_lines {

@@ -188,7 +188,8 @@ fn for_each_match(
     given: &OsStr,
     each: &mut dyn FnMut(PathEntry) -> bool,
 ) -> Result<()> {
-    let (vfs, path) = (store.vfs(), resolve_etcd_key(store, given));
+    let vfs = store.vfs();
+    let path = resolve_etcd_key(store, given);
     let names = path_components(&path);
     let root = root(store)?;
     if names.is_empty() {

@@ -75,9 +75,11 @@ impl Defragmentation<'_> {
 /// Verifies that a compaction has changed no live key, and not the revision.
 fn verify_same(before: &Snapshot, now: &Snapshot) -> Result<(), String> {
     let read = |snapshot| Index::latest(snapshot).map_err(|e| e.to_string());
-    let (old, new) = (read(before)?, read(now)?);
+    let old = read(before)?;
+    let new = read(now)?;
     if old.revision() != new.revision() {
-        let (old, new) = (old.revision(), new.revision());
+        let old = old.revision();
+        let new = new.revision();
         return Err(format!("it is at revision {new}, not {old}"));
     }
     if !old.iter(before).eq(new.iter(now)) {

@@ -323,7 +323,8 @@ fn undeclared_entries(objects: &Objects, declared: &[Entry]) -> Vec<Entry> {
 /// Describes the resource of an object. Returns `None` for a built-in kind in another directory,
 /// which kube-apiserver uses for itself.
 fn entry_from_object(object: &Node, key: &ObjectKey<'_>, prefix: String) -> Option<Entry> {
-    let (api_version, kind) = (object.text_at(&["apiVersion"]), object.text_at(&["kind"]));
+    let api_version = object.text_at(&["apiVersion"]);
+    let kind = object.text_at(&["kind"]);
     let (group, version) = split_api_version(api_version);
     if group.is_empty() || Resource::of_kind(api_version, kind).is_some() {
         return None;

@@ -147,7 +147,8 @@ impl Api {
             None => self.list(entry, &target, &key, &query, table),
         };
         let mut reply = reply.unwrap_or_else(|status| {
-            let (get, prefix) = (&self.objects.get_command, key.maybe_quote());
+            let get = &self.objects.get_command;
+            let prefix = key.maybe_quote();
             Reply::from(status.with_key_listing(&format!("{get} -o keys {prefix}")))
         });
         reply.warnings.extend(self.objects.warnings(&key));

@@ -134,7 +134,8 @@ async fn read_body(mut body: Incoming, is_needed: bool) -> Result<Vec<u8>, Statu
     if body.size_hint().lower() > limit as u64 {
         return Err(too_large());
     }
-    let (mut kept, mut len) = (Vec::new(), 0);
+    let mut kept = Vec::new();
+    let mut len = 0;
     while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
         let data = frame
             .map_err(Status::bad_request)?

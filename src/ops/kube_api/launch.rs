@@ -166,7 +166,8 @@ fn has_flag(arguments: &[OsString], flag: char) -> bool {
 fn write_scripts(directory: &PrivateDirectory) -> io::Result<()> {
     let files = FILES.map(|(name, file)| (name, format!("$BOLTFS_SHELL_DIR/{file}")));
     let switches = SWITCHES.map(|(name, value)| (name, value.to_owned()));
-    let (mut posix, mut fish) = (String::new(), String::new());
+    let mut posix = String::new();
+    let mut fish = String::new();
     // Exported functions are not variables to a shell.
     for name in OVERRIDES.iter().filter(|name| !name.ends_with('%')) {
         posix.push_str(&format!("unset {name}\n"));

@@ -30,7 +30,8 @@ fn write_database(path: &Path, spool: &Spool) -> std::result::Result<(), CommitE
         txid: 1,
         fill: 100,
     };
-    let (buckets, keys) = (spool.summary.buckets, spool.summary.keys);
+    let buckets = spool.summary.buckets;
+    let keys = spool.summary.keys;
     let progress = Progress::shown(path);
     let mut tick = progress.each(Phase::Writing, buckets + keys);
     write_whole(&new.file, shape, spool.root().edits(), &mut tick)?;

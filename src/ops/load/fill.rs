@@ -124,7 +124,8 @@ impl<'a> Stager<'a> {
         level: &Level<'a>,
         record: Record<'a>,
     ) -> std::result::Result<Option<Level<'a>>, Refusal> {
-        let (vfs, key) = (self.vfs, record.key);
+        let vfs = self.vfs;
+        let key = record.key;
         let old = level.base.map(|base| base.get(key)).transpose()?.flatten();
         let base = match (record.kind, old) {
             (Kind::Value, Some(old)) if old.is_bucket() => {

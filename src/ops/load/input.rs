@@ -53,7 +53,8 @@ pub fn read(input: impl BufRead, name: &str, near: &Path) -> Result<Spool> {
 
 /// Returns the entries from which `spool` was written.
 fn read_back_entries(spool: &Spool) -> Result<Vec<Numbered>> {
-    let (mut entries, mut path) = (Vec::new(), Vec::new());
+    let mut entries = Vec::new();
+    let mut path = Vec::new();
     let mut stack = vec![spool.root()];
     while let Some(records) = stack.last_mut() {
         let Some(record) = records.next() else {
@@ -71,7 +72,8 @@ fn read_back_entries(spool: &Spool) -> Result<Vec<Numbered>> {
             Kind::Bucket(sequence) => Content::Bucket { sequence },
             Kind::Value => Content::Value(record.body.to_vec()),
         };
-        let (line, path) = (record.line, path.clone());
+        let line = record.line;
+        let path = path.clone();
         let entry = Entry { path, content };
         entries.push(Numbered { line, entry });
     }

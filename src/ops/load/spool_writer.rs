@@ -110,7 +110,8 @@ impl SpoolWriter {
         if shared < self.last_path.len() || (depth > shared && !last_is_key) {
             return Ok(());
         }
-        let (path, other) = (self.last_path_prefix(shared), self.last_line);
+        let path = self.last_path_prefix(shared);
+        let other = self.last_line;
         let path = path.maybe_quote();
         let why = if depth == shared {
             format!("{path} is on line {other} already")
@@ -126,7 +127,8 @@ impl SpoolWriter {
     }
 
     fn open_bucket(&mut self, kind: Kind, line: u64, key: &[u8]) -> Result<()> {
-        let (start, sequence) = (self.len(), kind.sequence());
+        let start = self.len();
+        let sequence = kind.sequence();
         self.write_record(kind, line, key, &[])?;
         self.summary.buckets += 1;
         self.open.push(OpenBucket {

@@ -131,7 +131,8 @@ impl FileRepair {
         request: &TransactionRequest,
     ) -> Result<FileRepair, Refusal> {
         let force = request.force;
-        let (base, progress) = (&transaction.base, &transaction.progress);
+        let base = &transaction.base;
+        let progress = &transaction.progress;
         let examination =
             lost_writes::examine_checked(base, transaction.report.duplicate(), progress);
         let mut is_damaged = has_findings(&examination);
@@ -179,7 +180,8 @@ impl FileRepair {
     /// Keeps the original and commits. The result is read back, and must have the keys of the
     /// state to keep.
     fn write(self, request: &TransactionRequest) -> Result<RepairCommit> {
-        let (base, report) = (&self.transaction.base, &self.transaction.report);
+        let base = &self.transaction.base;
+        let report = &self.transaction.report;
         let mut notes = Vec::from_iter(self.keep_original(request)?);
         let keys = report.counts.keys;
         let has_all_keys = |_: &Snapshot, now: &Report| {

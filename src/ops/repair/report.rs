@@ -66,7 +66,8 @@ impl Reporter<'_> {
         let Installed { layout, kept, .. } = self.installed;
         let way_back = notices::way_back(layout, kept);
         let head = format!("Repaired: {}", self.plan.outcome());
-        let (steps, place) = (self.next_steps(), self.report_path());
+        let steps = self.next_steps();
+        let place = self.report_path();
         let written = write_report_file(&place, &self.report_text(&head, &steps), &layout.member);
         let shown = place.maybe_quote();
         let mut tail = self.installed.warnings.clone();
@@ -130,7 +131,8 @@ impl Reporter<'_> {
 
     /// Returns the command that repairs the damaged files again, with `option`.
     fn repeat_command(&self, option: &str) -> String {
-        let (mut given, mut wal) = (self.given.clone(), self.given.wal.clone());
+        let mut given = self.given.clone();
+        let mut wal = self.given.wal.clone();
         if let Some(old) = &self.installed.kept.member {
             // The old `member` links to its own WAL.
             wal.dir = None;

@@ -168,7 +168,8 @@ impl Restore {
         kept: &Kept,
     ) -> Option<String> {
         let (later, old) = later.zip(kept.member.as_ref())?;
-        let (shown, keep) = (old.maybe_quote(), self.how_to_keep(later, old));
+        let shown = old.maybe_quote();
+        let keep = self.how_to_keep(later, old);
         Some(format!("only {shown} has {}. {keep}", later.describe()))
     }
 

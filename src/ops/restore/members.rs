@@ -86,7 +86,8 @@ impl MemberOptions {
             (None, _) if members == 1 => unique_token(),
             (None, bump) => {
                 let ids: Vec<_> = restored.source.members.iter().map(|m| m.id).collect();
-                let (revision, bump) = (restored.revision, bump.unwrap_or(0));
+                let revision = restored.revision;
+                let bump = bump.unwrap_or(0);
                 format!("boltfs-{ids:x?}-{revision}+{bump}")
             }
         }

@@ -40,7 +40,8 @@ impl Restore {
             damage: Some(recovered),
         }) = self.diagnose_source(&target)?
         {
-            let (plan, directory) = (&recovered.plan, &files.directory);
+            let plan = &recovered.plan;
+            let directory = &files.directory;
             let is_own_wal = |old_wal: &Path| {
                 locate_wal(old_wal, &target)
                     .is_ok_and(|old_wal| is_same_path(old_wal.member(), directory.member()))
@@ -132,7 +133,8 @@ impl Restore {
         files: &DirectoryFiles,
         recovered: Recovered,
     ) -> Result<RestoreOutcome> {
-        let (shown, plan) = (self.source.maybe_quote(), &recovered.plan);
+        let shown = self.source.maybe_quote();
+        let plan = &recovered.plan;
         if !plan.is_complete() {
             let check = format!("boltfs check {}", files.directory.arguments());
             return Err(Failure::new(

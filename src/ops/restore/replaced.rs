@@ -37,7 +37,8 @@ impl Replaced {
         let database = open::peek(&directory.database());
         let files = WalFiles::open(directory.wal()).ok();
         let wal = files.as_ref().and_then(|files| files.read().ok());
-        let (has_run, revision) = (directory.has_run(), directory.revision_on_disk());
+        let has_run = directory.has_run();
+        let revision = directory.revision_on_disk();
         let ids = database
             .iter()
             .flat_map(|db| Cluster::read(db).members)

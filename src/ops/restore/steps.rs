@@ -166,14 +166,16 @@ impl Restore {
         let later = self.warn_of_later_writes(target, state);
         let mut installed = Installed::of(&cluster, members, layout, notes);
         installed.warn(alarm);
-        let (shown, identity) = (target.root().maybe_quote(), notices::identity(&cluster));
+        let shown = target.root().maybe_quote();
+        let identity = notices::identity(&cluster);
         if self.dry_run {
             installed.message.text =
                 format!("dry run: {shown} would be the data directory of {identity}");
             return Ok(installed);
         }
 
-        let (opened, layout) = (&source.opened, &installed.layout);
+        let opened = &source.opened;
+        let layout = &installed.layout;
         let _created = Created::for_member(&layout.member, opened.file.file())?;
         let state = NewState {
             file: &opened.file,
@@ -276,7 +278,8 @@ impl Restore {
 
     /// Replays the WAL of `old_wal` on top of `source`: point-in-time recovery.
     fn replay(&self, path: &Path, source: &mut Source, old_wal: &DataDir) -> Result<()> {
-        let (file, base) = (&source.opened.file, &source.opened.snapshot);
+        let file = &source.opened.file;
+        let base = &source.opened.snapshot;
         let files = state::open_wal(old_wal, base)?;
         let wal = files.read()?;
         self.refuse_v2_keys(old_wal, old_wal.count_v2_keys(&wal))?;
@@ -301,7 +304,8 @@ impl Restore {
             state::warn_of_uncommitted(replayed.uncommitted);
         }
         let writes = plural::count(replayed.writes() as u64, "write");
-        let (from, to) = (replayed.revision_before, replayed.revision);
+        let from = replayed.revision_before;
+        let to = replayed.revision;
         let note = format!("the WAL added {writes}: revision {from} became {to}");
         source.notes.push(note);
         source.own = Some(wal.metadata.member);

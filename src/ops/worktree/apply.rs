@@ -92,7 +92,8 @@ fn find_database(exported: &Worktree, request: &ApplyRequest) -> Result<PathBuf>
     if let Some(database) = &request.database {
         return database::find(database);
     }
-    let (known, directory) = (exported.origin.database(), exported.directory.maybe_quote());
+    let known = exported.origin.database();
+    let directory = exported.directory.maybe_quote();
     if known
         .symlink_metadata()
         .is_err_and(|e| e.kind() == io::ErrorKind::NotFound)
@@ -164,8 +165,10 @@ fn compare_with_database(exported: &Worktree, store: &Store, merge: bool) -> Res
 /// Returns the failure for a directory whose last apply has an unknown outcome. The database
 /// differs from the directory at the `doubtful` paths.
 fn unknown_outcome(exported: &Worktree, store: &Store, doubtful: &[String]) -> Failure {
-    let (directory, database) = (exported.directory.maybe_quote(), store.path().maybe_quote());
-    let (origin, paths) = (&exported.origin, plural::names(doubtful));
+    let directory = exported.directory.maybe_quote();
+    let database = store.path().maybe_quote();
+    let origin = &exported.origin;
+    let paths = plural::names(doubtful);
     let unrecorded = format!("there was no room in {directory} to record its last boltfs apply");
     let what = if !origin.is_behind {
         format!(

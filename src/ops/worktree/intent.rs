@@ -37,7 +37,8 @@ impl<'a> CommitIntent<'a> {
         store: &Store,
         buckets: &Buckets,
     ) -> Result<CommitIntent<'a>> {
-        let (mut origin, metadata_dir) = (exported.origin.clone(), &exported.metadata_dir);
+        let mut origin = exported.origin.clone();
+        let metadata_dir = &exported.metadata_dir;
         let before = exported.base.vfs().snapshot().meta().txid;
         if origin.base != Some(before) {
             origin = if origin.is_current(store) {
@@ -75,7 +76,8 @@ impl<'a> CommitIntent<'a> {
     /// Records that `store` has the changes. `has_more` is true if it also has changes of its own.
     /// Warns if that cannot be recorded.
     pub fn record_success(self, store: &Store, has_more: bool) {
-        let (origin, metadata_dir) = (&self.origin, &self.exported.metadata_dir);
+        let origin = &self.origin;
+        let metadata_dir = &self.exported.metadata_dir;
         let Some(why) = self.base_error else {
             let origin = origin.with_base(Some(last_base_txid(self.exported)));
             let origin = if has_more {

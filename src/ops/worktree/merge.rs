@@ -94,7 +94,8 @@ impl<'a> Merge<'a> {
     /// # Errors
     /// The database or the base copy is damaged.
     pub fn is_already_applied(&self) -> Result<bool> {
-        let (ours, now) = (self.exported.base.vfs(), self.store.vfs());
+        let ours = self.exported.base.vfs();
+        let now = self.store.vfs();
         let mut is_done = true;
         let changes = self.changes()?;
         let places = changes
@@ -147,7 +148,8 @@ impl<'a> Merge<'a> {
             .filter(is_new)
             .map(|change| change.path.trim_end_matches('/'))
             .collect();
-        let (mut conflicts, mut reported) = (Vec::new(), HashSet::new());
+        let mut conflicts = Vec::new();
+        let mut reported = HashSet::new();
         for change in &changes {
             let damaged = |e| vfs_failure(self.store, &change.path, &e);
             let gone = match change.kind {
@@ -178,7 +180,8 @@ impl<'a> Merge<'a> {
     /// # Errors
     /// The database or the base copy is damaged.
     pub fn doubtful_paths(&self) -> Result<Vec<String>> {
-        let (ours, now) = (self.exported.base.vfs(), self.store.vfs());
+        let ours = self.exported.base.vfs();
+        let now = self.store.vfs();
         let differs = |path: &str| -> vfs::Result<bool> {
             let pair = [lookup(&ours, path.as_ref())?, lookup(&now, path.as_ref())?];
             Ok(!is_same_entry(

@@ -191,7 +191,8 @@ impl TempExport {
 
     /// Keeps the directory, and prints its path.
     fn keep(self) {
-        let (private, directory) = (self.private.maybe_quote(), self.directory.maybe_quote());
+        let private = self.private.maybe_quote();
+        let directory = self.directory.maybe_quote();
         say(&format!(
             "the command's edits are in {directory}: boltfs apply {directory} commits them, rm -r \
              {private} drops them"
@@ -247,7 +248,8 @@ fn clean_up_stale(temporary: &Path) {
         };
         match exported.filter(has_edits) {
             Some(directory) => {
-                let (private, directory) = (private.maybe_quote(), directory.maybe_quote());
+                let private = private.maybe_quote();
+                let directory = directory.maybe_quote();
                 say(&format!(
                     "note: a command that was killed has left its edits in {directory}: boltfs \
                      apply {directory} commits them, rm -r {private} drops them"

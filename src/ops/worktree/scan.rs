@@ -392,7 +392,8 @@ impl<'a> Scanner<'a> {
         if len != entry.attr.size {
             return Ok(false);
         }
-        let (mut is_same, mut buffer) = (true, Vec::new());
+        let mut is_same = true;
+        let mut buffer = Vec::new();
         let compared = for_each_piece(self.vfs, entry, &mut |piece| {
             buffer.resize(piece.len(), 0);
             file.read_exact(&mut buffer)?;
@@ -419,7 +420,8 @@ fn read_directory(directory: &Path, is_top_level: bool, stamps: &StatCache) -> R
             continue;
         }
         let metadata = entry.metadata().map_err(to_failure)?;
-        let (is_directory, is_file) = (metadata.is_dir(), metadata.is_file());
+        let is_directory = metadata.is_dir();
+        let is_file = metadata.is_file();
         if !is_directory && !is_file {
             let path: PathBuf = entry.path();
             return Err(Failure::new(

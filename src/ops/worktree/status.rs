@@ -53,7 +53,8 @@ pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
     });
     listed.map_err(|e| vfs_failure(&exported.base, "the changes", &e.into()))?;
     let origin = &exported.origin;
-    let (database, shown) = (origin.database().maybe_quote(), directory.maybe_quote());
+    let database = origin.database().maybe_quote();
+    let shown = directory.maybe_quote();
     if as_json {
         let state = json!({
             "directory": directory.to_string_lossy(),

@@ -125,7 +125,8 @@ impl<'a> DirPair<'a> {
     /// Returns the warning about a new key or bucket that conflicts with the IDs here.
     fn check_new_key(&self, path: &[Vec<u8>], node: NodeKind) -> Option<Warning> {
         let (key, parents) = path.split_last()?;
-        let (old, new) = (self.old.tree, self.new.tree);
+        let old = self.old.tree;
+        let new = self.new.tree;
         let known = self.ids.get_or_init(|| KnownIds {
             sample: KeySample::of(old, self.dir),
             sequence: sequence(new, self.dir).unwrap_or(0),
@@ -368,8 +369,10 @@ impl<'b> KeyPair<'_, 'b> {
 
     /// Reports a new sequence number of a bucket that stays.
     fn report_sequence_change(&self, ino: Ino, each: &mut Each<'_>) -> Result<ControlFlow<()>> {
-        let (old, new) = (self.old_tree, self.new_tree);
-        let (was, now) = (sequence(old, ino)?, sequence(new, ino)?);
+        let old = self.old_tree;
+        let new = self.new_tree;
+        let was = sequence(old, ino)?;
+        let now = sequence(new, ino)?;
         if was == now {
             return Ok(CONTINUE);
         }
@@ -382,7 +385,8 @@ impl<'b> KeyPair<'_, 'b> {
 
     /// Returns the change for the bucket `ino`, which is new here.
     fn describe_new_bucket(&self, ino: Ino, index: &BucketIndex) -> Result<(Subdir, Pending<'b>)> {
-        let (old, new) = (self.old_tree, self.new_tree);
+        let old = self.old_tree;
+        let new = self.new_tree;
         let now = sequence(new, ino)?;
         let mut original = None;
         let mut pending = if old.kind(ino)?.is_some() && old.is_linked(ino) {

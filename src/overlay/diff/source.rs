@@ -218,7 +218,8 @@ impl<'a> Sources<'a> {
 
     /// Collects the values that the commit deletes, up to about [`DELETED_VALUES`].
     fn deleted_values(&self) -> Pool<'a> {
-        let (old, new) = (self.old.staged, self.new.staged);
+        let old = self.old.staged;
+        let new = self.new.staged;
         let mut pool = Pool::default();
         let dirs: BTreeSet<Ino> = old.dirs().chain(new.dirs()).collect();
         for dir in dirs.into_iter().filter(|dir| !dir.is_in_tree()) {

@@ -50,7 +50,8 @@ mod tests {
     #[test]
     fn only_the_latest_number_leads_to_a_file() {
         let mut numbers = InodeRemap::default();
-        let (file, other) = (Ino(5000), Ino(6000));
+        let file = Ino(5000);
+        let other = Ino(6000);
         let [first, second] = [1, 2].map(|serial| Ino::of_staged(serial, file));
         assert_eq!(numbers.node(file), Some(file));
         numbers.renumber(file, first);

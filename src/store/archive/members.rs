@@ -110,7 +110,8 @@ impl<'f> Archive<'f> {
         let mut archive = tar::Archive::new(Budgeted { stream, left });
         for entry in archive.entries()? {
             let mut entry = entry?;
-            let (len, kind) = (entry.size(), entry.header().entry_type());
+            let len = entry.size();
+            let kind = entry.header().entry_type();
             self.count_toward_limit(len.saturating_add(MAX_TAR_HEADERS - left.get()))?;
             left.set(u64::MAX);
             let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();

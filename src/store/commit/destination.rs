@@ -162,7 +162,8 @@ pub fn resolve_new(
 
 /// Returns the advice for an existing output file that has a journal.
 fn advice_for_output_with_journal(output: &Path, given: &Path, database: &Path) -> Option<String> {
-    let (journal, shown) = (journal::path_of(output), given.maybe_quote());
+    let journal = journal::path_of(output);
+    let shown = given.maybe_quote();
     journal.symlink_metadata().ok()?;
     if is_in_use(&journal) {
         return Some(

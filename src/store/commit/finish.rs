@@ -192,7 +192,8 @@ fn locate_edits(store: &Store) -> String {
 
 /// Returns the step that puts a rescued file to use. The mount is gone, so no commit can follow.
 fn how_to_use_rescued(store: &Store, rescued: &Path) -> String {
-    let (rescued, target) = (rescued.maybe_quote(), store.target().maybe_quote());
+    let rescued = rescued.maybe_quote();
+    let target = store.target().maybe_quote();
     if store.commit_target.is_some() {
         return format!("To start etcd from that file: boltfs etcd restore {rescued} DIR.");
     }
@@ -293,7 +294,8 @@ fn list_counts(mut noun: Option<&str>, counts: [(u64, &str); 3]) -> Option<Strin
 /// Describes the changes to an application's own key space.
 fn describe_key_space(keys: &KeyStats) -> String {
     let program = keys.program;
-    let (first, last) = (keys.first_revision, keys.last_revision);
+    let first = keys.first_revision;
+    let last = keys.last_revision;
     let revisions = if first == last {
         format!("revision {first}")
     } else {

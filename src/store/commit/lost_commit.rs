@@ -37,7 +37,8 @@ pub fn refuse_overwriting(path: &Path, base: &Snapshot) -> Result<()> {
 /// # Errors
 /// The other meta page is damaged, and may have been the newer one.
 pub fn refuse_overwriting_mounted(path: &Path, base: &Snapshot, point: &str) -> Result<()> {
-    let (shown, point) = (path.maybe_quote(), point.maybe_quote());
+    let shown = path.maybe_quote();
+    let point = point.maybe_quote();
     let next = format!(
         "Save them first: cp {shown} COPY; boltfs salvage COPY OUT (see its bucket lost+found). \
          Then give up that commit: boltfs umount --force {point}"

@@ -221,7 +221,8 @@ fn sequence_command_after_commit(
     id: u64,
 ) -> String {
     let database = about.output.as_ref().unwrap_or(&about.database);
-    let (database, shown) = (database.maybe_quote(), bucket.maybe_quote());
+    let database = database.maybe_quote();
+    let shown = bucket.maybe_quote();
     let command = format!("boltfs sequence {database} {shown} {id}");
     if mount_point.is_none() {
         return command;

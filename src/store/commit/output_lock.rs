@@ -78,7 +78,8 @@ fn socket_name(path: &Path) -> io::Result<SocketAddr> {
     let directory = fs::metadata(path.parent().unwrap_or(Path::new("/")))?;
     let file = path.file_name().unwrap_or_default();
     let hash = Sha256::digest(file.as_encoded_bytes());
-    let (device, inode) = (directory.dev(), directory.ino());
+    let device = directory.dev();
+    let inode = directory.ino();
     abstract_name(format!("boltfs/output/{device}:{inode}/{hash:x}"))
 }
 

@@ -311,7 +311,8 @@ mod tests {
         let temporary = tempfile::tempdir().unwrap();
         let dir = temporary.path();
         fs::create_dir_all(dir.join("elsewhere")).unwrap();
-        let (db, link) = (dir.join("db"), dir.join("link"));
+        let db = dir.join("db");
+        let link = dir.join("link");
         fs::write(&db, "not looked into").unwrap();
         assert_eq!(find_other_journals(&db), OtherJournals::default());
 

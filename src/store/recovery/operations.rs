@@ -105,7 +105,8 @@ impl OperationPrinter {
             Op::Unlink { at } => format!("unlink {}", self.path(at)),
             Op::Rmdir { at } => format!("rmdir {}/", self.path(at)),
             Op::Rename { from, to, exchange } => {
-                let (a, b) = (self.path(from), self.path(to));
+                let a = self.path(from);
+                let b = self.path(to);
                 if *exchange {
                     format!("exchange {a} and {b}")
                 } else {
@@ -132,7 +133,8 @@ impl OperationPrinter {
 
     /// Updates the paths after a rename. A directory keeps its number when it or an ancestor moves.
     fn rename_dirs(&mut self, from: &DirKey<'_>, to: &DirKey<'_>, exchange: bool) {
-        let (from, to) = (self.keys(from), self.keys(to));
+        let from = self.keys(from);
+        let to = self.keys(to);
         for path in self.dirs.values_mut() {
             if let Some(rest) = path.strip_prefix(&from[..]) {
                 *path = [&to, rest].concat();

@@ -50,7 +50,8 @@ pub fn unreadable(path: &Path) -> Failure {
 
 /// Reports that the edits start from the state of the meta page that is not mounted.
 pub fn other_meta(path: &Path, store: &Store, origin: Origin) -> Failure {
-    let (journal, database) = (path.maybe_quote(), store.path().maybe_quote());
+    let journal = path.maybe_quote();
+    let database = store.path().maybe_quote();
     let vfs = store.vfs();
     let base = vfs.snapshot();
     let txid = base.meta().txid;
@@ -84,7 +85,8 @@ pub fn other_meta(path: &Path, store: &Store, origin: Origin) -> Failure {
 
 /// Reports that the edits start from a state that the database no longer has.
 pub fn outdated(path: &Path, store: &Store, origin: Origin) -> Failure {
-    let (journal, database) = (path.maybe_quote(), store.path().maybe_quote());
+    let journal = path.maybe_quote();
+    let database = store.path().maybe_quote();
     let txid = store.vfs().snapshot().meta().txid;
     Failure::new(
         format!(
@@ -112,7 +114,8 @@ fn wal_options_hint(store: &Store) -> &'static str {
 
 /// Reports that the database has the base transaction of the edits, but another value at `place`.
 pub fn restored(path: &Path, store: &Store, place: &str) -> Failure {
-    let (journal, database) = (path.maybe_quote(), store.path().maybe_quote());
+    let journal = path.maybe_quote();
+    let database = store.path().maybe_quote();
     Failure::new(
         format!(
             "{journal} holds edits of an earlier mount, and {database} has another value at {} \

@@ -214,7 +214,8 @@ fn report_recovered(store: &Store, path: &Path, replayed: &Replayed) -> Result<(
 /// Counts the changes that the journal at `path` has made pending.
 fn count_pending(store: &Store, path: &Path) -> Result<u64> {
     store.vfs().pending_count().map_err(|e| {
-        let (journal, database) = (path.maybe_quote(), store.path().maybe_quote());
+        let journal = path.maybe_quote();
+        let database = store.path().maybe_quote();
         Failure::new(
             format!("cannot list the edits in {journal}: {e}"),
             format!("Find the damage with: boltfs check {database}"),

@@ -33,7 +33,8 @@ pub fn report(skipped: &[Skipped], view: &ViewOptions, kept: &Path) {
         log::warn!("not recovered: {text}");
     }
     if let Some(file) = file {
-        let (more, file) = (lines.len() - shown_count, file.maybe_quote());
+        let more = lines.len() - shown_count;
+        let file = file.maybe_quote();
         log::warn!("not recovered: {more} more; the whole list is in {file}");
     }
 }

@@ -135,7 +135,8 @@ pub(super) fn warn_of_orphan(database: &Path, journal: &Path) {
 /// Warns that `--recover` treats an orphaned journal as the journal of `database` itself.
 pub(super) fn warn_of_orphan_recovery(database: &Path, journal: &Path) {
     let other = database_of(journal).unwrap_or_default();
-    let (database, other) = (database.maybe_quote(), other.maybe_quote());
+    let database = database.maybe_quote();
+    let other = other.maybe_quote();
     log::warn!(
         "the edits in {0} will be committed to {database} itself, which is right if {other} was \
          renamed to {database}. If they were meant for a copy, run: cp {0} SAVED; boltfs umount \
@@ -149,7 +150,8 @@ pub(super) fn warn_of_orphan_recovery(database: &Path, journal: &Path) {
 /// knows whether that file is the old name of `database` or an output that was never created.
 fn describe_both_recoveries(database: &Path, journal: &Path) -> String {
     let other = database_of(journal).unwrap_or_default();
-    let (database, other) = (database.maybe_quote(), other.maybe_quote());
+    let database = database.maybe_quote();
+    let other = other.maybe_quote();
     format!(
         "If they were meant for a copy: boltfs --output {other} --recover {database} MOUNTPOINT. \
          If {other} was renamed to {database}: boltfs --recover {database} MOUNTPOINT"

@@ -108,7 +108,8 @@ impl Vfs {
             return Ok(()); // both names are the same node
         };
         let lease = self.inherited_lease(&plan.tree(), &source, &target, mode);
-        let (from, to) = (&source.location, &target.location);
+        let from = &source.location;
+        let to = &target.location;
         let mut edit = plan.record(|names| {
             // An alias is first renamed to the new name, so that the key always has a file.
             let alias = target.alias.iter().map(|alias| (to.dir, &alias.key));

@@ -313,7 +313,8 @@ fn invariants_hold_for_random_values() {
     let mut rng = Rng::new(20);
     let mut notes = std::collections::HashMap::new();
     for _ in 0..200_000 {
-        let (previous, content) = (random_value(&mut rng), random_value(&mut rng));
+        let previous = random_value(&mut rng);
+        let content = random_value(&mut rng);
         let text = shown(&previous);
         assert_eq!(shown_len(&previous), text.len() as u64);
         for read in [&*text, &*previous] {

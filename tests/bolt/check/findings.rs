@@ -156,7 +156,8 @@ fn a_tree_that_uses_the_freelists_pages() {
 #[test]
 fn leaked_and_free_pages() {
     let mut s = sample();
-    let (listed, leaked) = (s.build.empty(), s.build.empty());
+    let listed = s.build.empty();
+    let leaked = s.build.empty();
     s.build.list(&[listed]);
     let report = check(&s.build);
     assert_only(&report, Kind::Leak, &[], leaked);

@@ -50,7 +50,8 @@ fn mutate(rng: &mut Rng, file: &mut Vec<u8>, page_size: usize) -> String {
             format!("bit {bit} of byte {at}")
         }
         5 => {
-            let (a, b) = (random_page_offset(rng), random_page_offset(rng));
+            let a = random_page_offset(rng);
+            let b = random_page_offset(rng);
             for i in 0..page_size {
                 file.swap(a + i, b + i);
             }
@@ -63,7 +64,8 @@ fn mutate(rng: &mut Rng, file: &mut Vec<u8>, page_size: usize) -> String {
         }
         7 => {
             // Another page's content with this page's number: a stale or misdirected write.
-            let (from, to) = (random_page_offset(rng), random_page_offset(rng));
+            let from = random_page_offset(rng);
+            let to = random_page_offset(rng);
             let id = (to / page_size) as u64;
             file.copy_within(from..from + page_size, to);
             file[to..to + 8].copy_from_slice(&id.to_le_bytes());
@@ -71,7 +73,8 @@ fn mutate(rng: &mut Rng, file: &mut Vec<u8>, page_size: usize) -> String {
         }
         8 => {
             // A torn write: only one sector is replaced.
-            let (from, to) = (random_page_offset(rng), random_page_offset(rng));
+            let from = random_page_offset(rng);
+            let to = random_page_offset(rng);
             let sector = rng.below(page_size / 512) * 512;
             file.copy_within(from + sector..from + sector + 512, to + sector);
             format!("sector {sector} of page at {to} torn")
@@ -134,8 +137,10 @@ fn the_check_finds_every_error_that_bbolt_finds() {
         })
         .collect();
     assert!(originals.len() > 15);
-    let (oracle, directory) = (Oracle::new(), TempDir::new("check"));
-    let (mut checked_by_bbolt, mut verdicts) = (0, HashMap::new());
+    let oracle = Oracle::new();
+    let directory = TempDir::new("check");
+    let mut checked_by_bbolt = 0;
+    let mut verdicts = HashMap::new();
     seeded_from(0xc3e3_8d42_a287, ROUNDS, |_, rng| {
         let (name, page_size, bytes) = rng.pick(&originals);
         let mut file = bytes.clone();

@@ -71,7 +71,8 @@ fn shared_inline_buckets(broken: bool) -> Build {
     // Each of 100 elements contains the whole next level: a naive walk would visit 100^8 pages.
     let mut image = leaf_image(0, 0, &[plain(b"k", b"v")]);
     for _ in 0..8 {
-        let (count, len) = (100usize, image.len());
+        let count = 100usize;
+        let len = image.len();
         let mut outer = leaf_image(0, 0, &[]);
         outer[10..12].copy_from_slice(&(count as u16).to_le_bytes());
         for i in 0..count {

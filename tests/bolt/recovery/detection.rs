@@ -62,7 +62,8 @@ fn plain_keys_in_the_root_bucket_are_an_error() {
 fn a_leaf_that_starts_with_another_key_than_its_parent_says_is_an_error() {
     let db = Database::new();
     db.commit(users());
-    let (before, leaf) = (db.bytes(), db.leaf_of("users", b"100"));
+    let before = db.bytes();
+    let leaf = db.leaf_of("users", b"100");
     db.commit(vec![put("users", "099", "first")]);
     let old = &before[leaf as usize * PAGE..][..PAGE];
     db.change_page(db.leaf_of("users", b"099"), |page| {

@@ -81,7 +81,8 @@ fn the_root_is_found_above_a_bucket_with_plain_keys() {
     }
     let whole = db.content("db");
     // An old page of `snapshots` still links to a page that now holds a higher level.
-    let (spare, higher) = (db.state().meta().hwm, db.root_of("v1/default"));
+    let spare = db.state().meta().hwm;
+    let higher = db.root_of("v1/default");
     fs::write(
         db.directory.join("db"),
         [db.bytes(), vec![0; 1024]].concat(),

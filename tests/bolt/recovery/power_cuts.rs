@@ -32,7 +32,8 @@ fn record_histories(rng: &mut Rng) -> Vec<Vec<Commit>> {
 fn replay(commits: &[Commit], mut arrives: impl FnMut(usize) -> bool) -> Vec<u8> {
     let mut disk = commits[0].file.clone();
     for pair in commits.windows(2) {
-        let (before, after) = (&pair[0].file, &pair[1].file);
+        let before = &pair[0].file;
+        let after = &pair[1].file;
         disk.resize(after.len(), 0);
         for (pgid, page) in after.chunks(PAGE).enumerate() {
             let bytes = pgid * PAGE..(pgid + 1) * PAGE;

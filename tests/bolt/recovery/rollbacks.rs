@@ -42,10 +42,12 @@ fn the_advised_repair_restores_the_previous_state_and_keeps_the_original() {
 fn a_state_that_no_meta_page_names_is_found() {
     let db = Database::new();
     db.commit(users());
-    let (before, meta) = (db.content("db"), *db.state().meta());
+    let before = db.content("db");
+    let meta = *db.state().meta();
     // Two later transactions have grown the file, and only their meta pages have reached the disk.
     for txid in [meta.txid + 1, meta.txid + 2] {
-        let (root, slot) = (meta.hwm + 2 * (txid - meta.txid), txid % 2);
+        let root = meta.hwm + 2 * (txid - meta.txid);
+        let slot = txid % 2;
         let later = Meta {
             root,
             freelist: root + 1,
@@ -87,7 +89,8 @@ fn the_freelist_of_the_last_meta_page_identifies_the_last_tree() {
     db.commit(users());
     for version in ["a", "b", "c", "d"] {
         db.commit(vec![put("users", "100", version)]);
-        let (whole, state) = (db.bytes(), db.state());
+        let whole = db.bytes();
+        let state = db.state();
         for (slot, meta) in (0..).zip(state.metas().slots.into_iter().flatten()) {
             let wrong = Meta {
                 root: state.meta().freelist,
@@ -113,7 +116,8 @@ fn a_stale_nested_page_under_the_last_meta_page_is_not_taken_for_the_root() {
     let db = Database::without_freelist();
     let before = db.fill_like_containerd();
     // The root page has an old copy of `v1`, and another page is lost, so that a salvage mixes.
-    let (root, changed) = (db.state().meta().root, db.root_of("v1/containers/c15"));
+    let root = db.state().meta().root;
+    let changed = db.root_of("v1/containers/c15");
     db.make_stale(root, db.root_of("v1"));
     db.change_page(changed, |page| page.fill(0));
     assert_output(&db.boltfs("salvage db out"), 1, "root page is lost");
@@ -127,7 +131,8 @@ fn a_stale_nested_page_under_the_last_meta_page_is_not_taken_for_the_root() {
 fn a_chosen_state_with_a_lost_freelist_gets_a_warning() {
     let db = Database::new();
     db.commit(users());
-    let (before, older) = (db.content("db"), db.state());
+    let before = db.content("db");
+    let older = db.state();
     db.commit(vec![put("users", "100", "changed")]);
     db.change_page(older.meta().freelist, |page| page.fill(0));
     let repaired = db.boltfs(&format!("repair db --meta {}", older.slot()));
@@ -140,7 +145,8 @@ fn a_chosen_state_with_a_lost_freelist_gets_a_warning() {
 fn a_truncated_file_is_rolled_back_to_the_state_that_it_still_has() {
     let db = Database::new();
     db.commit(users());
-    let (before, len) = (db.content("db"), db.bytes().len());
+    let before = db.content("db");
+    let len = db.bytes().len();
     db.commit(vec![put("users", "100", &"x".repeat(20 * PAGE))]);
     fs::write(db.directory.join("db"), &db.bytes()[..len]).unwrap();
     assert_output(&db.boltfs("repair db"), 1, "rolled back to ");
@@ -152,7 +158,8 @@ fn a_truncated_file_is_rolled_back_to_the_state_that_it_still_has() {
 fn a_rollback_that_loses_more_than_the_damage_needs_force() {
     let db = Database::new();
     db.commit(vec![bucket("config"), put("config", "version", "1")]);
-    let (before, older) = (db.content("db"), db.state().slot());
+    let before = db.content("db");
+    let older = db.state().slot();
     db.commit(users());
     db.change_page(db.leaf_of("users", b"250"), |page| page.fill(0));
     let damaged = db.bytes();

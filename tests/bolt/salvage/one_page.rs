@@ -108,7 +108,8 @@ fn key(style: usize, path: &[Vec<u8>], number: usize) -> Vec<u8> {
 /// Returns the transactions that create a random database.
 fn random_script(rng: &mut Rng) -> Vec<Vec<Edit>> {
     let style = rng.below(5);
-    let (mut paths, mut first) = (Vec::new(), Vec::new());
+    let mut paths = Vec::new();
+    let mut first = Vec::new();
     for number in 0..*rng.pick(&[1, 2, 5]) {
         paths.push((
             vec![format!("bucket{number}").into_bytes()],
@@ -131,7 +132,8 @@ fn random_script(rng: &mut Rng) -> Vec<Vec<Edit>> {
             } else {
                 *rng.pick(&[0, 5, 30, 100])
             };
-            let (key, value) = (key(style, &path, number), rng.bytes(len));
+            let key = key(style, &path, number);
+            let value = rng.bytes(len);
             first.push(Edit::Put {
                 path: path.clone(),
                 key,
@@ -273,7 +275,8 @@ fn assert_salvaged(
 ) {
     let Original { script, layout, .. } = original;
     let Salvaged { in_place, orphans } = salvage(file);
-    let (now, before) = (elements(&original.current), elements(&original.previous));
+    let now = elements(&original.current);
+    let before = elements(&original.previous);
     let salvaged = elements(&in_place);
     let orphan_pairs = key_value_pairs(&orphans);
     // If the current state is lost, an earlier one is salvaged.

@@ -295,7 +295,8 @@ fn keys_of_every_length() {
         Origin::Existing,
         vec![put(vec![b'x'; 32769], "")],
     )]);
-    let (len, most) = (32769, 32768);
+    let len = 32769;
+    let most = 32768;
     assert_eq!(long, EditError::KeyTooLong { len, most });
     let empty = refusal_of(vec![bucket("b", Origin::Existing, vec![put("", "")])]);
     assert_eq!(empty, EditError::EmptyKey);

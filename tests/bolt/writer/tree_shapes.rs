@@ -11,7 +11,8 @@ use boltfs::bolt::{CommitOptions, commit};
 
 /// Builds a B+tree of random shape over `elements`, and returns its root page.
 fn build_tree(build: &mut Build, rng: &mut Rng, elements: &[Element]) -> u64 {
-    let (widest, fanout) = (rng.range(1, 9), rng.range(2, 6));
+    let widest = rng.range(1, 9);
+    let fanout = rng.range(2, 6);
     let mut level: Vec<(Vec<u8>, u64)> = Vec::new();
     let mut rest = elements;
     while !rest.is_empty() {

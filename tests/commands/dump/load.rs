@@ -53,7 +53,8 @@ fn the_order_of_the_lines_does_not_matter() {
     seeded(12, |seed, rng| {
         let mut lines: Vec<_> = dump.lines().collect();
         for _ in 0..rng.range(1, 6) {
-            let (a, b) = (rng.below(lines.len()), rng.below(lines.len()));
+            let a = rng.below(lines.len());
+            let b = rng.below(lines.len());
             lines.swap(a, b);
         }
         let name = seed.to_string();

@@ -102,7 +102,8 @@ fn controlled_objects(server: &ApiServer, namespace: &str) -> BTreeMap<String, V
         .unwrap()
         .iter()
         .map(|object| {
-            let (kind, name) = (&object["kind"], &object["metadata"]["name"]);
+            let kind = &object["kind"];
+            let name = &object["metadata"]["name"];
             let path = format!("{}/{}", kind.as_str().unwrap(), name.as_str().unwrap());
             (path, object.clone())
         })

@@ -126,7 +126,8 @@ fn assert_large_object_is_applied_server_side(server: &ApiServer, dir: &Path) {
         ("escaped", "<".repeat(50_000), true),
     ] {
         fs::write(dir.join("text"), text).expect("the file can be written");
-        let (object, get) = (format!("cm {name}"), "boltfs etcd get db --apply");
+        let object = format!("cm {name}");
+        let get = "boltfs etcd get db --apply";
         let lose = format!(
             "kubectl create {object} --from-file text; etcdctl snapshot save db
              kubectl delete {object}"
@@ -258,7 +259,8 @@ fn random_pod(rng: &mut Rng, number: usize, is_current: bool) -> Value {
         ("initContainers", "initContainerStatuses", 0),
         ("containers", "containerStatuses", 1),
     ] {
-        let (mut containers, mut reported) = (Vec::new(), Vec::new());
+        let mut containers = Vec::new();
+        let mut reported = Vec::new();
         for index in 0..rng.range(least, 2 + least) {
             let name = format!("{}{index}", list.to_lowercase());
             let mut container = json!({"name": name, "image": "i"});

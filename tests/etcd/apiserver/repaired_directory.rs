@@ -24,7 +24,8 @@ fn every_object_of_a_repaired_directory_is_served() {
     patch(&server, "before");
     server.ask(&["-n", "shop", "delete", "secret", "leaked"]);
     let expected = all_objects(&server);
-    let (data, peer) = (server.etcd.data.clone(), server.etcd.peer().to_owned());
+    let data = server.etcd.data.clone();
+    let peer = server.etcd.peer().to_owned();
     server.save_and_stop(&dir.join("unused.snapshot"));
 
     let files = MemberFiles(data.clone());

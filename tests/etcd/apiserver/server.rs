@@ -165,7 +165,8 @@ fn launch(program: &OsStr, minor: u32, etcd: &Etcd, directory: &Path) -> Child {
 /// Waits until the server is ready. Returns `None` if it exits first.
 #[track_caller]
 fn wait_until_ready(mut child: Child, directory: &Path) -> Option<Child> {
-    let (mut is_ready, mut has_ended) = (false, false);
+    let mut is_ready = false;
+    let mut has_ended = false;
     let log = directory.join("log");
     let what = format!("kube-apiserver is ready; its log is {}", log.display());
     wait_until(&what, WAIT_LIMIT, || {

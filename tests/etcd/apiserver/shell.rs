@@ -214,10 +214,8 @@ fn kubectl_prints_the_same_through_the_shell() {
     bash("boltfs etcd shell db -- bash -e ask shell").expect_success();
 
     let output = |who: &str, n: usize| fs::read_to_string(dir.join(&format!("{who}.{n}"))).unwrap();
-    let (real, shell) = (
-        objects_by_path(&output("real", 0)),
-        objects_by_path(&output("shell", 0)),
-    );
+    let real = objects_by_path(&output("real", 0));
+    let shell = objects_by_path(&output("shell", 0));
     assert!(
         real.keys().eq(shell.keys()) && real.len() > 150,
         "{:?}",
@@ -228,10 +226,8 @@ fn kubectl_prints_the_same_through_the_shell() {
     }
     println!("{} objects are equal", real.len());
     for (n, command) in commands.iter().enumerate().skip(1) {
-        let (real, shell) = (
-            without_ages(&output("real", n)),
-            without_ages(&output("shell", n)),
-        );
+        let real = without_ages(&output("real", n));
+        let shell = without_ages(&output("shell", n));
         let first = real.iter().zip(&shell).find(|(real, shell)| real != shell);
         assert!(
             real == shell && !real.is_empty(),

@@ -172,7 +172,8 @@ fn create_and_delete(server: &ApiServer, directory: &Path) -> BTreeMap<String, V
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn a_namespace_comes_back_with_its_volumes_bound() {
     let dir = TempDir::new("apiserver-undelete");
-    let (data, snapshot) = (dir.join("etcd"), dir.join("snapshot.db"));
+    let data = dir.join("etcd");
+    let snapshot = dir.join("snapshot.db");
     let server = ApiServer::start(Etcd::start_new(&data, "one"), &dir.join("before"));
     let expected = create_and_delete(&server, &dir.join("before"));
     server

@@ -325,7 +325,8 @@ fn objects_that_cannot_be_applied_are_omitted_with_exit_status_1() {
 fn objects_that_a_controller_recreates_are_omitted() {
     let owned_by =
         |uid: &str| json!({"metadata": {"ownerReferences": [{"uid": uid, "controller": true}]}});
-    let (replica_set, deployment) = ("replicasets/shop/web-1", "deployments/shop/web");
+    let replica_set = "replicasets/shop/web-1";
+    let deployment = "deployments/shop/web";
     let case = case_with_objects(&[
         object(deployment, "apps/v1", "Deployment", json!({})),
         object(replica_set, "apps/v1", "ReplicaSet", owned_by(deployment)),

@@ -12,7 +12,8 @@ use crate::support::data_dirs::DataDirs;
 
 /// Starts etcd, and waits until it has opened the database, whose lock it cannot get.
 fn start_blocked_etcd(dirs: &DataDirs) -> Etcd {
-    let (etcd, database) = (dirs.launch("d"), dirs.case.join("d/member/snap/db"));
+    let etcd = dirs.launch("d");
+    let database = dirs.case.join("d/member/snap/db");
     wait_until("etcd opens its database", Duration::from_secs(60), || {
         fs::read_dir(format!("/proc/{}/fd", etcd.pid()))
             .expect("etcd runs")

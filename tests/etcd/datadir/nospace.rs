@@ -28,7 +28,8 @@ fn the_documented_command_clears_the_nospace_alarm() {
     for is_killed in [false, true] {
         let etcd = dirs.start("d");
         fill_to_quota(&etcd);
-        let (before, ids_before) = (served_state(&etcd), ids(&etcd));
+        let before = served_state(&etcd);
+        let ids_before = ids(&etcd);
         if is_killed {
             etcd.kill()
         } else {

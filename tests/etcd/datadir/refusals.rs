@@ -38,7 +38,8 @@ fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
         let dirs = DataDirs::stopped_after(&["--enable-v2", "--snapshot-count=70"], |etcd| {
             put_keys(etcd, "/v3", 2);
             for _ in 0..200 {
-                let (directory, value) = (format!("/d{}", rng.below(6)), rng.below(2));
+                let directory = format!("/d{}", rng.below(6));
+                let value = rng.below(2);
                 let key = format!("{directory}/k{}", rng.below(8));
                 let conditions = [
                     "",
@@ -101,10 +102,8 @@ fn etcd_without_quorum() -> DataDirs {
 fn an_edit_of_the_members_is_stored_or_refused() {
     let dirs = etcd_without_quorum();
     dirs.sh("boltfs d mnt");
-    let (own, other) = (
-        "$(grep -l '\"name\"' mnt/members/*)",
-        "$(grep -L '\"name\"' mnt/members/*)",
-    );
+    let own = "$(grep -l '\"name\"' mnt/members/*)";
+    let other = "$(grep -L '\"name\"' mnt/members/*)";
     for edit in [
         format!("rm {own}"),
         format!("sed -i s/127.0.0.1/127.0.0.2/ {other}"),

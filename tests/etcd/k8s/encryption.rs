@@ -156,10 +156,8 @@ fn each_cause_of_a_failed_decryption_has_its_own_error() {
 // Proves K23, K202.
 #[test]
 fn a_missing_or_wrong_key_is_named_with_its_usual_location() {
-    let (none, wrong) = (
-        EncryptionKeys::default(),
-        read_key_file("providers.wrong.keys.yaml"),
-    );
+    let none = EncryptionKeys::default();
+    let wrong = read_key_file("providers.wrong.keys.yaml");
     for (name, _) in READABLE {
         for value in recorded_values(name) {
             if value.provider == "identity" {

@@ -20,7 +20,8 @@ const CONFIG: &str = "/registry/configmaps/default/cm-1";
 /// Changes one key as a client would; returns its revision.
 fn change_key(file: &Path, key: &str, change: KeyChange<'_>) -> i64 {
     let snapshot = open(file);
-    let (index, none) = (Index::latest(&snapshot).unwrap(), Appended::default());
+    let index = Index::latest(&snapshot).unwrap();
+    let none = Appended::default();
     let changes = BTreeMap::from([(key.as_bytes().to_vec(), change)]);
     let appended = append(&snapshot, &index, &changes, AppendOptions::default(), &none).unwrap();
     commit_to(&open_writable(file), &snapshot, appended.edits());

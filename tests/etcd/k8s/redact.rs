@@ -56,7 +56,8 @@ fn a_redacted_object_stays_decodable_and_keeps_only_its_names() {
             assert_eq!(verify(Schema::get(), &after), Ok(()), "{key}");
             assert_eq!(object::kind_of(&after), object::kind_of(&value), "{key}");
             let after = object::read(&after).unwrap();
-            let (original, redacted) = (Content::of(&before), Content::of(&after));
+            let original = Content::of(&before);
+            let redacted = Content::of(&after);
             assert_eq!(redacted.names, original.names, "{key}");
             if !key.contains("/secrets/") {
                 let is_left = |text: &&String| text.bytes().any(|byte| byte != b'x');

@@ -22,7 +22,8 @@ fn sample_case() -> Case {
 fn a_request_without_the_secret_of_this_run_is_unauthorized() {
     let dir = TempDir::new("shell-secret");
     let file = copy_sample(&dir);
-    let (shell, other) = (Shell::start(&file, &[]), Shell::start(&file, &[]));
+    let shell = Shell::start(&file, &[]);
+    let other = Shell::start(&file, &[]);
     assert!(shell.address.starts_with("127.0.0.1:"), "{}", shell.address);
     let (user, secret) = shell.credentials.split_once(':').unwrap();
     assert_eq!(secret.len(), 64);

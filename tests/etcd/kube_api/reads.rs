@@ -75,7 +75,8 @@ fn pages_add_up_to_the_list_and_bad_parameters_are_named() {
         let all = shell.names(&list);
         assert_eq!(all.len(), if selector.is_empty() { 22 } else { 1 });
         for limit in [1, 5, 22, 23] {
-            let (mut paged, mut token) = (Vec::new(), Some(String::new()));
+            let mut paged = Vec::new();
+            let mut token = Some(String::new());
             while let Some(next) = token {
                 let page = shell.get(&format!("{list}&limit={limit}&continue={next}"));
                 assert!(names(&page).len() <= limit);

@@ -18,7 +18,8 @@ fn to_node(value: &Value) -> Node {
 fn random_requirement(rng: &mut Rng, labels: &Map<String, Value>) -> (String, bool) {
     let key = *rng.pick(&KEYS);
     let label = labels.get(key).and_then(Value::as_str);
-    let (a, b) = (*rng.pick(&VALUES), *rng.pick(&VALUES));
+    let a = *rng.pick(&VALUES);
+    let b = *rng.pick(&VALUES);
     let number = label.and_then(|label| label.parse::<i64>().ok());
     let is_in = label == Some(a) || label == Some(b);
     let s = *rng.pick(&["", " ", " \t"]);
@@ -76,7 +77,9 @@ fn a_label_selector_matches_if_all_of_its_requirements_do() {
 fn a_field_selector_matches_if_all_of_its_terms_do() {
     const TEXTS: [&str; 7] = ["", "a", "a,b", "a=b", "a\\", "!ü", "true"];
     seeded(3000, |_, rng| {
-        let (name, host, is_set) = (*rng.pick(&TEXTS), *rng.pick(&TEXTS), rng.one_in(2));
+        let name = *rng.pick(&TEXTS);
+        let host = *rng.pick(&TEXTS);
+        let is_set = rng.one_in(2);
         let mut pod = json!({"metadata": {"name": name}, "spec": {"nodeName": host}});
         if is_set {
             pod["spec"]["hostNetwork"] = true.into();
@@ -155,7 +158,8 @@ fn wrap(rng: &mut Rng, inner: Value) -> (Value, String) {
 #[test]
 fn a_json_path_finds_the_value_that_it_was_built_for() {
     seeded(2000, |_, rng| {
-        let (mut value, mut path) = (json!("found"), String::new());
+        let mut value = json!("found");
+        let mut path = String::new();
         for _ in 0..rng.range(1, 5) {
             let step;
             (value, step) = wrap(rng, value);

@@ -29,7 +29,8 @@ fn to_changes(edits: &Edits) -> BTreeMap<Vec<u8>, KeyChange<'_>> {
 
 /// Returns the keys and the revision that clients must see after `edits`.
 pub fn expected_state(keys: &Keys, revision: i64, edits: &Edits) -> (Keys, i64) {
-    let (mut keys, mut last_revision) = (keys.clone(), revision);
+    let mut keys = keys.clone();
+    let mut last_revision = revision;
     for (key, value) in edits {
         match (keys.get_mut(key), value) {
             (Some(state), Some(value)) if state.value == *value => {}

@@ -133,7 +133,8 @@ fn compacting_a_snapshot_clears_the_nospace_alarm() {
         "{output}"
     );
 
-    let (data, peer) = (dir.join("new"), format!("http://127.0.0.1:{}", free_port()));
+    let data = dir.join("new");
+    let peer = format!("http://127.0.0.1:{}", free_port());
     restore(&file, &data, "one", &peer);
     let etcd = Etcd::start_existing_with(&data, "one", &peer, &[QUOTA]);
     assert_eq!(served_state(&etcd), (keys, revision));

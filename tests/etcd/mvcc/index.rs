@@ -19,7 +19,8 @@ use crate::support::keys::{
 /// Returns every path of the tree with the position of its key, and checks that a lookup finds each
 /// listed name.
 fn walk(snapshot: &Snapshot, index: &Index) -> HashMap<Vec<u8>, usize> {
-    let (mut found, mut todo) = (HashMap::new(), vec![(Vec::new(), Directory::Root)]);
+    let mut found = HashMap::new();
+    let mut todo = vec![(Vec::new(), Directory::Root)];
     while let Some((path, directory)) = todo.pop() {
         let mut names = BTreeSet::new();
         for entry in directories::children(index, snapshot, directory, Style::Mostly) {

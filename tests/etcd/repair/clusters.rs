@@ -62,7 +62,8 @@ fn a_learner_does_not_count_for_quorum() {
     first.stop();
     assert_healthy(&cluster.case, "m0");
 
-    let (first, learner) = (cluster.start(0), cluster.launch(1));
+    let first = cluster.start(0);
+    let learner = cluster.launch(1);
     wait_until("the learner has the keys", WAIT_LIMIT, || {
         let get = learner.ctl(&["get", "/app/k009", "--consistency=s"]);
         get.text().contains("value009")

@@ -41,10 +41,13 @@ fn compact(gateway: &Gateway, revision: i64) {
 
 /// Sends random requests from several clients, and ends etcd in the middle of them.
 fn end_under_load(etcd: Etcd, rng: &mut Rng, end: fn(Etcd)) {
-    let (gateway, sent) = (Gateway::new(&etcd), AtomicUsize::new(0));
+    let gateway = Gateway::new(&etcd);
+    let sent = AtomicUsize::new(0);
     thread::scope(|scope| {
         for _ in 0..4 {
-            let (gateway, sent, mut rng) = (gateway.clone(), &sent, Rng::new(rng.next()));
+            let gateway = gateway.clone();
+            let sent = &sent;
+            let mut rng = Rng::new(rng.next());
             scope.spawn(move || {
                 let mut client = Random::new(gateway, &mut rng);
                 while client.send(1).is_ok() {

@@ -229,7 +229,8 @@ fn the_keys_below_a_lost_top_page_are_not_called_doubtful() {
     etcd.stop();
     let d = MemberFiles(dirs.case.join("d"));
     // etcd may have reused all earlier versions of the page, so one is added as a free page.
-    let (top, mut database) = (top_pages(&d)[0], fs::read(d.db()).unwrap());
+    let top = top_pages(&d)[0];
+    let mut database = fs::read(d.db()).unwrap();
     let pgid = (database.len() / PAGE) as u64;
     database.extend(pgid.to_le_bytes());
     database.extend_from_within(top + 8..top + PAGE);
@@ -264,7 +265,8 @@ fn a_changed_value_is_found_if_the_wal_has_it_before_a_gap() {
 // Proves K236.
 #[test]
 fn a_backup_of_another_cluster_causes_no_reported_loss() {
-    let (dirs, other) = (DataDirs::new(), DataDirs::new());
+    let dirs = DataDirs::new();
+    let other = DataDirs::new();
     let etcd = other.start("d");
     for number in 0..30 {
         put(&Gateway::new(&etcd), &format!("/other/{number}"), "v");

@@ -73,7 +73,8 @@ fn the_other_members_in_a_snap_file_still_prevent_a_split() {
     let members = cluster.grow(cluster.start(0));
     fill(&Gateway::new(&members[1]), 0..50);
     members.into_iter().rev().for_each(|member| member.kill());
-    let (case, m1) = (&cluster.case, MemberFiles(cluster.case.join("m1")));
+    let case = &cluster.case;
+    let m1 = MemberFiles(cluster.case.join("m1"));
     corrupt_members_in_wal(&m1, "value048-");
     m1.zero_pages_with("peerURLs");
     let refusal = exits_unchanged(case, "m1", 1, "repair m1 --force");

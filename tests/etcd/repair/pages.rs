@@ -39,7 +39,8 @@ fn arbitrary_damage_never_makes_a_rebuild_panic() {
     let (database, wal) = write_database_and_wal("value");
     let mut with_keys = 0;
     seeded(600, |_, rng| {
-        let (mut database, mut bytes) = (database.clone(), wal.clone());
+        let mut database = database.clone();
+        let mut bytes = wal.clone();
         for _ in 0..rng.range(1, 12) {
             let file = if rng.one_in(4) {
                 &mut bytes
@@ -64,7 +65,8 @@ fn arbitrary_damage_never_makes_a_rebuild_panic() {
                 }
             }
         }
-        let (map, bytes) = (Map::from(database), &bytes[..]);
+        let map = Map::from(database);
+        let bytes = &bytes[..];
         let wal = Wal::read(vec![Segment { name: "", bytes }]);
         inspect(&map, rng.below(40) as u64, &wal, &|| {});
         let rebuilder = Rebuilder::new(&map, &wal, &|| {});

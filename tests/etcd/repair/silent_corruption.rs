@@ -222,7 +222,8 @@ fn root_pages_from_before_a_restore_are_ignored() {
     // etcd may have reused the free pages, so the earlier root is appended.
     let mut bytes = std::fs::read(d.db()).expect("the database is readable");
     let early = open(&dirs.case.join("early.db"));
-    let (root, pgid) = (early.meta().root as usize * PAGE, bytes.len() / PAGE);
+    let root = early.meta().root as usize * PAGE;
+    let pgid = bytes.len() / PAGE;
     bytes.extend((pgid as u64).to_le_bytes());
     bytes.extend(&early.map()[root + 8..root + PAGE]);
     std::fs::write(d.db(), bytes).expect("the database is writable");

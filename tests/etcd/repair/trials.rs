@@ -250,7 +250,8 @@ fn try_kinds(dirs: &DataDirs, source: &Source, wal: WalSpan) {
             Complete => is_complete,
             Partial | Refused => true,
         };
-        let (wrong, report) = (result.wrong_keys, result.report);
+        let wrong = result.wrong_keys;
+        let report = result.report;
         assert!(
             is_achieved,
             "{name}: not {expected:?}; wrong: {wrong:?}\n{report}"

@@ -29,7 +29,8 @@ fn with_truncated_wal(database: Database, then: fn(&Gateway)) -> (DataDirs, Sour
     fill(&gateway, 20..30);
     put(&gateway, "/app/k030", "y".repeat(2000));
     fill(&gateway, 31..40);
-    let (source, d) = (Source::killed("d", etcd), MemberFiles(dirs.case.join("d")));
+    let source = Source::killed("d", etcd);
+    let d = MemberFiles(dirs.case.join("d"));
     if database == Database::Lagging {
         d.roll_back(&dirs.case.join("lagging.db"));
     }

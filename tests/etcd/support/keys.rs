@@ -181,7 +181,8 @@ pub fn send_random_changes(etcd: &Etcd, rng: &mut Rng, count: usize) {
     let lease = send("lease/grant", json!({"TTL": 3600}))["ID"].take();
     for number in 0..count {
         let name = random_key(rng);
-        let (key, value) = (text(&name), text(format!("value {number}")));
+        let key = text(&name);
+        let value = text(format!("value {number}"));
         match rng.below(8) {
             0 => send("kv/deleterange", json!({"key": key})),
             1 => send(

@@ -110,7 +110,8 @@ fn harmless_edits_have_no_warning() {
     let dir = TempDir::new("reviewed-same");
     let snapshot = open(&unpack("k136.snap.db", &dir));
     let index = Index::latest(&snapshot).unwrap();
-    let (from, to) = ("\nmetadata:\n", "\nmetadata:\n  selfLink: /x\n");
+    let from = "\nmetadata:\n";
+    let to = "\nmetadata:\n  selfLink: /x\n";
     let objects = index
         .iter(&snapshot)
         .filter(|kv| kv.value.starts_with(MAGIC));
@@ -153,7 +154,8 @@ fn a_pod_that_is_being_deleted_and_loses_a_finalizer_has_a_warning() {
     let deleted = format!("  deletionTimestamp: \"2026-11-28T12:00:00Z\"\n{finalizers}");
     let terminating = edit_as_yaml(&running, |text| text.replacen(finalizers, &deleted, 1));
     let changes = [(key.as_bytes(), terminating.clone())];
-    let (index, none) = (Index::latest(&snapshot).unwrap(), Appended::default());
+    let index = Index::latest(&snapshot).unwrap();
+    let none = Appended::default();
     let options = AppendOptions::default();
     let appended = append(&snapshot, &index, &to_changes(&changes), options, &none).unwrap();
     commit_to(&open_writable(&file), &snapshot, appended.edits());
@@ -171,7 +173,8 @@ fn values_that_kube_apiserver_could_not_read_are_fatal() {
         .iter(&snapshot)
         .filter(|kv| kv.value.starts_with(ENCRYPTED))
         .collect();
-    let (first, second) = (secrets[0], secrets[1]);
+    let first = secrets[0];
+    let second = secrets[1];
     let key = |kv: &[u8]| String::from_utf8(kv.to_vec()).unwrap();
     let found = concerns(&snapshot, &key(first.key), second.value);
     assert_eq!(found, [Concern::EncryptedElsewhere]);

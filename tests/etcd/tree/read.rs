@@ -25,7 +25,8 @@ fn attribute(file: &Path, name: &str) -> Option<Vec<u8>> {
 /// Returns the files below a directory of a mount as etcd keys.
 #[track_caller]
 pub fn mounted_keys(root: &Path) -> Keys {
-    let (mut keys, mut directories) = (Keys::new(), vec![root.to_path_buf()]);
+    let mut keys = Keys::new();
+    let mut directories = vec![root.to_path_buf()];
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(&directory).expect("a directory can be listed") {
             let path = entry.expect("an entry can be read").path();

@@ -128,7 +128,8 @@ fn a_moved_key_keeps_its_lease_if_that_still_exists() {
         let report = etcd.ask(&["lease", "grant", "100000"]);
         report.split(' ').nth(1).expect("an id").to_owned()
     };
-    let (lease, ended) = (grant(), grant());
+    let lease = grant();
+    let ended = grant();
     for key in ["/a", "/b", "/c", "/d/x", "/e/x", "/gone"] {
         etcd.ask(&["put", key, "value", "--lease", &lease]);
     }

@@ -30,7 +30,8 @@ fn random_key(rng: &mut Rng) -> Value {
 
 /// Returns a random change of users and roles, which etcd may refuse.
 fn random_auth_change(rng: &mut Rng) -> (&'static str, Value) {
-    let (user, role) = (*rng.pick(&["u", "v"]), *rng.pick(&["q", "r", "s"]));
+    let user = *rng.pick(&["u", "v"]);
+    let role = *rng.pick(&["q", "r", "s"]);
     let start = rng.below(4);
     let end = match rng.below(5) {
         0 => text(""),
@@ -81,7 +82,8 @@ fn assert_same_state(found: &Path, expected: &Path) {
     }
     let users = |file: &Path| without_hashes(read_bucket(file, "authUsers"));
     assert_eq!(users(found), users(expected));
-    let (found, expected) = (read_bucket(found, "key"), read_bucket(expected, "key"));
+    let found = read_bucket(found, "key");
+    let expected = read_bucket(expected, "key");
     // A replay leaves compactions to etcd, so it keeps more records.
     assert_eq!(found.last_key_value(), expected.last_key_value());
     assert!(expected.iter().all(|(key, kv)| found.get(key) == Some(kv)));
@@ -103,7 +105,8 @@ fn replay_enforces_the_permissions_of_changing_roles() {
         let nobody = Gateway::new(&etcd);
         let root = nobody.log_in("root", "pw").expect("root logs in");
         let mut middle = None;
-        let (mut permitted, mut denied) = (0, 0);
+        let mut permitted = 0;
+        let mut denied = 0;
         for round in 0..30 {
             for _ in 0..3 {
                 let (path, request) = random_auth_change(rng);

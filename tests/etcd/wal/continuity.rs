@@ -45,7 +45,8 @@ fn the_wal_of_another_generation_is_refused() {
     put_keys(&first, numbered_keys("a", 10).chain(heartbeats(2)));
     let backup = save_backup(&dir, &first, "backup.db", &[]);
     put_keys(&first, numbered_keys("b", 30));
-    let (old, peer) = (first.data.clone(), first.peer().to_owned());
+    let old = first.data.clone();
+    let peer = first.peer().to_owned();
     first.kill();
     let assert_refused = |backup: &Path, data: &Path| {
         // The WAL alone must reveal the mismatch.
@@ -84,7 +85,8 @@ fn a_backup_from_before_the_first_write_of_a_generation_is_continued() {
     let first = Etcd::start_new(&dir.join("first"), "one");
     put_keys(&first, numbered_keys("a", 1));
     let backup = save_backup(&dir, &first, "backup.db", &[]);
-    let (data, peer) = (dir.join("data"), first.peer().to_owned());
+    let data = dir.join("data");
+    let peer = first.peer().to_owned();
     first.kill();
     let restore = boltfs().args(&["etcd", "restore"]).arg(&backup).arg(&data);
     restore.run().expect_success();

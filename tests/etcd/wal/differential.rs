@@ -24,7 +24,8 @@ fn random_words(rng: &mut Rng) -> Words {
 // Proves K57.
 #[test]
 fn an_exact_rebuild_equals_the_replay() {
-    let (mut damaged, mut exact) = (0, 0);
+    let mut damaged = 0;
+    let mut exact = 0;
     seeded(150, |_, rng| {
         let words = random_words(rng);
         let member = Member::random(&words, rng);
@@ -62,7 +63,8 @@ fn an_exact_rebuild_equals_the_replay() {
 // Proves K58.
 #[test]
 fn a_changed_value_is_found_and_an_intact_one_is_not_reported() {
-    let (mut changed, mut found) = (0, 0);
+    let mut changed = 0;
+    let mut found = 0;
     seeded(100, |_, rng| {
         let words = random_words(rng);
         let member = Member::random(&words, rng);
@@ -96,7 +98,8 @@ fn a_changed_value_is_found_and_an_intact_one_is_not_reported() {
 
 #[test]
 fn a_state_without_doubtful_keys_is_one_that_the_member_had() {
-    let (mut cuts, mut with_base) = (0, 0);
+    let mut cuts = 0;
+    let mut with_base = 0;
     seeded(150, |_, rng| {
         let words = random_words(rng);
         let member = Member::random(&words, rng);

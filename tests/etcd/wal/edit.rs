@@ -25,7 +25,8 @@ fn killed_etcd(dir: &TempDir, rng: &mut Rng) -> (PathBuf, String, Keys) {
     etcd.ask(&["put", "/registry/a/wrong", "1"]);
     etcd.ask(&["put", "/registry/a/right", "2"]);
     let keys = served_keys(&etcd);
-    let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
+    let data = etcd.data.clone();
+    let peer = etcd.peer().to_owned();
     etcd.kill();
     (data, peer, keys)
 }
@@ -123,7 +124,8 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
     seeded(1, |_, rng| {
         let dir = TempDir::new("etcd-wal-kill");
         let (data, peer, keys) = killed_etcd(&dir, rng);
-        let (mut old_count, mut new_count) = (0, 0);
+        let mut old_count = 0;
+        let mut new_count = 0;
         for _ in 0..12 {
             let work = dir.join("work");
             copy_directory(&data, &work);
@@ -166,7 +168,8 @@ fn a_missing_or_damaged_wal_is_not_ignored() {
     let dir = TempDir::new("etcd-wal-cut");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "/a", "1"]);
-    let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
+    let data = etcd.data.clone();
+    let peer = etcd.peer().to_owned();
     etcd.stop();
     let database = data.join("member/snap/db");
     let before = fs::read(&database).unwrap();

@@ -238,7 +238,8 @@ fn append_checkpoint(data: &Path, lease: u64, remaining: u64) {
     let file = data.join("member/wal/0000000000000000-0000000000000000.wal");
     let bytes = &fs::read(&file).unwrap()[..];
     let wal = Wal::read(vec![Segment { name: "", bytes }]);
-    let (mut checkpoints, mut request) = (Vec::new(), encode_numbers(&[1]));
+    let mut checkpoints = Vec::new();
+    let mut request = encode_numbers(&[1]);
     put_bytes(&mut checkpoints, 1, &encode_numbers(&[lease, remaining]));
     put_bytes(&mut request, 11, &checkpoints);
     let last = RaftEntry {

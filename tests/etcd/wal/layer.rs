@@ -30,7 +30,8 @@ fn killed_etcd(dir: &TempDir) -> (PathBuf, String) {
     for name in ["a", "b"] {
         etcd.ask(&["put", &format!("/small/{name}"), name]);
     }
-    let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
+    let data = etcd.data.clone();
+    let peer = etcd.peer().to_owned();
     etcd.kill();
     (data, peer)
 }
@@ -82,7 +83,8 @@ fn a_mount_replays_the_wal_without_copying_the_database() {
 fn backups_and_outputs_include_the_replayed_writes() {
     let dir = TempDir::new("etcd-wal-copied");
     let (data, _) = killed_etcd(&dir);
-    let (backup, output) = (dir.join("backup"), dir.join("output"));
+    let backup = dir.join("backup");
+    let output = dir.join("output");
     let options = ["--backup", backup.to_str().unwrap()];
     let mount = Mount::new(&data, &options);
     mount.sh("printf c > .etcd/small/c");

@@ -141,7 +141,8 @@ fn log_lists_correct_revisions_wherever_the_wal_begins() {
             purge_wal_before(&copy, first);
             let log = boltfs().args(&["etcd", "log", "--json"]).arg(&copy).run();
             let mut listed = History::new();
-            let (mut uncertain, mut last_uncertain) = (0, None);
+            let mut uncertain = 0;
+            let mut last_uncertain = None;
             for line in log.expect_success().text().lines() {
                 let change: Value = serde_json::from_str(line).expect("a line is an object");
                 let revision = change["revision"].as_i64().expect("a revision");
@@ -235,7 +236,8 @@ fn deleting_a_missing_key_is_no_certain_change() {
     let dir = TempDir::new("etcd-wal-missing");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "/old", "1"]);
-    let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
+    let data = etcd.data.clone();
+    let peer = etcd.peer().to_owned();
     etcd.kill();
     // The commit starts a new WAL, whose first entry is not the start of the keys' history.
     boltfs()

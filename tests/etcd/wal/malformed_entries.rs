@@ -35,7 +35,8 @@ fn random_message(rng: &mut Rng, depth: usize) -> Vec<u8> {
 }
 
 fn random_entry(rng: &mut Rng, index: u64) -> Vec<u8> {
-    let (mut entry, mut data) = (Vec::new(), Vec::new());
+    let mut entry = Vec::new();
+    let mut data = Vec::new();
     if rng.one_in(5) {
         put_number(&mut entry, 1, 1);
         put_number(&mut data, 2, rng.below(4) as u64);
@@ -62,7 +63,8 @@ fn arbitrary_entries_are_applied_refused_or_reported() {
     etcd.ask(&["user", "add", "root:pw"]);
     etcd.ask(&["auth", "enable"]);
     let base = open(&save_backup(&dir, &etcd, "db", &["--user", "root:pw"]));
-    let (index, cluster) = (Index::latest(&base).unwrap(), Cluster::read(&base));
+    let index = Index::latest(&base).unwrap();
+    let cluster = Cluster::read(&base);
     let applied = cluster.consistent_index.unwrap();
     let mut completed = 0;
     seeded(3000, |_, rng| {
@@ -73,7 +75,8 @@ fn arbitrary_entries_are_applied_refused_or_reported() {
         for index in rng.range(1, 3) as u64..applied + 6 {
             writer.record(RecordType::Entry, &random_entry(rng, index));
         }
-        let (bytes, snap_file) = (&writer.into_bytes()[..], random_message(rng, 3));
+        let bytes = &writer.into_bytes()[..];
+        let snap_file = random_message(rng, 3);
         let mut wal = Wal::read(vec![Segment { name: "", bytes }]);
         wal.snap_file = Some(&snap_file);
         let _ = continuity::check(&base, &index, &wal);

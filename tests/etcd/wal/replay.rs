@@ -49,7 +49,8 @@ fn no_confirmed_write_is_missing_after_a_kill() {
 /// the same state, and returns that state.
 #[track_caller]
 fn kill_and_compare(dir: &TempDir, etcd: Etcd) -> ClusterState {
-    let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
+    let data = etcd.data.clone();
+    let peer = etcd.peer().to_owned();
     etcd.kill();
     let copy = dir.join("copy");
     copy_directory(&data, &copy);

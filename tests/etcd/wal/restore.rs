@@ -225,7 +225,8 @@ fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
     etcd.ask(&["del", "", "--from-key"]);
     let last = served_revision(&etcd);
     etcd.ask(&["compact", &last.to_string()]);
-    let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
+    let data = etcd.data.clone();
+    let peer = etcd.peer().to_owned();
     etcd.kill();
 
     let wal = data.to_str().expect("a UTF-8 path");

@@ -38,7 +38,8 @@ fn killed_etcd(dir: &TempDir) -> (PathBuf, String, i64) {
     let compacted = revision_after(&etcd, &["put", "/registry/configmaps/other/a", "2"]);
     etcd.ask(&["compact", &compacted.to_string()]);
     etcd.ask(&["put", "/registry/configmaps/other/b", "1"]);
-    let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
+    let data = etcd.data.clone();
+    let peer = etcd.peer().to_owned();
     etcd.kill();
     (data, peer, before)
 }

@@ -88,7 +88,8 @@ fn edit_buckets(
     buckets: &BTreeMap<String, Vec<String>>,
 ) -> (usize, usize) {
     let nodes = &mut view.nodes;
-    let (mut accepted, mut refused) = (0, 0);
+    let mut accepted = 0;
+    let mut refused = 0;
     let mut count_and_accept = |done: Result<(), Error>| match done {
         Ok(()) => {
             accepted += 1;
@@ -104,7 +105,8 @@ fn edit_buckets(
         let [first, .., last] = &keys[..] else {
             continue;
         };
-        let (new, sub_bucket) = (format!("{bucket}/zz-new"), format!("{bucket}/a-bucket"));
+        let new = format!("{bucket}/zz-new");
+        let sub_bucket = format!("{bucket}/a-bucket");
         if count_and_accept(fs.save(&new, "new").map(drop)) {
             nodes.insert(new, Some(b"new".to_vec()));
         }
@@ -202,10 +204,12 @@ fn edit_and_commit(
     let found = view_of(&after);
     if proven {
         assert_eq!(found.nodes, expected.nodes, "{name}: committed");
-        let (old, new) = (&expected.errors, &found.errors);
+        let old = &expected.errors;
+        let new = &found.errors;
         assert!(new.is_subset(old), "{name}: {old:?} {new:?}");
         let now = findings(after.vfs.snapshot()).0;
-        let (old, new) = (error_kinds(&report), error_kinds(&now));
+        let old = error_kinds(&report);
+        let new = error_kinds(&now);
         assert!(new.is_subset(&old), "{name}: {old:?} {new:?}");
     } else {
         // Without a check, a dangling link may now lead to a new page.
@@ -312,7 +316,8 @@ fn a_refused_commit_succeeds_after_following_the_advice() {
 // Proves D10.
 #[test]
 fn edits_of_any_corrupted_fixture_lose_nothing() {
-    let (mut count, mut not_committed) = (0, BTreeSet::new());
+    let mut count = 0;
+    let mut not_committed = BTreeSet::new();
     for fixture in Fixture::of_class("corrupt") {
         let name = fixture.name();
         let (_directory, file) = fixture.copy();

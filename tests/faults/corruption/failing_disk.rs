@@ -180,7 +180,8 @@ impl Filesystem for Disk {
         reply: ReplyWrite,
     ) {
         let mut state = lock(&self.0);
-        let (start, end) = (offset as usize, offset as usize + data.len());
+        let start = offset as usize;
+        let end = offset as usize + data.len();
         if state.bytes.len() < end {
             state.bytes.resize(end, 0);
         }

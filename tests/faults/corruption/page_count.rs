@@ -116,7 +116,8 @@ fn a_page_that_hides_some_of_its_keys_is_kept() {
     let sound_fs = Fs::over(sound.clone(), options());
     let (branch, inline) = branch_and_inline_offsets(sound_fs.vfs.snapshot());
     for case in hiding_counts(&sound, &sound_fs, branch, inline) {
-        let (start, count) = (case.start, case.count);
+        let start = case.start;
+        let count = case.count;
         let name = format!("count {count} of the page at {start}");
         let mut bytes = sound.clone();
         assert!(usize::from(set_count(&mut bytes, start, count as u16)) > count);

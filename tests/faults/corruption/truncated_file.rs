@@ -159,7 +159,9 @@ fn the_message_names_a_complete_older_state() {
         "{output}"
     );
     let mut expected = older;
-    let (path, key, value) = (vec![b"b".to_vec()], b"x".to_vec(), b"x\n".to_vec());
+    let path = vec![b"b".to_vec()];
+    let key = b"x".to_vec();
+    let value = b"x\n".to_vec();
     expected.apply(&Edit::Put { path, key, value }).unwrap();
     expected.assert_same(&case.content(), "bbolt's dump");
     case.boltfs(&["check", "db"]).expect_success();

@@ -19,7 +19,8 @@ fn case_with_journal() -> (Case, Vec<u8>) {
 
 /// Returns the byte ranges of the records in `journal`.
 fn record_ranges(journal: &[u8]) -> Vec<Range<usize>> {
-    let (mut at, mut records) = (48, Vec::new());
+    let mut at = 48;
+    let mut records = Vec::new();
     while let Some(len) = journal.get(at..at + 4) {
         let end = at + 8 + u32::from_le_bytes(len.try_into().unwrap()) as usize;
         records.push(at..end);

@@ -67,7 +67,8 @@ impl Op {
                 put(tree, to, node);
             }
             Op::Write(path, offset, data) => {
-                let (value, start) = (value_mut(tree, path), *offset as usize);
+                let value = value_mut(tree, path);
+                let start = *offset as usize;
                 value.resize(value.len().max(start + data.len()), 0);
                 value[start..start + data.len()].copy_from_slice(data);
             }
@@ -103,7 +104,8 @@ impl Op {
 
 /// Returns the paths of all buckets, and of all keys.
 fn bucket_and_key_paths(tree: &Tree) -> (Vec<PathBuf>, Vec<PathBuf>) {
-    let (mut buckets, mut keys) = (Vec::new(), Vec::new());
+    let mut buckets = Vec::new();
+    let mut keys = Vec::new();
     let mut rest = vec![(PathBuf::new(), tree)];
     while let Some((path, tree)) = rest.pop() {
         for (key, node) in &tree.nodes {
@@ -149,7 +151,8 @@ pub fn random_op(rng: &mut Rng, tree: &Tree, serial: &mut u32) -> Op {
             (9, _, Some(key)) => Op::Truncate(key, rng.below(6000) as u64),
             (10.., _, Some(key)) => {
                 // A write within one page becomes a single FUSE request.
-                let (page, start) = (rng.below(3) * 4096, rng.below(4000));
+                let page = rng.below(3) * 4096;
+                let start = rng.below(4000);
                 let len = rng.range(1, 4096 - start);
                 Op::Write(key, (page + start) as u64, rng.bytes(len))
             }

@@ -20,7 +20,8 @@ fn a_compaction_in_place_has_all_content_at_any_moment() {
     let mut counters = Counters::default();
     seeded_from(0xa9cd_bbaa_b7de, 150, |_, rng| {
         let case = Case::random(rng);
-        let (base, before) = (case.disk.snapshot(), case.disk.bytes());
+        let base = case.disk.snapshot();
+        let before = case.disk.bytes();
         let fill = *rng.pick(&[50, 90, 100]);
         compact_in_place(&case.disk, &base, fill, &mut || ())
             .expect("the in-memory disk does not fail");
@@ -39,7 +40,8 @@ fn a_compaction_in_place_has_all_content_at_any_moment() {
         assert_eq!(now.file_len(), now.meta().bytes_in_use().unwrap().max(4096));
 
         let at = rng.below(ops.len());
-        let (disk, errno) = (MemDisk::new(before), Errno::IO.raw_os_error());
+        let disk = MemDisk::new(before);
+        let errno = Errno::IO.raw_os_error();
         disk.fail(Fail {
             at,
             through: 0,

@@ -34,11 +34,13 @@ fn failing_writes_and_syncs_leave_the_old_content() {
     };
     seeded_from(0x640a_48e6_ce68, 60, |_, rng| {
         let case = Case::random(rng);
-        let (before, free_pages) = (case.disk.bytes(), case.free_pages());
+        let before = case.disk.bytes();
+        let free_pages = case.free_pages();
         let mut staged = Staged::new(&case.tree, vec![]);
         staged.mutate(rng, case.page_size.min(1024));
         case.remove_root_keys(&mut staged);
-        let (old, new) = (&case.tree, &staged.tree());
+        let old = &case.tree;
+        let new = &staged.tree();
         let options = CommitOptions {
             free: free_pages.as_ref().filter(|_| rng.one_in(2)),
             ..CommitOptions::default()
@@ -50,7 +52,8 @@ fn failing_writes_and_syncs_leave_the_old_content() {
         try_commit(&case.disk).expect("the in-memory disk does not fail");
         let calls = case.disk.ops();
         for (at, call) in calls.iter().enumerate() {
-            let (disk, errno) = (MemDisk::new(before.clone()), *rng.pick(&[EIO, ENOSPC]));
+            let disk = MemDisk::new(before.clone());
+            let errno = *rng.pick(&[EIO, ENOSPC]);
             let through = match call {
                 Op::Write { bytes, .. } => *rng.pick(&[0, 1, bytes.len() / 2, bytes.len()]),
                 _ => 0,

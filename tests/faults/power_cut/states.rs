@@ -72,7 +72,9 @@ pub fn for_each_after(
         for sample in 0..SAMPLES {
             let len = *rng.pick(&lengths);
             let garbage = rng.one_in(3);
-            let (cut, one, seed) = (rng.below(n + 1), rng.below(n), rng.next());
+            let cut = rng.below(n + 1);
+            let one = rng.below(n);
+            let seed = rng.next();
             let density = rng.range(1, 9) as u64;
             match sample {
                 0 => build(&|_| false, len, garbage),
@@ -131,7 +133,8 @@ fn with_pieces(
 fn torn_files(durable: &[u8], at: usize, bytes: &[u8], part: usize) -> [Vec<u8>; 2] {
     let mut file = durable.to_vec();
     file.resize(file.len().max(at + bytes.len()), 0);
-    let (mut head, mut tail) = (file.clone(), file);
+    let mut head = file.clone();
+    let mut tail = file;
     head[at..at + part].copy_from_slice(&bytes[..part]);
     tail[at + part..at + bytes.len()].copy_from_slice(&bytes[part..]);
     [head, tail]
@@ -143,7 +146,8 @@ fn split_into_pieces(unsynced: &[Op]) -> Vec<Piece<'_>> {
         let Op::Write { offset, bytes } = op else {
             continue;
         };
-        let (mut start, mut rest) = (*offset as usize, &bytes[..]);
+        let mut start = *offset as usize;
+        let mut rest = &bytes[..];
         while !rest.is_empty() {
             let (piece, tail) = rest.split_at((SECTOR - start % SECTOR).min(rest.len()));
             pieces.push(Piece {

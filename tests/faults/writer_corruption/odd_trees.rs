@@ -137,7 +137,8 @@ fn random_odd_trees_are_normalized() {
             let bucket = staged.bucket_mut(&[b"b".to_vec()]);
             // Change all values or a few, delete some keys, and add some.
             let changes_all = rng.one_in(3);
-            let (from, to) = (rng.below(keys.len()), rng.below(keys.len() + 1));
+            let from = rng.below(keys.len());
+            let to = rng.below(keys.len() + 1);
             for (n, key) in keys.iter().enumerate() {
                 if changes_all || rng.one_in(40) {
                     bucket
@@ -216,7 +217,8 @@ fn deep_branch_chains_are_collapsed_or_refused() {
                         None => Edit::Delete,
                     };
                     let edits = Box::new(std::iter::once(Ok((key.into(), edit))));
-                    let (source, sequence) = (Source::Existing, None);
+                    let source = Source::Existing;
+                    let sequence = None;
                     let bucket = Edit::Bucket(BucketEdit {
                         source,
                         sequence,

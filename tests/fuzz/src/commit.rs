@@ -199,7 +199,8 @@ impl Case {
             disordered,
         );
         if !disordered {
-            let (lost, errors) = (found.lost.first(), &found.errors);
+            let lost = found.lost.first();
+            let errors = &found.errors;
             assert!(
                 lost.is_none() && found.doubled.is_empty(),
                 "{lost:?} {:?}",

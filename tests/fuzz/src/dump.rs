@@ -38,7 +38,8 @@ pub fn as_line(line: &[u8]) {
 
 /// Writes `entry`, and parses the line.
 pub fn round_trip(entry: &Entry) {
-    let (mut names, mut line) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut line = Vec::new();
     for (depth, key) in entry.path.iter().enumerate() {
         names.extend((depth > 0).then_some(b'/'));
         path::push_name(&mut names, key, Parent::at_depth(depth));

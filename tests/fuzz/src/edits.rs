@@ -208,7 +208,8 @@ impl Mounted {
     }
 
     fn patch(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
-        let (key, offset) = (self.pick_key(input, path), input.u16() % 5000);
+        let key = self.pick_key(input, path);
+        let offset = input.u16() % 5000;
         let data = Self::take_content(input);
         let Some(key) = key.filter(|_| self.raw) else {
             return Ok(());
@@ -231,7 +232,8 @@ impl Mounted {
     }
 
     fn resize(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
-        let (key, size) = (self.pick_key(input, path), input.u16());
+        let key = self.pick_key(input, path);
+        let size = input.u16();
         let Some(key) = key.filter(|_| self.raw) else {
             return Ok(());
         };
@@ -276,7 +278,8 @@ impl Mounted {
         let Some((last, parent)) = path.split_last() else {
             return Ok(());
         };
-        let (parent, dir) = (parent.to_vec(), self.resolve(path)?);
+        let parent = parent.to_vec();
+        let dir = self.resolve(path)?;
         let keys: Vec<_> = self
             .tree
             .bucket(path)
@@ -312,11 +315,9 @@ impl Mounted {
     }
 
     fn rename(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
-        let (key, to, mode) = (
-            self.pick_key(input, path),
-            self.pick_bucket(input),
-            input.byte(),
-        );
+        let key = self.pick_key(input, path);
+        let to = self.pick_bucket(input);
+        let mode = input.byte();
         let new_key = self.pick_key(input, &to);
         let (Some(key), Some(new_key)) = (key, new_key) else {
             return Ok(());
@@ -329,7 +330,8 @@ impl Mounted {
         };
         self.lookup(path, dir, &key)?;
         self.lookup(&to, new_dir, &new_key)?;
-        let (name, new_name) = (file_name(path, &key), file_name(&to, &new_key));
+        let name = file_name(path, &key);
+        let new_name = file_name(&to, &new_key);
         self.vfs.rename(dir, &name, new_dir, &new_name, mode)?;
         if (path, &key) == (&to, &new_key) {
             return Ok(());
@@ -338,10 +340,8 @@ impl Mounted {
         if self.is_displaced(path, &key) || self.is_displaced(&to, &new_key) {
             self.displaced.extend([key.clone(), new_key.clone()]);
         }
-        let (source, target) = (
-            self.get(path, &key).cloned(),
-            self.get(&to, &new_key).cloned(),
-        );
+        let source = self.get(path, &key).cloned();
+        let target = self.get(&to, &new_key).cloned();
         match mode {
             RenameMode::Exchange => {
                 self.set(&to, &new_key, source);
@@ -366,7 +366,9 @@ impl Mounted {
 
     /// Adds consecutive keys, so that pages are split.
     fn insert_range(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
-        let (start, count, len) = (input.byte(), input.byte() % 64, usize::from(input.byte()));
+        let start = input.byte();
+        let count = input.byte() % 64;
+        let len = usize::from(input.byte());
         for n in 0..count {
             let key = [b"key-", &[start][..], &[n]].concat();
             self.put(path, dir, &key, &vec![n; len])?;

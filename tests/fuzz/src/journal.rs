@@ -116,9 +116,11 @@ fn checksum(bytes: &[u8]) -> u32 {
 /// must keep all earlier operations.
 fn damage_and_replay(input: &mut Input<'_>) {
     let vfs = mount(input.byte());
-    let (damage, at) = (input.byte(), input.u16());
+    let damage = input.byte();
+    let at = input.u16();
     let (disk, mut journal) = start_journal(&vfs);
-    let (mut ops, mut ends) = (Vec::new(), Vec::new());
+    let mut ops = Vec::new();
+    let mut ends = Vec::new();
     while !input.is_empty() && ops.len() < 64 {
         let op = decode_operation(input);
         journal
@@ -209,7 +211,8 @@ fn decode_operation(input: &mut Input<'_>) -> Op<'static> {
             exchange: code & 0x80 != 0,
         },
         6 | 7 => {
-            let (offset, len) = (input.u16() as u64, usize::from(input.byte()));
+            let offset = input.u16() as u64;
+            let len = usize::from(input.byte());
             let times = if code == 0xff { 300 } else { 1 };
             Op::Write {
                 at,

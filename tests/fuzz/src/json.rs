@@ -20,7 +20,9 @@ use super::input::Input;
 
 pub fn run(input: &[u8]) {
     let mut input = Input::new(input);
-    let (mode, n, at) = (input.byte(), input.u16(), input.u16());
+    let mode = input.byte();
+    let n = input.u16();
+    let at = input.u16();
     let bytes = input.rest();
     let (value, content) = bytes.split_at(at.min(bytes.len()));
     let value = &*enlarged(value, mode, n);

@@ -83,11 +83,16 @@ fn write_number(file: &mut [u8], at: usize, bytes: usize, number: u64) {
 
 /// Applies one kind of damage to `file`.
 pub fn apply_mutation(file: &mut Vec<u8>, input: &mut Input<'_>) {
-    let (kind, page, at, value) = (input.byte(), input.u16(), input.u16(), input.u16());
+    let kind = input.byte();
+    let page = input.u16();
+    let at = input.u16();
+    let value = input.u16();
     let page_len = page_size(file);
     let pages = (file.len() / page_len).max(1);
-    let (page, other) = (page % pages, value % pages);
-    let (start, from) = (page * page_len, other * page_len);
+    let page = page % pages;
+    let other = value % pages;
+    let start = page * page_len;
+    let from = other * page_len;
     if start + page_len > file.len() || from + page_len > file.len() {
         return;
     }

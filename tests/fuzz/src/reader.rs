@@ -142,7 +142,8 @@ impl Walk {
         let mut entries: Vec<(Vec<u8>, Ino)> = Vec::new();
         let mut cookie = 0;
         loop {
-            let (before, mut left) = (cookie, batch_size);
+            let before = cookie;
+            let mut left = batch_size;
             let _ = self.vfs.readdir(dir, cookie, &mut |entry| {
                 if left == 0 || self.left == 0 {
                     return false;

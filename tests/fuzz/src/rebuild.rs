@@ -23,7 +23,8 @@ pub fn run(input: &[u8]) {
     for _ in 0..input.byte() % 8 {
         mutant::apply_mutation(&mut file, &mut input);
     }
-    let (map, bytes) = (Map::from(file), &segment(&mut input)[..]);
+    let map = Map::from(file);
+    let bytes = &segment(&mut input)[..];
     let wal = Wal::read(vec![Segment { name: "", bytes }]);
     if let Ok(state) = Snapshot::open(map.clone(), OpenOptions::default()) {
         inspect(&map, state.meta().root, &wal, &|| {});
@@ -69,7 +70,8 @@ fn segment(input: &mut Input<'_>) -> Vec<u8> {
 
 /// Returns the put or the deletion that creates `record`.
 fn request_of(Record { key, kv }: Record<'_>) -> Vec<u8> {
-    let (mut arguments, mut request) = (Vec::new(), Vec::new());
+    let mut arguments = Vec::new();
+    let mut request = Vec::new();
     put_bytes(&mut arguments, 1, kv.key);
     if !key.is_tombstone {
         put_bytes(&mut arguments, 2, kv.value);

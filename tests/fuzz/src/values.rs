@@ -10,7 +10,9 @@ use super::input::Input;
 
 pub fn run(input: &[u8]) {
     let mut input = Input::new(input);
-    let (offset, removed, len) = (input.u16(), input.byte(), input.byte());
+    let offset = input.u16();
+    let removed = input.byte();
+    let len = input.byte();
     let inserted = input.take(len.into());
     let value = input.rest();
     let _ = fields(value);

@@ -110,7 +110,8 @@ fn take_key(input: &mut Input<'_>) -> [u8; 1] {
 }
 
 fn encode_put(input: &mut Input<'_>) -> Vec<u8> {
-    let (mut put, flags) = (Vec::new(), input.byte());
+    let mut put = Vec::new();
+    let flags = input.byte();
     put_bytes(&mut put, 1, &take_key(input));
     put_bytes(&mut put, 2, &[flags]);
     put_number(&mut put, 3, u64::from(flags % 4 * (flags >> 2 & 1)));
@@ -120,7 +121,8 @@ fn encode_put(input: &mut Input<'_>) -> Vec<u8> {
 }
 
 fn encode_key_range(input: &mut Input<'_>) -> Vec<u8> {
-    let (mut key_range, flags) = (Vec::new(), input.byte());
+    let mut key_range = Vec::new();
+    let flags = input.byte();
     put_bytes(&mut key_range, 1, &take_key(input));
     match flags % 8 {
         0 | 1 => put_bytes(&mut key_range, 2, &take_key(input)),
@@ -131,7 +133,8 @@ fn encode_key_range(input: &mut Input<'_>) -> Vec<u8> {
 }
 
 fn encode_transaction(input: &mut Input<'_>, depth: u8) -> Vec<u8> {
-    let (mut transaction, counts) = (Vec::new(), input.byte());
+    let mut transaction = Vec::new();
+    let counts = input.byte();
     for _ in 0..counts % 3 {
         let flags = input.byte();
         let mut comparison = encode_numbers(&[u64::from(flags % 4), u64::from(flags >> 2 & 3)]);

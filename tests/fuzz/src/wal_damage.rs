@@ -146,7 +146,9 @@ impl History {
 
     fn append(&mut self, value: Vec<u8>) {
         self.last += 1;
-        let (index, term, record) = (self.last, self.state.term, self.records.len());
+        let index = self.last;
+        let term = self.state.term;
+        let record = self.records.len();
         self.push(RecordType::Entry, encode_entry(index, term, &value));
         self.entries.push(Entry {
             index,
@@ -157,7 +159,8 @@ impl History {
     }
 
     fn step(&mut self, input: &mut Input<'_>) {
-        let (kind, number) = (input.byte(), input.byte());
+        let kind = input.byte();
+        let number = input.byte();
         let uncommitted = u64::from(number) % (self.last - self.state.commit + 1);
         match kind % 16 {
             0..4 => self.append(input.take(usize::from(number % 16)).to_vec()),
@@ -218,14 +221,16 @@ impl History {
 
     /// Returns the segments, preallocated with zeros, and notes the place of each record.
     fn write(&mut self) -> Vec<Vec<u8>> {
-        let (mut files, mut checksum) = (Vec::new(), 0);
+        let mut files = Vec::new();
+        let mut checksum = 0;
         for records in self.records.chunk_by_mut(|a, b| a.segment == b.segment) {
             let mut writer = WalWriter::after(checksum);
             for record in &records[1..] {
                 writer.record(record.kind, &record.data);
             }
             checksum = writer.checksum();
-            let (mut file, mut at) = (writer.into_bytes(), 0);
+            let mut file = writer.into_bytes();
+            let mut at = 0;
             for record in records {
                 let len = u32::from_le_bytes(*file[at..].first_chunk().unwrap());
                 record.bytes = at..at + 8 + (len as usize).next_multiple_of(8);
@@ -239,10 +244,12 @@ impl History {
 
     /// Applies one fault, at a place inside a record.
     fn damage(&self, files: &mut [Vec<u8>], fault: &mut Input<'_>) {
-        let (kind, size) = (fault.byte(), usize::from(fault.byte()));
+        let kind = fault.byte();
+        let size = usize::from(fault.byte());
         let record = &self.records[usize::from(fault.byte()) % self.records.len()];
         let file = &mut files[record.segment];
-        let (start, len) = (record.bytes.start, file.len());
+        let start = record.bytes.start;
+        let len = file.len();
         let at = start + fault.u16() % record.bytes.len();
         let mut fill = |from: usize, count: usize, byte: u8| {
             file[from.min(len)..(from + count).min(len)].fill(byte);

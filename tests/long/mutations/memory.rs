@@ -104,7 +104,8 @@ fn the_peak_of_memory_is_counted() {
     let (_, peak) = peak_in(|| {
         let one = vec![1u8; 1000];
         drop(one);
-        let (two, three) = (vec![0u8; 3000], vec![2u8; 4000]);
+        let two = vec![0u8; 3000];
+        let three = vec![2u8; 4000];
         two.len() + three.len()
     });
     assert!((7000..8000).contains(&peak), "{peak}");

@@ -31,7 +31,8 @@ fn run_check(state: &Snapshot) -> check::Report {
 #[test]
 fn a_commit_is_made_of_its_parts() {
     let (_directory, path) = create_database();
-    let (file, base) = (open_writable(&path), open_snapshot(&path));
+    let file = open_writable(&path);
+    let base = open_snapshot(&path);
     let report = run_check(&base);
     let before: &BeforeMeta<'_> = &|meta: &Meta| {
         assert!(meta.txid > 0);
@@ -128,7 +129,8 @@ fn a_database_is_written_anew() {
 #[test]
 fn a_database_is_repaired_and_wiped() {
     let (_directory, path) = create_database();
-    let (file, state) = (open_writable(&path), open_snapshot(&path));
+    let file = open_writable(&path);
+    let state = open_snapshot(&path);
     let report = run_check(&state);
     assert!(is_quick(&state) && other_meta(&state, &mut |_| ()).is_sound());
     let plan = Plan::of(&state, &report).unwrap();

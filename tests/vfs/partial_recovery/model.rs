@@ -105,9 +105,11 @@ impl Editor<'_> {
 
     /// Makes one of the first `kinds` kinds of edit.
     fn edit(&mut self, kinds: usize) {
-        let (fs, value) = (self.fs, self.unique_value());
+        let fs = self.fs;
+        let value = self.unique_value();
         let existing = self.paths("");
-        let (path, other) = (self.random_path(&existing), self.random_path(&existing));
+        let path = self.random_path(&existing);
+        let other = self.random_path(&existing);
         let old = existing.get(self.rng.below(existing.len().max(1)));
         let old = old.unwrap_or(&path);
         let is_outside = !format!("{other}/").starts_with(&format!("{old}/"));

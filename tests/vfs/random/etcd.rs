@@ -84,7 +84,9 @@ fn etcd_with_keys(keys: &BTreeMap<String, Vec<u8>>, mut lease: impl FnMut() -> i
 
 /// Returns the paths of all directories and of all files in the tree of keys.
 fn walk(fs: &Fs) -> (Vec<String>, Vec<String>) {
-    let (mut dirs, mut files, mut next) = (vec![".etcd".to_owned()], Vec::new(), 0);
+    let mut dirs = vec![".etcd".to_owned()];
+    let mut files = Vec::new();
+    let mut next = 0;
     while let Some(dir) = dirs.get(next).cloned() {
         for name in fs.ls(&dir) {
             let path = format!("{dir}/{name}");
@@ -131,14 +133,12 @@ fn make_random_edit(fs: &Fs, rng: &mut Rng) {
             rng.pick(&files).clone()
         }
     };
-    let (path, other) = (
-        existing_path(rng),
-        if rng.one_in(2) {
-            existing_path(rng)
-        } else {
-            new_path(rng)
-        },
-    );
+    let path = existing_path(rng);
+    let other = if rng.one_in(2) {
+        existing_path(rng)
+    } else {
+        new_path(rng)
+    };
     let choice = rng.below(16);
     eprintln!("edit {choice}: {path} {other}");
     let result = match choice {

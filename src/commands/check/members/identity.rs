@@ -22,7 +22,8 @@ pub(super) fn verify(
     let pairs = (0..paths.len()).flat_map(|later| (0..later).map(move |n| (n, later)));
     for (a, b) in pairs {
         let both = format!("{} and {}", paths[a].maybe_quote(), paths[b].maybe_quote());
-        let (one, other) = (&members[a], &members[b]);
+        let one = &members[a];
+        let other = &members[b];
         if directories[a] == directories[b] {
             return Err(Failure::new(
                 format!("{both} are the same directory"),
@@ -55,6 +56,7 @@ fn have_no_member_in_common(one: &MemberState<'_>, other: &MemberState<'_>) -> b
         let current = state.members().into_iter().map(|member| member.id);
         Vec::from_iter(current.chain(state.cluster.removed.iter().copied()))
     };
-    let (one, other) = (member_ids(one), member_ids(other));
+    let one = member_ids(one);
+    let other = member_ids(other);
     !one.is_empty() && !other.is_empty() && !one.iter().any(|id| other.contains(id))
 }

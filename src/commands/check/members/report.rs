@@ -161,7 +161,8 @@ impl MembersReport<'_> {
     }
 
     fn explain_choice(&self, choice: &Choice) -> String {
-        let (shown, positions) = (self.quoted_path(choice.member), &self.comparison.positions);
+        let shown = self.quoted_path(choice.member);
+        let positions = &self.comparison.positions;
         if !choice.passed_over.is_empty() {
             let others: Vec<_> = choice
                 .passed_over

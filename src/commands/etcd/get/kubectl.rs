@@ -108,7 +108,8 @@ fn object_arguments(
 ) -> Vec<OsString> {
     let roots = all_roots(snapshot, index);
     let mut namespaces = BTreeSet::new();
-    let (mut kinds, mut names) = (Vec::new(), Vec::new());
+    let mut kinds = Vec::new();
+    let mut names = Vec::new();
     for word in join_kind_and_names(snapshot, index, words) {
         let word = if word.as_bytes().starts_with(b"/") {
             resource_from_key(word.as_bytes(), &roots, snapshot, index, &mut namespaces)

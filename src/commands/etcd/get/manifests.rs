@@ -64,7 +64,8 @@ pub(super) fn report_omissions(manifests: &Manifests) -> bool {
             say(&format!("left out: {}: {reason}", visible::key(key)));
         }
         if keys.len() > MAX_LISTED {
-            let (more, kind) = (keys.len() - MAX_LISTED, line(kind));
+            let more = keys.len() - MAX_LISTED;
+            let kind = line(kind);
             say(&format!("left out: {more} more of {kind}: {reason}"));
         }
     }

@@ -154,7 +154,8 @@ fn describe_binary(value: &[u8]) -> String {
     if let Some(rest) = value.strip_prefix(ENCRYPTED) {
         // k8s:enc:PROVIDER:v1:KEY-NAME:
         let mut parts = rest.split(|&byte| byte == b':').map(visible::key);
-        let (provider, key) = (parts.next().unwrap_or_default(), parts.nth(1));
+        let provider = parts.next().unwrap_or_default();
+        let key = parts.nth(1);
         let key = key.unwrap_or_default();
         return format!("{len} bytes, encrypted by kube-apiserver ({provider}, key {key})");
     }

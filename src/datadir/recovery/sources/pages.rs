@@ -104,7 +104,8 @@ impl<'a> Sources<'a> {
     fn wal_gaps_after(&self, applied: u64) -> Vec<Unproved> {
         let neighbours = self.wal.runs().zip(self.wal.runs().skip(1));
         let gaps = neighbours.filter_map(|(before, after)| {
-            let (first, last) = (before.last + 1, after.first - 1);
+            let first = before.last + 1;
+            let last = after.first - 1;
             (last > applied).then_some(Unproved::WalGap { first, last })
         });
         gaps.take(MAX_GAPS).collect()

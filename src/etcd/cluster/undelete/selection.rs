@@ -21,7 +21,8 @@ impl<'a> Planner<'_, 'a> {
         let incidents = self.incidents;
         let all = &incidents.deletions.all;
         let found = (0..all.len()).filter(|&position| {
-            let (deletion, top) = (&all[position], incidents.top(position));
+            let deletion = &all[position];
+            let top = incidents.top(position);
             deletion.begin.main == revision && !top.is_routine() && !top.first.is_inferred
         });
         // Another source or key file can change the grouping, so any deletion identifies its

@@ -232,7 +232,8 @@ impl Auth {
         request: u64,
         buckets: &mut Buckets,
     ) -> Option<AuthRevision> {
-        let (name, argument) = (message.bytes(1), message.bytes(2));
+        let name = message.bytes(1);
+        let argument = message.bytes(2);
         let is_protected = self.is_enabled && name == ROOT;
         let user = match (field, self.users.get(name).cloned()) {
             // Add {1 name, 2 password, 3 options, 4 hash}
@@ -394,7 +395,8 @@ fn bcrypt_hash(password: &[u8], salt: [u8; 16]) -> String {
     let key: Vec<u8> = password.iter().copied().chain([0]).take(72).collect();
     // bcrypt's text form leaves out the last byte of the hash.
     let [hash @ .., _] = bcrypt::bcrypt(BCRYPT_COST, salt, &key);
-    let (salt, hash) = (ENCODING.encode(salt), ENCODING.encode(hash));
+    let salt = ENCODING.encode(salt);
+    let hash = ENCODING.encode(hash);
     format!("$2a${BCRYPT_COST}${salt}{hash}")
 }
 
@@ -455,7 +457,8 @@ mod tests {
             ..Auth::default()
         };
         let grants = |kind, key: &str, end: &str| {
-            let (key, end) = (key.as_bytes(), end.as_bytes());
+            let key = key.as_bytes();
+            let end = end.as_bytes();
             auth.grants(b"user", kind, KeyRange { key, end })
         };
         for (key, end) in [("b", "f"), ("c", "e"), ("d", ""), ("y", "\0"), ("x", "z")] {

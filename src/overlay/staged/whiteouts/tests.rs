@@ -42,7 +42,8 @@ fn key(rng: &mut Rng) -> Vec<u8> {
 fn whiteouts_behave_like_a_btree_set() {
     for seed in 0..6 {
         let mut rng = Rng::new(seed + 1);
-        let (mut set, mut model) = (Whiteouts::default(), BTreeSet::new());
+        let mut set = Whiteouts::default();
+        let mut model = BTreeSet::new();
         for step in 0..1500 {
             let key = key(&mut rng);
             // Insertions dominate at first, and removals later.

@@ -221,7 +221,9 @@ fn every_short_text_is_judged_as_serde_json_does() {
 #[test]
 fn mutated_documents_are_judged_as_serde_json_does() {
     let mut rng = Rng::new(11);
-    let (mut valid, mut invalid, mut beyond_grammar) = (0, 0, 0);
+    let mut valid = 0;
+    let mut invalid = 0;
+    let mut beyond_grammar = 0;
     for _ in 0..60_000 {
         let tree = Tree::Array(vec![Tree::random(&mut rng, 4)]);
         let mut text = match rng.below(3) {

@@ -153,7 +153,8 @@ fn random_key(rng: &mut Rng) -> Vec<u8> {
 #[test]
 fn random_keys_round_trip() {
     let mut rng = Rng::new(1);
-    let (mut whole, mut hashed) = (0, 0);
+    let mut whole = 0;
+    let mut hashed = 0;
     for _ in 0..30_000 {
         let key = random_key(&mut rng);
         let parent = Parent::root_if(rng.below(2) == 0);

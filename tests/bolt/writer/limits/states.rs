@@ -287,7 +287,8 @@ fn the_free_pages_of_another_state_are_refused() {
     let disk = empty_disk(1024);
     let before = findings(&disk.snapshot()).0.free;
     commit_all(&disk, vec![bucket("a", Origin::New, vec![put("k", "v")])]);
-    let (base, bytes) = (disk.snapshot(), disk.bytes());
+    let base = disk.snapshot();
+    let bytes = disk.bytes();
     let list = [put("key", "v")];
     let commit_with = |free| {
         let changes = Changes {

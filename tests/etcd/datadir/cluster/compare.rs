@@ -25,7 +25,8 @@ impl Cluster {
         // The first election takes up to one election timeout, so `m0` has a short one.
         let timeouts = ["--election-timeout=3000", NO_ELECTIONS, NO_ELECTIONS];
         let members = [0, 1, 2].map(|n| {
-            let (name, flags) = (format!("m{n}"), [&initial, timeouts[n]]);
+            let name = format!("m{n}");
+            let flags = [&initial, timeouts[n]];
             let flags = [&self.flags[..], &flags].concat();
             Etcd::launch(&self.case.join(&name), &name, &self.peers[n], &flags)
         });
@@ -210,7 +211,8 @@ fn assert_damage_hides_no_other_member(cluster: &Cluster) {
 /// etcd's `--force-new-cluster` keeps the cluster ID.
 fn assert_separate_histories_are_found(cluster: &Cluster) {
     cluster.sh("cp -a m2 forced");
-    let (forced, flags) = (cluster.case.join("forced"), ["--force-new-cluster"]);
+    let forced = cluster.case.join("forced");
+    let flags = ["--force-new-cluster"];
     let etcd = Etcd::start_existing_with(&forced, "m2", &cluster.peers[2], &flags);
     put_keys(&etcd, "/other", 1);
     etcd.stop();

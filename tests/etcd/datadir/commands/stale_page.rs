@@ -158,7 +158,8 @@ fn with_stale_page(wal: WalSpan) -> DataDirs {
     etcd.stop();
     dirs.sh("cp -a --sparse=always d intact; mv d damaged");
     let path = dirs.case.join("damaged/member/snap/db");
-    let (mut bytes, state) = (fs::read(&path).unwrap(), crate::support::keys::open(&path));
+    let mut bytes = fs::read(&path).unwrap();
+    let state = crate::support::keys::open(&path);
     let records = state.root().bucket(b"key").unwrap().unwrap();
     let top = records.root_page().unwrap();
     let leaf = top.child(0).unwrap().pgid as usize * PAGE;

@@ -167,7 +167,8 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
 #[test]
 fn commands_without_a_mount_accept_the_key_file() {
     let cluster = Cluster::providers();
-    let (database, option) = (&cluster.database, cluster.option());
+    let database = &cluster.database;
+    let option = cluster.option();
     let path = format!(".etcd{SECRET}");
     let cat = |boltfs: Boltfs| {
         let output = boltfs.arg(database).arg(&path).run().expect_success();
@@ -281,7 +282,8 @@ fn check_finds_values_that_the_server_cannot_decrypt() {
 #[test]
 fn a_secret_is_changed_and_compared_without_a_mount() {
     let cluster = Cluster::providers();
-    let (database, before) = (&cluster.database, cluster.dir.join("before"));
+    let database = &cluster.database;
+    let before = cluster.dir.join("before");
     fs::copy(database, &before).expect("the database can be copied");
     let run = |command: &str, files: &[&Path]| {
         let line = boltfs().args(&[command, &cluster.option()]);

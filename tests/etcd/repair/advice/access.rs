@@ -69,7 +69,8 @@ fn an_unreadable_directory_is_reported_as_permission_denied() {
     let dirs = debian_layout();
     for closed in ["lib", "lib/default", "lib/default/member"] {
         for command in COMMANDS {
-            let (user, command) = (as_ordinary_user(), command.replace("{}", "lib/default"));
+            let user = as_ordinary_user();
+            let command = command.replace("{}", "lib/default");
             let report = dirs.sh(&format!(
                 "chmod -R a+rX lib; chmod 0 {closed}; trap 'chmod 755 {closed}' EXIT
                  not {user} ./boltfs {command}"

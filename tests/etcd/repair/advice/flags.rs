@@ -60,7 +60,8 @@ fn every_printed_command_names_the_separate_wal() {
             dirs.sh(&format!("rm {DATA}/member/snap/db"));
         },
     ];
-    let (mut seen, mut wrong) = (0, Vec::new());
+    let mut seen = 0;
+    let mut wrong = Vec::new();
     for damage in damages {
         for command in COMMANDS {
             dirs.sh("rm -rf out the*; cp -a --sparse=always saved/* .; touch 'the wal'/*");

@@ -74,13 +74,17 @@ impl<'a> Traffic<'a> {
         model
             .wal
             .push((1, bytes_field(1300, &bytes_field(1, b"3.4.0"))));
-        let (has_auth, has_alarms) = (rng.one_in(8), rng.one_in(8));
-        let (compacts, kubernetes) = (rng.one_in(2), *rng.pick(&[0, 30, 70, 100]));
-        let (mut denied, mut compactions) = (HashSet::new(), BTreeMap::new());
+        let has_auth = rng.one_in(8);
+        let has_alarms = rng.one_in(8);
+        let compacts = rng.one_in(2);
+        let kubernetes = *rng.pick(&[0, 30, 70, 100]);
+        let mut denied = HashSet::new();
+        let mut compactions = BTreeMap::new();
         let mut clients = Clients { model, rng, words };
         for _ in 0..clients.rng.range(60, 400) {
             let Clients { model, rng, .. } = &mut clients;
-            let (revision, lease) = (model.revision, rng.range(1, 3) as i64);
+            let revision = model.revision;
+            let lease = rng.range(1, 3) as i64;
             match rng.below(200) {
                 0..2 if compacts => {
                     let last = compactions.values().last().map_or(1, |last| last + 1);
@@ -153,7 +157,8 @@ impl Member {
         let wal = read_wal(&segment);
         let advance = |file: &MemDisk, last: usize| {
             let base = file.snapshot();
-            let (index, entry) = (Index::latest(&base).unwrap(), Some(last as u64));
+            let index = Index::latest(&base).unwrap();
+            let entry = Some(last as u64);
             let replayed = replay(
                 &base,
                 &index,
@@ -226,7 +231,8 @@ impl Member {
     /// Returns the database after the entries that `limit` allows.
     pub fn database_at(&self, limit: ReplayLimit) -> Snapshot {
         let file = write_content(&Content::default());
-        let (base, wal) = (file.snapshot(), read_wal(&self.permitted));
+        let base = file.snapshot();
+        let wal = read_wal(&self.permitted);
         let index = Index::latest(&base).unwrap();
         let replayed = replay(&base, &index, &wal, limit).unwrap();
         commit_to(&file, &base, replayed.edits());

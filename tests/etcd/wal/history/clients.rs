@@ -142,7 +142,8 @@ impl<'a> Clients<'a, '_> {
     pub fn toggle_alarm(&mut self) {
         // etcd raises an active alarm again for each refused write.
         let on = !self.model.has_no_space || self.rng.one_in(3);
-        let (member, kind) = (1, 1);
+        let member = 1;
+        let kind = 1;
         self.model.apply(&Request::Alarm { on, member, kind });
     }
 

@@ -295,10 +295,8 @@ fn encode_txn(txn: &Txn<'_>) -> Vec<u8> {
             CompareTarget::Value(operand) => (3, bytes_field(7, operand)),
             CompareTarget::Lease(operand) => (4, number_field(8, operand)),
         };
-        let (key, end) = (
-            bytes_field(3, compare.keys.key),
-            bytes_field(64, compare.keys.end),
-        );
+        let key = bytes_field(3, compare.keys.key);
+        let end = bytes_field(64, compare.keys.end);
         let result = number_field(1, compare.operator as i64);
         out.extend(bytes_field(
             1,

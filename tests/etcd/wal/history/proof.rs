@@ -57,7 +57,8 @@ fn check_rebuild<'a>(
         .map(|(key, kv)| Record { key, kv })
         .collect();
     for record in shown.iter().filter(|record| !is_guess(record.key.revision)) {
-        let (main, sub) = (record.key.revision.main, record.key.revision.sub);
+        let main = record.key.revision.main;
+        let sub = record.key.revision.sub;
         let is_original = |real: &Record<'_>| {
             real.key.revision.main == main
                 && (real.key.revision.sub == sub || sub >= UNORDERED_SUB)
@@ -127,9 +128,11 @@ fn is_consistent(rebuilt: &KeyValue<'_>, real: &KeyValue<'_>) -> bool {
 
 /// Runs `act` `length` times for each seed, and checks a few WAL starts and compactions.
 fn run_cases(cases: usize, length: usize, wal: WalSpan, act: fn(&mut Clients<'_, '_>)) -> Share {
-    let (words, mut share) = (Words::new(), Share::default());
+    let words = Words::new();
+    let mut share = Share::default();
     seeded(cases, |_, rng| {
-        let (model, words) = (Model::new(), &words);
+        let model = Model::new();
+        let words = &words;
         let mut clients = Clients { model, rng, words };
         (0..length).for_each(|_| act(&mut clients));
         let Clients { model, rng, .. } = clients;
@@ -185,19 +188,23 @@ fn alarms_and_denied_requests_are_never_certain_and_wrong() {
 #[test]
 fn a_deleted_namespace_is_rebuilt_from_a_wal_that_begins_later() {
     let words = Words::new();
-    let (mut restored, mut objects) = (0, 0);
+    let mut restored = 0;
+    let mut objects = 0;
     seeded(40, |_, rng| {
-        let (model, words) = (Model::new(), &words);
+        let model = Model::new();
+        let words = &words;
         let mut clients = Clients { model, rng, words };
         (0..200).for_each(|_| clients.act_as_apiserver());
         let first = clients.model.wal.len();
         // After a restore, the watch cache still has revisions of the history that was lost.
         for key in &words.objects[..5] {
-            let (lost, put) = (clients.rng.range(300, 900), clients.random_put_of(key, 0));
+            let lost = clients.rng.range(300, 900);
+            let put = clients.random_put_of(key, 0);
             clients.send_guarded(key, lost as i64, put);
         }
         (0..400).for_each(|_| clients.act_as_apiserver());
-        let (before, live) = (clients.model.revision, clients.model.keys.clone());
+        let before = clients.model.revision;
+        let live = clients.model.keys.clone();
         for key in &words.objects {
             let current = clients.model.mod_revision(key);
             clients.send_guarded(key, current, Operation::Delete(single_key(key)));
@@ -219,7 +226,8 @@ fn a_wal_of_another_database_is_only_guessed() {
     let words = Words::new();
     seeded(20, |_, rng| {
         let [wal, other] = [(); 2].map(|()| {
-            let (model, words) = (Model::new(), &words);
+            let model = Model::new();
+            let words = &words;
             let mut clients = Clients { model, rng, words };
             (0..300).for_each(|_| clients.act_as_apiserver());
             clients.model

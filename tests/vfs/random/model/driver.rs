@@ -269,8 +269,10 @@ impl Driver {
     }
 
     fn rename(&mut self, rng: &mut Rng) {
-        let (dir, new_dir) = (self.pick_dir(rng), self.pick_dir(rng));
-        let (key, new_key) = (self.pick_key(rng, dir), self.pick_key(rng, new_dir));
+        let dir = self.pick_dir(rng);
+        let new_dir = self.pick_dir(rng);
+        let key = self.pick_key(rng, dir);
+        let new_key = self.pick_key(rng, new_dir);
         let mode = [
             RenameMode::Replace,
             RenameMode::Replace,
@@ -281,7 +283,8 @@ impl Driver {
     }
 
     fn rename_at(&mut self, dir: Id, key: &[u8], new_dir: Id, new_key: &[u8], mode: RenameMode) {
-        let (at, new_at) = (self.ino(dir), self.ino(new_dir));
+        let at = self.ino(dir);
+        let new_at = self.ino(new_dir);
         let source = self.model.entries(dir).get(key).copied();
         let target = self.model.entries(new_dir).get(new_key).copied();
         for id in source.into_iter().chain(target) {

@@ -25,7 +25,8 @@ impl Driver {
             } => origin.tree.nodes.len(),
             _ => 0,
         };
-        let (mut calls, max_calls) = (0, untouched.len() + in_base + 3);
+        let mut calls = 0;
+        let max_calls = untouched.len() + in_base + 3;
         loop {
             let mut left = rng.range(1, 6);
             let mut batch = Vec::new();
@@ -165,7 +166,8 @@ impl Driver {
         }
         let ino = self.ino(dir);
         let new = [0, 7, u64::MAX, rng.next()][rng.below(4)];
-        let (attribute, how) = (b"user.bbolt.sequence", boltfs::vfs::SetXattr::Any);
+        let attribute = b"user.bbolt.sequence";
+        let how = boltfs::vfs::SetXattr::Any;
         let text = new.to_string();
         self.fs
             .vfs
