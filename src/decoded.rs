@@ -61,7 +61,10 @@ pub fn render_structure(value: &[u8]) -> Option<String> {
 /// Returns the likeliest reading of a binary `key`, such as "a number: 14". Returns `None` for
 /// text, and if there is no reading.
 pub fn decoded_key(key: &[u8]) -> Option<String> {
-    numbers::describe_key(key).filter(|_| !text::is_text(key))
+    if text::is_text(key) {
+        return None;
+    }
+    numbers::describe_key(key)
 }
 
 /// Returns [`decoded_key`] as the line that follows the readings of a value.

@@ -291,7 +291,9 @@ fn detect_swapped_operands(args: &[OsString], line: &Line, boltfs: &Command) -> 
     let first = args.get(first_index)?;
     let second = args.get(second_index)?;
     let command = boltfs.find_subcommand(second).filter(|_| !exists(second));
-    if let Some(command) = command.filter(|_| Path::new(first).is_file()) {
+    if let Some(command) = command
+        && Path::new(first).is_file()
+    {
         let mut others = args.to_owned();
         others.remove(second_index);
         let next = suggest_line_or_help(command, &others);

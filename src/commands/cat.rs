@@ -261,10 +261,10 @@ fn note_on_key(vfs: &Vfs, entry: &PathEntry) -> Option<String> {
 /// Returns why the value `shown` could not be decrypted, if it is still ciphertext.
 fn undecryptable(vfs: &Vfs, shown: &[u8]) -> Option<Undecryptable> {
     let view = &vfs.options().view;
-    view.keyring
-        .as_ref()
-        .filter(|_| !view.raw)?
-        .undecryptable(shown)
+    if view.raw {
+        return None;
+    }
+    view.keyring.as_ref()?.undecryptable(shown)
 }
 
 /// Returns true if the whole value is text, and so safe for a terminal.

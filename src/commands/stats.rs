@@ -193,9 +193,10 @@ impl StatsReport<'_> {
         };
         let records = bucket(self.snapshot, KEY_BUCKET).ok()??;
         let element = records.get(record).ok()??;
-        let record = Record::read(&element)
-            .ok()
-            .filter(|_| is_etcd(self.snapshot))?;
+        if !is_etcd(self.snapshot) {
+            return None;
+        }
+        let record = Record::read(&element).ok()?;
         let key = String::from_utf8_lossy(record.kv.key).into_owned();
         Some((key, record.key.revision))
     }
@@ -220,7 +221,7 @@ impl StatsReport<'_> {
         } else {
             0
         };
-        Some(len + trailer).filter(|_| self.is_whole_file())
+        self.is_whole_file().then_some(len + trailer)
     }
 
     /// Returns the buckets, largest first: by pages, then by bytes.

@@ -340,7 +340,9 @@ impl Connection<'_> {
             respond,
             ..
         } = self.shared;
-        if let Some(command) = respond.command().filter(|_| respond.is_alive()) {
+        if let Some(command) = respond.command()
+            && respond.is_alive()
+        {
             return self.reply(&json!({ "command": command }));
         }
         let point = request["point"].as_str().unwrap_or_default();

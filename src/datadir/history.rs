@@ -156,7 +156,10 @@ impl Unapplied {
         is_replayed: bool,
         options: &WalOptions,
     ) -> Option<Unapplied> {
-        let directory = DataDir::of_database(path).filter(|_| !options.ignore)?;
+        if options.ignore {
+            return None;
+        }
+        let directory = DataDir::of_database(path)?;
         let files = WalFiles::open(directory.with_wal_dir(options.dir.as_deref()).wal()).ok()?;
         let cluster = Cluster::read(shown);
         // The ID is 0 if the start of each segment is damaged.

@@ -182,7 +182,11 @@ fn collect_refusals(plan: &Plan, files: &DirectoryFiles, diagnosis: &Diagnosis) 
     let drops_most = plan.audit.drops_most_of_tree || plan.dropped_keys() > plan.keys;
     let mut named = plan.members.iter().filter(|member| !member.name.is_empty());
     let has_name = named.clone().count() == 1 || named.any(|member| member.id == plan.member_id);
-    let discarded = diagnosis.discarded.clone().filter(|_| is_own);
+    let discarded = if is_own {
+        diagnosis.discarded.clone()
+    } else {
+        None
+    };
     let refusals = [
         discarded.map(Refusal::DiscardedEntries),
         (plan.report.has_lost_auth || plan.audit.lacks_users).then_some(Refusal::LostUsers),

@@ -120,10 +120,10 @@ impl DataDir {
     /// Returns the path to give to etcd and to boltfs: the parent of `member`, unless that
     /// directory has another name.
     pub fn root(&self) -> &Path {
-        self.member
-            .parent()
-            .filter(|_| self.member.ends_with("member"))
-            .unwrap_or(&self.member)
+        if !self.member.ends_with("member") {
+            return &self.member;
+        }
+        self.member.parent().unwrap_or(&self.member)
     }
 
     /// Returns the arguments that name this directory in a printed command: its path, and

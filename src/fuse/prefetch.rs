@@ -395,7 +395,10 @@ impl Prefetch {
     /// Stores the files that were not struck. Returns whether the following files may be stored
     /// too.
     fn store(&self, device: &OwnedFd, batch: &Batch) -> io::Result<bool> {
-        let Some(memory) = self.memory.get().filter(|_| !batch.files.is_empty()) else {
+        if batch.files.is_empty() {
+            return Ok(false);
+        }
+        let Some(memory) = self.memory.get() else {
             return Ok(false);
         };
         memory.fill(&batch.bytes)?;

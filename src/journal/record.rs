@@ -419,7 +419,10 @@ impl<'a> Payload<'a> {
     fn read_place(&mut self) -> Option<DirKey<'a>> {
         let dir = self.read_number()?;
         let len = usize::try_from(self.read_number()?).ok()?;
-        let (key, rest) = self.0.split_at_checked(len).filter(|_| len > 0)?;
+        if len == 0 {
+            return None;
+        }
+        let (key, rest) = self.0.split_at_checked(len)?;
         self.0 = rest;
         Some(DirKey {
             dir,

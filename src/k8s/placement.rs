@@ -110,7 +110,10 @@ impl<'k> KeyParts<'k> {
         let text = std::str::from_utf8(key).ok()?;
         let custom = || {
             let directory = format!("/{}/", group_of(identity.api_version));
-            let start = text.find(&directory).filter(|_| directory != "//")?;
+            if directory == "//" {
+                return None;
+            }
+            let start = text.find(&directory)?;
             let (_plural, rest) = text.get(start + directory.len()..)?.split_once('/')?;
             let (namespace, name) = rest.split_once('/').unwrap_or(("", rest));
             let root = text.get(..=start)?;
@@ -252,7 +255,10 @@ fn check_end(key: &str, identity: &Identity<'_>) -> Result<(), Misplaced> {
     let Identity {
         namespace, name, ..
     } = *identity;
-    let Some((above, last)) = key.rsplit_once('/').filter(|_| !name.is_empty()) else {
+    if name.is_empty() {
+        return Ok(());
+    }
+    let Some((above, last)) = key.rsplit_once('/') else {
         return Ok(());
     };
     let (directory, parent) = above.rsplit_once('/').unwrap_or(("", above));

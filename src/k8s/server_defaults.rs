@@ -122,7 +122,9 @@ fn complete_object(
     // kubectl prints objects with a resourceVersion and without managedFields. Only an edit of the
     // stored object, which has no resourceVersion, removes them on purpose.
     let is_from_kubectl = !written.text_at(&["metadata", "resourceVersion"]).is_empty();
-    if let Some(old) = old.filter(|_| is_manifest || is_copy || is_from_kubectl) {
+    if let Some(old) = old
+        && (is_manifest || is_copy || is_from_kubectl)
+    {
         replaced::keep_managed_fields(&mut node, old);
     }
     match (kind, old) {
@@ -136,7 +138,7 @@ fn complete_object(
         }
         _ => {}
     }
-    if let Some(old) = old.filter(|_| is_manifest) {
+    if is_manifest && let Some(old) = old {
         replaced::advance_generation(&mut node, old);
     }
     node
@@ -297,7 +299,7 @@ fn set_missing(map: &mut Node, name: &str, node: Option<&Node>) {
     let is_missing = map
         .get(name)
         .is_none_or(|node| scalar::is_null(node) || node.as_text() == Some(""));
-    if let Some(node) = node.filter(|_| is_missing) {
+    if is_missing && let Some(node) = node {
         map.set(name, node.clone());
     }
 }

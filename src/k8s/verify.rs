@@ -94,7 +94,10 @@ fn verify_unknown_kind(schema: &Schema, message: &[u8]) -> Result<()> {
 }
 
 fn verify_message(schema: &Schema, id: MessageId, bytes: &[u8], depth: usize) -> Result<()> {
-    let Some(message) = schema.message(id).filter(|_| depth < MAX_DEPTH) else {
+    if depth >= MAX_DEPTH {
+        return Ok(());
+    }
+    let Some(message) = schema.message(id) else {
         return Ok(());
     };
     for stored in Fields::new(bytes) {

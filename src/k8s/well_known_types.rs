@@ -67,7 +67,10 @@ pub fn read_time(text: &str, precision: Precision) -> Option<(i64, i64)> {
     let seconds = date.to_datetime(clock).duration_since(EPOCH).as_secs() - offset;
     // Reject a time that could not be shown again.
     let is_exact = precision == Precision::Seconds || nanos % 1000 == 0;
-    write_time(seconds, nanos, precision).filter(|_| is_exact)?;
+    if !is_exact {
+        return None;
+    }
+    write_time(seconds, nanos, precision)?;
     Some((seconds, nanos))
 }
 

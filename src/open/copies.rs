@@ -114,7 +114,11 @@ pub fn salvage(
     progress: &Progress,
 ) -> Result<Salvaged> {
     let is_latest = state.meta.is_none() && state.root.is_none();
-    let received = pending_snap_db(path, &options.wal).filter(|_| is_latest);
+    let received = if is_latest {
+        pending_snap_db(path, &options.wal)
+    } else {
+        None
+    };
     let source = received.as_deref().unwrap_or(path);
     let mut salvaged = rebuilt_file::salvage(source, place, state, options, progress)?;
     let can_replay = salvaged.lost.is_whole && is_latest && !options.wal.ignore;

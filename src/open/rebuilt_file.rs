@@ -25,7 +25,10 @@ use crate::view::{plural, visible};
 /// Returns the path of the data directory whose WAL belongs to the database `file`. Returns `None`
 /// if there is no WAL, or if `options` ask for the file alone.
 pub fn directory_with_wal(file: &Path, options: &Options) -> Option<PathBuf> {
-    let file = file.canonicalize().ok().filter(|_| !options.wal.ignore)?;
+    if options.wal.ignore {
+        return None;
+    }
+    let file = file.canonicalize().ok()?;
     let directory = DataDir::of_database(&file)?.with_wal_dir(options.wal.dir.as_deref());
     // A kept `member.old-…` is a data directory by itself.
     let is_own = |path: &&Path| DataDir::find(path).is_some_and(|found| found.database() == file);

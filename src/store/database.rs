@@ -231,7 +231,10 @@ pub fn open_file(path: &Path, mode: OpenMode) -> Result<DbFile> {
 /// Returns the format of `file`, if it is an archive and no database.
 fn archive_format(file: &DbFile) -> Option<Format> {
     // etcd unpacks nothing: in a data directory an archive is damage.
-    let format = Format::of(file.file()).filter(|_| !file.path().ends_with("snap/db"))?;
+    if file.path().ends_with("snap/db") {
+        return None;
+    }
+    let format = Format::of(file.file())?;
     // A misdirected write may have replaced the first page of a database.
     let has_meta_page = file.map().is_ok_and(|map| Metas::find(&map).is_ok());
     (!has_meta_page).then_some(format)

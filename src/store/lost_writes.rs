@@ -72,7 +72,10 @@ pub fn cure(
 pub fn refuse_stale(path: &Path, state: &Snapshot, report: &Report) -> Result<()> {
     let examination = recovery::examine(state, report.duplicate());
     let first = examination.report.findings.iter().next();
-    let Some(first) = first.filter(|_| examination.is_tree_damaged()) else {
+    if !examination.is_tree_damaged() {
+        return Ok(());
+    }
+    let Some(first) = first else {
         return Ok(());
     };
     let shown = path.maybe_quote();

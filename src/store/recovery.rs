@@ -231,7 +231,9 @@ fn note_committed(
 ) -> Result<()> {
     let database = store.path().maybe_quote();
     log::info!("the edits of an earlier mount are in {database} already, as transaction {txid}");
-    if let Some(damage) = damage.filter(|_| !leftover.is_read_only) {
+    if let Some(damage) = damage
+        && !leftover.is_read_only
+    {
         let kept = keep_journal_copy(&leftover.path, file, DAMAGED)?;
         log::warn!(
             "its journal was damaged at byte {}, and is kept as {1}. Remove that when you have \

@@ -69,10 +69,8 @@ impl Vfs {
     /// Returns the step (key segment) of the entry `name` in the key tree directory `dir`.
     pub(super) fn step(&self, staged: &Staged, dir: Ino, name: &[u8]) -> Result<Option<Vec<u8>>> {
         let tree = self.merged(staged);
-        let file = name
-            .strip_suffix(APPLY_SUFFIX)
-            .filter(|_| self.is_for_apply(dir));
-        if let Some(file) = file
+        if let Some(file) = name.strip_suffix(APPLY_SUFFIX)
+            && self.is_for_apply(dir)
             && let Some(step) = tree.step(dir, file)?
             && tree
                 .find(dir, &step)?
@@ -126,10 +124,10 @@ impl Vfs {
 
     /// Returns the name of the key tree in the root; empty if the tree is the root.
     pub(super) fn tree_name(&self) -> &'static str {
-        self.base
-            .names()
-            .filter(|_| !self.options.view.keys_only)
-            .map_or("", |names| names.tree)
+        if self.options.view.keys_only {
+            return "";
+        }
+        self.base.names().map_or("", |names| names.tree)
     }
 
     /// Opens the key tree in the mount and in `.boltfs/base`, if necessary. Can take a second.

@@ -41,7 +41,9 @@ impl Sketch {
             window = ((window << 8) | u32::from(byte)) & 0x00ff_ffff;
             // Fibonacci hashing, to 14 bits.
             let bit = (window.wrapping_mul(0x9e37_79b1) >> 18) as usize;
-            if let Some(word) = bits.get_mut(bit / 64).filter(|_| at >= 2) {
+            if let Some(word) = bits.get_mut(bit / 64)
+                && at >= 2
+            {
                 *word |= 1 << (bit % 64);
             }
         }

@@ -182,7 +182,11 @@ pub fn examine(state: &Snapshot, report: Report) -> Examination {
         has_unexplained_leak: false,
     };
     let other = other_state(state);
-    let previous = other.clone().filter(|_| state.newer().is_none());
+    let previous = if state.newer().is_none() {
+        other.clone()
+    } else {
+        None
+    };
     if let Some(older) = state.metas().get(other_slot(state.slot())) {
         examination
             .hints
@@ -209,7 +213,9 @@ pub fn examine(state: &Snapshot, report: Report) -> Examination {
     if has_leak && !examination.is_freelist_lost() {
         examination.add_leak(leak::explain(state, &examination.report, previous.as_ref()));
     }
-    if let Some(previous) = previous.filter(|_| !examination.is_tree_damaged()) {
+    if let Some(previous) = previous
+        && !examination.is_tree_damaged()
+    {
         for hint in hints::find_replaced_buckets(state, &examination.report, &previous) {
             examination.add_hint(hint);
         }

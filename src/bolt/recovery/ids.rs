@@ -37,7 +37,7 @@ pub fn id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<IdGap> {
             .filter(|element| element.is_bucket())
         {
             let is_skipped = path.is_empty() && element.key == skipped;
-            if let Some(below) = bucket.sub_bucket(&element).ok().filter(|_| !is_skipped) {
+            if !is_skipped && let Ok(below) = bucket.sub_bucket(&element) {
                 pending.push(([&path[..], &[element.key.to_vec()]].concat(), below));
             }
         }

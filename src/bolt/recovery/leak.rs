@@ -67,7 +67,10 @@ fn are_whole_runs(previous: &Snapshot, report: &Report, leaked: &PageSet) -> boo
     let mut next = 0;
     while let Some(first) = leaked.next_from(next) {
         let is_used = report.reachable.contains(first) || first == previous.meta().freelist;
-        let Some((header, _)) = previous.run(first).ok().filter(|_| is_used) else {
+        if !is_used {
+            return false;
+        }
+        let Ok((header, _)) = previous.run(first) else {
             return false;
         };
         next = first + 1 + u64::from(header.overflow);
@@ -119,6 +122,9 @@ fn find_cut_off(earlier_root: u64, state: &Snapshot, leaked: &PageSet) -> Option
             }
         }
     }
-    let bucket = first_bucket.filter(|_| keys > 0)?;
+    if keys == 0 {
+        return None;
+    }
+    let bucket = first_bucket?;
     Some(Leak::CutOff { bucket, keys })
 }

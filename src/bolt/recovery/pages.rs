@@ -29,10 +29,8 @@ pub(super) fn find_signs(state: &Snapshot, report: &Report) -> Vec<(u64, PageSig
     let plain_leaves = report.free.as_ref().map(|free| free.plain_leaves());
     let mut signs = Vec::new();
     let mut next = 2;
-    while let Some(pgid) = report
-        .reachable
-        .next_from(next)
-        .filter(|_| signs.len() < KEPT)
+    while signs.len() < KEPT
+        && let Some(pgid) = report.reachable.next_from(next)
     {
         next = pgid + 1;
         if plain_leaves.is_some_and(|leaves| leaves.contains(pgid)) {

@@ -137,10 +137,10 @@ impl<'a> Salvage<'a> {
         let is_root = |hole: &Hole<'_>| hole.link.parent.is_none() && hole.link.at != 0;
         let mut holes = survey.holes.iter();
         let hole = holes.position(|hole| is_root(hole) && survey.path(hole.bucket) == path)?;
-        let root = start
-            .previous_bucket(&path)
-            .filter(|_| log.has_only_grown)?
-            .root;
+        if !log.has_only_grown {
+            return None;
+        }
+        let root = start.previous_bucket(&path)?.root;
         let is_free = !survey.reached.contains(root) && self.pages.page(root).is_ok();
         is_free.then_some((hole, root))
     }

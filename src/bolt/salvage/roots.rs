@@ -227,10 +227,12 @@ impl Freelists {
 
     /// Returns the freelist that has exactly the pages that `tree` lacks, if the tree is faultless.
     fn accounting_for(&self, tree: &Subtree<'_>) -> Option<Freelist> {
+        if !tree.is_faultless {
+            return None;
+        }
         self.by_complement
             .get(&tree.pages.sum)
             .or_else(|| self.by_sum.get(&tree.pages.complement()))
             .copied()
-            .filter(|_| tree.is_faultless)
     }
 }

@@ -344,7 +344,9 @@ impl<'a> Survey<'a> {
     pub fn path(&self, bucket: usize) -> Vec<Vec<u8>> {
         let mut path = Vec::new();
         let mut at = bucket;
-        while let Some(bucket) = self.buckets.get(at).filter(|_| at != 0) {
+        while at != 0
+            && let Some(bucket) = self.buckets.get(at)
+        {
             path.push(bucket.name.to_vec());
             at = bucket.parent;
         }

@@ -11,9 +11,10 @@ const MAX_HEIGHT: usize = 32;
 /// Returns the top page of the bucket in `element`, which may be inline, if it can be read.
 pub(in crate::bolt) fn top_page<'a>(pages: &Pages<'a>, element: &Element<'a>) -> Option<Page<'a>> {
     let pgid = element.offset / pages.page_size as u64;
-    let bucket = BucketRef::read(element, pgid)
-        .ok()
-        .filter(|_| element.is_bucket())?;
+    if !element.is_bucket() {
+        return None;
+    }
+    let bucket = BucketRef::read(element, pgid).ok()?;
     if bucket.is_inline() {
         inline_page(pgid, element.value, element.value_offset).ok()
     } else {

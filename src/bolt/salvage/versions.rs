@@ -132,9 +132,11 @@ impl<'a> Versions<'a> {
     }
 
     fn size(&self, top: &Page<'a>) -> u64 {
+        if self.is_inline(top) {
+            return top.count() as u64;
+        }
         self.catalog
             .get(top.pgid())
-            .filter(|_| !self.is_inline(top))
             .map_or(top.count() as u64, |subtree| subtree.elements)
     }
 

@@ -175,7 +175,10 @@ impl<T: Piece> Level<T> {
         let mut moved = Vec::new();
         while !all.rest.is_empty() && all.is_too_small(all.rest.len() + moved.len(), all.rest_size)
         {
-            let Some(last) = all.head.last().filter(|_| all.head.len() > T::MIN_COUNT) else {
+            if all.head.len() <= T::MIN_COUNT {
+                break;
+            }
+            let Some(last) = all.head.last() else {
                 break;
             };
             let size = last.size();

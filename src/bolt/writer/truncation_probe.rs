@@ -48,10 +48,10 @@ impl TruncationProbe {
         let mut pages = pages.rev().take((MAX_SCANNED_BYTES / size) as usize);
         pages.find_map(|pgid| {
             let start = pgid * size;
-            let page = base
-                .map()
-                .get(start as usize..(start + size) as usize)
-                .filter(|_| !is_written_to(pgid))?;
+            if is_written_to(pgid) {
+                return None;
+            }
+            let page = base.map().get(start as usize..(start + size) as usize)?;
             TruncationProbe::last_of(page, start)
         })
     }

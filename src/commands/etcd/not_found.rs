@@ -106,7 +106,7 @@ pub(super) fn explain_missing_key(
     let shown = visible::key(key);
     let revision = index.revision();
     let asked = ResourceSelector::read(snapshot, index, key, namespace);
-    if let Some(asked) = asked.filter(|_| !by_prefix) {
+    if !by_prefix && let Some(asked) = asked {
         let place = namespace.map(|name| format!(" in namespace {}", line(name)));
         let shown = format!("{shown}{}", place.unwrap_or_default());
         let is_one_object = key.contains(&b'/');

@@ -24,7 +24,9 @@ const SHOWN_KEY_LEN: usize = 80;
 pub fn fit(mut lines: Vec<String>, max_lines: usize, rest: &str) -> Vec<String> {
     let omitted = lines.len().saturating_sub(max_lines);
     lines.truncate(max_lines);
-    if let Some(last) = lines.last_mut().filter(|_| omitted > 0) {
+    if let Some(last) = lines.last_mut()
+        && omitted > 0
+    {
         last.push_str(&format!(" ({omitted} more in {rest})"));
     }
     lines

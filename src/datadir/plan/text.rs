@@ -122,20 +122,18 @@ impl Plan {
 
     /// Returns the keys of the inputs that may fill the gaps of an incomplete state.
     pub fn offered_keys(&self) -> Vec<&[u8]> {
-        self.audit
-            .maybe_deleted
-            .iter()
-            .filter(|_| !self.is_true_state())
-            .map(Vec::as_slice)
-            .collect()
+        if self.is_true_state() {
+            return Vec::new();
+        }
+        self.audit.maybe_deleted.iter().map(Vec::as_slice).collect()
     }
 
     /// Says how to read the [`offered_keys`](Self::offered_keys), if there are any.
     pub fn advice_on_offered_keys(&self) -> Option<String> {
-        let input = self
-            .inputs
-            .first()
-            .filter(|_| !self.offered_keys().is_empty())?;
+        if self.offered_keys().is_empty() {
+            return None;
+        }
+        let input = self.inputs.first()?;
         Some(format!(
             "The keys that only the snapshot has are not merged, because they may have been \
              deleted. Read them with: boltfs etcd get {} KEY",

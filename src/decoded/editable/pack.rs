@@ -39,7 +39,9 @@ fn put_header(out: &mut Vec<u8>, markers: Markers, len: usize) {
     let bytes = (len as u64).to_be_bytes();
     for (marker, width) in markers.into_iter().zip([1, 2, 4]) {
         let (high, low) = bytes.split_at(8 - width);
-        if let Some(marker) = marker.filter(|_| high.iter().all(|&byte| byte == 0)) {
+        if let Some(marker) = marker
+            && high.iter().all(|&byte| byte == 0)
+        {
             out.push(marker.to_u8());
             out.extend(low);
             return;

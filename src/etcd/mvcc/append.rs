@@ -154,9 +154,11 @@ fn earlier_states(earlier: &Appended) -> BTreeMap<&[u8], Option<KeyValue<'_>>> {
         .iter()
         .filter(|record| !record.key.is_empty())
         .map(|record| {
-            let live = KeyValue::from_bytes(&record.bytes)
-                .ok()
-                .filter(|_| !record.record.is_tombstone);
+            let live = if record.record.is_tombstone {
+                None
+            } else {
+                KeyValue::from_bytes(&record.bytes).ok()
+            };
             (&record.key[..], live)
         });
     states.collect()

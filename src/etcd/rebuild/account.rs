@@ -91,12 +91,10 @@ impl<'a> Account<'_, '_, 'a> {
     /// their leaves are in use, and a list of them would hide the keys that are really in doubt.
     fn summarize_free_pages(&self, report: &mut Report) {
         let gap_of = |(name, doubt): &(Vec<u8>, Doubt)| {
-            let last = self
-                .joined
-                .keys
-                .get(&name[..])
-                .filter(|_| *doubt == Doubt::FreePage)?
-                .last_record?;
+            if *doubt != Doubt::FreePage {
+                return None;
+            }
+            let last = self.joined.keys.get(&name[..])?.last_record?;
             let Ranges(gaps) = &self.inputs.pages.gaps;
             Some(gaps.partition_point(|gap| gap.last < last.revision()))
         };

@@ -148,7 +148,11 @@ fn rate_trust(
         });
     // The earlier content of a stale last page is longer, which shows in the padding, or shorter.
     let last_page = (end - 1) / page_size * page_size;
-    let tail = page.bytes().get(end - 2..end).filter(|_| is_last);
+    let tail = if is_last {
+        page.bytes().get(end - 2..end)
+    } else {
+        None
+    };
     zeroed
         .or(tail.is_some_and(is_zeros).then_some(last_page))
         .map_or(Trust::Overflow, |start| {

@@ -193,7 +193,9 @@ impl<'a> Survey<'a> {
         });
         let mut found = Vec::new();
         for &pgid in &self.leaves {
-            if let Some(page) = file.page(pgid).filter(|_| !spans.contains_key(&pgid)) {
+            if let Some(page) = file.page(pgid)
+                && !spans.contains_key(&pgid)
+            {
                 let mut is_whole = leaf::read(&page, file.page_size(), &mut found);
                 // Without a root, any revision may have been compacted.
                 if !self.roots.is_empty() {

@@ -185,7 +185,9 @@ impl Rescue {
         let parents = self.files.keys().flat_map(|path| path.ancestors().skip(1));
         let missing: BTreeSet<_> = parents.filter(|parent| !parent.exists()).collect();
         let owner = self.files.values().find_map(|file| fs::metadata(file).ok());
-        if let Some(owner) = owner.filter(|_| !missing.is_empty()) {
+        if let Some(owner) = owner
+            && !missing.is_empty()
+        {
             let missing = missing.iter().map(|path| path.maybe_quote().to_string());
             steps.push(format!(
                 "install -d -m 700 -o {} -g {} {}",

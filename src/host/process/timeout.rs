@@ -73,7 +73,11 @@ impl SlowNotice {
     /// dropped before `self`.
     pub fn listener(&self, path: &Path) -> Listener {
         let path: Arc<Path> = path.into();
-        let events = self.events.clone().filter(|_| io::stderr().is_terminal());
+        let events = if io::stderr().is_terminal() {
+            self.events.clone()
+        } else {
+            None
+        };
         Arc::new(move |phase, percent| {
             if let Some(events) = &events {
                 let _ = events.send(Event::Progress(Arc::clone(&path), phase, percent));

@@ -52,7 +52,7 @@ fn complete_service(spec: &mut Node) {
             .get("targetPort")
             .map(|target| &target.value)
             .is_none_or(|target| matches!(target, Value::Number(zero) if zero == "0"));
-        if let Some(number) = port.get("port").filter(|_| is_unset).cloned() {
+        if is_unset && let Some(number) = port.get("port").cloned() {
             port.set("targetPort", number);
         }
     }

@@ -161,7 +161,11 @@ impl Listing {
     fn write_if_selected(&mut self, out: &mut String, position: usize) -> Result<(), Status> {
         let key = self.objects.stored(position)?.key;
         let path = String::from_utf8_lossy(key.get(self.entry.prefix.len()..).unwrap_or_default());
-        let namespaced = path.split_once('/').filter(|_| self.entry.is_namespaced);
+        let namespaced = if self.entry.is_namespaced {
+            path.split_once('/')
+        } else {
+            None
+        };
         let (namespace, name) = namespaced.unwrap_or(("", &path));
         if !self.fields.admits(namespace, name) {
             return Ok(());

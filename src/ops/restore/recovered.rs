@@ -67,7 +67,10 @@ impl Restore {
     /// Diagnoses the source, if that is in a data directory whose WAL is not ignored.
     fn diagnose_source(&self, target: &DataDir) -> Result<Option<Diagnosed>> {
         let own = DataDir::of_database(&open::find(&self.source, &self.wal)?);
-        let Some(own) = own.filter(|_| !self.wal.ignore) else {
+        if self.wal.ignore {
+            return Ok(None);
+        }
+        let Some(own) = own else {
             return Ok(None);
         };
         let is_own = own.member() == target.member();

@@ -155,7 +155,9 @@ impl TempExport {
                 let private =
                     nix::unistd::mkdtemp(&temporary.join(format!("{DIRECTORY_PREFIX}XXXXXX")))?;
                 // Another boltfs may have removed the directory as stale before it was locked.
-                if let Some(lock) = try_lock_directory(&private).filter(|_| private.exists()) {
+                if let Some(lock) = try_lock_directory(&private)
+                    && private.exists()
+                {
                     fcntl_setfd(&lock, FdFlags::empty()).map_err(|_| nix::errno::Errno::EBADF)?;
                     return Ok((private, lock));
                 }

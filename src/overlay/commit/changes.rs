@@ -111,7 +111,10 @@ fn classify_entry<'a>(dir: &StagedDir<'a>, key: &[u8], entry: Entry) -> Result<C
 fn moved_bucket_offsets(tree: Merged<'_>) -> HashSet<u64> {
     let of_base = tree.staged.nodes().filter_map(|(ino, node)| {
         let is_bucket = node.kind == Kind::Directory && !ino.is_in_tree();
-        let (_, offset) = ino.element().filter(|_| is_bucket)?;
+        if !is_bucket {
+            return None;
+        }
+        let (_, offset) = ino.element()?;
         Some((ino, offset))
     });
     of_base

@@ -230,7 +230,9 @@ impl LastCommit {
         query: Query<'_>,
     ) -> Lookup<Vec<u8>> {
         let mounted = base.snapshot();
-        if let Some((_, tree)) = base.latest_tree().filter(|_| dir.is_in_tree()) {
+        if let Some((_, tree)) = base.latest_tree()
+            && dir.is_in_tree()
+        {
             let key = self.tree(base).key_of(dir, key);
             return self.patterns.in_key_tree(tree, mounted, &key, query);
         }

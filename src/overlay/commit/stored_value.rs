@@ -278,7 +278,9 @@ impl<'a> StagedDir<'a> {
     /// Returns the database's value at the key of a file.
     fn value_at_key(&self, file: &File<'_, 'a>) -> Result<Option<Cow<'a, [u8]>>> {
         let latest = self.tree.base.latest_tree();
-        if let Some((_, keys)) = latest.filter(|_| self.dir.is_in_tree()) {
+        if let Some((_, keys)) = latest
+            && self.dir.is_in_tree()
+        {
             // Look up the full key: the directory may have been replaced.
             let key = self.tree.key_of(self.dir, file.key);
             let appended = self.rules.last_commit.appended_value(&key);

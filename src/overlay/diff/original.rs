@@ -120,7 +120,9 @@ impl BucketIndex {
             let Ok(Some(dir)) = tree.base.dir(ino) else {
                 continue;
             };
-            if let Some(Ok(first)) = dir.bucket.iter().next().filter(|_| !ino.is_root()) {
+            if let Some(Ok(first)) = dir.bucket.iter().next()
+                && !ino.is_root()
+            {
                 add(&mut index.buckets, first.key, ino);
             }
             let limit = left.min(Self::MAX_ELEMENTS_PER_BUCKET);

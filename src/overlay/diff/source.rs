@@ -165,7 +165,10 @@ impl<'a> Sources<'a> {
     /// Returns the value that the file `ino` has in the old tree, at whatever key.
     pub fn of_renamed(&self, ino: Ino) -> Option<Source<'a>> {
         self.old.kind(ino).ok()??;
-        let (dir, key) = self.old.place(ino).filter(|_| self.old.is_linked(ino))?;
+        if !self.old.is_linked(ino) {
+            return None;
+        }
+        let (dir, key) = self.old.place(ino)?;
         match self.old_entry(dir, &key)? {
             StoredEntry::Value(stored) => Some(Source::certain(stored.bytes)),
             StoredEntry::Nothing | StoredEntry::Bucket(_) => None,

@@ -40,7 +40,10 @@ impl Base {
     /// # Errors
     /// `name` names a key tree that cannot be opened.
     pub fn open_tree(&self, dir: Ino, name: &[u8]) -> Result<(), OpenError> {
-        let Some(program) = self.program.filter(|_| dir.is_root()) else {
+        if !dir.is_root() {
+            return Ok(());
+        }
+        let Some(program) = self.program else {
             return Ok(());
         };
         let opened = self.trees.open(

@@ -138,7 +138,7 @@ impl OperationPrinter {
         for path in self.dirs.values_mut() {
             if let Some(rest) = path.strip_prefix(&from[..]) {
                 *path = [&to, rest].concat();
-            } else if let Some(rest) = path.strip_prefix(&to[..]).filter(|_| exchange) {
+            } else if exchange && let Some(rest) = path.strip_prefix(&to[..]) {
                 *path = [&from, rest].concat();
             }
         }

@@ -23,7 +23,10 @@ impl Vfs {
         const RECORDS_PER_PAGE: u64 = 64;
         /// Size in bytes of a leaf element header.
         const ELEMENT_SIZE: u64 = 16;
-        let (_, offset) = ino.element().filter(|_| ino.undecoded().is_none())?;
+        if ino.undecoded().is_some() {
+            return None;
+        }
+        let (_, offset) = ino.element()?;
         let page = self.snapshot().pgid_at(offset);
         if !ino.is_in_tree() {
             return Some(page);

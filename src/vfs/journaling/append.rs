@@ -52,7 +52,10 @@ impl Names<'_> {
     /// Returns the journal's name for `ino`; `None` if the node was unlinked. Also records the
     /// fingerprint of its committed value.
     pub fn node(&mut self, ino: Ino) -> Option<DirKey<'static>> {
-        let (dir, key) = self.tree.place(ino).filter(|_| self.tree.is_linked(ino))?;
+        if !self.tree.is_linked(ino) {
+            return None;
+        }
+        let (dir, key) = self.tree.place(ino)?;
         let key = Cow::Owned(key.into_owned());
         let dir = self.number_directory(dir)?;
         let at = DirKey { dir, key };

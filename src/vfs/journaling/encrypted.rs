@@ -61,7 +61,11 @@ impl Vfs {
         ino: Ino,
         data: &'d [u8],
     ) -> Cow<'d, [u8]> {
-        let keyring = self.journal_keyring().filter(|_| ino.is_in_tree());
+        let keyring = if ino.is_in_tree() {
+            self.journal_keyring()
+        } else {
+            None
+        };
         // `encrypt_edit` fails only without a key, and `journal_keyring` returns only a keyring
         // that has one. So plaintext is returned only for a file that is not to be encrypted.
         let ciphertext = keyring.and_then(|keyring| keyring.encrypt_edit(data));
@@ -77,7 +81,10 @@ impl Vfs {
         ino: Ino,
         data: &'d [u8],
     ) -> Result<Cow<'d, [u8]>> {
-        let Some(keyring) = self.journal_keyring().filter(|_| ino.is_in_tree()) else {
+        if !ino.is_in_tree() {
+            return Ok(Cow::Borrowed(data));
+        }
+        let Some(keyring) = self.journal_keyring() else {
             return Ok(Cow::Borrowed(data));
         };
         keyring.decrypt_edit(data).map(Cow::Owned).ok_or_else(|| {

@@ -126,7 +126,10 @@ impl JournalFile {
 impl ActiveJournal {
     /// Returns the journal, unless there is none or it is only in memory.
     pub fn on_disk(&self) -> Option<&Journal> {
-        self.journal.as_ref().filter(|_| !self.in_memory)
+        if self.in_memory {
+            return None;
+        }
+        self.journal.as_ref()
     }
 
     /// Prepares to move the journal to the disk, if it is in memory.

@@ -216,7 +216,11 @@ impl Vfs {
             active.recovered = None;
             let files = staged.nodes().filter(|(_, node)| node.content.is_some());
             active.older = files.map(|(ino, _)| ino).collect();
-            let file = active.file.clone().filter(|_| !active.in_memory);
+            let file = if active.in_memory {
+                None
+            } else {
+                active.file.clone()
+            };
             active.in_memory = false;
             (active.journal.take(), file)
         };

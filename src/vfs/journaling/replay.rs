@@ -166,7 +166,10 @@ impl Vfs {
     fn make_directory(&self, place: &DirKey<'_>, replayed: &Replayed) -> Result<Ino> {
         let dir = replayed.dir(place)?;
         let new_dir = self.make_key(dir, &place.key, Kind::Directory)?;
-        let Some(file) = place.key.strip_suffix(b"/").filter(|_| dir.is_in_tree()) else {
+        if !dir.is_in_tree() {
+            return Ok(new_dir);
+        }
+        let Some(file) = place.key.strip_suffix(b"/") else {
             return Ok(new_dir);
         };
         let (has_file, is_inside) = {
@@ -177,7 +180,9 @@ impl Vfs {
                 tree.has_key_inside(new_dir),
             )
         };
-        if let Some(beside) = step::other(file).filter(|_| has_file) {
+        if let Some(beside) = step::other(file)
+            && has_file
+        {
             let to = if is_inside {
                 EntryPath::of_key(new_dir, step::TO_INSIDE)
             } else {

@@ -113,7 +113,11 @@ impl Vfs {
     /// [`Error::NotSupported`] for any other attribute, as from a file system without that
     /// namespace; [`Error::Invalid`] for a value that is not a number.
     pub fn setxattr(&self, ino: Ino, name: &[u8], value: &[u8], how: SetXattr) -> Result<()> {
-        let names = self.base.names().filter(|_| ino.is_in_tree());
+        let names = if ino.is_in_tree() {
+            self.base.names()
+        } else {
+            None
+        };
         let is_key_metadata =
             names.is_some_and(|names| name.starts_with(names.attributes.as_bytes()));
         let is_ours = name == KEY || is_key_metadata;
@@ -146,11 +150,10 @@ impl Vfs {
         }
         let text = str::from_utf8(value).map_err(|_| Error::Invalid)?;
         let is_decimal = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-        let sequence = text
-            .parse()
-            .ok()
-            .filter(|_| is_decimal)
-            .ok_or(Error::Invalid)?;
+        if !is_decimal {
+            return Err(Error::Invalid);
+        }
+        let sequence = text.parse().map_err(|_| Error::Invalid)?;
         self.set_sequence(ino, sequence)
     }
 

@@ -211,7 +211,10 @@ impl Mounted {
         let key = self.pick_key(input, path);
         let offset = input.u16() % 5000;
         let data = Self::take_content(input);
-        let Some(key) = key.filter(|_| self.raw) else {
+        if !self.raw {
+            return Ok(());
+        }
+        let Some(key) = key else {
             return Ok(());
         };
         let Some((ino, Kind::File)) = self.lookup(path, dir, &key)? else {
@@ -234,7 +237,10 @@ impl Mounted {
     fn resize(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
         let key = self.pick_key(input, path);
         let size = input.u16();
-        let Some(key) = key.filter(|_| self.raw) else {
+        if !self.raw {
+            return Ok(());
+        }
+        let Some(key) = key else {
             return Ok(());
         };
         let Some((ino, _)) = self.lookup(path, dir, &key)? else {

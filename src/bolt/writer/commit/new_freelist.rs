@@ -27,7 +27,7 @@ impl Commit<'_, '_> {
             Some(free) => PageSet::clone(free),
             None => self.stored_free_pages()?,
         };
-        if let Some(proven) = self.options.free.filter(|_| renew) {
+        if renew && let Some(proven) = self.options.free {
             free.extend(proven.list().iter());
         }
         if free.intersects(tx.freed()) || free.intersects(tx.kept()) {
@@ -37,7 +37,9 @@ impl Commit<'_, '_> {
         // reference may lead to the freelist. These pages are not freed, which costs space.
         if !self.options.damaged || self.options.unshared {
             free.extend(tx.freed().iter());
-            if let Some((first, pages)) = self.old_freelist_run().filter(|_| !renew) {
+            if let Some((first, pages)) = self.old_freelist_run()
+                && !renew
+            {
                 free.insert_run(first, pages);
             }
         }

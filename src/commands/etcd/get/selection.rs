@@ -50,7 +50,11 @@ impl Selection {
         let arguments = join_kind_and_names(snapshot, index, &get.keys);
         for argument in &arguments {
             let key = argument.as_bytes();
-            let exact = index.find(snapshot, key).ok().filter(|_| !get.prefix);
+            let exact = if get.prefix {
+                None
+            } else {
+                index.find(snapshot, key).ok()
+            };
             let range = match exact {
                 Some(position) => position..position + 1,
                 None => index.range(snapshot, &selected_prefix(key, get.prefix)),

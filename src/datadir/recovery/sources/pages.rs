@@ -49,7 +49,9 @@ impl<'a> Sources<'a> {
         });
         let mut content = rebuilt.content;
         let mut report = rebuilt.report;
-        if let Some((input, continuity)) = base.filter(|_| rebuilt.has_base) {
+        if let Some((input, continuity)) = base
+            && rebuilt.has_base
+        {
             report.base = Some(input.path.clone());
             if continuity == Continuity::SharesMembers && report.is_exact() {
                 report.unproved.push(Unproved::OnlyMemberIdsMatch);

@@ -198,7 +198,7 @@ impl<'a> Deletion<'a> {
         if last.is_tombstone || range.start() < range.end() && helm::is_record(key) {
             deletion.end = last.revision;
         }
-        if let Some(place) = place.filter(|_| !is_bookkeeping) {
+        if !is_bookkeeping && let Some(place) = place {
             let object = value.and_then(|value| history.object(key, value));
             deletion.facts = object.map(|object| Facts::of(&place, &object));
         }
@@ -276,7 +276,11 @@ impl Facts {
         let references = object.items_at(&["metadata", "ownerReferences"]);
         let is_erased = place.directory == "persistentvolumes"
             && object.text_at(&["spec", "persistentVolumeReclaimPolicy"]) == "Delete";
-        let claim = object.at(&["spec", "claimRef"]).filter(|_| is_erased);
+        let claim = if is_erased {
+            object.at(&["spec", "claimRef"])
+        } else {
+            None
+        };
         let owners = references.iter().chain(claim).map(|owner| Owner {
             uid: owner.text_at(&["uid"]).to_owned(),
             name: owner.text_at(&["name"]).to_owned(),

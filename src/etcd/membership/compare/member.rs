@@ -125,10 +125,10 @@ impl<'a> MemberState<'a> {
 
     /// Returns the entry with this index, unless a snapshot has replaced it.
     pub(super) fn entry(&self, index: u64) -> Option<RaftEntry<'a>> {
-        self.wal
-            .as_ref()?
-            .entry(index)
-            .filter(|_| !self.is_superseded(index))
+        if self.is_superseded(index) {
+            return None;
+        }
+        self.wal.as_ref()?.entry(index)
     }
 
     /// Iterates over the entries after `index` that no snapshot has replaced.

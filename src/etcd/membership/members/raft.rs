@@ -27,7 +27,10 @@ pub fn from_wal(wal: &Wal<'_>, index: u64, minor: Option<u32>) -> Option<Members
         .filter(|snap| first > 1 || wal.has_snapshot(snap.index, snap.term))
         .and_then(|s| Some((Membership::of_v2_store(s.v2_store)?, s.index)));
     let bootstrap = || (first == 1).then(|| (Membership::default(), 0));
-    let (mut members, start) = stored.or_else(bootstrap).filter(|_| index <= last)?;
+    if index > last {
+        return None;
+    }
+    let (mut members, start) = stored.or_else(bootstrap)?;
     apply_changes(&mut members, wal, start, index, minor);
     Some(members).filter(|members| members.iter().next().is_some())
 }

@@ -163,9 +163,11 @@ impl<'a> Changes<'a> {
         };
         let is_certain = !is_guess(previous.key.revision);
         if version == 1 || version == 0 && previous.key.is_tombstone && is_certain {
-            let deleted = self
-                .previous(position)
-                .filter(|_| previous.key.is_tombstone);
+            let deleted = if previous.key.is_tombstone {
+                self.previous(position)
+            } else {
+                None
+            };
             return Before::Absent(deleted.map(|(_, deleted)| deleted.kv.value));
         }
         // A damaged page can hide the changes in between. Version 0 is unknown, or a tombstone's.

@@ -301,7 +301,10 @@ impl Auth {
         buckets: &mut Buckets,
     ) -> Option<AuthRevision> {
         // etcd before 3.4.25 and 3.5.8 stores an invalid range, which permits nothing.
-        let mut permissions = self.roles.get(role).filter(|_| new.is_valid())?.clone();
+        if !new.is_valid() {
+            return None;
+        }
+        let mut permissions = self.roles.get(role)?.clone();
         // etcd updates only the first permission with the key, and otherwise adds a duplicate.
         let first = permissions.iter_mut().find(|old| old.key >= new.key);
         match first.filter(|old| old.range() == new.range()) {

@@ -154,7 +154,7 @@ fn has_dash_outside_class(typed: &str) -> bool {
 fn unescape(mut typed: &[u8]) -> Vec<u8> {
     let mut pattern = Vec::new();
     while let [first, rest @ ..] = typed {
-        let digits = rest.get(..2).filter(|_| *first == b'%');
+        let digits = if *first == b'%' { rest.get(..2) } else { None };
         let escaped = digits.and_then(|digits| hex::decode(digits.to_ascii_lowercase()));
         match escaped.as_deref() {
             Some(&[byte @ (b'*' | b'?' | b'[' | b']')]) => pattern.extend([b'[', byte, b']']),

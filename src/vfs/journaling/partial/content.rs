@@ -60,7 +60,10 @@ pub fn rebuild(
 }
 
 fn resize(content: &mut Vec<u8>, len: u64) -> Option<()> {
-    let len = usize::try_from(len).ok().filter(|_| len <= MAX_VALUE)?;
+    if len > MAX_VALUE {
+        return None;
+    }
+    let len = usize::try_from(len).ok()?;
     let more = len.saturating_sub(content.len());
     content.try_reserve(more).ok()?;
     content.resize(len, 0);

@@ -41,7 +41,9 @@ impl<'m> Database<'m> {
         };
         database.buckets[ROOT] = Bucket::At(Ino::ROOT);
         for (id, node) in net.nodes.iter().enumerate() {
-            if let Some(origin) = node.origin.filter(|_| node.kind == Kind::Directory) {
+            if let Some(origin) = node.origin
+                && node.kind == Kind::Directory
+            {
                 database.buckets[id] = match database.entry(origin) {
                     Ok(Some(found)) if found.kind == Kind::Directory => Bucket::At(found.ino),
                     Ok(_) => Bucket::Gone,

@@ -415,7 +415,10 @@ impl<'m, 'a> Merge<'m, 'a> {
 
 /// Returns the stored value of a key; `None` for a bucket.
 fn stored_value(found: Found<'_>) -> Option<&[u8]> {
-    let element = found.element.filter(|_| found.kind == Kind::File)?;
+    if found.kind != Kind::File {
+        return None;
+    }
+    let element = found.element?;
     Some(element.value)
 }
 

@@ -266,7 +266,10 @@ impl<'a> NetResult<'a> {
     /// Passes the lease of the file at `slot` to `node`, which replaces the file.
     fn inherit_lease(&mut self, node: NodeId, slot: SlotId) {
         let Slot { dir, after, .. } = self.slots[slot];
-        let Some(old) = after.filter(|_| self.tree == Some(dir)) else {
+        if self.tree != Some(dir) {
+            return;
+        }
+        let Some(old) = after else {
             return;
         };
         let replaced = &mut self.nodes[old];

@@ -85,7 +85,10 @@ impl<'a> Staging<'_, 'a> {
         let net = self.merge.net;
         let before = net.slots[slot].before;
         let after = net.slots[slot].after;
-        let Some(node) = before.filter(|_| before != after) else {
+        if before == after {
+            return Ok(());
+        }
+        let Some(node) = before else {
             return Ok(());
         };
         let at = self.place_of_slot(slot)?;
@@ -210,7 +213,9 @@ impl<'a> Staging<'_, 'a> {
     fn parking_place(&mut self, node: NodeId) -> Result<DirKey<'a>> {
         let net = self.merge.net;
         let dir = net.nodes[node].origin.map(|slot| net.slots[slot].dir);
-        if let Some(tree) = net.tree.filter(|_| dir == net.tree) {
+        if let Some(tree) = net.tree
+            && dir == net.tree
+        {
             return self.unused_place(tree, format!("/boltfs-recovery-{node}"));
         }
         let parking = match self.parking.clone() {

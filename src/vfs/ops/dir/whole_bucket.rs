@@ -87,14 +87,18 @@ impl Vfs {
                     (order, order.is_eq() && are_keys && a.value == b.value)
                 }
             };
-            if let Some(element) = old_next.filter(|_| order.is_le()) {
+            if let Some(element) = old_next
+                && order.is_le()
+            {
                 if !is_equal {
                     let ino = old_dir.ino(&element).ok()?;
                     in_old.push(old.named_attr(old_ino, element.key, ino)?);
                 }
                 old_next = old_elements.next().transpose().ok()?;
             }
-            if let Some(element) = new_next.filter(|_| order.is_ge()) {
+            if let Some(element) = new_next
+                && order.is_ge()
+            {
                 if !is_equal {
                     let ino = new_dir.ino(&element).ok()?;
                     in_new.push(new.named_attr(new_ino, element.key, ino)?);
