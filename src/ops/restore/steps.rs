@@ -91,6 +91,19 @@ pub(super) struct Source {
     pub purpose: Purpose,
 }
 
+impl Source {
+    /// Returns the state to write, with `bump` revisions skipped.
+    fn new_state(&self, bump: Option<i64>) -> NewState<'_> {
+        NewState {
+            file: &self.opened.file,
+            snapshot: &self.opened.snapshot,
+            len: self.len,
+            checksum: self.checksum,
+            bump,
+        }
+    }
+}
+
 impl Restore {
     /// Restores the files of the source as they are. Returns the report.
     pub(super) fn run_on_files(&self) -> Result<Message> {
@@ -174,16 +187,9 @@ impl Restore {
             return Ok(installed);
         }
 
-        let opened = &source.opened;
         let layout = &installed.layout;
-        let _created = Created::for_member(&layout.member, opened.file.file())?;
-        let state = NewState {
-            file: &opened.file,
-            snapshot: &opened.snapshot,
-            len: source.len,
-            checksum: source.checksum,
-            bump: restored.bump,
-        };
+        let _created = Created::for_member(&layout.member, source.opened.file.file())?;
+        let state = source.new_state(restored.bump);
         let kept = write_member(&state, layout, locked, &cluster, progress).map_err(explain)?;
         let notes = &mut installed.message.notes;
         if is_restore {

@@ -99,6 +99,7 @@ pub fn apply_mutation(file: &mut Vec<u8>, input: &mut Input<'_>) {
     let at = at % page_len;
     // Sign extension gives small numbers, and numbers near the maximum of any field width.
     let wide = value as u16 as i16 as i64 as u64;
+    let aligned_in_body = |size: usize| start + HEADER + at / size * size % (page_len - HEADER);
     match kind % 16 {
         0 => file[start + at] ^= 1 << (value % 8),
         1 => file[start + at] = value as u8,
@@ -118,18 +119,8 @@ pub fn apply_mutation(file: &mut Vec<u8>, input: &mut Input<'_>) {
             let (at, bytes) = [(0, 8), (8, 2), (10, 2), (12, 4)][at % 4];
             write_number(file, start + at, bytes, wide);
         }
-        9 => write_number(
-            file,
-            start + HEADER + at / 4 * 4 % (page_len - HEADER),
-            4,
-            wide,
-        ),
-        10 => write_number(
-            file,
-            start + HEADER + at / 8 * 8 % (page_len - HEADER),
-            8,
-            wide,
-        ),
+        9 => write_number(file, aligned_in_body(4), 4, wide),
+        10 => write_number(file, aligned_in_body(8), 8, wide),
         // The header of a bucket may lie anywhere.
         11 => write_number(file, start + at, 8, wide),
         12 => {
