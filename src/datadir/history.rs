@@ -81,7 +81,8 @@ impl HistoryRange {
             .incomplete_ranges(revision)
             .filter(|(key, _)| is_requested(key))
             .map(|(key, end)| {
-                let (key, end) = (visible::key(key), visible::key(end));
+                let key = visible::key(key);
+                let end = visible::key(end);
                 format!("any older key from {key} to {end}")
             });
         let mut unknown = ranges.chain(keys);

@@ -302,7 +302,8 @@ fn every_power_cut_leaves_the_old_content_or_the_new() {
         };
         // As in one mount, later commits have the same base as the first.
         let mut staged = Staged::new(&case.tree, vec![]);
-        let (mut prior, mut old): (Option<Committed>, Tree) = (None, case.tree.clone());
+        let mut prior: Option<Committed> = None;
+        let mut old: Tree = case.tree.clone();
         for _ in 0..rng.range(1, 3) {
             staged.mutate(rng, case.page_size.min(1024));
             case.remove_root_keys(&mut staged);
@@ -349,7 +350,8 @@ fn a_writer_without_syncs_is_detected() {
         }),
         ("the meta before the pages", |mut ops| {
             let meta = ops.len() - 2;
-            let (meta, sync) = (ops.remove(meta), ops.remove(meta));
+            let sync = ops.remove(meta + 1);
+            let meta = ops.remove(meta);
             ops.insert(0, sync);
             ops.insert(0, meta);
             ops
@@ -431,7 +433,8 @@ fn a_commit_on_the_older_state_survives_power_cuts() {
         live.extend(pages(&base, &report).iter());
         live.insert(u64::from(base.slot()));
         let mut staged = Staged::new(&case.tree, vec![]);
-        let (mut prior, mut old): (Option<Committed>, Tree) = (None, newest_tree);
+        let mut prior: Option<Committed> = None;
+        let mut old: Tree = newest_tree;
         for round in 0..2 {
             staged.mutate(rng, case.page_size.min(1024));
             let before = case.disk.bytes();

@@ -349,7 +349,8 @@ impl Worker {
         let _ = kill_process(daemon, Signal::STOP);
         self.run_until_success("fusermount3", &["-u", "mnt"]);
         self.stored = self.staged.clone();
-        let (next, mount_point) = (self.case.join("next.db"), self.case.join("next"));
+        let next = self.case.join("next.db");
+        let mount_point = self.case.join("next");
         fs::create_dir(&mount_point).unwrap();
         self.run_until_success(BOLTFS, &["--create", "next.db", "next"]);
         fs::create_dir(mount_point.join("b")).unwrap();

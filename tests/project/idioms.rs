@@ -14,6 +14,7 @@ enum Rule {
     MatchOnBool,
     TupleParameter,
     TupleField,
+    TupleLet,
     NumberedField,
     BoolArgument,
     DropAsStatement,
@@ -26,6 +27,7 @@ impl Rule {
             Rule::MatchOnBool => "match on a bool: use if",
             Rule::TupleParameter => "tuple parameter: pass a struct, a range, or each value",
             Rule::TupleField => "fields without names: use a struct or a range",
+            Rule::TupleLet => "several variables in one let: write one let for each",
             Rule::NumberedField => "numbered field: name the field, or destructure the tuple",
             Rule::BoolArgument => "true or false as an argument: use an enum, or two functions",
             Rule::DropAsStatement => "drop() discards a result: use a block",
@@ -159,6 +161,17 @@ impl<'ast> Visit<'ast> for Checker<'_> {
         }
     }
 
+    /// A `let` with `else` may test several values at once.
+    fn visit_local(&mut self, node: &'ast syn::Local) {
+        if let Some(init) = &node.init
+            && init.diverge.is_none()
+            && matches!((&node.pat, &*init.expr), (Pat::Tuple(_), Expr::Tuple(_)))
+        {
+            self.report(&node.let_token, Rule::TupleLet);
+        }
+        visit::visit_local(self, node);
+    }
+
     /// `.0` is allowed, because the syntax does not tell a newtype from a tuple.
     fn visit_expr_field(&mut self, node: &'ast syn::ExprField) {
         if matches!(&node.member, syn::Member::Unnamed(field) if field.index > 0) {
@@ -265,6 +278,7 @@ fn each_rule_finds_a_violation() {
         ("fn f(pair: &(u8, u8)) {}", TupleParameter),
         ("struct Pair(u8, u8);", TupleField),
         ("struct Log { entries: (u64, u64) }", TupleField),
+        ("fn f() { let (a, b) = (1, 2); }", TupleLet),
         ("fn f() { assert!(members.2 > 0) }", NumberedField),
         ("fn f(a: u8, b: bool) { f(1, false) }", BoolArgument),
         ("fn f() { match a { _ => drop(g()) } }", DropAsStatement),

@@ -197,7 +197,8 @@ fn a_cluster_of_each_release_continues_with_every_acknowledged_write() {
         let report = dirs.sh("boltfs check three/m0 three/m1 three/m2");
         let arguments = advised_command(&report, "boltfs repair ");
         dirs.sh(&format!("boltfs repair {arguments} --output d"));
-        let (found, (_, served)) = (read_keys(&dirs, "d"), expected_state(&dirs, "three"));
+        let found = read_keys(&dirs, "d");
+        let (_, served) = expected_state(&dirs, "three");
         for key in dirs.sh("cat three.acknowledged.txt").lines() {
             assert_eq!(found[key.as_bytes()], served[key.as_bytes()]);
         }

@@ -384,7 +384,8 @@ impl Mounted {
 
     /// Deletes consecutive keys, so that pages are merged.
     fn delete_range(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
-        let (from, count) = (usize::from(input.byte()), usize::from(input.byte()));
+        let from = usize::from(input.byte());
+        let count = usize::from(input.byte());
         let Some(bucket) = self.tree.bucket(path) else {
             return Ok(());
         };

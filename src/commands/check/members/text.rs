@@ -85,7 +85,8 @@ fn format_table(report: &MembersReport<'_>) -> Vec<String> {
 /// Describes a conflict between two WALs.
 pub(super) fn wal_line(report: &MembersReport<'_>, found: &WalDivergence) -> String {
     let [ahead, behind] = found.members.map(|number| report.quoted_path(number));
-    let (index, [newer, older]) = (found.index, found.terms);
+    let index = found.index;
+    let [newer, older] = found.terms;
     if found.is_split {
         format!(
             "{ahead} and {behind} have diverged: their WALs have different entries at index \
