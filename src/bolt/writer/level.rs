@@ -16,6 +16,8 @@ const MAX_SHARED_PAGES: usize = 8;
 pub(super) trait Piece {
     /// Minimum number of elements on a non-root page.
     const MIN_COUNT: usize;
+    /// True for the elements of a leaf: a branch page needs two children.
+    const IS_LEAF: bool = Self::MIN_COUNT == 1;
 
     /// Returns the element's size on the page in bytes, including its header.
     fn size(&self) -> usize;
@@ -117,12 +119,16 @@ impl<T: Piece> Level<T> {
         if count < T::MIN_COUNT {
             return true;
         }
-        if count >= MAX_COUNT || (T::MIN_COUNT == 1 && self.is_large(self.head_size.max(size))) {
+        let needs_own_leaf = T::IS_LEAF && self.is_large(self.head_size.max(size));
+        if count >= MAX_COUNT || needs_own_leaf {
             return false;
         }
-        self.head_size + size <= self.limit
-            || self.is_too_small(count, self.head_size)
-            || (self.is_dense && size <= MAX_SHARED_PAGES * self.page_size && self.is_wasteful())
+        // An underfull page takes the piece even if it overflows.
+        if self.head_size + size <= self.limit || self.is_too_small(count, self.head_size) {
+            return true;
+        }
+        // In a dense tree, the piece may use the space that is left on the last overflow page.
+        self.is_dense && size <= MAX_SHARED_PAGES * self.page_size && self.is_wasteful()
     }
 
     pub fn push(&mut self, piece: T) {
@@ -172,6 +178,8 @@ impl<T: Piece> Level<T> {
     pub fn flush(&mut self) -> Vec<Vec<T>> {
         let empty = self.empty_like();
         let mut all = std::mem::replace(self, empty);
+        // Move pieces from the end of `head` while the second page is underfull. `moved` holds them
+        // in reverse order, and `rest_size` already includes them.
         let mut moved = Vec::new();
         while !all.rest.is_empty() && all.is_too_small(all.rest.len() + moved.len(), all.rest_size)
         {
@@ -285,10 +293,7 @@ mod tests {
                 let fits = runs(page) == 1 || before.is_empty();
                 let fits = fits || is_too_small(before, page_size) || runs(before) == runs(page);
                 assert!(fits, "{last:?} does not fit in {page:?}");
-                if page
-                    .iter()
-                    .any(|p| HEADER + p.size > LARGE_PAGES * page_size + HEADER)
-                {
+                if page.iter().any(|p| p.size > LARGE_PAGES * page_size) {
                     assert_eq!(page.len(), 1, "large, and not alone: {page:?}");
                 }
             }

@@ -8,8 +8,11 @@ use std::sync::Arc;
 
 use super::entry::{HardState, Metadata, RaftEntry};
 use super::frame::{self, FrameError, RecordType, UNIT, WalRecord};
-use super::resync::Search;
+use super::resync::{Committed, Search, can_follow};
 use crate::codec::protobuf::WireError;
+
+/// The bound on the entries in a damaged place whose size is unknown.
+const ANY_NUMBER_OF_ENTRIES: u64 = u64::MAX;
 
 /// A WAL segment file. Segments are ordered by name.
 #[derive(Debug, Clone, Copy)]
@@ -154,11 +157,11 @@ impl<'a> Wal<'a> {
         let file = self.segments.get(number).map_or(&[][..], |file| file.bytes);
         let mut search = Search::new(file, written);
         if search.end == 0 {
-            self.add_damage(number, 0..0, FrameError::Empty, u64::MAX);
+            self.add_damage(number, 0..0, FrameError::Empty, ANY_NUMBER_OF_ENTRIES);
             *checksum = None;
         }
         let mut at = 0;
-        let mut committed = None;
+        let mut committed_before_damage = None;
         while at < search.end {
             let error = match self.read_record(number, at, checksum) {
                 Ok(next) => {
@@ -167,19 +170,16 @@ impl<'a> Wal<'a> {
                 }
                 Err(error) => error,
             };
-            // The piece of another WAL in a value must not replace committed entries.
-            let (committed, term) = *committed.get_or_insert_with(|| {
-                let index = self.hard_state.commit;
-                (index, self.term(index).unwrap_or(0))
+            // A value can hold a piece of another WAL, which must not replace committed entries. So
+            // only the records before the segment's first damage say what is committed.
+            let committed = *committed_before_damage.get_or_insert_with(|| Committed {
+                index: self.hard_state.commit,
+                term: self.term(self.hard_state.commit).unwrap_or(0),
             });
             let highest = self.highest_index_before(number);
             let found = search.resume_after(at, |record| {
-                let most_entries = (record.next - at) / UNIT;
-                can_follow(
-                    record,
-                    committed..highest.saturating_add(most_entries as u64),
-                    term,
-                )
+                let most_entries = ((record.next - at) / UNIT) as u64;
+                can_follow(record, committed, highest.saturating_add(most_entries))
             });
             let end = found.map_or(search.end, |next| next.at);
             let is_last = found.is_none() && number + 1 == self.segments.len();
@@ -221,7 +221,7 @@ impl<'a> Wal<'a> {
         let record = frame::read(file, at).ok_or(FrameError::Zeros)??;
         if at == 0 && checksum.is_some_and(|so_far| so_far != record.checksum) {
             // The records of this segment can still be verified.
-            self.add_damage(number, 0..0, FrameError::Missing, u64::MAX);
+            self.add_damage(number, 0..0, FrameError::Missing, ANY_NUMBER_OF_ENTRIES);
             *checksum = None;
         }
         verify_crc(&record, checksum)?;
@@ -464,21 +464,6 @@ impl<'a> Wal<'a> {
     /// Iterates over the file names of the segments.
     pub fn files(&self) -> impl ExactSizeIterator<Item = &'a str> + '_ {
         self.segments.iter().map(|segment| segment.name)
-    }
-}
-
-/// Returns true if etcd can have written `record` in the middle of a segment. `indexes` start with
-/// the committed entry, which has `term`, and end with the last that the damaged bytes can hold.
-fn can_follow(record: &WalRecord<'_>, indexes: Range<u64>, term: u64) -> bool {
-    match record.kind {
-        RecordType::Entry => RaftEntry::read(record.data).is_ok_and(|new| {
-            new.index > indexes.start && new.index < indexes.end && new.term >= term
-        }),
-        RecordType::HardState => HardState::read(record.data)
-            .is_ok_and(|state| state.commit >= indexes.start && state.term >= term),
-        RecordType::Snapshot => true,
-        // The metadata follows the CRC record at the start of a segment.
-        RecordType::Metadata | RecordType::Checksum => false,
     }
 }
 

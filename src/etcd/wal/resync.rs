@@ -4,6 +4,7 @@
 //! the next record, whatever lies before the two. The first record of such a pair is not verified
 //! itself, and is dropped.
 
+use super::entry::{HardState, RaftEntry};
 use super::frame::{self, RecordType, UNIT, WalRecord};
 
 /// The search may compute the CRC of this many times the size of a segment. A genuine segment needs
@@ -27,6 +28,28 @@ pub(super) struct Resume {
     pub at: usize,
     /// The rolling CRC before the record.
     pub checksum_before: u32,
+}
+
+/// The last committed entry before a damaged place.
+#[derive(Clone, Copy)]
+pub(super) struct Committed {
+    pub index: u64,
+    pub term: u64,
+}
+
+/// Returns true if etcd can have written `record` in the middle of a segment, after `committed`.
+/// The index of an entry must be below `index_limit`.
+pub(super) fn can_follow(record: &WalRecord<'_>, committed: Committed, index_limit: u64) -> bool {
+    match record.kind {
+        RecordType::Entry => RaftEntry::read(record.data).is_ok_and(|new| {
+            new.index > committed.index && new.index < index_limit && new.term >= committed.term
+        }),
+        RecordType::HardState => HardState::read(record.data)
+            .is_ok_and(|state| state.commit >= committed.index && state.term >= committed.term),
+        RecordType::Snapshot => true,
+        // The metadata follows the CRC record at the start of a segment.
+        RecordType::Metadata | RecordType::Checksum => false,
+    }
 }
 
 impl<'a> Search<'a> {

@@ -15,7 +15,7 @@ mod values;
 use std::collections::BTreeSet;
 
 pub(in crate::etcd) use self::applied::Applied;
-use self::last_writes::Later;
+use self::last_writes::LaterChanges;
 use self::records::Records;
 use self::values::ChangedValue;
 use super::entry::{EntryData, RaftEntry};
@@ -71,7 +71,7 @@ impl<'a> Verifier<'a> {
         let first = wal.range().filter(|run| applied.index <= run.last)?.first;
         let indexes = (first.max(superseded.saturating_add(1))..=applied.index).rev();
         let requests = indexes.filter_map(|index| request_of(wal.entry(index)?));
-        let mut later = Later::default();
+        let mut later = LaterChanges::default();
         // Before a change of alarms or permissions, etcd may have refused any request.
         let mut may_refuse_all = applied.has_alarm;
         // etcd 3.4 stores such changes, and leases, without advancing its consistent_index.
@@ -91,9 +91,9 @@ impl<'a> Verifier<'a> {
         {
             may_refuse_all |= changes_admission(&request);
             let may_be_refused = may_refuse_all || !applied.auth.permits_request(data);
-            if let Some((id, must_exist)) = later.add_lease(&request)
+            if let Some(lease) = later.add_lease(&request)
                 && !may_be_refused
-                && applied.leases.contains(&id) != must_exist
+                && applied.leases.contains(&lease.id) != lease.must_exist
             {
                 return Some(index);
             }

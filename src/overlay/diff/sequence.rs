@@ -30,33 +30,34 @@ pub(super) fn check_new_bucket(
     if is_set(new, ino) {
         return None;
     }
-    let was = original.and_then(|original| sequence(old, original.ino).ok());
-    // A copy of a bucket without a sequence needs none. But an empty bucket proves nothing.
-    let is_unused = was == Some(0) && original.is_some_and(|dir| !is_empty(old, dir.ino));
-    if is_unused {
+    let old_sequence = original.and_then(|original| sequence(old, original.ino).ok());
+    // If the original has entries but sequence 0, the application does not use the sequence. An
+    // empty original does not show that.
+    if old_sequence == Some(0) && original.is_some_and(|dir| !is_empty(old, dir.ino)) {
         return None;
     }
     let highest = highest_staged_id(new, ino, 0);
-    match was {
-        Some(was) if was > 0 && highest.is_none_or(|id| id <= was) => {
-            Some(Warning::SequenceLost(was))
+    match old_sequence {
+        Some(lost) if lost > 0 && highest.is_none_or(|id| id <= lost) => {
+            Some(Warning::SequenceLost(lost))
         }
         _ => highest.map(Warning::SequenceMissing),
     }
 }
 
-/// Returns the highest ID that was copied into the bucket `ino`, if the bucket was empty in the
-/// tree `old` and still has no sequence. Applications create their buckets at the first start.
-/// Likewise for a new or empty bucket with a sequence below that ID.
+/// Returns the highest ID that was copied into the new or formerly empty bucket `ino`, if the
+/// bucket's sequence is below that ID. Applications create empty buckets at their first start.
 pub(super) fn highest_id_in_unused(old: Merged<'_>, new: Merged<'_>, ino: Ino) -> Option<u64> {
-    let existed = !ino.is_root() && matches!(old.kind(ino), Ok(Some(_))) && old.is_linked(ino);
+    if ino.is_root() {
+        return None;
+    }
+    let existed = matches!(old.kind(ino), Ok(Some(_))) && old.is_linked(ino);
+    if existed && !is_empty(old, ino) {
+        return None;
+    }
     let now = sequence(new, ino).ok()?;
-    let has_only_new_keys = if existed {
-        (now > 0 || !is_set(new, ino)) && is_empty(old, ino)
-    } else {
-        now > 0 && !ino.is_root()
-    };
-    if !has_only_new_keys {
+    // `check_new_bucket` handles a new bucket with sequence 0. A 0 that the user set is intended.
+    if now == 0 && (!existed || is_set(new, ino)) {
         return None;
     }
     highest_staged_id(new, ino, now)

@@ -13,16 +13,22 @@ const MAX_RANGES: usize = 64;
 /// The revision of the final state.
 const FINAL: i64 = i64::MAX;
 
+/// The state of a lease after the last request on it.
+pub struct FinalLease {
+    pub id: i64,
+    pub must_exist: bool,
+}
+
 /// The keys and leases that the entries after the current one may have changed.
 #[derive(Default)]
-pub struct Later<'a> {
+pub struct LaterChanges<'a> {
     keys: HashSet<&'a [u8]>,
     ranges: Vec<KeyRange<'a>>,
     has_revocation: bool,
     leases: HashSet<i64>,
 }
 
-impl<'a> Later<'a> {
+impl<'a> LaterChanges<'a> {
     /// Notes the keys of `txn`, or the revocation of the lease `revoked`.
     pub fn add(&mut self, txn: &Txn<'a>, revoked: Option<i64>) {
         self.has_revocation |= revoked.is_some();
@@ -38,15 +44,17 @@ impl<'a> Later<'a> {
         });
     }
 
-    /// Notes the lease of a request. If the request is the last one on the lease, returns the ID,
-    /// and true if the lease must exist.
-    pub fn add_lease(&mut self, request: &Request<'_>) -> Option<(i64, bool)> {
+    /// Notes the lease of a request. If the request is the last one on the lease, returns the state
+    /// in which it leaves the lease.
+    pub fn add_lease(&mut self, request: &Request<'_>) -> Option<FinalLease> {
         let (id, must_exist) = match *request {
             Request::Grant { id, ttl } if is_valid_grant(id, ttl) => (id, true),
             Request::Revoke(id) => (id, false),
             _ => return None,
         };
-        self.leases.insert(id).then_some((id, must_exist))
+        self.leases
+            .insert(id)
+            .then_some(FinalLease { id, must_exist })
     }
 
     fn may_have_changed(&self, key: &[u8]) -> bool {
@@ -81,12 +89,15 @@ impl<'a> Later<'a> {
             .failure
             .iter()
             .all(|operation| matches!(operation, Operation::Read(_)));
-        let is_simple = compares_only_key && failure_only_reads;
-        let is_compared = !txn.comparisons.is_empty();
-        // Had the request not written, its compares would have seen the final state.
+        if !compares_only_key || !failure_only_reads {
+            return false;
+        }
+        let has_comparisons = !txn.comparisons.is_empty();
         let live = records.state(key, FINAL);
         let may_have_expired = live.is_none() && self.has_revocation;
-        if !is_simple || is_compared && (self.may_have_changed(key) || may_have_expired) {
+        // Had the request not written, its comparisons would have seen the final state, unless the
+        // key changed or expired afterwards.
+        if has_comparisons && (self.may_have_changed(key) || may_have_expired) {
             return false;
         }
         let [chosen] = records.evaluate(txn, FINAL).actions[..] else {
@@ -99,8 +110,9 @@ impl<'a> Later<'a> {
                     && !self.may_have_changed(key)
                     && live.is_none_or(|kv| kv.value != put.value)
             }
-            // A range deletion that has succeeded leaves compares that no longer show it.
-            Action::Delete(range) if !is_compared || range.end.is_empty() => records
+            // A range deletion also removes the compared key, so after comparisons the final state
+            // does not tell which branch ran.
+            Action::Delete(range) if !has_comparisons || range.end.is_empty() => records
                 .live_keys(range, FINAL)
                 .any(|key| !self.may_have_changed(key)),
             _ => false,
