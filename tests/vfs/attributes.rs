@@ -179,11 +179,9 @@ fn the_link_count_is_one_and_zero_after_unlink() {
 #[test]
 fn a_node_keeps_its_inode_number() {
     let mut fs = Fs::new(&sample());
-    let (k, b, sub) = (
-        fs.at("b/k").unwrap(),
-        fs.at("b").unwrap(),
-        fs.at("b/sub").unwrap(),
-    );
+    let k = fs.at("b/k").unwrap();
+    let b = fs.at("b").unwrap();
+    let sub = fs.at("b/sub").unwrap();
     fs.save("b/k", "edited").unwrap();
     fs.mv("b/k", "b/sub/moved").unwrap();
     fs.mv("b", "c").unwrap();

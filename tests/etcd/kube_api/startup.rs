@@ -32,10 +32,21 @@ export KUBECONFIG=$HOME/live HELM_KUBEAPISERVER=live
 export PATH="$HOME/bin"
 "#;
 
-const FUNCTION: &str = "f() { command kubectl --kubeconfig ~/live \"$@\"; }\n";
-const HOOK: &str = "_hook() { export KUBECONFIG=~/live; }\n";
+const LIVE_FUNCTION: &str = "f() { command kubectl --kubeconfig ~/live \"$@\"; }\n";
+const LIVE_HOOK: &str = "_hook() { export KUBECONFIG=~/live; }\n";
 
-const LINES: &str = "kubectl a\nhelm b\nk c\nroot no\ndirect no\nf no\nenv kubectl d\nharmless\n";
+/// The input of each shell. A client appends its last argument and its context to `~/used`. The
+/// arguments `a` to `d` must appear there with the context `boltfs`, and `no` must not appear.
+const TYPED_COMMANDS: &str = "\
+kubectl a
+helm b
+k c
+root no
+direct no
+f no
+env kubectl d
+harmless
+";
 
 fn case_with_startup_files() -> Case {
     let case = Case::with(|db| {
@@ -51,11 +62,11 @@ fn case_with_startup_files() -> Case {
     for (file, content) in [
         ("bin/helm", CLIENT),
         ("rke2/kubectl", CLIENT),
-        ("lines", LINES),
+        ("lines", TYPED_COMMANDS),
         ("env", ALIASES),
         (
             ".bashrc",
-            &format!("{ALIASES}{FUNCTION}{HOOK}PROMPT_COMMAND='_hook;'\nexec sh"),
+            &format!("{ALIASES}{LIVE_FUNCTION}{LIVE_HOOK}PROMPT_COMMAND='_hook;'\nexec sh"),
         ),
         (
             ".zshenv",
@@ -63,7 +74,7 @@ fn case_with_startup_files() -> Case {
         ),
         (
             ".zshrc",
-            &format!("{ALIASES}{FUNCTION}{HOOK}precmd_functions+=(_hook)"),
+            &format!("{ALIASES}{LIVE_FUNCTION}{LIVE_HOOK}precmd_functions+=(_hook)"),
         ),
         (".config/fish/config.fish", ALIASES),
     ] {
@@ -74,16 +85,27 @@ fn case_with_startup_files() -> Case {
     case
 }
 
-/// Runs `line` with the home of the case. Returns the contexts that were used, and the messages.
+/// The outcome of one `boltfs etcd shell`.
+struct ShellRun {
+    /// One line for each call of a client: its last argument and its context.
+    used: String,
+    /// The messages of boltfs and of the shell.
+    report: String,
+}
+
+/// Runs `line` with the home of the case.
 #[track_caller]
-fn run_shell(case: &Case, line: &str) -> (String, String) {
+fn run_shell(case: &Case, line: &str) -> ShellRun {
     let output = case.sh(&format!(
         "unset ZDOTDIR XDG_CONFIG_HOME XDG_DATA_HOME XDG_CACHE_HOME
         export HOME=$PWD ENV=$PWD/env; : >used
         setsid -w boltfs etcd shell db {line} >&2; cat used"
     ));
     let output = output.expect_success();
-    (output.text(), output.stderr)
+    ShellRun {
+        used: output.text(),
+        report: output.stderr,
+    }
 }
 
 // Proves K73.
@@ -97,7 +119,7 @@ fn clients_reach_the_database_whatever_the_startup_files_set() {
         "-- zsh -d -l -i <lines",
         "-- fish -i -c 'while read line; eval $line; end' <lines",
     ] {
-        let (used, report) = run_shell(&case, line);
+        let ShellRun { used, report } = run_shell(&case, line);
         let expected = "a boltfs\nb boltfs\nc boltfs\nd boltfs\nharmless\n";
         assert_eq!(used, expected, "{line}: {report}");
         assert!(report.contains("root could reach the live"), "{report}");
@@ -108,7 +130,7 @@ fn clients_reach_the_database_whatever_the_startup_files_set() {
         }
     }
     for shell in ["zsh", "fish"] {
-        let (used, _) = run_shell(&case, &format!("-- {shell} -c 'bin/helm a'"));
+        let used = run_shell(&case, &format!("-- {shell} -c 'bin/helm a'")).used;
         assert_eq!(used, "a boltfs\n", "{shell}");
     }
 }
@@ -163,7 +185,7 @@ fn definitions_that_name_a_cluster_or_hold_a_client_in_a_variable_are_removed() 
         "-- zsh -i <lines",
         "-- fish -i -c 'while read line; eval $line; end' <lines",
     ] {
-        let (used, report) = run_shell(&case, line);
+        let ShellRun { used, report } = run_shell(&case, line);
         assert_eq!(used, "a boltfs\nb boltfs\n", "{line}: {report}");
         assert!(report.contains("a1 could reach the live"), "{report}");
         let has_banner = report.contains("through a variable");
@@ -180,7 +202,7 @@ fn a_wrapper_with_its_own_kubeconfig_is_overruled() {
         chmod +x bin/kubectl; echo 'kubectl a' >lines"#,
     )
     .expect_success();
-    assert_eq!(run_shell(&case, "-- bash -i <lines").0, "a boltfs\n");
+    assert_eq!(run_shell(&case, "-- bash -i <lines").used, "a boltfs\n");
 }
 
 // Proves K127.
@@ -193,7 +215,7 @@ fn a_command_that_cannot_be_guarded_gets_a_warning() {
         ("-- bash -c true", false),
         ("-- true", false),
     ] {
-        let (_, report) = run_shell(&case, line);
+        let report = run_shell(&case, line).report;
         assert_eq!(report.contains("may reach the live"), warns, "{report}");
     }
 }

@@ -54,6 +54,9 @@ for name in names:
         print("asked", "WORKS " + repr(got) if got else "nothing")
 "#;
 
+/// The attempts of [`INTRUDER`]: 21 operations on each of 11 paths, and a read of the secret.
+const ATTEMPTS: usize = 11 * 21 + 1;
+
 // Proves S1.
 #[test]
 fn a_user_who_cannot_read_the_file_sees_nothing_as_root() {
@@ -111,10 +114,10 @@ fn a_user_who_cannot_read_the_file_sees_nothing_as_root() {
     };
     assert_eq!(
         output.text().lines().filter(failed).count(),
-        11 * 21 - 4 + 1,
+        ATTEMPTS - allowed.len(),
         "{output}"
     );
-    // The script may also have reached the mounts of other tests.
+    // Each of the daemon's sockets gets four requests.
     let asked = printed.matches("asked nothing").count();
     assert!(asked >= 4 && asked.is_multiple_of(4), "{output}");
     assert_eq!(
@@ -156,11 +159,13 @@ fn only_readers_of_the_file_read_the_mount_as_root() {
         let output = run_script(
             &case,
             &format!(
-                "{PRINT_ACCESS} fresh; chown 1:2 db; chmod {mode:o} db; file=$(may db); \
-                 boltfs -o allow_other db mnt
-                 echo \"[$file][$(may mnt/b/k)]\"; \
-                 stat -c %a:%u:%g mnt mnt/b mnt/.boltfs/base mnt/b/k mnt/.boltfs mnt/.boltfs/info
-                 boltfs umount mnt"
+                r#"{PRINT_ACCESS}
+                fresh; chown 1:2 db; chmod {mode:o} db
+                file=$(may db)
+                boltfs -o allow_other db mnt
+                echo "[$file][$(may mnt/b/k)]"
+                stat -c %a:%u:%g mnt mnt/b mnt/.boltfs/base mnt/b/k mnt/.boltfs mnt/.boltfs/info
+                boltfs umount mnt"#
             ),
         );
         let text = output.expect_success().text();
@@ -175,54 +180,47 @@ fn only_readers_of_the_file_read_the_mount_as_root() {
     }
 }
 
+/// Sets the ACL of the file in the first argument to the other arguments, which are written as
+/// for setfacl(1). The owner has read and write access.
+const SET_ACL: &str = r#"
+import os, struct, sys
+NAMED = {"user": 2, "group": 8}
+UNNAMED = {"user": 1, "group": 4, "mask": 16, "other": 32}
+def entry(text):
+    kind, name, access = text.split(":")
+    bits = 4 * ("r" in access) + 2 * ("w" in access)
+    return (NAMED[kind], bits, int(name)) if name else (UNNAMED[kind], bits, 0)
+entries = sorted(map(entry, ["user::rw", *sys.argv[2:]]))
+acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries)
+os.setxattr(sys.argv[1], "system.posix_acl_access", acl)
+"#;
+
 /// A mount has no ACLs, so its mode must not grant access that the database's ACL denies.
 // Proves S2.
 #[test]
 fn a_mount_grants_no_more_than_the_acl_as_root() {
     needs_root!();
     let case = case();
-    // Each entry is a tag, permissions and an ID. The entries are for the named user or group, the
-    // file's group, the mask, and others. The owner has read and write access.
-    let lists = [
-        (
-            "only user 9 is allowed",
-            [(2, 6, 9), (4, 0, 0), (16, 6, 0), (32, 0, 0)],
-            "600",
-        ),
-        (
-            "only user 9 is denied",
-            [(2, 0, 9), (4, 4, 0), (16, 4, 0), (32, 4, 0)],
-            "600",
-        ),
-        (
-            "only group 9 is denied",
-            [(8, 0, 9), (4, 4, 0), (16, 4, 0), (32, 4, 0)],
-            "640",
-        ),
-        (
-            "all are allowed, and user 9 is named",
-            [(2, 6, 9), (4, 4, 0), (16, 6, 0), (32, 4, 0)],
-            "644",
-        ),
-    ];
-    for (what, list, mode) in lists {
-        let list = list
-            .map(|(tag, permissions, id)| format!("({tag}, {permissions}, {id})"))
-            .join(", ");
+    std::fs::write(case.join("set-acl"), SET_ACL).unwrap();
+    for (acl, mode) in [
+        ("user:9:rw group::- mask::rw other::-", "600"),
+        ("user:9:- group::r mask::r other::r", "600"),
+        ("group:9:- group::r mask::r other::r", "640"),
+        ("user:9:rw group::r mask::rw other::r", "644"),
+    ] {
         let output = run_script(
             &case,
             &format!(
-                "{PRINT_ACCESS} mkdir -p disk; mount -t tmpfs none disk; \
-                 trap 'umount -l disk' EXIT; cp orig disk/db; chown 1:2 disk/db; cat > set << END
-import os, struct
-entries = sorted([(1, 6, 2**32 - 1), {list}])
-os.setxattr('disk/db', 'system.posix_acl_access', struct.pack('<I', 2) + \
-                 b''.join(struct.pack('<HHI', *e) for e in entries))
-END
-                 python3 set; file=$(may disk/db); \
-                 boltfs --backup disk/bak -o allow_other disk/db mnt
-                 echo \"$file;$(may mnt/b/k);$(stat -c %a mnt/b/k)\"; echo x > mnt/b/k; \
-                 boltfs umount mnt; may disk/bak"
+                r#"{PRINT_ACCESS}
+                mkdir -p disk; mount -t tmpfs none disk; trap 'umount -l disk' EXIT
+                cp orig disk/db; chown 1:2 disk/db
+                python3 set-acl disk/db {acl}
+                file=$(may disk/db)
+                boltfs --backup disk/bak -o allow_other disk/db mnt
+                echo "$file;$(may mnt/b/k);$(stat -c %a mnt/b/k)"
+                echo x > mnt/b/k
+                boltfs umount mnt
+                may disk/bak"#
             ),
         );
         let text = output.expect_success().text();
@@ -230,11 +228,11 @@ END
         let [file, mount, shown] = line.split(';').collect::<Vec<_>>()[..] else {
             panic!("{text}")
         };
-        assert_eq!(shown, mode, "{what}: {text}");
+        assert_eq!(shown, mode, "{acl}: {text}");
         for (file, mount) in file.chars().zip(mount.chars()) {
-            assert!(mount == file || mount == '-', "{what}: {text}");
+            assert!(mount == file || mount == '-', "{acl}: {text}");
         }
         // The backup has the same ACL.
-        assert_eq!(bak, file, "{what}: {text}");
+        assert_eq!(bak, file, "{acl}: {text}");
     }
 }
