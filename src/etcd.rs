@@ -28,7 +28,7 @@
 //!    an inode number can carry both. A file is a position in the index.
 //!    [`tree::directories::children`] lists a directory, [`tree::directories::find`] looks up a
 //!    name.
-//! 3. [`Shown::of`](crate::k8s::display::Shown::of) renders a value as file content.
+//! 3. [`Shown::of`](crate::k8s::display::ShownValue::of) renders a value as file content.
 //! 4. [`save`](crate::k8s::display::save) converts saved content back. It returns no change, a new
 //!    value, or the reason why kube-apiserver would reject the object.
 //! 5. A commit passes the staged puts and deletions to [`cluster::validation::review`] and, if no

@@ -37,7 +37,7 @@ pub use movable::{Mover, NewName};
 pub use name::{SUFFIX, database_of, path_of};
 pub use reader::{Reader, without_header};
 pub use record::{DirKey, MARKED, MAX_BUMP, Op, Origin, ROOT, is_begun, mark};
-pub use search::Search;
+pub use search::JournalSearch;
 pub use writer::{ExpectedJournal, Journal, Need, Syncing};
 
 #[cfg(test)]

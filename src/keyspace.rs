@@ -28,7 +28,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::bolt::{Element, Error, Snapshot};
-use crate::view::name::Style;
+use crate::view::name::NameStyle;
 pub use history::HistorySource;
 use keyring::Keyring;
 use objects::{ObjectFormat, Saved};
@@ -64,7 +64,7 @@ pub trait Program: Sync {
         snapshot: &Snapshot,
         revision: Option<i64>,
         keyring: Option<Arc<dyn Keyring>>,
-        style: Style,
+        style: NameStyle,
     ) -> Result<Arc<dyn Tree>, OpenError>;
 
     /// Renders `value` as text, if it is an object in one of the application's encodings.

@@ -8,7 +8,7 @@ use super::runner::{Metric, Runner, text, thousand};
 use boltfs::bolt::{Changes, CommitOptions, commit};
 use boltfs::etcd::mvcc::append::{AppendOptions, Appended, KeyChange, append};
 use boltfs::etcd::mvcc::index::Index;
-use boltfs::k8s::display::{Form, Saved, Shown, save};
+use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, save};
 use std::collections::BTreeMap;
 use std::fs;
 use std::hint::black_box;
@@ -91,7 +91,7 @@ fn edit(database: &Path, count: usize) {
         .iter(&snapshot)
         .take(count)
         .map(|kv| {
-            let Shown::Object(text) = Shown::of(kv.value, Form::Yaml) else {
+            let ShownValue::Object(text) = ShownValue::of(kv.value, ObjectForm::Yaml) else {
                 panic!("the value is not an object");
             };
             let text = String::from_utf8(text).unwrap();

@@ -6,7 +6,7 @@ use crate::commands::args::destination;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
 use crate::host::failure::Failure;
 use crate::host::terminal::logging::say;
-use crate::ops::direct::Source;
+use crate::ops::direct::DatabaseSource;
 use crate::ops::worktree::apply::ApplyRequest;
 use crate::ops::worktree::run_command::{CommandOutcome, CommandRequest, run_command};
 use crate::overlay::ViewOptions;
@@ -62,7 +62,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
     }
     let wait = cli.lock.wait;
     Some(CommandRequest {
-        source: Source {
+        source: DatabaseSource {
             database: cli.database.clone()?,
             view: view_options(cli, ViewOptions::default()),
             wait,

@@ -17,7 +17,7 @@ use crate::host::terminal::stdout::printed;
 
 /// The kinds of output that `boltfs generate` can print.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Kind {
+pub enum OutputKind {
     /// The man page boltfs(1).
     Man,
     /// The man page boltfs-semantics(7).
@@ -49,7 +49,7 @@ pub enum Shell {
 pub struct GenerateArgs {
     /// The output to print
     #[arg(value_name = "WHAT")]
-    kind: Kind,
+    kind: OutputKind,
 
     /// The shell to complete for
     #[arg(value_name = "SHELL", required_if_eq("kind", "completions"))]
@@ -66,11 +66,11 @@ impl GenerateArgs {
     /// # Errors
     /// The output cannot be written, or the path of this program is unknown.
     pub fn run(self, mut command: Command) -> Result<u8> {
-        if self.shell.is_some() && self.kind != Kind::Completions {
+        if self.shell.is_some() && self.kind != OutputKind::Completions {
             let e = "SHELL is only valid with `completions`";
             return Ok(usage(command.error(ErrorKind::ArgumentConflict, e)));
         }
-        if self.dir.is_some() && self.kind != Kind::Man {
+        if self.dir.is_some() && self.kind != OutputKind::Man {
             let e = "--dir is only valid with `man`";
             return Ok(usage(command.error(ErrorKind::ArgumentConflict, e)));
         }
@@ -108,21 +108,23 @@ fn write_pages(command: Command, directory: &Path) -> io::Result<()> {
 }
 
 /// Returns the text to print. Only the search for this program's path can fail.
-fn generate(kind: Kind, shell: Option<Shell>, command: Command) -> io::Result<Vec<u8>> {
+fn generate(kind: OutputKind, shell: Option<Shell>, command: Command) -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
     match (kind, shell) {
-        (Kind::Man, _) => text = manual::overview(command)?.text,
-        (Kind::Semantics, _) => text = manual::semantics()?.text,
-        (Kind::Helpers, _) => text = helper_install_script(&std::env::current_exe()?).into_bytes(),
-        (Kind::Completions, Some(Shell::Bash) | None) => {
+        (OutputKind::Man, _) => text = manual::overview(command)?.text,
+        (OutputKind::Semantics, _) => text = manual::semantics()?.text,
+        (OutputKind::Helpers, _) => {
+            text = helper_install_script(&std::env::current_exe()?).into_bytes()
+        }
+        (OutputKind::Completions, Some(Shell::Bash) | None) => {
             write_completions(clap_complete::Shell::Bash, command, &mut text);
             text.extend(include_bytes!("completions/paths.bash"));
         }
-        (Kind::Completions, Some(Shell::Fish)) => {
+        (OutputKind::Completions, Some(Shell::Fish)) => {
             write_completions(clap_complete::Shell::Fish, command, &mut text);
             text.extend(include_bytes!("completions/paths.fish"));
         }
-        (Kind::Completions, Some(Shell::Zsh)) => {
+        (OutputKind::Completions, Some(Shell::Zsh)) => {
             let command = without_operands(&command);
             write_completions(clap_complete::Shell::Zsh, command, &mut text);
             let script = add_file_completion(&String::from_utf8_lossy(&text));

@@ -27,7 +27,7 @@ const SEMANTICS: [&str; 2] = [
 const AFTER_COMMANDS: &str = "\n# MOUNT OPTIONS\n";
 
 /// A man page.
-pub struct Page {
+pub struct ManPage {
     /// The name, such as `boltfs-etcd-restore`.
     pub name: String,
     /// The section of the manual.
@@ -36,9 +36,9 @@ pub struct Page {
     pub text: Vec<u8>,
 }
 
-impl Page {
+impl ManPage {
     /// Starts a page with its title line and its section NAME.
-    fn new(name: &str, section: u8, summary: &str) -> io::Result<Page> {
+    fn new(name: &str, section: u8, summary: &str) -> io::Result<ManPage> {
         let title = name.to_uppercase();
         let number = section.to_string();
         // No date, so that the output is reproducible. An empty argument would be dropped.
@@ -50,7 +50,7 @@ impl Page {
         head.text([roman(format!("{name} - {summary}"))]);
         let mut text = Vec::new();
         head.to_writer(&mut text)?;
-        Ok(Page {
+        Ok(ManPage {
             name: name.to_owned(),
             section,
             text,
@@ -58,7 +58,7 @@ impl Page {
     }
 
     /// Adjusts the roff that clap_mangen has written.
-    fn finish(mut self) -> Page {
+    fn finish(mut self) -> ManPage {
         let text = String::from_utf8_lossy(&self.text)
             // Never hyphenate an option: a user who copies it would copy the hyphen too.
             .replace(r"\fB\-\-", r"\%\fB\-\-")
@@ -86,7 +86,7 @@ impl Subcommand {
 ///
 /// # Errors
 /// A page cannot be rendered.
-pub fn all_pages(boltfs: Command) -> io::Result<Vec<Page>> {
+pub fn all_pages(boltfs: Command) -> io::Result<Vec<ManPage>> {
     let mut pages = vec![overview(boltfs.clone())?, semantics()?];
     for command in subcommands(&build_definition(boltfs)) {
         pages.push(command_page(&command)?);
@@ -98,9 +98,9 @@ pub fn all_pages(boltfs: Command) -> io::Result<Vec<Page>> {
 ///
 /// # Errors
 /// The page cannot be rendered.
-pub fn overview(boltfs: Command) -> io::Result<Page> {
+pub fn overview(boltfs: Command) -> io::Result<ManPage> {
     let boltfs = build_definition(boltfs);
-    let mut page = Page::new("boltfs", 1, &summary(&boltfs))?;
+    let mut page = ManPage::new("boltfs", 1, &summary(&boltfs))?;
     let out = &mut page.text;
     let man = Man::new(boltfs.clone());
     man.render_synopsis_section(out)?;
@@ -116,9 +116,9 @@ pub fn overview(boltfs: Command) -> io::Result<Page> {
 ///
 /// # Errors
 /// The page cannot be rendered.
-pub fn semantics() -> io::Result<Page> {
+pub fn semantics() -> io::Result<ManPage> {
     let summary = "the guarantees and limits of mounts and commands";
-    let mut page = Page::new("boltfs-semantics", 7, summary)?;
+    let mut page = ManPage::new("boltfs-semantics", 7, summary)?;
     for document in SEMANTICS {
         // Skip the title and the table of contents, and raise each heading by one level.
         let (_, sections) = split_before(document, "\n## ");
@@ -128,9 +128,9 @@ pub fn semantics() -> io::Result<Page> {
 }
 
 /// Returns the page of one command.
-fn command_page(command: &Subcommand) -> io::Result<Page> {
+fn command_page(command: &Subcommand) -> io::Result<ManPage> {
     let mut definition = with_all_options(command.definition.clone());
-    let mut page = Page::new(&command.page_name(), 1, &summary(&definition))?;
+    let mut page = ManPage::new(&command.page_name(), 1, &summary(&definition))?;
     let usage = definition.render_usage().to_string();
     let mut text = String::from("# SYNOPSIS\n");
     for form in usage.trim_start_matches("Usage:").lines() {

@@ -14,7 +14,7 @@ use crate::host::process::background;
 use crate::host::terminal::logging::say;
 use crate::mount::options::MountOptions;
 use crate::mount::request::{self, MountRequest};
-use crate::mount::serve::Mode;
+use crate::mount::serve::ServeMode;
 use crate::store::recovery::prompt::Decision;
 
 /// Mounts a database and returns the exit status. `cli` was parsed from `args`.
@@ -24,15 +24,15 @@ use crate::store::recovery::prompt::Decision;
 pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMounted> {
     let options = parse_mount_options(&cli)?;
     let mode = if !cli.run.is_empty() {
-        Mode::Command(cli.run.clone())
+        ServeMode::Command(cli.run.clone())
     } else if process == Process::Server {
-        Mode::Background
+        ServeMode::Background
     } else if cli.foreground {
-        Mode::Foreground
+        ServeMode::Foreground
     } else {
         return background::start(args, cli.point.as_deref()).map_err(NotMounted::Failed);
     };
-    let has_command = matches!(mode, Mode::Command(_));
+    let has_command = matches!(mode, ServeMode::Command(_));
     let fallback = command_fallback::request(&cli);
     let request = build_request(cli, options, mode).map_err(NotMounted::Failed)?;
     match request::run(&request) {
@@ -98,7 +98,11 @@ fn find_conflict(cli: &Cli, options: &MountOptions) -> Option<&'static str> {
     None
 }
 
-fn build_request(cli: Cli, options: MountOptions, mode: Mode) -> Result<MountRequest, Failure> {
+fn build_request(
+    cli: Cli,
+    options: MountOptions,
+    mode: ServeMode,
+) -> Result<MountRequest, Failure> {
     let mut view = command_fallback::view_options(&cli, options.view);
     view.read_only |= options.salvage;
     let policy = command_fallback::commit_policy(&cli).union(options.policy);

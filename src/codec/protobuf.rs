@@ -132,7 +132,7 @@ impl<'a> Field<'a> {
     ///
     /// # Errors
     /// The field has another wire type.
-    pub fn number(&self) -> Result<u64, WireError> {
+    pub fn varint(&self) -> Result<u64, WireError> {
         match self.payload {
             Payload::Varint(number) => Ok(number),
             _ => Err(WireError::Type(self.number)),
@@ -144,7 +144,7 @@ impl<'a> Field<'a> {
     /// # Errors
     /// The field has another wire type.
     pub fn signed(&self) -> Result<i64, WireError> {
-        self.number().map(u64::cast_signed)
+        self.varint().map(u64::cast_signed)
     }
 
     /// Returns the content of a field of type string, bytes or message.

@@ -12,7 +12,7 @@ use crate::open;
 use crate::overlay::{Values, ViewOptions};
 use crate::store::commit::destination::Destination;
 use crate::store::commit::policy::CommitPolicy;
-use crate::view::name::Style;
+use crate::view::name::NameStyle;
 
 // Doc comments of these types would become the help of the commands.
 
@@ -75,12 +75,12 @@ fn values_parser() -> impl TypedValueParser<Value = Values> {
 pub struct NameStyleArgs {
     /// As for a mount: names=text names all keys as text, names=hex all binary keys in hex
     #[arg(short = 'o', value_name = "names=STYLE", value_parser = parse_name_style)]
-    name_style: Option<Style>,
+    name_style: Option<NameStyle>,
 }
 
 impl NameStyleArgs {
     /// Returns the naming style.
-    pub fn style(&self) -> Style {
+    pub fn style(&self) -> NameStyle {
         self.name_style.unwrap_or_default()
     }
 
@@ -91,11 +91,11 @@ impl NameStyleArgs {
     }
 }
 
-fn parse_name_style(option: &str) -> Result<Style, &'static str> {
+fn parse_name_style(option: &str) -> Result<NameStyle, &'static str> {
     option
         .strip_prefix("names=")
         .map(str::as_bytes)
-        .and_then(Style::of_option)
+        .and_then(NameStyle::of_option)
         .ok_or("give names=text or names=hex; the other options of -o are for mounts")
 }
 

@@ -24,7 +24,7 @@ use crate::host::terminal::stdout::print;
 use crate::keyspace::path_kind::PathKind;
 use crate::programs;
 use crate::store::directory::refusal;
-use crate::store::discover::{self, Found};
+use crate::store::discover::{self, Discovered};
 
 /// No errors were found; warnings do not count.
 const NO_ERRORS: u8 = 0;
@@ -111,11 +111,15 @@ impl CheckArgs {
             }
             // A single directory that holds only etcd data directories falls through, and is
             // refused below with a message that names them.
-            if paths.len() > 1 || !found.iter().all(|f| matches!(f, Found::DataDirectory(_))) {
+            if paths.len() > 1
+                || !found
+                    .iter()
+                    .all(|f| matches!(f, Discovered::DataDirectory(_)))
+            {
                 return several::run(&found, &options, &keys, self.json);
             }
         }
-        let directory = directory::Verdict::of(path, &options)?;
+        let directory = directory::DirectoryVerdict::of(path, &options)?;
         if let Some(verdict) = directory.as_ref().filter(|verdict| !verdict.is_sound()) {
             verdict.print(path, &options, self.json)?;
             return Ok(ERRORS);

@@ -12,7 +12,7 @@ use super::source_args::SnapshotArgs;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
 use crate::open::{self, Access, WalMode};
-use crate::ops::dump::{Doubt, DumpError, damage_failure, dump, examine};
+use crate::ops::dump::{DumpDoubt, DumpError, damage_failure, dump, examine};
 use crate::store::recovery::warn_of_edits;
 
 /// Size of the output buffer in bytes: the capacity of a pipe.
@@ -63,12 +63,12 @@ impl DumpArgs {
         doubt.map_or(Ok(SUCCESS), |doubt| Err(self.doubt_failure(doubt)))
     }
 
-    fn doubt_failure(&self, doubt: Doubt) -> Failure {
+    fn doubt_failure(&self, doubt: DumpDoubt) -> Failure {
         let why = match doubt {
-            Doubt::DataDirectory => "the data directory is damaged",
-            Doubt::LostCommit => "the meta page of the last commit is damaged",
-            Doubt::LostWrite => "the freelist does not match the B+tree",
-            Doubt::SnapshotHash => "the SHA-256 of the etcd snapshot is wrong",
+            DumpDoubt::DataDirectory => "the data directory is damaged",
+            DumpDoubt::LostCommit => "the meta page of the last commit is damaged",
+            DumpDoubt::LostWrite => "the freelist does not match the B+tree",
+            DumpDoubt::SnapshotHash => "the SHA-256 of the etcd snapshot is wrong",
         };
         Failure::new(
             format!("the dump was written, but may lack writes: {why}"),

@@ -4,7 +4,7 @@ use clap::error::{ContextKind, ErrorKind};
 
 use crate::host::failure::Result;
 use crate::host::terminal::logging::say;
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 
 /// The command succeeded, and any edits are committed.
 pub const SUCCESS: u8 = 0;
@@ -26,7 +26,7 @@ pub fn or_trouble(answer: Result<u8>) -> u8 {
 }
 
 /// Prints the report of a commit or discard, and returns its exit status.
-pub fn reported(report: Report) -> u8 {
+pub fn reported(report: CommitReport) -> u8 {
     say(&report.message);
     report.exit_status()
 }

@@ -14,13 +14,13 @@ use crate::datadir::key_files::read_keys;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::printed;
-use crate::journal::{self, Op, Reader, Search};
+use crate::journal::{self, JournalSearch, Op, Reader};
 use crate::keyspace::keyring::Keyring;
-use crate::store::recovery::content::{self, PARTIAL, Saved};
+use crate::store::recovery::content::{self, PARTIAL, SavedCounts};
 use crate::store::recovery::operations::OperationPrinter;
 use crate::store::recovery::{refusals, uncommitted};
 use crate::vfs::ENCRYPTS;
-use crate::view::name::Style;
+use crate::view::name::NameStyle;
 use crate::view::plural;
 use crate::view::visible::visible;
 
@@ -63,7 +63,7 @@ impl JournalArgs {
             })?;
         let mut printer = Printer {
             out: io::stdout().lock(),
-            operations: OperationPrinter::new(Style::default()),
+            operations: OperationPrinter::new(NameStyle::default()),
         };
         let status = match &self.save {
             Some(to) => self.save(&map, to)?,
@@ -107,7 +107,7 @@ impl JournalArgs {
             ));
         }
         let keyring = keys.as_deref().map(|keys| keys as &dyn Keyring);
-        let Saved { whole, partial } = content::save(reader.again(), keyring, to)?;
+        let SavedCounts { whole, partial } = content::save(reader.again(), keyring, to)?;
         let count = |files| plural::count(files, "file");
         say(&format!("saved {} in {}", count(whole), to.maybe_quote()));
         if reader.origin().values_json {
@@ -207,7 +207,7 @@ impl Printer<'_> {
         Ok(Some(SUCCESS))
     }
 
-    fn print_after_damage(&mut self, mut found: Search<'_>) -> io::Result<()> {
+    fn print_after_damage(&mut self, mut found: JournalSearch<'_>) -> io::Result<()> {
         writeln!(
             self.out,
             "Edits found after the damage (some may be missing, and paths may be wrong):"

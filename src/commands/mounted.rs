@@ -17,13 +17,13 @@ pub use status::run_status;
 use crate::control::client::Unmount;
 use crate::host::failure::Result;
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 
 /// Unmounts `point`. `discard` drops the edits; otherwise they are committed under `policy`.
 ///
 /// # Errors
 /// The unmount was refused or failed, or the mount daemon exited without a report.
-pub fn umount(point: &Path, discard: bool, policy: CommitPolicy) -> Result<Report> {
+pub fn umount(point: &Path, discard: bool, policy: CommitPolicy) -> Result<CommitReport> {
     let how = Unmount {
         discard,
         policy,

@@ -14,7 +14,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::print;
-use crate::ops::repair::{Repair, RepairReport, Repaired, Verdict};
+use crate::ops::repair::{Repair, RepairReport, RepairVerdict, Repaired};
 
 /// Exit status: the database was repaired, and the result is not provably exact.
 const NOT_EXACT: u8 = 1;
@@ -110,8 +110,10 @@ impl RepairArgs {
             print(&format!("{:#}\n", to_json(&repair, &result)))?;
         }
         Ok(match result?.verdict().map_err(Failure::clone)? {
-            Verdict::WithLosses => NOT_EXACT,
-            Verdict::NothingToDo | Verdict::Exact | Verdict::RolledBack => SUCCESS,
+            RepairVerdict::WithLosses => NOT_EXACT,
+            RepairVerdict::NothingToDo | RepairVerdict::Exact | RepairVerdict::RolledBack => {
+                SUCCESS
+            }
         })
     }
 }
@@ -119,9 +121,9 @@ impl RepairArgs {
 fn to_json(repair: &Repair, result: &Result<Repaired>) -> Value {
     let verdict = result.as_ref().and_then(Repaired::verdict);
     let outcome = match verdict {
-        Ok(Verdict::NothingToDo) => "nothing_to_repair",
-        Ok(Verdict::Exact) => "repaired_exactly",
-        Ok(Verdict::WithLosses | Verdict::RolledBack) => "repaired_with_losses",
+        Ok(RepairVerdict::NothingToDo) => "nothing_to_repair",
+        Ok(RepairVerdict::Exact) => "repaired_exactly",
+        Ok(RepairVerdict::WithLosses | RepairVerdict::RolledBack) => "repaired_with_losses",
         Err(_) => "refused",
     };
     let failure = verdict

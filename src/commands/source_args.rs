@@ -8,7 +8,7 @@ use crate::commands::args::{LockArgs, NameStyleArgs, StrictArgs, ViewArgs, desti
 use crate::commands::exit::reported;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::open::{self, Access, Opened, WalMode};
-use crate::ops::direct::Source;
+use crate::ops::direct::DatabaseSource;
 use crate::ops::direct::commit::edit_and_commit;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::policy::CommitPolicy;
@@ -34,8 +34,8 @@ pub struct SourceArgs {
 
 impl SourceArgs {
     /// Returns the database and the options to open it with.
-    pub fn source(&self) -> Source {
-        Source {
+    pub fn source(&self) -> DatabaseSource {
+        DatabaseSource {
             database: self.database.clone(),
             view: self.names.applied_to(self.view.view()),
             wait: self.lock.wait,
@@ -55,8 +55,8 @@ pub struct SnapshotArgs {
 
 impl SnapshotArgs {
     /// Returns the database of `args`, to be read as this option says.
-    pub fn source(&self, args: &SourceArgs) -> Source {
-        Source {
+    pub fn source(&self, args: &SourceArgs) -> DatabaseSource {
+        DatabaseSource {
             snapshot: self.snapshot,
             ..args.source()
         }

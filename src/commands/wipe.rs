@@ -10,7 +10,7 @@ use crate::commands::exit::SUCCESS;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
-use crate::ops::wipe::{Effect, Wipe, Wiped};
+use crate::ops::wipe::{Wipe, WipeEffect, Wiped};
 use crate::view::plural::count;
 use crate::view::size::size;
 
@@ -68,12 +68,12 @@ impl WipeArgs {
 fn print_report(wiped: &Wiped) {
     let path = wiped.database.maybe_quote();
     match wiped.effect {
-        Effect::NothingToDo => say(&format!("nothing to wipe in {path}")),
-        Effect::DryRun { bytes } => say(&format!(
+        WipeEffect::NothingToDo => say(&format!("nothing to wipe in {path}")),
+        WipeEffect::DryRun { bytes } => say(&format!(
             "dry run, nothing was written; {} of {path} hold deleted or replaced data",
             size(bytes)
         )),
-        Effect::Overwritten {
+        WipeEffect::Overwritten {
             bytes,
             old_txid,
             new_txid,

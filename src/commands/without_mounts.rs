@@ -10,13 +10,13 @@ use crate::host::failure::{Failure, Result};
 use crate::ops::worktree::status;
 use crate::overlay::Values;
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 
 /// Refuses to unmount.
 ///
 /// # Errors
 /// Always.
-pub fn umount(point: &Path, _discard: bool, _policy: CommitPolicy) -> Result<Report> {
+pub fn umount(point: &Path, _discard: bool, _policy: CommitPolicy) -> Result<CommitReport> {
     Err(no_mount_at(point))
 }
 
@@ -24,7 +24,7 @@ pub fn umount(point: &Path, _discard: bool, _policy: CommitPolicy) -> Result<Rep
 ///
 /// # Errors
 /// Always.
-pub fn send_request(point: &Path, _request: ControlRequest) -> Result<Report> {
+pub fn send_request(point: &Path, _request: ControlRequest) -> Result<CommitReport> {
     Err(no_mount_at(point))
 }
 

@@ -13,13 +13,13 @@ use serde_json::{Value, json};
 use crate::codec::hex;
 use crate::control::identity::{self, Secret, Unreachable};
 use crate::control::protocol::{
-    MAX_ANSWER_LEN, MountPhase, Refusal, STRICT_UNMOUNT, receive, send, texts,
+    MAX_ANSWER_LEN, MountPhase, STRICT_UNMOUNT, UnmountRefusal, receive, send, texts,
 };
 use crate::control::request::ControlRequest;
 use crate::host::mount::mountinfo::Mount;
 use crate::overlay::diff::change_value::ChangeValue;
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 use crate::view::visible::{line, visible};
 
 /// Takes one change as JSON, with its old and its new value.
@@ -40,7 +40,7 @@ impl From<io::Error> for Unreachable {
 
 /// The answer to an unmount.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum UnmountAnswer {
     /// The daemon has unmounted in its mount namespace, which is given if known.
     Unmounted(Option<String>),
     /// The mount is not in the daemon's mount namespace, so the client must unmount it.
@@ -50,7 +50,7 @@ pub enum Answer {
     /// The mount belongs to `-- COMMAND`, and ends with that command; with its PID, once it runs.
     WithCommand(Option<u64>),
     /// The mount stays.
-    Refused(Refusal),
+    Refused(UnmountRefusal),
 }
 
 /// The options of an unmount, including whether to commit the edits.
@@ -153,7 +153,7 @@ impl Client {
     ///
     /// # Errors
     /// The connection has ended.
-    pub fn unmount(&mut self, point: &str, how: Unmount) -> io::Result<Answer> {
+    pub fn unmount(&mut self, point: &str, how: Unmount) -> io::Result<UnmountAnswer> {
         self.discard = how.discard;
         self.send(&json!({
             "request": if how.policy.strict { STRICT_UNMOUNT } else { "unmount" },
@@ -170,13 +170,13 @@ impl Client {
         match kind.as_str() {
             "unmounted" => {
                 let namespace = value["namespace"].as_str().map(str::to_owned);
-                Ok(Answer::Unmounted(namespace))
+                Ok(UnmountAnswer::Unmounted(namespace))
             }
-            "yours" => Ok(Answer::Yours),
-            "detached" => Ok(Answer::Detached(texts(value))),
-            "command" => Ok(Answer::WithCommand(value["pid"].as_u64())),
-            "refused" => match Refusal::of(value) {
-                Some(refusal) => Ok(Answer::Refused(refusal)),
+            "yours" => Ok(UnmountAnswer::Yours),
+            "detached" => Ok(UnmountAnswer::Detached(texts(value))),
+            "command" => Ok(UnmountAnswer::WithCommand(value["pid"].as_u64())),
+            "refused" => match UnmountRefusal::of(value) {
+                Some(refusal) => Ok(UnmountAnswer::Refused(refusal)),
                 None => Err(unexpected(&answer)),
             },
             _ => Err(unexpected(&answer)),
@@ -194,7 +194,7 @@ impl Client {
     ///
     /// # Errors
     /// The daemon exited without a report.
-    pub fn report(&mut self, each: &mut dyn FnMut(MountPhase)) -> io::Result<Report> {
+    pub fn report(&mut self, each: &mut dyn FnMut(MountPhase)) -> io::Result<CommitReport> {
         loop {
             let answer = self.read_answer()?;
             match MountPhase::of(&answer) {
@@ -238,13 +238,13 @@ impl Client {
         &mut self,
         request: ControlRequest,
         each: &mut dyn FnMut(MountPhase),
-    ) -> io::Result<Report> {
+    ) -> io::Result<CommitReport> {
         self.send(&json!({ "request": request.to_string() }))?;
         self.report(each)
     }
 
     /// Parses the report in a reply. The result is a failure if a requested discard did not happen.
-    fn parse_report(&self, answer: &Value) -> io::Result<Report> {
+    fn parse_report(&self, answer: &Value) -> io::Result<CommitReport> {
         let report = &answer["report"];
         let (Some(failed), Some(message)) =
             (report["failed"].as_bool(), report["message"].as_str())
@@ -253,11 +253,11 @@ impl Client {
         };
         let message = visible(message);
         if self.discard && report["discarded"] == false {
-            return Ok(Report::failed(format!(
+            return Ok(CommitReport::failed(format!(
                 "NOT DISCARDED, because another process had unmounted first: {message}"
             )));
         }
-        Ok(Report {
+        Ok(CommitReport {
             failed,
             message: message.into_owned().into(),
         })

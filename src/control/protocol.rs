@@ -33,7 +33,7 @@ use rustix::net::SendFlags;
 use serde_json::{Value, json};
 
 use crate::host::terminal::progress::Phase;
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 
 /// The name of an unmount request with `--strict`. The daemon of an earlier release refuses an
 /// unknown name, but would ignore an unknown field and commit the damage.
@@ -70,7 +70,7 @@ pub fn receive(stream: &mut impl BufRead, max_len: u64) -> io::Result<Option<Val
 
 /// The reason why an unmount was refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Refusal {
+pub enum UnmountRefusal {
     /// These processes use the mount, as far as the daemon can see.
     Busy(Vec<String>),
     /// The file system is also mounted at this path.
@@ -83,28 +83,28 @@ pub enum Refusal {
     Failed(String),
 }
 
-impl Refusal {
+impl UnmountRefusal {
     /// Serializes the refusal.
     pub fn to_json(&self) -> Value {
         match self {
-            Refusal::Busy(users) => json!({ "busy": users }),
-            Refusal::Elsewhere(point) => json!({ "elsewhere": point }),
-            Refusal::Covered(by) => json!({ "covered": by }),
-            Refusal::Strict(why) => json!({ "strict": why }),
-            Refusal::Failed(why) => json!({ "failed": why }),
+            UnmountRefusal::Busy(users) => json!({ "busy": users }),
+            UnmountRefusal::Elsewhere(point) => json!({ "elsewhere": point }),
+            UnmountRefusal::Covered(by) => json!({ "covered": by }),
+            UnmountRefusal::Strict(why) => json!({ "strict": why }),
+            UnmountRefusal::Failed(why) => json!({ "failed": why }),
         }
     }
 
     /// Parses a refusal.
-    pub fn of(value: &Value) -> Option<Refusal> {
+    pub fn of(value: &Value) -> Option<UnmountRefusal> {
         let (kind, value) = value.as_object()?.iter().next()?;
         let text = value.as_str().map(str::to_owned);
         match kind.as_str() {
-            "busy" => Some(Refusal::Busy(texts(value))),
-            "elsewhere" => text.map(Refusal::Elsewhere),
-            "covered" => Some(Refusal::Covered(text)),
-            "strict" => text.map(Refusal::Strict),
-            "failed" => text.map(Refusal::Failed),
+            "busy" => Some(UnmountRefusal::Busy(texts(value))),
+            "elsewhere" => text.map(UnmountRefusal::Elsewhere),
+            "covered" => Some(UnmountRefusal::Covered(text)),
+            "strict" => text.map(UnmountRefusal::Strict),
+            "failed" => text.map(UnmountRefusal::Failed),
             _ => None,
         }
     }
@@ -179,7 +179,7 @@ pub enum ReportOrigin {
 }
 
 /// Serializes a report.
-pub fn report_to_json(report: &Report, origin: ReportOrigin) -> Value {
+pub fn report_to_json(report: &CommitReport, origin: ReportOrigin) -> Value {
     json!({
         "report": {
             "failed": report.failed,

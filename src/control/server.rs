@@ -17,8 +17,8 @@ use serde_json::{Value, json};
 use crate::codec::hex;
 use crate::control::identity::{self, Secret};
 use crate::control::protocol::{
-    MAX_REQUEST_LEN, MountPhase, Refusal, ReportOrigin, STRICT_UNMOUNT, receive, report_to_json,
-    send, try_send,
+    MAX_REQUEST_LEN, MountPhase, ReportOrigin, STRICT_UNMOUNT, UnmountRefusal, receive,
+    report_to_json, send, try_send,
 };
 use crate::control::request::ControlRequest;
 use crate::control::shutdown::{Decided, ShutdownState, UnmountRequest, Waiter};
@@ -27,7 +27,7 @@ use crate::host::process::procfs::is_connected;
 use crate::host::terminal::progress::Listener;
 use crate::overlay::diff::change_value::ChangeValue;
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 
 /// How long a command that does not read its answer can delay the end of this process.
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,20 +41,20 @@ pub trait Respond: Send + Sync {
     fn is_alive(&self) -> bool;
 
     /// Returns the reason why a commit would be refused, if known in advance.
-    fn refusal(&self, policy: CommitPolicy) -> Option<Refusal>;
+    fn refusal(&self, policy: CommitPolicy) -> Option<UnmountRefusal>;
 
     /// Returns the damage that a user at a terminal must confirm before a commit, if any.
     fn damage_to_confirm(&self) -> Option<String>;
 
     /// Unmounts; `point` is the mount point in the client's namespace. With `lazy` a busy mount is
     /// detached.
-    fn unmount(&self, point: &str, lazy: bool) -> Attempt;
+    fn unmount(&self, point: &str, lazy: bool) -> UnmountAttempt;
 
     /// Notes that a client has unmounted: the kernel is about to end the session.
     fn unmounted(&self);
 
     /// Commits or discards, and returns the report. `listener` gets the progress.
-    fn execute(&self, request: ControlRequest, listener: Listener) -> Report;
+    fn execute(&self, request: ControlRequest, listener: Listener) -> CommitReport;
 
     /// Returns the status of the mount, with the first `limit` pending changes.
     ///
@@ -72,7 +72,7 @@ pub trait Respond: Send + Sync {
 
 /// The outcome of an unmount.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Attempt {
+pub enum UnmountAttempt {
     /// Unmounted here. The mount ends when no other mount namespace has it.
     Unmounted,
     /// Detached while these processes use it.
@@ -82,7 +82,7 @@ pub enum Attempt {
     /// The mount is only in another mount namespace.
     NotHere,
     /// The mount stays.
-    Refused(Refusal),
+    Refused(UnmountRefusal),
 }
 
 /// Takes one change as JSON, with its old and its new value.
@@ -189,7 +189,7 @@ impl Waiters {
     }
 
     /// Sends the report to all waiting clients, and to later ones. Returns true if any got it.
-    pub fn send_report(self, report: &Report) -> bool {
+    pub fn send_report(self, report: &CommitReport) -> bool {
         let origin = if self.intent.discard {
             ReportOrigin::DiscardingUnmount
         } else {
@@ -373,7 +373,7 @@ impl Connection<'_> {
         };
         let unmounted = json!({ "unmounted": { "namespace": namespace() } });
         match respond.unmount(point, request["lazy"] == true && !intent.discard) {
-            Attempt::Unmounted => {
+            UnmountAttempt::Unmounted => {
                 // The unmount can take long, and the client may have given up meanwhile.
                 let intent = if is_connected(self.stream) {
                     intent
@@ -390,17 +390,19 @@ impl Connection<'_> {
                 }
                 sent
             }
-            Attempt::Ended => {
+            UnmountAttempt::Ended => {
                 shutdown_state.add_waiter(waiter(UnmountRequest::default()), &unmounted)
             }
-            Attempt::NotHere => {
+            UnmountAttempt::NotHere => {
                 shutdown_state.add_waiter(waiter(intent), &json!({ "yours": true }))
             }
-            Attempt::Detached(users) => {
+            UnmountAttempt::Detached(users) => {
                 decided.get_or_insert(Decided { by, intent });
                 self.reply(&json!({ "detached": users }))
             }
-            Attempt::Refused(refusal) => self.reply(&json!({ "refused": refusal.to_json() })),
+            UnmountAttempt::Refused(refusal) => {
+                self.reply(&json!({ "refused": refusal.to_json() }))
+            }
         }
     }
 

@@ -10,16 +10,16 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::client::{Answer, Client, Unmount};
+use super::client::{Client, Unmount, UnmountAnswer};
 use super::identity::{self, Secret, Unreachable};
-use super::protocol::{MountPhase, Refusal, try_send};
+use super::protocol::{MountPhase, UnmountRefusal, try_send};
 use super::request::ControlRequest;
-use super::server::{Attempt, ChangesError, EachChange, Respond, Server, Socket};
+use super::server::{ChangesError, EachChange, Respond, Server, Socket, UnmountAttempt};
 use super::shutdown::UnmountRequest;
 use crate::codec::hex;
 use crate::host::terminal::progress::{Listener, Phase};
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 
 /// A mount that ends when it is unmounted, or is in use.
 #[derive(Default)]
@@ -40,29 +40,29 @@ impl Respond for Arc<FakeMount> {
     fn is_alive(&self) -> bool {
         !self.unmounted.load(Ordering::SeqCst)
     }
-    fn refusal(&self, _policy: CommitPolicy) -> Option<Refusal> {
+    fn refusal(&self, _policy: CommitPolicy) -> Option<UnmountRefusal> {
         None
     }
     fn damage_to_confirm(&self) -> Option<String> {
         None
     }
-    fn unmount(&self, _point: &str, _lazy: bool) -> Attempt {
+    fn unmount(&self, _point: &str, _lazy: bool) -> UnmountAttempt {
         self.begun.store(true, Ordering::SeqCst);
         drop(self.slow.lock());
         if self.in_use.load(Ordering::SeqCst) {
-            return Attempt::Refused(Refusal::Busy(vec!["sh".to_owned()]));
+            return UnmountAttempt::Refused(UnmountRefusal::Busy(vec!["sh".to_owned()]));
         }
         if self.elsewhere.load(Ordering::SeqCst) {
-            return Attempt::NotHere;
+            return UnmountAttempt::NotHere;
         }
         if self.unmounted.swap(true, Ordering::SeqCst) {
-            Attempt::Ended
+            UnmountAttempt::Ended
         } else {
-            Attempt::Unmounted
+            UnmountAttempt::Unmounted
         }
     }
     fn unmounted(&self) {}
-    fn execute(&self, request: ControlRequest, listener: Listener) -> Report {
+    fn execute(&self, request: ControlRequest, listener: Listener) -> CommitReport {
         listener(Phase::Copying, 7);
         report(request.word())
     }
@@ -85,8 +85,8 @@ impl Respond for Arc<FakeMount> {
     }
 }
 
-fn report(message: &str) -> Report {
-    Report::done(message.to_owned())
+fn report(message: &str) -> CommitReport {
+    CommitReport::done(message.to_owned())
 }
 
 struct Mounted {
@@ -114,12 +114,12 @@ impl Mounted {
 }
 
 /// Requests an unmount that commits.
-fn unmount(client: &mut Client) -> Answer {
+fn unmount(client: &mut Client) -> UnmountAnswer {
     client.unmount("/mnt", Unmount::default()).unwrap()
 }
 
 /// Requests an unmount that drops the edits.
-fn unmount_discarding(client: &mut Client) -> Answer {
+fn unmount_discarding(client: &mut Client) -> UnmountAnswer {
     let options = Unmount {
         discard: true,
         ..Unmount::default()
@@ -135,7 +135,7 @@ fn wait_until_set(flag: &AtomicBool) {
     }
 }
 
-fn read_report(client: &mut Client) -> Report {
+fn read_report(client: &mut Client) -> CommitReport {
     client.report(&mut |_| ()).unwrap()
 }
 
@@ -169,8 +169,8 @@ fn the_first_unmount_decides_and_all_clients_get_the_report() {
         } else {
             (unmount(&mut first), unmount_discarding(&mut second))
         };
-        assert!(matches!(first_answer, Answer::Unmounted(Some(_))));
-        assert!(matches!(second_answer, Answer::Unmounted(_)));
+        assert!(matches!(first_answer, UnmountAnswer::Unmounted(Some(_))));
+        assert!(matches!(second_answer, UnmountAnswer::Unmounted(_)));
         let waiters = mounted.server.end();
         assert_eq!(waiters.intent().discard, first_discards);
         let phase = MountPhase::Committing { reads_all: true };
@@ -213,12 +213,12 @@ fn a_refused_unmount_decides_nothing() {
             .unwrap();
         assert_eq!(
             answer,
-            Answer::Refused(Refusal::Busy(vec!["sh".to_owned()]))
+            UnmountAnswer::Refused(UnmountRefusal::Busy(vec!["sh".to_owned()]))
         );
     }
     mounted.mount.in_use.store(false, Ordering::SeqCst);
     let mut plain = mounted.connect();
-    assert!(matches!(unmount(&mut plain), Answer::Unmounted(_)));
+    assert!(matches!(unmount(&mut plain), UnmountAnswer::Unmounted(_)));
     let waiters = mounted.server.end();
     assert_eq!(waiters.intent(), UnmountRequest::default());
     waiters.send_report(&report("committed"));
@@ -249,7 +249,7 @@ fn a_cancelled_unmount_keeps_the_edits() {
     let mut client = mounted.connect();
     assert!(matches!(
         unmount_discarding(&mut client),
-        Answer::Unmounted(_)
+        UnmountAnswer::Unmounted(_)
     ));
     drop(client);
     assert_eq!(mounted.server.end().intent(), UnmountRequest::KEEP);
@@ -270,7 +270,7 @@ fn a_command_that_has_to_unmount_by_itself_decides_if_it_does() {
         let mounted = start();
         mounted.mount.elsewhere.store(true, Ordering::SeqCst);
         let mut client = mounted.connect();
-        assert_eq!(unmount_discarding(&mut client), Answer::Yours);
+        assert_eq!(unmount_discarding(&mut client), UnmountAnswer::Yours);
         if let Some(itself) = unmounted_itself {
             client.unmounted(itself);
             // The reply shows that the server has handled the earlier message.
@@ -299,7 +299,7 @@ fn an_ended_mount_replies_only_with_its_report() {
     assert_eq!(done.unwrap(), report("discard"));
     assert_eq!(phases, [MountPhase::Progress { doing, percent }]);
     let mut first = mounted.connect();
-    assert!(matches!(unmount(&mut first), Answer::Unmounted(_)));
+    assert!(matches!(unmount(&mut first), UnmountAnswer::Unmounted(_)));
     for request in [
         ControlRequest::Commit(CommitPolicy::default()),
         ControlRequest::Discard,
@@ -311,7 +311,7 @@ fn an_ended_mount_replies_only_with_its_report() {
     assert!(mounted.server.end().send_report(&report("done")));
     assert!(matches!(
         unmount_discarding(&mut late),
-        Answer::Unmounted(_)
+        UnmountAnswer::Unmounted(_)
     ));
     assert!(
         read_report(&mut late)

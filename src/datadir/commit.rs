@@ -12,7 +12,7 @@ use super::state::BUMP;
 use super::target::{DataDirTarget, Replacement};
 use crate::bolt::writer;
 use crate::bolt::{Changes, CommitError, Committed, DbFile, Error};
-use crate::etcd::membership::force_new_cluster::Merged;
+use crate::etcd::membership::force_new_cluster::MergedMembers;
 use crate::host::failure::Failure;
 use crate::store::copy;
 use crate::store::open_store::{CommitState, CommitTarget, Store};
@@ -57,7 +57,7 @@ impl CommitTarget for DataDirTarget {
         let prior = written.prior.as_ref();
         let done = store.write_verified(&database, prior, |disk, options| {
             committing.commit(disk, |disk, base, changes| {
-                let Merged {
+                let MergedMembers {
                     edits,
                     cluster,
                     uncounted,

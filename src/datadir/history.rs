@@ -15,12 +15,12 @@ use super::wal_files::WalFiles;
 
 use crate::bolt::{Error, Snapshot};
 use crate::etcd::directory::DataDir;
-use crate::etcd::meta::{Cluster, Compaction};
+use crate::etcd::meta::{Cluster, CompactionState};
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::history::versions::records;
 use crate::etcd::mvcc::index::IndexError;
 use crate::etcd::wal::history::unapplied::{RequestedWrite, requested_writes};
-use crate::etcd::wal::history::{Database, RebuiltRevisions, Requests, Uncertainty};
+use crate::etcd::wal::history::{CompactedDatabase, RebuiltRevisions, Requests, Uncertainty};
 use crate::host::failure::{Failure, Result};
 use crate::k8s::object::ENCRYPTED;
 use crate::keyspace::wal::WalOptions;
@@ -242,7 +242,7 @@ impl WalHistory {
         let wal = self.files.read()?;
         let revision = last_revision(replayed).map_err(|e| not_applied(path, &e))?;
         let rebuilt = RebuiltRevisions::new(
-            Database::read(replayed, &cluster, revision),
+            CompactedDatabase::read(replayed, &cluster, revision),
             &Requests::read(&wal, cluster.consistent_index.unwrap_or(0)),
         );
         let Some(first) = rebuilt.first() else {
@@ -267,7 +267,7 @@ impl WalHistory {
 
 impl keyspace::HistorySource for WalHistory {
     fn state(&self, revision: i64) -> std::result::Result<Option<Snapshot>, OpenError> {
-        let shown = Compaction::read(&self.replayed.snapshot).compact_revision();
+        let shown = CompactionState::read(&self.replayed.snapshot).compact_revision();
         if shown.is_none_or(|shown| revision >= shown) {
             return Ok(None);
         }

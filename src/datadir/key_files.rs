@@ -11,7 +11,7 @@ use os_display::Quotable;
 
 use crate::host::failure::{Failure, Result};
 use crate::k8s::encryption::EncryptionKeys;
-use crate::store::archive::{Format, openshift};
+use crate::store::archive::{ArchiveFormat, openshift};
 
 /// The environment variable with the colon-separated files, used if no option names any.
 pub const VARIABLE: &str = "BOLTFS_ENCRYPTION_CONFIG";
@@ -80,7 +80,7 @@ fn read_key_file(path: &Path) -> Result<EncryptionKeys> {
     };
     let file = File::open(path).map_err(unreadable)?;
     let parse = |bytes: &[u8]| EncryptionKeys::read(bytes).map_err(|e| no_keys_failure(path, &e));
-    if let Some(format) = Format::of(&file) {
+    if let Some(format) = ArchiveFormat::of(&file) {
         let mut keys = EncryptionKeys::default();
         for content in openshift::key_files(&file, format, path)? {
             keys.add(parse(&content)?);

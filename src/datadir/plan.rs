@@ -19,13 +19,13 @@ pub use summary::{MAX_LINES, fit};
 
 use crate::etcd::audit::{Audit, Lack};
 use crate::etcd::meta::Member;
-use crate::etcd::rebuild::report::{Doubt, Report, Unproved};
+use crate::etcd::rebuild::report::{KeyDoubt, RebuildReport, Unproved};
 use crate::etcd::startup::Fault;
 use crate::etcd::wal::continuity::Mismatch;
 
 /// The origin of a recovered state. Except for the last two, the WAL is replayed on top.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Source {
+pub enum StateSource {
     /// The database that etcd starts with.
     Database,
     /// A database that the leader has sent.
@@ -77,7 +77,7 @@ pub struct Plan {
     /// The database that etcd starts with is undamaged.
     pub has_sound_database: bool,
     /// The origin of the state.
-    pub source: Source,
+    pub source: StateSource,
     /// The number of live keys.
     pub keys: u64,
     /// The revision, before it is raised.
@@ -93,7 +93,7 @@ pub struct Plan {
     /// The number of keys in the v2 store, which a new `member` lacks.
     pub v2_keys: u64,
     /// The doubts that the source leaves.
-    pub report: Report,
+    pub report: RebuildReport,
     /// The losses that the inputs prove.
     pub audit: Audit,
     /// A revision above the state's that clients may have seen.
@@ -146,7 +146,7 @@ impl Plan {
         let mut doubtful = self.report.doubtful.iter();
         self.is_mixture()
             || self.report.has_lost_auth
-            || doubtful.any(|(_, doubt)| *doubt != Doubt::Outcome)
+            || doubtful.any(|(_, doubt)| *doubt != KeyDoubt::Outcome)
     }
 
     /// Returns true if the audit is clean, and `is_allowed` accepts every doubt.
@@ -167,7 +167,7 @@ impl Plan {
             .report
             .doubtful
             .iter()
-            .filter(|(key, doubt)| *doubt == Doubt::LeftOut && !losses.contains_key(key));
+            .filter(|(key, doubt)| *doubt == KeyDoubt::LeftOut && !losses.contains_key(key));
         (lost.count() + left_out.count()) as u64
     }
 }

@@ -26,9 +26,9 @@ pub use self::options::RecoveryOptions;
 use self::sources::Sources;
 use super::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
 use super::input::{Input, RaftLog, are_current, has_every_write, voters};
-use super::plan::{Plan, Refusal, Source};
+use super::plan::{Plan, Refusal, StateSource};
 use super::recovered::Recovered;
-use crate::etcd::audit::{Evidence, OtherState};
+use crate::etcd::audit::{AuditEvidence, OtherState};
 use crate::etcd::membership::peers::Peers;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::index::Index;
@@ -131,11 +131,11 @@ fn gather_evidence<'a>(
     files: &'a DirectoryFiles,
     wal: &Wal<'a>,
     inputs: &'a [Input],
-) -> Evidence<'a> {
+) -> AuditEvidence<'a> {
     let received = files.received.iter();
     let received = Vec::from_iter(received.map(|received| received.database.snapshot.map()));
     let others = Vec::from_iter(inputs.iter().map(|input| to_other_state(input, wal)));
-    Evidence::read(&files.map, &received, wal, &others)
+    AuditEvidence::read(&files.map, &received, wal, &others)
 }
 
 /// Describes `input` for the audit.
@@ -178,7 +178,7 @@ fn infer_member_id(wal: &Wal<'_>, voters: &[u64], peers: &[&RaftLog]) -> u64 {
 
 /// Returns the reasons not to write the state of `plan`, the gravest first.
 fn collect_refusals(plan: &Plan, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Vec<Refusal> {
-    let is_own = !matches!(plan.source, Source::Input(_));
+    let is_own = !matches!(plan.source, StateSource::Input(_));
     let drops_most = plan.audit.drops_most_of_tree || plan.dropped_keys() > plan.keys;
     let mut named = plan.members.iter().filter(|member| !member.name.is_empty());
     let has_name = named.clone().count() == 1 || named.any(|member| member.id == plan.member_id);

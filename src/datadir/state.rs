@@ -17,7 +17,7 @@ use crate::bolt::{DbFile, Snapshot};
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::members::raft;
 use crate::etcd::meta::Cluster;
-use crate::etcd::mvcc::append::{self, Appended, EditError, append, last_revision};
+use crate::etcd::mvcc::append::{self, AppendError, Appended, append, last_revision};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::{self, Replayed};
@@ -164,9 +164,9 @@ pub fn layered(file: &DbFile, base: &Snapshot, replayed: &Replayed<'_>) -> Resul
 ///
 /// # Errors
 /// The last revision cannot be read, or raised that far.
-pub fn bump_record(base: &Snapshot, by: i64) -> std::result::Result<Appended, EditError> {
+pub fn bump_record(base: &Snapshot, by: i64) -> std::result::Result<Appended, AppendError> {
     // No key changes, so none needs to be looked up.
-    let index = Index::latest_of(base, &mut |_| false).map_err(|_| EditError::NotEtcd)?;
+    let index = Index::latest_of(base, &mut |_| false).map_err(|_| AppendError::NotEtcd)?;
     let options = append::AppendOptions { bump: Some(by) };
     append(
         base,

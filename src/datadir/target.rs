@@ -16,7 +16,7 @@ use crate::etcd::membership::force_new_cluster::ForceNewCluster;
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::Cluster;
 use crate::host::failure::{Failure, Result};
-use crate::overlay::{PendingKind, Selection};
+use crate::overlay::{ChangeKind, Selection};
 use crate::vfs::{StagedSnapshot, Vfs};
 
 /// The facts about an opened data directory, apart from its database.
@@ -117,7 +117,7 @@ impl DataDirTarget {
             is_edited = true;
             if !self
                 .new_cluster
-                .keeps_edit(&pending.path, pending.kind == PendingKind::Deleted)
+                .keeps_edit(&pending.path, pending.kind == ChangeKind::Deleted)
             {
                 dropped.push(format!(
                     "{} ({})",

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use super::out::{Out, Part};
+use super::out::{NestedField, Out};
 use super::{MAX_INPUT, gob, msgpack, protobuf, write_field};
 use crate::view::text::is_text;
 use crate::view::warning::Lengths;
@@ -57,7 +57,7 @@ impl Format {
     }
 
     /// Returns the string field of `value` that contains offset `at` or ends there.
-    fn field_at(self, value: &[u8], at: usize) -> Option<Part> {
+    fn field_at(self, value: &[u8], at: usize) -> Option<NestedField> {
         Out::locate_field(value, at, |out| match self {
             Format::Gob => gob::write_structure(out, value, 0, write_field),
             Format::MessagePack => msgpack::write_reading(out, value, 0, write_field),

@@ -21,13 +21,13 @@ mod part;
 mod read;
 mod time;
 
-use crate::k8s::display::{self, Form};
+use crate::k8s::display::{self, ObjectForm};
 use crate::k8s::format::json;
-use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::node::{MapMember, Node, Value};
 use crate::k8s::text_encoding;
 use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 use crate::view::text::is_text;
-pub use catalog::{Address, Catalog, Lookup, Query};
+pub use catalog::{Address, Catalog, Lookup, PatternQuery};
 pub use fields::{FieldLine, fields};
 use part::Part;
 
@@ -43,7 +43,7 @@ const NO_PATTERN: &str = "this JSON looks like a binary value, but no stored val
 /// or 250,000 fields.
 pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
     let part = read::value(value)?;
-    let mut text = display::write(&part.node(), Form::Json);
+    let mut text = display::write(&part.node(), ObjectForm::Json);
     if !text.ends_with(b"\n") {
         text.push(b'\n');
     }
@@ -53,7 +53,7 @@ pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
 
 /// The meaning of saved content.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
+pub enum SaveOutcome {
     /// The content is JSON for these bytes.
     Encoded(Vec<u8>),
     /// The content is JSON for these bytes, if it has the encoding that all stored values with the
@@ -66,22 +66,22 @@ pub enum Outcome {
 }
 
 /// A search in the [`Catalog`] of the database. The first one reads every value.
-pub type Search<'f> = dyn Fn(Query<'_>) -> Lookup<Vec<u8>> + 'f;
+pub type Search<'f> = dyn Fn(PatternQuery<'_>) -> Lookup<Vec<u8>> + 'f;
 
 /// Interprets `content` that was saved over `previous`, which is `None` for a new key.
-pub fn save(content: &[u8], previous: Option<&[u8]>, search: &Search<'_>) -> Outcome {
+pub fn save(content: &[u8], previous: Option<&[u8]>, search: &Search<'_>) -> SaveOutcome {
     // A binary value was copied from outside of the mount.
     if previous == Some(content) || read::value(content).is_some() {
-        return Outcome::Other;
+        return SaveOutcome::Other;
     }
     let pattern = previous.and_then(read::value);
     let node = match parse(content) {
         Ok(node) => node,
-        Err(_) if is_binary(content) => return Outcome::Other,
+        Err(_) if is_binary(content) => return SaveOutcome::Other,
         Err(e) if pattern.is_some() || is_broken_copy(content, search) => {
-            return Outcome::Refused(e.to_string());
+            return SaveOutcome::Refused(e.to_string());
         }
-        Err(_) => return Outcome::Other,
+        Err(_) => return SaveOutcome::Other,
     };
     // An earlier commit may have removed the only text by which a message is recognized.
     let message = || read::message(previous?).filter(|_| catalog::is_numbered(&node));
@@ -91,16 +91,16 @@ pub fn save(content: &[u8], previous: Option<&[u8]>, search: &Search<'_>) -> Out
     }
 }
 
-fn save_over_pattern(pattern: &Part<'_>, node: &Node, search: &Search<'_>) -> Outcome {
+fn save_over_pattern(pattern: &Part<'_>, node: &Node, search: &Search<'_>) -> SaveOutcome {
     // JSON with other fields may be another value that was copied over this one, with an encoding
     // of its own.
     if align::shape(&pattern.node()) != align::shape(node)
-        && let Lookup::Copy(original) = search(Query(node))
+        && let Lookup::Copy(original) = search(PatternQuery(node))
         && let Some(original) = read::value(&original).filter(|part| part.is_same(node))
     {
-        return Outcome::Encoded(original.raw.to_vec());
+        return SaveOutcome::Encoded(original.raw.to_vec());
     }
-    encode_over(pattern, node, Outcome::Encoded)
+    encode_over(pattern, node, SaveOutcome::Encoded)
 }
 
 fn save_without_pattern(
@@ -108,27 +108,31 @@ fn save_without_pattern(
     node: &Node,
     previous: Option<&[u8]>,
     search: &Search<'_>,
-) -> Outcome {
+) -> SaveOutcome {
     let replaced = previous.and_then(|previous| parse(previous).ok());
     let is_edit_of_json = |old: &Node| align::is_related(old, node);
     if !catalog::may_be_binary(node) || replaced.as_ref().is_some_and(is_edit_of_json) {
-        return Outcome::Other;
+        return SaveOutcome::Other;
     }
-    let refused = || Outcome::Refused(NO_PATTERN.to_owned());
+    let refused = || SaveOutcome::Refused(NO_PATTERN.to_owned());
     let over = |pattern: &[u8], outcome| {
         read::value(pattern).map_or_else(refused, |pattern| encode_over(&pattern, node, outcome))
     };
-    match search(Query(node)) {
-        Lookup::Copy(original) => over(&original, Outcome::Encoded),
-        Lookup::Alike(similar) => over(&similar, Outcome::EncodedAlike),
+    match search(PatternQuery(node)) {
+        Lookup::Copy(original) => over(&original, SaveOutcome::Encoded),
+        Lookup::Alike(similar) => over(&similar, SaveOutcome::EncodedAlike),
         Lookup::Binary => refused(),
         Lookup::Unknown if replaced.is_none() && has_mount_layout(content, node) => refused(),
-        Lookup::Unknown | Lookup::Plain => Outcome::Other,
+        Lookup::Unknown | Lookup::Plain => SaveOutcome::Other,
     }
 }
 
-fn encode_over(pattern: &Part<'_>, node: &Node, outcome: fn(Vec<u8>) -> Outcome) -> Outcome {
-    encode::value(pattern, node).map_or_else(|e| Outcome::Refused(e.to_string()), outcome)
+fn encode_over(
+    pattern: &Part<'_>,
+    node: &Node,
+    outcome: fn(Vec<u8>) -> SaveOutcome,
+) -> SaveOutcome {
+    encode::value(pattern, node).map_or_else(|e| SaveOutcome::Refused(e.to_string()), outcome)
 }
 
 /// Parses a saved file, which may be UTF-16 or have a byte order mark.
@@ -155,13 +159,13 @@ fn is_broken_copy(content: &[u8], search: &Search<'_>) -> bool {
     let rest = content.strip_prefix(b"{\n  \"");
     let name = rest.and_then(|rest| rest.split(|&byte| byte == b'"').next());
     name.is_some_and(|name| {
-        let first = Member::new(String::from_utf8_lossy(name), Node::new(Value::Null));
-        let found = search(Query(&Node::new(Value::Map(vec![first]))));
+        let first = MapMember::new(String::from_utf8_lossy(name), Node::new(Value::Null));
+        let found = search(PatternQuery(&Node::new(Value::Map(vec![first]))));
         !matches!(found, Lookup::Plain | Lookup::Unknown)
     })
 }
 
 /// Returns true if `content` is laid out as a mount shows it, and so may come from another mount.
 fn has_mount_layout(content: &[u8], node: &Node) -> bool {
-    display::write(node, Form::Json) == content
+    display::write(node, ObjectForm::Json) == content
 }

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::out::Out;
 use crate::codec::{hex, varint};
-use crate::view::binary_number::{ByteOrder, Layout, timestamp_unit};
+use crate::view::binary_number::{ByteOrder, NumberLayout, timestamp_unit};
 
 /// Seconds from Go's epoch, the year 1, to the Unix epoch.
 pub(super) const YEAR_1_TO_1970: i64 = 62_135_596_800;
@@ -64,7 +64,7 @@ pub(super) fn format_uuid(value: &[u8]) -> Option<String> {
 /// Writes the readings of a value of one to eight bytes as a number, the likeliest first.
 pub(super) fn write_fixed_width(out: &mut Out, value: &[u8]) {
     use ByteOrder::{BigEndian, LittleEndian};
-    let guess = Layout::guess(value);
+    let guess = NumberLayout::guess(value);
     let mut orders = [(BigEndian, "big-endian"), (LittleEndian, "little-endian")];
     orders.sort_by_key(|&(order, _)| guess.is_some_and(|guess| guess.order != order));
     let write_floats = |out: &mut Out| {
@@ -149,7 +149,7 @@ pub(super) fn describe_key(key: &[u8]) -> Option<String> {
             number(second)
         ));
     }
-    let layout = Layout::guess(key)?;
+    let layout = NumberLayout::guess(key)?;
     Some(match layout.order {
         order @ ByteOrder::BigEndian if layout.is_float => {
             format!("a float64: {}", order.read_float(key)?)

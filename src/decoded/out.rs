@@ -32,7 +32,7 @@ enum Mode {
 
 /// A string or bytes field inside a value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Part {
+pub(super) struct NestedField {
     /// The path of field names, such as `Data.Tags[1]`.
     pub path: String,
     /// The field's byte range in the value.
@@ -57,7 +57,7 @@ pub(super) struct Out {
     mode: Mode,
     /// With [`Mode::Locate`]: the current path, and the best match so far, as memory addresses.
     path: Vec<Step>,
-    found: Option<Part>,
+    found: Option<NestedField>,
 }
 
 impl Out {
@@ -71,7 +71,11 @@ impl Out {
 
     /// Returns the innermost field of `value` that contains offset `at` or ends there. `read`
     /// decodes the value.
-    pub fn locate_field(value: &[u8], at: usize, read: impl FnOnce(&mut Out)) -> Option<Part> {
+    pub fn locate_field(
+        value: &[u8],
+        at: usize,
+        read: impl FnOnce(&mut Out),
+    ) -> Option<NestedField> {
         let start = value.as_ptr().addr();
         let mut out = Out {
             mode: Mode::Locate(start.wrapping_add(at)),
@@ -79,7 +83,7 @@ impl Out {
             ..Out::default()
         };
         read(&mut out);
-        out.found.map(|part| Part {
+        out.found.map(|part| NestedField {
             bytes: part.bytes.start.wrapping_sub(start)..part.bytes.end.wrapping_sub(start),
             ..part
         })
@@ -108,7 +112,7 @@ impl Out {
                 path.push_str(dot);
                 path.push_str(step);
             }
-            self.found = Some(Part { path, bytes });
+            self.found = Some(NestedField { path, bytes });
         }
         is_match
     }

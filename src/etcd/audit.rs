@@ -20,7 +20,7 @@ mod requests;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-pub use evidence::{Evidence, Horizon, OtherState};
+pub use evidence::{AuditEvidence, Horizon, OtherState};
 
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::{Index, IndexError};
@@ -143,5 +143,5 @@ impl Audit {
 
 /// Returns the highest revision of a record on any page of `database`, or 0.
 pub fn last_revision_on_pages(database: &crate::bolt::Map) -> i64 {
-    pages::Pages::read(database, &[], i64::MAX).revision
+    pages::AuditedPages::read(database, &[], i64::MAX).revision
 }

@@ -206,7 +206,7 @@ struct KeyState {
 }
 
 fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn FnMut(Finding)) {
-    let compacted = meta::Compaction::read(snapshot).compact_revision();
+    let compacted = meta::CompactionState::read(snapshot).compact_revision();
     let mut states: HashTable<KeyState> = HashTable::new();
     let hasher = RandomState::new();
     walk_bucket(snapshot, KEY_BUCKET, report, |element, report| {

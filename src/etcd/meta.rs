@@ -30,23 +30,23 @@ pub const CLUSTER_VERSION: &[u8] = b"clusterVersion";
 
 /// The compaction state of the MVCC store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Compaction {
+pub struct CompactionState {
     /// The revision of the last scheduled compaction.
     pub scheduled: Option<Revision>,
     /// The revision of the last finished compaction.
     pub finished: Option<Revision>,
 }
 
-impl Compaction {
+impl CompactionState {
     /// Reads both revisions. A damaged one counts as missing; `etcd::check` reports it.
-    pub fn read(snapshot: &Snapshot) -> Compaction {
-        Compaction::of(|name| value(snapshot, META_BUCKET, name))
+    pub fn read(snapshot: &Snapshot) -> CompactionState {
+        CompactionState::of(|name| value(snapshot, META_BUCKET, name))
     }
 
     /// Parses both revisions. `get` looks a key of bucket `meta` up.
-    fn of<'e>(get: impl Fn(&'static [u8]) -> Option<&'e [u8]>) -> Compaction {
+    fn of<'e>(get: impl Fn(&'static [u8]) -> Option<&'e [u8]>) -> CompactionState {
         let revision = |name| Revision::from_bytes(get(name)?.get(..KEY_LEN)?).ok();
-        Compaction {
+        CompactionState {
             scheduled: revision(SCHEDULED),
             finished: revision(FINISHED),
         }
@@ -138,7 +138,7 @@ pub struct Cluster {
     /// The raft term of that entry.
     pub term: Option<u64>,
     /// The compaction revisions.
-    pub compaction: Compaction,
+    pub compaction: CompactionState,
     /// The storage schema version.
     pub storage_version: Option<String>,
     /// The cluster version, which all members support.
@@ -175,7 +175,7 @@ impl Cluster {
         Cluster {
             consistent_index: number(CONSISTENT_INDEX),
             term: number(TERM),
-            compaction: Compaction::of(|name| get(META_BUCKET, name)),
+            compaction: CompactionState::of(|name| get(META_BUCKET, name)),
             storage_version: text(META_BUCKET, STORAGE_VERSION),
             cluster_version: text(CLUSTER_BUCKET, CLUSTER_VERSION),
             members: entries(MEMBERS_BUCKET).filter_map(member).collect(),
@@ -265,8 +265,8 @@ pub(super) fn alarm(key: &[u8]) -> Option<Alarm> {
     for field in Fields::new(key) {
         let field = field.ok()?;
         match field.number {
-            1 => member = field.number().ok()?,
-            2 => kind = field.number().ok()?,
+            1 => member = field.varint().ok()?,
+            2 => kind = field.varint().ok()?,
             _ => {}
         }
     }

@@ -14,7 +14,7 @@ use super::mvcc::index::{Index, IndexError};
 use super::tree::mounted::EtcdTree;
 use crate::bolt::{Element, Snapshot};
 use crate::k8s::apply_form;
-use crate::k8s::display::{self, Form, Shown};
+use crate::k8s::display::{self, ObjectForm, ShownValue};
 use crate::k8s::encryption::EncryptionKeys;
 use crate::k8s::object::{self, ENCRYPTED};
 use crate::keyspace::keyring::Keyring;
@@ -22,7 +22,7 @@ use crate::keyspace::objects::{ObjectFormat, Saved};
 use crate::keyspace::path_kind::PathKind;
 use crate::keyspace::tree::Tree;
 use crate::keyspace::{OpenError, Program, StartupError, TreeInfo, WellKnownNames};
-use crate::view::name::Style;
+use crate::view::name::NameStyle;
 
 /// etcd, as the application that owns a database.
 pub struct Etcd;
@@ -81,7 +81,7 @@ impl Program for Etcd {
         snapshot: &Snapshot,
         revision: Option<i64>,
         keyring: Option<Arc<dyn Keyring>>,
-        style: Style,
+        style: NameStyle,
     ) -> Result<Arc<dyn Tree>, OpenError> {
         let index = match revision {
             Some(revision) => Index::at(snapshot, revision)?,
@@ -95,12 +95,12 @@ impl Program for Etcd {
         let form = match objects {
             ObjectFormat::Raw => return None,
             ObjectFormat::Apply => return apply_form::render(value),
-            ObjectFormat::Yaml => Form::Yaml,
-            ObjectFormat::Json => Form::Json,
+            ObjectFormat::Yaml => ObjectForm::Yaml,
+            ObjectFormat::Json => ObjectForm::Json,
         };
-        match Shown::of(value, form) {
-            Shown::Object(text) => Some(text),
-            Shown::AsStored => None,
+        match ShownValue::of(value, form) {
+            ShownValue::Object(text) => Some(text),
+            ShownValue::AsStored => None,
         }
     }
 

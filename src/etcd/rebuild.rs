@@ -59,4 +59,4 @@ mod tree;
 mod unproved;
 
 pub use passes::{JoinOptions, Rebuilt};
-pub use state::{Content, LOST_AND_FOUND, Rebuilder};
+pub use state::{LOST_AND_FOUND, Rebuilder, RebuiltContent};

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use super::buckets::{KEY_BUCKET, bucket};
-use super::meta::Compaction;
+use super::meta::CompactionState;
 use super::mvcc::record::{Record, Revision};
 use crate::bolt::Snapshot;
 
@@ -13,7 +13,7 @@ pub fn missing_revisions(snapshot: &Snapshot) -> Vec<RangeInclusive<i64>> {
     let Ok(Some(records)) = bucket(snapshot, KEY_BUCKET) else {
         return Vec::new();
     };
-    let compacted = Compaction::read(snapshot).revision();
+    let compacted = CompactionState::read(snapshot).revision();
     let after = Revision::first_of(compacted.saturating_add(1)).to_bytes();
     let mut missing = Vec::new();
     let mut last = Revision::first_of(compacted);

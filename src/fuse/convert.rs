@@ -1,6 +1,6 @@
 //! Converts between our types and the kernel's.
 
-use crate::overlay::{Ino, Kind};
+use crate::overlay::{Ino, NodeKind};
 use crate::vfs::{Attr, Error, SetTime};
 use fuser::{Errno, FileAttr, FileType, Generation, INodeNo, TimeOrNow};
 use rustix::io::Errno as OsErrno;
@@ -56,10 +56,10 @@ pub(super) fn ino(ino: INodeNo) -> Ino {
     Ino(ino.0)
 }
 
-pub(super) fn file_type(kind: Kind) -> FileType {
+pub(super) fn file_type(kind: NodeKind) -> FileType {
     match kind {
-        Kind::Directory => FileType::Directory,
-        Kind::File => FileType::RegularFile,
+        NodeKind::Directory => FileType::Directory,
+        NodeKind::File => FileType::RegularFile,
     }
 }
 

@@ -1,13 +1,13 @@
 //! Reads a journal as untrusted input.
 
-use super::record::{HEADER, Op, Origin, Payload, RECORD};
-use super::search::{self, Search};
+use super::record::{HEADER, Op, Origin, PayloadReader, RECORD};
+use super::search::{self, JournalSearch};
 
 /// Searches a journal with a damaged header for records. Returns `None` if no valid record follows
 /// the header.
-pub fn without_header(bytes: &[u8]) -> Option<Search<'_>> {
+pub fn without_header(bytes: &[u8]) -> Option<JournalSearch<'_>> {
     parse_record(bytes, HEADER)?;
-    Some(Search::new(bytes, HEADER))
+    Some(JournalSearch::new(bytes, HEADER))
 }
 
 /// An iterator over the operations of a journal, up to the first invalid record.
@@ -16,7 +16,7 @@ pub struct Reader<'a> {
     bytes: &'a [u8],
     at: usize,
     /// The unread operations of the current record.
-    unread: Payload<'a>,
+    unread: PayloadReader<'a>,
 }
 
 impl<'a> Reader<'a> {
@@ -26,7 +26,7 @@ impl<'a> Reader<'a> {
             origin: Origin::read(bytes)?,
             bytes,
             at: HEADER,
-            unread: Payload::default(),
+            unread: PayloadReader::default(),
         })
     }
 
@@ -34,7 +34,7 @@ impl<'a> Reader<'a> {
     pub fn again(&self) -> Reader<'a> {
         Reader {
             at: HEADER,
-            unread: Payload::default(),
+            unread: PayloadReader::default(),
             ..*self
         }
     }
@@ -68,8 +68,8 @@ impl<'a> Reader<'a> {
     }
 
     /// Searches the [rest](Self::rest) for more records. Call this after reading all records.
-    pub fn search_rest(&self) -> Search<'a> {
-        Search::new(self.bytes, self.at)
+    pub fn search_rest(&self) -> JournalSearch<'a> {
+        JournalSearch::new(self.bytes, self.at)
     }
 }
 
@@ -93,11 +93,11 @@ pub(super) fn is_whole(bytes: &[u8], len: u64) -> bool {
 }
 
 /// Returns the payload and the end offset of the record at `at`, if it is valid.
-fn parse_record(bytes: &[u8], at: usize) -> Option<(Payload<'_>, usize)> {
+fn parse_record(bytes: &[u8], at: usize) -> Option<(PayloadReader<'_>, usize)> {
     let (crc, payload) = search::read_frame(bytes, at)?;
     if crc != crc32fast::hash(payload) {
         return None;
     }
-    let ops = Payload(payload);
+    let ops = PayloadReader(payload);
     ops.is_valid().then(|| (ops, at + RECORD + payload.len()))
 }

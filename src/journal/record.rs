@@ -315,9 +315,9 @@ pub fn is_begun(bytes: &[u8]) -> bool {
 
 /// The unread part of a record's payload.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Payload<'a>(pub &'a [u8]);
+pub(super) struct PayloadReader<'a>(pub &'a [u8]);
 
-impl<'a> Iterator for Payload<'a> {
+impl<'a> Iterator for PayloadReader<'a> {
     type Item = Op<'a>;
 
     /// Parses the next operation of the record.
@@ -335,11 +335,11 @@ impl<'a> Iterator for Payload<'a> {
             }
             _ => std::mem::take(&mut self.0),
         };
-        Payload(encoded).parse_op()
+        PayloadReader(encoded).parse_op()
     }
 }
 
-impl<'a> Payload<'a> {
+impl<'a> PayloadReader<'a> {
     /// Returns true if the whole payload parses as operations.
     pub fn is_valid(mut self) -> bool {
         while self.next().is_some() {

@@ -1,7 +1,7 @@
 //! Searches for records after an invalid one. If none follows, the invalid record is a torn write
 //! from a crash. Otherwise the journal is damaged.
 
-use super::record::{Op, Payload, RECORD};
+use super::record::{Op, PayloadReader, RECORD};
 
 /// A search may hash this many times the length of the journal, plus [`BASE_BUDGET`] bytes. The
 /// limit is needed because the journal also holds file content, which can look like the headers of
@@ -17,7 +17,7 @@ const ZEROS: [u8; 4096] = [0; 4096];
 
 /// An iterator over the operations found after an invalid record. Some records may be missed, and a
 /// match may lie inside the content of a file.
-pub struct Search<'a> {
+pub struct JournalSearch<'a> {
     bytes: &'a [u8],
     /// The offset at which the search began.
     start: usize,
@@ -29,25 +29,25 @@ pub struct Search<'a> {
     /// True if `at` is the end of the previous record.
     at_boundary: bool,
     /// The operations of the current record that have not been returned yet.
-    rest: Payload<'a>,
+    rest: PayloadReader<'a>,
     /// Number of bytes that may still be hashed.
     budget: u64,
 }
 
-impl<'a> Search<'a> {
+impl<'a> JournalSearch<'a> {
     /// Starts a search at `at`, where a record should begin.
-    pub(super) fn new(bytes: &'a [u8], at: usize) -> Search<'a> {
+    pub(super) fn new(bytes: &'a [u8], at: usize) -> JournalSearch<'a> {
         let budget = (bytes.len() as u64)
             .saturating_mul(BUDGET_FACTOR)
             .saturating_add(BASE_BUDGET);
-        Search {
+        JournalSearch {
             bytes,
             start: at,
             at,
             longest: USUAL_PAYLOAD,
             found: false,
             at_boundary: true,
-            rest: Payload::default(),
+            rest: PayloadReader::default(),
             budget,
         }
     }
@@ -75,7 +75,7 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the record at `at`, or the next one if only its payload is damaged.
-    fn record_here(&mut self) -> Option<(Payload<'a>, usize)> {
+    fn record_here(&mut self) -> Option<(PayloadReader<'a>, usize)> {
         let (_, payload) = read_frame(self.bytes, self.at)?;
         if payload.len() > self.longest && !self.at_boundary {
             return None;
@@ -89,10 +89,10 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the payload and the end offset of the record at `at`, if it is valid.
-    fn verify_record(&mut self, at: usize) -> Option<(Payload<'a>, usize)> {
+    fn verify_record(&mut self, at: usize) -> Option<(PayloadReader<'a>, usize)> {
         let (crc, payload) = read_frame(self.bytes, at)?;
         // A payload that does not parse need not be hashed.
-        let ops = Payload(payload);
+        let ops = PayloadReader(payload);
         if !ops.is_valid() {
             return None;
         }
@@ -102,7 +102,7 @@ impl<'a> Search<'a> {
     }
 }
 
-impl<'a> Iterator for Search<'a> {
+impl<'a> Iterator for JournalSearch<'a> {
     type Item = Op<'a>;
 
     fn next(&mut self) -> Option<Op<'a>> {
@@ -143,6 +143,6 @@ pub(super) fn is_damage(bytes: &[u8], at: usize) -> bool {
             return true;
         }
     }
-    let mut search = Search::new(bytes, at);
+    let mut search = JournalSearch::new(bytes, at);
     search.next().is_some() || search.gave_up()
 }

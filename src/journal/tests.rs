@@ -1,4 +1,4 @@
-use super::record::{HEADER, Payload};
+use super::record::{HEADER, PayloadReader};
 use super::search::USUAL_PAYLOAD;
 use super::writer::MAX_INLINE;
 use super::*;
@@ -382,7 +382,7 @@ fn hostile_payloads_are_refused() {
         b"\x07\x00\x01a\xff\xff\xff\xff\xff\xff\xff\xff\xff\x02",
         b"\x05\x00\x01a\x00\x01b\x02",
     ] {
-        assert!(!Payload(payload).is_valid(), "{payload:?}");
+        assert!(!PayloadReader(payload).is_valid(), "{payload:?}");
     }
 }
 

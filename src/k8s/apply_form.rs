@@ -5,7 +5,7 @@ use std::fmt;
 use super::convert::{convert, join_api_version, split_api_version, version_priority};
 use super::format::protobuf_decode::UNKNOWN;
 use super::format::{json, yaml_write};
-use super::node::{Member, Node, Value};
+use super::node::{MapMember, Node, Value};
 use super::object::built_in_kind;
 pub use super::object::read;
 use super::schema::Schema;
@@ -79,7 +79,7 @@ pub fn render(value: &[u8]) -> Option<Vec<u8>> {
     };
     let manifest = manifest.unwrap_or_else(|why| {
         let why = format!("{why}; -o k8s=yaml shows it as it is stored");
-        Node::new(Value::Map(vec![Member::new("leftOut", Node::text(why))]))
+        Node::new(Value::Map(vec![MapMember::new("leftOut", Node::text(why))]))
     });
     Some(yaml_write::write(&manifest).into_bytes())
 }

@@ -226,7 +226,7 @@ pub struct PodCells {
 
 /// Returns the cells for the state of a Pod.
 pub fn pod_cells(object: &Node, now: Timestamp) -> PodCells {
-    let summary = pod::Summary::of(object);
+    let summary = pod::PodSummary::of(object);
     let restarts = match summary.restarts {
         pod::Restarts {
             count: count @ 1..,

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use super::format::protobuf_encode::Encoder;
 use super::format::{cbor, json};
-use super::node::{Member, Node, Value};
+use super::node::{MapMember, Node, Value};
 use super::scalar;
 use super::schema::{FieldType, MessageId, Schema};
 use super::validation_error::{FieldPath, Reason, ValidationError};
@@ -97,7 +97,7 @@ pub fn is_same(one: &Node, other: &Node) -> bool {
 fn restore_order(node: &mut Node, before: Option<&Node>) {
     match (&mut node.value, before.map(|before| &before.value)) {
         (Value::Map(members), before) => {
-            let before: &[Member] = match before {
+            let before: &[MapMember] = match before {
                 Some(Value::Map(before)) => before,
                 _ => &[],
             };
@@ -110,7 +110,7 @@ fn restore_order(node: &mut Node, before: Option<&Node>) {
                 members.sort_by(|one, other| one.name.cmp(&other.name));
             } else {
                 // New members come last.
-                let place = |member: &Member| places.get(&*member.name).copied();
+                let place = |member: &MapMember| places.get(&*member.name).copied();
                 members.sort_by_key(|member| place(member).unwrap_or(usize::MAX));
             }
             for member in members {

@@ -1,7 +1,7 @@
 //! The mark of an object that is being deleted. kube-apiserver sets `metadata.deletionTimestamp`,
 //! and removes the object once its finalizers have run.
 
-use super::node::{Member, Node, Value};
+use super::node::{MapMember, Node, Value};
 use super::schema::Schema;
 use super::{object, scalar};
 use crate::codec::protobuf::Fields;
@@ -85,5 +85,5 @@ fn list(items: Vec<Node>) -> Node {
 }
 
 fn map(name: &str, node: Node) -> Node {
-    Node::new(Value::Map(vec![Member::new(name, node)]))
+    Node::new(Value::Map(vec![MapMember::new(name, node)]))
 }

@@ -10,7 +10,7 @@ pub use crate::keyspace::objects::Saved;
 
 /// The form in which objects are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Form {
+pub enum ObjectForm {
     /// YAML as `kubectl get -o yaml` prints it.
     #[default]
     Yaml,
@@ -20,32 +20,32 @@ pub enum Form {
 
 /// An etcd value as it is shown.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Shown {
+pub enum ShownValue {
     /// A Kubernetes object, as text.
     Object(Vec<u8>),
     /// Shown like any other bucket value: it is not an object, or would not survive a round trip.
     AsStored,
 }
 
-impl Shown {
+impl ShownValue {
     /// Renders a stored value.
-    pub fn of(stored: &[u8], form: Form) -> Shown {
+    pub fn of(stored: &[u8], form: ObjectForm) -> ShownValue {
         // Stored JSON is already shown as JSON, with its members in their stored order.
-        if form == Form::Json && stored.starts_with(b"{") {
-            return Shown::AsStored;
+        if form == ObjectForm::Json && stored.starts_with(b"{") {
+            return ShownValue::AsStored;
         }
         match object::read(stored) {
-            Some(node) => Shown::Object(write(&node, form)),
-            None => Shown::AsStored,
+            Some(node) => ShownValue::Object(write(&node, form)),
+            None => ShownValue::AsStored,
         }
     }
 }
 
 /// Writes an object as YAML or JSON.
-pub fn write(node: &Node, form: Form) -> Vec<u8> {
+pub fn write(node: &Node, form: ObjectForm) -> Vec<u8> {
     match form {
-        Form::Yaml => yaml_write::write(node).into_bytes(),
-        Form::Json => {
+        ObjectForm::Yaml => yaml_write::write(node).into_bytes(),
+        ObjectForm::Json => {
             let mut compact = String::new();
             json::write(&mut compact, node);
             let mut shown = Vec::new();
@@ -81,9 +81,9 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
     let text = text_encoding::decode(content)?;
     // Saving the shown text is not a change, even if the stored object is invalid.
     let form = if is_json(&text) {
-        Form::Json
+        ObjectForm::Json
     } else {
-        Form::Yaml
+        ObjectForm::Yaml
     };
     if write(&before, form) == text.as_bytes() {
         return Ok(Saved::Same);

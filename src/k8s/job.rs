@@ -1,6 +1,6 @@
 //! The selector and pod labels that kube-apiserver generates from the UID and name of a Job.
 
-use super::node::{Member, Node, Value};
+use super::node::{MapMember, Node, Value};
 
 /// The label with the Job's UID that every release of Kubernetes sets.
 const LEGACY_UID_LABEL: &str = "controller-uid";
@@ -60,7 +60,7 @@ pub fn set_selector(job: &mut Node, old: Option<&Node>) {
             }
         }
     }
-    let map = |name: &str, node| Node::new(Value::Map(vec![Member::new(name, node)]));
+    let map = |name: &str, node| Node::new(Value::Map(vec![MapMember::new(name, node)]));
     let selector = old
         .and_then(|old| old.at(&["spec", "selector"]).cloned())
         .unwrap_or_else(|| map("matchLabels", map(LEGACY_UID_LABEL, uid)));

@@ -25,12 +25,12 @@ pub enum Value {
     /// A list.
     List(Vec<Node>),
     /// Named values, in the order written.
-    Map(Vec<Member>),
+    Map(Vec<MapMember>),
 }
 
 /// A named value of a map.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Member {
+pub struct MapMember {
     /// The name.
     pub name: String,
     /// The source line of the name.
@@ -51,7 +51,7 @@ impl Node {
     }
 
     /// Returns the members of a map.
-    pub fn members(&self) -> Option<&[Member]> {
+    pub fn members(&self) -> Option<&[MapMember]> {
         match &self.value {
             Value::Map(members) => Some(members),
             _ => None,
@@ -82,7 +82,7 @@ impl Node {
         if let Some(existing) = self.get_mut(name) {
             *existing = node;
         } else if let Value::Map(members) = &mut self.value {
-            members.push(Member::new(name, node));
+            members.push(MapMember::new(name, node));
         }
     }
 
@@ -154,11 +154,11 @@ impl Node {
     }
 }
 
-impl Member {
+impl MapMember {
     /// Creates a member without a source line.
-    pub fn new(name: impl Into<String>, node: Node) -> Member {
+    pub fn new(name: impl Into<String>, node: Node) -> MapMember {
         let name = name.into();
-        Member {
+        MapMember {
             name,
             line: 0,
             node,

@@ -9,7 +9,7 @@
 
 use super::format::protobuf_decode::{DecodeError, Decoder};
 use super::format::protobuf_encode::Encoder;
-use super::node::{Member, Node, Value};
+use super::node::{MapMember, Node, Value};
 use super::resources::Resource;
 use super::schema::Schema;
 use super::validation_error::{FieldPath, Reason, ValidationError};
@@ -106,8 +106,8 @@ pub fn decode(schema: &Schema, stored: &[u8]) -> Result<Node, DecodeError> {
     };
     let node = Decoder { schema }.decode_message(id, envelope.message, 0)?;
     let mut members = vec![
-        Member::new("kind", Node::text(envelope.kind)),
-        Member::new("apiVersion", Node::text(envelope.api_version)),
+        MapMember::new("kind", Node::text(envelope.kind)),
+        MapMember::new("apiVersion", Node::text(envelope.api_version)),
     ];
     if let Value::Map(inner) = node.value {
         members.extend(inner);

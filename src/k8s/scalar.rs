@@ -2,7 +2,7 @@
 
 use super::format::json;
 use super::format::yaml_read::{Plain, parse_integer};
-use super::node::{Member, Node, Value};
+use super::node::{MapMember, Node, Value};
 use super::schema::IntType;
 use super::validation_error::{FieldPath, Reason, ValidationError};
 
@@ -163,7 +163,7 @@ pub fn resolve(node: &Node, path: &FieldPath<'_>) -> Result<Node> {
         Value::Map(members) => {
             let members = members.iter().map(|member| {
                 let below = FieldPath::Field(path, &member.name);
-                Ok(Member {
+                Ok(MapMember {
                     name: member.name.clone(),
                     line: member.line,
                     node: resolve(&member.node, &below)?,

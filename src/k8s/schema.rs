@@ -25,7 +25,7 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
 #[derive(Debug, Default)]
 pub struct Schema {
     versions: Vec<String>,
-    messages: Vec<Message>,
+    messages: Vec<MessageType>,
     kinds: HashMap<(String, String), MessageId>,
 }
 
@@ -35,7 +35,7 @@ pub struct MessageId(usize);
 
 /// A protobuf message type.
 #[derive(Debug)]
-pub struct Message {
+pub struct MessageType {
     /// The name, for error messages.
     pub name: String,
     /// True for a list or map that is wrapped in a message with one field.
@@ -56,7 +56,7 @@ pub struct Field {
     /// The type of the value, or of each element.
     pub kind: FieldType,
     /// Single value, list or map.
-    pub shape: Shape,
+    pub shape: Cardinality,
     /// A Go pointer: an absent value differs from a zero value.
     pub is_pointer: bool,
     /// `omitempty`: JSON omits a zero scalar and an empty list or map.
@@ -71,7 +71,7 @@ pub struct Field {
 
 /// The cardinality of a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shape {
+pub enum Cardinality {
     /// A single value.
     One,
     /// A list.
@@ -152,7 +152,7 @@ impl Schema {
     }
 
     /// Returns a message type of this schema.
-    pub fn message(&self, id: MessageId) -> Option<&Message> {
+    pub fn message(&self, id: MessageId) -> Option<&MessageType> {
         self.messages.get(id.0)
     }
 
@@ -174,7 +174,7 @@ impl Schema {
                     let kind = (version.to_owned(), kind.to_owned());
                     schema.kinds.insert(kind, *names.get(message)?);
                 }
-                ["M", name, form] => schema.messages.push(Message {
+                ["M", name, form] => schema.messages.push(MessageType {
                     name: name.to_owned(),
                     is_list: form == "list",
                     fields: Vec::new(),
@@ -228,11 +228,11 @@ impl Field {
             name: name.to_owned(),
             kind,
             shape: if flags.contains('r') {
-                Shape::List
+                Cardinality::List
             } else if flags.contains('m') {
-                Shape::Map
+                Cardinality::Map
             } else {
-                Shape::One
+                Cardinality::One
             },
             is_pointer: flags.contains('p'),
             omit_empty: flags.contains('o'),
@@ -243,7 +243,7 @@ impl Field {
     }
 }
 
-impl Message {
+impl MessageType {
     /// Returns the field with this number, and its index.
     pub fn by_number(&self, number: u32) -> Option<(usize, &Field)> {
         let at = |&index: &usize| self.fields.get(index).map(|field| field.number);

@@ -7,7 +7,7 @@ use super::custom_resources;
 use super::format::cbor;
 use super::format::protobuf_decode::DecodeError;
 use super::object::{self, ENCRYPTED, MAGIC};
-use super::schema::{FieldType, MessageId, Schema, Shape, WellKnownType};
+use super::schema::{Cardinality, FieldType, MessageId, Schema, WellKnownType};
 use super::well_known_types::is_quantity;
 use crate::codec::protobuf::{Fields, Payload, WireError};
 use crate::view;
@@ -105,7 +105,7 @@ fn verify_message(schema: &Schema, id: MessageId, bytes: &[u8], depth: usize) ->
         let Some((_, field)) = message.by_number(stored.number) else {
             continue;
         };
-        if field.shape != Shape::Map {
+        if field.shape != Cardinality::Map {
             verify_value(schema, field.kind, stored.number, stored.payload, depth)?;
             continue;
         }

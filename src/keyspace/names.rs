@@ -11,7 +11,7 @@
 //! 4. A key that is also a prefix of other keys, such as `/a` with `/a/b`, is the file `a%` next to
 //!    the directory `a`. If that name would be too long, the file is [`INSIDE`] the directory.
 
-use crate::view::name::{Decoded, MAX_NAME, NameError, Parent, Style};
+use crate::view::name::{Decoded, MAX_NAME, NameError, NameStyle, Parent};
 
 /// The directory of the keys without a leading `/`.
 pub const NO_SLASH: &[u8] = b"%noslash";
@@ -50,14 +50,14 @@ pub enum Beside {
 }
 
 /// Returns the file name of a segment. `is_first` is true for the first segment of a path.
-pub fn segment(segment: &[u8], is_first: bool, style: Style) -> Vec<u8> {
+pub fn segment(segment: &[u8], is_first: bool, style: NameStyle) -> Vec<u8> {
     let mut name = Vec::new();
     segment_into(&mut name, segment, is_first, style);
     name
 }
 
 /// Appends [`segment`]'s name of `segment` to `out`.
-pub fn segment_into(out: &mut Vec<u8>, segment: &[u8], is_first: bool, style: Style) {
+pub fn segment_into(out: &mut Vec<u8>, segment: &[u8], is_first: bool, style: NameStyle) {
     match segment {
         [] => out.push(MARK),
         _ => style.encode_into(out, segment, Parent::root_if(is_first)),
@@ -77,9 +77,9 @@ pub fn beside(name: &[u8]) -> Beside {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Name {
     /// A directory, or a key that is not also a directory.
-    Segment(Segment),
+    Segment(KeySegment),
     /// The key next to the directory of this segment.
-    BesideDirectory(Segment),
+    BesideDirectory(KeySegment),
     /// The key that the directory itself stands for.
     Inside,
     /// In the root: the directory of the keys without a leading `/`.
@@ -88,7 +88,7 @@ pub enum Name {
 
 /// A segment of a key, as far as its file name determines it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Segment {
+pub enum KeySegment {
     /// The whole segment.
     Whole(Vec<u8>),
     /// A truncated name. Only a comparison with the [name](segment) of a candidate identifies the
@@ -103,7 +103,7 @@ pub enum Segment {
 ///
 /// # Errors
 /// The name is too long, or is not the canonical name of a segment.
-pub fn decode(name: &[u8], is_first: bool, style: Style) -> Result<Name, NameError> {
+pub fn decode(name: &[u8], is_first: bool, style: NameStyle) -> Result<Name, NameError> {
     if name.len() > MAX_NAME {
         return Err(NameError::TooLong);
     }
@@ -111,7 +111,7 @@ pub fn decode(name: &[u8], is_first: bool, style: Style) -> Result<Name, NameErr
         NO_SLASH if is_first => return Ok(Name::NoSlash),
         INSIDE if !is_first => return Ok(Name::Inside),
         [] => return Err(NameError::NotCanonical),
-        [MARK] => return Ok(Name::Segment(Segment::Whole(Vec::new()))),
+        [MARK] => return Ok(Name::Segment(KeySegment::Whole(Vec::new()))),
         _ => {}
     }
     match name.split_last() {
@@ -124,14 +124,14 @@ pub fn decode(name: &[u8], is_first: bool, style: Style) -> Result<Name, NameErr
     }
 }
 
-fn decode_segment(name: &[u8], is_first: bool, style: Style) -> Result<Segment, NameError> {
+fn decode_segment(name: &[u8], is_first: bool, style: NameStyle) -> Result<KeySegment, NameError> {
     if name == [MARK] {
-        return Ok(Segment::Whole(Vec::new()));
+        return Ok(KeySegment::Whole(Vec::new()));
     }
     Ok(match style.decode(name, Parent::root_if(is_first))? {
         Decoded::Key(segment) if segment.contains(&b'/') => return Err(NameError::NotCanonical),
-        Decoded::Key(segment) => Segment::Whole(segment),
-        Decoded::Hashed { prefix, .. } => Segment::Cut { prefix },
+        Decoded::Key(segment) => KeySegment::Whole(segment),
+        Decoded::Hashed { prefix, .. } => KeySegment::Cut { prefix },
     })
 }
 
@@ -143,7 +143,7 @@ pub fn path(key: &[u8], kind: KeyKind) -> Vec<u8> {
     };
     let mut segments = rest.split(|&byte| byte == b'/').enumerate().peekable();
     while let Some((index, bytes)) = segments.next() {
-        let name = segment(bytes, index == 0, Style::default());
+        let name = segment(bytes, index == 0, NameStyle::default());
         if segments.peek().is_some() {
             path.extend_from_slice(&name);
             path.push(b'/');
@@ -174,9 +174,9 @@ pub fn key(path: &[u8]) -> Result<Vec<u8>, NameError> {
     let mut is_in_long_directory = false;
     while let Some(name) = names.next() {
         let is_last = names.peek().is_none();
-        let segment = match decode(name, is_first, Style::default())? {
-            Name::Segment(Segment::Whole(segment)) => segment,
-            Name::BesideDirectory(Segment::Whole(segment)) if is_last => segment,
+        let segment = match decode(name, is_first, NameStyle::default())? {
+            Name::Segment(KeySegment::Whole(segment)) => segment,
+            Name::BesideDirectory(KeySegment::Whole(segment)) if is_last => segment,
             Name::Inside if is_last && is_in_long_directory => {
                 key.pop(); // the slash after the directory
                 return Ok(key);

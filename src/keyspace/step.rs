@@ -12,8 +12,8 @@
 //! determines the file name. All but the last three forms are part of the key itself: concatenating
 //! the steps to a file gives its key ([`key`]).
 
-use super::names::{self, Beside, INSIDE, KeyKind, NO_SLASH, Name, Segment};
-use crate::view::name::{NameError, Parent, Style};
+use super::names::{self, Beside, INSIDE, KeyKind, KeySegment, NO_SLASH, Name};
+use crate::view::name::{NameError, NameStyle, Parent};
 
 /// The step from the root to the keys without a leading slash.
 pub const TO_NO_SLASH: &[u8] = b"%noslash/";
@@ -101,7 +101,7 @@ impl<'a> Step<'a> {
 }
 
 /// Appends the name of the entry that `step` leads to from a directory at `level`.
-pub fn name_into(out: &mut Vec<u8>, step: &[u8], level: Level, style: Style) {
+pub fn name_into(out: &mut Vec<u8>, step: &[u8], level: Level, style: NameStyle) {
     match Step::read(step, level) {
         Some(Step::Key(segment) | Step::Directory(segment)) => {
             names::segment_into(out, segment, level.is_first(), style);
@@ -124,7 +124,7 @@ pub fn name_into(out: &mut Vec<u8>, step: &[u8], level: Level, style: Style) {
 ///
 /// # Errors
 /// The name is not a valid file name at this level.
-pub fn of_name(name: &[u8], level: Level, style: Style) -> Result<Vec<Vec<u8>>, NameError> {
+pub fn of_name(name: &[u8], level: Level, style: NameStyle) -> Result<Vec<Vec<u8>>, NameError> {
     let decoded = names::decode(name, level.is_first(), style).or_else(|e| {
         match escape_temporary_name(name) {
             Some(name) => names::decode(&name, level.is_first(), style),
@@ -132,17 +132,17 @@ pub fn of_name(name: &[u8], level: Level, style: Style) -> Result<Vec<Vec<u8>>, 
         }
     });
     let steps = match decoded? {
-        Name::Segment(Segment::Whole(segment)) => {
+        Name::Segment(KeySegment::Whole(segment)) => {
             let both = [Step::Directory(&segment), Step::Key(&segment)];
             both.map(|step| step.to_bytes(level)).to_vec()
         }
-        Name::BesideDirectory(Segment::Whole(segment)) => {
+        Name::BesideDirectory(KeySegment::Whole(segment)) => {
             vec![Step::KeyBeside(&segment).to_bytes(level)]
         }
         Name::Inside => vec![TO_INSIDE.to_vec()],
         Name::NoSlash if level == Level::Root => vec![TO_NO_SLASH.to_vec()],
         Name::NoSlash => return Err(NameError::NotCanonical),
-        Name::Segment(Segment::Cut { .. }) | Name::BesideDirectory(Segment::Cut { .. }) => {
+        Name::Segment(KeySegment::Cut { .. }) | Name::BesideDirectory(KeySegment::Cut { .. }) => {
             Vec::new()
         }
     };
@@ -195,7 +195,7 @@ pub fn key_below(above: &[u8], parsed: Step<'_>, step: &[u8]) -> Vec<u8> {
 
 /// A directory entry, identified by the application's key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Target {
+pub struct StepTarget {
     /// The key, or the key prefix of a directory.
     pub key: Vec<u8>,
     /// True for a directory.
@@ -203,9 +203,9 @@ pub struct Target {
 }
 
 /// Returns the target of `step` from the directory at `level` with the prefix `above`.
-pub fn target(above: &[u8], step: &[u8], level: Level) -> Option<Target> {
+pub fn target(above: &[u8], step: &[u8], level: Level) -> Option<StepTarget> {
     let parsed = Step::read(step, level)?;
-    Some(Target {
+    Some(StepTarget {
         key: key_below(above, parsed, step),
         is_directory: parsed.is_directory(),
     })
@@ -213,7 +213,7 @@ pub fn target(above: &[u8], step: &[u8], level: Level) -> Option<Target> {
 
 /// Returns the other step to the same key: `/name//` for `/name`, and the reverse. Returns `None`
 /// for [`TO_INSIDE`].
-pub fn other(step: &[u8]) -> Option<Vec<u8>> {
+pub fn alias(step: &[u8]) -> Option<Vec<u8>> {
     match step {
         TO_INSIDE => None,
         [alone @ .., b'/', b'/'] if !alone.is_empty() => Some(alone.to_vec()),
@@ -222,7 +222,7 @@ pub fn other(step: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Returns the steps from the root to `key`.
-pub fn to_key(key: &[u8], kind: KeyKind, style: Style) -> Vec<Vec<u8>> {
+pub fn to_key(key: &[u8], kind: KeyKind, style: NameStyle) -> Vec<Vec<u8>> {
     let mut steps = Vec::new();
     let mut level = Level::Root;
     let rest = match key.strip_prefix(b"/") {
@@ -253,7 +253,7 @@ pub fn to_key(key: &[u8], kind: KeyKind, style: Style) -> Vec<Vec<u8>> {
 }
 
 /// Returns the file path that these steps from the root lead to, without a trailing slash.
-pub fn path<'a>(steps: impl Iterator<Item = &'a [u8]>, style: Style) -> Vec<u8> {
+pub fn path<'a>(steps: impl Iterator<Item = &'a [u8]>, style: NameStyle) -> Vec<u8> {
     let mut path = Vec::new();
     let mut level = Level::Root;
     for step in steps {
@@ -287,14 +287,17 @@ mod tests {
         ];
         for (steps, expected_key, expected_path) in cases {
             assert_eq!(key(steps.iter().copied()), expected_key);
-            assert_eq!(path(steps.iter().copied(), Style::Mostly), expected_path);
+            assert_eq!(
+                path(steps.iter().copied(), NameStyle::Mostly),
+                expected_path
+            );
             let is_directory = steps.last().is_some_and(|step| step.ends_with(b"//"));
             if !steps.contains(&TO_INSIDE) {
                 assert_eq!(
                     to_key(
                         expected_key,
                         KeyKind::prefix_if(is_directory),
-                        Style::Mostly
+                        NameStyle::Mostly
                     ),
                     steps
                 );
@@ -320,12 +323,12 @@ mod tests {
         ];
         for (step, level) in steps {
             let mut name = Vec::new();
-            name_into(&mut name, step, level, Style::Mostly);
-            let found = of_name(&name, level, Style::Mostly).unwrap();
+            name_into(&mut name, step, level, NameStyle::Mostly);
+            let found = of_name(&name, level, NameStyle::Mostly).unwrap();
             assert!(found.contains(&step.to_vec()), "{step:?} {level:?}");
         }
         assert!(
-            of_name(b"%", Level::NoSlash, Style::Mostly)
+            of_name(b"%", Level::NoSlash, NameStyle::Mostly)
                 .unwrap()
                 .is_empty()
         );

@@ -125,7 +125,7 @@ pub trait Tree: Send + Sync {
         snapshot: &'a Snapshot,
         earlier: Earlier<'a>,
         original: &Original,
-    ) -> Option<Record<'a>>;
+    ) -> Option<LeasedValue<'a>>;
 
     /// Applies the application's server-side defaults to `value`, which replaces `before` at `key`.
     fn finish(
@@ -244,7 +244,7 @@ pub enum RecordLocation {
 
 /// The value and the lease of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Record<'a> {
+pub struct LeasedValue<'a> {
     /// The value.
     pub value: &'a [u8],
     /// The lease ID; 0 for none.

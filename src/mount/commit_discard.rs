@@ -16,7 +16,7 @@ use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Listener;
 use crate::store::commit::finish;
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 use crate::store::open_store::Store;
 use crate::vfs::Error;
 
@@ -95,10 +95,10 @@ impl CommitDiscardHandler {
     }
 
     /// Runs a request from the control socket, and reports progress to `listener`.
-    pub fn execute(&self, request: ControlRequest, listener: Listener) -> Report {
+    pub fn execute(&self, request: ControlRequest, listener: Listener) -> CommitReport {
         match self.run_request(request, Some(listener)) {
-            Ok(message) => Report::done(message),
-            Err(failed) => Report::failed(failed.message),
+            Ok(message) => CommitReport::done(message),
+            Err(failed) => CommitReport::failed(failed.message),
         }
     }
 

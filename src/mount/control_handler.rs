@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::control::protocol::Refusal;
+use crate::control::protocol::UnmountRefusal;
 use crate::control::request::ControlRequest;
-use crate::control::server::{Attempt, ChangesError, EachChange, Respond};
+use crate::control::server::{ChangesError, EachChange, Respond, UnmountAttempt};
 use crate::host::mount::busy::users;
 use crate::host::mount::mountinfo::Mount;
 use crate::host::mount::own_mount::OwnMount;
@@ -22,7 +22,7 @@ use crate::mount::watch::Event;
 use crate::overlay::diff::shown_change;
 use crate::overlay::{Change, Selection};
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
 
@@ -57,24 +57,24 @@ impl ControlHandler {
         timeout::within(NOTICE_DELAY, move || commits.write_back_mappings());
     }
 
-    fn unmount_at(&self, place: &Mount, lazy: bool) -> Attempt {
+    fn unmount_at(&self, place: &Mount, lazy: bool) -> UnmountAttempt {
         let refused = |refused: Refused| {
-            Attempt::Refused(match refused {
+            UnmountAttempt::Refused(match refused {
                 Refused::Covered(by) => {
-                    Refusal::Covered(by.as_deref().map(|path| path.display().to_string()))
+                    UnmountRefusal::Covered(by.as_deref().map(|path| path.display().to_string()))
                 }
-                other => Refusal::Failed(other.to_string()),
+                other => UnmountRefusal::Failed(other.to_string()),
             })
         };
         match self.unmount_unless_used(place) {
-            Ok(()) => Attempt::Unmounted,
-            Err((Refused::NotMounted, _)) if !self.own_mount.is_alive() => Attempt::Ended,
-            Err((Refused::NotMounted, _)) => Attempt::NotHere,
+            Ok(()) => UnmountAttempt::Unmounted,
+            Err((Refused::NotMounted, _)) if !self.own_mount.is_alive() => UnmountAttempt::Ended,
+            Err((Refused::NotMounted, _)) => UnmountAttempt::NotHere,
             Err((Refused::Busy, users)) if lazy => match self.own_mount.detach(place) {
-                Ok(()) | Err(Refused::NotMounted) => Attempt::Detached(users),
+                Ok(()) | Err(Refused::NotMounted) => UnmountAttempt::Detached(users),
                 Err(other) => refused(other),
             },
-            Err((Refused::Busy, users)) => Attempt::Refused(Refusal::Busy(users)),
+            Err((Refused::Busy, users)) => UnmountAttempt::Refused(UnmountRefusal::Busy(users)),
             Err((other, _)) => refused(other),
         }
     }
@@ -108,7 +108,7 @@ impl Respond for ControlHandler {
         Some(json!({ "pid": pid }))
     }
 
-    fn refusal(&self, policy: CommitPolicy) -> Option<Refusal> {
+    fn refusal(&self, policy: CommitPolicy) -> Option<UnmountRefusal> {
         // An unmount without edits writes nothing, so it cannot overwrite a lost commit.
         if self.store.staged_count() == Some(0)
             && self.store.refuse_overwriting_lost_commit().is_err()
@@ -116,7 +116,7 @@ impl Respond for ControlHandler {
             return None;
         }
         let refusal = self.store.refusal(&self.vfs.staged_snapshot(), policy)?;
-        Some(Refusal::Strict(refusal.to_string()))
+        Some(UnmountRefusal::Strict(refusal.to_string()))
     }
 
     fn damage_to_confirm(&self) -> Option<String> {
@@ -128,18 +128,18 @@ impl Respond for ControlHandler {
         self.own_mount.is_alive()
     }
 
-    fn unmount(&self, point: &str, lazy: bool) -> Attempt {
+    fn unmount(&self, point: &str, lazy: bool) -> UnmountAttempt {
         let places = match self.own_mount.places() {
             Ok(places) => places,
             Err(e) => {
                 let why = format!("/proc/self/mountinfo cannot be read: {}", e.kind());
-                return Attempt::Refused(Refusal::Failed(why));
+                return UnmountAttempt::Refused(UnmountRefusal::Failed(why));
             }
         };
         let is_requested = |place: &Mount| place.point.display().to_string() == point;
         let place = match &places[..] {
-            [] if self.own_mount.is_alive() => return Attempt::NotHere,
-            [] => return Attempt::Ended,
+            [] if self.own_mount.is_alive() => return UnmountAttempt::NotHere,
+            [] => return UnmountAttempt::Ended,
             [place] => place,
             [place, ..] => {
                 let other = places
@@ -149,7 +149,7 @@ impl Respond for ControlHandler {
                     .point
                     .display()
                     .to_string();
-                return Attempt::Refused(Refusal::Elsewhere(other));
+                return UnmountAttempt::Refused(UnmountRefusal::Elsewhere(other));
             }
         };
         self.unmount_at(place, lazy)
@@ -159,7 +159,7 @@ impl Respond for ControlHandler {
         let _ = self.events.send(Event::Unmounted);
     }
 
-    fn execute(&self, request: ControlRequest, listener: Listener) -> Report {
+    fn execute(&self, request: ControlRequest, listener: Listener) -> CommitReport {
         self.commits.execute(request, listener)
     }
 

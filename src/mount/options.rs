@@ -13,7 +13,7 @@ use crate::host::process::accounts::{group, user};
 use crate::keyspace::objects::ObjectFormat;
 use crate::overlay::{Values, ViewOptions};
 use crate::store::commit::policy::CommitPolicy;
-use crate::view::name::Style;
+use crate::view::name::NameStyle;
 
 /// The list of boltfs's own options, for an error message.
 const OWN_OPTIONS: &str = "ro, rw, noexec, allow_other, allow_root, raw, etcd, k8s=FORM, strict, \
@@ -125,7 +125,7 @@ impl MountOptions {
                     objects.ok_or_else(|| invalid("give yaml, json, raw or apply"))?;
             }
             (b"names", _) => {
-                let names = value.and_then(Style::of_option);
+                let names = value.and_then(NameStyle::of_option);
                 self.view.names = names.ok_or_else(|| invalid("give names=hex or names=text"))?;
             }
             (b"strict", None) => self.policy.strict = true,

@@ -14,14 +14,14 @@ use crate::host::mount::{mountinfo, mountpoint};
 use crate::host::process::root_fs;
 use crate::host::process::signals;
 use crate::host::process::timeout::SlowNotice;
-use crate::mount::serve::{Ended, Mode, serve};
+use crate::mount::serve::{Ended, ServeMode, serve};
 use crate::open::{self, Access, Depth, Idle, Opened, WalMode};
 use crate::overlay::ViewOptions;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::policy::CommitPolicy;
 use crate::store::copy::salvaged::SalvageLosses;
 use crate::store::damage;
-use crate::store::database::{self, Created, OpenDatabase};
+use crate::store::database::{self, CreatedDatabase, OpenDatabase};
 use crate::store::recovery;
 use crate::store::recovery::prompt::Decision;
 
@@ -57,7 +57,7 @@ pub struct MountRequest {
     /// The action for the edits of a killed mount; `None` prompts the user.
     pub earlier_edits: Option<Decision>,
     /// The process that serves the mount, and the mount's lifetime.
-    pub mode: Mode,
+    pub mode: ServeMode,
 }
 
 /// Mounts a database and serves it until it is unmounted.
@@ -79,7 +79,7 @@ pub fn run(request: &MountRequest) -> Result<Ended> {
     result
 }
 
-fn mount_and_serve(request: &MountRequest, created: Option<&Created>) -> Result<Ended> {
+fn mount_and_serve(request: &MountRequest, created: Option<&CreatedDatabase>) -> Result<Ended> {
     let to_edit = !request.view.read_only
         && request.meta.is_none()
         && request.destination == Destination::Database { backup: None };
@@ -171,7 +171,7 @@ fn open_options(request: &MountRequest) -> open::Options {
 /// Opens the state to mount. With `salvage`, also returns the losses.
 fn open(
     request: &MountRequest,
-    created: Option<&Created>,
+    created: Option<&CreatedDatabase>,
     source: &Path,
     access: Access,
 ) -> Result<(Opened, Option<SalvageLosses>)> {

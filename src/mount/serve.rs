@@ -29,13 +29,13 @@ use crate::mount::ready;
 use crate::mount::session::{self, Session, Undo};
 use crate::mount::watch::{Event, MountEnd, SessionEnd, wait_for_end};
 use crate::store::commit::finish::{self, FinalAction};
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 use crate::store::damage;
 use crate::store::open_store::Store;
 
 /// The process that serves a mount, and the mount's lifetime.
 #[derive(Debug, Clone)]
-pub enum Mode {
+pub enum ServeMode {
     /// This process, until an unmount or Ctrl-C.
     Foreground,
     /// This process, which detaches from the terminal once the mount is ready.
@@ -48,7 +48,7 @@ pub enum Mode {
 #[derive(Debug, Clone)]
 pub struct Ended {
     /// The report on the edits.
-    pub report: Report,
+    pub report: CommitReport,
     /// Exit status of the command, if there was one.
     pub command: Option<u8>,
 }
@@ -69,10 +69,10 @@ struct Live {
 ///
 /// # Errors
 /// The mount could not be established. Nothing is mounted.
-pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended> {
-    let in_background = matches!(mode, Mode::Background);
+pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended> {
+    let in_background = matches!(mode, ServeMode::Background);
     // Checked now, because the terminal may be closed later.
-    let can_ask = matches!(mode, Mode::Command(_)) && io::stdin().is_terminal();
+    let can_ask = matches!(mode, ServeMode::Command(_)) && io::stdin().is_terminal();
     let has_user = !in_background && prompt::is_possible();
     let blocked = signals::block().map_err(|e| {
         let next = "Nothing is mounted; the database is unchanged.";
@@ -104,7 +104,7 @@ pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended>
         hung_up: exit.hung_up || terminal_closed,
         ..exit
     });
-    if let (Mode::Command(command), Some(exit)) = (mode, exit)
+    if let (ServeMode::Command(command), Some(exit)) = (mode, exit)
         && !mentions_mount_variable(command)
         && exit.status < command::NOT_RUN
         && !live.accessed.load(Ordering::Relaxed)
@@ -126,7 +126,7 @@ pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended>
 
 /// Reports the mount as ready to the user and to the waiting parent, and starts the command.
 fn announce_and_start(
-    mode: &Mode,
+    mode: &ServeMode,
     plan: &MountPlan,
     store: &Arc<Store>,
     session: Session,
@@ -142,7 +142,7 @@ fn announce_and_start(
         events,
         event_rx,
     } = session;
-    let command_pid = matches!(mode, Mode::Command(_)).then(Arc::<OnceLock<u32>>::default);
+    let command_pid = matches!(mode, ServeMode::Command(_)).then(Arc::<OnceLock<u32>>::default);
     let handler = ControlHandler {
         vfs: store.vfs(),
         store: Arc::clone(store),
@@ -160,7 +160,7 @@ fn announce_and_start(
         })
         .map_err(undo.on_error("cannot start a thread"))?;
     let command = match mode {
-        Mode::Background => {
+        ServeMode::Background => {
             print_keys_location(plan, store);
             // The user's next command can cause a message as soon as the parent has the report.
             logging::start_syslog();
@@ -169,7 +169,7 @@ fn announce_and_start(
             logging::record_event(&mounted_message(plan));
             None
         }
-        Mode::Foreground => {
+        ServeMode::Foreground => {
             if io::stderr().is_terminal() {
                 let mounted = mounted_message(plan);
                 say(&format!("{mounted}; Ctrl-C unmounts and commits"));
@@ -177,7 +177,7 @@ fn announce_and_start(
             print_keys_location(plan, store);
             None
         }
-        Mode::Command(command) => {
+        ServeMode::Command(command) => {
             let running = start_command(command, plan, events)
                 .map_err(undo.on_error("cannot start a process"))?;
             if let Some(pid) = command_pid {
@@ -277,7 +277,7 @@ fn conclude(
     store: &Store,
     decided: Option<FinalAction>,
     in_background: bool,
-) -> Report {
+) -> CommitReport {
     if let SessionEnd::Failed(e) = &end {
         log::error!("the FUSE session ended early: {e}");
         store.stop_edits();

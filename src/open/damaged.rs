@@ -20,7 +20,7 @@
 //! - with `--ignore-wal`, `--meta` or [`Depth::Skip`], which skip the diagnosis;
 //! - with [`Depth::Quick`], if the directory is large and the end of its database matches the WAL;
 //! - with any other mode than [`WalMode::Replay`];
-//! - with [`Access::ReadHistory`], if the source is [`Source::Pages`], which has no history.
+//! - with [`Access::ReadHistory`], if the source is [`StateSource::Pages`], which has no history.
 
 use std::path::{Path, PathBuf};
 
@@ -32,7 +32,7 @@ use super::options::{Access, Depth, Options, WalMode};
 use super::untested::warn_if_untested;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::datadir::diagnosis::{DirectoryFiles, ReceivedDatabase};
-use crate::datadir::plan::{Plan, Source};
+use crate::datadir::plan::{Plan, StateSource};
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::datadir::running;
@@ -266,7 +266,7 @@ impl Diagnosed {
         };
         let plan = &recovered.plan;
         let directory = &self.files.directory;
-        let is_recovered = plan.source != Source::Database;
+        let is_recovered = plan.source != StateSource::Database;
         let is_refused = match access {
             // With --ignore-wal, the user gives up the WAL's writes, and the old `member` is kept.
             Access::Edit if options.wal.ignore => !plan.has_sound_database,
@@ -278,7 +278,7 @@ impl Diagnosed {
             return Err(refusal(plan, directory));
         }
         // A state from pages has no history.
-        let lacks_history = access == Access::ReadHistory && plan.source == Source::Pages;
+        let lacks_history = access == Access::ReadHistory && plan.source == StateSource::Pages;
         let can_use_recovered = !lacks_history && !access.writes() && mode == WalMode::Replay;
         if is_recovered && can_use_recovered {
             return Ok(self.take_recovered());
@@ -359,7 +359,7 @@ pub fn refusal(plan: &Plan, directory: &DataDir) -> Failure {
 pub fn warn_of_damage(plan: &Plan, directory: &DataDir) {
     let shown = directory.root().maybe_quote();
     // The replay describes the damage of a WAL itself.
-    let what = if plan.source != Source::Database {
+    let what = if plan.source != StateSource::Database {
         let damage = describe_damage(plan, directory);
         format!("{damage} This command works without the keys that a repair would recover")
     } else if plan.is_complete() {

@@ -6,7 +6,7 @@ use super::damaged::Diagnosed;
 use super::opened::Opened;
 use super::options::{Access, Options, WalMode};
 use super::untested::{refuse_untested, warn_if_untested};
-use crate::datadir::plan::Source;
+use crate::datadir::plan::StateSource;
 use crate::datadir::running;
 use crate::host::failure::Result;
 use crate::store::commit::lost_commit;
@@ -57,7 +57,7 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
     }
     let source = plan.as_ref().map(|plan| &plan.source);
     let opened = Opened {
-        lacks_recovered_keys: source.is_some_and(|source| *source != Source::Database),
+        lacks_recovered_keys: source.is_some_and(|source| *source != StateSource::Database),
         plan,
         ..Opened::alone(file, snapshot)
     };

@@ -8,7 +8,7 @@ use os_display::Quotable;
 
 use crate::bolt::{DbFile, Snapshot};
 use crate::datadir::history::WalHistory;
-use crate::datadir::plan::{Plan, Source};
+use crate::datadir::plan::{Plan, StateSource};
 use crate::datadir::state::{self, WalSummary};
 use crate::datadir::target::MemberFacts;
 use crate::datadir::wal_files::WalFiles;
@@ -107,7 +107,7 @@ impl Opened {
     /// would have: that of the database and its WAL.
     pub fn is_inexact_recovery(&self) -> bool {
         let plan = self.plan.as_ref();
-        self.is_inexact() && plan.is_some_and(|plan| plan.source != Source::Database)
+        self.is_inexact() && plan.is_some_and(|plan| plan.source != StateSource::Database)
     }
 
     /// Finds the data directory of the database, and handles its WAL as `wal` says.

@@ -31,7 +31,7 @@ use crate::view::visible::line;
 
 /// A database, and how to open it.
 #[derive(Debug, Clone)]
-pub struct Source {
+pub struct DatabaseSource {
     /// The path that the user gave.
     pub database: PathBuf,
     /// The options for showing keys and values.
@@ -53,7 +53,7 @@ enum Intent<'a> {
     Edit(&'a Destination),
 }
 
-impl Source {
+impl DatabaseSource {
     /// Opens the database read-only.
     ///
     /// # Errors
@@ -62,11 +62,11 @@ impl Source {
         self.open_to_copy().map(|(store, _)| store)
     }
 
-    /// Like [`Source::open_to_read`]. Also returns true if the state is that of a damaged data
+    /// Like [`DatabaseSource::open_to_read`]. Also returns true if the state is that of a damaged data
     /// directory, and may lack writes.
     ///
     /// # Errors
-    /// As [`Source::open_to_read`].
+    /// As [`DatabaseSource::open_to_read`].
     pub fn open_to_copy(&self) -> Result<(Store, bool)> {
         let (opened, view) = self.lock(Intent::Read)?;
         let is_inexact = opened.is_inexact();
@@ -79,13 +79,13 @@ impl Source {
     /// Opens the database for edits that go to `destination`.
     ///
     /// # Errors
-    /// As [`Source::open_to_read`]. Also if a killed mount has left uncommitted edits, which would
+    /// As [`DatabaseSource::open_to_read`]. Also if a killed mount has left uncommitted edits, which would
     /// no longer apply after a commit.
     pub fn open_to_edit(&self, destination: &Destination) -> Result<Store> {
         self.open_state_to_edit(destination, &|| None)
     }
 
-    /// Like [`Source::open_to_edit`], but at the transaction that `select_txid` returns, if one of
+    /// Like [`DatabaseSource::open_to_edit`], but at the transaction that `select_txid` returns, if one of
     /// the meta pages has it. `select_txid` is called while the database is locked.
     pub fn open_state_to_edit(
         &self,
@@ -98,7 +98,7 @@ impl Source {
         Ok(store)
     }
 
-    /// Like [`Source::open_to_edit`], but first passes the locked database to `inspect`.
+    /// Like [`DatabaseSource::open_to_edit`], but first passes the locked database to `inspect`.
     ///
     /// # Errors
     /// Also if `inspect` fails.

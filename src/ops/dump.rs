@@ -18,7 +18,7 @@ use crate::view::name::Parent;
 
 /// A reason why a state that is readable in full may not be the one that was last written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doubt {
+pub enum DumpDoubt {
     /// The state was taken from a damaged etcd data directory.
     DataDirectory,
     /// The meta page of a newer commit is damaged.
@@ -44,7 +44,7 @@ pub enum DumpError {
 ///
 /// # Errors
 /// Content is damaged.
-pub fn examine(path: &Path, opened: &Opened) -> Result<Option<Doubt>> {
+pub fn examine(path: &Path, opened: &Opened) -> Result<Option<DumpDoubt>> {
     let examination = lost_writes::examine(&opened.snapshot, &Progress::shown(path));
     if examination.is_tree_damaged() {
         let first = examination.report.findings.iter().next();
@@ -59,15 +59,15 @@ pub fn examine(path: &Path, opened: &Opened) -> Result<Option<Doubt>> {
         log::warn!("{place}: {text}. Details: boltfs check {shown}");
     }
     Ok(if opened.is_inexact() {
-        Some(Doubt::DataDirectory)
+        Some(DumpDoubt::DataDirectory)
     } else if damaged_newer_meta(&opened.snapshot).is_some() {
-        Some(Doubt::LostCommit)
+        Some(DumpDoubt::LostCommit)
     } else if examination.has(Kind::SnapshotHash) {
-        Some(Doubt::SnapshotHash)
+        Some(DumpDoubt::SnapshotHash)
     } else if examination.is_freelist_lost()
         || (examination.hints.is_empty() && !examination.is_verified())
     {
-        Some(Doubt::LostWrite)
+        Some(DumpDoubt::LostWrite)
     } else {
         None
     })

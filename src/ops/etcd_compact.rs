@@ -48,7 +48,7 @@ pub struct EtcdCompacted {
     /// The database file.
     pub database: PathBuf,
     /// The file that was written, if any.
-    pub effect: Effect,
+    pub effect: CompactionEffect,
     /// The oldest revision that is kept.
     pub revision: i64,
     /// Number of dropped MVCC records.
@@ -67,7 +67,7 @@ pub struct EtcdCompacted {
 
 /// The effect of a compaction on the disk. Sizes are in bytes.
 #[derive(Debug)]
-pub enum Effect {
+pub enum CompactionEffect {
     /// The database is as small as it can be, and has no alarm to clear.
     NothingToDo,
     /// Nothing was written.
@@ -117,17 +117,17 @@ impl EtcdCompaction {
         let mut notes = alarm_notes(&job);
         let output = destination.output();
         let effect = if output.is_none() && gains_nothing(&job) {
-            Effect::NothingToDo
+            CompactionEffect::NothingToDo
         } else if destination == Destination::DryRun {
-            Effect::DryRun { size: job.size() }
+            CompactionEffect::DryRun { size: job.size() }
         } else {
             let size = write_result(&job, &destination, &progress, &mut notes)?;
             match output {
-                Some(output) => Effect::Copied {
+                Some(output) => CompactionEffect::Copied {
                     output: output.to_owned(),
                     size,
                 },
-                None => Effect::Replaced { size },
+                None => CompactionEffect::Replaced { size },
             }
         };
         notes.extend(match output {

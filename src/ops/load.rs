@@ -18,7 +18,7 @@ use std::time::Duration;
 use os_display::Quotable;
 
 use self::spool::{LowSequence, Spool};
-use super::direct::Source;
+use super::direct::DatabaseSource;
 use super::direct::commit::edit_and_commit;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
@@ -26,7 +26,7 @@ use crate::keyspace::wal::WalOptions;
 use crate::overlay::ViewOptions;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 use crate::view::dump::write::sequence_advice;
 
 /// The parameters of a load.
@@ -54,7 +54,7 @@ pub enum Loaded {
         keys: u64,
     },
     /// The database existed. The report says whether the commit has succeeded.
-    Filled(Report),
+    Filled(CommitReport),
 }
 
 impl Load {
@@ -67,7 +67,7 @@ impl Load {
         if metadata.is_err_and(|e| e.kind() == io::ErrorKind::NotFound) {
             return self.create(&spool);
         }
-        let source = Source {
+        let source = DatabaseSource {
             database: self.database.clone(),
             view: ViewOptions {
                 raw: true,

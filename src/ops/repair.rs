@@ -17,7 +17,7 @@ use crate::datadir::diagnosis::{Diagnosis, DirectoryFiles};
 use crate::datadir::input::Input;
 use crate::datadir::member::backups_of;
 use crate::datadir::outlook::Outlook;
-use crate::datadir::plan::{Backup, Invocation, Overrides, Plan, Source, not_repaired};
+use crate::datadir::plan::{Backup, Invocation, Overrides, Plan, StateSource, not_repaired};
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::directory::DataDir;
@@ -81,7 +81,7 @@ pub enum Repaired {
 
 /// The verdict on a repair that was not refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum RepairVerdict {
     /// No repair was needed.
     NothingToDo,
     /// The result provably has all content.
@@ -94,20 +94,20 @@ pub enum Verdict {
 
 impl Repaired {
     /// Returns the verdict, or the failure of a plan that was stopped.
-    pub fn verdict(&self) -> std::result::Result<Verdict, &Failure> {
+    pub fn verdict(&self) -> std::result::Result<RepairVerdict, &Failure> {
         Ok(match self {
             Repaired::Stopped { failure, .. } => return Err(failure),
-            Repaired::Done { plan, .. } if plan.is_exact() => Verdict::Exact,
-            Repaired::Done { .. } => Verdict::WithLosses,
+            Repaired::Done { plan, .. } if plan.is_exact() => RepairVerdict::Exact,
+            Repaired::Done { .. } => RepairVerdict::WithLosses,
             Repaired::File {
                 file,
                 corrected_access,
             } => match (&file.commit, file.trust) {
-                (_, Trust::Stale) | (Some(_), Trust::Unverified) => Verdict::WithLosses,
-                (Some(commit), Trust::Verified) if commit.plan.go_back => Verdict::RolledBack,
-                (Some(_), Trust::Verified) => Verdict::Exact,
-                (None, _) if *corrected_access => Verdict::Exact,
-                (None, _) => Verdict::NothingToDo,
+                (_, Trust::Stale) | (Some(_), Trust::Unverified) => RepairVerdict::WithLosses,
+                (Some(commit), Trust::Verified) if commit.plan.go_back => RepairVerdict::RolledBack,
+                (Some(_), Trust::Verified) => RepairVerdict::Exact,
+                (None, _) if *corrected_access => RepairVerdict::Exact,
+                (None, _) => RepairVerdict::NothingToDo,
             },
         })
     }
@@ -381,13 +381,13 @@ impl Repair {
         };
         let plan = plan_with(&self.open_inputs(&files.directory)?)?;
         // The leader sends a member the writes that it lacks.
-        let differs = plan.source != Source::Database || !plan.audit.is_clean();
+        let differs = plan.source != StateSource::Database || !plan.audit.is_clean();
         if !differs || self.force || plan.other_members > 0 {
             log::warn!("{what}");
             return Ok(());
         }
         let other = match &plan.source {
-            Source::Input(path) | Source::Backup(path) => path,
+            StateSource::Input(path) | StateSource::Backup(path) => path,
             _ => first,
         };
         Err(self.explain_contradiction(&plan_with(&[])?, &plan, other, &files.directory))
@@ -422,11 +422,11 @@ impl Repair {
         )];
         lines.extend(plan.findings(1, "--json"));
         lines.push(match plan.source {
-            Source::Backup(_) => format!(
+            StateSource::Backup(_) => format!(
                 "To continue with {other} and all later writes of the WAL: {restore} --wal {}",
                 own.root().maybe_quote()
             ),
-            Source::Input(_) => format!("To continue with {other}: {restore}"),
+            StateSource::Input(_) => format!("To continue with {other}: {restore}"),
             _ => format!("To read a key as {other} has it: boltfs etcd get {other} KEY"),
         });
         not_repaired(&lines)

@@ -1,5 +1,5 @@
 //! Brings deleted keys back: opens the database and the sources of its history, lists the
-//! incidents or makes a [`Plan`], and stages the plan's values byte for byte.
+//! incidents or makes a [`UndeletePlan`], and stages the plan's values byte for byte.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
@@ -10,14 +10,15 @@ use os_display::Quotable;
 
 use super::direct::commit::commit;
 use super::direct::steps::{make_bucket, store_value};
-use super::direct::{Source, vfs_failure};
+use super::direct::{DatabaseSource, vfs_failure};
 use crate::bolt::Snapshot;
 use crate::datadir::history::{HistoryRange, old_member, old_members};
 use crate::datadir::key_files::read_keys_for;
 use crate::etcd::cluster::layout::all_roots;
 use crate::etcd::cluster::selector::join_kind_and_names;
 use crate::etcd::cluster::undelete::{
-    Databases, History, Listing, Location, Origin, Past, Plan, PlanError, Put, Request, Sources,
+    DatabaseHistory, Databases, History, HistoryOrigin, HistorySources, IncidentList, PlanError,
+    PlannedPut, UndeletePlan, UndeleteRequest, ValueLocation,
 };
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::program::Etcd;
@@ -26,10 +27,10 @@ use crate::k8s::object::ENCRYPTED;
 use crate::keyspace::names::{self, Beside, KeyKind};
 use crate::keyspace::{HistorySource, OpenError, Program};
 use crate::open::{self, Access, Opened, WalMode, verify_etcd};
-use crate::overlay::{Ino, Kind, ViewOptions};
+use crate::overlay::{Ino, NodeKind, ViewOptions};
 use crate::store::commit::destination::Destination;
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 use crate::store::open_store::Store;
 use crate::store::{damage, database};
 use crate::vfs::{self, RenameMode, SetXattr, Vfs};
@@ -42,7 +43,7 @@ const MAX_OLD_MEMBERS: usize = 8;
 #[derive(Debug, Clone, Copy)]
 pub struct Undelete<'a> {
     /// The database to edit.
-    pub source: &'a Source,
+    pub source: &'a DatabaseSource,
     /// The backup or old `member` that supplies the values that the history lacks.
     pub from: Option<&'a Path>,
     /// Incidents, each by the revision of its first write.
@@ -57,7 +58,7 @@ pub struct Undelete<'a> {
 
 /// The result of reading the history, and the advice on where older values may be.
 #[derive(Debug)]
-pub struct Found<T> {
+pub struct LoadedHistory<T> {
     /// The plan or the list.
     pub result: T,
     /// A sentence that names the argument with which to try again.
@@ -70,7 +71,7 @@ pub struct Found<T> {
 pub struct StagedUndelete {
     store: Store,
     /// The plan, to be shown before the commit.
-    pub found: Found<Arc<Plan>>,
+    pub found: LoadedHistory<Arc<UndeletePlan>>,
 }
 
 impl StagedUndelete {
@@ -78,7 +79,7 @@ impl StagedUndelete {
     ///
     /// # Errors
     /// As [`commit`]. A failed commit is in the report.
-    pub fn commit(&self, policy: CommitPolicy) -> Result<Report> {
+    pub fn commit(&self, policy: CommitPolicy) -> Result<CommitReport> {
         commit(&self.store, policy)
     }
 }
@@ -98,8 +99,8 @@ impl Rebuilt {
         Ok(Rebuilt { snapshot, range })
     }
 
-    fn past(&self) -> Past<'_> {
-        Past {
+    fn past(&self) -> DatabaseHistory<'_> {
+        DatabaseHistory {
             snapshot: &self.snapshot,
             uncertainty: self.range.as_ref().map(|range| &range.uncertainty),
         }
@@ -127,9 +128,9 @@ impl Undelete<'_> {
     ///
     /// # Errors
     /// A source cannot be read.
-    pub fn list(&self, opened: &mut Opened) -> Result<Found<Listing>> {
+    pub fn list(&self, opened: &mut Opened) -> Result<LoadedHistory<IncidentList>> {
         self.with_history(opened, |history, _| {
-            Ok(Listing::new(history, self.namespace))
+            Ok(IncidentList::new(history, self.namespace))
         })
     }
 
@@ -138,7 +139,7 @@ impl Undelete<'_> {
     /// # Errors
     /// A database cannot be opened, or nothing can be planned. Nothing was changed.
     pub fn stage(&self, destination: &Destination) -> Result<StagedUndelete> {
-        let source = Source {
+        let source = DatabaseSource {
             view: ViewOptions {
                 raw: true,
                 ..self.source.view.clone()
@@ -153,7 +154,7 @@ impl Undelete<'_> {
         for (key, put) in &plan.puts {
             stage_key(&vfs, key, put).map_err(|e| vfs_failure(&store, &visible::key(key), &e))?;
         }
-        let found = Found {
+        let found = LoadedHistory {
             result: plan,
             older_sources: found.older_sources,
             old_members: found.old_members,
@@ -161,20 +162,20 @@ impl Undelete<'_> {
         Ok(StagedUndelete { store, found })
     }
 
-    fn plan(&self, opened: &mut Opened) -> Result<Found<Plan>> {
+    fn plan(&self, opened: &mut Opened) -> Result<LoadedHistory<UndeletePlan>> {
         self.with_history(opened, |history, databases| {
             if databases.index.damaged() > 0 {
                 return Err(PlanError::Damaged);
             }
             let names = join_kind_and_names(databases.live, databases.index, self.names);
             let names: Vec<_> = names.iter().map(|name| name.as_encoded_bytes()).collect();
-            let request = Request {
+            let request = UndeleteRequest {
                 incidents: self.incidents,
                 names: &names,
                 namespace: self.namespace,
                 revision: self.revision,
             };
-            Plan::new(history, &request)
+            UndeletePlan::new(history, &request)
         })
     }
 
@@ -183,7 +184,7 @@ impl Undelete<'_> {
         &self,
         opened: &mut Opened,
         read: impl FnOnce(&History<'_>, Databases<'_>) -> std::result::Result<T, PlanError>,
-    ) -> Result<Found<T>> {
+    ) -> Result<LoadedHistory<T>> {
         verify_etcd(&self.source.database, &opened.snapshot)?;
         let backup = self.from.map(|from| self.open_backup(from)).transpose()?;
         let backup = backup.as_ref().map(|backup| &backup.rebuilt);
@@ -207,7 +208,7 @@ impl Undelete<'_> {
             live,
             index: &index,
         };
-        let sources = Sources {
+        let sources = HistorySources {
             own: own.past(),
             old_members: members.iter().map(|old| old.past()).collect(),
             backup: backup.map(Rebuilt::past),
@@ -225,7 +226,7 @@ impl Undelete<'_> {
             return Err(Failure::new(what, "Nothing was changed. Try again."));
         }
         match result {
-            Ok(result) => Ok(Found {
+            Ok(result) => Ok(LoadedHistory {
                 result,
                 older_sources,
                 old_members: old_members(&self.source.database),
@@ -318,9 +319,9 @@ impl Undelete<'_> {
     /// Returns `None` if no command line can name the key or its source.
     pub fn command_to_show<T>(
         &self,
-        found: &Found<T>,
+        found: &LoadedHistory<T>,
         key: &[u8],
-        location: &Location,
+        location: &ValueLocation,
     ) -> Option<String> {
         let wal = &self.source.view.wal;
         let database = &self.source.database;
@@ -328,11 +329,13 @@ impl Undelete<'_> {
         let key = std::str::from_utf8(key).ok().filter(is_plain)?;
         let moved = old_member(database).filter(|newest| !found.old_members.contains(newest));
         let other = match location.origin {
-            Origin::Database => None,
-            Origin::Wal if moved.is_some() && wal.dir.is_some() => return None,
-            Origin::Wal => moved.as_deref(),
-            Origin::OldMember(age) => Some(found.old_members.iter().rev().nth(age)?.as_path()),
-            Origin::Backup => Some(self.from?),
+            HistoryOrigin::Database => None,
+            HistoryOrigin::Wal if moved.is_some() && wal.dir.is_some() => return None,
+            HistoryOrigin::Wal => moved.as_deref(),
+            HistoryOrigin::OldMember(age) => {
+                Some(found.old_members.iter().rev().nth(age)?.as_path())
+            }
+            HistoryOrigin::Backup => Some(self.from?),
         };
         let (name, option) = match location.revision {
             Some(revision) => ("etcd get", format!("--revision {revision}")),
@@ -391,7 +394,7 @@ impl Undelete<'_> {
 
 /// Stages one key in the key tree. Keys must be staged in order, so that a key precedes the keys
 /// below it.
-fn stage_key(vfs: &Vfs, key: &[u8], put: &Put) -> vfs::Result<()> {
+fn stage_key(vfs: &Vfs, key: &[u8], put: &PlannedPut) -> vfs::Result<()> {
     let well_known = Etcd.names();
     let mut dir = vfs.lookup(Ino::ROOT, well_known.tree.as_bytes())?.ino;
     let path = names::path(key, KeyKind::Leaf);
@@ -404,7 +407,7 @@ fn stage_key(vfs: &Vfs, key: &[u8], put: &Put) -> vfs::Result<()> {
     };
     for segment in segments {
         dir = match vfs.lookup(dir, segment) {
-            Ok(found) if found.kind == Kind::Directory => found.ino,
+            Ok(found) if found.kind == NodeKind::Directory => found.ino,
             Ok(_) => {
                 vfs.rename(
                     dir,
@@ -421,7 +424,7 @@ fn stage_key(vfs: &Vfs, key: &[u8], put: &Put) -> vfs::Result<()> {
     }
     if vfs
         .lookup(dir, &name)
-        .is_ok_and(|found| found.kind == Kind::Directory)
+        .is_ok_and(|found| found.kind == NodeKind::Directory)
     {
         name = second_name(&name)?;
     }
@@ -441,7 +444,7 @@ fn stage_key(vfs: &Vfs, key: &[u8], put: &Put) -> vfs::Result<()> {
 
 /// The plan as the history of the edited database. It has no revisions to show, but the validation
 /// of the commit needs to know that its ciphertexts were made for their keys.
-struct Planned(Arc<Plan>);
+struct Planned(Arc<UndeletePlan>);
 
 impl HistorySource for Planned {
     fn state(&self, _: i64) -> std::result::Result<Option<Snapshot>, OpenError> {

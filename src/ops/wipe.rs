@@ -45,7 +45,7 @@ pub struct Wiped {
     /// The database file.
     pub database: PathBuf,
     /// The data that was overwritten, if any.
-    pub effect: Effect,
+    pub effect: WipeEffect,
     /// Number of pages in use that have stale bytes after their content. Those bytes remain.
     pub pages_with_slack: u64,
     /// Notes for the user.
@@ -54,7 +54,7 @@ pub struct Wiped {
 
 /// The effect of a wipe on the file.
 #[derive(Debug, Clone, Copy)]
-pub enum Effect {
+pub enum WipeEffect {
     /// The unused space has no data.
     NothingToDo,
     /// Nothing was written.
@@ -115,9 +115,9 @@ impl Wipe {
         }
         let mut notes = Vec::new();
         let effect = if unused.free == 0 {
-            Effect::NothingToDo
+            WipeEffect::NothingToDo
         } else if self.dry_run {
-            Effect::DryRun { bytes: unused.free }
+            WipeEffect::DryRun { bytes: unused.free }
         } else {
             // An etcd snapshot is replaced by a new file, so its hard links would keep the data.
             if is_snapshot {
@@ -140,7 +140,7 @@ fn commit_and_overwrite(
     transaction: &Transaction,
     unused: &Unused,
     notes: &mut Vec<String>,
-) -> Result<Effect> {
+) -> Result<WipeEffect> {
     let base = &transaction.base;
     let report = &transaction.report;
     // A failure to overwrite comes after the commit, so it must not be reported as a failed commit.
@@ -165,7 +165,7 @@ fn commit_and_overwrite(
         .into_inner()
         .map_err(|e| overwrite_failure(transaction.path(), &e))?;
     notes.extend(result.notes);
-    Ok(Effect::Overwritten {
+    Ok(WipeEffect::Overwritten {
         bytes,
         old_txid: base.meta().txid,
         new_txid: result.committed.meta.txid,

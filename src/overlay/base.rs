@@ -54,8 +54,8 @@ impl BaseDir<'_> {
     /// Returns true if `ino` is an element of this directory.
     pub fn has(&self, ino: Ino) -> bool {
         let own = match self.keys {
-            Some(keys) if ino.is_in_tree() => keys.slot,
-            None if !ino.is_in_tree() => self.slot,
+            Some(keys) if ino.is_in_key_tree() => keys.slot,
+            None if !ino.is_in_key_tree() => self.slot,
             _ => return false,
         };
         ino.element().is_some_and(|(slot, _)| slot == own)
@@ -110,7 +110,7 @@ impl Base {
     /// # Errors
     /// [`Damage::ElementOutside`] for an inode number that was never assigned.
     pub fn element(&self, ino: Ino) -> Result<Option<Element<'_>>> {
-        if ino.is_in_tree() {
+        if ino.is_in_key_tree() {
             return self.trees.element(&self.snapshot, ino);
         }
         ino.element()
@@ -123,7 +123,7 @@ impl Base {
     /// # Errors
     /// A damaged bucket header, or [`Damage::BucketCycle`] for a bucket inside itself.
     pub fn dir(&self, ino: Ino) -> Result<Option<BaseDir<'_>>> {
-        if ino.is_in_tree() {
+        if ino.is_in_key_tree() {
             return self.dir_of_tree(ino);
         }
         let cached = {
@@ -162,7 +162,7 @@ impl Base {
     /// Returns the parent directory and key of `ino` in the base; `None` for a root and for a
     /// staged or fixed node.
     pub fn origin(&self, ino: Ino) -> Option<(Ino, &[u8])> {
-        if ino.is_in_tree() {
+        if ino.is_in_key_tree() {
             return self.trees.origin(&self.snapshot, ino);
         }
         let (slot, offset) = ino.element()?;
@@ -172,7 +172,7 @@ impl Base {
 
     /// Returns true if `ino` is in a view that edits do not affect, such as `.boltfs/base`.
     pub fn is_pristine(&self, ino: Ino) -> bool {
-        if ino.is_in_tree() {
+        if ino.is_in_key_tree() {
             return !ino.is_staged() && self.trees.is_pristine(ino);
         }
         let Some((slot, _)) = ino.element() else {

@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 
 use super::key_tree::object_cache::ObjectCache;
-use crate::decoded::editable::{self, Outcome, Search};
+use crate::decoded::editable::{self, SaveOutcome, Search};
 use crate::decoded::{broken, decoded, is_emptied_message};
 use crate::keyspace::objects::{ObjectFormat, Saved};
 use crate::programs;
@@ -141,10 +141,10 @@ fn stored_of_json<'a>(
     search: &Search<'_>,
 ) -> Stored<'a> {
     let (bytes, binary) = match editable::save(&content, previous.as_deref(), search) {
-        Outcome::Other => return text::stored_of(content, previous),
-        Outcome::Encoded(bytes) => (Cow::Owned(bytes), Binary::Encoded),
-        Outcome::EncodedAlike(bytes) => (Cow::Owned(bytes), Binary::EncodedAlike),
-        Outcome::Refused(why) => (content, Binary::Refused(why)),
+        SaveOutcome::Other => return text::stored_of(content, previous),
+        SaveOutcome::Encoded(bytes) => (Cow::Owned(bytes), Binary::Encoded),
+        SaveOutcome::EncodedAlike(bytes) => (Cow::Owned(bytes), Binary::EncodedAlike),
+        SaveOutcome::Refused(why) => (content, Binary::Refused(why)),
     };
     let note = if previous.as_ref() == Some(&bytes) {
         Note::Unchanged

@@ -86,13 +86,13 @@ impl Ino {
     }
 
     /// Returns true for the nodes of a key tree, including its root.
-    pub fn is_in_tree(self) -> bool {
+    pub fn is_in_key_tree(self) -> bool {
         self.0 & TREE != 0 || self.tree().is_some()
     }
 
     /// Returns the number of a staged node, which is in a key tree if `dir` is.
     pub fn of_staged(serial: u64, dir: Ino) -> Ino {
-        let tree = if dir.is_in_tree() { TREE } else { 0 };
+        let tree = if dir.is_in_key_tree() { TREE } else { 0 };
         Ino(STAGED | tree | serial)
     }
 

@@ -5,7 +5,7 @@ use super::base::{Base, BaseDir};
 use super::ino::Ino;
 use super::naming;
 use super::staged::content::Content;
-use super::staged::{Entry, Key, Kind, Staged};
+use super::staged::{Entry, Key, NodeKind, Staged};
 use crate::bolt::{Element, Error, Result};
 use crate::journal::ReadError;
 use std::borrow::Cow;
@@ -23,11 +23,11 @@ pub struct Merged<'a> {
 
 /// A node found at a key.
 #[derive(Clone, Copy)]
-pub struct Found<'a> {
+pub struct FoundNode<'a> {
     /// The inode number.
     pub ino: Ino,
     /// File or directory.
-    pub kind: Kind,
+    pub kind: NodeKind,
     /// The node's element in the base, if it has one.
     pub element: Option<Element<'a>>,
 }
@@ -51,12 +51,12 @@ impl<'a> Merged<'a> {
     ///
     /// # Errors
     /// The inode number was never assigned.
-    pub fn kind(&self, ino: Ino) -> Result<Option<Kind>> {
+    pub fn kind(&self, ino: Ino) -> Result<Option<NodeKind>> {
         if let Some(node) = self.staged.node(ino) {
             return Ok(Some(node.kind));
         }
         if ino.is_root() {
-            return Ok(Some(Kind::Directory));
+            return Ok(Some(NodeKind::Directory));
         }
         Ok(self.base.element(ino)?.map(|e| kind_of(&e)))
     }
@@ -65,7 +65,7 @@ impl<'a> Merged<'a> {
     ///
     /// # Errors
     /// Damage that could hide the key.
-    pub fn find(&self, dir: Ino, key: &[u8]) -> Result<Option<Found<'a>>> {
+    pub fn find(&self, dir: Ino, key: &[u8]) -> Result<Option<FoundNode<'a>>> {
         match self.staged.entry(dir, key) {
             Some(Entry::Whiteout) => return Ok(None),
             Some(Entry::Node { ino, .. }) => return self.node(ino),
@@ -85,15 +85,15 @@ impl<'a> Merged<'a> {
     ///
     /// # Errors
     /// The inode number was never assigned.
-    pub fn node(&self, ino: Ino) -> Result<Option<Found<'a>>> {
+    pub fn node(&self, ino: Ino) -> Result<Option<FoundNode<'a>>> {
         let element = self.base.element(ino)?;
         let staged = self.staged.node(ino).map(|node| node.kind);
         let kind = staged.or(element.as_ref().map(kind_of));
-        Ok(kind.map(|kind| Found { ino, kind, element }))
+        Ok(kind.map(|kind| FoundNode { ino, kind, element }))
     }
 
-    fn found_in_base(&self, dir: &BaseDir<'a>, element: Element<'a>) -> Result<Found<'a>> {
-        Ok(Found {
+    fn found_in_base(&self, dir: &BaseDir<'a>, element: Element<'a>) -> Result<FoundNode<'a>> {
+        Ok(FoundNode {
             ino: dir.ino(&element)?,
             kind: kind_of(&element),
             element: Some(element),
@@ -115,7 +115,7 @@ impl<'a> Merged<'a> {
     ///
     /// # Errors
     /// As [`find`](Self::find).
-    pub fn displaced(&self, dir: Ino, key: &[u8]) -> Result<Option<Found<'a>>> {
+    pub fn displaced(&self, dir: Ino, key: &[u8]) -> Result<Option<FoundNode<'a>>> {
         let Some(base_dir) = self.base.dir(dir)? else {
             return Ok(None);
         };
@@ -262,11 +262,11 @@ impl<'a> Merged<'a> {
     }
 }
 
-fn kind_of(element: &Element<'_>) -> Kind {
+fn kind_of(element: &Element<'_>) -> NodeKind {
     if element.is_bucket() {
-        Kind::Directory
+        NodeKind::Directory
     } else {
-        Kind::File
+        NodeKind::File
     }
 }
 
@@ -275,7 +275,7 @@ pub struct ListEntry<'a> {
     /// The entry's key.
     pub key: &'a [u8],
     /// The node.
-    pub found: Found<'a>,
+    pub found: FoundNode<'a>,
     /// The position after this entry.
     pub position: Position,
 }

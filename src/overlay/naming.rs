@@ -4,17 +4,17 @@
 use super::options::ViewOptions;
 use crate::keyspace::step::{self, Level, Step};
 use crate::programs;
-use crate::view::name::{MAX_PATH, NameError, Parent, Style};
+use crate::view::name::{MAX_PATH, NameError, NameStyle, Parent};
 
 /// The naming rules for the entries of a directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Naming {
     /// The rules for top-level buckets.
-    Root(Style),
+    Root(NameStyle),
     /// The rules for the keys of a bucket.
-    Bucket(Style),
+    Bucket(NameStyle),
     /// The rules for the entries of a key tree.
-    Steps(Level, Style),
+    Steps(Level, NameStyle),
 }
 
 impl Naming {
@@ -56,8 +56,8 @@ impl Naming {
 }
 
 /// Formats `keys`, from the root of the database down, as a path for a message. The limits of
-/// [`Style::path`] apply.
-pub fn path(keys: &[impl AsRef<[u8]>], style: Style) -> String {
+/// [`NameStyle::path`] apply.
+pub fn path(keys: &[impl AsRef<[u8]>], style: NameStyle) -> String {
     match keys.split_first() {
         Some((root, steps)) if programs::is_tree(root.as_ref()) => {
             let path = step::path(steps.iter().map(AsRef::as_ref), style);

@@ -7,7 +7,7 @@ use super::ino::Ino;
 use crate::keyspace::keyring::Keyring;
 use crate::keyspace::objects::ObjectFormat;
 use crate::keyspace::wal::WalOptions;
-use crate::view::name::Style;
+use crate::view::name::NameStyle;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub struct ViewOptions {
     /// The writes to include from a WAL next to the database.
     pub wal: WalOptions,
     /// The naming style for binary keys.
-    pub names: Style,
+    pub names: NameStyle,
     /// Show the key tree alone, in the root.
     pub keys_only: bool,
     /// The revision bump that the first commit applies to a key tree, even without edits.
@@ -43,7 +43,7 @@ pub struct ViewOptions {
 impl ViewOptions {
     /// Returns the form of the value of `ino`, or of the values in the directory `ino`.
     pub fn form(&self, ino: Ino) -> Form {
-        if !ino.is_in_tree() {
+        if !ino.is_in_key_tree() {
             return self.form_in_buckets();
         }
         match self.form_in_buckets() {

@@ -24,7 +24,7 @@ pub type Key = Arc<[u8]>;
 
 /// The kind of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum NodeKind {
     /// A bucket.
     Directory,
     /// A key with its value.
@@ -50,9 +50,9 @@ pub struct Attrs {
 
 /// The staged state of one node.
 #[derive(Debug, Clone)]
-pub struct Node {
+pub struct StagedNode {
     /// File or directory.
-    pub kind: Kind,
+    pub kind: NodeKind,
     /// A file's content; `None` means the base's.
     pub content: Option<Arc<Content>>,
     /// The attributes; `None` means the initial ones.
@@ -64,10 +64,10 @@ pub struct Node {
     pub sequence: Option<u64>,
 }
 
-impl Node {
+impl StagedNode {
     /// Creates a node without staged state.
-    pub fn new(kind: Kind) -> Node {
-        Node {
+    pub fn new(kind: NodeKind) -> StagedNode {
+        StagedNode {
             kind,
             content: None,
             attrs: None,
@@ -127,7 +127,7 @@ impl Clone for Emptied {
 #[derive(Debug, Clone, Default)]
 pub struct Staged {
     dirs: HashMap<Ino, DirChange>,
-    nodes: HashMap<Ino, Node>,
+    nodes: HashMap<Ino, StagedNode>,
     /// Removed directories that are still open.
     removed: HashSet<Ino>,
     serial: u64,
@@ -193,9 +193,9 @@ impl Staged {
     }
 
     /// Adds a new node for the directory `dir`, and numbers it. It has no place yet.
-    pub fn add(&mut self, dir: Ino, node: Node) -> Ino {
+    pub fn add(&mut self, dir: Ino, node: StagedNode) -> Ino {
         let ino = Ino::of_staged(self.next_serial(), dir);
-        if node.kind == Kind::Directory {
+        if node.kind == NodeKind::Directory {
             self.dirs.insert(ino, DirChange::default());
         }
         self.nodes.insert(ino, node);
@@ -203,14 +203,16 @@ impl Staged {
     }
 
     /// Returns the staged state of `ino`.
-    pub fn node(&self, ino: Ino) -> Option<&Node> {
+    pub fn node(&self, ino: Ino) -> Option<&StagedNode> {
         self.nodes.get(&ino)
     }
 
     /// Returns the staged state of `ino` for modification, creating it if necessary.
-    pub fn node_mut(&mut self, ino: Ino, kind: Kind) -> &mut Node {
+    pub fn node_mut(&mut self, ino: Ino, kind: NodeKind) -> &mut StagedNode {
         self.version += 1;
-        self.nodes.entry(ino).or_insert_with(|| Node::new(kind))
+        self.nodes
+            .entry(ino)
+            .or_insert_with(|| StagedNode::new(kind))
     }
 
     /// Returns the staged content of the file `ino`, to prepare it for a change. Readers must see
@@ -220,7 +222,7 @@ impl Staged {
     }
 
     /// Returns all nodes with staged state, in arbitrary order.
-    pub fn nodes(&self) -> impl Iterator<Item = (Ino, &Node)> {
+    pub fn nodes(&self) -> impl Iterator<Item = (Ino, &StagedNode)> {
         self.nodes.iter().map(|(&ino, node)| (ino, node))
     }
 

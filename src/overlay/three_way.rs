@@ -5,11 +5,11 @@
 //! has only the fingerprints in the journal. So the caller compares the states, and [`decide`] says
 //! which comparisons count.
 
-use super::staged::Kind;
+use super::staged::NodeKind;
 
 /// The user's edit of one entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Edit {
+pub enum UserEdit {
     /// The key or bucket is deleted.
     Delete,
     /// The key gets a value.
@@ -24,18 +24,18 @@ pub enum Edit {
 
 /// One change to merge.
 #[derive(Debug, Clone, Copy)]
-pub struct Change {
+pub struct MergeChange {
     /// The user's edit.
-    pub edit: Edit,
+    pub edit: UserEdit,
     /// The kind of entry that the database has at the same place.
-    pub theirs: Option<Kind>,
+    pub theirs: Option<NodeKind>,
     /// True if a bucket above the entry was deleted in the database.
     pub is_bucket_gone: bool,
 }
 
 /// A statement about the three states, which the caller proves. An unproved one counts as false.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Comparison {
+pub enum MergeFact {
     /// The database still has the entry of the base.
     TheirsIsBase,
     /// The database already has the user's result.
@@ -59,7 +59,7 @@ pub enum Conflict {
 
 /// The result of merging one change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum MergeOutcome {
     /// The user's edit is made. It overwrites no change in the database.
     Ours,
     /// The entry stays as the database has it. No edit of the user is lost.
@@ -73,37 +73,40 @@ pub enum Outcome {
 /// # Errors
 /// The error of `holds`.
 pub fn decide<E>(
-    change: Change,
-    mut holds: impl FnMut(Comparison) -> Result<bool, E>,
-) -> Result<Outcome, E> {
-    let Change { edit, theirs, .. } = change;
-    if edit == Edit::Delete && theirs.is_none() {
-        return Ok(Outcome::Theirs);
+    change: MergeChange,
+    mut holds: impl FnMut(MergeFact) -> Result<bool, E>,
+) -> Result<MergeOutcome, E> {
+    let MergeChange { edit, theirs, .. } = change;
+    if edit == UserEdit::Delete && theirs.is_none() {
+        return Ok(MergeOutcome::Theirs);
     }
     let conflict = if change.is_bucket_gone {
         Conflict::BucketGone
     } else {
         // A bucket is no edit of the entry that it replaces, so both sides may have deleted that.
-        let is_vacant = theirs.is_none() && matches!(edit, Edit::CreateBucket | Edit::MoveBucket);
-        if is_vacant || holds(Comparison::TheirsIsBase)? {
-            if holds(Comparison::SourceIsBase)? {
-                return Ok(Outcome::Ours);
+        let is_vacant =
+            theirs.is_none() && matches!(edit, UserEdit::CreateBucket | UserEdit::MoveBucket);
+        if is_vacant || holds(MergeFact::TheirsIsBase)? {
+            if holds(MergeFact::SourceIsBase)? {
+                return Ok(MergeOutcome::Ours);
             }
-            return Ok(Outcome::Conflict(Conflict::SourceChanged));
+            return Ok(MergeOutcome::Conflict(Conflict::SourceChanged));
         }
         let is_done = match edit {
             // Both sides have created the bucket. Its entries are merged one by one.
-            Edit::CreateBucket => theirs == Some(Kind::Directory),
-            Edit::MoveBucket => false,
-            Edit::Delete | Edit::Store | Edit::SetSequence => holds(Comparison::TheirsIsOurs)?,
+            UserEdit::CreateBucket => theirs == Some(NodeKind::Directory),
+            UserEdit::MoveBucket => false,
+            UserEdit::Delete | UserEdit::Store | UserEdit::SetSequence => {
+                holds(MergeFact::TheirsIsOurs)?
+            }
         };
         if is_done {
-            return Ok(Outcome::Theirs);
+            return Ok(MergeOutcome::Theirs);
         }
         Conflict::BothChanged
     };
-    if holds(Comparison::OursIsBase)? {
-        return Ok(Outcome::Theirs);
+    if holds(MergeFact::OursIsBase)? {
+        return Ok(MergeOutcome::Theirs);
     }
-    Ok(Outcome::Conflict(conflict))
+    Ok(MergeOutcome::Conflict(conflict))
 }

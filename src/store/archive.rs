@@ -32,7 +32,7 @@ const LIMIT_GIB: u64 = 16;
 
 /// The outer format of an archive. A gzip or Zstandard stream holds one file, or a tar archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Format {
+pub enum ArchiveFormat {
     /// `.gz` and `.tar.gz`
     Gzip,
     /// `.zst`
@@ -41,20 +41,20 @@ pub enum Format {
     Zip,
 }
 
-impl Format {
+impl ArchiveFormat {
     /// Recognizes an archive by its magic number.
-    pub fn of(file: &File) -> Option<Format> {
+    pub fn of(file: &File) -> Option<ArchiveFormat> {
         let mut magic = [0; 4];
         file.read_exact_at(&mut magic, 0).ok()?;
-        Format::from_magic(&magic)
+        ArchiveFormat::from_magic(&magic)
     }
 
-    fn from_magic(bytes: &[u8]) -> Option<Format> {
+    fn from_magic(bytes: &[u8]) -> Option<ArchiveFormat> {
         match *bytes.first_chunk::<4>()? {
-            [0x1f, 0x8b, 8, _] => Some(Format::Gzip),
+            [0x1f, 0x8b, 8, _] => Some(ArchiveFormat::Gzip),
             // pzstd starts with a skippable frame.
-            [0x28, 0xb5, 0x2f, 0xfd] | [0x50..=0x5f, 0x2a, 0x4d, 0x18] => Some(Format::Zstd),
-            [b'P', b'K', 3, 4] => Some(Format::Zip),
+            [0x28, 0xb5, 0x2f, 0xfd] | [0x50..=0x5f, 0x2a, 0x4d, 0x18] => Some(ArchiveFormat::Zstd),
+            [b'P', b'K', 3, 4] => Some(ArchiveFormat::Zip),
             _ => None,
         }
     }
@@ -99,13 +99,13 @@ impl From<io::Error> for Problem {
 }
 
 /// Returns the command that unpacks the archive at `path` into the new directory `unpacked`.
-fn unpack_command(path: &Path, format: Format, is_tar: bool) -> String {
+fn unpack_command(path: &Path, format: ArchiveFormat, is_tar: bool) -> String {
     let path = path.maybe_quote();
     let command = match format {
         _ if is_tar => format!("tar -xf {path} -C unpacked"),
-        Format::Zip => format!("unzip {path} -d unpacked"),
-        Format::Gzip => format!("gzip -dc {path} >unpacked/db"),
-        Format::Zstd => format!("zstd -dc {path} >unpacked/db"),
+        ArchiveFormat::Zip => format!("unzip {path} -d unpacked"),
+        ArchiveFormat::Gzip => format!("gzip -dc {path} >unpacked/db"),
+        ArchiveFormat::Zstd => format!("zstd -dc {path} >unpacked/db"),
     };
     format!("mkdir unpacked && {command}")
 }

@@ -15,7 +15,7 @@ use crate::host::file::lock::{self, Lockable};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::programs;
 use crate::store::advice::unusable;
-use crate::store::archive::{self, Format, openshift};
+use crate::store::archive::{self, ArchiveFormat, openshift};
 use crate::store::directory::{self, no_permission};
 
 impl Lockable for DbFile {
@@ -229,12 +229,12 @@ pub fn open_file(path: &Path, mode: OpenMode) -> Result<DbFile> {
 }
 
 /// Returns the format of `file`, if it is an archive and no database.
-fn archive_format(file: &DbFile) -> Option<Format> {
+fn archive_format(file: &DbFile) -> Option<ArchiveFormat> {
     // etcd unpacks nothing: in a data directory an archive is damage.
     if file.path().ends_with("snap/db") {
         return None;
     }
-    let format = Format::of(file.file())?;
+    let format = ArchiveFormat::of(file.file())?;
     // A misdirected write may have replaced the first page of a database.
     let has_meta_page = file.map().is_ok_and(|map| Metas::find(&map).is_ok());
     (!has_meta_page).then_some(format)
@@ -279,9 +279,9 @@ pub fn warn_of_newer(path: &Path, snapshot: &Snapshot, read_only: bool) {
 }
 
 /// A database that this process has created. The file was locked before it had a name.
-pub struct Created(DbFile);
+pub struct CreatedDatabase(DbFile);
 
-impl Created {
+impl CreatedDatabase {
     /// Opens the database under its canonical `path`. The lock stays held.
     ///
     /// # Errors
@@ -308,7 +308,7 @@ impl Created {
 ///
 /// # Errors
 /// The file exists, or cannot be created.
-pub fn create(path: &Path) -> Result<Created> {
+pub fn create(path: &Path) -> Result<CreatedDatabase> {
     let shown = path.maybe_quote();
     let cannot_create = |e: io::Error| match e.kind() {
         io::ErrorKind::AlreadyExists => Failure::new(
@@ -325,7 +325,7 @@ pub fn create(path: &Path) -> Result<Created> {
     }
     let new = NewFile::start(path).map_err(cannot_create)?;
     let file = write_empty_database(&new).map_err(cannot_create)?;
-    let created = Created(DbFile::from_file(file, path));
+    let created = CreatedDatabase(DbFile::from_file(file, path));
     match new.put(Replace::Nothing) {
         Ok(()) => Ok(created),
         Err(PutError::NotNamed(e)) => Err(cannot_create(e)),

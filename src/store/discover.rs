@@ -17,7 +17,7 @@ const PROBED_PAGES: u64 = 4;
 
 /// A result of the search.
 #[derive(Debug)]
-pub enum Found {
+pub enum Discovered {
     /// A file with a valid meta page, a `*.db` or `*.bolt` that starts with zeros, or a file that
     /// the user has named.
     Database(PathBuf),
@@ -32,13 +32,13 @@ pub enum Found {
 /// Returns the files among `paths`, and the databases below the directories, in the order of their
 /// names. Symbolic links in directories are not followed. The copies that a repair has kept
 /// (`NAME.old-DATE`) are left out.
-pub fn databases(paths: &[PathBuf]) -> Vec<Found> {
+pub fn databases(paths: &[PathBuf]) -> Vec<Discovered> {
     let mut found = Vec::new();
     let mut seen = HashSet::new();
     for path in paths {
         if !path.is_dir() {
             let classified = classify(path).ok().flatten();
-            found.push(classified.unwrap_or_else(|| Found::Database(path.clone())));
+            found.push(classified.unwrap_or_else(|| Discovered::Database(path.clone())));
             continue;
         }
         let mut to_visit = vec![path.join("")];
@@ -47,7 +47,7 @@ pub fn databases(paths: &[PathBuf]) -> Vec<Found> {
                 Ok(result) => found.extend(result),
                 // A running application removes files at any time.
                 Err(e) if e.kind() == io::ErrorKind::NotFound => {}
-                Err(e) => found.push(Found::Unreadable(path, e)),
+                Err(e) => found.push(Discovered::Unreadable(path, e)),
             }
         }
     }
@@ -59,7 +59,7 @@ fn visit(
     path: &Path,
     seen: &mut HashSet<(u64, u64)>,
     to_visit: &mut Vec<PathBuf>,
-) -> io::Result<Option<Found>> {
+) -> io::Result<Option<Discovered>> {
     let metadata = path.symlink_metadata()?;
     if metadata.is_file() && metadata.len() >= u64::from(MIN_PAGE_SIZE) {
         return classify(path);
@@ -69,7 +69,7 @@ fn visit(
         return Ok(None);
     }
     if programs::database_in(path).is_some() {
-        return Ok(Some(Found::DataDirectory(path.to_owned())));
+        return Ok(Some(Discovered::DataDirectory(path.to_owned())));
     }
     let mut entries = fs::read_dir(path)?
         .map(|entry| entry.map(|entry| entry.path()))
@@ -87,7 +87,7 @@ fn is_kept_original(path: &Path) -> bool {
 }
 
 /// Returns `None` if the file at `path` is not a bbolt database.
-fn classify(path: &Path) -> io::Result<Option<Found>> {
+fn classify(path: &Path) -> io::Result<Option<Discovered>> {
     if !path.is_file() {
         return Ok(None);
     }
@@ -101,14 +101,14 @@ fn classify(path: &Path) -> io::Result<Option<Found>> {
         io::Result::Ok(head)
     };
     if Meta::read(&read_head(0)?).is_ok() {
-        return Ok(Some(Found::Database(path.to_owned())));
+        return Ok(Some(Discovered::Database(path.to_owned())));
     }
     for size in PAGE_SIZES
         .into_iter()
         .filter(|&size| len.is_multiple_of(size))
     {
         if Meta::read(&read_head(size)?).is_ok_and(|meta| u64::from(meta.page_size) == size) {
-            return Ok(Some(Found::Database(path.to_owned())));
+            return Ok(Some(Discovered::Database(path.to_owned())));
         }
         let mut own_headers = 0;
         for pgid in 2..2 + PROBED_PAGES {
@@ -118,7 +118,7 @@ fn classify(path: &Path) -> io::Result<Option<Found>> {
             own_headers += u32::from(is_own);
         }
         if own_headers >= 2 {
-            return Ok(Some(Found::WithoutMetaPages(path.to_owned())));
+            return Ok(Some(Discovered::WithoutMetaPages(path.to_owned())));
         }
     }
     // A power failure can leave nothing but the name and the length.
@@ -126,5 +126,5 @@ fn classify(path: &Path) -> io::Result<Option<Found>> {
         .extension()
         .is_some_and(|end| end == "db" || end == "bolt");
     let is_zeroed = has_database_extension && read_head(0)?.iter().all(|&byte| byte == 0);
-    Ok(is_zeroed.then(|| Found::Database(path.to_owned())))
+    Ok(is_zeroed.then(|| Discovered::Database(path.to_owned())))
 }

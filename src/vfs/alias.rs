@@ -4,7 +4,7 @@
 //! Copy tools can therefore create a file and the directory of the same name in either order.
 
 use super::{Result, Vfs};
-use crate::overlay::{Ino, Key, Kind, Staged};
+use crate::overlay::{Ino, Key, NodeKind, Staged};
 
 /// The file that represents a key under its other name and is replaced by a new file.
 pub(super) struct Alias {
@@ -20,7 +20,7 @@ impl Vfs {
     /// # Errors
     /// Damage that would prevent its removal.
     pub(super) fn alias(&self, staged: &Staged, dir: Ino, key: &[u8]) -> Result<Option<Alias>> {
-        if !dir.is_in_tree() {
+        if !dir.is_in_key_tree() {
             return Ok(None);
         }
         let Some((key, ino)) = self.merged(staged).alias(dir, key)? else {
@@ -35,13 +35,13 @@ impl Vfs {
     /// both represent the same key.
     pub fn replaced_by(&self, dir: Ino, name: &[u8]) -> Option<Ino> {
         let dir = self.dir_to_edit(dir, name);
-        if !dir.is_in_tree() {
+        if !dir.is_in_key_tree() {
             return None;
         }
         self.steady(|| {
             let staged = self.read_staged();
             let tree = self.merged(&staged);
-            let step = tree.new_step(dir, name, Kind::File).ok()??;
+            let step = tree.new_step(dir, name, NodeKind::File).ok()??;
             let (_, ino) = tree.alias(dir, &step).ok()??;
             Some(staged.numbers().of(ino))
         })

@@ -1,8 +1,8 @@
 //! An edit takes three steps. Their types keep them in order.
 //!
-//! 1. [`Plan`]: everything that can fail, and everything that has to be read, copied or allocated.
+//! 1. [`EditPlan`]: everything that can fail, and everything that has to be read, copied or allocated.
 //!    Readers see no change yet, so the edit can end at any point.
-//! 2. [`Plan::record`]: the operation is appended to the journal, if there is one.
+//! 2. [`EditPlan::record`]: the operation is appended to the journal, if there is one.
 //! 3. [`Applied`], which only `record` creates: the tree changes in memory. Nothing can fail any
 //!    more.
 
@@ -12,12 +12,12 @@ use super::journaling::append::{Names, RecordEnd};
 use super::shared_tree::{OwnTree, Reading};
 use super::{Error, Result, Vfs};
 use crate::journal::{Need, Op};
-use crate::overlay::{Content, Ino, Kind, Staged};
+use crate::overlay::{Content, Ino, NodeKind, Staged};
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 /// An edit that holds the edit lock and has changed nothing yet.
-pub(super) struct Plan<'a> {
+pub(super) struct EditPlan<'a> {
     vfs: &'a Vfs,
     guard: EditGuard<'a>,
     /// The memory map's loss counter when the edit began.
@@ -39,7 +39,7 @@ impl Vfs {
     /// # Errors
     /// [`Error::ReadOnly`], [`Error::EditsStopped`], [`Error::Lost`] and, on a thread that
     /// [must not block](super::without_blocking), [`Error::Busy`].
-    pub(super) fn plan(&self) -> Result<Plan<'_>> {
+    pub(super) fn plan(&self) -> Result<EditPlan<'_>> {
         if self.options.view.read_only {
             return Err(Error::ReadOnly);
         }
@@ -52,7 +52,7 @@ impl Vfs {
         if self.staged.is_kept() {
             drop(self.staged.make_mut());
         }
-        Ok(Plan {
+        Ok(EditPlan {
             vfs: self,
             losses: self.snapshot().map().losses(),
             guard,
@@ -61,10 +61,10 @@ impl Vfs {
     }
 }
 
-impl<'a> Plan<'a> {
+impl<'a> EditPlan<'a> {
     /// Marks the edit as a removal, which is accepted even on a full disk.
-    pub fn for_removal(self) -> Plan<'a> {
-        Plan {
+    pub fn for_removal(self) -> EditPlan<'a> {
+        EditPlan {
             need: Need::Frees,
             ..self
         }
@@ -81,8 +81,8 @@ impl<'a> Plan<'a> {
     /// # Errors
     /// [`Error::Journal`], and [`Error::Busy`] on a thread that
     /// [must not block](super::without_blocking).
-    pub fn begin_journal(self) -> Result<Plan<'a>> {
-        let Plan { vfs, need, .. } = self;
+    pub fn begin_journal(self) -> Result<EditPlan<'a>> {
+        let EditPlan { vfs, need, .. } = self;
         if vfs.lacks_journal() {
             let (plan, ()) = self.run_slow_step(|| vfs.begin_journal(need))?;
             Ok(plan)
@@ -96,9 +96,9 @@ impl<'a> Plan<'a> {
     /// # Errors
     /// The error of `step`, and [`Error::Busy`] on a thread that
     /// [must not block](super::without_blocking).
-    pub fn run_slow_step<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(Plan<'a>, T)> {
+    pub fn run_slow_step<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(EditPlan<'a>, T)> {
         let (guard, done) = self.guard.run_slow_step(step)?;
-        Ok((Plan { guard, ..self }, done))
+        Ok((EditPlan { guard, ..self }, done))
     }
 
     /// Appends operations to the journal, all or none, and goes on to the last step. `ops` is
@@ -134,7 +134,7 @@ impl<'a> Plan<'a> {
     pub fn record_existing_content<'o, Ops: IntoIterator<Item = Op<'o>>>(
         self,
         ops: impl FnOnce(&mut Names<'_>) -> Ops,
-    ) -> Result<Plan<'a>> {
+    ) -> Result<EditPlan<'a>> {
         let plan = self.begin_journal()?;
         plan.append(ops)?;
         Ok(plan)
@@ -206,6 +206,6 @@ impl Applied<'_> {
 
     /// Replaces the content that is staged for the file `ino`.
     pub fn set_content(&mut self, ino: Ino, content: Content) {
-        self.node_mut(ino, Kind::File).content = Some(Arc::new(content));
+        self.node_mut(ino, NodeKind::File).content = Some(Arc::new(content));
     }
 }

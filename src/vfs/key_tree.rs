@@ -5,7 +5,7 @@ use super::{Error, Result, Vfs};
 use crate::keyspace::objects::ObjectFormat;
 use crate::keyspace::{HistorySource, OpenError, WellKnownNames, step};
 use crate::overlay::merged::ListEntry;
-use crate::overlay::{Found, Ino, Kind, Position, Staged};
+use crate::overlay::{FoundNode, Ino, NodeKind, Position, Staged};
 use crate::programs;
 use crate::view::name::MAX_NAME;
 use std::sync::Arc;
@@ -55,13 +55,13 @@ impl Vfs {
 
     /// Returns true if the file names in `dir` end in [`APPLY_SUFFIX`].
     fn is_for_apply(&self, dir: Ino) -> bool {
-        dir.is_in_tree() && self.options.view.objects == ObjectFormat::Apply
+        dir.is_in_key_tree() && self.options.view.objects == ObjectFormat::Apply
     }
 
     /// Completes the name of an entry of `dir`, as listings show it.
-    pub(super) fn append_apply_suffix(&self, dir: Ino, kind: Kind, name: &mut Vec<u8>) {
+    pub(super) fn append_apply_suffix(&self, dir: Ino, kind: NodeKind, name: &mut Vec<u8>) {
         let fits = name.len() + APPLY_SUFFIX.len() <= MAX_NAME;
-        if kind == Kind::File && fits && self.is_for_apply(dir) {
+        if kind == NodeKind::File && fits && self.is_for_apply(dir) {
             name.extend_from_slice(APPLY_SUFFIX);
         }
     }
@@ -74,7 +74,7 @@ impl Vfs {
             && let Some(step) = tree.step(dir, file)?
             && tree
                 .find(dir, &step)?
-                .is_some_and(|found| found.kind == Kind::File)
+                .is_some_and(|found| found.kind == NodeKind::File)
         {
             return Ok(Some(step));
         }
@@ -111,7 +111,7 @@ impl Vfs {
         let bucket = tree.find(Ino::ROOT, bucket_name).ok().flatten();
         let listing = bucket.and_then(|found| tree.list(found.ino, Position::Start).ok());
         let has_started = |member: &ListEntry<'_>| {
-            let Found { ino, element, .. } = member.found;
+            let FoundNode { ino, element, .. } = member.found;
             match staged.node(ino).and_then(|node| node.content.as_ref()) {
                 Some(content) => content
                     .bytes()
@@ -179,7 +179,7 @@ impl Vfs {
     pub(super) fn tree_attributes(&self, ino: Ino) -> Result<Vec<(&'static str, Vec<u8>)>> {
         let staged = self.read_staged();
         let tree = self.merged(&staged);
-        if tree.kind(ino)?.ok_or(Error::Stale)? == Kind::Directory {
+        if tree.kind(ino)?.ok_or(Error::Stale)? == NodeKind::Directory {
             return Ok(Vec::new());
         }
         let names = self.base.names().ok_or(Error::Stale)?;

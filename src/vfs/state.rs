@@ -11,7 +11,7 @@ use crate::bolt::check::Counts;
 use crate::bolt::{Changes, Edits, Snapshot};
 use crate::keyspace::objects::ObjectFormat;
 use crate::keyspace::tree::KeyStats;
-use crate::overlay::{Attrs, Base, Form, Ino, Kind, LastCommit, Merged, ObjectCache, Staged};
+use crate::overlay::{Attrs, Base, Form, Ino, LastCommit, Merged, NodeKind, ObjectCache, Staged};
 use crate::sync::{Mutex, RwLock};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -141,7 +141,8 @@ impl Vfs {
 
     /// Refuses an edit of the tree as it was at mounting, and of the fixed nodes.
     pub(super) fn require_editable(&self, ino: Ino) -> Result<()> {
-        let is_other_form = ino.is_in_tree() && self.options.view.objects == ObjectFormat::Apply;
+        let is_other_form =
+            ino.is_in_key_tree() && self.options.view.objects == ObjectFormat::Apply;
         let is_decoded = ino.undecoded().is_some();
         if is_decoded || self.base.is_pristine(ino) || nodes::is_fixed(ino) || is_other_form {
             return Err(Error::ReadOnly);
@@ -155,7 +156,7 @@ impl Vfs {
     }
 
     /// Returns the initial attributes of a node.
-    pub(super) fn initial_attrs(&self, kind: Kind) -> Attrs {
+    pub(super) fn initial_attrs(&self, kind: NodeKind) -> Attrs {
         let VfsOptions {
             uid,
             gid,
@@ -164,7 +165,7 @@ impl Vfs {
             time,
             ..
         } = self.options;
-        let mode = if kind == Kind::Directory {
+        let mode = if kind == NodeKind::Directory {
             dir_mode
         } else {
             file_mode

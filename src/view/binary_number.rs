@@ -41,7 +41,7 @@ impl ByteOrder {
 
 /// The binary layout of a stored number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Layout {
+pub struct NumberLayout {
     /// Length in bytes: 1, 2, 4 or 8.
     pub width: usize,
     /// The byte order.
@@ -50,9 +50,9 @@ pub struct Layout {
     pub is_float: bool,
 }
 
-impl Layout {
+impl NumberLayout {
     /// Guesses the layout of `value`. Returns `None` for text and for a length that no number has.
-    pub fn guess(value: &[u8]) -> Option<Layout> {
+    pub fn guess(value: &[u8]) -> Option<NumberLayout> {
         use ByteOrder::{BigEndian, LittleEndian};
         if !matches!(value.len(), 1 | 2 | 4 | 8) || is_text(value) {
             return None;
@@ -75,7 +75,7 @@ impl Layout {
         } else {
             (BigEndian, false)
         };
-        Some(Layout {
+        Some(NumberLayout {
             width: value.len(),
             order,
             is_float,
@@ -126,8 +126,8 @@ pub fn typed_number(value: &[u8]) -> Option<&str> {
 
 /// Returns the layout of `old` if it is a binary number and `new` cannot be one in the same layout:
 /// `new` is typed in decimal, or has another length.
-pub fn broken_layout(old: &[u8], new: &[u8]) -> Option<Layout> {
-    let layout = Layout::guess(old)?;
+pub fn broken_layout(old: &[u8], new: &[u8]) -> Option<NumberLayout> {
+    let layout = NumberLayout::guess(old)?;
     // Short variable-length encodings, such as protobuf, have these lengths by chance.
     let number = layout.order.read(old);
     let is_likely = old.len() >= 4

@@ -1,6 +1,6 @@
 //! Indents JSON values and restores them, by changing white space only.
 //!
-//! A JSON object or array is *shown* indented if its white space follows a known [style](Style), so
+//! A JSON object or array is *shown* indented if its white space follows a known [style](JsonStyle), so
 //! that the stored bytes can be restored. The layout matches `jq .`: two spaces per level and a
 //! final newline. But tokens are copied verbatim, so numbers, escapes, member order and duplicate
 //! members are preserved. For every `v`
@@ -40,7 +40,7 @@ pub enum Separators {
 
 /// The white space of a stored value: enough to restore it from its tokens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Style {
+pub struct JsonStyle {
     /// After each comma and colon. A value that has neither is [`Separators::Compact`].
     pub separators: Separators,
     /// A line feed ends the value. There is no other white space.
@@ -49,9 +49,9 @@ pub struct Style {
 
 /// The properties of a value that is shown indented.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Shown {
+pub struct ShownJson {
     /// The style of the stored value.
-    pub style: Style,
+    pub style: JsonStyle,
     /// The length of the shown text in bytes, at most [`MAX_SHOWN`].
     pub len: u64,
 }
@@ -60,16 +60,16 @@ pub struct Shown {
 ///
 /// Allocates nothing, and stops as soon as the answer is `None`: for most non-JSON values at the
 /// first byte.
-pub fn inspect(value: &[u8]) -> Option<Shown> {
+pub fn inspect(value: &[u8]) -> Option<ShownJson> {
     let mut measure = Measure { len: value.len() };
     let style = walk_stored(value, &mut measure)?;
     let len = (measure.len + usize::from(!style.newline)) as u64;
-    (len <= MAX_SHOWN).then_some(Shown { style, len })
+    (len <= MAX_SHOWN).then_some(ShownJson { style, len })
 }
 
 /// Appends the indented text of `value` to `out`. Returns `None`, and leaves `out` unchanged, if
 /// the value is shown as stored.
-pub fn render(value: &[u8], out: &mut Vec<u8>) -> Option<Shown> {
+pub fn render(value: &[u8], out: &mut Vec<u8>) -> Option<ShownJson> {
     let start = out.len();
     if let Some(b'{' | b'[') = value.first() {
         // This estimate is usually enough. Growing in steps would double the running time.
@@ -85,7 +85,7 @@ pub fn render(value: &[u8], out: &mut Vec<u8>) -> Option<Shown> {
     let shown = walk_stored(value, &mut rewrite).and_then(|style| {
         // A final newline, if there is one, is the last byte of the value and copied with it.
         rewrite.copy_up_to(value.len(), if style.newline { b"" } else { b"\n" })?;
-        Some(Shown {
+        Some(ShownJson {
             style,
             len: (rewrite.out.len() - start) as u64,
         })
@@ -99,7 +99,7 @@ pub fn render(value: &[u8], out: &mut Vec<u8>) -> Option<Shown> {
 /// Reformats `text`, a JSON object or array with any white space, in `style`.
 ///
 /// Returns `None` if `text` is anything else, or nested deeper than [`MAX_DEPTH`].
-pub fn collapse(text: &[u8], style: Style) -> Option<Vec<u8>> {
+pub fn collapse(text: &[u8], style: JsonStyle) -> Option<Vec<u8>> {
     match style.separators {
         Separators::Compact => rewrite_loose(text, style.newline, |_| b""),
         Separators::Spaced => rewrite_loose(text, style.newline, |slot| match slot {
@@ -216,7 +216,7 @@ fn rewrite_loose(
 }
 
 /// Walks a stored value. Returns its style, if it has a known one.
-fn walk_stored(value: &[u8], sink: &mut impl Sink) -> Option<Style> {
+fn walk_stored(value: &[u8], sink: &mut impl Sink) -> Option<JsonStyle> {
     if value.len() > MAX_VALUE {
         return None;
     }
@@ -235,7 +235,7 @@ fn walk_stored(value: &[u8], sink: &mut impl Sink) -> Option<Style> {
         _ if spaces == separators => Separators::Spaced,
         _ => return None,
     };
-    Some(Style {
+    Some(JsonStyle {
         separators,
         newline,
     })

@@ -7,7 +7,7 @@
 //! Editors derive these names from the file names they see. So a binary key, which is shown in hex,
 //! is never such a file, even if its last byte is `~`.
 
-use super::name::Style;
+use super::name::NameStyle;
 use super::warning::Warning;
 
 /// Suffixes of backup and temporary files.
@@ -33,7 +33,7 @@ const TOOL_FILES: [&str; 14] = [
 ];
 
 /// Returns the warning on a new `key`, named in the style `names`, that looks like a leftover.
-pub fn check(key: &[u8], names: Style) -> Option<Warning> {
+pub fn check(key: &[u8], names: NameStyle) -> Option<Warning> {
     if is_tool_file(key) {
         return Some(Warning::ToolFile);
     }
@@ -41,7 +41,7 @@ pub fn check(key: &[u8], names: Style) -> Option<Warning> {
 }
 
 /// Returns true if `key`, named in the style `names`, looks like a leftover.
-pub fn is_leftover(key: &[u8], names: Style) -> bool {
+pub fn is_leftover(key: &[u8], names: NameStyle) -> bool {
     check(key, names).is_some()
 }
 
@@ -52,7 +52,7 @@ pub fn is_tool_file(key: &[u8]) -> bool {
         || user_id.is_some_and(|id| id.iter().all(u8::is_ascii_digit))
 }
 
-fn is_editor_file(key: &[u8], names: Style) -> bool {
+fn is_editor_file(key: &[u8], names: NameStyle) -> bool {
     if names.is_derived(key) {
         return true;
     }
@@ -107,7 +107,7 @@ fn is_partial_transfer(key: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{Style, is_leftover};
+    use super::{NameStyle, is_leftover};
 
     #[test]
     fn leftovers_of_tools_are_recognized() {
@@ -129,7 +129,7 @@ mod tests {
             ".a.XhB2c3",
             ".a.b.aaaaa1",
         ] {
-            assert!(is_leftover(name.as_bytes(), Style::Mostly), "{name}");
+            assert!(is_leftover(name.as_bytes(), NameStyle::Mostly), "{name}");
         }
     }
 
@@ -161,7 +161,7 @@ mod tests {
             "bak",
             "8e9e05c52164694d",
         ] {
-            assert!(!is_leftover(name.as_bytes(), Style::Mostly), "{name}");
+            assert!(!is_leftover(name.as_bytes(), NameStyle::Mostly), "{name}");
         }
     }
 
@@ -176,7 +176,7 @@ mod tests {
             b"#\x07#",
             b"0~\n",
         ] {
-            assert!(!is_leftover(key, Style::Mostly), "{key:?}");
+            assert!(!is_leftover(key, NameStyle::Mostly), "{key:?}");
         }
     }
 }

@@ -26,7 +26,7 @@
 //! U+202E, U+FEFF, …) are shown as they are: no terminal takes them for a command, they are part of
 //! ordinary right-to-left and emoji text, and every file system allows them.
 //!
-//! [`Style`] selects which keys count as text; the other rules are fixed. The free functions use
+//! [`NameStyle`] selects which keys count as text; the other rules are fixed. The free functions use
 //! the default style.
 //!
 //! FNV-1a is not a cryptographic hash, so a hostile database can have two long keys with the same
@@ -66,7 +66,7 @@ const DERIVED_MARK: &[u8] = b"\0boltfs";
 
 /// Selects the keys that are shown as text.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Style {
+pub enum NameStyle {
     /// Keys that are mostly text.
     #[default]
     Mostly,
@@ -136,12 +136,12 @@ impl fmt::Display for NameError {
 
 impl std::error::Error for NameError {}
 
-impl Style {
+impl NameStyle {
     /// Returns the style that the option `names=WORD` selects.
-    pub fn of_option(word: &[u8]) -> Option<Style> {
+    pub fn of_option(word: &[u8]) -> Option<NameStyle> {
         match word {
-            b"hex" => Some(Style::Hex),
-            b"text" => Some(Style::Text),
+            b"hex" => Some(NameStyle::Hex),
+            b"text" => Some(NameStyle::Text),
             _ => None,
         }
     }
@@ -149,9 +149,9 @@ impl Style {
     /// Reverses [`of_option`](Self::of_option). Returns `None` for the default.
     pub fn option(self) -> Option<&'static str> {
         match self {
-            Style::Mostly => None,
-            Style::Hex => Some("hex"),
-            Style::Text => Some("text"),
+            NameStyle::Mostly => None,
+            NameStyle::Hex => Some("hex"),
+            NameStyle::Text => Some("text"),
         }
     }
 
@@ -253,36 +253,36 @@ impl Style {
     }
 }
 
-/// [`Style::encode`] with the default style.
+/// [`NameStyle::encode`] with the default style.
 pub fn encode(key: &[u8], parent: Parent) -> Vec<u8> {
-    Style::default().encode(key, parent)
+    NameStyle::default().encode(key, parent)
 }
 
-/// [`Style::decode`] with the default style.
+/// [`NameStyle::decode`] with the default style.
 ///
 /// # Errors
 /// [`NameError`] when no key has this name.
 pub fn decode(name: &[u8], parent: Parent) -> Result<Decoded, NameError> {
-    Style::default().decode(name, parent)
+    NameStyle::default().decode(name, parent)
 }
 
-/// [`Style::path`] with the default style.
+/// [`NameStyle::path`] with the default style.
 pub fn path<'a>(
     keys: impl DoubleEndedIterator<Item = &'a [u8]> + ExactSizeIterator + Clone,
 ) -> String {
-    Style::default().path(keys)
+    NameStyle::default().path(keys)
 }
 
-/// As [`Style::encode_into`], for a key that is not its own name.
-fn encode_slow(out: &mut Vec<u8>, key: &[u8], parent: Parent, style: Style) {
+/// As [`NameStyle::encode_into`], for a key that is not its own name.
+fn encode_slow(out: &mut Vec<u8>, key: &[u8], parent: Parent, style: NameStyle) {
     match derived_name(key, parent, style) {
         Some(name) => out.extend_from_slice(name),
         None => encode_escaped(out, key, parent, style),
     }
 }
 
-/// As [`Style::decode`], for a name that is not its own key.
-fn decode_slow(name: &[u8], parent: Parent, style: Style) -> Result<Decoded, NameError> {
+/// As [`NameStyle::decode`], for a name that is not its own key.
+fn decode_slow(name: &[u8], parent: Parent, style: NameStyle) -> Result<Decoded, NameError> {
     match decode_escaped(name, parent, style) {
         Ok(Decoded::Key(key)) if derived_name(&key, parent, style).is_some() => {
             Err(NameError::NotCanonical)
@@ -293,17 +293,17 @@ fn decode_slow(name: &[u8], parent: Parent, style: Style) -> Result<Decoded, Nam
 }
 
 /// Returns the key that `name` stands for if it is a derived name.
-fn derived_key(name: &[u8], parent: Parent, style: Style) -> Option<Vec<u8>> {
+fn derived_key(name: &[u8], parent: Parent, style: NameStyle) -> Option<Vec<u8>> {
     is_derived(name, parent, style).then(|| [name, DERIVED_MARK].concat())
 }
 
 /// Returns the derived name that `key` has, if any.
-fn derived_name(key: &[u8], parent: Parent, style: Style) -> Option<&[u8]> {
+fn derived_name(key: &[u8], parent: Parent, style: NameStyle) -> Option<&[u8]> {
     key.strip_suffix(DERIVED_MARK)
         .filter(|name| is_derived(name, parent, style))
 }
 
-fn is_derived(name: &[u8], parent: Parent, style: Style) -> bool {
+fn is_derived(name: &[u8], parent: Parent, style: NameStyle) -> bool {
     if name.len() > MAX_NAME
         || is_its_own_name(name, parent)
         || decode_escaped(name, parent, style).is_ok()
@@ -320,7 +320,7 @@ fn is_derived(name: &[u8], parent: Parent, style: Style) -> bool {
 }
 
 /// Appends the name that rules 1 to 3 give to `key`.
-fn encode_escaped(out: &mut Vec<u8>, key: &[u8], parent: Parent, style: Style) {
+fn encode_escaped(out: &mut Vec<u8>, key: &[u8], parent: Parent, style: NameStyle) {
     if is_shown_as_text(key, style) {
         encode_text(out, key, parent);
     } else {
@@ -329,7 +329,7 @@ fn encode_escaped(out: &mut Vec<u8>, key: &[u8], parent: Parent, style: Style) {
 }
 
 /// Reverses [`encode_escaped`].
-fn decode_escaped(name: &[u8], parent: Parent, style: Style) -> Result<Decoded, NameError> {
+fn decode_escaped(name: &[u8], parent: Parent, style: NameStyle) -> Result<Decoded, NameError> {
     if let Some((shown, hash)) = split_hash(name) {
         let prefix = decode_prefix(shown, parent, style).ok_or(NameError::NotCanonical)?;
         return Ok(Decoded::Hashed { prefix, hash });
@@ -368,12 +368,12 @@ fn escaped_head(key: &[u8], parent: Parent) -> usize {
     }
 }
 
-fn is_shown_as_text(key: &[u8], style: Style) -> bool {
+fn is_shown_as_text(key: &[u8], style: NameStyle) -> bool {
     match style {
         _ if is_text(key) => true,
-        Style::Mostly => is_mostly_text(key),
-        Style::Hex => false,
-        Style::Text => !key.is_empty(),
+        NameStyle::Mostly => is_mostly_text(key),
+        NameStyle::Hex => false,
+        NameStyle::Text => !key.is_empty(),
     }
 }
 
@@ -416,7 +416,7 @@ fn split_hash(name: &[u8]) -> Option<(&[u8], u64)> {
 }
 
 /// Decodes the shown part of a shortened name. Returns `None` if no long key is shown this way.
-fn decode_prefix(shown: &[u8], parent: Parent, style: Style) -> Option<Vec<u8>> {
+fn decode_prefix(shown: &[u8], parent: Parent, style: NameStyle) -> Option<Vec<u8>> {
     if let Some(digits) = shown.strip_prefix(HEX_PREFIX) {
         // Any bytes are valid: the part that makes the key binary may come after the cut.
         return if shown.len() == HEX_CUT {
@@ -437,7 +437,7 @@ fn decode_prefix(shown: &[u8], parent: Parent, style: Style) -> Option<Vec<u8>> 
         MAX_CUT,
     );
     // The part that makes the key text may come after the cut too.
-    let is_possible = style != Style::Hex || is_text(&prefix);
+    let is_possible = style != NameStyle::Hex || is_text(&prefix);
     (encoded == shown && is_possible).then_some(prefix)
 }
 

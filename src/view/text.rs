@@ -214,7 +214,7 @@ fn compact_original(content: &[u8]) -> Option<Vec<u8>> {
     if !matches!(content, [b'{' | b'[', .., b'\n']) {
         return None;
     }
-    let style = json::Style {
+    let style = json::JsonStyle {
         separators: json::Separators::Compact,
         newline: false,
     };

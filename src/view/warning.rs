@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use os_display::Quotable;
 
-use super::binary_number::{self, Layout};
+use super::binary_number::{self, NumberLayout};
 use super::text::{Note, is_text};
 use super::{broken, encoding, escapes, json, number};
 
@@ -82,7 +82,7 @@ pub enum Warning {
     /// A binary number was replaced by text, or by a value of another length.
     NoLongerNumber {
         /// The layout in which the number was stored.
-        layout: Layout,
+        layout: NumberLayout,
         /// The new value, if it is a number in decimal.
         typed: Option<String>,
     },
@@ -349,7 +349,7 @@ fn unlike_ids_advice(width: usize, intended: Option<&IntendedKey>) -> String {
     )
 }
 
-fn number_advice(layout: Layout, typed: Option<&str>) -> String {
+fn number_advice(layout: NumberLayout, typed: Option<&str>) -> String {
     format!(
         "was a binary number of {} and is not any more; write the output of: {}",
         byte_count(layout.width),
@@ -365,7 +365,7 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
         return vec![Warning::NoLongerNumber { layout, typed }];
     }
     // One number replaces another: its bytes may look like a byte order mark or a newline.
-    if old.is_some_and(|old| old.len() == new.len() && Layout::guess(old).is_some()) {
+    if old.is_some_and(|old| old.len() == new.len() && NumberLayout::guess(old).is_some()) {
         return Vec::new();
     }
     let mut warnings = Vec::new();

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use boltfs::bolt::{CommitError, CommitOptions, Committed, Disk, Map, commit, empty_database};
 use boltfs::journal::{Origin, Reader};
-use boltfs::overlay::{FileSet, Ino, Kind};
+use boltfs::overlay::{FileSet, Ino, NodeKind};
 use boltfs::vfs::{Attr, Error, JournalStorage, RenameMode, Result, SetAttr, Vfs, VfsOptions};
 
 use super::commits;
@@ -254,7 +254,7 @@ impl Fs {
 
     /// Removes a file or a directory recursively.
     pub fn rm_r(&self, path: &str) -> Result<()> {
-        if self.stat(path)?.kind == Kind::File {
+        if self.stat(path)?.kind == NodeKind::File {
             return self.rm(path);
         }
         for name in self.ls(path) {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use boltfs::bolt::{Disk, Map};
-use boltfs::vfs::{JournalStorage, Replaced};
+use boltfs::vfs::{JournalStorage, ReplacedJournal};
 
 use super::disk::MemDisk;
 
@@ -36,11 +36,11 @@ impl JournalStorage for MemJournal {
     fn replace(
         &mut self,
         fill: &mut dyn FnMut(&dyn Disk) -> io::Result<()>,
-    ) -> io::Result<Replaced> {
+    ) -> io::Result<ReplacedJournal> {
         let disk = Arc::<MemDisk>::default();
         fill(&*disk)?;
         fail_if_scheduled(&self.0.failing_syncs)?;
-        Ok(Replaced {
+        Ok(ReplacedJournal {
             disk: self.install(disk),
             named: Ok(()),
         })

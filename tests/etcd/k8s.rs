@@ -15,7 +15,7 @@ mod yaml_input;
 use std::collections::BTreeMap;
 use std::process::Command;
 
-use boltfs::k8s::display::{Form, Saved, Shown, read, save};
+use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, read, save};
 use boltfs::k8s::format::protobuf_decode::DecodeError;
 use boltfs::k8s::format::{json, yaml_read, yaml_write};
 use boltfs::k8s::node::Node;
@@ -70,8 +70,8 @@ fn every_object_round_trips_through_yaml_and_json() {
     let mut same = 0;
     for (key, stored) in &objects {
         let before = decode(stored);
-        for form in [Form::Yaml, Form::Json] {
-            let Shown::Object(text) = Shown::of(stored, form) else {
+        for form in [ObjectForm::Yaml, ObjectForm::Json] {
+            let ShownValue::Object(text) = ShownValue::of(stored, form) else {
                 panic!("{key} is shown as it is stored");
             };
             assert_eq!(save(&text, Some(stored)), Ok(Saved::Same), "{key}");
@@ -130,9 +130,9 @@ fn encrypted_values_and_unknown_kinds_are_shown_as_stored() {
     let is_encrypted = |value: &&Vec<u8>| value.starts_with(object::ENCRYPTED);
     assert!(encrypted.values().filter(is_encrypted).count() >= 3);
     for (key, value) in &encrypted {
-        let shown = Shown::of(value, Form::Yaml);
+        let shown = ShownValue::of(value, ObjectForm::Yaml);
         let is_object = value.starts_with(object::MAGIC) || value.starts_with(b"{");
-        assert_eq!(matches!(shown, Shown::Object(_)), is_object, "{key}");
+        assert_eq!(matches!(shown, ShownValue::Object(_)), is_object, "{key}");
     }
     let unknown = b"k8s\0\x0a\x09\x0a\x02v9\x12\x03Foo\x12\x00\x1a\x00\x22\x00";
     let error = object::decode(Schema::get(), unknown).unwrap_err();
@@ -259,14 +259,14 @@ fn any_string_round_trips_through_yaml_and_pyyaml_agrees() {
     for _ in 0..4000 {
         texts.push((0..rng.range(0, 7)).map(|_| *rng.pick(FRAGMENTS)).collect());
     }
-    use boltfs::k8s::node::{Member, Value};
+    use boltfs::k8s::node::{MapMember, Value};
     texts.sort();
     texts.dedup();
-    let members: Vec<Member> = texts
+    let members: Vec<MapMember> = texts
         .iter()
         .map(|text| {
             let list = Node::new(Value::List(vec![Node::text(text), Node::text(text)]));
-            Member::new(text, list)
+            MapMember::new(text, list)
         })
         .collect();
     let node = Node::new(Value::Map(members));

@@ -8,7 +8,7 @@ use std::path::Path;
 use boltfs::bolt::writer::{Shape, write_whole};
 use boltfs::bolt::{Map, Snapshot};
 use boltfs::etcd;
-use boltfs::etcd::meta::Compaction;
+use boltfs::etcd::meta::CompactionState;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::Record;
 
@@ -108,7 +108,7 @@ fn lose_each_page(file: &Path) {
 /// For each etcd key, the last record up to the compaction revision on any page, used or free.
 /// Tombstones are omitted.
 fn last_traces(snapshot: &Snapshot) -> BTreeSet<Vec<u8>> {
-    let compacted = Compaction::read(snapshot).revision();
+    let compacted = CompactionState::read(snapshot).revision();
     let pages = (2..snapshot.meta().hwm).filter_map(|pgid| snapshot.page(pgid).ok());
     let elements = pages
         .filter(|page| page.is_leaf())

@@ -11,7 +11,7 @@ use boltfs::bolt::{
     Changes, CommitError, CommitOptions, DbFile, Disk, Map, OpenOptions, Snapshot, commit,
     empty_database, survive_lost_bytes,
 };
-use boltfs::overlay::{Ino, Kind};
+use boltfs::overlay::{Ino, NodeKind};
 use boltfs::vfs::{Vfs, VfsOptions};
 
 use crate::common::build::{Build, paged, plain};
@@ -201,8 +201,8 @@ fn walk(vfs: &Vfs) -> (Vec<(String, Vec<u8>)>, usize) {
             let path = format!("{path}/{name}");
             match (vfs.lookup(dir, name.as_bytes()), attr.kind) {
                 (Err(_), _) => errors += 1,
-                (Ok(_), Kind::Directory) => dirs.push((path, attr.ino)),
-                (Ok(found_attr), Kind::File) => {
+                (Ok(_), NodeKind::Directory) => dirs.push((path, attr.ino)),
+                (Ok(found_attr), NodeKind::File) => {
                     assert_eq!((found_attr.ino, found_attr.size), (attr.ino, attr.size));
                     match vfs.read(attr.ino, 0, 1 << 20, <[u8]>::to_vec) {
                         Ok(bytes) => {

@@ -1,6 +1,6 @@
 //! The control directory `.boltfs`.
 
-use boltfs::overlay::Kind;
+use boltfs::overlay::NodeKind;
 use boltfs::vfs::Error;
 
 use crate::assert_refused;
@@ -35,10 +35,10 @@ fn the_control_directory_exists_and_is_not_listed() {
     assert_refused!(fs.at(".boltfs/base/.boltfs"), Error::NotFound);
     assert_refused!(fs.at("b/.boltfs"), Error::NotFound);
     for (path, kind) in [
-        ("", Kind::Directory),
-        ("/base", Kind::Directory),
-        ("/info", Kind::File),
-        ("/pending", Kind::File),
+        ("", NodeKind::Directory),
+        ("/base", NodeKind::Directory),
+        ("/info", NodeKind::File),
+        ("/pending", NodeKind::File),
     ] {
         assert_eq!(fs.stat(&format!(".boltfs{path}")).unwrap().kind, kind);
     }

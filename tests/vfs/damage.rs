@@ -302,7 +302,7 @@ fn every_damaged_fixture_can_be_walked_and_cleared() {
                 String::from_utf8(name).expect("a name is text")
             );
             match fs.stat(&path) {
-                Ok(attr) if attr.kind == boltfs::overlay::Kind::Directory && depth < 40 => {
+                Ok(attr) if attr.kind == boltfs::overlay::NodeKind::Directory && depth < 40 => {
                     clear(fs, &path, depth + 1);
                     let _ = fs.rmdir(&path);
                 }

@@ -68,7 +68,7 @@ impl<'a> Side<'a> {
 
 /// Two versions of a bucket.
 #[derive(Clone, Copy)]
-pub(super) struct Bucket<'a> {
+pub(super) struct BucketPair<'a> {
     /// Index of the parent in [`Comparison::buckets`].
     parent: usize,
     name: &'a [u8],
@@ -82,7 +82,7 @@ pub(super) struct Comparison<'a> {
     old: Side<'a>,
     new: Side<'a>,
     /// The buckets that were found to differ; the root bucket is the first.
-    buckets: Vec<Bucket<'a>>,
+    buckets: Vec<BucketPair<'a>>,
     /// Number of buckets that were started.
     started: usize,
 }
@@ -95,7 +95,7 @@ impl<'a> Comparison<'a> {
             items: Items::default(),
             opened: PageSet::new(),
         };
-        let root = Bucket {
+        let root = BucketPair {
             parent: 0,
             name: &[],
             old: pages.page(old_root).ok(),
@@ -112,7 +112,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Moves on to the next bucket, whose pairs [`next_pair`](Self::next_pair) then returns.
-    pub fn next_bucket(&mut self) -> Option<Bucket<'a>> {
+    pub fn next_bucket(&mut self) -> Option<BucketPair<'a>> {
         let bucket = *self.buckets.get(self.started)?;
         self.started += 1;
         self.old.start(&self.pages, bucket.old);
@@ -162,7 +162,7 @@ impl<'a> Comparison<'a> {
             return;
         };
         if old.map(|old| old.value) != new.map(|new| new.value) {
-            self.buckets.push(Bucket {
+            self.buckets.push(BucketPair {
                 parent: self.started - 1,
                 name,
                 old: old.and_then(|old| top_page(&self.pages, &old)),

@@ -13,7 +13,7 @@
 //! Invariant: the pending content, read from the highest level down to the leaves, is in key order.
 //! So before a subtree is linked at some level, all lower levels are written out or absorb it.
 
-use super::element::{Child, Entry, Item, element_headers};
+use super::element::{BranchItem, LeafItem, OldChild, element_headers};
 use super::level::Level;
 use super::transaction::Transaction;
 use crate::bolt::bucket::BUCKET_HEADER;
@@ -42,9 +42,9 @@ enum Neighbour {
 
 /// A tree under construction.
 pub(super) struct Builder<'a> {
-    leaves: Level<Item<'a>>,
+    leaves: Level<LeafItem<'a>>,
     /// Level 1 first: entries for leaf pages.
-    branches: Vec<Level<Entry<'a>>>,
+    branches: Vec<Level<BranchItem<'a>>>,
     /// The last key that was fed, or the first of the last subtree.
     last: Vec<u8>,
     /// There is a bucket among the elements.
@@ -63,7 +63,7 @@ impl<'a> Builder<'a> {
         Builder::from_leaves(Level::dense(page_size, fill_bytes))
     }
 
-    fn from_leaves(leaves: Level<Item<'a>>) -> Builder<'a> {
+    fn from_leaves(leaves: Level<LeafItem<'a>>) -> Builder<'a> {
         Builder {
             leaves,
             branches: Vec::new(),
@@ -74,7 +74,12 @@ impl<'a> Builder<'a> {
     }
 
     /// Feeds an element. `from` is the page it comes from, for messages.
-    pub fn push_item(&mut self, tx: &mut Transaction<'a>, item: Item<'a>, from: u64) -> Result<()> {
+    pub fn push_item(
+        &mut self,
+        tx: &mut Transaction<'a>,
+        item: LeafItem<'a>,
+        from: u64,
+    ) -> Result<()> {
         self.verify_ascending(&item.key, from)?;
         self.has_bucket |= item.flags & BUCKET_FLAG != 0;
         self.leaves.push(item);
@@ -109,7 +114,7 @@ impl<'a> Builder<'a> {
         &mut self,
         tx: &mut Transaction<'a>,
         mut level: usize,
-        mut child: Child<'a>,
+        mut child: OldChild<'a>,
     ) -> Result<()> {
         if child.key <= &self.last[..] {
             child = child.as_claimed();
@@ -130,7 +135,7 @@ impl<'a> Builder<'a> {
                 return self.expand(tx, level, &page);
             }
         }
-        let entry = Entry {
+        let entry = BranchItem {
             key: Cow::Borrowed(child.key),
             pgid: child.pgid,
             old: true,
@@ -144,8 +149,8 @@ impl<'a> Builder<'a> {
         &mut self,
         tx: &mut Transaction<'a>,
         level: usize,
-        entry: Entry<'a>,
-        fed: Option<Child<'a>>,
+        entry: BranchItem<'a>,
+        fed: Option<OldChild<'a>>,
     ) -> Result<()> {
         // Empty the levels up to the entry's own. Absorbing a neighbour refills lower levels, so
         // the loop then starts over.
@@ -251,7 +256,7 @@ impl<'a> Builder<'a> {
         let page = Page::new(pgid, header, 0, &bytes)?;
         for index in 0..page.count() {
             let child = page.child(index)?;
-            let entry = Entry {
+            let entry = BranchItem {
                 key: child.key.to_vec().into(),
                 pgid: child.pgid,
                 old: !tx.sink.written().contains(child.pgid),
@@ -268,7 +273,7 @@ impl<'a> Builder<'a> {
         &mut self,
         tx: &mut Transaction<'a>,
         level: usize,
-        entry: &Entry<'a>,
+        entry: &BranchItem<'a>,
         left: u64,
     ) -> Result<()> {
         match tx.base().page(entry.pgid) {
@@ -311,7 +316,7 @@ impl<'a> Builder<'a> {
         &mut self,
         tx: &mut Transaction<'a>,
         level: usize,
-        entry: Entry<'a>,
+        entry: BranchItem<'a>,
     ) -> Result<()> {
         while self.branches.len() < level {
             self.branches.push(self.leaves.empty_like());

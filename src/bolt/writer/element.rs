@@ -5,15 +5,15 @@ use crate::bolt::page::{Element, HEADER, Page};
 use std::borrow::Cow;
 
 /// An element of a leaf page to be written.
-pub(super) struct Item<'a> {
+pub(super) struct LeafItem<'a> {
     pub flags: u32,
     pub key: Cow<'a, [u8]>,
     pub value: Cow<'a, [u8]>,
 }
 
-impl<'a> From<Element<'a>> for Item<'a> {
+impl<'a> From<Element<'a>> for LeafItem<'a> {
     fn from(element: Element<'a>) -> Self {
-        Item {
+        LeafItem {
             flags: element.flags,
             key: Cow::Borrowed(element.key),
             value: Cow::Borrowed(element.value),
@@ -21,7 +21,7 @@ impl<'a> From<Element<'a>> for Item<'a> {
     }
 }
 
-impl Piece for Item<'_> {
+impl Piece for LeafItem<'_> {
     const MIN_COUNT: usize = 1;
 
     fn size(&self) -> usize {
@@ -30,14 +30,14 @@ impl Piece for Item<'_> {
 }
 
 /// An element of a branch page to be written.
-pub(super) struct Entry<'a> {
+pub(super) struct BranchItem<'a> {
     pub key: Cow<'a, [u8]>,
     pub pgid: u64,
     /// True for a page of the old tree, false for one that this transaction wrote.
     pub old: bool,
 }
 
-impl Piece for Entry<'_> {
+impl Piece for BranchItem<'_> {
     const MIN_COUNT: usize = 2;
 
     fn size(&self) -> usize {
@@ -46,7 +46,7 @@ impl Piece for Entry<'_> {
 }
 
 /// Encodes the element headers of a leaf page whose data follows in order, without gaps.
-pub(super) fn element_headers(items: &[Item<'_>]) -> impl Iterator<Item = [u8; HEADER]> {
+pub(super) fn element_headers(items: &[LeafItem<'_>]) -> impl Iterator<Item = [u8; HEADER]> {
     let mut pos = HEADER * items.len();
     items.iter().map(move |item| {
         let mut header = [0; HEADER];
@@ -66,7 +66,7 @@ pub(super) fn element_headers(items: &[Item<'_>]) -> impl Iterator<Item = [u8; H
 
 /// A child of a branch page in the old tree.
 #[derive(Clone, Copy)]
-pub(super) struct Child<'a> {
+pub(super) struct OldChild<'a> {
     pub pgid: u64,
     /// The page's actual first key, or `claimed` if the page does not fit between its neighbours.
     pub key: &'a [u8],
@@ -76,10 +76,10 @@ pub(super) struct Child<'a> {
     pub page: Option<Page<'a>>,
 }
 
-impl<'a> Child<'a> {
+impl<'a> OldChild<'a> {
     /// Returns the child as its parent describes it, so that its page is left untouched.
-    pub fn as_claimed(self) -> Child<'a> {
-        Child {
+    pub fn as_claimed(self) -> OldChild<'a> {
+        OldChild {
             key: self.claimed,
             page: None,
             ..self

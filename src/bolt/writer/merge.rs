@@ -5,7 +5,7 @@
 //! overflow the call stack.
 
 use super::build::{Builder, Built};
-use super::element::{Child, Item};
+use super::element::{LeafItem, OldChild};
 use super::transaction::{Transaction, contradiction};
 use crate::bolt::bucket::{BUCKET_HEADER, BucketRef};
 use crate::bolt::edit::{BucketEdit, Edit, Edits, Source};
@@ -26,7 +26,7 @@ enum Step<'a> {
         bound: Option<&'a [u8]>,
     },
     Branch {
-        children: Vec<Child<'a>>,
+        children: Vec<OldChild<'a>>,
         next: usize,
         /// The page's height above the leaves.
         level: usize,
@@ -135,7 +135,7 @@ pub(super) fn merge<'a>(tx: &mut Transaction<'a>, edits: Edits<'a>) -> Result<u6
             (Some((key, flags)), Some(parent), built) => {
                 frame = parent;
                 let value = Cow::Owned(built.into_value(sequence));
-                let item = Item { flags, key, value };
+                let item = LeafItem { flags, key, value };
                 frame.builder.push_item(tx, item, at)?;
             }
             (_, _, Built::Paged(root)) => return Ok(root),
@@ -346,7 +346,7 @@ impl<'a> Frame<'a> {
                 }
                 let flags = 0;
                 self.builder
-                    .push_item(tx, Item { flags, key, value }, self.at)?;
+                    .push_item(tx, LeafItem { flags, key, value }, self.at)?;
             }
             Edit::Bucket(edit) => {
                 verify_limits(&key, BUCKET_HEADER + HEADER, LongKey::Accept)?;
@@ -403,7 +403,7 @@ impl<'a> Frame<'a> {
                 value.to_mut()[8..BUCKET_HEADER].copy_from_slice(&sequence.to_le_bytes());
             }
             self.builder
-                .push_item(tx, Item { flags, key, value }, self.at)?;
+                .push_item(tx, LeafItem { flags, key, value }, self.at)?;
             return Ok(None);
         }
         let mut frame = Frame::new(tx, Some((key, flags)), sequence, edits);

@@ -4,7 +4,7 @@
 //! key below it, a branch with one child, an empty leaf, or leaves at different depths. This writer
 //! assumes nothing that it can verify by reading the pages.
 
-use super::element::Child;
+use super::element::OldChild;
 use super::level::LARGE_PAGES;
 use super::transaction::Transaction;
 use crate::bolt::error::{Damage, Error, Result};
@@ -21,9 +21,9 @@ impl<'a> Transaction<'a> {
     /// # Errors
     /// An element is unreadable or out of order, or a child was already reached, which would
     /// duplicate its content in the new tree.
-    pub fn children(&self, page: &Page<'a>, low: Option<&[u8]>) -> Result<Vec<Child<'a>>> {
+    pub fn children(&self, page: &Page<'a>, low: Option<&[u8]>) -> Result<Vec<OldChild<'a>>> {
         page.verify_order()?;
-        let mut children: Vec<Child<'a>> = Vec::with_capacity(page.count());
+        let mut children: Vec<OldChild<'a>> = Vec::with_capacity(page.count());
         for index in 0..page.count() {
             let (pgid, claimed) = page.child(index).map(|child| (child.pgid, child.key))?;
             if self.freed().contains(pgid) {
@@ -31,7 +31,7 @@ impl<'a> Transaction<'a> {
             }
             let below = self.base().page(pgid).ok();
             let first = below.and_then(|page| self.first_key(page));
-            let mut child = Child {
+            let mut child = OldChild {
                 pgid,
                 key: first.unwrap_or(claimed),
                 claimed,
@@ -56,7 +56,7 @@ impl<'a> Transaction<'a> {
     }
 
     /// Returns true if every key below `children` is known to be lower than `key`.
-    fn is_right_of(&self, children: &[Child<'a>], key: &[u8]) -> bool {
+    fn is_right_of(&self, children: &[OldChild<'a>], key: &[u8]) -> bool {
         let mut budget = MAX_EDGE_PAGES;
         let last = children.iter().rev().map(|child| match child.page {
             Some(page) => self.find_edge_key(page, Edge::Last, &mut budget, 0),

@@ -1,6 +1,6 @@
 //! The page sink: allocates and encodes new pages, and writes them in large sequential chunks.
 
-use super::element::{Entry, Item, element_headers};
+use super::element::{BranchItem, LeafItem, element_headers};
 use super::level::Piece;
 use super::truncation_probe::TruncationProbe;
 use crate::bolt::allocator::Allocator;
@@ -188,7 +188,7 @@ impl<'d> Sink<'d> {
     }
 
     /// Writes a leaf page.
-    pub fn write_leaf(&mut self, items: &[Item<'_>]) -> Result<u64> {
+    pub fn write_leaf(&mut self, items: &[LeafItem<'_>]) -> Result<u64> {
         let size = HEADER + items.iter().map(Piece::size).sum::<usize>();
         let id = self.write_header(LEAF, items.len(), size)?;
         for header in element_headers(items) {
@@ -203,7 +203,7 @@ impl<'d> Sink<'d> {
     }
 
     /// Writes a branch page.
-    pub fn write_branch(&mut self, entries: &[Entry<'_>]) -> Result<u64> {
+    pub fn write_branch(&mut self, entries: &[BranchItem<'_>]) -> Result<u64> {
         let size = HEADER + entries.iter().map(Piece::size).sum::<usize>();
         let id = self.write_header(BRANCH, entries.len(), size)?;
         let mut pos = HEADER * entries.len();

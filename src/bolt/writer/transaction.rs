@@ -2,7 +2,7 @@
 //! of which old pages are kept or freed.
 
 use super::Stats;
-use super::element::{Child, Entry, Item};
+use super::element::{BranchItem, LeafItem, OldChild};
 use super::sink::Sink;
 use crate::bolt::bucket::{BucketRef, inline_page};
 use crate::bolt::error::{Error, Result};
@@ -97,10 +97,10 @@ impl<'a> Transaction<'a> {
     }
 
     /// Writes a leaf page. Returns its entry for the page above.
-    pub fn write_leaf(&mut self, items: Vec<Item<'a>>) -> Result<Entry<'a>> {
+    pub fn write_leaf(&mut self, items: Vec<LeafItem<'a>>) -> Result<BranchItem<'a>> {
         let pgid = self.sink.write_leaf(&items)?;
         let first = items.into_iter().next();
-        Ok(Entry {
+        Ok(BranchItem {
             key: first.map(|item| item.key).unwrap_or_default(),
             pgid,
             old: false,
@@ -108,10 +108,10 @@ impl<'a> Transaction<'a> {
     }
 
     /// Writes a branch page. Returns its entry for the page above.
-    pub fn write_branch(&mut self, entries: Vec<Entry<'a>>) -> Result<Entry<'a>> {
+    pub fn write_branch(&mut self, entries: Vec<BranchItem<'a>>) -> Result<BranchItem<'a>> {
         let pgid = self.sink.write_branch(&entries)?;
         let first = entries.into_iter().next();
-        Ok(Entry {
+        Ok(BranchItem {
             key: first.map(|entry| entry.key).unwrap_or_default(),
             pgid,
             old: false,
@@ -141,7 +141,7 @@ impl<'a> Transaction<'a> {
     }
 
     /// Records that the new tree keeps this page of the base.
-    pub fn keep(&mut self, child: &Child<'a>) {
+    pub fn keep(&mut self, child: &OldChild<'a>) {
         let pages = child
             .page
             .map_or(1, |page| u64::from(page.overflow()) + 1)

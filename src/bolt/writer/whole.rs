@@ -7,7 +7,7 @@
 //! The same pages can also be appended to an existing database ([`write_from`]).
 
 use super::build::{Builder, Built};
-use super::element::Item;
+use super::element::LeafItem;
 use super::sink::Sink;
 use super::transaction::{Extents, Transaction, contradiction};
 use super::truncation_probe::TruncationProbe;
@@ -144,7 +144,7 @@ fn build<'s: 't, 't>(
                 let flags = 0;
                 current
                     .builder
-                    .push_item(tx, Item { flags, key, value }, 0)?;
+                    .push_item(tx, LeafItem { flags, key, value }, 0)?;
             }
             Some((_, Edit::Delete)) => {}
             None => {
@@ -156,7 +156,7 @@ fn build<'s: 't, 't>(
                         Built::Inline(_) => unreachable!("the root bucket is never inline"),
                     };
                 };
-                let item = Item {
+                let item = LeafItem {
                     flags: BUCKET_FLAG,
                     key: current.name,
                     value: Cow::Owned(built.into_value(current.sequence)),

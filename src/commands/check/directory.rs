@@ -5,7 +5,7 @@ use std::path::Path;
 use os_display::Quotable;
 use serde_json::{Value, json};
 
-use super::start::Start;
+use super::start::StartOutlook;
 use crate::bolt::Snapshot;
 use crate::commands::etcd::check::EtcdReport;
 use crate::datadir::diagnosis::DirectoryFiles;
@@ -28,7 +28,7 @@ const SHOWN_FAULTS: usize = 3;
 
 /// The verdict on a data directory.
 #[derive(Default)]
-pub struct Verdict {
+pub struct DirectoryVerdict {
     /// The faults; none if etcd starts with the right keys.
     pub faults: Vec<Fault>,
     /// The plan of a repair, if there is a fault.
@@ -38,28 +38,32 @@ pub struct Verdict {
     /// The next step, if there is a fault.
     pub next_step: Vec<String>,
     /// The conditions under which etcd serves, if there is no fault.
-    pub start: Option<Start>,
+    pub start: Option<StartOutlook>,
 }
 
-impl Verdict {
+impl DirectoryVerdict {
     /// Examines the directory at `path`. Returns `None` if it is no data directory, or if `options`
     /// ask for the database file alone.
     ///
     /// # Errors
     /// The files cannot be read or locked.
-    pub fn of(path: &Path, options: &Options) -> Result<Option<Verdict>> {
+    pub fn of(path: &Path, options: &Options) -> Result<Option<DirectoryVerdict>> {
         let Some(directory) = open::whole_directory(path, options) else {
             return Ok(None);
         };
         let files = open::directory_files(directory, OpenMode::Read, options)?;
-        Verdict::of_files(path, &files, options).map(Some)
+        DirectoryVerdict::of_files(path, &files, options).map(Some)
     }
 
     /// Examines the open `files` of the directory at `path`.
     ///
     /// # Errors
     /// The files cannot be read.
-    pub fn of_files(path: &Path, files: &DirectoryFiles, options: &Options) -> Result<Verdict> {
+    pub fn of_files(
+        path: &Path,
+        files: &DirectoryFiles,
+        options: &Options,
+    ) -> Result<DirectoryVerdict> {
         let wal = files.read_wal()?;
         let progress = Progress::shown(path);
         let diagnosis = files.diagnose(&wal, &progress);
@@ -67,10 +71,10 @@ impl Verdict {
         if diagnosis.faults.is_empty() {
             let outlook = |database| Outlook::of(&files.directory, database, &wal);
             let outlook = database.as_ref().map(outlook);
-            return Ok(Verdict {
-                start: outlook.map(|outlook| Start::new(path, &options.wal, outlook)),
+            return Ok(DirectoryVerdict {
+                start: outlook.map(|outlook| StartOutlook::new(path, &options.wal, outlook)),
                 database,
-                ..Verdict::default()
+                ..DirectoryVerdict::default()
             });
         }
         let plan_with = |wal: &WalOptions| {
@@ -87,7 +91,7 @@ impl Verdict {
         if needed != options.wal {
             plan = plan_with(&needed)?;
         }
-        Ok(Verdict {
+        Ok(DirectoryVerdict {
             next_step: plan.next_step(&Invocation::new(path, &needed)),
             plan: Some(plan),
             database,

@@ -16,14 +16,14 @@ use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::plan::Plan;
 use crate::etcd::directory::DataDir;
 use crate::etcd::is_etcd;
-use crate::etcd::membership::compare::Comparison;
+use crate::etcd::membership::compare::MemberComparison;
 use crate::etcd::membership::compare::member::{Health, MemberState};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::print;
 use crate::open;
 use crate::store::database::OpenMode;
-use repair::Planner;
-use report::{Directory, MembersReport, Verdict};
+use repair::RepairPlanner;
+use report::{MemberDirectory, MemberVerdict, MembersReport};
 
 /// Checks and compares the data directories `paths`, and prints the member to continue with.
 /// Returns the exit status.
@@ -57,7 +57,7 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
             .and_then(|files| examine(path, files, database, &options))
             .unwrap_or_else(|failure| Examined {
                 state: MemberState::new(None, None, Health::Lossy),
-                verdict: Verdict::Unchecked(failure),
+                verdict: MemberVerdict::Unchecked(failure),
                 plan: None,
             });
         members.push(examined.state);
@@ -69,10 +69,10 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
         .iter()
         .zip(&verdicts)
         .map(|(files, verdict)| match verdict {
-            Verdict::Unchecked(_) => None,
-            Verdict::Sound | Verdict::Damaged(_) => files.as_ref().ok(),
+            MemberVerdict::Unchecked(_) => None,
+            MemberVerdict::Sound | MemberVerdict::Damaged(_) => files.as_ref().ok(),
         });
-    let planner = Planner {
+    let planner = RepairPlanner {
         paths,
         files: checked.collect(),
         options: &options,
@@ -87,11 +87,11 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
         text::text(&report)
     })?;
     let any_verdict =
-        |test: fn(&Verdict) -> bool| report.directories.iter().any(|d| test(&d.verdict));
+        |test: fn(&MemberVerdict) -> bool| report.directories.iter().any(|d| test(&d.verdict));
     Ok(
-        if any_verdict(|verdict| matches!(verdict, Verdict::Unchecked(_))) {
+        if any_verdict(|verdict| matches!(verdict, MemberVerdict::Unchecked(_))) {
             TROUBLE
-        } else if any_verdict(|verdict| *verdict != Verdict::Sound)
+        } else if any_verdict(|verdict| *verdict != MemberVerdict::Sound)
             || report.comparison.has_diverged()
         {
             FAILURE
@@ -104,9 +104,9 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
 /// Compares the members, and plans the repair of the best one. `plans` are those of the damaged
 /// members by themselves.
 fn compare_members<'a>(
-    planner: &Planner<'a>,
+    planner: &RepairPlanner<'a>,
     mut members: Vec<MemberState<'_>>,
-    verdicts: Vec<Verdict>,
+    verdicts: Vec<MemberVerdict>,
     plans: &[Option<Plan>],
 ) -> Result<MembersReport<'a>> {
     for (number, (member, plan)) in members.iter_mut().zip(plans).enumerate() {
@@ -115,7 +115,7 @@ fn compare_members<'a>(
             member.index_on_pages = Some(plan.index).filter(|&index| index > 0);
         }
     }
-    let comparison = Comparison::of(&members);
+    let comparison = MemberComparison::of(&members);
     let repair = comparison
         .choice
         .as_ref()
@@ -125,7 +125,7 @@ fn compare_members<'a>(
         .iter()
         .zip(verdicts)
         .enumerate()
-        .map(|(n, (path, verdict))| Directory::new(path, &members, n, verdict));
+        .map(|(n, (path, verdict))| MemberDirectory::new(path, &members, n, verdict));
     Ok(MembersReport {
         cluster_id: members.iter().find_map(MemberState::cluster_id),
         directories: directories.collect(),
@@ -137,7 +137,7 @@ fn compare_members<'a>(
 /// One directory by itself.
 struct Examined<'a> {
     state: MemberState<'a>,
-    verdict: Verdict,
+    verdict: MemberVerdict,
     /// The plan of its repair, if it is damaged.
     plan: Option<Plan>,
 }
@@ -149,7 +149,7 @@ fn examine<'a>(
     database: &'a OnceCell<Option<Snapshot>>,
     options: &open::Options,
 ) -> Result<Examined<'a>> {
-    let diagnosis = directory::Verdict::of_files(path, files, options)?;
+    let diagnosis = directory::DirectoryVerdict::of_files(path, files, options)?;
     let wal = files.read_wal()?.continuing(u64::MAX);
     let wal = files.wal.is_some().then_some(wal);
     let state = OpenOptions {
@@ -165,11 +165,11 @@ fn examine<'a>(
         .as_ref()
         .is_none_or(|plan| plan.is_complete());
     let (health, verdict) = if causes.is_empty() {
-        (Health::Intact, Verdict::Sound)
+        (Health::Intact, MemberVerdict::Sound)
     } else if is_complete {
-        (Health::Repairable, Verdict::Damaged(causes))
+        (Health::Repairable, MemberVerdict::Damaged(causes))
     } else {
-        (Health::Lossy, Verdict::Damaged(causes))
+        (Health::Lossy, MemberVerdict::Damaged(causes))
     };
     Ok(Examined {
         state: MemberState::new(wal, database.as_ref(), health),

@@ -13,7 +13,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::print;
 use crate::k8s::encryption::EncryptionKeys;
 use crate::open::Options;
-use crate::store::discover::Found;
+use crate::store::discover::Discovered;
 use crate::view::plural::{count, subject};
 
 /// The state of one path, from good to bad.
@@ -51,7 +51,7 @@ struct Row {
 /// # Errors
 /// The output cannot be written.
 pub(super) fn run(
-    found: &[Found],
+    found: &[Discovered],
     options: &Options,
     keys: &Arc<EncryptionKeys>,
     as_json: bool,
@@ -102,21 +102,21 @@ fn summary(rows: &[Row], worst: Option<&Row>) -> String {
 }
 
 impl Row {
-    fn of(found: &Found, options: &Options, keys: &Arc<EncryptionKeys>) -> Row {
+    fn of(found: &Discovered, options: &Options, keys: &Arc<EncryptionKeys>) -> Row {
         match found {
-            Found::Database(path) => match FileCheck::of(path, options, keys) {
+            Discovered::Database(path) => match FileCheck::of(path, options, keys) {
                 Ok(check) => Row::checked(path, &check),
                 Err(failure) => Row::failed(path, Health::Unchecked, &failure),
             },
-            Found::WithoutMetaPages(path) => {
+            Discovered::WithoutMetaPages(path) => {
                 let failure = Failure::new("both meta pages are lost", "");
                 Row::failed(path, Health::Damaged, &failure)
             }
-            Found::DataDirectory(path) => {
+            Discovered::DataDirectory(path) => {
                 let failure = Failure::new("an etcd data directory has a check of its own", "");
                 Row::failed(path, Health::Unchecked, &failure)
             }
-            Found::Unreadable(path, why) => {
+            Discovered::Unreadable(path, why) => {
                 Row::failed(path, Health::Unchecked, &Failure::new(why.to_string(), ""))
             }
         }

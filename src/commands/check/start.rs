@@ -16,7 +16,7 @@ use crate::keyspace::wal::WalOptions;
 use crate::view::visible::line;
 
 /// The outlook of a data directory, in words.
-pub struct Start {
+pub struct StartOutlook {
     path: PathBuf,
     wal: WalOptions,
     outlook: Outlook,
@@ -28,10 +28,10 @@ struct Obstacle {
     next_step: String,
 }
 
-impl Start {
+impl StartOutlook {
     /// Wraps `outlook`. The printed commands repeat `path` and `wal`, the arguments of `check`.
-    pub fn new(path: &Path, wal: &WalOptions, outlook: Outlook) -> Start {
-        Start {
+    pub fn new(path: &Path, wal: &WalOptions, outlook: Outlook) -> StartOutlook {
+        StartOutlook {
             path: path.to_owned(),
             wal: wal.clone(),
             outlook,

@@ -13,7 +13,7 @@ use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
-use crate::ops::etcd_compact::{Effect, EtcdCompacted, EtcdCompaction};
+use crate::ops::etcd_compact::{CompactionEffect, EtcdCompacted, EtcdCompaction};
 use crate::view::plural;
 use crate::view::size::size;
 
@@ -76,14 +76,14 @@ fn summary(compacted: &EtcdCompacted) -> String {
     let path = compacted.database.maybe_quote();
     let revision = compacted.revision;
     let (what, size_after) = match &compacted.effect {
-        Effect::NothingToDo => {
+        CompactionEffect::NothingToDo => {
             return format!(
                 "nothing to compact: {path} holds nothing older than revision {revision}"
             );
         }
-        Effect::DryRun { size } => (format!("dry run: would compact {path}"), *size),
-        Effect::Replaced { size } => (format!("compacted {path}"), Some(*size)),
-        Effect::Copied { output, size } => {
+        CompactionEffect::DryRun { size } => (format!("dry run: would compact {path}"), *size),
+        CompactionEffect::Replaced { size } => (format!("compacted {path}"), Some(*size)),
+        CompactionEffect::Copied { output, size } => {
             let what = format!("{} is a copy of {path}, compacted", output.maybe_quote());
             (what, Some(*size))
         }

@@ -8,7 +8,7 @@ use clap::Args;
 use crate::bolt::Snapshot;
 use crate::commands::args::{LockArgs, WalArgs};
 use crate::datadir::history::HistoryRange;
-use crate::etcd::meta::Compaction;
+use crate::etcd::meta::CompactionState;
 use crate::host::failure::Result;
 use crate::open::{Access, Opened, Options, WalMode, verify_etcd};
 use crate::store::recovery::warn_of_edits;
@@ -74,7 +74,7 @@ pub(super) fn state_at_revision(
     opened: Opened,
     revision: Option<i64>,
 ) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
-    let compacted = Compaction::read(&opened.snapshot).compact_revision();
+    let compacted = CompactionState::read(&opened.snapshot).compact_revision();
     let Some(asked) = revision.filter(|&asked| compacted.is_some_and(|least| asked < least)) else {
         return Ok((opened.snapshot, None));
     };

@@ -16,7 +16,7 @@ use crate::datadir::key_files::read_keys;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::printed;
-use crate::k8s::display::{Form, Shown};
+use crate::k8s::display::{ObjectForm, ShownValue};
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::view::{text, visible};
 
@@ -63,8 +63,12 @@ impl DecodeArgs {
                 "See the keys: etcdctl get --prefix / --keys-only",
             ));
         }
-        let form = if self.json { Form::Json } else { Form::Yaml };
-        let has_headings = pairs.len() > 1 && form == Form::Yaml;
+        let form = if self.json {
+            ObjectForm::Json
+        } else {
+            ObjectForm::Yaml
+        };
+        let has_headings = pairs.len() > 1 && form == ObjectForm::Yaml;
         let mut out = io::stdout().lock();
         let mut status = SUCCESS;
         for pair in &pairs {
@@ -188,15 +192,15 @@ fn parse_json_pairs(input: &[u8]) -> Option<Vec<Pair>> {
 fn render_value(
     keys: &EncryptionKeys,
     pair: &Pair,
-    form: Form,
+    form: ObjectForm,
 ) -> std::result::Result<Vec<u8>, DecryptError> {
     let text = match &pair.key[..] {
         b"" => keys.decrypt_anywhere(&pair.value)?,
         key => keys.decrypt(key, &pair.value)?,
     };
-    Ok(match Shown::of(&text, form) {
-        Shown::Object(text) => text,
-        Shown::AsStored => {
+    Ok(match ShownValue::of(&text, form) {
+        ShownValue::Object(text) => text,
+        ShownValue::AsStored => {
             let mut text = text::shown(&text).into_owned();
             if !text.ends_with(b"\n") {
                 text.push(b'\n');

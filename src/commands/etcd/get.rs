@@ -11,9 +11,9 @@ use std::os::unix::ffi::OsStrExt;
 
 pub use self::args::GetArgs;
 use self::args::{Format, Output};
-use self::selection::Selection;
+use self::selection::KeySelection;
 use super::database_args::{DatabaseArgs, open_with_wal, state_at_revision};
-use super::not_found::{Past, explain_empty_namespace, explain_missing_key};
+use super::not_found::{SearchedHistory, explain_empty_namespace, explain_missing_key};
 use crate::bolt::Snapshot;
 use crate::datadir::history::HistoryRange;
 use crate::datadir::key_files::read_keys_for;
@@ -59,7 +59,7 @@ impl GetArgs {
         if let Some(referral) = kubectl::referral(&self, &snapshot, &index) {
             return Err(referral);
         }
-        let selection = Selection::of(&self, &snapshot, &index);
+        let selection = KeySelection::of(&self, &snapshot, &index);
         let is_unknown =
             rebuilt.is_some_and(|range| warn_of_unknown(&self, &range, index.revision()));
         if index.damaged() > 0 {
@@ -106,7 +106,7 @@ impl GetArgs {
     /// if one cannot be printed.
     fn print_manifests(
         &self,
-        selection: &Selection,
+        selection: &KeySelection,
         snapshot: &Snapshot,
         index: &Index,
         output: Output,
@@ -152,10 +152,10 @@ fn read_all<'a>(
 }
 
 /// Explains each argument that selects nothing.
-fn report_unmatched(get: &GetArgs, selection: &Selection, snapshot: &Snapshot, index: &Index) {
+fn report_unmatched(get: &GetArgs, selection: &KeySelection, snapshot: &Snapshot, index: &Index) {
     let namespace = get.namespace.as_deref();
     let is_empty = get.keys.is_empty() && selection.positions.is_empty();
-    let past = LazyCell::new(|| Past::open(&get.file, snapshot));
+    let past = LazyCell::new(|| SearchedHistory::open(&get.file, snapshot));
     if is_empty {
         say(&match namespace {
             Some(namespace) => explain_empty_namespace(&past, index, &selection.roots, namespace),

@@ -10,15 +10,15 @@ use clap::Args;
 use jiff::{SignedDuration, Timestamp};
 use os_display::Quotable;
 
-use self::format::Change;
-use self::selection::Selection;
+use self::format::ListedChange;
+use self::selection::LogSelection;
 use super::database_args::{DatabaseArgs, open_as_recorded, with_history};
 use crate::commands::args::KeyFileArgs;
 use crate::datadir::history::{Unapplied, old_member};
 use crate::datadir::key_files::read_keys_for;
 use crate::etcd::cluster::selector::join_kind_and_names;
 use crate::etcd::mvcc::history::authorship::is_long_before;
-use crate::etcd::mvcc::history::changes::Changes;
+use crate::etcd::mvcc::history::changes::ChangeList;
 use crate::etcd::mvcc::history::rebuilt::GUESSED_SUB;
 use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 use crate::etcd::wal::history::unapplied::RequestedWrite;
@@ -104,7 +104,7 @@ impl LogArgs {
         );
         let (snapshot, rebuilt) = with_history(opened)?;
         let check = format!("See what is damaged: {}", self.file.command("check"));
-        let changes = Changes::read(&snapshot, &keys, Timestamp::now())
+        let changes = ChangeList::read(&snapshot, &keys, Timestamp::now())
             .map_err(|e| Failure::new(e.to_string(), check.clone()))?;
         // Only a kind needs the live keys, for the CRDs among them.
         let may_be_kind = |key: &OsString| !key.as_encoded_bytes().starts_with(b"/");
@@ -120,7 +120,7 @@ impl LogArgs {
         let namespace = self.namespace.as_deref();
         let mut listing = Listing {
             args: &self,
-            selection: Selection::new(&self.keys, &names, namespace, &snapshot, index.as_ref()),
+            selection: LogSelection::new(&self.keys, &names, namespace, &snapshot, index.as_ref()),
             keys: &keys,
             out: BufWriter::new(io::stdout().lock()),
             listed: 0,
@@ -163,7 +163,7 @@ impl LogArgs {
 /// The state of the output.
 struct Listing<'a, W> {
     args: &'a LogArgs,
-    selection: Selection<'a>,
+    selection: LogSelection<'a>,
     keys: &'a EncryptionKeys,
     out: W,
     listed: usize,
@@ -178,7 +178,7 @@ impl<W: Write> Listing<'_, W> {
         &mut self,
         writes: &[RequestedWrite<'_>],
         revision: i64,
-        changes: &Changes<'_>,
+        changes: &ChangeList<'_>,
     ) -> io::Result<()> {
         for write in writes.iter().rev() {
             if self.is_full() || !self.selection.overlaps(write.keys) {
@@ -186,7 +186,7 @@ impl<W: Write> Listing<'_, W> {
             }
             let key = write.keys.key;
             let value = write.value.unwrap_or_default();
-            let change = Change {
+            let change = ListedChange {
                 record: RecordKey {
                     revision: Revision {
                         main: revision,
@@ -209,7 +209,7 @@ impl<W: Write> Listing<'_, W> {
     }
 
     /// Prints the selected changes.
-    fn print(&mut self, changes: &Changes<'_>) -> io::Result<()> {
+    fn print(&mut self, changes: &ChangeList<'_>) -> io::Result<()> {
         for (position, record) in changes.newest_first() {
             let is_selected = self.selection.contains(record.kv.key);
             if self.is_full() {
@@ -226,7 +226,7 @@ impl<W: Write> Listing<'_, W> {
                 _ if !is_selected => continue,
                 _ => {}
             }
-            let change = Change {
+            let change = ListedChange {
                 record: record.key,
                 kv: record.kv,
                 author,
@@ -245,7 +245,7 @@ impl<W: Write> Listing<'_, W> {
     /// Prints one change. `before` returns the value that it replaced, if that is known.
     fn print_one<'v>(
         &mut self,
-        change: &Change<'_>,
+        change: &ListedChange<'_>,
         before: impl FnOnce() -> Option<&'v [u8]>,
     ) -> io::Result<()> {
         self.listed += 1;

@@ -16,7 +16,7 @@ use crate::k8s::object_key::Roots;
 use crate::view::visible::{self, line};
 
 /// The history that is searched for a missing key.
-pub(super) struct Past {
+pub(super) struct SearchedHistory {
     /// The database, with the revisions that were rebuilt from the WAL.
     snapshot: Snapshot,
     rebuilt: Option<Arc<HistoryRange>>,
@@ -24,11 +24,11 @@ pub(super) struct Past {
     old_member: Option<PathBuf>,
 }
 
-impl Past {
+impl SearchedHistory {
     /// Reads the history of `file`. If that fails, the history is that of `shown` alone.
-    pub(super) fn open(file: &DatabaseArgs, shown: &Snapshot) -> Past {
+    pub(super) fn open(file: &DatabaseArgs, shown: &Snapshot) -> SearchedHistory {
         let (snapshot, rebuilt) = open_with_history(file).unwrap_or_else(|_| (shown.clone(), None));
-        Past {
+        SearchedHistory {
             snapshot,
             rebuilt,
             old_member: old_member(&file.database),
@@ -97,7 +97,7 @@ pub(super) fn selected_prefix(key: &[u8], by_prefix: bool) -> Vec<u8> {
 /// Explains a missing key: when it or the keys below it were deleted, or which key may be meant.
 pub(super) fn explain_missing_key(
     snapshot: &Snapshot,
-    past: &Past,
+    past: &SearchedHistory,
     index: &Index,
     key: &[u8],
     by_prefix: bool,
@@ -144,7 +144,7 @@ pub(super) fn explain_missing_key(
 
 /// Explains why a namespace has no objects.
 pub(super) fn explain_empty_namespace(
-    past: &Past,
+    past: &SearchedHistory,
     index: &Index,
     roots: &Roots,
     namespace: &str,

@@ -12,7 +12,7 @@ use crate::commands::source_args::{EditArgs, SourceArgs};
 use crate::datadir::key_files::read_keys_for;
 use crate::host::failure::Result;
 use crate::host::terminal::prompt;
-use crate::ops::direct::objects::{Manifest, Target, put_objects};
+use crate::ops::direct::objects::{KeyOptions, Manifest, put_objects};
 
 /// Store Kubernetes objects from manifest files
 ///
@@ -67,7 +67,7 @@ impl PutArgs {
             prompt::reattach_stdin();
         }
         let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
-        let target = Target {
+        let target = KeyOptions {
             namespace: self.namespace.as_deref(),
             prefix: self.etcd_prefix.as_deref(),
         };

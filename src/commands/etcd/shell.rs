@@ -18,8 +18,8 @@ use crate::host::process::signals::{self, Interrupt};
 use crate::host::terminal::logging::say;
 use crate::ops::key_index::build_index;
 use crate::ops::kube_api::handler::Api;
-use crate::ops::kube_api::http::Server;
-use crate::ops::kube_api::kubeconfig::{self, PrivateDirectory, Secret};
+use crate::ops::kube_api::http::HttpServer;
+use crate::ops::kube_api::kubeconfig::{self, Password, PrivateDirectory};
 use crate::ops::kube_api::launch::{Guard, Launch};
 use crate::ops::kube_api::objects::{Objects, find_roots};
 
@@ -116,8 +116,8 @@ impl ShellArgs {
         signals::survive_limits();
         // From here on a signal goes to the command, so that the kubeconfig is always removed.
         let interrupt = Interrupt::listen().map_err(no_process)?;
-        let server = Server::bind().map_err(no_socket)?;
-        let secret = Secret::new().map_err(failed("read /dev/urandom", "Mount /dev."))?;
+        let server = HttpServer::bind().map_err(no_socket)?;
+        let secret = Password::new().map_err(failed("read /dev/urandom", "Mount /dev."))?;
         let text = kubeconfig::render(server.address().map_err(no_socket)?, &secret);
         let directory =
             PrivateDirectory::create(&std::env::temp_dir()).map_err(kubeconfig_failure)?;

@@ -10,12 +10,14 @@ use super::database_args::{DatabaseArgs, open_as_recorded};
 use crate::commands::args::KeyFileArgs;
 use crate::commands::exit::{SUCCESS, TROUBLE, reported};
 use crate::commands::source_args::EditArgs;
-use crate::etcd::cluster::undelete::{Finding, Plan, Subject, Summary, TargetOutcome};
+use crate::etcd::cluster::undelete::{
+    IncidentSummary, KeyFinding, Subject, TargetOutcome, UndeletePlan,
+};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::print;
 use crate::k8s::object_key::ObjectKey;
-use crate::ops::direct::Source;
+use crate::ops::direct::DatabaseSource;
 use crate::ops::undelete::Undelete;
 use crate::overlay::ViewOptions;
 use crate::store::commit::destination::Destination;
@@ -93,7 +95,7 @@ impl UndeleteArgs {
     /// # Errors
     /// A database cannot be opened, or a name is not that of a deletion. Nothing was changed.
     pub fn run(self) -> Result<u8> {
-        let source = Source {
+        let source = DatabaseSource {
             force: self.edit.force,
             snapshot: false,
             database: self.file.database.clone(),
@@ -138,7 +140,7 @@ impl UndeleteArgs {
         for (finding, keys) in &plan.findings {
             let text = describe_finding(finding, &found.older_sources);
             let keys = format_keys(keys);
-            if finding.is_loss() || *finding == Finding::StorageMayBeDeleted {
+            if finding.is_loss() || *finding == KeyFinding::StorageMayBeDeleted {
                 log::warn!("{text}{keys}");
             } else {
                 say(&format!("note: {text}{keys}"));
@@ -207,8 +209,8 @@ impl UndeleteArgs {
 }
 
 /// Returns the lines that describe an incident. `command` is the command line that listed it.
-fn format_incident(incident: &Summary, command: &str) -> String {
-    let Summary { first, last, .. } = incident;
+fn format_incident(incident: &IncidentSummary, command: &str) -> String {
+    let IncidentSummary { first, last, .. } = incident;
     let mut text = if first == last {
         format!("revision {first}")
     } else {
@@ -273,7 +275,7 @@ fn report_target(target: &TargetOutcome, undelete: &Undelete<'_>) {
 }
 
 /// Names the nearby incidents, which the same client command may have caused.
-fn report_neighbours(plan: &Plan, undelete: &Undelete<'_>) {
+fn report_neighbours(plan: &UndeletePlan, undelete: &Undelete<'_>) {
     let neighbours = &plan.neighbours;
     let command = undelete.command();
     if neighbours.is_empty() {
@@ -298,7 +300,7 @@ fn report_neighbours(plan: &Plan, undelete: &Undelete<'_>) {
 }
 
 /// Counts the planned keys by resource.
-fn summary(plan: &Plan) -> String {
+fn summary(plan: &UndeletePlan) -> String {
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     for key in plan.puts.keys() {
         if let Some(object) = ObjectKey::of(key).filter(ObjectKey::is_kubernetes) {
@@ -360,52 +362,52 @@ const MAY_BE_MARKED: &str = "if these encrypted objects had finalizers, they com
     deletion: --encryption-config FILE prevents that";
 
 /// Returns the text that introduces the keys of a finding.
-fn describe_finding(finding: &Finding, older_sources: &str) -> String {
+fn describe_finding(finding: &KeyFinding, older_sources: &str) -> String {
     let text: &str = match finding {
-        Finding::NoValue => &format!(
+        KeyFinding::NoValue => &format!(
             "not found: the last values of these keys are older than the history, so they stay \
              deleted. {older_sources}"
         ),
-        Finding::BeganBeforeHistory => &format!(
+        KeyFinding::BeganBeforeHistory => &format!(
             "the deletion began before the oldest revision in the history, so keys may be missing \
              that boltfs cannot name. {older_sources}"
         ),
-        Finding::Unnamed => &format!(
+        KeyFinding::Unnamed => &format!(
             "keys may be missing that boltfs cannot name, because records are damaged, or because \
              a range deletion removed keys that are older than the WAL. {older_sources}"
         ),
-        Finding::Expired => EXPIRED,
-        Finding::Nearby(revision) => &format!(
+        KeyFinding::Expired => EXPIRED,
+        KeyFinding::Nearby(revision) => &format!(
             "not brought back: these keys were deleted shortly before the last incident in their \
              directory, perhaps on purpose. To bring them back too, add --revision {revision}"
         ),
-        Finding::MayDepend => MAY_DEPEND,
-        Finding::EncryptedRelease => ENCRYPTED_RELEASE,
-        Finding::FromBackup => FROM_BACKUP,
-        Finding::Recreated => RECREATED,
-        Finding::Undecodable => UNDECODABLE,
-        Finding::AddressTaken(other) => &format!(
+        KeyFinding::MayDepend => MAY_DEPEND,
+        KeyFinding::EncryptedRelease => ENCRYPTED_RELEASE,
+        KeyFinding::FromBackup => FROM_BACKUP,
+        KeyFinding::Recreated => RECREATED,
+        KeyFinding::Undecodable => UNDECODABLE,
+        KeyFinding::AddressTaken(other) => &format!(
             "not brought back: {} now has the cluster IP or a node port of this Service. Create \
              the Service with kubectl, with other addresses",
             visible::key(other)
         ),
-        Finding::Uncertain => UNCERTAIN,
-        Finding::NoVolume => &format!(
+        KeyFinding::Uncertain => UNCERTAIN,
+        KeyFinding::NoVolume => &format!(
             "not found: these volumes. The restored claims will be Lost until their volumes exist. \
              {older_sources}"
         ),
-        Finding::VolumeTaken => VOLUME_TAKEN,
-        Finding::UnreadableClaim => UNREADABLE_CLAIM,
-        Finding::StorageMayBeDeleted => STORAGE_MAY_BE_DELETED,
-        Finding::NoDefinition(name) => &format!(
+        KeyFinding::VolumeTaken => VOLUME_TAKEN,
+        KeyFinding::UnreadableClaim => UNREADABLE_CLAIM,
+        KeyFinding::StorageMayBeDeleted => STORAGE_MAY_BE_DELETED,
+        KeyFinding::NoDefinition(name) => &format!(
             "these objects are not served until their definition is back: undelete crd/{} too",
             line(name)
         ),
-        Finding::NoOwner => NO_OWNER,
-        Finding::OwnerRefused => OWNER_REFUSED,
-        Finding::Unmarked => UNMARKED,
-        Finding::LaterValue => LATER_VALUE,
-        Finding::MayBeMarked => MAY_BE_MARKED,
+        KeyFinding::NoOwner => NO_OWNER,
+        KeyFinding::OwnerRefused => OWNER_REFUSED,
+        KeyFinding::Unmarked => UNMARKED,
+        KeyFinding::LaterValue => LATER_VALUE,
+        KeyFinding::MayBeMarked => MAY_BE_MARKED,
     };
     text.to_owned()
 }

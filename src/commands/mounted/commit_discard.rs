@@ -11,13 +11,13 @@ use crate::control::protocol::MountPhase;
 use crate::control::request::ControlRequest;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::timeout::{self, SlowNotice};
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 
 /// Sends `request` to the daemon of the mount that contains `given`, and returns its report.
 ///
 /// # Errors
 /// No database is mounted there, or the mount daemon cannot be reached.
-pub fn send_request(given: &Path, request: ControlRequest) -> Result<Report> {
+pub fn send_request(given: &Path, request: ControlRequest) -> Result<CommitReport> {
     let mount = connect::mount_at(given, request.word())?;
     if request == ControlRequest::Discard {
         connect::require_mount_point(given, &mount, "discard")?;

@@ -12,8 +12,8 @@ use os_display::Quotable;
 
 use super::confirm;
 use super::connect::{self, DeadMount, NoAnswer};
-use crate::control::client::{Answer, Client, Unmount};
-use crate::control::protocol::{MountPhase, Refusal};
+use crate::control::client::{Client, Unmount, UnmountAnswer};
+use crate::control::protocol::{MountPhase, UnmountRefusal};
 use crate::control::server::namespace;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::busy;
@@ -23,7 +23,7 @@ use crate::host::mount::own_mount;
 use crate::host::mount::syscall::{self, Refused, UnmountMode};
 use crate::host::process::timeout::{self, SlowNotice, unanswered};
 use crate::journal;
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 use crate::store::recovery::discard::discard;
 use crate::view::visible::visible;
 
@@ -40,7 +40,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(20);
 ///
 /// # Errors
 /// No database is mounted there, the mount is busy, or the daemon exited without a report.
-pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
+pub fn umount(given: &Path, how: Unmount) -> Result<CommitReport> {
     let mount = connect::mount_at(given, "umount")?;
     if how.discard {
         connect::require_mount_point(given, &mount, "umount --discard")?;
@@ -91,17 +91,17 @@ pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
     };
     waiting.wait_for(|| None);
     match answer {
-        Answer::Unmounted(theirs) => {
+        UnmountAnswer::Unmounted(theirs) => {
             if theirs.is_some() && theirs != namespace() {
                 client.unmounted(unmount_copy(&mount)?);
             }
         }
-        Answer::Yours => {
+        UnmountAnswer::Yours => {
             client.unmounted(unmount_copy(&mount)?);
         }
-        Answer::Detached(users) => return Ok(detached_report(&mount, &users)),
-        Answer::WithCommand(pid) => return Err(ends_with_command(&mount, pid)),
-        Answer::Refused(refusal) => return Err(explain_refusal(&mount, refusal)),
+        UnmountAnswer::Detached(users) => return Ok(detached_report(&mount, &users)),
+        UnmountAnswer::WithCommand(pid) => return Err(ends_with_command(&mount, pid)),
+        UnmountAnswer::Refused(refusal) => return Err(explain_refusal(&mount, refusal)),
     }
     let report = wait_for_report(&mut client, &mount, &waiting, how.discard)?;
     client.wait_for_end();
@@ -114,7 +114,7 @@ fn wait_for_report(
     mount: &Mount,
     waiting: &SlowNotice,
     discard: bool,
-) -> Result<Report> {
+) -> Result<CommitReport> {
     client
         .give_up_after(None)
         .map_err(|e| connection_lost(mount, &e))?;
@@ -163,16 +163,16 @@ fn unmount_failure(mount: &Mount, reason: &str) -> Failure {
     )
 }
 
-fn explain_refusal(mount: &Mount, refusal: Refusal) -> Failure {
+fn explain_refusal(mount: &Mount, refusal: UnmountRefusal) -> Failure {
     match refusal {
-        Refusal::Busy(users) => busy_failure(mount, &users),
-        Refusal::Covered(by) => {
+        UnmountRefusal::Busy(users) => busy_failure(mount, &users),
+        UnmountRefusal::Covered(by) => {
             let (what, next) = own_mount::covered(&mount.point, by.as_deref().map(Path::new));
             Failure::new(what, next)
         }
         // The same file system mounted at two places (mount --bind) ends only with the last of
         // them.
-        Refusal::Elsewhere(other) => {
+        UnmountRefusal::Elsewhere(other) => {
             let source = mount.source.maybe_quote();
             let other = other.maybe_quote();
             Failure::new(
@@ -180,8 +180,8 @@ fn explain_refusal(mount: &Mount, refusal: Refusal) -> Failure {
                 format!("Unmount that first: umount {other}"),
             )
         }
-        Refusal::Strict(why) => commit_refusal(mount, &visible(&why)),
-        Refusal::Failed(reason) => unmount_failure(mount, &reason),
+        UnmountRefusal::Strict(why) => commit_refusal(mount, &visible(&why)),
+        UnmountRefusal::Failed(reason) => unmount_failure(mount, &reason),
     }
 }
 
@@ -260,9 +260,9 @@ fn format_users(users: &[String]) -> String {
 }
 
 /// Returns the report of a lazy unmount of a busy mount.
-fn detached_report(mount: &Mount, users: &[String]) -> Report {
+fn detached_report(mount: &Mount, users: &[String]) -> CommitReport {
     let users = format_users(users);
-    Report::done(format!(
+    CommitReport::done(format!(
         "{} was taken out of the directory tree, and is still in use: {users}. The edits are \
          committed when that has ended; `flock {} true` waits for it",
         mount.point.maybe_quote(),
@@ -299,7 +299,7 @@ fn abort_connection(mount: &Mount) -> Failure {
 }
 
 /// Removes a stale mount, whose daemon has died. With `discard`, also removes its journal.
-fn remove_dead(mount: &Mount, discard: bool) -> Result<Report> {
+fn remove_dead(mount: &Mount, discard: bool) -> Result<CommitReport> {
     let DeadMount { what, next } = connect::describe_dead_mount(mount);
     let journal = discard.then(|| {
         let default = journal::path_of(&mount.source);
@@ -327,7 +327,7 @@ fn remove_dead(mount: &Mount, discard: bool) -> Result<Report> {
 }
 
 /// Removes the journal of a dead mount. `what` describes that mount.
-fn discard_journal(what: &str, source: &Path, journal: &Path) -> Result<Report> {
+fn discard_journal(what: &str, source: &Path, journal: &Path) -> Result<CommitReport> {
     let done = if discard(source, journal)? {
         format!(
             "Its uncommitted edits are discarded: {} was removed",
@@ -336,7 +336,7 @@ fn discard_journal(what: &str, source: &Path, journal: &Path) -> Result<Report> 
     } else {
         "It left no edits".to_owned()
     };
-    Ok(Report::done(format!(
+    Ok(CommitReport::done(format!(
         "{what}. The dead mount was removed. {done}"
     )))
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Plan, Source};
+use super::{Plan, StateSource};
 use crate::etcd::audit::Lack;
 use crate::etcd::rebuild::report::Cut;
 use crate::view::visible::key;
@@ -11,14 +11,14 @@ impl Plan {
     /// Returns the whole plan.
     pub fn json(&self) -> Value {
         let (source, input) = match &self.source {
-            Source::Database => ("database", None),
-            Source::Received => ("received_database", None),
-            Source::WalAlone => ("wal", None),
-            Source::Backup(path) => ("input_and_wal", Some(path)),
-            Source::NewestTree => ("newest_tree", None),
-            Source::ContradictedDatabase => ("contradicted_database", None),
-            Source::Pages => ("pages", self.report.base.as_ref()),
-            Source::Input(path) => ("input", Some(path)),
+            StateSource::Database => ("database", None),
+            StateSource::Received => ("received_database", None),
+            StateSource::WalAlone => ("wal", None),
+            StateSource::Backup(path) => ("input_and_wal", Some(path)),
+            StateSource::NewestTree => ("newest_tree", None),
+            StateSource::ContradictedDatabase => ("contradicted_database", None),
+            StateSource::Pages => ("pages", self.report.base.as_ref()),
+            StateSource::Input(path) => ("input", Some(path)),
         };
         let losses = self.audit.losses.iter().map(|(name, loss)| {
             let lacks = match loss.lack {

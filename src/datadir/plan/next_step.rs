@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-use super::{Plan, Refusal, Source};
+use super::{Plan, Refusal, StateSource};
 use crate::etcd::rebuild::report::{RevisionRange, Unproved};
 use crate::keyspace::wal::WalOptions;
 
@@ -110,7 +110,7 @@ impl Plan {
     /// A backup is older than the directory. So it has no write that was lost with the end of the
     /// WAL, and nothing that an undamaged database lacks.
     pub fn would_backup_help(&self) -> bool {
-        self.inputs.is_empty() && self.source != Source::Database && self.lacks_old_data()
+        self.inputs.is_empty() && self.source != StateSource::Database && self.lacks_old_data()
     }
 
     /// Says that a backup helps, and how recent it must be.

@@ -7,7 +7,7 @@ use os_display::Quotable;
 use super::Plan;
 use super::text::quoted;
 use crate::etcd::audit::Lack;
-use crate::etcd::rebuild::report::{Doubt, RevisionRange, Unproved};
+use crate::etcd::rebuild::report::{KeyDoubt, RevisionRange, Unproved};
 use crate::view::plural::{count, subject};
 
 /// The number of lines that `check` and `repair` print about a data directory, at most.
@@ -125,7 +125,7 @@ impl Plan {
             .report
             .doubtful
             .iter()
-            .filter(|(_, doubt)| *doubt != Doubt::LeftOut);
+            .filter(|(_, doubt)| *doubt != KeyDoubt::LeftOut);
         kept.map(|(key, _)| key.as_slice())
             .filter(|key| !self.audit.losses.contains_key(*key))
             .collect()
@@ -146,7 +146,7 @@ impl Plan {
         let left_out = report
             .doubtful
             .iter()
-            .filter(|(_, doubt)| *doubt == Doubt::LeftOut);
+            .filter(|(_, doubt)| *doubt == KeyDoubt::LeftOut);
         let lost = self.audit.losses.keys().chain(left_out.map(|(key, _)| key));
         let lost = BTreeSet::from_iter(lost)
             .into_iter()

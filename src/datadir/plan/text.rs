@@ -4,7 +4,7 @@ use std::fmt;
 
 use os_display::Quotable;
 
-use super::{NotReplayed, Plan, Source};
+use super::{NotReplayed, Plan, StateSource};
 use crate::etcd::audit::{Lack, Loss, Witness};
 use crate::etcd::rebuild::report::RevisionRange;
 use crate::view::{plural, visible};
@@ -36,22 +36,22 @@ impl Plan {
     pub fn describe_source(&self) -> String {
         let wal = format!("the WAL up to raft index {}", self.index);
         match &self.source {
-            Source::Database => format!("the database and {wal}"),
-            Source::Received => format!("the database that the leader had sent, and {wal}"),
-            Source::WalAlone => format!("the WAL alone, up to raft index {}", self.index),
-            Source::Backup(path) => format!("{} and {wal}", path.maybe_quote()),
-            Source::NewestTree => format!("the newest B+tree in the database, and {wal}"),
-            Source::ContradictedDatabase => format!("the database as it is, and {wal}"),
-            Source::Pages if self.report.lacks_database => {
+            StateSource::Database => format!("the database and {wal}"),
+            StateSource::Received => format!("the database that the leader had sent, and {wal}"),
+            StateSource::WalAlone => format!("the WAL alone, up to raft index {}", self.index),
+            StateSource::Backup(path) => format!("{} and {wal}", path.maybe_quote()),
+            StateSource::NewestTree => format!("the newest B+tree in the database, and {wal}"),
+            StateSource::ContradictedDatabase => format!("the database as it is, and {wal}"),
+            StateSource::Pages if self.report.lacks_database => {
                 "the readable entries of the WAL, without a database".to_owned()
             }
-            Source::Pages => {
+            StateSource::Pages => {
                 let base = self.report.base.as_ref();
                 let base =
                     base.map_or(String::new(), |base| format!("{} and ", base.maybe_quote()));
                 format!("{base}the records on all pages of the database, joined with the WAL")
             }
-            Source::Input(path) => format!("{}, which is further ahead", path.maybe_quote()),
+            StateSource::Input(path) => format!("{}, which is further ahead", path.maybe_quote()),
         }
     }
 
@@ -64,7 +64,7 @@ impl Plan {
             self.revision,
             self.describe_source()
         )];
-        if self.source == Source::Pages {
+        if self.source == StateSource::Pages {
             lines.push(format!(
                 "{} from the WAL and {} from pages. Older revisions are not kept.",
                 plural::count(report.from_wal, "key"),
@@ -168,7 +168,7 @@ impl Plan {
 
     /// Says why inputs were of no use, unless the state needs none.
     pub(super) fn notes_on_inputs(&self) -> impl Iterator<Item = String> {
-        let is_needed = !self.is_complete() && !matches!(self.source, Source::Input(_));
+        let is_needed = !self.is_complete() && !matches!(self.source, StateSource::Input(_));
         self.not_replayed
             .iter()
             .filter(move |_| is_needed)

@@ -4,31 +4,31 @@ use std::cmp::Ordering;
 
 use crate::bolt::{DbFile, Snapshot};
 use crate::datadir::input::Input;
-use crate::datadir::plan::Source;
-use crate::etcd::audit::{Audit, Evidence, LiveKeys};
-use crate::etcd::rebuild::report::Report;
+use crate::datadir::plan::StateSource;
+use crate::etcd::audit::{Audit, AuditEvidence, LiveKeys};
+use crate::etcd::rebuild::report::RebuildReport;
 
 /// An audited state.
 pub struct Candidate {
-    pub source: Source,
+    pub source: StateSource,
     pub file: DbFile,
     pub snapshot: Snapshot,
     pub keys: u64,
     pub revision: i64,
     pub checksum: u64,
-    pub report: Report,
+    pub report: RebuildReport,
     pub audit: Audit,
 }
 
 impl Candidate {
     /// Audits `snapshot`, whose live keys are `live`.
     pub fn of(
-        source: Source,
+        source: StateSource,
         file: &DbFile,
         snapshot: &Snapshot,
         live: &LiveKeys<'_>,
-        report: Report,
-        evidence: &Evidence<'_>,
+        report: RebuildReport,
+        evidence: &AuditEvidence<'_>,
     ) -> Candidate {
         Candidate {
             source,
@@ -55,7 +55,7 @@ impl Candidate {
         let is_related = input.member.is_some() || self.audit.confirmed > 0 || own.keys == 0;
         // An inexact state from pages has no history, so even an inexact input is preferred.
         let is_more_certain =
-            !own.report.is_exact() && (self.report.is_exact() || own.source == Source::Pages);
+            !own.report.is_exact() && (self.report.is_exact() || own.source == StateSource::Pages);
         let is_better = !own.audit.is_clean() || is_more_certain;
         let is_clean = self.audit.contradictions() == 0 && self.audit.renumbered == 0;
         is_related && is_clean && is_better && self.revision >= own.revision

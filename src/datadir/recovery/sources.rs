@@ -27,15 +27,15 @@ use crate::bolt::{CommitError, DbFile, Error, OpenOptions, Snapshot};
 use crate::datadir::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
 use crate::datadir::input::Input;
 use crate::datadir::layer::state_of;
-use crate::datadir::plan::{NotReplayed, Source};
+use crate::datadir::plan::{NotReplayed, StateSource};
 use crate::datadir::replay::{ReplayOptions, committed_limit, find_assumptions};
 use crate::datadir::state::layered;
-use crate::etcd::audit::{Evidence, LiveKeys};
+use crate::etcd::audit::{AuditEvidence, LiveKeys};
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::rebuild::inspect::inspect;
-use crate::etcd::rebuild::report::{Report, Unproved};
-use crate::etcd::rebuild::{Content, Rebuilder};
+use crate::etcd::rebuild::report::{RebuildReport, Unproved};
+use crate::etcd::rebuild::{Rebuilder, RebuiltContent};
 use crate::etcd::wal::continuity::{self, Continuity};
 use crate::etcd::wal::frame::FrameError;
 use crate::etcd::wal::read::Wal;
@@ -59,7 +59,7 @@ pub struct Sources<'a> {
     files: &'a DirectoryFiles,
     wal: Wal<'a>,
     rebuilder: Rebuilder<'a>,
-    evidence: &'a Evidence<'a>,
+    evidence: &'a AuditEvidence<'a>,
     options: RecoveryOptions<'a>,
     progress: &'a Progress,
     /// The `consistent_index` of the database, or 0 if it is unreadable.
@@ -77,7 +77,7 @@ impl<'a> Sources<'a> {
     pub fn new(
         files: &'a DirectoryFiles,
         wal: &Wal<'a>,
-        evidence: &'a Evidence<'a>,
+        evidence: &'a AuditEvidence<'a>,
         options: RecoveryOptions<'a>,
         progress: &'a Progress,
     ) -> Sources<'a> {
@@ -109,7 +109,7 @@ impl<'a> Sources<'a> {
                 return Ok(self.add_directory_doubts(candidate, diagnosis));
             }
             // etcd also starts a WAL at entry 1 beside an existing database.
-            if candidate.source == Source::WalAlone && candidate.audit.is_refuted_by_pages() {
+            if candidate.source == StateSource::WalAlone && candidate.audit.is_refuted_by_pages() {
                 self.wal = self.wal.without_beginning();
                 self.is_new_wal = true;
             }
@@ -136,7 +136,7 @@ impl<'a> Sources<'a> {
         if let Some(OpenDatabase { file, snapshot }) = &diagnosis.contradicted
             && is_well_formed(snapshot)
             && let Some(mut candidate) =
-                self.replay(file, snapshot, Source::ContradictedDatabase)?
+                self.replay(file, snapshot, StateSource::ContradictedDatabase)?
         {
             candidate.report.unproved.push(Unproved::OtherHistory);
             // The join applies every request, also those that the database has never seen.
@@ -148,7 +148,7 @@ impl<'a> Sources<'a> {
         // In reverse, so that the earliest source wins a tie. A new WAL by itself never wins one,
         // because its revisions start again from 1.
         for candidate in refuted.into_iter().rev() {
-            let wins_tie = !self.is_new_wal || candidate.source != Source::WalAlone;
+            let wins_tie = !self.is_new_wal || candidate.source != StateSource::WalAlone;
             let order = candidate.cmp_contradictions(&best);
             if order.is_lt() || (order.is_eq() && wins_tie) {
                 best = candidate;
@@ -187,7 +187,7 @@ impl<'a> Sources<'a> {
         let last = self.wal.last_entry().map_or(0, |entry| entry.index);
         match *attempt {
             Attempt::Database(OpenDatabase { file, snapshot }) => {
-                self.replay(file, snapshot, Source::Database)
+                self.replay(file, snapshot, StateSource::Database)
             }
             Attempt::Received(OpenDatabase {
                 file,
@@ -200,7 +200,7 @@ impl<'a> Sources<'a> {
                 {
                     return Ok(None);
                 }
-                self.replay(file, state, Source::Received)
+                self.replay(file, state, StateSource::Received)
             }
             Attempt::WalAlone => {
                 let is_whole = self.wal.begins_with_cluster() && self.wal.unread_up_to().is_none();
@@ -210,8 +210,8 @@ impl<'a> Sources<'a> {
                 let OpenDatabase {
                     file,
                     snapshot: state,
-                } = self.write_database(&Content::default())?;
-                self.replay(&file, &state, Source::WalAlone)
+                } = self.write_database(&RebuiltContent::default())?;
+                self.replay(&file, &state, StateSource::WalAlone)
             }
             Attempt::Backup(input) if last < self.applied && self.is_of_cluster(input) => {
                 let reason = NotReplayed::WalEndsEarly;
@@ -228,7 +228,7 @@ impl<'a> Sources<'a> {
                     file,
                     snapshot: state,
                 } = self.write_database(&content)?;
-                self.replay(&file, &state, Source::NewestTree)
+                self.replay(&file, &state, StateSource::NewestTree)
             }
         }
     }
@@ -237,7 +237,7 @@ impl<'a> Sources<'a> {
     fn add_directory_doubts(&self, mut best: Candidate, diagnosis: &Diagnosis) -> Candidate {
         let wal = self.wal.continuing(self.applied);
         let has_run_truncated = self.files.directory.has_run_truncated(&wal, self.applied);
-        let is_from_file = matches!(best.source, Source::NewestTree | Source::Pages);
+        let is_from_file = matches!(best.source, StateSource::NewestTree | StateSource::Pages);
         let is_mixed = is_from_file && (self.is_new_wal || diagnosis.is_foreign);
         let is_discarded = diagnosis.discarded.is_some();
         let doubts = [
@@ -262,16 +262,16 @@ impl<'a> Sources<'a> {
         let mut report = match &input.member {
             Some(member) if !member.plan.is_true_state() => return None,
             Some(member) => member.plan.report.clone(),
-            None => Report {
+            None => RebuildReport {
                 unproved: vec![Unproved::AfterSnapshot {
                     revision: live.revision,
                 }],
-                ..Report::default()
+                ..RebuildReport::default()
             },
         };
         let doubts = &mut report.unproved;
         doubts.retain(|doubt| !matches!(doubt, Unproved::OtherMembers { .. }));
-        let source = Source::Input(input.path.clone());
+        let source = StateSource::Input(input.path.clone());
         let file = &input.file;
         let state = &input.state;
         Some(Candidate::of(
@@ -289,7 +289,7 @@ impl<'a> Sources<'a> {
             return Ok(None);
         };
         let wal = self.wal.continuing(applied_of(&input.state));
-        let source = Source::Backup(input.path.clone());
+        let source = StateSource::Backup(input.path.clone());
         let reason = match continuity::check(&input.state, &index, &wal) {
             Err(mismatch) => NotReplayed::Mismatch {
                 mismatch,
@@ -311,7 +311,12 @@ impl<'a> Sources<'a> {
 
     /// Replays the WAL over `base`. Returns `None` if entries are missing in between or at the end,
     /// or if one cannot be replayed exactly.
-    fn replay(&self, file: &DbFile, base: &Snapshot, source: Source) -> Result<Option<Candidate>> {
+    fn replay(
+        &self,
+        file: &DbFile,
+        base: &Snapshot,
+        source: StateSource,
+    ) -> Result<Option<Candidate>> {
         let applied = applied_of(base);
         let wal = self.wal.continuing(applied);
         // The first entry of a restored cluster was not applied to an empty database.
@@ -342,12 +347,13 @@ impl<'a> Sources<'a> {
         };
         // A WAL that begins at entry 1 and has every entry of the pages has not lost its end. The
         // audit then shows that their later revisions are of another history.
-        let is_whole = source == Source::WalAlone && self.rebuilder.applied() <= replayed.applied;
+        let is_whole =
+            source == StateSource::WalAlone && self.rebuilder.applied() <= replayed.applied;
         let is_behind = replayed.revision < self.rebuilder.last_revision();
         if is_behind && replayed.uncommitted == 0 && !is_whole {
             return Ok(None);
         }
-        let mut report = Report::default();
+        let mut report = RebuildReport::default();
         for &ambiguity in &replayed.ambiguities {
             // The revision of the database confirms only the entries that it has applied.
             if confirmed.is_none() || ambiguity.entry > self.applied {
@@ -362,9 +368,11 @@ impl<'a> Sources<'a> {
     }
 
     /// Returns the highest index that something other than the WAL shows to be committed.
-    fn known_committed(&self, source: &Source) -> u64 {
+    fn known_committed(&self, source: &StateSource) -> u64 {
         let on_pages = match source {
-            Source::WalAlone | Source::NewestTree | Source::Pages => self.rebuilder.applied(),
+            StateSource::WalAlone | StateSource::NewestTree | StateSource::Pages => {
+                self.rebuilder.applied()
+            }
             _ => 0,
         };
         self.applied.max(self.committed).max(on_pages)
@@ -421,7 +429,7 @@ impl<'a> Sources<'a> {
     }
 
     /// Writes `content` to an unnamed file. Messages and journals use the path of the database.
-    fn write_database(&self, content: &Content<'_>) -> Result<OpenDatabase> {
+    fn write_database(&self, content: &RebuiltContent<'_>) -> Result<OpenDatabase> {
         let temporary = copy::temporary();
         let place = self.options.place.unwrap_or(&temporary);
         let write = || -> std::result::Result<_, CommitError> {

@@ -6,16 +6,16 @@
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use super::part::{Entry, Part, is_long_integer, parse_binary};
+use super::part::{MapEntry, Part, is_long_integer, parse_binary};
 use super::time::is_time;
-use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::node::{MapMember, Node, Value};
 
 /// The number of candidates, and of members of each, that a search for a similar part looks at.
 const WINDOW: usize = 32;
 
 /// The type of a JSON value, including the strings that stand for something other than text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Kind {
+pub enum JsonType {
     Null,
     Bool,
     Number,
@@ -26,18 +26,18 @@ pub enum Kind {
     Map,
 }
 
-impl Kind {
-    pub fn of(node: &Node) -> Kind {
+impl JsonType {
+    pub fn of(node: &Node) -> JsonType {
         match &node.value {
-            Value::Null => Kind::Null,
-            Value::Bool(_) => Kind::Bool,
-            Value::Number(_) => Kind::Number,
-            Value::Text(text) if is_long_integer(text) => Kind::Number,
-            Value::Text(text) if parse_binary(text).is_some() => Kind::Hex,
-            Value::Text(text) if is_time(text) => Kind::Time,
-            Value::Text(_) | Value::Plain(_) => Kind::Text,
-            Value::List(_) => Kind::List,
-            Value::Map(_) => Kind::Map,
+            Value::Null => JsonType::Null,
+            Value::Bool(_) => JsonType::Bool,
+            Value::Number(_) => JsonType::Number,
+            Value::Text(text) if is_long_integer(text) => JsonType::Number,
+            Value::Text(text) if parse_binary(text).is_some() => JsonType::Hex,
+            Value::Text(text) if is_time(text) => JsonType::Time,
+            Value::Text(_) | Value::Plain(_) => JsonType::Text,
+            Value::List(_) => JsonType::List,
+            Value::Map(_) => JsonType::Map,
         }
     }
 }
@@ -56,7 +56,7 @@ pub fn digest(node: &Node) -> u64 {
         Value::Bool(value) => hash(value),
         Value::Number(number) => hash(number.parse().map(f64::to_bits).ok()),
         Value::Text(text) | Value::Plain(text) => hash(text),
-        Value::List(items) => hash((Kind::List, Vec::from_iter(items.iter().map(digest)))),
+        Value::List(items) => hash((JsonType::List, Vec::from_iter(items.iter().map(digest)))),
         Value::Map(members) => hash_members(members, digest),
     }
 }
@@ -64,17 +64,17 @@ pub fn digest(node: &Node) -> u64 {
 /// Hashes the names and kinds in `node`, regardless of scalar values and the lengths of lists.
 pub fn shape(node: &Node) -> u64 {
     match &node.value {
-        Value::List(items) => hash((Kind::List, BTreeSet::from_iter(items.iter().map(shape)))),
+        Value::List(items) => hash((JsonType::List, BTreeSet::from_iter(items.iter().map(shape)))),
         Value::Map(members) => hash_members(members, shape),
-        _ => hash(Kind::of(node)),
+        _ => hash(JsonType::of(node)),
     }
 }
 
-fn hash_members(members: &[Member], hash_node: fn(&Node) -> u64) -> u64 {
+fn hash_members(members: &[MapMember], hash_node: fn(&Node) -> u64) -> u64 {
     let hashes = members
         .iter()
         .map(|member| hash((&member.name, hash_node(&member.node))));
-    hash((Kind::Map, BTreeSet::from_iter(hashes)))
+    hash((JsonType::Map, BTreeSet::from_iter(hashes)))
 }
 
 /// Returns the names of the members of a map, or of the first item of a list.
@@ -90,23 +90,23 @@ pub fn is_related(old: &Node, new: &Node) -> bool {
     let old_names: HashSet<_> = names(old).take(WINDOW).collect();
     let new_names: HashSet<_> = names(new).take(WINDOW).collect();
     let common = old_names.intersection(&new_names).count();
-    Kind::of(old) == Kind::of(new) && 2 * common >= old_names.len().min(new_names.len())
+    JsonType::of(old) == JsonType::of(new) && 2 * common >= old_names.len().min(new_names.len())
 }
 
 /// Scores how much `new` resembles `old`; 0 if their kinds differ.
 fn similarity(old: &Node, new: &Node) -> usize {
-    if Kind::of(old) != Kind::of(new) {
+    if JsonType::of(old) != JsonType::of(new) {
         return 0;
     }
     let old = old.members().unwrap_or_default();
     let new = new.members().unwrap_or_default();
-    let score = |new: &Member| {
+    let score = |new: &MapMember| {
         let old = old.iter().take(WINDOW).find(|old| old.name == new.name)?;
         let is_equal = match (&old.node.value, &new.node.value) {
             (Value::List(_) | Value::Map(_), _) => false,
             (old, new) => old == new,
         };
-        let is_same_kind = Kind::of(&old.node) == Kind::of(&new.node);
+        let is_same_kind = JsonType::of(&old.node) == JsonType::of(&new.node);
         Some(usize::from(is_same_kind) + usize::from(is_equal))
     };
     1 + new.iter().take(WINDOW).filter_map(score).sum::<usize>()
@@ -167,7 +167,7 @@ pub fn match_items<'p, 'a>(old: &'p [Part<'a>], new: &[Node]) -> Vec<Option<&'p 
 
 /// A member of an edited map.
 pub struct Aligned<'p, 'a, 'n> {
-    pub member: &'n Member,
+    pub member: &'n MapMember,
     /// The stored bytes of the name, if the map had this member.
     pub key: Option<&'a [u8]>,
     /// The stored value of this member or, for a new name, of a member like it.
@@ -177,12 +177,12 @@ pub struct Aligned<'p, 'a, 'n> {
 /// Pairs the `new` members with the stored ones. If the names are the same, the result has the
 /// stored order, so that `jq --sort-keys` changes nothing.
 pub fn match_members<'p, 'a, 'n>(
-    old: &'p [Entry<'a>],
-    new: &'n [Member],
+    old: &'p [MapEntry<'a>],
+    new: &'n [MapMember],
 ) -> Vec<Aligned<'p, 'a, 'n>> {
     let positions: HashMap<&str, usize> = old.iter().map(|old| &*old.name).zip(0..).collect();
-    let position = |member: &Member| positions.get(&*member.name).copied();
-    let mut ordered: Vec<&Member> = new.iter().collect();
+    let position = |member: &MapMember| positions.get(&*member.name).copied();
+    let mut ordered: Vec<&MapMember> = new.iter().collect();
     let mut nodes = Vec::new();
     if new.iter().all(|member| position(member).is_some()) {
         ordered.sort_by_key(|member| position(member));
@@ -220,5 +220,5 @@ pub fn match_members<'p, 'a, 'n>(
 /// Returns true if a sibling that looks like `node` is evidence of its encoding. Two numbers or two
 /// texts in one map need not have anything in common.
 fn sibling_shows_encoding(node: &Node) -> bool {
-    matches!(Kind::of(node), Kind::Hex | Kind::Time) || names(node).next().is_some()
+    matches!(JsonType::of(node), JsonType::Hex | JsonType::Time) || names(node).next().is_some()
 }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use super::align::{Kind, digest, hash, names, shape};
+use super::align::{JsonType, digest, hash, names, shape};
 use super::part::{Part, View};
 use super::read;
 use crate::decoded::out::MAX_INPUT;
@@ -15,7 +15,7 @@ use crate::k8s::node::Node;
 
 /// Saved JSON whose pattern is wanted.
 #[derive(Clone, Copy)]
-pub struct Query<'a>(pub(super) &'a Node);
+pub struct PatternQuery<'a>(pub(super) &'a Node);
 
 /// The result of looking up some JSON in a database. `P` is a value, or its place.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -150,10 +150,10 @@ impl<P: Clone> Catalog<P> {
     pub fn lookup<V>(
         &self,
         address: Address<'_>,
-        query: Query<'_>,
+        query: PatternQuery<'_>,
         fetch: impl Fn(&P) -> Option<V>,
     ) -> Lookup<V> {
-        let Query(node) = query;
+        let PatternQuery(node) = query;
         let mut signatures = Signature::all(address, node).into_iter();
         match signatures.find_map(|signature| self.holders.get_key_value(&signature)) {
             Some((Signature::Content(_), Holders::Binary { first, .. })) => {
@@ -189,7 +189,7 @@ impl<P: Clone> Catalog<P> {
         let plain = count_in(&self.plain_names);
         if plain > binary {
             Lookup::Plain
-        } else if binary > 0 || is_numbered(node) || Kind::of(node) == Kind::Time {
+        } else if binary > 0 || is_numbered(node) || JsonType::of(node) == JsonType::Time {
             Lookup::Binary
         } else {
             Lookup::Unknown
@@ -209,7 +209,10 @@ fn parse_plain_json(value: &[u8]) -> Option<Node> {
 
 /// Returns true if `node` has the outline of a binary value that is shown as JSON.
 pub fn may_be_binary(node: &Node) -> bool {
-    matches!(Kind::of(node), Kind::Map | Kind::List | Kind::Time)
+    matches!(
+        JsonType::of(node),
+        JsonType::Map | JsonType::List | JsonType::Time
+    )
 }
 
 /// Returns true if `node` is an object whose names are numbers, as for a protobuf message.

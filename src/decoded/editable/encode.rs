@@ -9,14 +9,14 @@ use std::str::FromStr;
 
 use rmp::Marker;
 
-use super::align::{self, Kind};
+use super::align::{self, JsonType};
 use super::pack::{self, Dialect};
-use super::part::{Encoding, Entry, Part, View, parse_binary};
+use super::part::{Encoding, MapEntry, Part, View, parse_binary};
 use super::{read, time};
 use crate::codec::protobuf::{self, MAX_FIELD_NUMBER};
 use crate::decoded::msgpack::{self, Item};
 use crate::k8s::format::json;
-use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::node::{MapMember, Node, Value};
 use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 use crate::view::binary_number::ByteOrder;
 use crate::view::json::{Separators, inspect};
@@ -77,7 +77,7 @@ impl<'a> Edited<'a> {
 
     /// Returns a string that has no pattern. Its form must not be that of a binary field.
     fn new_text(self) -> Result<&'a str> {
-        if Kind::of(self.node) != Kind::Text {
+        if JsonType::of(self.node) != JsonType::Text {
             return Err(self.refuse(Reason::Form(
                 "this new string could be text, or stand for bytes, a time or an integer, and no \
                  stored field shows which",
@@ -130,7 +130,7 @@ impl<'a> Edited<'a> {
     /// Calls `each` with `member` of this node.
     fn with_member(
         self,
-        member: &Member,
+        member: &MapMember,
         each: impl FnOnce(Edited<'_>) -> Result<()>,
     ) -> Result<()> {
         let path = &FieldPath::Field(self.path, &member.name);
@@ -148,7 +148,7 @@ fn stored_items<'p, 'a>(pattern: Option<&'p Part<'a>>) -> &'p [Part<'a>] {
     }
 }
 
-fn stored_entries<'p, 'a>(pattern: Option<&'p Part<'a>>) -> &'p [Entry<'a>] {
+fn stored_entries<'p, 'a>(pattern: Option<&'p Part<'a>>) -> &'p [MapEntry<'a>] {
     match pattern.map(|pattern| &pattern.view) {
         Some(View::Map(entries)) => entries,
         _ => &[],
@@ -231,7 +231,7 @@ fn encode_string_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> 
 }
 
 /// Appends a protobuf message. Its fields stay in ascending order, or else in the stored order.
-fn put_message(out: &mut Vec<u8>, stored: &[Entry<'_>], at: Edited<'_>) -> Result<()> {
+fn put_message(out: &mut Vec<u8>, stored: &[MapEntry<'_>], at: Edited<'_>) -> Result<()> {
     let members = at.node.members().ok_or_else(|| at.expected("an object"))?;
     let numbers = stored.iter().filter_map(|entry| field_number(&entry.name));
     let positions: HashMap<u32, usize> = numbers.clone().zip(0..).collect();
@@ -274,7 +274,7 @@ fn put_fields(
         Some(single) if single.encoding != Encoding::Repeated => std::slice::from_ref(single),
         _ => stored_items(pattern),
     };
-    let holds_array = matches!(stored, [single] if Kind::of(&single.node()) == Kind::List);
+    let holds_array = matches!(stored, [single] if JsonType::of(&single.node()) == JsonType::List);
     match &at.node.value {
         Value::List(items) if !holds_array => at.for_each_item(stored, items, |pattern, at| {
             put_field(out, number, pattern, at)
@@ -415,7 +415,7 @@ fn put_msgpack_item(
 /// Appends a map of MessagePack. A new key is an integer if the stored keys are.
 fn put_msgpack_map(
     out: &mut Vec<u8>,
-    stored: &[Entry<'_>],
+    stored: &[MapEntry<'_>],
     at: Edited<'_>,
     dialect: Dialect,
 ) -> Result<()> {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use crate::codec::hex;
-use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::node::{MapMember, Node, Value};
 
 /// The largest integer up to which a double holds every integer.
 const MAX_SAFE_INTEGER: u128 = 1 << 53;
@@ -54,13 +54,13 @@ pub enum Encoding {
 pub enum View<'a> {
     Scalar(Value),
     List(Vec<Part<'a>>),
-    Map(Vec<Entry<'a>>),
+    Map(Vec<MapEntry<'a>>),
     /// The part is only a frame around this one.
     Inner(Box<Part<'a>>),
 }
 
 /// A member of a map. The names in one map are distinct.
-pub struct Entry<'a> {
+pub struct MapEntry<'a> {
     pub name: String,
     /// The stored bytes of the name; empty in protobuf, where the part includes its tag.
     pub key: &'a [u8],
@@ -94,7 +94,7 @@ impl<'a> Part<'a> {
 
     /// Returns the part as JSON.
     pub fn node(&self) -> Node {
-        let member = |entry: &Entry<'_>| Member::new(&*entry.name, entry.part.node());
+        let member = |entry: &MapEntry<'_>| MapMember::new(&*entry.name, entry.part.node());
         match &self.view {
             View::Scalar(value) => Node::new(value.clone()),
             View::List(items) => Node::new(Value::List(items.iter().map(Part::node).collect())),

@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use rmp::Marker;
 use serde_core::de::IgnoredAny;
 
-use super::part::{Encoding, Entry, Part, View, binary, integer};
+use super::part::{Encoding, MapEntry, Part, View, binary, integer};
 use super::time;
 use crate::codec::protobuf::{Field, Fields, Payload};
 use crate::codec::varint;
@@ -189,7 +189,7 @@ impl Reader {
                     view: View::List(items),
                 },
             };
-            entries.push(Entry {
+            entries.push(MapEntry {
                 name: first.number.to_string(),
                 key: &[],
                 part,
@@ -267,14 +267,18 @@ impl Reader {
     }
 
     /// Consumes a key and its value. The key must be text or an integer.
-    fn read_msgpack_entry<'a>(&mut self, rest: &mut &'a [u8], depth: usize) -> Option<Entry<'a>> {
+    fn read_msgpack_entry<'a>(
+        &mut self,
+        rest: &mut &'a [u8],
+        depth: usize,
+    ) -> Option<MapEntry<'a>> {
         let start = *rest;
         let name = match msgpack::read_item(rest)? {
             Item::Bytes(name) => str::from_utf8(name).ok()?.to_owned(),
             Item::Integer(number) => number.to_string(),
             _ => return None,
         };
-        Some(Entry {
+        Some(MapEntry {
             name,
             key: consumed(start, rest),
             part: self.read_msgpack_item(rest, depth)?,
@@ -298,7 +302,7 @@ impl Reader {
                 while advance_to_item(rest)? {
                     let key = read_json_scalar(rest)?;
                     *rest = rest.strip_prefix(b":")?.trim_ascii_start();
-                    entries.push(Entry {
+                    entries.push(MapEntry {
                         name: serde_json::from_slice(key).ok()?,
                         key,
                         part: self.read_json(rest, depth + 1)?,
@@ -344,7 +348,7 @@ fn read_json_scalar<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 }
 
 /// Returns the view of a map; `None` if a name occurs twice, which JSON cannot show.
-fn map_view(entries: Vec<Entry<'_>>) -> Option<View<'_>> {
+fn map_view(entries: Vec<MapEntry<'_>>) -> Option<View<'_>> {
     let names: HashSet<&str> = entries.iter().map(|entry| &*entry.name).collect();
     (names.len() == entries.len()).then_some(View::Map(entries))
 }

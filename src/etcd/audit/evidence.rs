@@ -8,12 +8,12 @@
 use std::collections::HashMap;
 
 use super::history::lacks_users;
-use super::pages::{Newest, Pages};
-use super::requests::{Requests, certain_puts};
+use super::pages::{AuditedPages, Newest};
+use super::requests::{WalWrites, certain_puts};
 use super::{Audit, Lack, LiveKeys, Loss, Witness};
 use crate::bolt::{Map, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
-use crate::etcd::meta::{Cluster, Compaction};
+use crate::etcd::meta::{Cluster, CompactionState};
 use crate::etcd::mvcc::record::{KeyValue, Record};
 use crate::etcd::wal::apply::auth::Auth;
 use crate::etcd::wal::read::{IndexRange, Wal};
@@ -44,13 +44,13 @@ pub struct Horizon {
 }
 
 /// The content of all inputs.
-pub struct Evidence<'a> {
+pub struct AuditEvidence<'a> {
     database: &'a Map,
     received: Vec<&'a Map>,
     horizon: Option<Horizon>,
     wal: Wal<'a>,
-    pages: Pages<'a>,
-    requests: Requests<'a>,
+    pages: AuditedPages<'a>,
+    requests: WalWrites<'a>,
     others: Vec<Other<'a>>,
     /// The revision of the newest tombstone of each key in the other states.
     tombstones: HashMap<&'a [u8], i64>,
@@ -65,7 +65,7 @@ struct Other<'a> {
 }
 
 impl<'a> Other<'a> {
-    fn read(state: OtherState<'a>, pages: &Pages<'_>) -> Other<'a> {
+    fn read(state: OtherState<'a>, pages: &AuditedPages<'_>) -> Other<'a> {
         let mut live = LiveKeys::read(state.database).unwrap_or_default();
         // The state of another cluster proves nothing.
         if state.has_other_members && pages.conflicts_with(&live.keys) {
@@ -111,21 +111,21 @@ struct Seen<'a> {
     is_continued: bool,
 }
 
-impl<'a> Evidence<'a> {
+impl<'a> AuditEvidence<'a> {
     /// Reads the bytes of `database` and of the `received` databases, `wal`, and the `others`.
     pub fn read(
         database: &'a Map,
         received: &[&'a Map],
         wal: &Wal<'a>,
         others: &[OtherState<'a>],
-    ) -> Evidence<'a> {
-        let pages = Pages::read(database, received, i64::MAX);
-        let requests = Requests::read(wal);
+    ) -> AuditEvidence<'a> {
+        let pages = AuditedPages::read(database, received, i64::MAX);
+        let requests = WalWrites::read(wal);
         let mut compacted = pages.compacted.max(requests.compacted);
         let mut tombstones = HashMap::new();
         let others = Vec::from_iter(others.iter().map(|&state| Other::read(state, &pages)));
         for other in others.iter().filter(|other| other.live.revision > 0) {
-            compacted = compacted.max(Compaction::read(other.state.database).revision());
+            compacted = compacted.max(CompactionState::read(other.state.database).revision());
             let records = bucket(other.state.database, KEY_BUCKET).ok().flatten();
             let records = records
                 .iter()
@@ -136,7 +136,7 @@ impl<'a> Evidence<'a> {
                 *newest = key.revision.main.max(*newest);
             }
         }
-        Evidence {
+        AuditEvidence {
             database,
             received: received.to_vec(),
             horizon: None,
@@ -151,15 +151,15 @@ impl<'a> Evidence<'a> {
 
     /// Returns the evidence of the time up to `horizon`.
     #[must_use]
-    pub fn up_to(&self, horizon: Horizon) -> Evidence<'a> {
+    pub fn up_to(&self, horizon: Horizon) -> AuditEvidence<'a> {
         let earlier = |other: &Other<'a>| other.up_to(horizon.revision);
-        Evidence {
+        AuditEvidence {
             database: self.database,
             received: self.received.clone(),
             horizon: Some(horizon),
             wal: self.wal.continuing(horizon.entry),
-            pages: Pages::read(self.database, &self.received, horizon.revision),
-            requests: Requests::read(&self.wal),
+            pages: AuditedPages::read(self.database, &self.received, horizon.revision),
+            requests: WalWrites::read(&self.wal),
             others: self.others.iter().map(earlier).collect(),
             tombstones: self.tombstones.clone(),
             compacted: self.compacted,
@@ -236,7 +236,7 @@ impl<'a> Evidence<'a> {
 
 /// One audit in progress.
 struct Comparison<'c, 'a> {
-    evidence: &'c Evidence<'a>,
+    evidence: &'c AuditEvidence<'a>,
     live: &'c LiveKeys<'c>,
     has_all_requests: bool,
     audit: Audit,

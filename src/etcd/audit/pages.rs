@@ -7,7 +7,7 @@ use crate::bolt::page::Page;
 use crate::bolt::raw::RawFile;
 use crate::bolt::{Element, Map, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
-use crate::etcd::meta::{Compaction, SCHEDULED};
+use crate::etcd::meta::{CompactionState, SCHEDULED};
 use crate::etcd::mvcc::record::{KEY_LEN, KeyValue, Record, Revision};
 
 /// The newest record of a key.
@@ -21,7 +21,7 @@ pub struct Newest<'a> {
 
 /// The records of all pages, used or free.
 #[derive(Default)]
-pub struct Pages<'a> {
+pub struct AuditedPages<'a> {
     pub newest: HashMap<&'a [u8], Newest<'a>>,
     /// The highest revision of a record.
     pub revision: i64,
@@ -36,12 +36,12 @@ pub struct Pages<'a> {
 /// The most values that are kept of the copies of one record.
 const MAX_VALUES: usize = 8;
 
-impl<'a> Pages<'a> {
+impl<'a> AuditedPages<'a> {
     /// Reads every page of `database` and of the `received` databases, up to the revision `until`.
-    pub fn read(database: &'a Map, received: &[&'a Map], until: i64) -> Pages<'a> {
-        let mut pages = Pages {
+    pub fn read(database: &'a Map, received: &[&'a Map], until: i64) -> AuditedPages<'a> {
+        let mut pages = AuditedPages {
             until,
-            ..Pages::default()
+            ..AuditedPages::default()
         };
         for map in received.iter().chain([&database]) {
             let file = RawFile::new(map);
@@ -140,7 +140,7 @@ impl<'a> Pages<'a> {
 
     /// Marks the newest records that `tree` has, and finds its revision.
     fn mark_tree(&mut self, tree: &Snapshot) {
-        self.tree_revision = Compaction::read(tree).revision();
+        self.tree_revision = CompactionState::read(tree).revision();
         let Ok(Some(records)) = bucket(tree, KEY_BUCKET) else {
             return;
         };

@@ -67,7 +67,7 @@ pub fn request_of(entry: RaftEntry<'_>) -> Option<(&[u8], Request<'_>)> {
 
 /// The writes of all readable entries of a WAL.
 #[derive(Default)]
-pub struct Requests<'a> {
+pub struct WalWrites<'a> {
     /// The number of requests that can create a revision.
     pub writes: i64,
     /// The highest revision of a compaction request.
@@ -79,10 +79,10 @@ pub struct Requests<'a> {
     revoked: HashSet<i64>,
 }
 
-impl<'a> Requests<'a> {
+impl<'a> WalWrites<'a> {
     /// Reads all runs of `wal`.
-    pub fn read(wal: &Wal<'a>) -> Requests<'a> {
-        let mut requests = Requests::default();
+    pub fn read(wal: &Wal<'a>) -> WalWrites<'a> {
+        let mut requests = WalWrites::default();
         let mut leased = Vec::new();
         for entry in wal.all_entries() {
             let Some((_, request)) = request_of(entry) else {

@@ -22,7 +22,7 @@ const NAME_FIELD: u32 = 1;
 const NAMESPACE_FIELD: u32 = 3;
 
 /// The layout of a database after a set of writes. Each part is read on first use.
-pub struct Layout<'a> {
+pub struct KeyLayout<'a> {
     snapshot: &'a Snapshot,
     index: &'a Index,
     /// The keys and values that are being written, in key order.
@@ -33,14 +33,14 @@ pub struct Layout<'a> {
     apis: HashMap<String, Discovery>,
 }
 
-impl<'a> Layout<'a> {
+impl<'a> KeyLayout<'a> {
     /// Creates the layout of the keys in `index` and in `written`, which must be sorted.
     pub fn new(
         snapshot: &'a Snapshot,
         index: &'a Index,
         written: Vec<(&'a [u8], &'a [u8])>,
-    ) -> Layout<'a> {
-        Layout {
+    ) -> KeyLayout<'a> {
+        KeyLayout {
             snapshot,
             index,
             written,
@@ -209,7 +209,7 @@ pub fn find_misplaced(
     index: &Index,
     report: &mut dyn FnMut(&[u8], Misplaced),
 ) {
-    let mut layout = Layout::new(snapshot, index, Vec::new());
+    let mut layout = KeyLayout::new(snapshot, index, Vec::new());
     let mut roots = layout.roots().to_vec();
     roots.extend(ROOTS.map(str::to_owned));
     for kv in index.iter(snapshot) {

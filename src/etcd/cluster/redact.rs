@@ -12,7 +12,7 @@ use crate::codec::protobuf::{Fields, Payload, put_bytes};
 use crate::k8s::convert::join_api_version;
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::format::protobuf_decode::UNKNOWN;
-use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::node::{MapMember, Node, Value};
 use crate::k8s::object::{self, ENCRYPTED, MAGIC};
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::schema::Schema;
@@ -245,7 +245,7 @@ fn redact_object(node: &mut Node) {
     }
 }
 
-fn members_mut(node: Option<&mut Node>) -> &mut [Member] {
+fn members_mut(node: Option<&mut Node>) -> &mut [MapMember] {
     match node.map(|node| &mut node.value) {
         Some(Value::Map(members)) => members,
         _ => &mut [],
@@ -277,7 +277,7 @@ fn filler_node(node: &Node) -> Node {
             let known = members
                 .iter()
                 .filter(|member| member.name != UNKNOWN)
-                .map(|member| Member::new(&*member.name, filler_node(&member.node)));
+                .map(|member| MapMember::new(&*member.name, filler_node(&member.node)));
             Value::Map(known.collect())
         }
         value => value.clone(),

@@ -24,19 +24,23 @@ mod target;
 
 pub use self::history::History;
 use self::incidents::Incidents;
-pub use self::listing::{Listing, Summary};
+pub use self::listing::{IncidentList, IncidentSummary};
 pub use self::plan::{
-    Databases, Finding, Location, Origin, Plan, PlanError, Put, Request, Subject, TargetOutcome,
+    Databases, HistoryOrigin, KeyFinding, PlanError, PlannedPut, Subject, TargetOutcome,
+    UndeletePlan, UndeleteRequest, ValueLocation,
 };
 use self::planner::Planner;
-pub use self::sources::{Past, Sources};
+pub use self::sources::{DatabaseHistory, HistorySources};
 
-impl Plan {
+impl UndeletePlan {
     /// Plans the request.
     ///
     /// # Errors
     /// A name cannot be resolved to a deletion, or the result would harm the cluster.
-    pub fn new(history: &History<'_>, request: &Request<'_>) -> Result<Plan, PlanError> {
+    pub fn new(
+        history: &History<'_>,
+        request: &UndeleteRequest<'_>,
+    ) -> Result<UndeletePlan, PlanError> {
         let incidents = Incidents::find(history);
         let mut planner = Planner::new(history, &incidents);
         for &revision in request.incidents {

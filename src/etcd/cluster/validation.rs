@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use super::allocations::Allocations;
 pub use super::concern::Concern;
-use super::layout::{Layout, with_identity};
+use super::layout::{KeyLayout, with_identity};
 use super::uids::NewUids;
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
@@ -55,7 +55,7 @@ pub fn review(
         },
         reverted: reverted_values(snapshot, changes),
         changes,
-        layout: Layout::new(snapshot, index, written.collect()),
+        layout: KeyLayout::new(snapshot, index, written.collect()),
         allocations: HashMap::new(),
         uids: NewUids::default(),
     };
@@ -107,7 +107,7 @@ struct Validator<'a> {
     siblings: Siblings<'a>,
     reverted: HashMap<&'a [u8], &'a [u8]>,
     changes: &'a BTreeMap<Vec<u8>, KeyChange<'a>>,
-    layout: Layout<'a>,
+    layout: KeyLayout<'a>,
     /// The cluster IPs and node ports of each cluster, by its key prefix; loaded on first use.
     allocations: HashMap<String, Allocations>,
     uids: NewUids,

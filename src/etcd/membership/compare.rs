@@ -11,7 +11,7 @@ pub mod records;
 
 use std::cmp::Reverse;
 
-use member::{Health, MemberState, Position};
+use member::{Health, MemberState, RaftPosition};
 use quorum::Tail;
 use records::RecordDivergence;
 
@@ -31,9 +31,9 @@ pub struct WalDivergence {
 
 /// The result of a comparison. Members are numbered in the order in which they were given.
 #[derive(Debug, Clone)]
-pub struct Comparison {
+pub struct MemberComparison {
     /// The end of each member's raft log; `None` if neither its WAL nor its database is readable.
-    pub positions: Vec<Option<Position>>,
+    pub positions: Vec<Option<RaftPosition>>,
     /// The conflicts between WALs, at most one for each pair of members.
     pub wals: Vec<WalDivergence>,
     /// The differences between intact databases, at most one for each pair of members.
@@ -55,12 +55,12 @@ pub struct Choice {
     pub voters: Vec<u64>,
 }
 
-impl Comparison {
+impl MemberComparison {
     /// Compares `members`, which must belong to one cluster.
-    pub fn of(members: &[MemberState<'_>]) -> Comparison {
+    pub fn of(members: &[MemberState<'_>]) -> MemberComparison {
         let positions: Vec<_> = members.iter().map(|m| position(m, members)).collect();
         let ranking = rank(members, &positions);
-        let mut comparison = Comparison {
+        let mut comparison = MemberComparison {
             positions,
             wals: Vec::new(),
             records: Vec::new(),
@@ -150,8 +150,8 @@ impl Comparison {
 
 /// Returns the position of `member`. A database of etcd 3.4 has no term, so the term of a database
 /// that is ahead of its WAL comes from a member that is known to have committed the same entry.
-fn position(member: &MemberState<'_>, members: &[MemberState<'_>]) -> Option<Position> {
-    let Position { term, index } = member.position()?;
+fn position(member: &MemberState<'_>, members: &[MemberState<'_>]) -> Option<RaftPosition> {
+    let RaftPosition { term, index } = member.position()?;
     let from_others = || {
         let has_committed = |other: &&MemberState<'_>| {
             quorum::proved_index(other, members, &other.voters()) >= index
@@ -162,14 +162,14 @@ fn position(member: &MemberState<'_>, members: &[MemberState<'_>]) -> Option<Pos
             .find_map(|other| other.term(index))
     };
     let term = term.or_else(from_others);
-    Some(Position { term, index })
+    Some(RaftPosition { term, index })
 }
 
 /// Returns the numbers of the members that have a position, the furthest ahead first.
-fn rank(members: &[MemberState<'_>], positions: &[Option<Position>]) -> Vec<usize> {
+fn rank(members: &[MemberState<'_>], positions: &[Option<RaftPosition>]) -> Vec<usize> {
     let committed = members.iter().map(MemberState::committed).max();
     let ranked = positions.iter().enumerate().filter_map(|(n, position)| {
-        let Position { term, index } = (*position)?;
+        let RaftPosition { term, index } = (*position)?;
         // Without a term, only the committed index shows whether a member is ahead.
         let term = term.unwrap_or(if Some(index) == committed {
             u64::MAX

@@ -23,7 +23,7 @@ pub struct ForceNewCluster {
 type Content = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// The result of [`ForceNewCluster::merge`].
-pub struct Merged<'a> {
+pub struct MergedMembers<'a> {
     /// The edits of the root bucket: those of the user, and those of the new cluster.
     pub edits: Edits<'a>,
     /// The new cluster.
@@ -73,7 +73,11 @@ impl ForceNewCluster {
     ///
     /// # Errors
     /// One of the buckets `members`, `members_removed` and `meta` is damaged.
-    pub fn merge<'a>(&self, base: &'a Snapshot, edits: Edits<'a>) -> Result<Merged<'a>, Error> {
+    pub fn merge<'a>(
+        &self,
+        base: &'a Snapshot,
+        edits: Edits<'a>,
+    ) -> Result<MergedMembers<'a>, Error> {
         // The root has few entries. The edits inside the other buckets stay lazy.
         let mut root_edits: BTreeMap<Cow<'a, [u8]>, Edit<'a>> = edits.collect::<Result<_, _>>()?;
         let mut read = |name: &'static [u8]| -> Result<_, Error> {
@@ -110,7 +114,7 @@ impl ForceNewCluster {
             };
             root_edits.insert(Cow::Borrowed(name), edit_between(source, before, content));
         }
-        Ok(Merged {
+        Ok(MergedMembers {
             edits: Box::new(root_edits.into_iter().map(Ok)),
             cluster,
             uncounted,

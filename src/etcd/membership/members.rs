@@ -13,7 +13,7 @@ use super::peers::Peers;
 use crate::codec::go_json::push_escaped;
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::wal::buckets::Buckets;
-use crate::etcd::wal::request::Message;
+use crate::etcd::wal::request::ProtoMessage;
 
 pub(in crate::etcd) const MEMBERS: &[u8] = b"members";
 pub(in crate::etcd) const REMOVED: &[u8] = b"members_removed";
@@ -76,7 +76,7 @@ pub(in crate::etcd) fn member_key(id: u64) -> Vec<u8> {
 
 /// Returns the ID of the member that a ConfChange adds.
 pub(in crate::etcd) fn added_member(change: &[u8]) -> Option<u64> {
-    let change = Message(change);
+    let change = ProtoMessage(change);
     matches!(change.number(2), ADD | ADD_LEARNER).then(|| change.number(3))
 }
 
@@ -169,7 +169,7 @@ impl Membership {
         data: &[u8],
         minor: Option<u32>,
     ) -> ConfChangeResult {
-        let change = Message(data);
+        let change = ProtoMessage(data);
         let kind = change.number(2);
         let id = change.number(3);
         let context = change.bytes(4);
@@ -231,10 +231,10 @@ impl Membership {
     /// 2 client URLs}}.
     pub(in crate::etcd) fn publish_attributes(&mut self, data: &[u8]) {
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-        let attributes = Message(Message(data).bytes(2));
+        let attributes = ProtoMessage(ProtoMessage(data).bytes(2));
         let name = text(attributes.bytes(1));
         let client_urls = attributes.repeated(2).map(text);
-        self.set_attributes(Message(data).number(1), name, client_urls.collect());
+        self.set_attributes(ProtoMessage(data).number(1), name, client_urls.collect());
     }
 
     /// Applies a write to the v2 store, through which etcd 3.4 and 3.5 publish the attributes.

@@ -84,7 +84,7 @@ fn bytes_field(message: &[u8], number: u32) -> &[u8] {
 
 fn number_field(message: &[u8], number: u32) -> u64 {
     field(message, number)
-        .and_then(|field| field.number().ok())
+        .and_then(|field| field.varint().ok())
         .unwrap_or_default()
 }
 

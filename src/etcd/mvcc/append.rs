@@ -19,7 +19,7 @@ use super::record::{KeyValue, Record, RecordError, RecordKey, Revision};
 use crate::bolt::snapshot::MAX_LEVELS;
 use crate::bolt::{BucketEdit, Edit, Edits, Error, Snapshot, Source};
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
-use crate::etcd::meta::{Compaction, SCHEDULED};
+use crate::etcd::meta::{CompactionState, SCHEDULED};
 
 /// A change of one key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub struct Appended {
 
 /// An error from appending MVCC records.
 #[derive(Debug, thiserror::Error)]
-pub enum EditError {
+pub enum AppendError {
     /// The database has no bucket `key`.
     #[error("the database has no bucket `key`: it is not etcd's")]
     NotEtcd,
@@ -96,9 +96,9 @@ pub fn append(
     changes: &BTreeMap<Vec<u8>, KeyChange<'_>>,
     options: AppendOptions,
     earlier: &Appended,
-) -> Result<Appended, EditError> {
+) -> Result<Appended, AppendError> {
     if changes.contains_key(&[][..]) {
-        return Err(EditError::EmptyKey);
+        return Err(AppendError::EmptyKey);
     }
     let last_appended = earlier
         .records
@@ -109,9 +109,9 @@ pub fn append(
     let bumped = match options.bump {
         // An earlier commit has already bumped the revision.
         Some(_) if earlier.compact_at.is_some() => false,
-        Some(by) if by < 1 => return Err(EditError::Bump(by)),
+        Some(by) if by < 1 => return Err(AppendError::Bump(by)),
         Some(by) => {
-            last = last.checked_add(by).ok_or(EditError::Exhausted)?;
+            last = last.checked_add(by).ok_or(AppendError::Exhausted)?;
             true
         }
         None => false,
@@ -125,7 +125,7 @@ pub fn append(
         if is_no_op(before, change) {
             continue;
         }
-        last = last.checked_add(1).ok_or(EditError::Exhausted)?;
+        last = last.checked_add(1).ok_or(AppendError::Exhausted)?;
         appended
             .records
             .push(build_record(key, change, before, last)?);
@@ -199,7 +199,7 @@ fn build_record(
     change: KeyChange<'_>,
     before: Option<KeyValue<'_>>,
     main: i64,
-) -> Result<NewRecord, EditError> {
+) -> Result<NewRecord, AppendError> {
     let put = match change {
         KeyChange::Delete => None,
         KeyChange::Put(value) => Some((value, 0)),
@@ -212,7 +212,7 @@ fn build_record(
             create_revision: before.map_or(main, |kv| kv.create_revision),
             mod_revision: main,
             version: match before {
-                Some(kv) => kv.version.checked_add(1).ok_or(EditError::Exhausted)?,
+                Some(kv) => kv.version.checked_add(1).ok_or(AppendError::Exhausted)?,
                 None => 1,
             },
             value,
@@ -233,28 +233,28 @@ fn build_record(
 ///
 /// # Errors
 /// The end of bucket `key` is damaged.
-pub fn last_revision(snapshot: &Snapshot) -> Result<i64, EditError> {
-    let compacted = Compaction::read(snapshot).revision();
+pub fn last_revision(snapshot: &Snapshot) -> Result<i64, AppendError> {
+    let compacted = CompactionState::read(snapshot).revision();
     let mut page = bucket(snapshot, KEY_BUCKET)
-        .map_err(EditError::RightEdge)?
-        .ok_or(EditError::NotEtcd)?
+        .map_err(AppendError::RightEdge)?
+        .ok_or(AppendError::NotEtcd)?
         .root_page()
-        .map_err(EditError::RightEdge)?;
+        .map_err(AppendError::RightEdge)?;
     for _ in 0..MAX_LEVELS {
-        page.verify_order().map_err(EditError::RightEdge)?;
+        page.verify_order().map_err(AppendError::RightEdge)?;
         let Some(last) = page.count().checked_sub(1) else {
             return Ok(compacted); // no record at all
         };
         if page.is_leaf() {
-            let element = page.leaf(last).map_err(EditError::RightEdge)?;
-            let record = Record::read(&element).map_err(EditError::LastRecord)?;
+            let element = page.leaf(last).map_err(AppendError::RightEdge)?;
+            let record = Record::read(&element).map_err(AppendError::LastRecord)?;
             return Ok(record.key.revision.main.max(compacted));
         }
-        let child = page.child(last).map_err(EditError::RightEdge)?;
-        page = snapshot.page(child.pgid).map_err(EditError::RightEdge)?;
+        let child = page.child(last).map_err(AppendError::RightEdge)?;
+        page = snapshot.page(child.pgid).map_err(AppendError::RightEdge)?;
     }
     let too_deep = Error::page(page.pgid(), crate::bolt::Damage::TooDeep);
-    Err(EditError::RightEdge(too_deep))
+    Err(AppendError::RightEdge(too_deep))
 }
 
 impl Appended {

@@ -8,13 +8,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::append::{EditError, last_revision};
+use super::append::{AppendError, last_revision};
 use super::index::{Index, IndexError};
 use super::record::{Record, Revision};
 use crate::bolt::compact::{content, edit};
 use crate::bolt::{Bucket, BucketEdit, Edit, Edits, Element, Snapshot, Source};
 use crate::etcd::buckets::{ALARM_BUCKET, KEY_BUCKET, META_BUCKET, bucket};
-use crate::etcd::meta::{AlarmKind, Compaction, FINISHED, SCHEDULED, alarm};
+use crate::etcd::meta::{AlarmKind, CompactionState, FINISHED, SCHEDULED, alarm};
 use crate::view::plural;
 
 /// The effect of a compaction.
@@ -40,7 +40,7 @@ pub enum CompactError {
     Index(IndexError),
     /// The current revision cannot be determined.
     #[error(transparent)]
-    Edit(EditError),
+    Edit(AppendError),
     /// Bucket `key` has this many damaged places, so it is uncertain which records are obsolete.
     #[error(
         "bucket `key` has {}; repair it before compacting",
@@ -64,7 +64,7 @@ pub enum CompactError {
 pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan, CompactError> {
     let last = last_revision(snapshot).map_err(CompactError::Edit)?;
     let revision = revision.unwrap_or(last);
-    if let Some(compacted) = Compaction::read(snapshot).compact_revision()
+    if let Some(compacted) = CompactionState::read(snapshot).compact_revision()
         && revision < compacted
     {
         let asked = revision;
@@ -103,7 +103,7 @@ pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan
 impl CompactionPlan {
     /// Returns true if there is nothing to do: the database is already compacted at this revision.
     pub fn is_empty(&self, snapshot: &Snapshot) -> bool {
-        let stored = Compaction::read(snapshot);
+        let stored = CompactionState::read(snapshot);
         let revision = Some(Revision::first_of(self.revision));
         self.dropped == 0 && stored.finished == revision && stored.scheduled == revision
     }

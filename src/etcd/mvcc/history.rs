@@ -5,9 +5,9 @@ pub mod changes;
 pub mod rebuilt;
 pub mod versions;
 
-use self::versions::{Version, versions};
+use self::versions::{KeyVersion, versions};
 use crate::bolt::Snapshot;
-use crate::etcd::meta::Compaction;
+use crate::etcd::meta::CompactionState;
 use crate::k8s::deletion_mark::is_marked;
 
 /// The number of revisions that are tried as [`Deleted::before`].
@@ -43,13 +43,15 @@ pub fn deleted(
         .collect();
     changes.sort_unstable_by_key(|change| change.revision);
     // kube-apiserver first marks some objects, and deletes them once their finalizers have run.
-    let is_deletion = |change: &&Version<'_>| change.is_tombstone || is_marked(change.kv.value);
+    let is_deletion = |change: &&KeyVersion<'_>| change.is_tombstone || is_marked(change.kv.value);
     let last_put = changes.iter().rposition(|change| !is_deletion(change));
     let deletions = changes.get(last_put.map_or(0, |put| put + 1)..)?;
     let first = deletions.first()?;
     let last = deletions.last()?;
 
-    let oldest = Compaction::read(snapshot).compact_revision().unwrap_or(0);
+    let oldest = CompactionState::read(snapshot)
+        .compact_revision()
+        .unwrap_or(0);
     let shows_value = |&revision: &i64| {
         keys.iter().any(|(key, versions)| {
             let end = versions.partition_point(|version| version.revision.main <= revision);

@@ -16,7 +16,7 @@ use super::plaintext_cache::PlaintextCache;
 use super::record::{KeyValue, Record};
 use crate::bolt::{Element, Error, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
-use crate::etcd::meta::Compaction;
+use crate::etcd::meta::CompactionState;
 use crate::k8s::encryption::EncryptionKeys;
 
 /// The live keys at one revision.
@@ -96,7 +96,7 @@ impl Index {
         asked: Option<i64>,
         wanted: &mut Wanted<'_>,
     ) -> Result<Index, IndexError> {
-        let compaction = Compaction::read(snapshot);
+        let compaction = CompactionState::read(snapshot);
         if let Some(asked) = asked
             && let Some(compacted) = compaction.compact_revision()
             && asked < compacted

@@ -3,15 +3,15 @@
 use std::collections::HashMap;
 
 use super::anchors::Anchors;
-use super::base::Base;
-use super::holes::Hole;
+use super::base::BaseState;
+use super::holes::RevisionHole;
 use super::join::{Inputs, Joined};
 use super::joined_key::JoinedKey;
 use super::leases::Leases;
 use super::ranges::{Ranges, RevisionRange};
-use super::records::{Origin, PageRecord, Removal};
-use super::report::{Doubt, Report, Unproved};
-use super::steps::Start;
+use super::records::{PageRecord, RecordOrigin, Removal};
+use super::report::{KeyDoubt, RebuildReport, Unproved};
+use super::steps::StartState;
 use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
 
 /// With more live keys, a gap of the B+tree is taken for a lost branch page, not for lost leaves.
@@ -31,7 +31,7 @@ pub struct Account<'r, 'p, 'a> {
 
 impl<'a> Account<'_, '_, 'a> {
     /// Returns the records of the live keys, in revision order, and accounts for each key.
-    pub fn live_records(&self, leases: &Leases<'_>, report: &mut Report) -> Vec<Record<'a>> {
+    pub fn live_records(&self, leases: &Leases<'_>, report: &mut RebuildReport) -> Vec<Record<'a>> {
         let mut live = Vec::new();
         let mut estimated = 0;
         let mut unverified = 0;
@@ -43,7 +43,7 @@ impl<'a> Account<'_, '_, 'a> {
             let is_gone = kv.is_none() && key.last_record.is_some_and(has_expired);
             let doubt = doubt
                 .filter(|_| !is_gone)
-                .or(key.is_contradicted.then_some(Doubt::Contradiction));
+                .or(key.is_contradicted.then_some(KeyDoubt::Contradiction));
             if let Some(doubt) = doubt {
                 report.doubtful.push((name.to_vec(), doubt));
             }
@@ -83,15 +83,15 @@ impl<'a> Account<'_, '_, 'a> {
     /// page alone cannot show that the overflow pages of a long value are current.
     fn is_verified(&self, name: &[u8], key: &JoinedKey<'_, 'a>, kv: KeyValue<'a>) -> bool {
         let record = key.last_record.filter(|last| last.record.kv == kv);
-        record.is_some_and(|record| record.origin != Origin::Pages)
+        record.is_some_and(|record| record.origin != RecordOrigin::Pages)
             || !self.inputs.steps.puts_of(name, Some(kv.value)).is_empty()
     }
 
     /// Replaces the doubts about the keys below a lost branch page with one doubt. Nearly all of
     /// their leaves are in use, and a list of them would hide the keys that are really in doubt.
-    fn summarize_free_pages(&self, report: &mut Report) {
-        let gap_of = |(name, doubt): &(Vec<u8>, Doubt)| {
-            if *doubt != Doubt::FreePage {
+    fn summarize_free_pages(&self, report: &mut RebuildReport) {
+        let gap_of = |(name, doubt): &(Vec<u8>, KeyDoubt)| {
+            if *doubt != KeyDoubt::FreePage {
                 return None;
             }
             let last = self.joined.keys.get(&name[..])?.last_record?;
@@ -126,35 +126,35 @@ impl<'a> Account<'_, '_, 'a> {
         &self,
         name: &'a [u8],
         key: &JoinedKey<'_, 'a>,
-    ) -> (Option<KeyValue<'a>>, Option<Doubt>) {
+    ) -> (Option<KeyValue<'a>>, Option<KeyDoubt>) {
         let kv = key.result(name);
         let is_proved = key.known.has_content();
         if key.is_from_wal {
-            return (kv, (!is_proved).then_some(Doubt::Outcome));
+            return (kv, (!is_proved).then_some(KeyDoubt::Outcome));
         }
-        let outcome = key.has_open_change().then_some(Doubt::Outcome);
+        let outcome = key.has_open_change().then_some(KeyDoubt::Outcome);
         let last = key.last_record.filter(|last| !last.record.key.is_tombstone);
         let Some(last) = last else {
             return (kv, outcome);
         };
         let may_be_compacted = !last.is_in_tree && last.revision() <= self.compacted;
         let (kv, doubt) = match last.removal {
-            Removal::ByLeaf => (None, last.is_in_tree.then_some(Doubt::LeftOut)),
+            Removal::ByLeaf => (None, last.is_in_tree.then_some(KeyDoubt::LeftOut)),
             // The leaf that lacks the record could be an older version of itself.
             Removal::ByBranch if !last.is_in_tree => {
-                (None, (!key.is_touched()).then_some(Doubt::LeftOut))
+                (None, (!key.is_touched()).then_some(KeyDoubt::LeftOut))
             }
-            _ if last.is_suspect => return (kv, Some(Doubt::Value)),
+            _ if last.is_suspect => return (kv, Some(KeyDoubt::Value)),
             _ if is_proved || !may_be_compacted => (kv, None),
             // A compaction may have removed this record together with a later tombstone.
-            _ if last.origin == Origin::Snapshot => (kv, Some(Doubt::Snapshot)),
-            _ => (kv, Some(Doubt::FreePage)),
+            _ if last.origin == RecordOrigin::Snapshot => (kv, Some(KeyDoubt::Snapshot)),
+            _ => (kv, Some(KeyDoubt::FreePage)),
         };
         (kv, outcome.or(doubt))
     }
 
     /// Reports the revisions that neither the B+tree nor the WAL accounts for.
-    pub fn report_missing(&self, holes: &[Hole], report: &mut Report) {
+    pub fn report_missing(&self, holes: &[RevisionHole], report: &mut RebuildReport) {
         let pages = self.inputs.pages;
         let unknown = Ranges::new(self.joined.unknown.clone());
         // With no anchor the WAL may begin anywhere after the last record.
@@ -178,19 +178,19 @@ impl<'a> Account<'_, '_, 'a> {
 
     /// Returns true if nothing shows at which revision the WAL begins.
     fn is_unanchored(&self) -> bool {
-        self.inputs.start == Start::Unknown && self.anchors.anchors.is_empty()
+        self.inputs.start == StartState::Unknown && self.anchors.anchors.is_empty()
     }
 
     /// Reports a graft, and an `older` snapshot that the WAL does not reach back to, if revisions
     /// between the two may be lost.
-    pub fn report_inputs(&self, older: Option<&Base<'_>>, report: &mut Report) {
+    pub fn report_inputs(&self, older: Option<&BaseState<'_>>, report: &mut RebuildReport) {
         if self.inputs.pages.is_grafted {
             report
                 .unproved
                 .retain(|doubt| *doubt != Unproved::FreePagesOnly);
             report.unproved.push(Unproved::EarlierBranch);
         }
-        if let Some(&Base { revision, .. }) = older
+        if let Some(&BaseState { revision, .. }) = older
             && (self.is_unanchored() || !report.missing.is_empty())
         {
             report
@@ -201,14 +201,14 @@ impl<'a> Account<'_, '_, 'a> {
     }
 
     /// Returns true if most revisions before the WAL are missing.
-    pub fn lacks_most_revisions(&self, report: &Report) -> bool {
+    pub fn lacks_most_revisions(&self, report: &RebuildReport) -> bool {
         let missing = report
             .missing
             .iter()
             .map(|range| range.last - range.first + 1)
             .fold(0, i64::saturating_add);
         let first = self.anchors.anchors.first();
-        self.inputs.start == Start::Unknown
+        self.inputs.start == StartState::Unknown
             && first.is_none_or(|first| missing >= first.revision / 2)
     }
 
@@ -217,7 +217,7 @@ impl<'a> Account<'_, '_, 'a> {
     /// The invariant of `join` says that etcd's state is among the possible ones. So the result is
     /// etcd's state if only one is possible, and no premise has visibly failed. Each other case
     /// leaves a doubt in `report`: a specific one, or else one of the general ones below.
-    pub fn report_general_doubts(&self, report: &mut Report) {
+    pub fn report_general_doubts(&self, report: &mut RebuildReport) {
         let Joined { keys, timeline, .. } = self.joined;
         if self.joined.has_later_records {
             report.unproved.push(Unproved::LaterRecords);

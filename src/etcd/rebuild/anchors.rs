@@ -8,7 +8,7 @@
 
 use std::collections::HashMap;
 
-use super::steps::{Start, Steps};
+use super::steps::{StartState, Steps};
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::request::Put;
 
@@ -37,7 +37,7 @@ impl<'a> Anchors<'a> {
     pub fn find(
         steps: &Steps<'a>,
         records: impl Iterator<Item = Record<'a>>,
-        start: Start,
+        start: StartState,
     ) -> Anchors<'a> {
         let mut by_step = HashMap::new();
         let before = start.revision().unwrap_or(0);
@@ -68,8 +68,8 @@ impl<'a> Anchors<'a> {
             (position.saturating_sub(anchor.revision), anchor.step)
         };
         let mut anchors = longest_rising(anchors, idle);
-        let are_too_few = start == Start::Unknown && anchors.len() <= DISTRUSTED;
-        if start == Start::Unknown && !are_too_few {
+        let are_too_few = start == StartState::Unknown && anchors.len() <= DISTRUSTED;
+        if start == StartState::Unknown && !are_too_few {
             anchors.drain(..DISTRUSTED);
         }
         Anchors {

@@ -5,7 +5,7 @@
 //! not show later deletions: those need a tombstone, a request, or a leaf that lacks the record.
 
 use super::ranges::{Ranges, RevisionRange};
-use super::records::{Origin, PageRecord, PageRecords, Removal};
+use super::records::{PageRecord, PageRecords, RecordOrigin, Removal};
 use super::root::SmallBuckets;
 use super::steps::Steps;
 use super::tree::FIRST_REVISION;
@@ -19,7 +19,7 @@ use crate::etcd::wal::read::Wal;
 const MATCHES_PER_CONFLICT: usize = 10;
 
 /// An undamaged, earlier state of the cluster.
-pub struct Base<'a> {
+pub struct BaseState<'a> {
     /// In revision order.
     records: Vec<Record<'a>>,
     pub buckets: SmallBuckets,
@@ -29,9 +29,9 @@ pub struct Base<'a> {
     pub applied: u64,
 }
 
-impl<'a> Base<'a> {
+impl<'a> BaseState<'a> {
     /// Reads `state`. Returns `None` if it is damaged.
-    pub fn read(state: &'a Snapshot) -> Option<Base<'a>> {
+    pub fn read(state: &'a Snapshot) -> Option<BaseState<'a>> {
         let records: Vec<_> = bucket(state, KEY_BUCKET)
             .ok()??
             .iter()
@@ -39,7 +39,7 @@ impl<'a> Base<'a> {
             .collect::<Option<_>>()?;
         let cluster = Cluster::read(state);
         let last = records.last().map_or(0, |last| last.key.revision.main);
-        Some(Base {
+        Some(BaseState {
             buckets: SmallBuckets::read(state)?,
             revision: cluster.compaction.revision().max(last),
             compacted: cluster.compaction.compact_revision().unwrap_or(0),
@@ -81,7 +81,7 @@ impl<'a> Base<'a> {
                 record,
                 is_in_tree: is_tree,
                 is_suspect: false,
-                origin: Origin::Snapshot,
+                origin: RecordOrigin::Snapshot,
                 removal: Removal::None,
             };
             if is_tree {
@@ -90,7 +90,7 @@ impl<'a> Base<'a> {
             if let Some(copy) = pages.get(record.key.revision) {
                 added.is_in_tree = copy.is_in_tree;
                 added.removal = copy.removal;
-                added.origin = Origin::Both;
+                added.origin = RecordOrigin::Both;
             } else if pages.is_removed(record.key) {
                 added.removal = Removal::ByLeaf;
             }

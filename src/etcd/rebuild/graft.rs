@@ -15,7 +15,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Bound;
 
-use super::root::Root;
+use super::root::EtcdRoot;
 use crate::bolt::bucket::BucketRef;
 use crate::bolt::raw::{Part, RawFile};
 use crate::etcd::mvcc::record::RecordKey;
@@ -118,7 +118,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
 
     /// Returns the parts of bucket `key` of `root`, in key order. Returns `None` if no page is
     /// replaced.
-    pub fn parts(mut self, root: Option<&Root<'a>>) -> Option<Vec<Part<'a>>> {
+    pub fn parts(mut self, root: Option<&EtcdRoot<'a>>) -> Option<Vec<Part<'a>>> {
         let named = root
             .and_then(|root| BucketRef::read(&root.records, 0).ok())
             .map(|bucket| bucket.root);

@@ -14,7 +14,7 @@ use crate::etcd::mvcc::record::Revision;
 
 /// Revisions without records or requests.
 #[derive(Debug, Clone, Copy)]
-pub struct Hole {
+pub struct RevisionHole {
     pub first: i64,
     pub last: i64,
     /// The raft index of the last readable entry before the hole.
@@ -38,7 +38,7 @@ pub fn find(
     compacted: i64,
     end: i64,
     suspects: Suspects,
-) -> Vec<Hole> {
+) -> Vec<RevisionHole> {
     if unseen.is_empty() {
         return Vec::new();
     }
@@ -52,7 +52,7 @@ pub fn find(
     for period in unseen {
         let revisions = Ranges::between(period.revisions.min, period.revisions.max.min(end));
         let Ranges(lost) = revisions.without(&accounted);
-        holes.extend(lost.into_iter().map(|range| Hole {
+        holes.extend(lost.into_iter().map(|range| RevisionHole {
             first: range.first,
             last: range.last,
             after_entry: period.after_entry,

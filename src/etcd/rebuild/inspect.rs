@@ -4,12 +4,12 @@
 use std::collections::HashSet;
 
 use super::anchors::Anchors;
-use super::leaf::{Found, Trust};
+use super::leaf::{LeafRecord, ValueTrust};
 use super::records::PageRecord;
 use super::recreated::is_recreated;
-use super::root::{Root, RootBuckets};
-use super::scan::Survey;
-use super::steps::{Attempt, Start, Steps};
+use super::root::{EtcdRoot, RootBuckets};
+use super::scan::PageSurvey;
+use super::steps::{AttemptedPut, StartState, Steps};
 use super::tree::{self, Tree};
 use crate::bolt::Map;
 use crate::bolt::bucket::BucketRef;
@@ -18,7 +18,7 @@ use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{Operation, Put, Request};
-use crate::etcd::wal::verify::{Applied, Verifier};
+use crate::etcd::wal::verify::{AppliedState, Verifier};
 
 /// The reason why a database is not etcd's state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub enum Defect {
 /// each leaf.
 pub fn inspect(map: &Map, root: u64, wal: &Wal<'_>, tick: &dyn Fn()) -> Option<Defect> {
     let file = RawFile::new(map);
-    match Root::read(&file, root) {
+    match EtcdRoot::read(&file, root) {
         Some(root) => inspect_root(&file, &root, wal, tick),
         None => Some(Defect::Root),
     }
@@ -49,7 +49,7 @@ pub fn inspect(map: &Map, root: u64, wal: &Wal<'_>, tick: &dyn Fn()) -> Option<D
 
 pub(super) fn inspect_root<'a>(
     file: &RawFile<'a>,
-    root: &Root<'a>,
+    root: &EtcdRoot<'a>,
     wal: &Wal<'a>,
     tick: &dyn Fn(),
 ) -> Option<Defect> {
@@ -84,7 +84,7 @@ pub(super) fn inspect_root<'a>(
     if let Some(key) = find_zeroed_value(file, wal, root.applied, &verifier, &zeroed) {
         return Some(Defect::Value(key.to_vec()));
     }
-    let applied = Applied {
+    let applied = AppliedState {
         index: root.applied,
         revision,
         compacted: root.compacted,
@@ -103,7 +103,7 @@ pub(super) fn inspect_root<'a>(
 
 /// Returns an entry whose value the B+tree has with other bytes, if damage has split `wal` into
 /// several runs. The [`Verifier`] compares only one of them.
-fn changed_before_gap<'a>(file: &RawFile<'a>, root: &Root<'a>, wal: &Wal<'a>) -> Option<u64> {
+fn changed_before_gap<'a>(file: &RawFile<'a>, root: &EtcdRoot<'a>, wal: &Wal<'a>) -> Option<u64> {
     if wal.runs().count() < 2 {
         return None;
     }
@@ -112,7 +112,7 @@ fn changed_before_gap<'a>(file: &RawFile<'a>, root: &Root<'a>, wal: &Wal<'a>) ->
         records.extend(leaf.records.iter().map(|found| found.record));
     });
     let steps = Steps::read(wal, u64::MAX);
-    let anchors = Anchors::find(&steps, records.iter().copied(), Start::of(wal));
+    let anchors = Anchors::find(&steps, records.iter().copied(), StartState::of(wal));
     let step = records
         .iter()
         .find_map(|&record| anchors.find_contradicting_step(record, &steps))?;
@@ -124,7 +124,7 @@ fn changed_before_gap<'a>(file: &RawFile<'a>, root: &Root<'a>, wal: &Wal<'a>) ->
 /// The top page of bucket `key` then holds a page of an earlier commit.
 fn has_stale_top<'a>(
     file: &RawFile<'a>,
-    root: &Root<'a>,
+    root: &EtcdRoot<'a>,
     wal: &Wal<'a>,
     tree: &Tree,
     verifier: &Verifier<'a>,
@@ -139,9 +139,9 @@ fn has_stale_top<'a>(
     if first_gap.is_none() && (last_puts.is_empty() || last_puts.iter().any(is_stored)) {
         return false;
     }
-    let pages = Survey::of(file, &|| {}).records(file, None, i64::MAX);
+    let pages = PageSurvey::of(file, &|| {}).records(file, None, i64::MAX);
     let steps = Steps::read(wal, u64::MAX);
-    let is_applied = |put: &Attempt<'_>| {
+    let is_applied = |put: &AttemptedPut<'_>| {
         let step = steps.steps.get(put.step);
         step.is_some_and(|step| step.index <= root.applied)
     };
@@ -191,14 +191,14 @@ fn last_puts<'a>(wal: &Wal<'a>, applied: u64) -> Vec<Put<'a>> {
 /// The values that may have a zeroed overflow page.
 #[derive(Default)]
 struct Zeroed<'a> {
-    values: Vec<Found<'a>>,
+    values: Vec<LeafRecord<'a>>,
     /// The application pads its values with zeros, so that some runs start at a page by chance.
     has_padding: bool,
 }
 
 impl<'a> Zeroed<'a> {
-    fn add(&mut self, found: &Found<'a>, page_size: usize) {
-        if matches!(found.trust, Trust::ZeroPage(_)) {
+    fn add(&mut self, found: &LeafRecord<'a>, page_size: usize) {
+        if matches!(found.trust, ValueTrust::ZeroPage(_)) {
             self.values.push(*found);
         }
         self.has_padding |= found.ends_in_zeros() && !found.has_aligned_zeros(page_size);
@@ -215,17 +215,17 @@ fn find_zeroed_value<'a>(
     zeroed: &Zeroed<'a>,
 ) -> Option<&'a [u8]> {
     let is_aligned =
-        |found: &Found<'a>| !zeroed.has_padding && found.has_aligned_zeros(file.page_size());
+        |found: &LeafRecord<'a>| !zeroed.has_padding && found.has_aligned_zeros(file.page_size());
     let zeroed = &zeroed.values;
     if zeroed.is_empty() {
         return None;
     }
     let steps = Steps::read(wal, applied);
     let keys: HashSet<_> = zeroed.iter().map(|found| found.record.key).collect();
-    let mut copies = Survey::of(file, &|| {}).copies(file, &keys);
-    copies.retain(|copy| copy.trust >= Trust::Overflow);
+    let mut copies = PageSurvey::of(file, &|| {}).copies(file, &keys);
+    copies.retain(|copy| copy.trust >= ValueTrust::Overflow);
     copies.sort_unstable_by_key(|copy| copy.record.key);
-    let is_damaged = |found: &&Found<'a>| {
+    let is_damaged = |found: &&LeafRecord<'a>| {
         let Record { key, kv } = found.record;
         // The WAL has checksums, so a value that it puts is intact.
         if steps.values(kv.key).any(|value| value == kv.value) {

@@ -65,7 +65,7 @@ pub struct MissedDeletions {
 }
 
 impl MissedDeletions {
-    pub fn add(&mut self, deletion: &Change<'_>) {
+    pub fn add(&mut self, deletion: &KeyRequest<'_>) {
         self.last = deletion.revision.max;
         if deletion.is_in_gap {
             self.last_in_gap = self.last;
@@ -75,7 +75,7 @@ impl MissedDeletions {
 
 /// A request that may put or delete a key.
 #[derive(Debug, Clone, Copy)]
-pub struct Change<'a> {
+pub struct KeyRequest<'a> {
     /// `None` for a deletion.
     pub put: Option<Put<'a>>,
     pub is_executed: Answer,
@@ -282,8 +282,8 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     }
 
     /// Applies a change. The key has caught up with the point before the request.
-    pub fn change(&mut self, change: &Change<'a>) {
-        let Change { put, revision, .. } = *change;
+    pub fn change(&mut self, change: &KeyRequest<'a>) {
+        let KeyRequest { put, revision, .. } = *change;
         if put.is_none() && self.known == KeyState::Absent {
             return;
         }

@@ -10,7 +10,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use super::joined_key::{Change, JoinedKey, MissedDeletions, WalPoint};
+use super::joined_key::{JoinedKey, KeyRequest, MissedDeletions, WalPoint};
 use super::records::PageRecord;
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::key_state::KeyState;
@@ -75,7 +75,7 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
     }
 
     /// Applies `change` to the keys of `range`, which have caught up with `now`.
-    pub fn change(&mut self, range: KeyRange<'a>, change: &Change<'a>, now: &WalPoint) {
+    pub fn change(&mut self, range: KeyRange<'a>, change: &KeyRequest<'a>, now: &WalPoint) {
         if !range.end.is_empty() {
             if change.is_executed == Answer::Yes {
                 for name in Vec::from_iter(self.undecided_in(range)) {

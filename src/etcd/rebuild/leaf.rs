@@ -15,7 +15,7 @@ const ZERO_RUN: usize = 4;
 
 /// The evidence that a value is intact, from weakest to strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Trust {
+pub enum ValueTrust {
     /// The value has zeros as a stale overflow page leaves them. That page starts at this offset
     /// in the value.
     ZeroPage(usize),
@@ -27,16 +27,16 @@ pub enum Trust {
 
 /// One copy of an MVCC record.
 #[derive(Debug, Clone, Copy)]
-pub struct Found<'a> {
+pub struct LeafRecord<'a> {
     pub record: Record<'a>,
-    pub trust: Trust,
+    pub trust: ValueTrust,
 }
 
-impl Found<'_> {
+impl LeafRecord<'_> {
     /// Returns true if zeros replace the value from exactly a page boundary on, up to the next one
     /// or to its end. A real run of zeros starts there only by chance.
     pub fn has_aligned_zeros(&self, page_size: usize) -> bool {
-        let Trust::ZeroPage(at @ 1..) = self.trust else {
+        let ValueTrust::ZeroPage(at @ 1..) = self.trust else {
             return false;
         };
         let value = self.record.kv.value;
@@ -53,7 +53,7 @@ impl Found<'_> {
 
     /// Returns true if `other` is this value as it was before one of its pages was zeroed.
     pub fn is_zeroed_copy_of(&self, other: &[u8]) -> bool {
-        let Trust::ZeroPage(at) = self.trust else {
+        let ValueTrust::ZeroPage(at) = self.trust else {
             return false;
         };
         let value = self.record.kv.value;
@@ -68,7 +68,7 @@ impl Found<'_> {
 
 /// Appends the records of `page` to `found`, up to the first damaged one. Returns true if the page
 /// is undamaged.
-pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<Found<'a>>) -> bool {
+pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<LeafRecord<'a>>) -> bool {
     let start = found.len();
     let mut end = None;
     for index in 0..page.count() {
@@ -96,7 +96,7 @@ pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<Found<'a>>) -
         end = Some(value_end);
         let is_last = index + 1 == page.count();
         let trust = rate_trust(page, page_size, &record, value_end, is_last);
-        found.push(Found { record, trust });
+        found.push(LeafRecord { record, trust });
     }
     let is_clean = end
         .filter(|&end| end > page_size && page.overflow() > 0)
@@ -112,10 +112,10 @@ pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<Found<'a>>) -
 /// Drops the records of a leaf from a stale overflow page on, if that page is from a leaf of later
 /// revisions with the same layout. A true leaf skips no revision after `compacted`. Returns true if
 /// nothing is dropped.
-pub fn drop_foreign(found: &mut Vec<Found<'_>>, compacted: i64) -> bool {
-    let is_jump = |(one, next): (&Found<'_>, &Found<'_>)| {
+pub fn drop_foreign(found: &mut Vec<LeafRecord<'_>>, compacted: i64) -> bool {
+    let is_jump = |(one, next): (&LeafRecord<'_>, &LeafRecord<'_>)| {
         let last = one.record.key.revision.main.max(compacted);
-        one.trust != Trust::FirstPage && next.record.key.revision.main - 1 > last
+        one.trust != ValueTrust::FirstPage && next.record.key.revision.main - 1 > last
     };
     let jump = found.iter().zip(found.iter().skip(1)).position(is_jump);
     // The record before the jump ends in the stale page.
@@ -130,10 +130,10 @@ fn rate_trust(
     record: &Record<'_>,
     end: usize,
     is_last: bool,
-) -> Trust {
+) -> ValueTrust {
     let value = record.kv.value;
     if end <= page_size || value.is_empty() {
-        return Trust::FirstPage;
+        return ValueTrust::FirstPage;
     }
     let at = value
         .as_ptr()
@@ -155,8 +155,8 @@ fn rate_trust(
     };
     zeroed
         .or(tail.is_some_and(is_zeros).then_some(last_page))
-        .map_or(Trust::Overflow, |start| {
-            Trust::ZeroPage(start.saturating_sub(at))
+        .map_or(ValueTrust::Overflow, |start| {
+            ValueTrust::ZeroPage(start.saturating_sub(at))
         })
 }
 

@@ -4,7 +4,7 @@
 use std::collections::{HashMap, HashSet};
 
 use super::root::{Entries, SmallBuckets};
-use super::steps::{Start, Steps};
+use super::steps::{StartState, Steps};
 use super::unproved::{LOST_TTL, Unproved};
 use crate::etcd::buckets::LEASE_BUCKET;
 use crate::etcd::wal::answer::Answer;
@@ -50,9 +50,9 @@ impl<'b> Leases<'b> {
         buckets: &'b mut SmallBuckets,
         requests: &[LeaseRequest],
         steps: &Steps<'_>,
-        start: Start,
+        start: StartState,
     ) -> Self {
-        let is_lost = !buckets.by_name.contains_key(LEASE_BUCKET) && start != Start::Empty;
+        let is_lost = !buckets.by_name.contains_key(LEASE_BUCKET) && start != StartState::Empty;
         let applied = buckets.cluster().consistent_index.unwrap_or(0);
         let mut leases = Leases {
             entries: buckets.by_name.entry(LEASE_BUCKET.to_vec()).or_default(),

@@ -12,16 +12,16 @@ use std::collections::HashMap;
 
 use super::account::Account;
 use super::anchors::Anchors;
-use super::base::Base;
-use super::holes::{self, Hole, Suspects};
+use super::base::BaseState;
+use super::holes::{self, RevisionHole, Suspects};
 use super::join::{Inputs, Unseen, join};
 use super::leases::Leases;
 use super::ranges::{Ranges, RevisionRange};
 use super::records::PageRecords;
-use super::report::{Cut, Doubt, Fragment, Report, Unproved};
-use super::root::{Root, SmallBuckets};
-use super::state::{Content, Rebuilder};
-use super::steps::{Start, Steps};
+use super::report::{Cut, Fragment, KeyDoubt, RebuildReport, Unproved};
+use super::root::{EtcdRoot, SmallBuckets};
+use super::state::{Rebuilder, RebuiltContent};
+use super::steps::{StartState, Steps};
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::read::Wal;
@@ -56,9 +56,9 @@ impl JoinOptions<'_> {
 /// The result of [`Rebuilder::join`].
 pub struct Rebuilt<'a> {
     /// The live keys and leases. The other buckets are as of their `consistent_index`.
-    pub content: Content<'a>,
+    pub content: RebuiltContent<'a>,
     /// The origin of the keys, and the doubts.
-    pub report: Report,
+    pub report: RebuildReport,
     /// The revision of the state.
     pub revision: i64,
     /// The raft index of the last entry that was executed.
@@ -78,13 +78,13 @@ struct Pass<'b, 'a> {
     until: i64,
     /// Replace the lost branch pages of the revisions up to this one.
     graft_until: Option<i64>,
-    base: Option<&'b Base<'a>>,
+    base: Option<&'b BaseState<'a>>,
 }
 
 /// The result of one pass.
 struct Outcome<'a> {
     rebuilt: Rebuilt<'a>,
-    holes: Vec<Hole>,
+    holes: Vec<RevisionHole>,
     /// The highest revision that a compaction can have reached.
     compacted: i64,
     /// The last revision before the WAL.
@@ -109,7 +109,7 @@ impl<'a> Rebuilder<'a> {
         }
         // A WAL that begins with the cluster has every write, so a graft would add nothing.
         let needs_graft = lacks_tree(report) && !wal.begins_with_cluster();
-        let base = options.base.and_then(Base::read);
+        let base = options.base.and_then(BaseState::read);
         let base = base.filter(|base| self.can_start_from(base, wal, options.last));
         pass.graft_until = needs_graft.then_some(outcome.before_wal);
         pass.base = base.as_ref();
@@ -139,7 +139,7 @@ impl<'a> Rebuilder<'a> {
     }
 
     /// Returns true if `base` is of this history, and the directory has later writes.
-    fn can_start_from(&self, base: &Base<'a>, wal: &Wal<'a>, last: u64) -> bool {
+    fn can_start_from(&self, base: &BaseState<'a>, wal: &Wal<'a>, last: u64) -> bool {
         let has_later_entries = wal.last_entry().is_some() && last > base.applied;
         let pages = || self.survey.records(&self.file, None, i64::MAX);
         (has_later_entries || self.last_revision() > base.revision) && base.is_related_to(&pages())
@@ -158,7 +158,7 @@ impl<'a> Rebuilder<'a> {
             start,
         );
         drop_corrupted(&mut pages, wal, &steps, &anchors);
-        let mut report = Report::default();
+        let mut report = RebuildReport::default();
         let mut buckets = self.buckets_with(pass.base, wal, &steps, options.auth, &mut report);
         let cluster = buckets.cluster();
         let mut by_key: Vec<_> = pages.records.iter().collect();
@@ -184,7 +184,7 @@ impl<'a> Rebuilder<'a> {
             has_other_leases: self.applied() > pass.last || joined.has_later_records,
         };
         let records = live_records(&account, &mut buckets, &mut report);
-        if steps.changes_auth && root.is_some_and(Root::has_auth_pages) {
+        if steps.changes_auth && root.is_some_and(EtcdRoot::has_auth_pages) {
             report.unproved.push(Unproved::AuthPages);
         }
         let holes = self.find_holes(&account, wal, pass);
@@ -193,7 +193,7 @@ impl<'a> Rebuilder<'a> {
         account.report_general_doubts(&mut report);
         report.lacks_database =
             root.is_none() && pass.base.is_none() && account.lacks_most_revisions(&report);
-        let mut content = Content::of_buckets(buckets);
+        let mut content = RebuiltContent::of_buckets(buckets);
         content.records = records;
         content.mark_compacted(joined.revision);
         Outcome {
@@ -213,7 +213,7 @@ impl<'a> Rebuilder<'a> {
     }
 
     /// Returns the highest revision up to which any compaction can have removed records.
-    fn max_compacted(&self, steps: &Steps<'a>, base: Option<&Base<'a>>) -> i64 {
+    fn max_compacted(&self, steps: &Steps<'a>, base: Option<&BaseState<'a>>) -> i64 {
         let of_root = self.survey.roots.first().map_or(0, |root| root.compacted);
         let of_base = base.map_or(0, |base| base.compacted);
         steps.compacted.max(of_root).max(of_base)
@@ -257,7 +257,7 @@ impl<'a> Rebuilder<'a> {
         account: &Account<'_, '_, 'a>,
         wal: &Wal<'a>,
         pass: Pass<'_, 'a>,
-    ) -> Vec<Hole> {
+    ) -> Vec<RevisionHole> {
         let joined = account.joined;
         // Without a WAL, only a root shows from which revision on no record was compacted.
         let (after, suspects) = if wal.last_entry().is_some() {
@@ -289,19 +289,19 @@ impl<'a> Rebuilder<'a> {
 }
 
 /// Returns true if `report` has a doubt that a more complete B+tree could remove.
-fn lacks_tree(report: &Report) -> bool {
+fn lacks_tree(report: &RebuildReport) -> bool {
     let mut doubts = report.doubtful.iter().map(|&(_, doubt)| doubt);
     !report.missing.is_empty()
         || report.unproved.contains(&Unproved::FreePagesOnly)
         || report.has_unlinked_keys()
-        || doubts.any(|doubt| matches!(doubt, Doubt::FreePage | Doubt::LeftOut))
+        || doubts.any(|doubt| matches!(doubt, KeyDoubt::FreePage | KeyDoubt::LeftOut))
 }
 
 /// Returns the records of the live keys, and updates bucket `lease` to have all their leases.
 fn live_records<'a>(
     account: &Account<'_, '_, 'a>,
     buckets: &mut SmallBuckets,
-    report: &mut Report,
+    report: &mut RebuildReport,
 ) -> Vec<Record<'a>> {
     let Inputs { steps, start, .. } = *account.inputs;
     let mut leases = Leases::update(buckets, &account.joined.lease_requests, steps, start);
@@ -314,13 +314,17 @@ fn live_records<'a>(
 }
 
 /// Reads the steps after `base`, or else all, up to the entry `last`.
-fn steps_after<'a>(base: Option<&Base<'_>>, wal: &Wal<'a>, last: u64) -> (Start, Steps<'a>) {
+fn steps_after<'a>(
+    base: Option<&BaseState<'_>>,
+    wal: &Wal<'a>,
+    last: u64,
+) -> (StartState, Steps<'a>) {
     match base {
         Some(base) => (
-            Start::After(base.revision),
+            StartState::After(base.revision),
             Steps::after(wal, base.applied, last),
         ),
-        None => (Start::of(wal), Steps::read(wal, last)),
+        None => (StartState::of(wal), Steps::read(wal, last)),
     }
 }
 

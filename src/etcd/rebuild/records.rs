@@ -5,7 +5,7 @@ use crate::etcd::mvcc::record::{Record, RecordKey, Revision};
 
 /// The files that have a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Origin {
+pub enum RecordOrigin {
     Pages,
     Snapshot,
     Both,
@@ -30,7 +30,7 @@ pub struct PageRecord<'a> {
     pub is_in_tree: bool,
     /// The value may be damaged: it has a page of zeros, or copies differ.
     pub is_suspect: bool,
-    pub origin: Origin,
+    pub origin: RecordOrigin,
     pub removal: Removal,
 }
 

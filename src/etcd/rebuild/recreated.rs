@@ -7,7 +7,7 @@
 
 use std::collections::HashSet;
 
-use super::root::Root;
+use super::root::EtcdRoot;
 use crate::bolt::raw::RawFile;
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::release::Version;
@@ -19,7 +19,7 @@ use crate::etcd::wal::request::{Operation, Request};
 type Puts<'a> = HashSet<(&'a [u8], Option<&'a [u8]>)>;
 
 /// Returns true if `wal` is that of a restored cluster, and explains every put below `root`.
-pub(super) fn is_recreated<'a>(file: &RawFile<'a>, root: &Root<'a>, wal: &Wal<'_>) -> bool {
+pub(super) fn is_recreated<'a>(file: &RawFile<'a>, root: &EtcdRoot<'a>, wal: &Wal<'_>) -> bool {
     // With a `.snap` file, or since 3.7, etcd does not start without its database.
     if !wal.is_restored()
         || wal.snap_file.is_some()

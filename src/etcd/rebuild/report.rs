@@ -7,7 +7,7 @@ pub use super::unproved::Unproved;
 
 /// The reason why a key may be wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Doubt {
+pub enum KeyDoubt {
     /// The outcome of a request was guessed.
     #[error("a request in the WAL may have had another outcome")]
     Outcome,
@@ -50,13 +50,13 @@ pub struct Cut {
 
 /// The account of a rebuild from pages.
 #[derive(Debug, Clone, Default)]
-pub struct Report {
+pub struct RebuildReport {
     /// The number of live keys whose state comes from a request of the WAL.
     pub from_wal: u64,
     /// The number of live keys whose state comes from a page.
     pub from_pages: u64,
     /// The keys that may be wrong, in key order.
-    pub doubtful: Vec<(Vec<u8>, Doubt)>,
+    pub doubtful: Vec<(Vec<u8>, KeyDoubt)>,
     /// The revisions that neither a page nor the WAL covers.
     pub missing: Vec<RevisionRange>,
     /// The later writes, if the state stops before a hole.
@@ -73,7 +73,7 @@ pub struct Report {
     pub has_lost_auth: bool,
 }
 
-impl Report {
+impl RebuildReport {
     /// Returns true if no branch page shows that the leaves of many keys are in use.
     pub fn has_unlinked_keys(&self) -> bool {
         self.unproved

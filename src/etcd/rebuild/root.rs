@@ -13,7 +13,7 @@ use crate::etcd::buckets::{
 use crate::etcd::check;
 use crate::etcd::meta::Cluster;
 use crate::etcd::wal::apply::auth::Auth;
-use crate::etcd::wal::request::Message;
+use crate::etcd::wal::request::ProtoMessage;
 
 /// The root bucket of etcd has a dozen entries, in one to four leaves.
 const MAX_ROOT_LEAVES: usize = 8;
@@ -84,7 +84,7 @@ impl SmallBuckets {
 
 /// A root bucket that has etcd's buckets `key` and `meta`.
 #[derive(Debug, Clone)]
-pub struct Root<'a> {
+pub struct EtcdRoot<'a> {
     buckets: Vec<Element<'a>>,
     /// The `consistent_index`.
     pub applied: u64,
@@ -96,9 +96,9 @@ pub struct Root<'a> {
     pub records: Element<'a>,
 }
 
-impl<'a> Root<'a> {
+impl<'a> EtcdRoot<'a> {
     /// Reads the root bucket at page `pgid`. Returns `None` if it is damaged or not etcd's.
-    pub fn read(file: &RawFile<'a>, pgid: u64) -> Option<Root<'a>> {
+    pub fn read(file: &RawFile<'a>, pgid: u64) -> Option<EtcdRoot<'a>> {
         let mut buckets = Vec::new();
         let mut leaves = 0;
         let mut is_whole = true;
@@ -119,7 +119,7 @@ impl<'a> Root<'a> {
                 .map(|element| (element.key, element.value))
         });
         let compaction = cluster.compaction;
-        Some(Root {
+        Some(EtcdRoot {
             applied: cluster.consistent_index.unwrap_or(0),
             compacted: compaction.compact_revision().unwrap_or(0),
             is_compaction_finished: compaction.finished >= compaction.scheduled,
@@ -226,7 +226,7 @@ fn read_bucket<'a>(
 /// Returns false if etcd cannot have written `element` to this bucket.
 fn belongs_to_bucket(bucket: &[u8], element: &Element<'_>) -> bool {
     match bucket {
-        USERS_BUCKET | ROLES_BUCKET => Message(element.value).bytes(1) == element.key,
+        USERS_BUCKET | ROLES_BUCKET => ProtoMessage(element.value).bytes(1) == element.key,
         LEASE_BUCKET => element.key.len() == 8 && check::startup_problem(bucket, element).is_none(),
         // Errors in the other buckets are left to `check`: an edit repairs them.
         _ => true,

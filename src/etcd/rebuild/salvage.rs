@@ -8,9 +8,9 @@ use std::collections::{HashMap, HashSet};
 
 use super::ranges::{Ranges, RevisionRange};
 use super::records::{PageRecord, PageRecords, Removal};
-use super::report::Report;
-use super::root::Root;
-use super::state::{Content, Rebuilder};
+use super::report::RebuildReport;
+use super::root::EtcdRoot;
+use super::state::{Rebuilder, RebuiltContent};
 use super::steps::Steps;
 use super::tree::{self, Tree};
 use crate::bolt::raw::RawFile;
@@ -21,11 +21,11 @@ use crate::etcd::wal::read::Wal;
 /// The content of a damaged database, and its losses.
 pub struct SalvagedRecords<'a> {
     /// The new database. Records that were not restored are its strays.
-    pub content: Content<'a>,
+    pub content: RebuiltContent<'a>,
     /// The damaged or stale pages of bucket `key`, as far as they are known.
     pub damaged_pages: Vec<u64>,
     /// The revisions that the B+tree has lost, in order.
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<RevisionGap>,
     /// The number of records from before the last compaction that were probably still live.
     pub probable: usize,
     /// The keys whose restored values may have a stale overflow page.
@@ -33,11 +33,11 @@ pub struct SalvagedRecords<'a> {
     /// No root bucket was found, so members, leases and users are lost.
     pub has_lost_root: bool,
     /// The losses of the buckets other than `key`.
-    pub report: Report,
+    pub report: RebuildReport,
 }
 
 /// Consecutive revisions that the B+tree has lost.
-pub struct Gap {
+pub struct RevisionGap {
     /// The revisions.
     pub revisions: RevisionRange,
     /// The number of their records that were restored from other pages.
@@ -72,9 +72,9 @@ pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<Salvag
     if root.is_some() && tree.damaged_pages.is_empty() && !has_stale_page {
         return None;
     }
-    let mut report = Report::default();
+    let mut report = RebuildReport::default();
     let buckets = rebuilder.small_buckets(&Wal::default(), &Steps::default(), None, &mut report);
-    let mut content = Content::of_buckets(buckets);
+    let mut content = RebuiltContent::of_buckets(buckets);
     if root.is_none() {
         content.mark_compacted(compacted);
     }
@@ -100,7 +100,7 @@ pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<Salvag
     };
     // The scan counts the time after an undamaged last leaf as a gap, since that leaf may be stale.
     let Ranges(gaps) = &pages.gaps;
-    let gaps = gaps.iter().map(|&revisions| Gap {
+    let gaps = gaps.iter().map(|&revisions| RevisionGap {
         revisions,
         restored: count(revisions),
     });
@@ -129,14 +129,14 @@ fn survey_etcd<'a>(map: &'a Map, tick: &dyn Fn()) -> Option<Rebuilder<'a>> {
     let meta_root = Snapshot::open(map.clone(), options)
         .ok()
         .map(|state| state.meta().root);
-    let current = meta_root.and_then(|pgid| Root::read(&file, pgid));
+    let current = meta_root.and_then(|pgid| EtcdRoot::read(&file, pgid));
     let is_foreign = meta_root
         .and_then(|pgid| file.page(pgid))
         .is_some_and(|page| {
             let is_record = page
                 .key(0)
                 .is_ok_and(|key| RecordKey::from_bytes(key).is_ok());
-            current.is_none() && !Root::is_candidate(&page) && !is_record
+            current.is_none() && !EtcdRoot::is_candidate(&page) && !is_record
         });
     let mut rebuilder = Rebuilder::new(map, &Wal::default(), tick);
     let survey = &mut rebuilder.survey;

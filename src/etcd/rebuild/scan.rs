@@ -8,10 +8,10 @@ use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
 use super::graft::{Branches, Grafts, MAX_LEVELS};
-use super::leaf::{self, Found, Trust};
+use super::leaf::{self, LeafRecord, ValueTrust};
 use super::ranges::{Ranges, RevisionRange};
-use super::records::{Origin, PageRecord, PageRecords, Removal};
-use super::root::Root;
+use super::records::{PageRecord, PageRecords, RecordOrigin, Removal};
+use super::root::EtcdRoot;
 use super::tree::{self, FIRST_REVISION, Leaf, Tree};
 use crate::bolt::page::Page;
 use crate::bolt::raw::{RawFile, children};
@@ -23,9 +23,9 @@ const MAX_LEAVES_BEFORE: usize = 8;
 
 /// The pages of a file, by kind.
 #[derive(Default)]
-pub struct Survey<'a> {
+pub struct PageSurvey<'a> {
     /// The root buckets of all transactions that have left one, newest first.
-    pub roots: Vec<Root<'a>>,
+    pub roots: Vec<EtcdRoot<'a>>,
     /// The highest revision that a leaf has a record of, or 0.
     pub last_revision: i64,
     leaves: Vec<u64>,
@@ -34,7 +34,7 @@ pub struct Survey<'a> {
 
 /// A record on one page.
 struct RecordCopy<'a> {
-    found: Found<'a>,
+    found: LeafRecord<'a>,
     /// The page is in the B+tree of the newest root.
     is_in_tree: bool,
 }
@@ -72,10 +72,10 @@ struct Span {
     next: Option<RecordKey>,
 }
 
-impl<'a> Survey<'a> {
+impl<'a> PageSurvey<'a> {
     /// Reads the header of every page. `tick` is called for each.
-    pub fn of(file: &RawFile<'a>, tick: &dyn Fn()) -> Survey<'a> {
-        let mut survey = Survey::default();
+    pub fn of(file: &RawFile<'a>, tick: &dyn Fn()) -> PageSurvey<'a> {
+        let mut survey = PageSurvey::default();
         for pgid in 0..file.pages() {
             tick();
             let Some(page) = file.page(pgid) else {
@@ -88,8 +88,8 @@ impl<'a> Survey<'a> {
                 survey.add_leaf(pgid, &page);
             } else if has_records {
                 survey.branches.push(pgid);
-            } else if Root::is_candidate(&page) {
-                survey.roots.extend(Root::read(file, pgid));
+            } else if EtcdRoot::is_candidate(&page) {
+                survey.roots.extend(EtcdRoot::read(file, pgid));
             }
         }
         let roots = &mut survey.roots;
@@ -114,7 +114,7 @@ impl<'a> Survey<'a> {
     }
 
     /// Returns the copies of the records `keys` that lie in any leaf.
-    pub fn copies(&self, file: &RawFile<'a>, keys: &HashSet<RecordKey>) -> Vec<Found<'a>> {
+    pub fn copies(&self, file: &RawFile<'a>, keys: &HashSet<RecordKey>) -> Vec<LeafRecord<'a>> {
         let mut copies = Vec::new();
         let mut found = Vec::new();
         for page in self.leaves.iter().filter_map(|&pgid| file.page(pgid)) {
@@ -132,7 +132,7 @@ impl<'a> Survey<'a> {
     pub fn records(
         &self,
         file: &RawFile<'a>,
-        root: Option<&Root<'a>>,
+        root: Option<&EtcdRoot<'a>>,
         max_compacted: i64,
     ) -> PageRecords<'a> {
         let mut walked = Walked::default();
@@ -148,7 +148,7 @@ impl<'a> Survey<'a> {
     pub fn grafted_records(
         &self,
         file: &RawFile<'a>,
-        root: Option<&Root<'a>>,
+        root: Option<&EtcdRoot<'a>>,
         max_compacted: i64,
         until: i64,
     ) -> Option<PageRecords<'a>> {
@@ -253,7 +253,7 @@ impl<'a> Survey<'a> {
 }
 
 impl Span {
-    fn of(records: &[Found<'_>], is_whole: bool) -> Option<Span> {
+    fn of(records: &[LeafRecord<'_>], is_whole: bool) -> Option<Span> {
         Some(Span {
             first: records.first()?.record.key,
             last: records.last()?.record.key,
@@ -363,8 +363,9 @@ fn best_copies(mut copies: Vec<RecordCopy<'_>>) -> (Vec<PageRecord<'_>>, Vec<i64
             let record = PageRecord {
                 record: best.record,
                 is_in_tree: group.iter().any(|copy| copy.is_in_tree),
-                is_suspect: matches!(best.trust, Trust::ZeroPage(_)) || others.iter().any(is_rival),
-                origin: Origin::Pages,
+                is_suspect: matches!(best.trust, ValueTrust::ZeroPage(_))
+                    || others.iter().any(is_rival),
+                origin: RecordOrigin::Pages,
                 removal: Removal::None,
             };
             Some((record, group.len() as i64))

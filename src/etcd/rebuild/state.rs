@@ -12,13 +12,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::base::Base;
+use super::base::BaseState;
 use super::inspect::inspect_root;
-use super::leaf::Trust;
+use super::leaf::ValueTrust;
 use super::recreated::is_recreated;
-use super::report::{Report, Unproved};
-use super::root::{Root, RootBuckets, SmallBuckets};
-use super::scan::Survey;
+use super::report::{RebuildReport, Unproved};
+use super::root::{EtcdRoot, RootBuckets, SmallBuckets};
+use super::scan::PageSurvey;
 use super::steps::Steps;
 use super::tree;
 use crate::bolt::raw::RawFile;
@@ -38,7 +38,7 @@ pub const LOST_AND_FOUND: &[u8] = b"lost+found";
 
 /// The content of a new database.
 #[derive(Debug, Clone, Default)]
-pub struct Content<'a> {
+pub struct RebuiltContent<'a> {
     /// The MVCC records, in revision order.
     pub records: Vec<Record<'a>>,
     /// Other records, in revision order, for bucket `key` inside [`LOST_AND_FOUND`].
@@ -46,11 +46,11 @@ pub struct Content<'a> {
     buckets: SmallBuckets,
 }
 
-impl Content<'_> {
+impl RebuiltContent<'_> {
     pub(super) fn of_buckets(buckets: SmallBuckets) -> Self {
-        Content {
+        RebuiltContent {
             buckets,
-            ..Content::default()
+            ..RebuiltContent::default()
         }
     }
 
@@ -110,7 +110,7 @@ fn new_buckets<'e>(buckets: impl IntoIterator<Item = (&'e [u8], Edits<'e>)> + 'e
 /// A damaged database whose pages have been surveyed.
 pub struct Rebuilder<'a> {
     pub(super) file: RawFile<'a>,
-    pub(super) survey: Survey<'a>,
+    pub(super) survey: PageSurvey<'a>,
     /// The `consistent_index` of a root that was passed over without proof.
     passed_over: Option<u64>,
     /// The pages are those of a database that etcd has created in place of the lost one.
@@ -126,7 +126,7 @@ impl<'a> Rebuilder<'a> {
     /// Surveys the pages of `map`, which may be empty, and chooses the roots that belong to `wal`.
     pub fn new(map: &'a Map, wal: &Wal<'_>, tick: &dyn Fn()) -> Rebuilder<'a> {
         let file = RawFile::new(map);
-        let mut survey = Survey::of(&file, tick);
+        let mut survey = PageSurvey::of(&file, tick);
         // The root of a database that etcd has just created shows nothing of the lost one.
         survey.roots.retain(|root| root.applied > 0);
         let is_recreated = survey
@@ -134,7 +134,7 @@ impl<'a> Rebuilder<'a> {
             .first()
             .is_some_and(|root| is_recreated(&file, root, wal));
         if is_recreated {
-            survey = Survey::default();
+            survey = PageSurvey::default();
         }
         // A restore starts the raft index anew, and leaves the earlier roots on free pages.
         let end = wal.last_entry().map_or(0, |entry| entry.index);
@@ -172,7 +172,7 @@ impl<'a> Rebuilder<'a> {
     }
 
     /// Returns the newest transaction, if only the way to its root is damaged.
-    pub fn undamaged_tree(&self, wal: &Wal<'a>) -> Option<Content<'a>> {
+    pub fn undamaged_tree(&self, wal: &Wal<'a>) -> Option<RebuiltContent<'a>> {
         let root = self.survey.roots.first()?;
         if inspect_root(&self.file, root, wal, &|| {}).is_some() {
             return None;
@@ -182,7 +182,7 @@ impl<'a> Rebuilder<'a> {
         let tree = tree::walk(&self.file, root, &mut |leaf| {
             for found in leaf.records {
                 records.push(found.record);
-                has_zero_page |= found.trust < Trust::Overflow;
+                has_zero_page |= found.trust < ValueTrust::Overflow;
             }
         });
         // Any stale leaf with compacted revisions passes for a whole B+tree of few records.
@@ -191,9 +191,9 @@ impl<'a> Rebuilder<'a> {
             return None;
         }
         let buckets = root.small_buckets(&self.file).intact;
-        Some(Content {
+        Some(RebuiltContent {
             records,
-            ..Content::of_buckets(buckets)
+            ..RebuiltContent::of_buckets(buckets)
         })
     }
 
@@ -201,20 +201,20 @@ impl<'a> Rebuilder<'a> {
     /// its buckets if the pages have no later ones.
     pub(super) fn buckets_with(
         &self,
-        base: Option<&Base<'a>>,
+        base: Option<&BaseState<'a>>,
         wal: &Wal<'a>,
         steps: &Steps<'a>,
         auth: Option<&Snapshot>,
-        report: &mut Report,
+        report: &mut RebuildReport,
     ) -> SmallBuckets {
-        let mut own = Report::default();
+        let mut own = RebuildReport::default();
         let mut buckets = self.small_buckets(wal, steps, auth, &mut own);
         let applied = buckets.cluster().consistent_index.unwrap_or(0);
         let is_lost = |doubt: &Unproved| matches!(doubt, Unproved::LostBucket { .. });
         match base {
             Some(base) if applied < base.applied || own.unproved.iter().any(is_lost) => {
                 buckets = base.buckets.clone();
-                own = Report::default();
+                own = RebuildReport::default();
                 if !base.is_reached_by(wal) || wal.has_lost_after(base.applied) {
                     let index = base.applied;
                     own.unproved.push(Unproved::OldClusterState { index });
@@ -243,7 +243,7 @@ impl<'a> Rebuilder<'a> {
     /// applied again. A lost bucket `lease` does not count: `leases` rebuilds it. Returns `None` if
     /// there is no root, or if no root is whole and the WAL has the cluster's whole history.
     fn choose_buckets(&self, wal: &Wal<'a>) -> Option<RootBuckets> {
-        let read = |root: &Root<'a>| root.small_buckets(&self.file);
+        let read = |root: &EtcdRoot<'a>| root.small_buckets(&self.file);
         let is_usable = |buckets: &RootBuckets| {
             (buckets.applied == self.applied() || is_continued(wal, buckets.applied))
                 && buckets.lost.iter().all(|name| name == LEASE_BUCKET)
@@ -262,7 +262,7 @@ impl<'a> Rebuilder<'a> {
         wal: &Wal<'a>,
         steps: &Steps<'a>,
         backup: Option<&Snapshot>,
-        report: &mut Report,
+        report: &mut RebuildReport,
     ) -> SmallBuckets {
         let chosen = self.choose_buckets(wal);
         let is_found = chosen.is_some() || wal.begins_with_cluster();

@@ -9,7 +9,7 @@ use crate::etcd::wal::request::{Operation, Put, Request};
 
 /// The state before the first step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Start {
+pub enum StartState {
     /// An empty etcd.
     Empty,
     /// A snapshot of this revision.
@@ -17,26 +17,26 @@ pub enum Start {
     Unknown,
 }
 
-impl Start {
-    pub fn of(wal: &Wal<'_>) -> Start {
+impl StartState {
+    pub fn of(wal: &Wal<'_>) -> StartState {
         if wal.begins_with_cluster() {
-            Start::Empty
+            StartState::Empty
         } else {
-            Start::Unknown
+            StartState::Unknown
         }
     }
 
     pub fn revision(self) -> Option<i64> {
         match self {
-            Start::Empty => Some(1),
-            Start::After(revision) => Some(revision),
-            Start::Unknown => None,
+            StartState::Empty => Some(1),
+            StartState::After(revision) => Some(revision),
+            StartState::Unknown => None,
         }
     }
 }
 
 /// A request, or consecutive entries that are unreadable.
-pub struct Step<'a> {
+pub struct WalStep<'a> {
     /// The raft index of the last entry.
     pub index: u64,
     /// The raft index of the last readable entry before the step.
@@ -51,12 +51,12 @@ pub struct Step<'a> {
 
 /// A put in any branch of a request.
 #[derive(Clone, Copy)]
-pub struct Attempt<'a> {
+pub struct AttemptedPut<'a> {
     pub put: Put<'a>,
     pub step: usize,
 }
 
-impl<'a> Attempt<'a> {
+impl<'a> AttemptedPut<'a> {
     /// Returns the value; `None` if the put keeps the current one.
     pub fn value(&self) -> Option<&'a [u8]> {
         (!self.put.ignore_value).then_some(self.put.value)
@@ -66,7 +66,7 @@ impl<'a> Attempt<'a> {
 /// The steps of a WAL.
 #[derive(Default)]
 pub struct Steps<'a> {
-    pub steps: Vec<Step<'a>>,
+    pub steps: Vec<WalStep<'a>>,
     /// The revision of the last compaction that was requested.
     pub compacted: i64,
     /// Like `compacted`, for the requests before the first unreadable step.
@@ -80,7 +80,7 @@ pub struct Steps<'a> {
     /// The numbers of the steps that are unreadable.
     pub unreadable: Vec<usize>,
     /// The puts of each key, sorted by value.
-    puts: HashMap<&'a [u8], Vec<Attempt<'a>>>,
+    puts: HashMap<&'a [u8], Vec<AttemptedPut<'a>>>,
     granted: HashSet<i64>,
     /// The raft index of the last entry that was read.
     previous: Option<u64>,
@@ -118,7 +118,7 @@ impl<'a> Steps<'a> {
             self.previous = Some(entry.index);
         }
         for puts in self.puts.values_mut() {
-            puts.sort_unstable_by_key(Attempt::value);
+            puts.sort_unstable_by_key(AttemptedPut::value);
         }
         self
     }
@@ -156,7 +156,7 @@ impl<'a> Steps<'a> {
                         self.puts
                             .entry(put.key)
                             .or_default()
-                            .push(Attempt { put, step });
+                            .push(AttemptedPut { put, step });
                     }
                 });
             }
@@ -165,11 +165,11 @@ impl<'a> Steps<'a> {
     }
 
     fn push_step(&mut self, index: u64, encoded: Option<&'a [u8]>, max_revisions: u32) {
-        let after = |last: &Step<'_>| last.position.saturating_add(last.max_revisions.into());
+        let after = |last: &WalStep<'_>| last.position.saturating_add(last.max_revisions.into());
         if encoded.is_none() {
             self.unreadable.push(self.steps.len());
         }
-        self.steps.push(Step {
+        self.steps.push(WalStep {
             index,
             after_entry: self.previous.unwrap_or(0),
             encoded,
@@ -192,7 +192,7 @@ impl<'a> Steps<'a> {
     }
 
     /// Returns the puts of `key` with this value. `None` selects those that keep the value.
-    pub fn puts_of(&self, key: &[u8], value: Option<&[u8]>) -> &[Attempt<'a>] {
+    pub fn puts_of(&self, key: &[u8], value: Option<&[u8]>) -> &[AttemptedPut<'a>] {
         let puts = self.puts.get(key).map_or(&[][..], Vec::as_slice);
         let (_, rest) = puts.split_at(puts.partition_point(|put| put.value() < value));
         let (equal, _) = rest.split_at(rest.partition_point(|put| put.value() == value));
@@ -205,6 +205,6 @@ impl<'a> Steps<'a> {
             .get(key)
             .into_iter()
             .flatten()
-            .filter_map(Attempt::value)
+            .filter_map(AttemptedPut::value)
     }
 }

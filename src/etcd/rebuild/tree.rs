@@ -1,8 +1,8 @@
 //! Walks bucket `key` of one transaction, and finds the revisions that its B+tree has lost.
 
-use super::leaf::{self, Found};
+use super::leaf::{self, LeafRecord};
 use super::ranges::RevisionRange;
-use super::root::Root;
+use super::root::EtcdRoot;
 use crate::bolt::raw::{Part, RawFile};
 use crate::etcd::mvcc::record::RecordKey;
 
@@ -27,13 +27,17 @@ pub struct Tree {
 /// An undamaged leaf, or the undamaged beginning of a leaf.
 pub struct Leaf<'l, 'a> {
     pub pgid: u64,
-    pub records: &'l [Found<'a>],
+    pub records: &'l [LeafRecord<'a>],
     /// The first record of the next leaf, if this one is undamaged and not the last.
     pub next: Option<RecordKey>,
 }
 
 /// Calls `visit` for each readable leaf of bucket `key`, in revision order.
-pub fn walk<'a>(file: &RawFile<'a>, root: &Root<'a>, visit: &mut dyn FnMut(Leaf<'_, 'a>)) -> Tree {
+pub fn walk<'a>(
+    file: &RawFile<'a>,
+    root: &EtcdRoot<'a>,
+    visit: &mut dyn FnMut(Leaf<'_, 'a>),
+) -> Tree {
     let mut tree = Tree::default();
     let mut records = Vec::new();
     file.walk_bucket(&root.records, &mut |part| {
@@ -50,7 +54,7 @@ impl Tree {
         part: &Part<'a>,
         page_size: usize,
         compacted: i64,
-        records: &'l mut Vec<Found<'a>>,
+        records: &'l mut Vec<LeafRecord<'a>>,
     ) -> Leaf<'l, 'a> {
         let bound = |key: Option<&[u8]>| key.and_then(|key| RecordKey::from_bytes(key).ok());
         let from = bound(part.from);
@@ -60,7 +64,7 @@ impl Tree {
             .leaf
             .is_some_and(|page| leaf::read(&page, page_size, records));
         // Before the first record `self.last` is `None`, which compares below every key.
-        let is_in_place = |found: &Found<'_>| {
+        let is_in_place = |found: &LeafRecord<'_>| {
             self.last < Some(found.record.key) && to.is_none_or(|to| found.record.key < to)
         };
         if !records.iter().all(is_in_place) {
@@ -118,7 +122,7 @@ impl Tree {
     }
 
     /// Returns the revision of the transaction, if the tree is undamaged.
-    pub fn revision(&self, root: &Root<'_>) -> i64 {
+    pub fn revision(&self, root: &EtcdRoot<'_>) -> i64 {
         self.last
             .map_or(1, |last| last.revision.main)
             .max(root.compacted)

@@ -6,8 +6,8 @@ use std::collections::HashMap;
 use std::io;
 
 use crate::bolt::{Edits, Error, Snapshot};
-use crate::etcd::meta::Compaction;
-use crate::etcd::mvcc::append::{self, EditError, NewRecord};
+use crate::etcd::meta::CompactionState;
+use crate::etcd::mvcc::append::{self, AppendError, NewRecord};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
@@ -16,7 +16,7 @@ use crate::keyspace::tree::{Earlier, KeyStats, NewValues};
 
 /// The MVCC records that the commits of a mount have appended.
 #[derive(Debug, Clone, Default)]
-pub struct Appended {
+pub struct AppendedRecords {
     records: append::Appended,
     /// The position of each key's last record.
     last: HashMap<Vec<u8>, usize>,
@@ -26,9 +26,9 @@ pub struct Appended {
     has_mark: bool,
 }
 
-impl Appended {
+impl AppendedRecords {
     /// Downcasts the result of earlier commits.
-    pub fn of(earlier: Earlier<'_>) -> Option<&Appended> {
+    pub fn of(earlier: Earlier<'_>) -> Option<&AppendedRecords> {
         (earlier? as &dyn Any).downcast_ref()
     }
 
@@ -37,13 +37,13 @@ impl Appended {
         &self.records.records
     }
 
-    fn new(records: append::Appended, keys: &EncryptionKeys, has_mark: bool) -> Appended {
+    fn new(records: append::Appended, keys: &EncryptionKeys, has_mark: bool) -> AppendedRecords {
         let last = records
             .records
             .iter()
             .enumerate()
             .map(|(index, record)| (record.key.clone(), index));
-        let mut appended = Appended {
+        let mut appended = AppendedRecords {
             last: last.collect(),
             records,
             plaintexts: HashMap::new(),
@@ -70,7 +70,7 @@ impl Appended {
     }
 }
 
-impl keyspace::tree::Appended for Appended {
+impl keyspace::tree::Appended for AppendedRecords {
     fn value(&self, key: &[u8]) -> Option<Option<&[u8]>> {
         match self.plaintexts.get(key) {
             Some(text) => Some(Some(text)),
@@ -79,7 +79,7 @@ impl keyspace::tree::Appended for Appended {
     }
 
     fn since(&self, earlier: Earlier<'_>) -> Option<KeyStats> {
-        let earlier = Appended::of(earlier).map_or(0, |earlier| earlier.records().len());
+        let earlier = AppendedRecords::of(earlier).map_or(0, |earlier| earlier.records().len());
         let new = self.records().get(earlier..)?;
         let revision = |record: &append::NewRecord| record.record.revision.main;
         let compacts = self.records.compact_at.is_some();
@@ -125,9 +125,9 @@ pub fn append<'a>(
     snapshot: &'a Snapshot,
     index: &Index,
     values: &mut NewValues<'a>,
-    earlier: Option<&'a Appended>,
+    earlier: Option<&'a AppendedRecords>,
     bump: Option<i64>,
-) -> Result<Appended, Error> {
+) -> Result<AppendedRecords, Error> {
     let stored = values.map(|(key, value)| {
         let encrypt =
             |(text, lease)| Ok((value_to_store(snapshot, index, key, text, earlier)?, lease));
@@ -147,13 +147,13 @@ pub fn append<'a>(
         })
         .collect();
     let options = append::AppendOptions { bump };
-    let has_mark = Compaction::read(snapshot).scheduled.is_some();
+    let has_mark = CompactionState::read(snapshot).scheduled.is_some();
     let empty = append::Appended::default();
     let earlier = earlier.map_or(&empty, |earlier| &earlier.records);
     append::append(snapshot, index, &changes, options, earlier)
-        .map(|records| Appended::new(records, index.keys(), has_mark))
+        .map(|records| AppendedRecords::new(records, index.keys(), has_mark))
         .map_err(|e| match e {
-            EditError::RightEdge(e) => e,
+            AppendError::RightEdge(e) => e,
             e => Error::io("append to bucket `key`", io::Error::other(e)),
         })
 }
@@ -168,7 +168,7 @@ fn value_to_store<'a>(
     index: &Index,
     key: &[u8],
     text: &'a [u8],
-    earlier: Option<&'a Appended>,
+    earlier: Option<&'a AppendedRecords>,
 ) -> Result<Cow<'a, [u8]>, DecryptError> {
     let base = || index.get(snapshot, index.find(snapshot, key).ok()?);
     let before = earlier

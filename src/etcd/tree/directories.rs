@@ -6,13 +6,13 @@
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
-use crate::keyspace::names::{self, Beside, Name, Segment};
+use crate::keyspace::names::{self, Beside, KeySegment, Name};
 pub use crate::keyspace::tree::Directory;
-use crate::view::name::Style;
+use crate::view::name::NameStyle;
 
 /// The target of a directory entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NodeKind {
+pub enum TreeNode {
     /// A key, by its position in the index.
     File(usize),
     /// A directory.
@@ -25,7 +25,7 @@ pub struct TreeEntry {
     /// The file name.
     pub name: Vec<u8>,
     /// The file or directory that the name refers to.
-    pub kind: NodeKind,
+    pub kind: TreeNode,
 }
 
 /// Returns the key prefix of a directory; `None` if the index does not have the directory.
@@ -42,7 +42,7 @@ pub fn children<'a>(
     index: &'a Index,
     snapshot: &'a Snapshot,
     directory: Directory,
-    style: Style,
+    style: NameStyle,
 ) -> Children<'a> {
     let prefix = prefix(index, snapshot, directory);
     let range = match (directory, prefix) {
@@ -60,7 +60,7 @@ pub fn children<'a>(
             let with_slash = range.len();
             waiting = (with_slash < index.len()).then(|| TreeEntry {
                 name: names::NO_SLASH.to_vec(),
-                kind: NodeKind::Directory(Directory::NoSlash),
+                kind: TreeNode::Directory(Directory::NoSlash),
             });
         }
         Directory::NoSlash => {}
@@ -87,7 +87,7 @@ pub fn children_after<'a>(
     snapshot: &'a Snapshot,
     directory: Directory,
     position: usize,
-    style: Style,
+    style: NameStyle,
 ) -> Children<'a> {
     let mut children = children(index, snapshot, directory, style);
     let was_first =
@@ -115,12 +115,12 @@ fn entry_inside(
     index: &Index,
     snapshot: &Snapshot,
     prefix: &[u8],
-    style: Style,
+    style: NameStyle,
 ) -> Option<TreeEntry> {
     let position = key_inside(index, snapshot, prefix, style)?;
     Some(TreeEntry {
         name: names::INSIDE.to_vec(),
-        kind: NodeKind::File(position),
+        kind: TreeNode::File(position),
     })
 }
 
@@ -130,7 +130,7 @@ pub fn key_inside(
     index: &Index,
     snapshot: &Snapshot,
     prefix: &[u8],
-    style: Style,
+    style: NameStyle,
 ) -> Option<usize> {
     let key = prefix.strip_suffix(b"/")?;
     let (above, segment) = match key.iter().rposition(|&byte| byte == b'/') {
@@ -147,7 +147,7 @@ pub fn key_inside(
 pub struct Children<'a> {
     index: &'a Index,
     snapshot: &'a Snapshot,
-    style: Style,
+    style: NameStyle,
     prefix: &'a [u8],
     /// Positions of keys that are not below the directory.
     skipped: std::ops::Range<usize>,
@@ -170,7 +170,7 @@ impl Children<'_> {
             };
             let entry = TreeEntry {
                 name: names::segment(rest.get(..slash)?, is_first, self.style),
-                kind: NodeKind::Directory(below),
+                kind: TreeNode::Directory(below),
             };
             let end = self
                 .index
@@ -184,7 +184,7 @@ impl Children<'_> {
                 Beside::Inside => name.clear(), // listed in the directory
             }
         }
-        let kind = NodeKind::File(position);
+        let kind = TreeNode::File(position);
         Some((TreeEntry { name, kind }, position + 1))
     }
 }
@@ -238,8 +238,8 @@ pub fn find(
     snapshot: &Snapshot,
     directory: Directory,
     name: &[u8],
-    style: Style,
-) -> Option<NodeKind> {
+    style: NameStyle,
+) -> Option<TreeNode> {
     let above = prefix(index, snapshot, directory)?;
     let is_first = matches!(directory, Directory::Root | Directory::NoSlash);
     let find = Find {
@@ -251,17 +251,18 @@ pub fn find(
     match names::decode(name, is_first, style).ok()? {
         Name::NoSlash if directory == Directory::Root => {
             let with_slash = index.range(snapshot, b"/").len();
-            (with_slash < index.len()).then_some(NodeKind::Directory(Directory::NoSlash))
+            (with_slash < index.len()).then_some(TreeNode::Directory(Directory::NoSlash))
         }
         Name::NoSlash => None,
-        Name::Inside => key_inside(index, snapshot, above, style).map(NodeKind::File),
-        Name::Segment(Segment::Whole(segment)) => {
+        Name::Inside => key_inside(index, snapshot, above, style).map(TreeNode::File),
+        Name::Segment(KeySegment::Whole(segment)) => {
             find.directory(&segment).or_else(|| find.file(&segment))
         }
-        Name::BesideDirectory(Segment::Whole(segment)) => {
+        Name::BesideDirectory(KeySegment::Whole(segment)) => {
             find.directory(&segment).and_then(|_| find.file(&segment))
         }
-        Name::Segment(Segment::Cut { prefix }) | Name::BesideDirectory(Segment::Cut { prefix }) => {
+        Name::Segment(KeySegment::Cut { prefix })
+        | Name::BesideDirectory(KeySegment::Cut { prefix }) => {
             find.shortened_entry(directory, &prefix, name)
         }
     }
@@ -271,7 +272,7 @@ pub fn find(
 struct Find<'a> {
     index: &'a Index,
     snapshot: &'a Snapshot,
-    style: Style,
+    style: NameStyle,
     above: &'a [u8],
 }
 
@@ -283,19 +284,19 @@ impl Find<'_> {
         can_exist.then(|| [self.above, segment].concat())
     }
 
-    fn directory(&self, segment: &[u8]) -> Option<NodeKind> {
+    fn directory(&self, segment: &[u8]) -> Option<TreeNode> {
         let mut key = self.key(segment)?;
         key.push(b'/');
         let first = self.index.find(self.snapshot, &key).unwrap_or_else(|at| at);
         let found: KeyValue<'_> = self.index.get(self.snapshot, first)?;
         let prefix = key.len();
-        let directory = NodeKind::Directory(Directory::Inner { first, prefix });
+        let directory = TreeNode::Directory(Directory::Inner { first, prefix });
         found.key.starts_with(&key).then_some(directory)
     }
 
-    fn file(&self, segment: &[u8]) -> Option<NodeKind> {
+    fn file(&self, segment: &[u8]) -> Option<TreeNode> {
         let position = self.index.find(self.snapshot, &self.key(segment)?).ok()?;
-        Some(NodeKind::File(position))
+        Some(TreeNode::File(position))
     }
 
     /// Finds the entry with a shortened name among those whose segment starts with `prefix`.
@@ -304,7 +305,7 @@ impl Find<'_> {
         directory: Directory,
         prefix: &[u8],
         name: &[u8],
-    ) -> Option<NodeKind> {
+    ) -> Option<TreeNode> {
         let key = self.key(prefix)?;
         let range = self.index.range(self.snapshot, &key);
         let mut entries = children(self.index, self.snapshot, directory, self.style);

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::appended::{Appended, append};
-use super::directories::{self, Children, Directory, NodeKind};
+use super::appended::{AppendedRecords, append};
+use super::directories::{self, Children, Directory, TreeNode};
 use super::originals;
 use crate::bolt::page::BUCKET_FLAG;
 use crate::bolt::{Bucket, Element, Result, Snapshot};
@@ -18,8 +18,8 @@ use crate::k8s::server_defaults::finish;
 use crate::keyspace;
 use crate::keyspace::names::{self, Beside, KeyKind};
 use crate::keyspace::step::{self, Step, TO_INSIDE, TO_NO_SLASH};
-use crate::keyspace::tree::{Earlier, Entries, Finished, NewValues, Original, Record, Tree};
-use crate::view::name::Style;
+use crate::keyspace::tree::{Earlier, Entries, Finished, LeasedValue, NewValues, Original, Tree};
+use crate::view::name::NameStyle;
 use crate::view::warning::Warning;
 
 /// The keys at one revision, as directories and files. Takes 8 bytes of memory per key.
@@ -28,12 +28,12 @@ pub struct EtcdTree {
     /// The path steps of the keys that are also directories, by the offset of their records.
     siblings: HashMap<u64, Box<[u8]>>,
     /// The encoding of key segments as file names.
-    style: Style,
+    style: NameStyle,
 }
 
 impl EtcdTree {
     /// Creates the tree of the keys in `index`.
-    pub fn new(index: Index, snapshot: &Snapshot, style: Style) -> EtcdTree {
+    pub fn new(index: Index, snapshot: &Snapshot, style: NameStyle) -> EtcdTree {
         EtcdTree {
             siblings: sibling_steps(&index, snapshot, style),
             index,
@@ -42,11 +42,11 @@ impl EtcdTree {
     }
 
     /// Returns the file offset of a file's record, or of the first record below a directory.
-    fn offset(&self, snapshot: &Snapshot, kind: NodeKind) -> Option<u64> {
+    fn offset(&self, snapshot: &Snapshot, kind: TreeNode) -> Option<u64> {
         let position = match kind {
-            NodeKind::File(position) => Some(position),
-            NodeKind::Directory(Directory::Inner { first, .. }) => Some(first),
-            NodeKind::Directory(_) => directories::first_without_slash(&self.index, snapshot),
+            TreeNode::File(position) => Some(position),
+            TreeNode::Directory(Directory::Inner { first, .. }) => Some(first),
+            TreeNode::Directory(_) => directories::first_without_slash(&self.index, snapshot),
         };
         self.index.offset(position?)
     }
@@ -239,7 +239,7 @@ impl Tree for EtcdTree {
     }
 
     fn lease_of(&self, snapshot: &Snapshot, earlier: Earlier<'_>, key: &[u8]) -> Option<i64> {
-        let appended = Appended::of(earlier).and_then(|earlier| earlier.latest(key));
+        let appended = AppendedRecords::of(earlier).and_then(|earlier| earlier.latest(key));
         let mounted = || {
             self.index
                 .get(snapshot, self.index.find(snapshot, key).ok()?)
@@ -294,7 +294,7 @@ impl Tree for EtcdTree {
         earlier: Earlier<'_>,
         texts: &BTreeMap<&[u8], &[u8]>,
     ) -> HashMap<Vec<u8>, Original> {
-        let earlier = Appended::of(earlier).map_or(&[][..], Appended::records);
+        let earlier = AppendedRecords::of(earlier).map_or(&[][..], AppendedRecords::records);
         originals::originals(snapshot, earlier, texts)
     }
 
@@ -303,10 +303,10 @@ impl Tree for EtcdTree {
         snapshot: &'a Snapshot,
         earlier: Earlier<'a>,
         original: &Original,
-    ) -> Option<Record<'a>> {
-        let earlier = Appended::of(earlier).map_or(&[][..], Appended::records);
+    ) -> Option<LeasedValue<'a>> {
+        let earlier = AppendedRecords::of(earlier).map_or(&[][..], AppendedRecords::records);
         let kv = originals::read(original, snapshot, earlier)?;
-        Some(Record {
+        Some(LeasedValue {
             value: kv.value,
             lease: kv.lease,
         })
@@ -334,7 +334,7 @@ impl Tree for EtcdTree {
         earlier: Earlier<'a>,
         bump: Option<i64>,
     ) -> Result<Box<dyn keyspace::tree::Appended>> {
-        let earlier = Appended::of(earlier);
+        let earlier = AppendedRecords::of(earlier);
         let appended = append(snapshot, &self.index, values, earlier, bump)?;
         Ok(Box::new(appended))
     }
@@ -367,7 +367,7 @@ impl Offsets {
 }
 
 /// Finds the path steps of the few keys that are also directories, such as `/a` with `/a/b`.
-fn sibling_steps(index: &Index, snapshot: &Snapshot, style: Style) -> HashMap<u64, Box<[u8]>> {
+fn sibling_steps(index: &Index, snapshot: &Snapshot, style: NameStyle) -> HashMap<u64, Box<[u8]>> {
     let mut siblings = HashMap::new();
     let mut before: Option<&[u8]> = None;
     for position in 0..index.len() {
@@ -386,7 +386,7 @@ fn sibling_steps(index: &Index, snapshot: &Snapshot, style: Style) -> HashMap<u6
 }
 
 /// Returns the path step of `key`, which is also a directory.
-fn sibling_step(key: &[u8], style: Style) -> Vec<u8> {
+fn sibling_step(key: &[u8], style: NameStyle) -> Vec<u8> {
     let slash = key.iter().rposition(|&byte| byte == b'/');
     let (step, segment) = match slash {
         Some(slash) => (key.get(slash..), key.get(slash + 1..)),

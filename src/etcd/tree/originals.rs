@@ -10,7 +10,7 @@ use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::append::NewRecord;
 use crate::etcd::mvcc::record::{KeyValue, Record};
-use crate::k8s::display::{Form, Shown};
+use crate::k8s::display::{ObjectForm, ShownValue};
 use crate::keyspace::tree::{Original, RecordLocation};
 use crate::view::text;
 
@@ -135,9 +135,9 @@ fn is_shown_as(value: &[u8], text: &[u8]) -> bool {
 
 /// Returns true if two values encode the same Kubernetes object, perhaps in different bytes.
 fn is_same_object(one: &[u8], other: &[u8]) -> bool {
-    let one = Shown::of(one, Form::Yaml);
-    let other = Shown::of(other, Form::Yaml);
-    one != Shown::AsStored && one == other
+    let one = ShownValue::of(one, ObjectForm::Yaml);
+    let other = ShownValue::of(other, ObjectForm::Yaml);
+    one != ShownValue::AsStored && one == other
 }
 
 /// Returns the sum of the lengths of the common prefix and the common suffix, plus one.

@@ -66,9 +66,9 @@ impl<'a> RaftEntry<'a> {
         for field in Fields::new(data) {
             let field = field?;
             match field.number {
-                1 => kind = field.number()?,
-                2 => term = field.number()?,
-                3 => index = field.number()?,
+                1 => kind = field.varint()?,
+                2 => term = field.varint()?,
+                3 => index = field.varint()?,
                 4 => content = field.bytes()?,
                 _ => {}
             }
@@ -96,7 +96,7 @@ pub(super) fn parse_varint_fields<const N: usize>(data: &[u8]) -> Result<[u64; N
         let field = field?;
         let place = field.number as usize - 1; // no field has the number 0
         if let Some(number) = numbers.get_mut(place) {
-            *number = field.number()?;
+            *number = field.varint()?;
         }
     }
     Ok(numbers)

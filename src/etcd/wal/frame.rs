@@ -170,8 +170,8 @@ fn parse(message: &[u8], next: usize) -> Result<WalRecord<'_>, FrameError> {
     for field in Fields::new(message) {
         let field = field?;
         match field.number {
-            1 => kind = field.number()?,
-            2 => checksum = field.number()? as u32, // a uint32
+            1 => kind = field.varint()?,
+            2 => checksum = field.varint()? as u32, // a uint32
             3 => data = field.bytes()?,
             _ => {}
         }

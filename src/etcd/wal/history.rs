@@ -45,9 +45,9 @@ mod uncertainty;
 
 use std::collections::BTreeMap;
 
-use self::evidence::Evidence;
-pub use self::evidence::{Database, Requests};
-use self::simulate::{Change, Outcome, Start};
+use self::evidence::HistoryFacts;
+pub use self::evidence::{CompactedDatabase, Requests};
+use self::simulate::{InitialState, PossibleChange, StepOutcome};
 pub use self::uncertainty::Uncertainty;
 use self::uncertainty::UncertaintyBuilder;
 use super::timeline::Timeline;
@@ -83,26 +83,31 @@ pub struct RebuiltRevisions<'a> {
 
 impl<'a> RebuiltRevisions<'a> {
     /// Rebuilds the revisions that `requests` created and `database` has compacted.
-    pub fn new(database: Database<'a>, requests: &Requests<'a>) -> RebuiltRevisions<'a> {
-        let mut evidence = Evidence::gather(database, requests);
+    pub fn new(database: CompactedDatabase<'a>, requests: &Requests<'a>) -> RebuiltRevisions<'a> {
+        let mut evidence = HistoryFacts::gather(database, requests);
         if evidence.is_complete {
             if evidence.starts_empty
-                && let Some(rebuilt) = RebuiltRevisions::try_prove(&evidence, Start::Empty)
+                && let Some(rebuilt) = RebuiltRevisions::try_prove(&evidence, InitialState::Empty)
             {
                 return rebuilt;
             }
-            if let Some(rebuilt) = RebuiltRevisions::try_prove(&evidence, Start::Unknown) {
+            if let Some(rebuilt) = RebuiltRevisions::try_prove(&evidence, InitialState::Unknown) {
                 return rebuilt;
             }
         }
         // The database's records must not rule out any request.
         evidence.keys.clear();
         let mut timeline = Timeline::new(evidence.steps.len(), evidence.revision);
-        RebuiltRevisions::collect(&evidence, Start::Unknown, &mut timeline, Bounds::Unsolved)
+        RebuiltRevisions::collect(
+            &evidence,
+            InitialState::Unknown,
+            &mut timeline,
+            Bounds::Unsolved,
+        )
     }
 
     /// Rebuilds the revisions from the state `start`. Returns `None` on a contradiction.
-    fn try_prove(evidence: &Evidence<'a>, start: Start) -> Option<RebuiltRevisions<'a>> {
+    fn try_prove(evidence: &HistoryFacts<'a>, start: InitialState) -> Option<RebuiltRevisions<'a>> {
         let mut timeline = solve_timeline(evidence, start)?;
         let rebuilt = RebuiltRevisions::collect(evidence, start, &mut timeline, Bounds::Solved);
         // The last simulation narrows the bounds too, and can still find a contradiction.
@@ -111,15 +116,17 @@ impl<'a> RebuiltRevisions<'a> {
 
     /// Turns the outcome of each request into records.
     fn collect(
-        evidence: &Evidence<'a>,
-        start: Start,
+        evidence: &HistoryFacts<'a>,
+        start: InitialState,
         timeline: &mut Timeline,
         bounds: Bounds,
     ) -> RebuiltRevisions<'a> {
         let mut records = BTreeMap::new();
-        let mut guesses: Vec<(i64, Change<'a>)> = Vec::new();
+        let mut guesses: Vec<(i64, PossibleChange<'a>)> = Vec::new();
         let mut uncertainty = UncertaintyBuilder::default();
-        simulate::run(evidence, start, timeline, &mut |outcome: &Outcome<'a>| {
+        simulate::run(evidence, start, timeline, &mut |outcome: &StepOutcome<
+            'a,
+        >| {
             let main = outcome.revision.min;
             if main > evidence.compacted {
                 return;
@@ -187,9 +194,9 @@ impl<'a> RebuiltRevisions<'a> {
 }
 
 /// Narrows the bounds as far as possible. Returns `None` if they contradict each other.
-fn solve_timeline(evidence: &Evidence<'_>, start: Start) -> Option<Timeline> {
+fn solve_timeline(evidence: &HistoryFacts<'_>, start: InitialState) -> Option<Timeline> {
     let mut timeline = Timeline::new(evidence.steps.len(), evidence.revision);
-    if start == Start::Empty {
+    if start == InitialState::Empty {
         timeline.lower_max(0, 1);
     } else if let Some(revision) = evidence.first_revision_in_wal() {
         // The second premise.
@@ -211,7 +218,7 @@ fn solve_timeline(evidence: &Evidence<'_>, start: Start) -> Option<Timeline> {
     Some(timeline)
 }
 
-fn build_record<'a>(main: i64, sub: i64, change: &Change<'a>) -> (RecordKey, KeyValue<'a>) {
+fn build_record<'a>(main: i64, sub: i64, change: &PossibleChange<'a>) -> (RecordKey, KeyValue<'a>) {
     let key = RecordKey {
         revision: Revision { main, sub },
         is_tombstone: change.is_deletion,

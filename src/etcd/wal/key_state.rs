@@ -10,14 +10,14 @@ use crate::etcd::mvcc::record::KeyValue;
 pub enum KeyState<'a> {
     #[default]
     Absent,
-    Present(Fields<'a>),
+    Present(KeyFields<'a>),
     /// The key may exist or not.
     Unknown,
 }
 
 /// The fields of an `mvccpb.KeyValue`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Fields<'a> {
+pub struct KeyFields<'a> {
     /// `None` if the value is unknown.
     pub value: Option<&'a [u8]>,
     pub create_revision: Interval,
@@ -26,9 +26,9 @@ pub struct Fields<'a> {
     pub lease: Interval,
 }
 
-impl<'a> Fields<'a> {
+impl<'a> KeyFields<'a> {
     /// The fields of a key about which nothing is known.
-    const ANY: Fields<'static> = Fields {
+    const ANY: KeyFields<'static> = KeyFields {
         value: None,
         create_revision: Interval::at_least(1),
         mod_revision: Interval::at_least(1),
@@ -36,8 +36,8 @@ impl<'a> Fields<'a> {
         lease: Interval::at_least(i64::MIN),
     };
 
-    fn of(kv: KeyValue<'a>) -> Fields<'a> {
-        Fields {
+    fn of(kv: KeyValue<'a>) -> KeyFields<'a> {
+        KeyFields {
             value: Some(kv.value),
             create_revision: Interval::exactly(kv.create_revision),
             mod_revision: Interval::exactly(kv.mod_revision),
@@ -93,7 +93,7 @@ impl<'a> Fields<'a> {
 impl<'a> KeyState<'a> {
     /// Returns the exactly known state of a key with this record, or without one.
     pub fn of(kv: Option<KeyValue<'a>>) -> KeyState<'a> {
-        kv.map_or(KeyState::Absent, |kv| KeyState::Present(Fields::of(kv)))
+        kv.map_or(KeyState::Absent, |kv| KeyState::Present(KeyFields::of(kv)))
     }
 
     pub fn exists(self) -> Answer {
@@ -126,7 +126,7 @@ impl<'a> KeyState<'a> {
     /// Returns true if only one state is possible.
     pub fn is_exact(self) -> bool {
         match self {
-            KeyState::Present(fields) => fields == Fields::of(fields.record(&[])),
+            KeyState::Present(fields) => fields == KeyFields::of(fields.record(&[])),
             other => other.has_content(),
         }
     }
@@ -140,7 +140,7 @@ impl<'a> KeyState<'a> {
     pub fn or(self, other: KeyState<'a>) -> KeyState<'a> {
         match (self, other) {
             (KeyState::Absent, KeyState::Absent) => KeyState::Absent,
-            (KeyState::Present(one), KeyState::Present(other)) => KeyState::Present(Fields {
+            (KeyState::Present(one), KeyState::Present(other)) => KeyState::Present(KeyFields {
                 value: one.value.filter(|_| one.value == other.value),
                 create_revision: one.create_revision.hull(other.create_revision),
                 mod_revision: one.mod_revision.hull(other.mod_revision),
@@ -152,13 +152,13 @@ impl<'a> KeyState<'a> {
     }
 
     /// Returns the fields of the key after `put` has created `revision`.
-    pub fn after_put(self, put: &Put<'a>, revision: Interval) -> Fields<'a> {
+    pub fn after_put(self, put: &Put<'a>, revision: Interval) -> KeyFields<'a> {
         let (kept, create_revision, version) = match self {
-            KeyState::Absent => (Fields::ANY, revision, Interval::exactly(1)),
+            KeyState::Absent => (KeyFields::ANY, revision, Interval::exactly(1)),
             KeyState::Present(kept) => (kept, kept.create_revision, kept.version.next()),
-            KeyState::Unknown => (Fields::ANY, Interval::at_least(1), Interval::at_least(1)),
+            KeyState::Unknown => (KeyFields::ANY, Interval::at_least(1), Interval::at_least(1)),
         };
-        Fields {
+        KeyFields {
             value: if put.ignore_value {
                 kept.value
             } else {
@@ -177,8 +177,8 @@ impl<'a> KeyState<'a> {
 
     /// Returns the state of a key with `fields`. A key with any lease counts as unknown, because
     /// the end of a lease that no request has named with it could delete it.
-    pub fn present(fields: Fields<'a>) -> KeyState<'a> {
-        if fields.lease == Fields::ANY.lease {
+    pub fn present(fields: KeyFields<'a>) -> KeyState<'a> {
+        if fields.lease == KeyFields::ANY.lease {
             KeyState::Unknown
         } else {
             KeyState::Present(fields)
@@ -200,5 +200,5 @@ pub fn record_of_put<'a>(
 /// missing key as 0, and fails every compare of its value.
 pub fn satisfies(kv: Option<KeyValue<'_>>, compare: &Compare<'_>) -> bool {
     let has_field = kv.is_some() || !matches!(compare.with, CompareTarget::Value(_));
-    has_field && Fields::of(kv.unwrap_or_default()).satisfies(compare) == Answer::Yes
+    has_field && KeyFields::of(kv.unwrap_or_default()).satisfies(compare) == Answer::Yes
 }

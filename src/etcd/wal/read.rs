@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::entry::{HardState, Metadata, RaftEntry};
 use super::frame::{self, FrameError, RecordType, UNIT, WalRecord};
-use super::resync::{Committed, Search, can_follow};
+use super::resync::{LastCommitted, RecordSearch, can_follow};
 use crate::codec::protobuf::WireError;
 
 /// The bound on the entries in a damaged place whose size is unknown.
@@ -155,7 +155,7 @@ impl<'a> Wal<'a> {
 
     fn read_segment(&mut self, number: usize, written: usize, checksum: &mut Option<u32>) {
         let file = self.segments.get(number).map_or(&[][..], |file| file.bytes);
-        let mut search = Search::new(file, written);
+        let mut search = RecordSearch::new(file, written);
         if search.end == 0 {
             self.add_damage(number, 0..0, FrameError::Empty, ANY_NUMBER_OF_ENTRIES);
             *checksum = None;
@@ -172,7 +172,7 @@ impl<'a> Wal<'a> {
             };
             // A value can hold a piece of another WAL, which must not replace committed entries. So
             // only the records before the segment's first damage say what is committed.
-            let committed = *committed_before_damage.get_or_insert_with(|| Committed {
+            let committed = *committed_before_damage.get_or_insert_with(|| LastCommitted {
                 index: self.hard_state.commit,
                 term: self.term(self.hard_state.commit).unwrap_or(0),
             });

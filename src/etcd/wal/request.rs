@@ -81,9 +81,9 @@ impl AuthChange<'_> {
 
 /// A protobuf message with access by field number. A missing field has its default value.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::etcd) struct Message<'a>(pub &'a [u8]);
+pub(in crate::etcd) struct ProtoMessage<'a>(pub &'a [u8]);
 
-impl<'a> Message<'a> {
+impl<'a> ProtoMessage<'a> {
     pub fn repeated(self, number: u32) -> impl Iterator<Item = &'a [u8]> {
         Fields::new(self.0)
             .flatten()
@@ -100,7 +100,7 @@ impl<'a> Message<'a> {
             .flatten()
             .filter(|field| field.number == number)
             .last()
-            .and_then(|field| field.number().ok())
+            .and_then(|field| field.varint().ok())
             .unwrap_or(0)
     }
 
@@ -112,9 +112,9 @@ impl<'a> Message<'a> {
     }
 
     /// Returns the message, or the reason why a field cannot be parsed.
-    fn checked(data: &'a [u8]) -> Result<Message<'a>, WireError> {
+    fn checked(data: &'a [u8]) -> Result<ProtoMessage<'a>, WireError> {
         Fields::new(data).try_for_each(|field| field.map(drop))?;
-        Ok(Message(data))
+        Ok(ProtoMessage(data))
     }
 }
 

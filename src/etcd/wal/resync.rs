@@ -14,7 +14,7 @@ const CRC_BUDGET: usize = 4;
 const SECTOR: usize = 512;
 
 /// The search for valid records in one segment.
-pub(super) struct Search<'a> {
+pub(super) struct RecordSearch<'a> {
     file: &'a [u8],
     /// The offset after the last byte that is not zero.
     pub end: usize,
@@ -32,14 +32,18 @@ pub(super) struct Resume {
 
 /// The last committed entry before a damaged place.
 #[derive(Clone, Copy)]
-pub(super) struct Committed {
+pub(super) struct LastCommitted {
     pub index: u64,
     pub term: u64,
 }
 
 /// Returns true if etcd can have written `record` in the middle of a segment, after `committed`.
 /// The index of an entry must be below `index_limit`.
-pub(super) fn can_follow(record: &WalRecord<'_>, committed: Committed, index_limit: u64) -> bool {
+pub(super) fn can_follow(
+    record: &WalRecord<'_>,
+    committed: LastCommitted,
+    index_limit: u64,
+) -> bool {
     match record.kind {
         RecordType::Entry => RaftEntry::read(record.data).is_ok_and(|new| {
             new.index > committed.index && new.index < index_limit && new.term >= committed.term
@@ -52,10 +56,10 @@ pub(super) fn can_follow(record: &WalRecord<'_>, committed: Committed, index_lim
     }
 }
 
-impl<'a> Search<'a> {
+impl<'a> RecordSearch<'a> {
     /// Prepares the search. `file` is known to have only zeros from `written` on.
-    pub fn new(file: &'a [u8], written: usize) -> Search<'a> {
-        Search {
+    pub fn new(file: &'a [u8], written: usize) -> RecordSearch<'a> {
+        RecordSearch {
             file,
             end: end_of_data(file.get(..written).unwrap_or(file)),
             budget: file.len().saturating_mul(CRC_BUDGET),

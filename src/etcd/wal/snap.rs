@@ -19,14 +19,14 @@ impl<'a> RaftSnapshot<'a> {
     /// Parses the content of a `.snap` file. Returns `None` if it is corrupted.
     pub fn read(file: &'a [u8]) -> Option<RaftSnapshot<'a>> {
         let snapshot = field(file, 2)?.bytes().ok()?;
-        let crc = field(file, 1).map_or(Some(0), |crc| crc.number().ok())?;
+        let crc = field(file, 1).map_or(Some(0), |crc| crc.varint().ok())?;
         if crc != u64::from(crc32c::crc32c(snapshot)) {
             return None;
         }
         let metadata = field(snapshot, 2)?.bytes().ok()?;
         Some(RaftSnapshot {
-            index: field(metadata, 2)?.number().ok()?,
-            term: field(metadata, 3).map_or(Some(0), |term| term.number().ok())?,
+            index: field(metadata, 2)?.varint().ok()?,
+            term: field(metadata, 3).map_or(Some(0), |term| term.varint().ok())?,
             v2_store: field(snapshot, 1).map_or(Some(&[][..]), |data| data.bytes().ok())?,
         })
     }

@@ -14,7 +14,7 @@ mod values;
 
 use std::collections::BTreeSet;
 
-pub(in crate::etcd) use self::applied::Applied;
+pub(in crate::etcd) use self::applied::AppliedState;
 use self::last_writes::LaterChanges;
 use self::records::Records;
 use self::values::ChangedValue;
@@ -56,7 +56,11 @@ impl<'a> Verifier<'a> {
 
     /// Returns the records whose values are not the ones that the WAL has put, in revision order.
     /// `applied` is `None` if records may be missing.
-    pub fn changed_values(&self, wal: &Wal<'a>, applied: Option<&Applied>) -> Vec<ChangedValue> {
+    pub fn changed_values(
+        &self,
+        wal: &Wal<'a>,
+        applied: Option<&AppliedState>,
+    ) -> Vec<ChangedValue> {
         values::find_changed(wal, &self.records, self.last_foreign, applied)
     }
 
@@ -66,7 +70,7 @@ impl<'a> Verifier<'a> {
     }
 
     /// Returns the index of an applied entry that the database contradicts.
-    pub fn first_unreflected(&self, wal: &Wal<'a>, applied: &Applied) -> Option<u64> {
+    pub fn first_unreflected(&self, wal: &Wal<'a>, applied: &AppliedState) -> Option<u64> {
         let superseded = wal.last_superseded();
         let first = wal.range().filter(|run| applied.index <= run.last)?.first;
         let indexes = (first.max(superseded.saturating_add(1))..=applied.index).rev();

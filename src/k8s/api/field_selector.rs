@@ -3,7 +3,7 @@
 //! kube-apiserver supports a few fields of each kind. Here every scalar field can be selected.
 
 use crate::k8s::node::{Node, Value};
-use crate::k8s::schema::{Field, FieldType, MessageId, Schema, Shape, WellKnownType};
+use crate::k8s::schema::{Cardinality, Field, FieldType, MessageId, Schema, WellKnownType};
 
 /// The field labels of kube-apiserver that are not paths: kind, label and path.
 const ALIASES: [(&str, &str, &str); 3] = [
@@ -140,7 +140,8 @@ fn unescape(value: &str) -> Option<String> {
 fn zero_value(schema: &Schema, mut message: MessageId, path: &str) -> Option<&'static str> {
     let mut names = path.split('.');
     loop {
-        let field = find_field(schema, message, names.next()?).filter(|f| f.shape == Shape::One)?;
+        let field =
+            find_field(schema, message, names.next()?).filter(|f| f.shape == Cardinality::One)?;
         let zero = match field.kind {
             FieldType::Message(inner) => {
                 message = inner;

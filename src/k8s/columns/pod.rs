@@ -10,7 +10,7 @@ use super::fields::{cell, is_true, number};
 use crate::k8s::node::Node;
 
 /// The state of a Pod.
-pub(super) struct Summary {
+pub(super) struct PodSummary {
     /// The number of ready containers, including sidecars.
     pub ready: usize,
     /// The number of containers, including sidecars.
@@ -43,9 +43,9 @@ impl Restarts {
     }
 }
 
-impl Summary {
+impl PodSummary {
     /// Summarizes a Pod.
-    pub fn of(pod: &Node) -> Summary {
+    pub fn of(pod: &Node) -> PodSummary {
         let declared = pod.items_at(&["spec", "initContainers"]);
         let sidecars: HashSet<&str> = declared
             .iter()
@@ -79,7 +79,7 @@ impl Summary {
             ready += main.iter().filter(|status| is_ready(status)).count();
             status = main_status(pod, main).or(status);
         }
-        Summary {
+        PodSummary {
             ready,
             containers: pod.items_at(&["spec", "containers"]).len() + sidecars.len(),
             status: deletion_status(pod)

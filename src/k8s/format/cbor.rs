@@ -8,7 +8,7 @@ use ciborium_ll::{Decoder, Encoder, Header, simple};
 
 use super::json;
 use super::json::MAX_DEPTH;
-use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::node::{MapMember, Node, Value};
 use crate::k8s::scalar;
 use crate::k8s::validation_error::{FieldPath, ValidationError};
 
@@ -98,17 +98,18 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn read_members(&mut self, len: usize, depth: usize) -> Option<Vec<Member>> {
+    fn read_members(&mut self, len: usize, depth: usize) -> Option<Vec<MapMember>> {
         let mut members = Vec::new();
         for _ in 0..len {
             let Header::Bytes(Some(name_len)) = self.read_header()? else {
                 return None;
             };
             let name = self.read_text(name_len)?;
-            members.push(Member::new(name, Node::new(self.read_value(depth + 1)?)));
+            members.push(MapMember::new(name, Node::new(self.read_value(depth + 1)?)));
         }
         members.sort_by(|one, other| one.name.cmp(&other.name));
-        let is_duplicate = |pair: &[Member]| matches!(pair, [one, other] if one.name == other.name);
+        let is_duplicate =
+            |pair: &[MapMember]| matches!(pair, [one, other] if one.name == other.name);
         // Keys that are not UTF-8 were all read as empty, so they would look like duplicates.
         let has_duplicate = self.is_representable && members.windows(2).any(is_duplicate);
         (!has_duplicate).then_some(members)
@@ -182,7 +183,7 @@ fn put_node(out: &mut Vec<u8>, node: &Node, path: &FieldPath<'_>) -> Result<(), 
         }
         Value::Map(members) => {
             put_header(out, Header::Map(Some(members.len())));
-            let mut members: Vec<&Member> = members.iter().collect();
+            let mut members: Vec<&MapMember> = members.iter().collect();
             members.sort_by_key(|member| (member.name.len(), &member.name));
             for member in members {
                 put_text(out, &member.name);

@@ -2,7 +2,7 @@
 //! `encoding/json`.
 
 use crate::codec::go_json;
-use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::node::{MapMember, Node, Value};
 use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 
 /// The maximum nesting depth of JSON and YAML.
@@ -94,7 +94,7 @@ impl<'a> Reader<'a> {
 
     fn read_map(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         self.at += 1;
-        let mut members: Vec<Member> = Vec::new();
+        let mut members: Vec<MapMember> = Vec::new();
         let mut names = std::collections::HashMap::new();
         while !self.consume(b'}') {
             if !members.is_empty() && !self.consume(b',') {
@@ -114,7 +114,7 @@ impl<'a> Reader<'a> {
                 return Err(self.syntax_error(&below, "a colon is missing"));
             }
             let node = self.read_value(&below)?;
-            members.push(Member { name, line, node });
+            members.push(MapMember { name, line, node });
         }
         Ok(Value::Map(members))
     }

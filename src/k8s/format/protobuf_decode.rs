@@ -8,9 +8,9 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 
 use super::json::{self, MAX_DEPTH};
 use crate::codec::protobuf::{self, Fields, Payload, WireError};
-use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::node::{MapMember, Node, Value};
 use crate::k8s::schema::{
-    Field, FieldType, IntType, Message, MessageId, Schema, Shape, WellKnownType,
+    Cardinality, Field, FieldType, IntType, MessageId, MessageType, Schema, WellKnownType,
 };
 use crate::k8s::well_known_types::{Precision, write_duration, write_time};
 
@@ -76,7 +76,7 @@ impl Decoder<'_> {
             self.decode_field(field, values, depth, &mut members)?;
         }
         if !unknown.is_empty() {
-            members.push(Member::new(UNKNOWN, Node::text(BASE64.encode(&unknown))));
+            members.push(MapMember::new(UNKNOWN, Node::text(BASE64.encode(&unknown))));
         }
         Ok(Node::new(Value::Map(members)))
     }
@@ -84,7 +84,7 @@ impl Decoder<'_> {
     /// Returns the payloads of each known field, and the wire bytes of the unknown fields.
     fn group_by_field<'b>(
         &self,
-        message: &Message,
+        message: &MessageType,
         bytes: &'b [u8],
     ) -> Result<(Vec<Vec<Payload<'b>>>, Vec<u8>)> {
         let mut values: Vec<Vec<Payload<'_>>> = vec![Vec::new(); message.fields.len()];
@@ -96,7 +96,7 @@ impl Decoder<'_> {
                     let Some(values) = values.get_mut(index) else {
                         continue;
                     };
-                    if known.shape == Shape::One && !values.is_empty() {
+                    if known.shape == Cardinality::One && !values.is_empty() {
                         return Err(DecodeError::Uncertain("a field is stored twice"));
                     }
                     values.push(field.payload);
@@ -113,12 +113,12 @@ impl Decoder<'_> {
         field: &Field,
         values: &[Payload<'_>],
         depth: usize,
-        members: &mut Vec<Member>,
+        members: &mut Vec<MapMember>,
     ) -> Result<()> {
-        if field.shape != Shape::One {
+        if field.shape != Cardinality::One {
             let node = self.decode_repeated(field, values, depth)?;
             if node.value != Value::Null || !(field.omit_empty || field.omit_zero) {
-                members.push(Member::new(&field.name, node));
+                members.push(MapMember::new(&field.name, node));
             }
             return Ok(());
         }
@@ -140,7 +140,7 @@ impl Decoder<'_> {
             };
         }
         if !is_omitted(field, &node) {
-            members.push(Member::new(&field.name, node));
+            members.push(MapMember::new(&field.name, node));
         }
         Ok(())
     }
@@ -150,7 +150,7 @@ impl Decoder<'_> {
         if values.is_empty() {
             return Ok(Node::new(Value::Null));
         }
-        if field.shape == Shape::Map {
+        if field.shape == Cardinality::Map {
             return self.decode_map(field, values, depth);
         }
         let items = values
@@ -160,7 +160,7 @@ impl Decoder<'_> {
     }
 
     fn decode_map(&self, field: &Field, values: &[Payload<'_>], depth: usize) -> Result<Node> {
-        let mut members: Vec<Member> = Vec::with_capacity(values.len());
+        let mut members: Vec<MapMember> = Vec::with_capacity(values.len());
         for &value in values {
             let mut name = String::new();
             let mut node = None;
@@ -179,10 +179,10 @@ impl Decoder<'_> {
                 None if field.kind == FieldType::Bytes => Node::text(""),
                 None => self.zero_value(field.kind, depth)?,
             };
-            members.push(Member::new(name, node));
+            members.push(MapMember::new(name, node));
         }
         members.sort_by(|a, b| a.name.cmp(&b.name));
-        let is_duplicate = |pair: &[Member]| matches!(pair, [a, b] if a.name == b.name);
+        let is_duplicate = |pair: &[MapMember]| matches!(pair, [a, b] if a.name == b.name);
         if members.windows(2).any(is_duplicate) {
             return Err(DecodeError::Uncertain("a map has a duplicate key"));
         }

@@ -9,10 +9,10 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use super::json;
 use super::protobuf_decode::UNKNOWN;
 use crate::codec::protobuf::{Fields, put_bytes, put_double, put_number};
-use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::node::{MapMember, Node, Value};
 use crate::k8s::scalar::{self, type_error};
 use crate::k8s::schema::{
-    Field, FieldType, IntType, Message, MessageId, Schema, Shape, WellKnownType,
+    Cardinality, Field, FieldType, IntType, MessageId, MessageType, Schema, WellKnownType,
 };
 use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 use crate::k8s::well_known_types::{Precision, is_quantity, read_duration, read_time};
@@ -74,7 +74,7 @@ impl Encoder<'_> {
     }
 
     /// Returns true if the message has a JSON member with this name.
-    fn has_member(&self, message: &Message, name: &str) -> bool {
+    fn has_member(&self, message: &MessageType, name: &str) -> bool {
         message.fields.iter().any(|field| match field.kind {
             FieldType::Message(id) if field.is_inline => {
                 let inner = self.schema.message(id);
@@ -87,8 +87,8 @@ impl Encoder<'_> {
     fn put_fields(
         &self,
         out: &mut Vec<u8>,
-        message: &Message,
-        members: &[Member],
+        message: &MessageType,
+        members: &[MapMember],
         path: &FieldPath<'_>,
     ) -> Result<()> {
         let in_storage_order = message
@@ -106,7 +106,7 @@ impl Encoder<'_> {
                 .filter(|node| !scalar::is_null(node));
             let below = FieldPath::Field(path, &field.name);
             match node {
-                Some(node) if field.shape == Shape::One => {
+                Some(node) if field.shape == Cardinality::One => {
                     let mut bytes = Vec::new();
                     self.put_value(&mut bytes, field.number, field.kind, node, &below)?;
                     if !field.is_retired || node.as_text() != Some("") {
@@ -114,7 +114,8 @@ impl Encoder<'_> {
                     }
                 }
                 Some(node) => self.put_repeated(out, field, node, &below)?,
-                None if field.shape != Shape::One || field.is_pointer || field.is_retired => {}
+                None if field.shape != Cardinality::One || field.is_pointer || field.is_retired => {
+                }
                 None => self.put_zero_value(out, field, &below)?,
             }
         }
@@ -126,7 +127,7 @@ impl Encoder<'_> {
         &self,
         out: &mut Vec<u8>,
         field: &Field,
-        members: &[Member],
+        members: &[MapMember],
         path: &FieldPath<'_>,
     ) -> Result<()> {
         let FieldType::Message(id) = field.kind else {
@@ -189,15 +190,15 @@ impl Encoder<'_> {
     ) -> Result<()> {
         match (&node.value, field.shape) {
             _ if scalar::is_null(node) => Ok(()),
-            (Value::List(items), Shape::List) => {
+            (Value::List(items), Cardinality::List) => {
                 for (index, item) in items.iter().enumerate() {
                     let below = FieldPath::Item(path, index);
                     self.put_value(out, field.number, field.kind, item, &below)?;
                 }
                 Ok(())
             }
-            (Value::Map(members), Shape::Map) => {
-                let mut sorted: Vec<&Member> = members.iter().collect();
+            (Value::Map(members), Cardinality::Map) => {
+                let mut sorted: Vec<&MapMember> = members.iter().collect();
                 sorted.sort_by(|a, b| a.name.cmp(&b.name));
                 for member in sorted {
                     let below = FieldPath::Field(path, &member.name);
@@ -210,7 +211,7 @@ impl Encoder<'_> {
                 }
                 Ok(())
             }
-            (_, Shape::Map) => Err(type_error("an object", node, path)),
+            (_, Cardinality::Map) => Err(type_error("an object", node, path)),
             _ => Err(type_error("a list", node, path)),
         }
     }

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use granit_parser::{Event, Options, Parser, ScalarStyle, Span, Tag};
 
 use super::json::MAX_DEPTH;
-use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::node::{MapMember, Node, Value};
 use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 
 /// The key whose value is merged into the enclosing map.
@@ -173,7 +173,7 @@ impl<'a> Reader<'a> {
     fn read_map(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         let mut members = Vec::new();
         let mut names = HashMap::new();
-        let mut merged: Vec<Member> = Vec::new();
+        let mut merged: Vec<MapMember> = Vec::new();
         loop {
             let event = self.next_event(path)?;
             let line = self.line;
@@ -213,7 +213,7 @@ impl<'a> Reader<'a> {
             }
             let event = self.next_event(&below)?;
             let node = self.read_node(event, &below)?;
-            members.push(Member { name, line, node });
+            members.push(MapMember { name, line, node });
         }
     }
 
@@ -224,8 +224,8 @@ impl<'a> Reader<'a> {
         &mut self,
         path: &FieldPath<'_>,
         names: &HashMap<String, usize>,
-        earlier: &[Member],
-    ) -> Result<Vec<Member>, ValidationError> {
+        earlier: &[MapMember],
+    ) -> Result<Vec<MapMember>, ValidationError> {
         let below = FieldPath::Field(path, MERGE_KEY);
         if let Some(first) = earlier.first().map(|member| member.line) {
             return Err(below.refuse(self.line, Reason::DuplicateKey { first }));

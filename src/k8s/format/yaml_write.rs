@@ -8,7 +8,7 @@ use std::fmt::Write;
 
 use super::json;
 use super::yaml_read::Plain;
-use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::node::{MapMember, Node, Value};
 
 /// The maximum length of an implicit key, in bytes. YAML allows 1024 characters.
 const MAX_NAME_LEN: usize = 1000;
@@ -35,8 +35,8 @@ fn write_indent(out: &mut String, depth: usize) {
 
 /// Writes each member on its own lines. The first starts at the current position: after `- `, or at
 /// the start of a line.
-fn write_map(out: &mut String, members: &[Member], depth: usize) {
-    let mut sorted: Vec<&Member> = members.iter().collect();
+fn write_map(out: &mut String, members: &[MapMember], depth: usize) {
+    let mut sorted: Vec<&MapMember> = members.iter().collect();
     sorted.sort_by(|a, b| a.name.cmp(&b.name));
     for (index, member) in sorted.into_iter().enumerate() {
         if index > 0 {

@@ -12,7 +12,7 @@ use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{self, Phase, Progress};
 use crate::ops::diff::Printer;
-use crate::ops::direct::Source;
+use crate::ops::direct::DatabaseSource;
 use crate::ops::direct::compare::{for_each_difference_with_progress, is_same_entry, sequence};
 use crate::ops::direct::path::{PathEntry, for_each_child, lookup, root};
 use crate::ops::direct::value::read_value;
@@ -62,7 +62,7 @@ impl DatabaseDiff<'_> {
         if !lacks_wal {
             wal.dir = None;
         }
-        let source = Source {
+        let source = DatabaseSource {
             force: false,
             database: database.to_owned(),
             view: ViewOptions {

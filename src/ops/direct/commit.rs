@@ -1,6 +1,6 @@
 //! Stages and commits edits without a mount, with progress on the terminal.
 
-use super::{Source, vfs_failure};
+use super::{DatabaseSource, vfs_failure};
 use crate::host::failure::Result;
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::prompt;
@@ -9,7 +9,7 @@ use crate::overlay::Selection;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::finish::{self, FinalAction};
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 use crate::store::damage;
 use crate::store::open_store::Store;
 use crate::view::visible::line;
@@ -19,12 +19,12 @@ use crate::view::visible::line;
 /// # Errors
 /// The database cannot be opened, or `stage` fails. A failed commit is in the report.
 pub fn edit_and_commit(
-    source: &Source,
+    source: &DatabaseSource,
     destination: &Destination,
     policy: CommitPolicy,
     stage: impl FnOnce(&Store) -> Result<()>,
-) -> Result<Report> {
-    let source = Source {
+) -> Result<CommitReport> {
+    let source = DatabaseSource {
         force: policy.force,
         ..source.clone()
     };
@@ -41,7 +41,7 @@ pub fn edit_and_commit(
 ///
 /// # Errors
 /// The changes of a dry run cannot be listed or printed.
-pub fn commit(store: &Store, policy: CommitPolicy) -> Result<Report> {
+pub fn commit(store: &Store, policy: CommitPolicy) -> Result<CommitReport> {
     if *store.destination() == Destination::DryRun {
         print_changes(store)?;
     }
@@ -50,7 +50,7 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> Result<Report> {
         && let Some(damage) = store.damage_to_confirm()
         && !prompt::confirm_damage(&damage)
     {
-        return Ok(Report::failed(
+        return Ok(CommitReport::failed(
             "NOT COMMITTED. Nothing was changed.".to_owned(),
         ));
     }

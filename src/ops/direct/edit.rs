@@ -44,7 +44,7 @@ pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, missing: MissingBucket) 
     let shown = path.to_string_lossy();
     let to_failure = |e: Error| creation_failure(store, &shown, &e);
     let names = path_components(&path);
-    let missing = if is_in_tree(store, &names) {
+    let missing = if is_in_key_tree(store, &names) {
         MissingBucket::Create
     } else {
         missing
@@ -62,7 +62,7 @@ pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, missing: MissingBucket) 
 }
 
 /// Returns true for a path in the key tree, whose directories are implicit and created on demand.
-fn is_in_tree(store: &Store, names: &[&[u8]]) -> bool {
+fn is_in_key_tree(store: &Store, names: &[&[u8]]) -> bool {
     tree_name(store).is_some_and(|tree| names.first() == Some(&tree.as_bytes()))
 }
 
@@ -114,7 +114,7 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
     let (bucket, name) = match names.split_last() {
         None => (root(store)?, &entry.name[..]),
         Some((name, above)) => {
-            let missing = if is_in_tree(store, &names) {
+            let missing = if is_in_key_tree(store, &names) {
                 MissingBucket::Create
             } else {
                 MissingBucket::Refuse

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use super::edit::{MissingBucket, put};
 use super::path::tree_name;
-use crate::etcd::cluster::layout::Layout;
+use crate::etcd::cluster::layout::KeyLayout;
 use crate::etcd::mvcc::index::Index;
 use crate::host::failure::{Failure, Result};
-use crate::k8s::display::{self, Form};
+use crate::k8s::display::{self, ObjectForm};
 use crate::k8s::encryption::EncryptionKeys;
 use crate::k8s::node::Node;
 use crate::k8s::placement::{self, Identity};
@@ -66,7 +66,7 @@ impl Manifest {
 }
 
 /// The options that complete the keys of objects.
-pub struct Target<'a> {
+pub struct KeyOptions<'a> {
     /// The namespace of namespaced objects that name none.
     pub namespace: Option<&'a str>,
     /// kube-apiserver's `--etcd-prefix`; `None` to detect it.
@@ -81,7 +81,7 @@ pub struct Target<'a> {
 pub fn put_objects(
     store: &Store,
     manifests: Vec<Manifest>,
-    target: &Target<'_>,
+    target: &KeyOptions<'_>,
     keys: &Arc<EncryptionKeys>,
 ) -> Result<()> {
     let vfs = store.vfs();
@@ -90,7 +90,7 @@ pub fn put_objects(
     let index = Index::latest(snapshot)
         .map_err(|e| Failure::new(e.to_string(), "Look for damage: boltfs check DB"))?
         .with_keys(snapshot, keys);
-    let mut layout = Layout::new(snapshot, &index, Vec::new());
+    let mut layout = KeyLayout::new(snapshot, &index, Vec::new());
     let root = cluster_prefix(&mut layout, target.prefix)?;
     verify_cluster(&mut layout, &root, &manifests)?;
     // A custom resource may precede its definition.
@@ -111,14 +111,14 @@ pub fn put_objects(
         }
         let tree = tree_name(store).unwrap_or_default().as_bytes();
         let path = [tree, b"/", &names::path(key.as_bytes(), KeyKind::Leaf)].concat();
-        let text = display::write(&manifest.object, Form::Yaml);
+        let text = display::write(&manifest.object, ObjectForm::Yaml);
         put(store, OsStr::from_bytes(&path), text, MissingBucket::Create)?;
     }
     Ok(())
 }
 
 /// Returns the key prefix of the cluster, with a slash at both ends.
-fn cluster_prefix(layout: &mut Layout<'_>, prefix: Option<&str>) -> Result<String> {
+fn cluster_prefix(layout: &mut KeyLayout<'_>, prefix: Option<&str>) -> Result<String> {
     if let Some(prefix) = prefix {
         return Ok(format!("/{}/", prefix.trim_matches('/')).replace("//", "/"));
     }
@@ -137,7 +137,7 @@ fn cluster_prefix(layout: &mut Layout<'_>, prefix: Option<&str>) -> Result<Strin
 }
 
 /// Fails if the database has clusters, but `root` is neither one of them nor about to become one.
-fn verify_cluster(layout: &mut Layout<'_>, root: &str, manifests: &[Manifest]) -> Result<()> {
+fn verify_cluster(layout: &mut KeyLayout<'_>, root: &str, manifests: &[Manifest]) -> Result<()> {
     let is_marker = |manifest: &Manifest| {
         let Identity { kind, name, .. } = Identity::of(&manifest.object);
         (kind, name) == ("Namespace", "kube-system")
@@ -155,7 +155,7 @@ fn verify_cluster(layout: &mut Layout<'_>, root: &str, manifests: &[Manifest]) -
 /// Returns the key of an object, and removes the namespace from a cluster-scoped object.
 fn assign_key(
     manifest: &mut Manifest,
-    layout: &mut Layout<'_>,
+    layout: &mut KeyLayout<'_>,
     root: &str,
     default_namespace: Option<&str>,
 ) -> Result<String> {

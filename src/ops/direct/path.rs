@@ -10,7 +10,7 @@ use os_display::Quotable;
 
 use super::vfs_failure;
 use crate::host::failure::{Failure, Result};
-use crate::overlay::{Ino, Kind};
+use crate::overlay::{Ino, NodeKind};
 use crate::programs;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Attr, Error, Vfs};
@@ -42,7 +42,7 @@ impl PathEntry {
 
     /// Returns true for a bucket or the root.
     pub fn is_bucket(&self) -> bool {
-        self.attr.kind == Kind::Directory
+        self.attr.kind == NodeKind::Directory
     }
 
     /// Returns the path for output, with a trailing `/` for a bucket.

@@ -27,7 +27,7 @@ use crate::vfs::{self, Error, RenameMode, SetAttr, SetXattr, Vfs};
 
 /// One edit. Paths are relative to the root of a mount.
 #[derive(Debug, Clone)]
-pub enum Step {
+pub enum EditStep {
     /// Create a bucket, unless it exists.
     MakeBucket(PathBuf),
     /// Store the value that this key has in the store where the step was first staged.
@@ -50,7 +50,7 @@ pub enum Step {
     },
 }
 
-impl Step {
+impl EditStep {
     /// Stages the edit in `store`. Values come from `first`, where the step was first staged,
     /// because a file may have been saved again since it was read.
     ///
@@ -59,25 +59,25 @@ impl Step {
     pub fn perform(&self, store: &Store, first: &Store) -> Result<()> {
         let vfs = store.vfs();
         match self {
-            Step::MakeBucket(path) => {
+            EditStep::MakeBucket(path) => {
                 let (dir, name) = parent_and_name(store, path)?;
                 match make_bucket(&vfs, dir, name) {
                     Ok(_) | Err(Error::Exists) => Ok(()),
                     Err(e) => Err(edit_failure(store, path, &e)),
                 }
             }
-            Step::Store(path) => {
+            EditStep::Store(path) => {
                 let entry = find_exact(first, path.as_os_str())?;
                 let value = entry
                     .and_then(|entry| first.vfs().staged_content(entry.attr.ino))
                     .ok_or_else(|| edit_failure(first, path, &Error::NotFound))?;
                 store_at(store, path, value)
             }
-            Step::Remove(path) => match find_exact(store, path.as_os_str())? {
+            EditStep::Remove(path) => match find_exact(store, path.as_os_str())? {
                 Some(entry) => remove_all(store, entry).map_err(|e| edit_failure(store, path, &e)),
                 None => Ok(()),
             },
-            Step::SetSequence { path, number } => {
+            EditStep::SetSequence { path, number } => {
                 let entry = find_exact(store, path.as_os_str())?
                     .ok_or_else(|| edit_failure(store, path, &Error::NotFound))?;
                 let digits = number.to_string();
@@ -89,7 +89,7 @@ impl Step {
                 )
                 .map_err(|e| edit_failure(store, path, &e))
             }
-            Step::Move { from, to } => {
+            EditStep::Move { from, to } => {
                 let entry = find_exact(store, from.as_os_str())?
                     .ok_or_else(|| edit_failure(store, from, &Error::NotFound))?;
                 let (dir, name) = parent_and_name(store, to)?;
@@ -104,9 +104,9 @@ impl Step {
 ///
 /// # Errors
 /// The file cannot be read, or the VFS refuses the edit.
-pub fn store_file(store: &Store, path: PathBuf, file: &Path) -> Result<Step> {
+pub fn store_file(store: &Store, path: PathBuf, file: &Path) -> Result<EditStep> {
     store_at(store, &path, Arc::new(read_file(file)?.into()))?;
-    Ok(Step::Store(path))
+    Ok(EditStep::Store(path))
 }
 
 fn store_at(store: &Store, path: &Path, value: Arc<Content>) -> Result<()> {

@@ -48,7 +48,7 @@ const EVENT_FIELDS: [(&str, &str); 7] = [
 
 /// A served resource.
 #[derive(Debug, Clone)]
-pub struct Entry {
+pub struct ServedResource {
     /// The names of the resource.
     pub resource: Resource,
     pub singular: String,
@@ -74,7 +74,7 @@ enum Conversion {
 }
 
 /// Returns the built-in resources, the custom resources, and any other resource that has objects.
-pub fn read(objects: &Objects) -> Vec<Entry> {
+pub fn read(objects: &Objects) -> Vec<ServedResource> {
     let mut served = Discovery::default();
     for position in objects.range(&objects.prefix("apiregistration.k8s.io/apiservices")) {
         if let Ok(kv) = objects.stored(position) {
@@ -87,7 +87,7 @@ pub fn read(objects: &Objects) -> Vec<Entry> {
         group: EVENTS_GROUP.to_owned(),
         ..events
     }));
-    let mut entries: Vec<Entry> = resources
+    let mut entries: Vec<ServedResource> = resources
         .into_iter()
         .map(|resource| built_in_entry(objects, resource, &served))
         .collect();
@@ -104,9 +104,9 @@ pub fn read(objects: &Objects) -> Vec<Entry> {
     entries
 }
 
-impl Entry {
-    fn new(resource: Resource, prefix: String, is_namespaced: bool) -> Entry {
-        Entry {
+impl ServedResource {
+    fn new(resource: Resource, prefix: String, is_namespaced: bool) -> ServedResource {
+        ServedResource {
             singular: resource.kind.to_lowercase(),
             list_kind: format!("{}List", resource.kind),
             categories: Vec::new(),
@@ -197,10 +197,10 @@ fn sample_objects(objects: &Objects, prefix: &str) -> Vec<Node> {
         .collect()
 }
 
-fn built_in_entry(objects: &Objects, resource: Resource, discovery: &Discovery) -> Entry {
+fn built_in_entry(objects: &Objects, resource: Resource, discovery: &Discovery) -> ServedResource {
     let prefix = objects.prefix(&resource.directory);
     let is_namespaced = resource.is_namespaced();
-    let mut entry = Entry::new(resource, prefix, is_namespaced);
+    let mut entry = ServedResource::new(resource, prefix, is_namespaced);
     let Resource {
         name, group, kind, ..
     } = &entry.resource;
@@ -234,7 +234,7 @@ fn built_in_entry(objects: &Objects, resource: Resource, discovery: &Discovery) 
 }
 
 /// Returns the resource that a CRD defines.
-fn custom_entry(objects: &Objects, definition: &Node) -> Option<Entry> {
+fn custom_entry(objects: &Objects, definition: &Node) -> Option<ServedResource> {
     let definition = convert(Schema::get(), definition, "apiextensions.k8s.io/v1")?;
     let spec = definition.get("spec")?;
     let name = |name| spec.text_at(&["names", name]).to_owned();
@@ -254,7 +254,7 @@ fn custom_entry(objects: &Objects, definition: &Node) -> Option<Entry> {
         directory: format!("{group}/{}", name("plural")),
     };
     let prefix = objects.prefix(&resource.directory);
-    let mut entry = Entry::new(resource, prefix, spec.text_at(&["scope"]) != "Cluster");
+    let mut entry = ServedResource::new(resource, prefix, spec.text_at(&["scope"]) != "Cluster");
     for (field, value) in [
         (&mut entry.singular, "singular"),
         (&mut entry.list_kind, "listKind"),
@@ -293,7 +293,7 @@ fn custom_entry(objects: &Objects, definition: &Node) -> Option<Entry> {
 
 /// Returns the resources that have objects but are not among the `declared` ones: OpenShift's own
 /// kinds, and custom resources whose CRD is gone. Each is described by its first object.
-fn undeclared_entries(objects: &Objects, declared: &[Entry]) -> Vec<Entry> {
+fn undeclared_entries(objects: &Objects, declared: &[ServedResource]) -> Vec<ServedResource> {
     let declared: BTreeSet<&str> = declared.iter().map(|entry| &*entry.prefix).collect();
     let mut entries = Vec::new();
     for root in &objects.roots {
@@ -322,7 +322,7 @@ fn undeclared_entries(objects: &Objects, declared: &[Entry]) -> Vec<Entry> {
 
 /// Describes the resource of an object. Returns `None` for a built-in kind in another directory,
 /// which kube-apiserver uses for itself.
-fn entry_from_object(object: &Node, key: &ObjectKey<'_>, prefix: String) -> Option<Entry> {
+fn entry_from_object(object: &Node, key: &ObjectKey<'_>, prefix: String) -> Option<ServedResource> {
     let api_version = object.text_at(&["apiVersion"]);
     let kind = object.text_at(&["kind"]);
     let (group, version) = split_api_version(api_version);
@@ -341,7 +341,7 @@ fn entry_from_object(object: &Node, key: &ObjectKey<'_>, prefix: String) -> Opti
         short: Vec::new(),
         directory: key.directory.to_owned(),
     };
-    let mut entry = Entry::new(resource, prefix, key.namespace.is_some());
+    let mut entry = ServedResource::new(resource, prefix, key.namespace.is_some());
     entry
         .versions
         .insert(version.to_owned(), Columns::custom(&[]));

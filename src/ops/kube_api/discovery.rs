@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::catalog::Entry;
+use super::catalog::ServedResource;
 use crate::k8s::convert::{join_api_version, version_priority};
 
 /// Returns the document at a path, or `None` if there is none.
-pub fn document(entries: &[Arc<Entry>], path: &[&str]) -> Option<Value> {
+pub fn document(entries: &[Arc<ServedResource>], path: &[&str]) -> Option<Value> {
     match *path {
         // etcd does not store the release of Kubernetes.
         ["version"] => Some(json!({"major": "0", "minor": "0", "gitVersion": "v0.0.0+boltfs"})),
@@ -34,7 +34,7 @@ pub fn document(entries: &[Arc<Entry>], path: &[&str]) -> Option<Value> {
     }
 }
 
-fn group_document(entries: &[Arc<Entry>], name: &str) -> Option<Value> {
+fn group_document(entries: &[Arc<ServedResource>], name: &str) -> Option<Value> {
     let mut versions: Vec<&String> = entries
         .iter()
         .filter(|entry| entry.resource.group == name)
@@ -52,9 +52,10 @@ fn group_document(entries: &[Arc<Entry>], name: &str) -> Option<Value> {
                 "preferredVersion": versions.first()?, "versions": versions}))
 }
 
-fn resource_list(entries: &[Arc<Entry>], group: &str, version: &str) -> Option<Value> {
-    let is_in =
-        |entry: &&Arc<Entry>| entry.resource.group == group && entry.versions.contains_key(version);
+fn resource_list(entries: &[Arc<ServedResource>], group: &str, version: &str) -> Option<Value> {
+    let is_in = |entry: &&Arc<ServedResource>| {
+        entry.resource.group == group && entry.versions.contains_key(version)
+    };
     let resources = entries.iter().filter(is_in).map(|entry| {
         json!({"name": entry.resource.name, "singularName": entry.singular,
                "namespaced": entry.is_namespaced, "kind": entry.resource.kind,

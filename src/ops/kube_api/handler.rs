@@ -10,11 +10,11 @@ use os_display::Quotable;
 use percent_encoding::percent_decode_str;
 use serde_json::json;
 
-use super::catalog::{self, Entry};
+use super::catalog::{self, ServedResource};
 use super::discovery;
-use super::listing::{Listing, Shape};
+use super::listing::{ListResponse, ResponseShape};
 use super::objects::Objects;
-use super::request::{Query, Target, table_version};
+use super::request::{Query, ResourcePath, table_version};
 use super::status::Status;
 use crate::k8s::convert::{join_api_version, split_api_version};
 use crate::k8s::format::json::write;
@@ -28,7 +28,7 @@ const LIVE_SUBRESOURCES: [&str; 5] = ["log", "exec", "attach", "portforward", "p
 pub struct Api {
     objects: Arc<Objects>,
     /// Read at the first request: parsing the CRDs must not delay the start.
-    catalog: OnceLock<Vec<Arc<Entry>>>,
+    catalog: OnceLock<Vec<Arc<ServedResource>>>,
 }
 
 /// A response.
@@ -40,7 +40,7 @@ pub(super) struct Reply {
     /// The body, or its first chunk.
     pub start: String,
     /// The source of the other chunks.
-    pub rest: Option<Box<Listing>>,
+    pub rest: Option<Box<ListResponse>>,
     /// For a watch, the time for which the response stays open after the last chunk.
     pub idle: Option<Duration>,
 }
@@ -58,7 +58,7 @@ impl Reply {
     }
 
     /// Starts the response with the first chunk of `listing`.
-    fn of(mut listing: Listing) -> Result<Reply, Status> {
+    fn of(mut listing: ListResponse) -> Result<Reply, Status> {
         let mut reply = Reply::new(StatusCode::OK, "");
         reply.start = listing.next_chunk()?;
         if let Some(stored) = &listing.unconverted {
@@ -86,7 +86,7 @@ impl Api {
         }
     }
 
-    fn catalog(&self) -> &[Arc<Entry>] {
+    fn catalog(&self) -> &[Arc<ServedResource>] {
         let read = || {
             catalog::read(&self.objects)
                 .into_iter()
@@ -120,7 +120,7 @@ impl Api {
             .map(|segment| percent_decode_str(segment).decode_utf8_lossy())
             .collect();
         let path: Vec<&str> = segments.iter().map(|segment| &**segment).collect();
-        let target = Target::of(&path);
+        let target = ResourcePath::of(&path);
         let subresource = target.and_then(|target| target.subresource);
         if let Some(live) = subresource.filter(|name| LIVE_SUBRESOURCES.contains(name)) {
             return Err(Status::needs_cluster(live));
@@ -179,7 +179,7 @@ impl Api {
         }
     }
 
-    fn find_entry(&self, target: &Target<'_>) -> Option<&Arc<Entry>> {
+    fn find_entry(&self, target: &ResourcePath<'_>) -> Option<&Arc<ServedResource>> {
         let entry = self.catalog().iter().find(|entry| {
             (&*entry.resource.group, &*entry.resource.name) == (target.group, target.plural)
                 && entry.versions.contains_key(target.version)
@@ -194,8 +194,8 @@ impl Api {
     /// Answers the request for the one object at `key`.
     fn get(
         &self,
-        entry: &Arc<Entry>,
-        target: &Target<'_>,
+        entry: &Arc<ServedResource>,
+        target: &ResourcePath<'_>,
         key: &str,
         query: &Query,
         table: Option<&'static str>,
@@ -212,13 +212,13 @@ impl Api {
         let stored = objects.read(position)?;
         if table.is_some() {
             let one = position..position + 1;
-            let listing = Listing::new(
+            let listing = ListResponse::new(
                 objects,
                 entry,
                 target.version,
                 one,
                 query,
-                Shape::List,
+                ResponseShape::List,
                 table,
             )?;
             return Reply::of(listing);
@@ -256,8 +256,8 @@ impl Api {
     /// Answers a list or a watch of the objects whose keys start with `prefix`.
     fn list(
         &self,
-        entry: &Arc<Entry>,
-        target: &Target<'_>,
+        entry: &Arc<ServedResource>,
+        target: &ResourcePath<'_>,
         prefix: &str,
         query: &Query,
         table: Option<&'static str>,
@@ -274,12 +274,12 @@ impl Api {
             return Err(Status::new(StatusCode::UNPROCESSABLE_ENTITY, message));
         }
         let shape = if query.flag("watch") {
-            Shape::Events
+            ResponseShape::Events
         } else {
-            Shape::List
+            ResponseShape::List
         };
         // Without a revision to continue from, a watch starts with the existing objects.
-        let continues_watch = shape == Shape::Events && !matches!(asked, None | Some(0));
+        let continues_watch = shape == ResponseShape::Events && !matches!(asked, None | Some(0));
         let positions = if continues_watch {
             0..0
         } else {
@@ -288,7 +288,7 @@ impl Api {
         let timeout = query
             .number("timeoutSeconds")?
             .filter(|&seconds| seconds > 0);
-        let listing = Listing::new(
+        let listing = ListResponse::new(
             &self.objects,
             entry,
             target.version,
@@ -298,7 +298,7 @@ impl Api {
             table,
         )?;
         let mut reply = Reply::of(listing)?;
-        if shape == Shape::Events {
+        if shape == ResponseShape::Events {
             reply.idle = Some(timeout.map_or(Duration::MAX, Duration::from_secs));
         }
         Ok(reply)

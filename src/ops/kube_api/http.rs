@@ -23,8 +23,8 @@ use tokio::runtime::{self, Runtime};
 use tokio::time::{Sleep, sleep};
 
 use super::handler::{Api, Reply};
-use super::kubeconfig::Secret;
-use super::listing::Listing;
+use super::kubeconfig::Password;
+use super::listing::ListResponse;
 use super::status::Status;
 
 /// The maximum size in bytes of a request's line and headers, and of a body that is read.
@@ -36,22 +36,22 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A listening socket on 127.0.0.1. Clients can connect at once, and are answered during
 /// [`serve_until`](Self::serve_until).
-pub struct Server {
+pub struct HttpServer {
     listener: TcpListener,
     runtime: Runtime,
 }
 
-impl Server {
+impl HttpServer {
     /// Listens on a port that the kernel chooses.
     ///
     /// # Errors
     /// There is no loopback interface, or no free port.
-    pub fn bind() -> io::Result<Server> {
+    pub fn bind() -> io::Result<HttpServer> {
         let runtime = runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
         let listener = runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))?;
-        Ok(Server { listener, runtime })
+        Ok(HttpServer { listener, runtime })
     }
 
     /// Returns the address of the socket.
@@ -63,7 +63,7 @@ impl Server {
     }
 
     /// Serves `api` on this thread until `end` completes, and then closes every connection.
-    pub fn serve_until<T>(self, api: Api, secret: Secret, end: impl Future<Output = T>) -> T {
+    pub fn serve_until<T>(self, api: Api, secret: Password, end: impl Future<Output = T>) -> T {
         self.runtime.spawn(accept_connections(
             self.listener,
             Arc::new(Shared { api, secret }),
@@ -75,7 +75,7 @@ impl Server {
 /// The state that all connections share.
 struct Shared {
     api: Api,
-    secret: Secret,
+    secret: Password,
 }
 
 async fn accept_connections(listener: TcpListener, shared: Arc<Shared>) {
@@ -100,7 +100,7 @@ async fn accept_connections(listener: TcpListener, shared: Arc<Shared>) {
     }
 }
 
-async fn respond(api: &Api, secret: &Secret, request: Request<Incoming>) -> Response<Chunks> {
+async fn respond(api: &Api, secret: &Password, request: Request<Incoming>) -> Response<Chunks> {
     let (request, body) = request.into_parts();
     let authorization = request.headers.get(AUTHORIZATION);
     if !authorization.is_some_and(|value| secret.is_in(value.as_bytes())) {
@@ -174,7 +174,7 @@ fn build_response(reply: Reply) -> Response<Chunks> {
 /// The body of a [`Reply`]. A chunk is computed only when the client has taken the one before.
 struct Chunks {
     start: Bytes,
-    rest: Option<Box<Listing>>,
+    rest: Option<Box<ListResponse>>,
     idle: Option<Pin<Box<Sleep>>>,
 }
 

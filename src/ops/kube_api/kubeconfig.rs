@@ -23,15 +23,15 @@ use crate::codec::hex;
 const NAME: &str = "boltfs";
 
 /// A password of 256 random bits.
-pub struct Secret(String);
+pub struct Password(String);
 
-impl Secret {
+impl Password {
     /// Creates a secret from the kernel's random source.
     ///
     /// # Errors
     /// `/dev/urandom` cannot be read.
-    pub fn new() -> io::Result<Secret> {
-        random_hex::<32>().map(Secret)
+    pub fn new() -> io::Result<Password> {
+        random_hex::<32>().map(Password)
     }
 
     /// Returns true if the value of an `Authorization` header has the secret.
@@ -106,7 +106,7 @@ impl Drop for PrivateDirectory {
 }
 
 /// Returns the kubeconfig for the server at `address`.
-pub fn render(address: SocketAddr, Secret(secret): &Secret) -> String {
+pub fn render(address: SocketAddr, Password(secret): &Password) -> String {
     format!(
         "\
 apiVersion: v1

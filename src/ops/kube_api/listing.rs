@@ -7,7 +7,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::catalog::Entry;
+use super::catalog::ServedResource;
 use super::objects::Objects;
 use super::request::Query;
 use super::status::Status;
@@ -24,7 +24,7 @@ const CHUNK: usize = 2 << 20;
 
 /// The form of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shape {
+pub enum ResponseShape {
     /// One document with all objects.
     List,
     /// One `ADDED` event for each object.
@@ -32,11 +32,11 @@ pub enum Shape {
 }
 
 /// A response that is being written.
-pub struct Listing {
+pub struct ListResponse {
     objects: Arc<Objects>,
-    entry: Arc<Entry>,
+    entry: Arc<ServedResource>,
     api_version: String,
-    shape: Shape,
+    shape: ResponseShape,
     table: Option<Table>,
     labels: LabelSelector,
     fields: FieldSelector,
@@ -59,7 +59,7 @@ struct Table {
     now: Timestamp,
 }
 
-impl Listing {
+impl ListResponse {
     /// Prepares the response for the objects at `positions`, in `version` of their resource.
     /// `table` is the apiVersion of the `Table`, if the client asks for one.
     ///
@@ -67,13 +67,13 @@ impl Listing {
     /// A parameter of `query` is invalid.
     pub fn new(
         objects: &Arc<Objects>,
-        entry: &Arc<Entry>,
+        entry: &Arc<ServedResource>,
         version: &str,
         mut positions: Range<usize>,
         query: &Query,
-        shape: Shape,
+        shape: ResponseShape,
         table: Option<&'static str>,
-    ) -> Result<Listing, Status> {
+    ) -> Result<ListResponse, Status> {
         let api_version = join_api_version(&entry.resource.group, version);
         // The index never changes, so a position serves as the token of the next page.
         if let Some(next) = query.number("continue")? {
@@ -89,7 +89,7 @@ impl Listing {
         let fields = FieldSelector::parse(fields, &api_version, &entry.resource.kind);
         let table = table.zip(entry.versions.get(version));
         let limit = query.number("limit")?;
-        Ok(Listing {
+        Ok(ListResponse {
             objects: Arc::clone(objects),
             entry: Arc::clone(entry),
             api_version,
@@ -103,7 +103,7 @@ impl Listing {
             labels: labels.map_err(Status::bad_request)?,
             fields: fields.map_err(Status::bad_request)?,
             positions,
-            limit: limit.filter(|&limit| limit > 0 && shape == Shape::List),
+            limit: limit.filter(|&limit| limit > 0 && shape == ResponseShape::List),
             written: 0,
             is_finished: false,
             unconverted: None,
@@ -121,7 +121,7 @@ impl Listing {
     /// An object that the selectors may match cannot be read. A shorter list would hide that.
     pub fn next_chunk(&mut self) -> Result<String, Status> {
         let mut out = String::new();
-        if self.shape == Shape::List && self.written == 0 {
+        if self.shape == ResponseShape::List && self.written == 0 {
             self.write_head(&mut out);
         }
         while out.len() < CHUNK || self.written == 0 {
@@ -135,7 +135,7 @@ impl Listing {
         }
         self.objects.verify_intact()?;
         self.is_finished = self.positions.is_empty() || self.limit.is_some();
-        if self.is_finished && self.shape == Shape::List {
+        if self.is_finished && self.shape == ResponseShape::List {
             let mut metadata =
                 json!({"resourceVersion": self.objects.index.revision().to_string()});
             if !self.positions.is_empty() {
@@ -193,14 +193,14 @@ impl Listing {
             return Ok(());
         }
         match self.shape {
-            Shape::List if self.written > 0 => out.push(','),
-            Shape::List => {}
-            Shape::Events => out.push_str(r#"{"type":"ADDED","object":"#),
+            ResponseShape::List if self.written > 0 => out.push(','),
+            ResponseShape::List => {}
+            ResponseShape::Events => out.push_str(r#"{"type":"ADDED","object":"#),
         }
         match (self.table.as_ref().zip(cells), self.shape) {
             (None, _) => write(out, &object),
-            (Some((table, cells)), Shape::List) => table.write_row(out, &cells, &object),
-            (Some((table, cells)), Shape::Events) => {
+            (Some((table, cells)), ResponseShape::List) => table.write_row(out, &cells, &object),
+            (Some((table, cells)), ResponseShape::Events) => {
                 self.write_head(out);
                 table.write_row(out, &cells, &object);
                 let version = object.text_at(&["metadata", "resourceVersion"]);
@@ -209,7 +209,7 @@ impl Listing {
                 ));
             }
         }
-        if self.shape == Shape::Events {
+        if self.shape == ResponseShape::Events {
             out.push_str("}\n");
         }
         self.written += 1;

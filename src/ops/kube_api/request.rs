@@ -8,7 +8,7 @@ use super::status::Status;
 /// The parts of a resource path:
 /// `/apis/GROUP/VERSION/namespaces/NAMESPACE/PLURAL/NAME/SUBRESOURCE`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Target<'a> {
+pub struct ResourcePath<'a> {
     /// Empty for the core group, whose paths start with `/api`.
     pub group: &'a str,
     pub version: &'a str,
@@ -18,9 +18,9 @@ pub struct Target<'a> {
     pub subresource: Option<&'a str>,
 }
 
-impl<'a> Target<'a> {
+impl<'a> ResourcePath<'a> {
     /// Interprets the segments of a path. Returns `None` if they name no resource.
-    pub fn of(path: &[&'a str]) -> Option<Target<'a>> {
+    pub fn of(path: &[&'a str]) -> Option<ResourcePath<'a>> {
         let (group, version, rest) = match path {
             ["api", version, rest @ ..] => ("", *version, rest),
             ["apis", group, version, rest @ ..] => (*group, *version, rest),
@@ -31,7 +31,7 @@ impl<'a> Target<'a> {
             ["namespaces", namespace, rest @ ..] if !rest.is_empty() => (Some(*namespace), rest),
             _ => (None, rest),
         };
-        Some(Target {
+        Some(ResourcePath {
             group,
             version,
             namespace,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use os_display::Quotable;
 
-use super::spool::{Kind, Record, Records, Spool, bad_line};
+use super::spool::{Spool, SpoolKind, SpoolRecord, SpoolRecords, bad_line};
 use super::spool_writer::spool_failure;
 use crate::bolt::limits::MAX_KEY;
 use crate::bolt::{self, Bucket, Edit, Edits, Source};
@@ -26,7 +26,7 @@ struct Level<'a> {
     ino: Ino,
     /// The bucket in the database; `None` for a new one.
     base: Option<Bucket<'a>>,
-    records: Records<'a>,
+    records: SpoolRecords<'a>,
 }
 
 /// The reason why a record cannot be staged.
@@ -91,7 +91,7 @@ fn staging_failure(
     store: &Store,
     spool: &Spool,
     stack: &[Level<'_>],
-    record: Record<'_>,
+    record: SpoolRecord<'_>,
     refusal: Refusal,
 ) -> Failure {
     let above = stack.iter().skip(1).map(|level| level.key);
@@ -122,17 +122,17 @@ impl<'a> Stager<'a> {
     fn stage_record(
         &mut self,
         level: &Level<'a>,
-        record: Record<'a>,
+        record: SpoolRecord<'a>,
     ) -> std::result::Result<Option<Level<'a>>, Refusal> {
         let vfs = self.vfs;
         let key = record.key;
         let old = level.base.map(|base| base.get(key)).transpose()?.flatten();
         let base = match (record.kind, old) {
-            (Kind::Value, Some(old)) if old.is_bucket() => {
+            (SpoolKind::Value, Some(old)) if old.is_bucket() => {
                 return Err(Refusal::Conflict("is a bucket in the database, not a key"));
             }
-            (Kind::Value, Some(old)) if old.value == record.body => return Ok(None),
-            (Kind::Value, _) => {
+            (SpoolKind::Value, Some(old)) if old.value == record.body => return Ok(None),
+            (SpoolKind::Value, _) => {
                 vfs.put_key(level.ino, key, Arc::new(record.body.to_vec().into()))?;
                 return Ok(None);
             }
@@ -182,7 +182,7 @@ impl BulkContent for Spool {
 
 /// Returns `edits`, with the content of `records` in each new bucket. Both are in key order, and
 /// each edit was staged for one of the records.
-fn with_content<'a>(edits: Edits<'a>, mut records: Records<'a>) -> Edits<'a> {
+fn with_content<'a>(edits: Edits<'a>, mut records: SpoolRecords<'a>) -> Edits<'a> {
     Box::new(edits.map(move |edit| {
         let (key, edit) = edit?;
         let Edit::Bucket(mut bucket) = edit else {

@@ -4,11 +4,11 @@
 use std::io::{self, BufRead, Read};
 use std::path::Path;
 
-use super::spool::{Kind, Spool, bad_line};
+use super::spool::{Spool, SpoolKind, bad_line};
 use super::spool_writer::{Numbered, SpoolWriter, spool_failure};
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::failure::{Failure, Result};
-use crate::view::dump::parse::{Content, Entry, Line, LineError, parse, verify_start};
+use crate::view::dump::parse::{DumpContent, DumpEntry, Line, LineError, parse, verify_start};
 
 /// The number of bytes after which the start of a line is verified, before more of it is read.
 const PIECE_LEN: u64 = 1 << 20;
@@ -64,17 +64,17 @@ fn read_back_entries(spool: &Spool) -> Result<Vec<Numbered>> {
         let record = record.map_err(|e| spool_failure(&e))?;
         path.truncate(stack.len() - 1);
         path.push(record.key.to_vec());
-        if record.kind != Kind::Value {
+        if record.kind != SpoolKind::Value {
             stack.push(record.children());
         }
         let content = match record.kind {
-            Kind::Implied => continue,
-            Kind::Bucket(sequence) => Content::Bucket { sequence },
-            Kind::Value => Content::Value(record.body.to_vec()),
+            SpoolKind::Implied => continue,
+            SpoolKind::Bucket(sequence) => DumpContent::Bucket { sequence },
+            SpoolKind::Value => DumpContent::Value(record.body.to_vec()),
         };
         let line = record.line;
         let path = path.clone();
-        let entry = Entry { path, content };
+        let entry = DumpEntry { path, content };
         entries.push(Numbered { line, entry });
     }
     Ok(entries)

@@ -25,7 +25,7 @@ pub(super) const BODY_LEN_OFFSET: usize = 32;
 
 /// The type of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum SpoolKind {
     /// A key.
     Value,
     /// A bucket that has no line of its own.
@@ -34,24 +34,24 @@ pub(super) enum Kind {
     Bucket(Option<u64>),
 }
 
-impl Kind {
+impl SpoolKind {
     /// Returns the header of a record of this kind.
     pub fn header(self, line: u64, key_len: usize, body_len: usize) -> [[u8; 8]; HEADER_LEN / 8] {
         let (tag, sequence) = match self {
-            Kind::Value => (1, 0),
-            Kind::Implied => (2, 0),
-            Kind::Bucket(None) => (3, 0),
-            Kind::Bucket(Some(sequence)) => (4, sequence),
+            SpoolKind::Value => (1, 0),
+            SpoolKind::Implied => (2, 0),
+            SpoolKind::Bucket(None) => (3, 0),
+            SpoolKind::Bucket(Some(sequence)) => (4, sequence),
         };
         [tag, line, sequence, key_len as u64, body_len as u64].map(u64::to_le_bytes)
     }
 
-    fn read(header: &[u8]) -> Option<Kind> {
+    fn read(header: &[u8]) -> Option<SpoolKind> {
         match u64_at(header, 0)? {
-            1 => Some(Kind::Value),
-            2 => Some(Kind::Implied),
-            3 => Some(Kind::Bucket(None)),
-            4 => Some(Kind::Bucket(Some(u64_at(header, SEQUENCE_OFFSET)?))),
+            1 => Some(SpoolKind::Value),
+            2 => Some(SpoolKind::Implied),
+            3 => Some(SpoolKind::Bucket(None)),
+            4 => Some(SpoolKind::Bucket(Some(u64_at(header, SEQUENCE_OFFSET)?))),
             _ => None,
         }
     }
@@ -59,8 +59,8 @@ impl Kind {
     /// Returns the sequence that the input gives for a bucket.
     pub fn sequence(self) -> Option<u64> {
         match self {
-            Kind::Bucket(sequence) => sequence,
-            Kind::Value | Kind::Implied => None,
+            SpoolKind::Bucket(sequence) => sequence,
+            SpoolKind::Value | SpoolKind::Implied => None,
         }
     }
 }
@@ -78,7 +78,7 @@ pub struct LowSequence {
 
 /// A summary of the input.
 #[derive(Debug, Clone, Default)]
-pub struct Summary {
+pub struct InputSummary {
     /// The number of buckets, including those that have no line.
     pub buckets: u64,
     /// The number of keys.
@@ -93,13 +93,13 @@ pub struct Spool {
     /// The name of the input, for messages.
     pub(super) name: String,
     /// The summary of the input.
-    pub summary: Summary,
+    pub summary: InputSummary,
 }
 
 impl Spool {
     /// Returns the records of the root bucket.
-    pub(super) fn root(&self) -> Records<'_> {
-        Records {
+    pub(super) fn root(&self) -> SpoolRecords<'_> {
+        SpoolRecords {
             map: &self.map,
             rest: &self.map,
         }
@@ -116,19 +116,19 @@ pub(super) fn bad_line(name: &str, line: u64, why: &dyn std::fmt::Display) -> Fa
 
 /// A key or a bucket.
 #[derive(Clone, Copy)]
-pub(super) struct Record<'a> {
+pub(super) struct SpoolRecord<'a> {
     map: &'a Map,
-    pub kind: Kind,
+    pub kind: SpoolKind,
     /// The number of the record's line; for an implied bucket, of the first line inside it.
     pub line: u64,
     pub key: &'a [u8],
     pub body: &'a [u8],
 }
 
-impl<'a> Record<'a> {
+impl<'a> SpoolRecord<'a> {
     /// Returns the content of a bucket.
-    pub fn children(&self) -> Records<'a> {
-        Records {
+    pub fn children(&self) -> SpoolRecords<'a> {
+        SpoolRecords {
             map: self.map,
             rest: self.body,
         }
@@ -136,7 +136,7 @@ impl<'a> Record<'a> {
 
     /// Returns the edit that creates this key, or this bucket with all its content.
     pub fn edit(&self) -> Edit<'a> {
-        if self.kind == Kind::Value {
+        if self.kind == SpoolKind::Value {
             return Edit::Put(Cow::Borrowed(self.body));
         }
         Edit::Bucket(BucketEdit {
@@ -148,26 +148,26 @@ impl<'a> Record<'a> {
 }
 
 /// An iterator over the records of one bucket. An item is an error if the disk of the spool fails.
-pub(super) struct Records<'a> {
+pub(super) struct SpoolRecords<'a> {
     map: &'a Map,
     rest: &'a [u8],
 }
 
-impl<'a> Records<'a> {
+impl<'a> SpoolRecords<'a> {
     /// Returns the edits that fill an empty bucket with these records.
     pub fn edits(self) -> Edits<'a> {
         Box::new(self.map(|record| record.map(|record| (Cow::Borrowed(record.key), record.edit()))))
     }
 
-    fn read(&mut self) -> Option<Record<'a>> {
+    fn read(&mut self) -> Option<SpoolRecord<'a>> {
         let (header, rest) = std::mem::take(&mut self.rest).split_at_checked(HEADER_LEN)?;
         let length = |offset| usize::try_from(u64_at(header, offset)?).ok();
         let (key, rest) = rest.split_at_checked(length(KEY_LEN_OFFSET)?)?;
         let (body, rest) = rest.split_at_checked(length(BODY_LEN_OFFSET)?)?;
         self.rest = rest;
-        Some(Record {
+        Some(SpoolRecord {
             map: self.map,
-            kind: Kind::read(header)?,
+            kind: SpoolKind::read(header)?,
             line: u64_at(header, LINE_OFFSET)?,
             key,
             body,
@@ -175,8 +175,8 @@ impl<'a> Records<'a> {
     }
 }
 
-impl<'a> Iterator for Records<'a> {
-    type Item = Result<Record<'a>, Error>;
+impl<'a> Iterator for SpoolRecords<'a> {
+    type Item = Result<SpoolRecord<'a>, Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
         let unreadable = || Error::other("the temporary copy of the input cannot be read");

@@ -9,12 +9,14 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use super::spool::{BODY_LEN_OFFSET, HEADER_LEN, Kind, LowSequence, Spool, Summary, bad_line};
+use super::spool::{
+    BODY_LEN_OFFSET, HEADER_LEN, InputSummary, LowSequence, Spool, SpoolKind, bad_line,
+};
 use crate::bolt::Map;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::NewFile;
 use crate::store::copy;
-use crate::view::dump::parse::{Content, Entry};
+use crate::view::dump::parse::{DumpContent, DumpEntry};
 use crate::view::ids::IdSurvey;
 use crate::view::{name, side_file};
 
@@ -24,12 +26,12 @@ const BUFFER: usize = 256 << 10;
 /// An entry, and the number of its line.
 pub(super) struct Numbered {
     pub line: u64,
-    pub entry: Entry,
+    pub entry: DumpEntry,
 }
 
 /// A bucket whose content is being written.
 struct OpenBucket {
-    kind: Kind,
+    kind: SpoolKind,
     /// The file offsets of the record, and of its body.
     start: u64,
     body: u64,
@@ -48,7 +50,7 @@ pub(super) struct SpoolWriter {
     open: Vec<OpenBucket>,
     last_path: Vec<Vec<u8>>,
     last_line: u64,
-    summary: Summary,
+    summary: InputSummary,
 }
 
 impl SpoolWriter {
@@ -65,12 +67,12 @@ impl SpoolWriter {
             open: Vec::new(),
             last_path: Vec::new(),
             last_line: 0,
-            summary: Summary::default(),
+            summary: InputSummary::default(),
         })
     }
 
     /// Returns true if `entry` does not come before the last one in key order.
-    pub fn can_append(&self, entry: &Entry) -> bool {
+    pub fn can_append(&self, entry: &DumpEntry) -> bool {
         entry.path >= self.last_path
     }
 
@@ -89,13 +91,15 @@ impl SpoolWriter {
             return Ok(());
         };
         for bucket in above.iter().skip(shared) {
-            self.open_bucket(Kind::Implied, line, bucket)?;
+            self.open_bucket(SpoolKind::Implied, line, bucket)?;
         }
         match &entry.content {
-            Content::Bucket { sequence } => self.open_bucket(Kind::Bucket(*sequence), line, key)?,
-            Content::Value(value) => {
+            DumpContent::Bucket { sequence } => {
+                self.open_bucket(SpoolKind::Bucket(*sequence), line, key)?
+            }
+            DumpContent::Value(value) => {
                 self.summary.keys += 1;
-                self.write_record(Kind::Value, line, key, value)?;
+                self.write_record(SpoolKind::Value, line, key, value)?;
             }
         }
         self.last_path = entry.path;
@@ -126,7 +130,7 @@ impl SpoolWriter {
         name::path(self.last_path.iter().take(depth).map(Vec::as_slice))
     }
 
-    fn open_bucket(&mut self, kind: Kind, line: u64, key: &[u8]) -> Result<()> {
+    fn open_bucket(&mut self, kind: SpoolKind, line: u64, key: &[u8]) -> Result<()> {
         let start = self.len();
         let sequence = kind.sequence();
         self.write_record(kind, line, key, &[])?;
@@ -165,7 +169,7 @@ impl SpoolWriter {
         Ok(())
     }
 
-    fn write_record(&mut self, kind: Kind, line: u64, key: &[u8], body: &[u8]) -> Result<()> {
+    fn write_record(&mut self, kind: SpoolKind, line: u64, key: &[u8], body: &[u8]) -> Result<()> {
         if let Some(ids) = self.open.last_mut().and_then(|bucket| bucket.ids.as_mut()) {
             ids.add(key);
         }

@@ -7,7 +7,7 @@ use os_display::Quotable;
 
 use super::installed::{Installed, Purpose};
 use super::replaced;
-use super::steps::{Restore, Source, is_same_path, len_without_hash, locate_wal};
+use super::steps::{Restore, RestoreSource, is_same_path, len_without_hash, locate_wal};
 use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::plan;
 use crate::datadir::recovered::Recovered;
@@ -48,7 +48,7 @@ impl Restore {
             };
             let is_last_state =
                 self.revision.is_none() && self.old_wal.as_deref().is_none_or(is_own_wal);
-            if is_last_state && plan.source != plan::Source::Database {
+            if is_last_state && plan.source != plan::StateSource::Database {
                 return self.run_on_damaged(&files, recovered);
             }
             if !plan.has_sound_database && !self.force {
@@ -115,7 +115,7 @@ impl Restore {
         if !is_own && !self.dry_run {
             replaced::create_like(target.root(), files.directory.member());
         }
-        let source = Source {
+        let source = RestoreSource {
             is_alone: plan.other_members == 0,
             own: Some(plan.member_id),
             opened: Opened::alone(recovered.file.clone(), recovered.snapshot.clone()),

@@ -18,7 +18,7 @@ use crate::open;
 
 /// The facts about the data directory that is replaced. The whole directory may be unreadable.
 #[derive(Debug, Default)]
-pub struct Replaced {
+pub struct ReplacedDirectory {
     /// The revision of its database.
     pub revision: Option<i64>,
     /// The highest revision that clients may have seen of earlier generations of `member`.
@@ -31,9 +31,9 @@ pub struct Replaced {
     pub v2_keys: u64,
 }
 
-impl Replaced {
+impl ReplacedDirectory {
     /// Reads the facts from `directory`, skipping unreadable parts.
-    pub fn read(directory: &DataDir) -> Replaced {
+    pub fn read(directory: &DataDir) -> ReplacedDirectory {
         let database = open::peek(&directory.database());
         let files = WalFiles::open(directory.wal()).ok();
         let wal = files.as_ref().and_then(|files| files.read().ok());
@@ -44,7 +44,7 @@ impl Replaced {
             .flat_map(|db| Cluster::read(db).members)
             .map(|member| member.id)
             .chain(wal.iter().map(|wal| wal.metadata.member));
-        Replaced {
+        ReplacedDirectory {
             revision,
             served: served_before(directory, revision),
             has_run,
@@ -126,16 +126,16 @@ pub fn create_like(directory: &Path, model: &Path) {
 }
 
 /// A data directory that was created for a restore. It is removed on drop if it is still empty.
-pub struct Created(Option<PathBuf>);
+pub struct CreatedDirectory(Option<PathBuf>);
 
-impl Created {
+impl CreatedDirectory {
     /// Creates the directory around `member` if there is none, with the owner of `source`.
     ///
     /// # Errors
     /// The directory cannot be created.
-    pub fn for_member(member: &Path, source: &File) -> Result<Created> {
+    pub fn for_member(member: &Path, source: &File) -> Result<CreatedDirectory> {
         let Some(directory) = member.parent().filter(|directory| !directory.exists()) else {
-            return Ok(Created(None));
+            return Ok(CreatedDirectory(None));
         };
         let shown = directory.maybe_quote();
         let to_failure = |e: io::Error| {
@@ -152,11 +152,11 @@ impl Created {
         if let Err(e) = chown(directory, Some(owner.uid()), Some(owner.gid())) {
             log::debug!("{shown} keeps its owner: {e}");
         }
-        Ok(Created(Some(directory.to_owned())))
+        Ok(CreatedDirectory(Some(directory.to_owned())))
     }
 }
 
-impl Drop for Created {
+impl Drop for CreatedDirectory {
     fn drop(&mut self) {
         if let Some(directory) = &self.0 {
             let _ = fs::remove_dir(directory);
@@ -171,10 +171,10 @@ mod tests {
     #[test]
     fn the_bump_passes_the_replaced_revision_in_whole_steps() {
         let bump = |revision, has_run| {
-            let replaced = Replaced {
+            let replaced = ReplacedDirectory {
                 revision,
                 has_run,
-                ..Replaced::default()
+                ..ReplacedDirectory::default()
             };
             replaced.bump_after(100, 0)
         };

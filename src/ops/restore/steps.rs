@@ -7,7 +7,7 @@ use os_display::Quotable;
 
 use super::installed::{Installed, Purpose};
 use super::members::{MemberOptions, Restored, refuse_earlier_ids};
-use super::replaced::{self, Created, Replaced};
+use super::replaced::{self, CreatedDirectory, ReplacedDirectory};
 use super::write::{NewState, explain, write_member};
 use crate::bolt::check::Severity;
 use crate::bolt::{DbFile, Snapshot};
@@ -73,7 +73,7 @@ pub enum Bump {
 }
 
 /// The state to restore.
-pub(super) struct Source {
+pub(super) struct RestoreSource {
     pub opened: Opened,
     /// Size of the database without the hash of a snapshot, if the file ends in one.
     pub len: Option<u64>,
@@ -91,7 +91,7 @@ pub(super) struct Source {
     pub purpose: Purpose,
 }
 
-impl Source {
+impl RestoreSource {
     /// Returns the state to write, with `bump` revisions skipped.
     fn new_state(&self, bump: Option<i64>) -> NewState<'_> {
         NewState {
@@ -142,13 +142,13 @@ impl Restore {
     pub(super) fn install(
         &self,
         path: &Path,
-        mut source: Source,
+        mut source: RestoreSource,
         target: &DataDir,
         locked: Option<&DbFile>,
         progress: &Progress,
     ) -> Result<Installed> {
         let layout = Layout::of(target)?;
-        let replaced = Replaced::read(target);
+        let replaced = ReplacedDirectory::read(target);
         self.refuse_losses(target, replaced.v2_keys)?;
 
         let state = &source.opened.snapshot;
@@ -188,7 +188,7 @@ impl Restore {
         }
 
         let layout = &installed.layout;
-        let _created = Created::for_member(&layout.member, source.opened.file.file())?;
+        let _created = CreatedDirectory::for_member(&layout.member, source.opened.file.file())?;
         let state = source.new_state(restored.bump);
         let kept = write_member(&state, layout, locked, &cluster, progress).map_err(explain)?;
         let notes = &mut installed.message.notes;
@@ -206,7 +206,12 @@ impl Restore {
     }
 
     /// Opens and checks the source, and replays its own WAL and the WAL that `--wal` names.
-    fn read_source(&self, path: &Path, target: &DataDir, progress: &Progress) -> Result<Source> {
+    fn read_source(
+        &self,
+        path: &Path,
+        target: &DataDir,
+        progress: &Progress,
+    ) -> Result<RestoreSource> {
         let is_own = target.database() == path;
         let old_wal = match &self.old_wal {
             Some(given) => Some(locate_wal(given, target)?),
@@ -254,7 +259,7 @@ impl Restore {
         let skipped = opened
             .wal
             .and_then(|wal| notices::skipped_entries(wal.left_out));
-        let mut source = Source {
+        let mut source = RestoreSource {
             len: len_without_hash(base),
             checksum: None,
             served: 0,
@@ -283,7 +288,7 @@ impl Restore {
     }
 
     /// Replays the WAL of `old_wal` on top of `source`: point-in-time recovery.
-    fn replay(&self, path: &Path, source: &mut Source, old_wal: &DataDir) -> Result<()> {
+    fn replay(&self, path: &Path, source: &mut RestoreSource, old_wal: &DataDir) -> Result<()> {
         let file = &source.opened.file;
         let base = &source.opened.snapshot;
         let files = state::open_wal(old_wal, base)?;
@@ -374,7 +379,7 @@ impl Restore {
         Ok(())
     }
 
-    fn bump(&self, replaced: &Replaced, revision: i64, served: i64) -> Option<i64> {
+    fn bump(&self, replaced: &ReplacedDirectory, revision: i64, served: i64) -> Option<i64> {
         match self.bump {
             Bump::Keep => None,
             Bump::Automatic => Some(replaced.bump_after(revision, served)),
@@ -420,7 +425,7 @@ pub(super) fn len_without_hash(state: &Snapshot) -> Option<u64> {
 
 fn notes_on_revision(
     restored: &Restored<'_>,
-    replaced: &Replaced,
+    replaced: &ReplacedDirectory,
     cluster: &NewCluster,
     bump: Bump,
 ) -> Vec<String> {

@@ -11,7 +11,7 @@ use os_display::Quotable;
 use rustix::fs::{Mode, OFlags, openat};
 
 use super::metadata_dir::{BASE, DIRECTORY, MetadataDir};
-use super::origin::Origin;
+use super::origin::ExportOrigin;
 use super::sequence_xattr::write_sequence;
 use super::stat_cache::StatCache;
 use crate::bolt::compact::compact_some;
@@ -24,7 +24,7 @@ use crate::host::terminal::progress::{Phase, Progress};
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find, for_each_child, lookup, root};
 use crate::ops::direct::value::for_each_piece;
-use crate::ops::direct::{Source, vfs_failure};
+use crate::ops::direct::{DatabaseSource, vfs_failure};
 use crate::store::commit::progress_disk::ProgressDisk;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
@@ -40,7 +40,11 @@ const PARTIAL: &str = ".boltfs-partial";
 /// # Errors
 /// `directory` exists or cannot be written, the database cannot be read in full, or a signal
 /// interrupts the export.
-pub fn export_to(source: &Source, directory: &Path, buckets: &[OsString]) -> Result<Exported> {
+pub fn export_to(
+    source: &DatabaseSource,
+    directory: &Path,
+    buckets: &[OsString],
+) -> Result<Exported> {
     if directory.symlink_metadata().is_ok() {
         return Err(Failure::new(
             format!(
@@ -102,7 +106,7 @@ pub struct Exported {
 
 /// The options of one export.
 struct ExportOptions<'a> {
-    source: &'a Source,
+    source: &'a DatabaseSource,
     interrupt: &'a Interrupt,
 }
 
@@ -172,7 +176,7 @@ fn write_export(
     };
     let elements = write_base(store, &metadata_dir, BASE, &keys, options.interrupt)?;
     // Export from the base copy, so that the files match it even if the database changes now.
-    let mut base = Source {
+    let mut base = DatabaseSource {
         database: metadata_dir.path().join(BASE),
         snapshot: false,
         ..options.source.clone()
@@ -198,7 +202,7 @@ fn write_export(
         .map_err(|e| write_failure(metadata_dir.path(), &e))?;
     let buckets: Vec<_> = wanted.iter().map(|bucket| bucket.path.clone()).collect();
     let counts = export.counts;
-    Origin::of(store, options.source, &buckets, txid).write(&metadata_dir)?;
+    ExportOrigin::of(store, options.source, &buckets, txid).write(&metadata_dir)?;
     Ok(counts)
 }
 

@@ -7,13 +7,13 @@ use std::time::Duration;
 use os_display::Quotable;
 
 use super::metadata_dir::{BASE, MetadataDir};
-use super::origin::Origin;
-use super::scan::{Staged, stage};
+use super::origin::ExportOrigin;
+use super::scan::{ScanResult, stage};
 use super::stat_cache::StatCache;
 use crate::bolt::Snapshot;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
-use crate::ops::direct::Source;
+use crate::ops::direct::DatabaseSource;
 use crate::ops::direct::steps::read_failure;
 use crate::store::commit::destination::Destination;
 use crate::store::database::OpenMode;
@@ -24,7 +24,7 @@ use crate::vfs::Vfs;
 pub struct Worktree {
     pub directory: PathBuf,
     pub metadata_dir: MetadataDir,
-    pub origin: Origin,
+    pub origin: ExportOrigin,
     /// The base copy. The changes of the directory are staged in it.
     pub base: Store,
     /// Paths that either an interrupted apply or another program may have changed in the database.
@@ -77,7 +77,7 @@ impl Worktree {
         wait: Duration,
     ) -> Result<Worktree> {
         let origin = read_origin(&metadata_dir, directory)?;
-        let source = Source {
+        let source = DatabaseSource {
             database: metadata_dir.path().join(BASE),
             // Refusals concern the database, not this copy of it.
             force: true,
@@ -87,7 +87,7 @@ impl Worktree {
             OpenMode::Write => Destination::Database { backup: None },
             OpenMode::Read => Destination::DryRun,
         };
-        let select_txid = || Origin::read(&metadata_dir).ok()?.base;
+        let select_txid = || ExportOrigin::read(&metadata_dir).ok()?.base;
         let base = source.open_state_to_edit(&destination, &select_txid)?;
         // Another apply may have ended while this one waited.
         let origin = read_origin(&metadata_dir, directory)?;
@@ -113,7 +113,7 @@ impl Worktree {
     ///
     /// # Errors
     /// The directory cannot be read, or contains something that a database cannot hold.
-    pub fn stage(&self) -> Result<Staged> {
+    pub fn stage(&self) -> Result<ScanResult> {
         let txid = self.base.vfs().snapshot().meta().txid;
         let stamps = StatCache::read(&self.metadata_dir, txid);
         let directory = self
@@ -154,8 +154,8 @@ fn open_metadata_dir(directory: &Path) -> Result<MetadataDir> {
     MetadataDir::of(directory).map_err(|e| not_exported(directory, &e))
 }
 
-fn read_origin(metadata_dir: &MetadataDir, directory: &Path) -> Result<Origin> {
-    Origin::read(metadata_dir).map_err(|e| not_exported(directory, &e))
+fn read_origin(metadata_dir: &MetadataDir, directory: &Path) -> Result<ExportOrigin> {
+    ExportOrigin::read(metadata_dir).map_err(|e| not_exported(directory, &e))
 }
 
 fn not_exported(directory: &Path, e: &io::Error) -> Failure {

@@ -13,17 +13,17 @@ use os_display::Quotable;
 use super::exported::Worktree;
 use crate::host::failure::Result;
 use crate::ops::direct::path::path_components;
-use crate::ops::direct::steps::Step;
-use crate::overlay::{Ino, Kind};
+use crate::ops::direct::steps::EditStep;
+use crate::overlay::{Ino, NodeKind};
 use crate::vfs::Vfs;
 
 /// Returns a warning for each empty bucket that `steps` delete, if Git manages the directory.
 ///
 /// # Errors
 /// The exported content cannot be read.
-pub fn lost_bucket_warnings(exported: &Worktree, steps: &[Step]) -> Result<Vec<String>> {
+pub fn lost_bucket_warnings(exported: &Worktree, steps: &[EditStep]) -> Result<Vec<String>> {
     let removed = steps.iter().filter_map(|step| match step {
-        Step::Remove(path) => Some(path),
+        EditStep::Remove(path) => Some(path),
         _ => None,
     });
     let mut removed = removed.peekable();
@@ -55,7 +55,7 @@ fn innermost_empty_buckets(vfs: &Vfs, path: &Path) -> Option<Vec<PathBuf>> {
     let mut ino = Ino::ROOT;
     for name in path_components(path.as_os_str()) {
         let attr = vfs.lookup(ino, name).ok()?;
-        if attr.kind != Kind::Directory {
+        if attr.kind != NodeKind::Directory {
             return None;
         }
         ino = attr.ino;
@@ -66,7 +66,7 @@ fn innermost_empty_buckets(vfs: &Vfs, path: &Path) -> Option<Vec<PathBuf>> {
         let len_before = stack.len();
         let mut has_key = false;
         let listed = vfs.readdir(ino, 0, &mut |entry| {
-            has_key |= entry.attr.kind == Kind::File;
+            has_key |= entry.attr.kind == NodeKind::File;
             if entry.name != b"." && entry.name != b".." {
                 stack.push((entry.attr.ino, path.join(OsStr::from_bytes(entry.name))));
             }

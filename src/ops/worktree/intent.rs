@@ -10,7 +10,7 @@
 use os_display::Quotable;
 
 use super::exported::Worktree;
-use super::origin::Origin;
+use super::origin::ExportOrigin;
 use super::stat_cache::{Buckets, write_buckets};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
@@ -21,7 +21,7 @@ use crate::store::open_store::Store;
 pub struct CommitIntent<'a> {
     exported: &'a Worktree,
     /// The content of `origin` until the commit.
-    origin: Origin,
+    origin: ExportOrigin,
     /// The error of the commit to the base copy, if it failed.
     base_error: Option<Failure>,
 }

@@ -10,8 +10,8 @@ use crate::host::failure::{Failure, Result};
 use crate::ops::direct::compare::{for_each_difference, is_same, is_same_entry};
 use crate::ops::direct::path::{PathEntry, lookup, tree_name};
 use crate::ops::direct::vfs_failure;
-use crate::overlay::three_way::{self, Comparison, Edit, Outcome};
-use crate::overlay::{PendingKind, Selection, naming};
+use crate::overlay::three_way::{self, MergeFact, MergeOutcome, UserEdit};
+use crate::overlay::{ChangeKind, Selection, naming};
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
 use crate::view::plural;
@@ -19,14 +19,14 @@ use crate::view::visible::line;
 
 /// A change in the directory.
 struct Change {
-    kind: PendingKind,
+    kind: ChangeKind,
     is_bucket: bool,
     path: String,
     from: Option<String>,
 }
 
 /// A path that was changed differently in the directory and in the database.
-pub struct Conflict {
+pub struct PathConflict {
     /// The path in the database; a bucket's ends in `/`.
     path: String,
     /// The new path, if the bucket was moved in the directory.
@@ -136,11 +136,11 @@ impl<'a> Merge<'a> {
     ///
     /// # Errors
     /// The database or the base copy is damaged.
-    pub fn conflicts(&self) -> Result<Vec<Conflict>> {
+    pub fn conflicts(&self) -> Result<Vec<PathConflict>> {
         let ours = self.exported.base.vfs();
         let changes = self.changes()?;
         let is_new = |change: &&Change| {
-            let is_made = matches!(change.kind, PendingKind::Added | PendingKind::Moved);
+            let is_made = matches!(change.kind, ChangeKind::Added | ChangeKind::Moved);
             change.is_bucket && is_made
         };
         let new: HashSet<&str> = changes
@@ -153,13 +153,13 @@ impl<'a> Merge<'a> {
         for change in &changes {
             let damaged = |e| vfs_failure(self.store, &change.path, &e);
             let gone = match change.kind {
-                PendingKind::Deleted => None,
+                ChangeKind::Deleted => None,
                 _ => self
                     .find_deleted_ancestor(&change.path, &new)
                     .map_err(damaged)?,
             };
             let outcome = self.decide(&ours, change, gone.is_some());
-            if !matches!(outcome.map_err(damaged)?, Outcome::Conflict(_)) {
+            if !matches!(outcome.map_err(damaged)?, MergeOutcome::Conflict(_)) {
                 continue;
             }
             let (path, moved_to) = match (gone, &change.from) {
@@ -168,7 +168,7 @@ impl<'a> Merge<'a> {
                 (None, None) => (change.path.clone(), None),
             };
             if reported.insert(path.clone()) {
-                conflicts.push(Conflict { path, moved_to });
+                conflicts.push(PathConflict { path, moved_to });
             }
         }
         Ok(conflicts)
@@ -221,41 +221,46 @@ impl<'a> Merge<'a> {
     }
 
     /// Merges one `change` of the directory, which is staged in `ours`.
-    fn decide(&self, ours: &Vfs, change: &Change, is_bucket_gone: bool) -> vfs::Result<Outcome> {
+    fn decide(
+        &self,
+        ours: &Vfs,
+        change: &Change,
+        is_bucket_gone: bool,
+    ) -> vfs::Result<MergeOutcome> {
         // The path is so long that it was shortened, and cannot be looked up.
         if change.path.starts_with('…') {
-            return Ok(Outcome::Conflict(three_way::Conflict::BothChanged));
+            return Ok(MergeOutcome::Conflict(three_way::Conflict::BothChanged));
         }
         let edit = match change.kind {
-            PendingKind::Deleted => Edit::Delete,
-            PendingKind::Moved => Edit::MoveBucket,
-            PendingKind::Added if change.is_bucket => Edit::CreateBucket,
-            PendingKind::Changed if change.is_bucket => Edit::SetSequence,
-            PendingKind::Added | PendingKind::Changed => Edit::Store,
+            ChangeKind::Deleted => UserEdit::Delete,
+            ChangeKind::Moved => UserEdit::MoveBucket,
+            ChangeKind::Added if change.is_bucket => UserEdit::CreateBucket,
+            ChangeKind::Changed if change.is_bucket => UserEdit::SetSequence,
+            ChangeKind::Added | ChangeKind::Changed => UserEdit::Store,
         };
         let now = self.store.vfs();
         let is_theirs = |other: &Vfs, path: &str| {
             let pair = [lookup(other, path.as_ref())?, lookup(&now, path.as_ref())?];
             let pair = pair.each_ref().map(Option::as_ref);
-            if edit == Edit::SetSequence {
+            if edit == UserEdit::SetSequence {
                 is_same_entry([other, &now], pair)
             } else {
                 is_same([other, &now], pair)
             }
         };
-        let merged = three_way::Change {
+        let merged = three_way::MergeChange {
             edit,
             theirs: lookup(&now, change.path.as_ref())?.map(|entry| entry.attr.kind),
             is_bucket_gone,
         };
         three_way::decide(merged, |comparison| match (comparison, &change.from) {
-            (Comparison::TheirsIsBase, _) => is_theirs(&self.before, &change.path),
-            (Comparison::TheirsIsOurs, _) => is_theirs(ours, &change.path),
+            (MergeFact::TheirsIsBase, _) => is_theirs(&self.before, &change.path),
+            (MergeFact::TheirsIsOurs, _) => is_theirs(ours, &change.path),
             // Edits that cancel each other out are not pending.
-            (Comparison::OursIsBase, _) => Ok(false),
-            (Comparison::SourceIsBase, None) => Ok(true),
+            (MergeFact::OursIsBase, _) => Ok(false),
+            (MergeFact::SourceIsBase, None) => Ok(true),
             // No other comparison covers the bucket at its old path.
-            (Comparison::SourceIsBase, Some(from)) => {
+            (MergeFact::SourceIsBase, Some(from)) => {
                 Ok(lookup(&now, from.as_ref())?.is_some() && is_theirs(&self.before, from)?)
             }
         })
@@ -263,7 +268,7 @@ impl<'a> Merge<'a> {
 }
 
 /// Returns the failure for `conflicts`, with advice on the first one.
-pub fn conflict_failure(store: &Store, directory: &Path, conflicts: &[Conflict]) -> Failure {
+pub fn conflict_failure(store: &Store, directory: &Path, conflicts: &[PathConflict]) -> Failure {
     let database = store.path().maybe_quote();
     let first = conflicts.first();
     let moved_to = first.and_then(|first| first.moved_to.as_ref());

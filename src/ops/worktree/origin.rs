@@ -20,11 +20,11 @@ use serde_json::{Value, json};
 
 use super::metadata_dir::{MetadataDir, ORIGIN};
 use crate::host::failure::{Failure, Result};
-use crate::ops::direct::Source;
+use crate::ops::direct::DatabaseSource;
 use crate::overlay::{Values, ViewOptions};
 use crate::store::last_write::LastWrite;
 use crate::store::open_store::Store;
-use crate::view::name::Style;
+use crate::view::name::NameStyle;
 
 /// The format version that is written.
 const FORMAT: u64 = 2;
@@ -33,7 +33,7 @@ const FORMAT_WITH_VIEW: u64 = 3;
 
 /// The exported state of a database, and the view options of the export.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Origin {
+pub struct ExportOrigin {
     database: PathBuf,
     txid: u64,
     /// Checksum of the meta page. 0: the database has changes that the directory lacks.
@@ -53,12 +53,17 @@ pub struct Origin {
     pub is_behind: bool,
 }
 
-impl Origin {
+impl ExportOrigin {
     /// Returns the origin of an export of `buckets` from `store`. `base` is the transaction of the
     /// base copy.
-    pub fn of(store: &Store, source: &Source, buckets: &[String], base: u64) -> Origin {
+    pub fn of(
+        store: &Store,
+        source: &DatabaseSource,
+        buckets: &[String],
+        base: u64,
+    ) -> ExportOrigin {
         let meta = *store.vfs().snapshot().meta();
-        Origin {
+        ExportOrigin {
             database: store.path().to_owned(),
             txid: meta.txid,
             checksum: meta.checksum(),
@@ -91,13 +96,13 @@ impl Origin {
     }
 
     /// Returns this origin for a directory that matches the last commit of `store`.
-    pub fn with_state_of(&self, store: &Store) -> Origin {
+    pub fn with_state_of(&self, store: &Store) -> ExportOrigin {
         let meta = store
             .last_commit()
             .unwrap_or(*store.vfs().snapshot().meta());
         // Open by path: a commit replaces an etcd snapshot by a new file.
         let file = File::open(store.path()).ok();
-        Origin {
+        ExportOrigin {
             txid: meta.txid,
             checksum: meta.checksum(),
             written: file.and_then(|file| LastWrite::settled(&file)),
@@ -107,8 +112,8 @@ impl Origin {
     }
 
     /// Returns this origin for a directory that matches no known state of the database.
-    pub fn with_unknown_state(&self) -> Origin {
-        Origin {
+    pub fn with_unknown_state(&self) -> ExportOrigin {
+        ExportOrigin {
             checksum: 0,
             is_first_format: false,
             ..self.clone()
@@ -116,25 +121,25 @@ impl Origin {
     }
 
     /// Returns this origin with transaction `base` of the base copy; `None` selects its last one.
-    pub fn with_base(&self, base: Option<u64>) -> Origin {
-        Origin {
+    pub fn with_base(&self, base: Option<u64>) -> ExportOrigin {
+        ExportOrigin {
             base,
             is_behind: false,
             ..self.clone()
         }
     }
 
-    /// Returns this origin with [`Origin::is_behind`] set.
-    pub fn marked_behind(&self) -> Origin {
-        Origin {
+    /// Returns this origin with [`ExportOrigin::is_behind`] set.
+    pub fn marked_behind(&self) -> ExportOrigin {
+        ExportOrigin {
             is_behind: true,
             ..self.clone()
         }
     }
 
     /// Returns the database with the view options of the export.
-    pub fn source(&self, wait: Duration) -> Source {
-        Source {
+    pub fn source(&self, wait: Duration) -> DatabaseSource {
+        DatabaseSource {
             database: self.database.clone(),
             view: self.view.clone(),
             wait,
@@ -152,8 +157,8 @@ impl Origin {
     ///
     /// # Errors
     /// The file cannot be read or parsed.
-    pub fn read(metadata_dir: &MetadataDir) -> io::Result<Origin> {
-        Origin::from_json(&serde_json::from_slice(&metadata_dir.read(ORIGIN)?)?)
+    pub fn read(metadata_dir: &MetadataDir) -> io::Result<ExportOrigin> {
+        ExportOrigin::from_json(&serde_json::from_slice(&metadata_dir.read(ORIGIN)?)?)
             .ok_or_else(|| io::ErrorKind::InvalidData.into())
     }
 
@@ -210,7 +215,7 @@ impl Origin {
         origin
     }
 
-    fn from_json(value: &Value) -> Option<Origin> {
+    fn from_json(value: &Value) -> Option<ExportOrigin> {
         let format = value["format"].as_u64().unwrap_or(1);
         if format > FORMAT_WITH_VIEW {
             return None;
@@ -220,7 +225,7 @@ impl Origin {
             Some(name) => (false, Values::of_name(name)?),
             None => (value["raw"].as_bool()?, Values::Binary),
         };
-        Some(Origin {
+        Some(ExportOrigin {
             database: path_from_json(&value["database"])?,
             txid: value["txid"].as_u64()?,
             checksum: u64::from_str_radix(value["meta"].as_str()?, 16).ok()?,
@@ -229,8 +234,8 @@ impl Origin {
                 values,
                 keys_only: value["etcd"].as_bool()?,
                 names: match value["names"].as_str() {
-                    Some(word) => Style::of_option(word.as_bytes())?,
-                    None => Style::default(),
+                    Some(word) => NameStyle::of_option(word.as_bytes())?,
+                    None => NameStyle::default(),
                 },
                 key_files: paths_from_json(&value["encryption-config"]),
                 ..ViewOptions::default()

@@ -20,7 +20,7 @@ use crate::datadir::key_files::read_keys_for;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::terminal::logging::say;
-use crate::ops::direct::Source;
+use crate::ops::direct::DatabaseSource;
 use crate::store::commit::finish::list_pending;
 use crate::store::database;
 use crate::view::visible::line;
@@ -29,7 +29,7 @@ use crate::view::visible::line;
 #[derive(Debug, Clone)]
 pub struct CommandRequest {
     /// The database. If it is read-only, nothing is committed.
-    pub source: Source,
+    pub source: DatabaseSource,
     /// The command, with its arguments.
     pub command: Vec<OsString>,
     /// The options for the commit, if the command exits with 0.

@@ -12,22 +12,22 @@ use os_display::Quotable;
 use super::ignored::{is_ignored, is_known, is_vcs_dir};
 use super::metadata_dir::DIRECTORY;
 use super::sequence_xattr::read_sequence;
-use super::stat_cache::{Buckets, Identity, StatCache};
+use super::stat_cache::{Buckets, DirectoryId, StatCache};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find_exact, root};
-use crate::ops::direct::steps::{Step, open_without_symlinks, read_failure, store_file};
+use crate::ops::direct::steps::{EditStep, open_without_symlinks, read_failure, store_file};
 use crate::ops::direct::value::for_each_piece;
 use crate::ops::direct::vfs_failure;
-use crate::overlay::Kind;
+use crate::overlay::NodeKind;
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
 
 /// The result of a scan.
-pub struct Staged {
+pub struct ScanResult {
     /// The changes, in an order in which they can be replayed.
-    pub steps: Vec<Step>,
+    pub steps: Vec<EditStep>,
     /// The buckets that the directory has now.
     pub buckets: Buckets,
 }
@@ -36,7 +36,7 @@ pub struct Staged {
 ///
 /// # Errors
 /// The directory cannot be read, or contains something that a database cannot hold.
-pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Staged> {
+pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<ScanResult> {
     let mut scanner = Scanner {
         store,
         vfs: &store.vfs(),
@@ -47,7 +47,7 @@ pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Stag
             .map(|(identity, path)| (*identity, &**path))
             .collect(),
         moved: HashMap::new(),
-        staged: Staged {
+        staged: ScanResult {
             steps: Vec::new(),
             buckets: Vec::new(),
         },
@@ -68,11 +68,11 @@ struct Scanner<'a> {
     vfs: &'a Vfs,
     stamps: &'a StatCache,
     /// The recorded path of each bucket's directory.
-    places: HashMap<Identity, &'a Path>,
+    places: HashMap<DirectoryId, &'a Path>,
     /// Moved buckets, with the temporary names that they have until the scan reaches their new
     /// path.
-    moved: HashMap<Identity, String>,
-    staged: Staged,
+    moved: HashMap<DirectoryId, String>,
+    staged: ScanResult,
 }
 
 /// A bucket, and the directory that it is compared with.
@@ -118,11 +118,11 @@ struct DirEntry {
     /// The entry is a file that has not been modified since the export.
     is_untouched: bool,
     /// Set for directories only.
-    identity: Identity,
+    identity: DirectoryId,
 }
 
 impl<'a> Scanner<'a> {
-    fn perform(&mut self, step: Step) -> Result<()> {
+    fn perform(&mut self, step: EditStep) -> Result<()> {
         step.perform(self.store, self.store)?;
         self.staged.steps.push(step);
         Ok(())
@@ -142,10 +142,10 @@ impl<'a> Scanner<'a> {
         if self.vfs.options().view.keys_only {
             return Ok(());
         }
-        let is_in_place = |(identity, path): &(Identity, PathBuf)| {
+        let is_in_place = |(identity, path): &(DirectoryId, PathBuf)| {
             let on_disk = directory.join(path).symlink_metadata();
             !identity.is_unique()
-                || on_disk.is_ok_and(|on_disk| Identity::of(&on_disk) == *identity)
+                || on_disk.is_ok_and(|on_disk| DirectoryId::of(&on_disk) == *identity)
         };
         if self.stamps.buckets.iter().all(is_in_place) {
             return Ok(());
@@ -164,7 +164,7 @@ impl<'a> Scanner<'a> {
                     break name;
                 }
             };
-            self.perform(Step::Move {
+            self.perform(EditStep::Move {
                 from: path.to_owned(),
                 to: name.clone().into(),
             })?;
@@ -176,15 +176,15 @@ impl<'a> Scanner<'a> {
     /// Returns the buckets whose directory has a new name or parent, with their old paths. A
     /// directory that went along with its parent does not count as moved; one at its old path in a
     /// new parent does.
-    fn find_moved(&self, directory: &Path) -> Result<Vec<(Identity, &'a Path)>> {
-        let mut by_path = HashMap::from([(Path::new(""), Identity::default())]);
+    fn find_moved(&self, directory: &Path) -> Result<Vec<(DirectoryId, &'a Path)>> {
+        let mut by_path = HashMap::from([(Path::new(""), DirectoryId::default())]);
         by_path.extend(
             self.places
                 .iter()
                 .map(|(identity, path)| (*path, *identity)),
         );
         let mut moved = Vec::new();
-        let mut directories = vec![(directory.to_owned(), Identity::default())];
+        let mut directories = vec![(directory.to_owned(), DirectoryId::default())];
         while let Some((at, bucket)) = directories.pop() {
             for (name, on_disk) in self.list(&at, at == directory, None)?.all {
                 let name = OsStr::from_bytes(&name);
@@ -247,7 +247,7 @@ impl<'a> Scanner<'a> {
                 on_disk.is_directory == entry.is_bucket() && !is_other
             });
             let Some(on_disk) = on_disk else {
-                self.perform(Step::Remove(entry.path.into()))?;
+                self.perform(EditStep::Remove(entry.path.into()))?;
                 continue;
             };
             on_disk.is_known = true;
@@ -280,11 +280,11 @@ impl<'a> Scanner<'a> {
             let old_path = moved.as_ref().and(self.places.get(&on_disk.identity));
             let old_path = old_path.map(|old_path| old_path.to_path_buf());
             self.perform(match moved {
-                Some(from) => Step::Move {
+                Some(from) => EditStep::Move {
                     from: from.into(),
                     to: path.clone(),
                 },
-                None => Step::MakeBucket(path.clone()),
+                None => EditStep::MakeBucket(path.clone()),
             })?;
             if let Some(made) = find_exact(self.store, path.as_os_str())? {
                 self.push_pair(made, file, old_path, on_disk.identity, pairs)?;
@@ -299,7 +299,7 @@ impl<'a> Scanner<'a> {
         bucket: PathEntry,
         directory: PathBuf,
         old_path: Option<PathBuf>,
-        identity: Identity,
+        identity: DirectoryId,
         pairs: &mut Vec<Pair>,
     ) -> Result<()> {
         self.stage_sequence(&bucket, &directory)?;
@@ -325,7 +325,7 @@ impl<'a> Scanner<'a> {
             && current.is_some_and(|current| current != number || is_new)
         {
             let path = bucket.path.clone().into();
-            self.perform(Step::SetSequence { path, number })?;
+            self.perform(EditStep::SetSequence { path, number })?;
         }
         Ok(())
     }
@@ -373,7 +373,7 @@ impl<'a> Scanner<'a> {
         let mut touched = Vec::new();
         let listed = self.vfs.readdir(bucket.attr.ino, 0, &mut |entry| {
             let is_dots = entry.name == b"." || entry.name == b"..";
-            let is_file = !is_dots && entry.attr.kind == Kind::File;
+            let is_file = !is_dots && entry.attr.kind == NodeKind::File;
             match names.get(entry.name).filter(|on_disk| on_disk.is_untouched) {
                 Some(on_disk) if is_file => on_disk.is_known = true,
                 _ if is_dots => {}
@@ -434,9 +434,9 @@ fn read_directory(directory: &Path, is_top_level: bool, stamps: &StatCache) -> R
             is_directory,
             is_untouched: is_file && stamps.is_unmodified(&metadata),
             identity: if is_directory {
-                Identity::of(&metadata)
+                DirectoryId::of(&metadata)
             } else {
-                Identity::default()
+                DirectoryId::default()
             },
         };
         all.push((name.into_encoded_bytes(), on_disk));

@@ -37,21 +37,21 @@ fn stamp(metadata: &Metadata) -> Stamp {
 
 /// The identity of a directory across renames.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
-pub struct Identity {
+pub struct DirectoryId {
     inode: u64,
     /// The birth time in nanoseconds since the epoch; 0 if the file system records none.
     born: u64,
 }
 
-impl Identity {
+impl DirectoryId {
     /// Returns the identity of the directory with this `metadata`.
-    pub fn of(metadata: &Metadata) -> Identity {
+    pub fn of(metadata: &Metadata) -> DirectoryId {
         let born = metadata
             .created()
             .ok()
             .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
             .and_then(|age| u64::try_from(age.as_nanos()).ok());
-        Identity {
+        DirectoryId {
             inode: metadata.ino(),
             born: born.unwrap_or(0),
         }
@@ -65,7 +65,7 @@ impl Identity {
 }
 
 /// The buckets of an exported directory, each with its path from the root down.
-pub type Buckets = Vec<(Identity, PathBuf)>;
+pub type Buckets = Vec<(DirectoryId, PathBuf)>;
 
 /// All files and buckets of an exported directory.
 #[derive(Default)]
@@ -83,7 +83,7 @@ impl StatCache {
 
     /// Adds a bucket.
     pub fn add_bucket(&mut self, metadata: &Metadata, path: &str) {
-        self.buckets.push((Identity::of(metadata), path.into()));
+        self.buckets.push((DirectoryId::of(metadata), path.into()));
     }
 
     /// Returns true if a file is unmodified since the export. It may belong to another key, if its
@@ -110,7 +110,7 @@ impl StatCache {
         let buckets = metadata_dir.read(BUCKETS).unwrap_or_default();
         let buckets: Value = serde_json::from_slice(&buckets).unwrap_or_default();
         let bucket = |value: &Value| {
-            let identity = Identity {
+            let identity = DirectoryId {
                 inode: value[0].as_u64()?,
                 born: value[1].as_u64()?,
             };

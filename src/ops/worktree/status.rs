@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::exported::Worktree;
 use super::metadata_dir::MetadataDir;
-use super::origin::Origin;
+use super::origin::ExportOrigin;
 use crate::host::failure::Result;
 use crate::host::mount::mountinfo;
 use crate::host::terminal::stdout::print;
@@ -23,7 +23,8 @@ pub fn is_exported(directory: &Path) -> bool {
     let found = mountinfo::table().and_then(|table| mountinfo::locate(directory, &table));
     let is_mount = matches!(found, Ok(mountinfo::PathLocation::Ours(_)));
     !is_mount
-        && MetadataDir::of(directory).is_ok_and(|metadata_dir| Origin::read(&metadata_dir).is_ok())
+        && MetadataDir::of(directory)
+            .is_ok_and(|metadata_dir| ExportOrigin::read(&metadata_dir).is_ok())
 }
 
 /// Returns advice for a user who took an exported `directory` for a mount; `None` if the directory

@@ -5,7 +5,7 @@ use super::misplaced_keys::MisplacedKeys;
 use crate::bolt::meta::fnv1a;
 use crate::bolt::{Bucket, BucketRef, Damage, Error, Result};
 use crate::overlay::ino::{BASE_ROOT_SLOT, Ino, MAX_SLOTS, ROOT_SLOT};
-use crate::view::name::Style;
+use crate::view::name::NameStyle;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -146,7 +146,7 @@ pub(in crate::overlay) struct LongName {
 
 impl LongNames {
     /// Scans all of `bucket`.
-    pub fn of(bucket: Bucket<'_>, names: Style) -> LongNames {
+    pub fn of(bucket: Bucket<'_>, names: NameStyle) -> LongNames {
         let mut keys = Vec::new();
         let mut complete = true;
         for element in bucket.iter() {

@@ -2,7 +2,7 @@
 
 use crate::overlay::ino::Ino;
 use crate::overlay::merged::{Merged, Position};
-use crate::overlay::staged::Kind;
+use crate::overlay::staged::NodeKind;
 use crate::view::leftover::is_leftover;
 
 /// Entries that are read at each of two places in the bucket.
@@ -22,8 +22,8 @@ impl KeySample {
         let mut sample = KeySample::default();
         let mut add = |key: &[u8], kind| match kind {
             _ if is_leftover(key, tree.base.view().names) => {}
-            Kind::File => sample.values.push(key.to_vec()),
-            Kind::Directory => sample.buckets.push(key.to_vec()),
+            NodeKind::File => sample.values.push(key.to_vec()),
+            NodeKind::Directory => sample.buckets.push(key.to_vec()),
         };
         let listing = tree.list(dir, Position::Start).into_iter().flatten();
         for entry in listing.take(ENTRIES).flatten() {
@@ -45,10 +45,10 @@ impl KeySample {
     }
 
     /// Returns the sampled keys of the entries of this kind.
-    pub fn keys(&self, kind: Kind) -> &[Vec<u8>] {
+    pub fn keys(&self, kind: NodeKind) -> &[Vec<u8>] {
         match kind {
-            Kind::Directory => &self.buckets,
-            Kind::File => &self.values,
+            NodeKind::Directory => &self.buckets,
+            NodeKind::File => &self.values,
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::bolt::{BucketEdit, Changes, Edit, Edits, Element, Result, Source};
 use crate::keyspace::tree::Earlier;
 use crate::overlay::ino::Ino;
 use crate::overlay::merged::Merged;
-use crate::overlay::staged::{Entry, Kind};
+use crate::overlay::staged::{Entry, NodeKind};
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::HashSet;
@@ -110,7 +110,7 @@ fn classify_entry<'a>(dir: &StagedDir<'a>, key: &[u8], entry: Entry) -> Result<C
 /// Returns the element offsets of the base buckets that were moved.
 fn moved_bucket_offsets(tree: Merged<'_>) -> HashSet<u64> {
     let of_base = tree.staged.nodes().filter_map(|(ino, node)| {
-        let is_bucket = node.kind == Kind::Directory && !ino.is_in_tree();
+        let is_bucket = node.kind == NodeKind::Directory && !ino.is_in_key_tree();
         if !is_bucket {
             return None;
         }
@@ -135,7 +135,7 @@ fn changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<HashSet<Ino>>
     let mut changed = HashSet::new();
     let numbered = tree.staged.nodes().filter(|(_, n)| n.sequence.is_some());
     let dirs = tree.staged.dirs().chain(numbered.map(|(ino, _)| ino));
-    for dir in dirs.filter(|dir| !dir.is_in_tree()) {
+    for dir in dirs.filter(|dir| !dir.is_in_key_tree()) {
         let mut at = dir;
         if differs_from_base(tree, dir, rules)? {
             // Marks all directories above, up to the first that is marked already.

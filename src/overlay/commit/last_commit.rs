@@ -10,13 +10,13 @@
 use super::patterns::Patterns;
 use crate::bolt::writer::Committed;
 use crate::bolt::{BucketRef, Disk, Error, OpenOptions, PageSet, Result, Snapshot};
-use crate::decoded::editable::{Lookup, Query};
+use crate::decoded::editable::{Lookup, PatternQuery};
 use crate::keyspace::tree::{Appended, Earlier};
 use crate::overlay::base::Base;
 use crate::overlay::ino::Ino;
 use crate::overlay::merged::Merged;
 use crate::overlay::staged::content::Content;
-use crate::overlay::staged::{Entry, Kind, Staged};
+use crate::overlay::staged::{Entry, NodeKind, Staged};
 use crate::view::text::is_text;
 use parking_lot::Mutex;
 use std::borrow::Cow;
@@ -170,7 +170,7 @@ impl LastCommit {
             Some(Entry::Node { ino, .. }) => ino,
         };
         let value = match self.tree(base).kind(ino)? {
-            Some(Kind::File) => self.value(base, dir, key)?,
+            Some(NodeKind::File) => self.value(base, dir, key)?,
             _ => None,
         };
         Ok(value.map_or(CommittedValue::Absent, CommittedValue::Value))
@@ -227,11 +227,11 @@ impl LastCommit {
         base: &Base,
         dir: Ino,
         key: &[u8],
-        query: Query<'_>,
+        query: PatternQuery<'_>,
     ) -> Lookup<Vec<u8>> {
         let mounted = base.snapshot();
         if let Some((_, tree)) = base.latest_tree()
-            && dir.is_in_tree()
+            && dir.is_in_key_tree()
         {
             let key = self.tree(base).key_of(dir, key);
             return self.patterns.in_key_tree(tree, mounted, &key, query);
@@ -264,7 +264,7 @@ impl LastCommit {
         if matches!(self.state, State::Unreadable) {
             return Err(Error::lost());
         }
-        if dir.is_in_tree() {
+        if dir.is_in_key_tree() {
             let key = self.tree(base).key_of(dir, key);
             return Ok(match (self.appended_value(&key), base.latest_tree()) {
                 (Some(value), _) => value.map(<[u8]>::to_vec),

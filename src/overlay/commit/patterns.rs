@@ -9,7 +9,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, OnceLock};
 
 use crate::bolt::{Element, Snapshot};
-use crate::decoded::editable::{Address, Catalog, Lookup, Query};
+use crate::decoded::editable::{Address, Catalog, Lookup, PatternQuery};
 use crate::keyspace::tree::Tree;
 
 /// The values of the mounted state and of the last commit, by their JSON.
@@ -37,7 +37,7 @@ impl Patterns {
         states: &[&Snapshot],
         path: Option<&[Cow<'_, [u8]>]>,
         key: &[u8],
-        query: Query<'_>,
+        query: PatternQuery<'_>,
     ) -> Lookup<Vec<u8>> {
         let catalog = self.buckets.get_or_init(|| {
             let mut catalog = Catalog::default();
@@ -70,7 +70,7 @@ impl Patterns {
         tree: &dyn Tree,
         snapshot: &Snapshot,
         key: &[u8],
-        query: Query<'_>,
+        query: PatternQuery<'_>,
     ) -> Lookup<Vec<u8>> {
         let catalog = self.key_tree.get_or_init(|| {
             let mut catalog = Catalog::default();

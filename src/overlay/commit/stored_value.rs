@@ -15,14 +15,14 @@
 
 use super::last_commit::{CommittedValue, LastCommit, find_bucket, find_value};
 use crate::bolt::{BucketRef, Element, Error, Result};
-use crate::decoded::editable::{self, Query};
+use crate::decoded::editable::{self, PatternQuery};
 use crate::overlay::base::BaseDir;
 use crate::overlay::form::Form;
 use crate::overlay::ino::Ino;
 use crate::overlay::key_tree::object_cache::ObjectCache;
 use crate::overlay::merged::Merged;
 use crate::overlay::staged::content::Content;
-use crate::overlay::staged::{Entry, Kind};
+use crate::overlay::staged::{Entry, NodeKind};
 use crate::view::text::{Note, Stored};
 use parking_lot::Mutex;
 use std::borrow::Cow;
@@ -188,7 +188,7 @@ impl<'a> StagedDir<'a> {
         let node = tree.staged.node(ino);
         let own = tree.base.element(ino)?;
         let is_bucket = own.as_ref().is_some_and(Element::is_bucket);
-        if node.map_or(is_bucket, |node| node.kind == Kind::Directory) {
+        if node.map_or(is_bucket, |node| node.kind == NodeKind::Directory) {
             return Ok(StoredEntry::Bucket(ino));
         }
         let file = File {
@@ -245,7 +245,8 @@ impl<'a> StagedDir<'a> {
             Some(own) => Some(own),
             None => self.value_before(file)?,
         };
-        let search = |query: Query<'_>| last.find_pattern(tree.base, self.dir, file.key, query);
+        let search =
+            |query: PatternQuery<'_>| last.find_pattern(tree.base, self.dir, file.key, query);
         Ok(form.stored_of(content, previous, self.rules.object_cache, &search))
     }
 
@@ -279,7 +280,7 @@ impl<'a> StagedDir<'a> {
     fn value_at_key(&self, file: &File<'_, 'a>) -> Result<Option<Cow<'a, [u8]>>> {
         let latest = self.tree.base.latest_tree();
         if let Some((_, keys)) = latest
-            && self.dir.is_in_tree()
+            && self.dir.is_in_key_tree()
         {
             // Look up the full key: the directory may have been replaced.
             let key = self.tree.key_of(self.dir, file.key);
@@ -300,7 +301,7 @@ impl<'a> StagedDir<'a> {
     fn value_in_mounted_state(&self, key: &[u8]) -> Option<Vec<u8>> {
         let base = self.tree.base;
         let last = self.rules.last_commit;
-        if last.is_none() || self.dir.is_in_tree() {
+        if last.is_none() || self.dir.is_in_key_tree() {
             return None;
         }
         let bucket = self.mounted.get_or_init(|| {
@@ -327,7 +328,7 @@ impl<'a> StagedDir<'a> {
         let base = self.tree.base;
         let last = self.rules.last_commit;
         let is_committed = last.staged().node(self.dir).is_some();
-        if !self.dir.is_staged() || self.dir.is_in_tree() || is_committed {
+        if !self.dir.is_staged() || self.dir.is_in_key_tree() || is_committed {
             return None;
         }
         let bucket = self.same_path.get_or_init(|| {

@@ -2,8 +2,8 @@
 //! deleted or moved.
 
 use super::dir_pair::{DirPair, Subdir};
-use super::pending::{Change, Each, Kind, Selection};
-use super::source::Sources;
+use super::pending::{Change, ChangeKind, Each, Selection};
+use super::source::SourceSearch;
 use crate::bolt::Result;
 use crate::keyspace::Program;
 use crate::overlay::commit::startup_check::{refusal, refusal_of_deletion};
@@ -33,7 +33,7 @@ pub fn compare(
     // freed when its last entry is reached.
     let open = |below| DirPair::new(old, new, below, rules).map(|pair| Some(Box::new(pair)));
     let mut stack = vec![open(Subdir::existing(Ino::ROOT))?];
-    let sources = Sources::new(old, new, rules);
+    let sources = SourceSearch::new(old, new, rules);
     while let Some(top) = stack.last_mut() {
         let next = top.as_mut().and_then(|pair| pair.entries.next());
         let (Some(pair), Some(entries)) = (top.as_mut(), next) else {
@@ -85,7 +85,7 @@ fn startup_refusal(program: &dyn Program, change: &Change<'_>, new: Merged<'_>) 
     let pending = &change.pending;
     let gone = match &pending.from {
         Some(from) => Some(&from[..]),
-        None => (pending.kind == Kind::Deleted).then_some(&*pending.path),
+        None => (pending.kind == ChangeKind::Deleted).then_some(&*pending.path),
     };
     // Another bucket may have replaced it.
     let is_gone = |path: &&[Vec<u8>]| {
@@ -102,9 +102,9 @@ fn startup_refusal(program: &dyn Program, change: &Change<'_>, new: Merged<'_>) 
     }
     // Of a bucket that stays, only the sequence number changes.
     let is_stored = match pending.kind {
-        Kind::Deleted => false,
-        Kind::Changed => !pending.bucket,
-        Kind::Added | Kind::Moved => true,
+        ChangeKind::Deleted => false,
+        ChangeKind::Changed => !pending.bucket,
+        ChangeKind::Added | ChangeKind::Moved => true,
     };
     if !is_stored {
         return None;

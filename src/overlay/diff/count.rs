@@ -1,7 +1,7 @@
 //! Counts the keys and buckets by which two trees differ, by the same rules as the writer, which
 //! counts what a transaction does to the mounted tree.
 
-use super::pending::{Change, Kind};
+use super::pending::{Change, ChangeKind};
 use crate::bolt::writer::Stats;
 use crate::overlay::ino::Ino;
 use crate::overlay::merged::{Merged, Position};
@@ -24,13 +24,13 @@ pub fn count(stats: &mut Stats, old: Merged<'_>, new: Merged<'_>, change: &Chang
         ..
     } = stats;
     let counter = match (change.pending.kind, change.pending.bucket) {
-        (Kind::Added, false) => keys_added,
-        (Kind::Changed, false) => keys_changed,
-        (Kind::Deleted, false) => keys_deleted,
-        (Kind::Added, true) => buckets_added,
-        (Kind::Moved, _) => buckets_moved,
-        (Kind::Changed, true) => return, // its sequence number
-        (Kind::Deleted, true) => {
+        (ChangeKind::Added, false) => keys_added,
+        (ChangeKind::Changed, false) => keys_changed,
+        (ChangeKind::Deleted, false) => keys_deleted,
+        (ChangeKind::Added, true) => buckets_added,
+        (ChangeKind::Moved, _) => buckets_moved,
+        (ChangeKind::Changed, true) => return, // its sequence number
+        (ChangeKind::Deleted, true) => {
             if let Some(ino) = change.gone {
                 count_deleted(ino, old, new, keys_deleted, buckets_deleted);
             }
@@ -59,9 +59,9 @@ fn count_deleted(ino: Ino, old: Merged<'_>, new: Merged<'_>, keys: &mut u64, buc
         };
         for found in list.flatten().map(|entry| entry.found) {
             match found.kind {
-                staged::Kind::File => *keys += 1,
-                staged::Kind::Directory if is_elsewhere(found.ino) => {}
-                staged::Kind::Directory => todo.push(found.ino),
+                staged::NodeKind::File => *keys += 1,
+                staged::NodeKind::Directory if is_elsewhere(found.ino) => {}
+                staged::NodeKind::Directory => todo.push(found.ino),
             }
         }
     }

@@ -1,17 +1,17 @@
 //! Compares the entries of one directory in two states of the tree, and adds the warnings on each
 //! change.
 
-use super::original::{BucketIndex, Original, OriginalDir};
-use super::pending::{Change, Each, Kind, Pending};
+use super::original::{BucketIndex, OriginalBucket, OriginalDir};
+use super::pending::{Change, ChangeKind, Each, Pending};
 use super::sequence::{self, sequence};
-use super::source::{NewKey, Pool, Source, Sources};
+use super::source::{NewKey, Pool, SourceSearch, SourceValue};
 use crate::bolt::Result;
 use crate::overlay::base::key_sample::KeySample;
 use crate::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
 use crate::overlay::form::warnings;
 use crate::overlay::ino::Ino;
 use crate::overlay::merged::Merged;
-use crate::overlay::staged::{Entry, Kind as NodeKind, Staged};
+use crate::overlay::staged::{Entry, NodeKind, Staged};
 use crate::view::ids::{self, check_new_key};
 use crate::view::text::{Note, Stored};
 use crate::view::warning::{IntendedKey, Warning};
@@ -59,7 +59,7 @@ fn entries<'a>(old: &'a Staged, new: &'a Staged, dir: Ino) -> impl Iterator<Item
 pub(super) struct Subdir {
     pub ino: Ino,
     /// The bucket that a new one was copied from, or that it replaces.
-    original: Option<Original>,
+    original: Option<OriginalBucket>,
     /// The bucket is a leftover, or inside one. Its content then needs no warnings.
     is_leftover: bool,
 }
@@ -168,7 +168,7 @@ impl<'a> DirPair<'a> {
         &self,
         entries: &EntryPair<'_>,
         path: &[Vec<u8>],
-        sources: &Sources<'a>,
+        sources: &SourceSearch<'a>,
         each: &mut Each<'_>,
     ) -> Result<(Option<Subdir>, ControlFlow<()>)> {
         if entries.old == entries.new && self.is_same_content(entries.new) {
@@ -212,7 +212,7 @@ impl<'a> DirPair<'a> {
 struct KeyPair<'a, 'b> {
     /// The parent directory.
     dirs: &'b DirPair<'a>,
-    sources: &'b Sources<'a>,
+    sources: &'b SourceSearch<'a>,
     /// The staged entry in the new tree.
     entry: Option<Entry>,
     old_tree: Merged<'a>,
@@ -226,9 +226,9 @@ struct KeyPair<'a, 'b> {
 
 impl<'b> KeyPair<'_, 'b> {
     /// Describes a change of this key, with the warning on its name if the key is new.
-    fn pending(&self, kind: Kind, node: NodeKind) -> Pending<'b> {
+    fn pending(&self, kind: ChangeKind, node: NodeKind) -> Pending<'b> {
         let view = self.new_tree.base.view();
-        let is_new = matches!(kind, Kind::Added | Kind::Moved);
+        let is_new = matches!(kind, ChangeKind::Added | ChangeKind::Moved);
         // A key that the application has chosen is right, also in a copy.
         let is_free = matches!(
             (self.old, self.in_original),
@@ -258,14 +258,14 @@ impl<'b> KeyPair<'_, 'b> {
     }
 
     /// Returns the value that the file of this new key came from.
-    fn find_source<'k>(&'k self, new: &'k Stored<'_>) -> Option<Source<'k>> {
+    fn find_source<'k>(&'k self, new: &'k Stored<'_>) -> Option<SourceValue<'k>> {
         let in_original = match self.in_original {
             StoredEntry::Value(stored) => Some(&*stored.bytes),
             StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
         };
         let original = self.dirs.original.as_ref();
         if original.is_some_and(|dir| dir.original.is_replaced) && in_original.is_some() {
-            return in_original.map(|value| Source::certain(Cow::Borrowed(value)));
+            return in_original.map(|value| SourceValue::certain(Cow::Borrowed(value)));
         }
         if let Some(Entry::Node { ino, .. }) = self.entry
             && let Some(source) = self.sources.of_renamed(ino)
@@ -311,7 +311,7 @@ impl<'b> KeyPair<'_, 'b> {
         match self.old {
             StoredEntry::Value(stored) => each(Change {
                 old: Some(&stored.bytes),
-                ..Change::of(self.pending(Kind::Deleted, NodeKind::File))
+                ..Change::of(self.pending(ChangeKind::Deleted, NodeKind::File))
             }),
             StoredEntry::Bucket(ino) => self.report_deleted_bucket(*ino, each),
             StoredEntry::Nothing => CONTINUE,
@@ -325,7 +325,7 @@ impl<'b> KeyPair<'_, 'b> {
         }
         each(Change {
             gone: Some(ino),
-            ..Change::of(self.pending(Kind::Deleted, NodeKind::Directory))
+            ..Change::of(self.pending(ChangeKind::Deleted, NodeKind::Directory))
         })
     }
 
@@ -339,8 +339,8 @@ impl<'b> KeyPair<'_, 'b> {
             return CONTINUE;
         }
         let kind = match old {
-            Some(_) => Kind::Changed,
-            None => Kind::Added,
+            Some(_) => ChangeKind::Changed,
+            None => ChangeKind::Added,
         };
         let mut pending = Pending {
             new_len: Some(new.bytes.len() as u64),
@@ -379,7 +379,7 @@ impl<'b> KeyPair<'_, 'b> {
         Ok(each(Change::of(Pending {
             sequence: Some([was, now]),
             warnings: Vec::from_iter(sequence::check_change(new, ino, was, now)),
-            ..self.pending(Kind::Changed, NodeKind::Directory)
+            ..self.pending(ChangeKind::Changed, NodeKind::Directory)
         })))
     }
 
@@ -394,7 +394,7 @@ impl<'b> KeyPair<'_, 'b> {
             Pending {
                 from: Some(from.into_iter().map(Cow::into_owned).collect()),
                 sequence: sequence_change(sequence(old, ino)?, now),
-                ..self.pending(Kind::Moved, NodeKind::Directory)
+                ..self.pending(ChangeKind::Moved, NodeKind::Directory)
             }
         } else {
             original = self
@@ -402,12 +402,12 @@ impl<'b> KeyPair<'_, 'b> {
                 .or_else(|| index.with_same_keys(new, ino));
             Pending {
                 sequence: sequence_change(0, now),
-                ..self.pending(Kind::Added, NodeKind::Directory)
+                ..self.pending(ChangeKind::Added, NodeKind::Directory)
             }
         };
         pending.old_len = None;
         let is_leftover = self.is_leftover(&pending);
-        if pending.kind == Kind::Added && !is_leftover {
+        if pending.kind == ChangeKind::Added && !is_leftover {
             let warning = sequence::check_new_bucket(old, new, ino, original);
             pending.warnings.extend(warning);
         }
@@ -420,13 +420,13 @@ impl<'b> KeyPair<'_, 'b> {
     }
 
     /// Returns the bucket that was at this path, or at this key in the original of the parent.
-    fn find_original(&self) -> Option<Original> {
+    fn find_original(&self) -> Option<OriginalBucket> {
         match (self.old, self.in_original, &self.dirs.original) {
-            (&StoredEntry::Bucket(ino), ..) => Some(Original {
+            (&StoredEntry::Bucket(ino), ..) => Some(OriginalBucket {
                 ino,
                 is_replaced: true,
             }),
-            (_, &StoredEntry::Bucket(ino), Some(dir)) => Some(Original {
+            (_, &StoredEntry::Bucket(ino), Some(dir)) => Some(OriginalBucket {
                 ino,
                 ..dir.original
             }),

@@ -14,7 +14,7 @@ use crate::overlay::merged::Merged;
 
 /// The bucket of the old tree that a new bucket stands for.
 #[derive(Clone, Copy)]
-pub(super) struct Original {
+pub(super) struct OriginalBucket {
     pub ino: Ino,
     /// The new bucket has taken its path. Otherwise the two only have the same keys.
     pub is_replaced: bool,
@@ -22,7 +22,7 @@ pub(super) struct Original {
 
 /// An original that is open for lookups.
 pub(super) struct OriginalDir<'a> {
-    pub original: Original,
+    pub original: OriginalBucket,
     dir: StagedDir<'a>,
 }
 
@@ -31,7 +31,7 @@ impl<'a> OriginalDir<'a> {
     ///
     /// # Errors
     /// The bucket is damaged.
-    pub fn open(old: Merged<'a>, original: Original, rules: StoreRules<'a>) -> Result<Self> {
+    pub fn open(old: Merged<'a>, original: OriginalBucket, rules: StoreRules<'a>) -> Result<Self> {
         let dir = StagedDir::new(old, original.ino, rules)?;
         Ok(OriginalDir { original, dir })
     }
@@ -68,7 +68,7 @@ impl BucketIndex {
 
     /// Returns a mounted bucket with exactly the keys of the new bucket `ino`. Of several, returns
     /// the one with the highest sequence.
-    pub fn with_same_keys(&self, new: Merged<'_>, ino: Ino) -> Option<Original> {
+    pub fn with_same_keys(&self, new: Merged<'_>, ino: Ino) -> Option<OriginalBucket> {
         let keys = || {
             new.staged
                 .entries(ino, Bound::Unbounded)
@@ -87,7 +87,7 @@ impl BucketIndex {
             });
             (has_all && ours.next().is_none()).then(|| (bucket.sequence(), other))
         });
-        candidates.max().map(|(_, ino)| Original {
+        candidates.max().map(|(_, ino)| OriginalBucket {
             ino,
             is_replaced: false,
         })

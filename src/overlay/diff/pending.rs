@@ -12,7 +12,7 @@ use std::ops::ControlFlow;
 
 /// The kind of change to a key or bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum ChangeKind {
     /// The key or bucket is new.
     Added,
     /// A key's value or a bucket's sequence number changes.
@@ -23,14 +23,14 @@ pub enum Kind {
     Moved,
 }
 
-impl Kind {
+impl ChangeKind {
     /// Returns the word used in `.boltfs/pending`.
     pub fn name(self) -> &'static str {
         match self {
-            Kind::Added => "added",
-            Kind::Changed => "changed",
-            Kind::Deleted => "deleted",
-            Kind::Moved => "moved",
+            ChangeKind::Added => "added",
+            ChangeKind::Changed => "changed",
+            ChangeKind::Deleted => "deleted",
+            ChangeKind::Moved => "moved",
         }
     }
 }
@@ -39,7 +39,7 @@ impl Kind {
 #[derive(Debug, Clone)]
 pub struct Pending<'a> {
     /// The kind of change.
-    pub kind: Kind,
+    pub kind: ChangeKind,
     /// Keys from the root down.
     pub path: Cow<'a, [Vec<u8>]>,
     /// True for a bucket, false for a key.

@@ -5,7 +5,7 @@
 
 use std::ops::Bound;
 
-use super::original::Original;
+use super::original::OriginalBucket;
 use crate::bolt::Result;
 use crate::overlay::commit::changes::new_sequence;
 use crate::overlay::ino::Ino;
@@ -25,7 +25,7 @@ pub(super) fn check_new_bucket(
     old: Merged<'_>,
     new: Merged<'_>,
     ino: Ino,
-    original: Option<Original>,
+    original: Option<OriginalBucket>,
 ) -> Option<Warning> {
     if is_set(new, ino) {
         return None;

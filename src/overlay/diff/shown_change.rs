@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-use crate::overlay::{Pending, PendingKind};
+use crate::overlay::{ChangeKind, Pending};
 use crate::view::visible::line;
 
 /// The kind of a [`ShownChange`].
@@ -34,13 +34,13 @@ impl From<&str> for ShownKind {
     }
 }
 
-impl From<PendingKind> for ShownKind {
-    fn from(kind: PendingKind) -> ShownKind {
+impl From<ChangeKind> for ShownKind {
+    fn from(kind: ChangeKind) -> ShownKind {
         match kind {
-            PendingKind::Added => ShownKind::Added,
-            PendingKind::Changed => ShownKind::Changed,
-            PendingKind::Deleted => ShownKind::Deleted,
-            PendingKind::Moved => ShownKind::Moved,
+            ChangeKind::Added => ShownKind::Added,
+            ChangeKind::Changed => ShownKind::Changed,
+            ChangeKind::Deleted => ShownKind::Deleted,
+            ChangeKind::Moved => ShownKind::Moved,
         }
     }
 }
@@ -136,13 +136,13 @@ pub fn from_json(value: &Value) -> Option<ShownChange> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::overlay::{PendingKind as Kind, ViewOptions};
+    use crate::overlay::{ChangeKind, ViewOptions};
     use crate::view::warning::Warning;
 
     #[test]
     fn a_change_round_trips_through_json() {
         let pending = Pending {
-            kind: Kind::Moved,
+            kind: ChangeKind::Moved,
             path: vec![b"new".to_vec(), vec![0xff]].into(),
             bucket: true,
             old_len: None,

@@ -46,15 +46,15 @@ enum Link {
 }
 
 /// The value that the file of a new key came from.
-pub(super) struct Source<'a> {
+pub(super) struct SourceValue<'a> {
     value: Cow<'a, [u8]>,
     link: Link,
 }
 
-impl<'a> Source<'a> {
+impl<'a> SourceValue<'a> {
     /// Returns a source that is known without a look at the content.
-    pub fn certain(value: Cow<'a, [u8]>) -> Source<'a> {
-        Source {
+    pub fn certain(value: Cow<'a, [u8]>) -> SourceValue<'a> {
+        SourceValue {
             value,
             link: Link::Certain,
         }
@@ -142,7 +142,7 @@ pub(super) struct NewKey<'k, 'a> {
 }
 
 /// The search for sources in one comparison. Damage in the database only hides sources.
-pub(super) struct Sources<'a> {
+pub(super) struct SourceSearch<'a> {
     old: Merged<'a>,
     new: Merged<'a>,
     rules: StoreRules<'a>,
@@ -150,10 +150,10 @@ pub(super) struct Sources<'a> {
     deleted: OnceCell<Pool<'a>>,
 }
 
-impl<'a> Sources<'a> {
+impl<'a> SourceSearch<'a> {
     /// Prepares the search. Nothing is read yet.
-    pub fn new(old: Merged<'a>, new: Merged<'a>, rules: StoreRules<'a>) -> Sources<'a> {
-        Sources {
+    pub fn new(old: Merged<'a>, new: Merged<'a>, rules: StoreRules<'a>) -> SourceSearch<'a> {
+        SourceSearch {
             old,
             new,
             rules,
@@ -163,20 +163,20 @@ impl<'a> Sources<'a> {
     }
 
     /// Returns the value that the file `ino` has in the old tree, at whatever key.
-    pub fn of_renamed(&self, ino: Ino) -> Option<Source<'a>> {
+    pub fn of_renamed(&self, ino: Ino) -> Option<SourceValue<'a>> {
         self.old.kind(ino).ok()??;
         if !self.old.is_linked(ino) {
             return None;
         }
         let (dir, key) = self.old.place(ino)?;
         match self.old_entry(dir, &key)? {
-            StoredEntry::Value(stored) => Some(Source::certain(stored.bytes)),
+            StoredEntry::Value(stored) => Some(SourceValue::certain(stored.bytes)),
             StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
         }
     }
 
     /// Returns the most similar value, if the value of `new` could be a damaged copy of it.
-    pub fn by_content<'k>(&'k self, new: &NewKey<'k, 'a>) -> Option<Source<'k>> {
+    pub fn by_content<'k>(&'k self, new: &NewKey<'k, 'a>) -> Option<SourceValue<'k>> {
         let could_be_damaged = !is_text(new.value)
             || new.value.starts_with(b"\n") // protobuf can consist of text
             || warning::could_be_damaged_text(new.value);
@@ -193,7 +193,7 @@ impl<'a> Sources<'a> {
                 likeness
             };
             let value = Cow::Borrowed(value);
-            is_related.then_some((rating, Source { value, link }))
+            is_related.then_some((rating, SourceValue { value, link }))
         };
         if let Some((_, source)) = new.in_original.and_then(|value| rate(value, Link::Likely)) {
             return Some(source);
@@ -225,7 +225,7 @@ impl<'a> Sources<'a> {
         let new = self.new.staged;
         let mut pool = Pool::default();
         let dirs: BTreeSet<Ino> = old.dirs().chain(new.dirs()).collect();
-        for dir in dirs.into_iter().filter(|dir| !dir.is_in_tree()) {
+        for dir in dirs.into_iter().filter(|dir| !dir.is_in_key_tree()) {
             let hidden = new
                 .entries(dir, Bound::Unbounded)
                 .filter(|(_, entry)| *entry == Entry::Whiteout);
@@ -260,7 +260,7 @@ impl<'a> Sources<'a> {
     }
 
     fn old_entry(&self, dir: Ino, key: &[u8]) -> Option<StoredEntry<'a>> {
-        if dir.is_in_tree() {
+        if dir.is_in_key_tree() {
             return None;
         }
         let staged = self.old.staged.entry(dir, key);

@@ -6,14 +6,14 @@
 use super::defaults::finish_objects;
 use super::new_keys::{KeyChanges, NewValue, complete_new_keys};
 use crate::bolt::Result;
-use crate::keyspace::step::{self, Target};
+use crate::keyspace::step::{self, StepTarget};
 use crate::keyspace::tree::{Appended, Tree};
 use crate::overlay::base::Base;
 use crate::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
-use crate::overlay::diff::pending::{Change, Each, Kind, Pending, Selection};
+use crate::overlay::diff::pending::{Change, ChangeKind, Each, Pending, Selection};
 use crate::overlay::form::warnings_on_key;
 use crate::overlay::ino::Ino;
-use crate::overlay::key_tree::object_cache::Versions;
+use crate::overlay::key_tree::object_cache::TreeVersions;
 use crate::overlay::merged::Merged;
 use crate::overlay::naming::Naming;
 use crate::overlay::options::ViewOptions;
@@ -45,7 +45,7 @@ pub fn key_changes<'a>(tree: Merged<'a>, rules: StoreRules<'a>) -> Result<KeyCha
         };
         let staged = StagedDir::new(tree, dir, rules)?;
         for (step, entry) in tree.staged.entries(dir, Bound::Unbounded) {
-            let Some(Target { key, is_directory }) = step::target(&above, &step, level) else {
+            let Some(StepTarget { key, is_directory }) = step::target(&above, &step, level) else {
                 continue;
             };
             let ino = match entry {
@@ -104,7 +104,7 @@ pub(in crate::overlay) fn compare_keys(
     let view = new.base.view();
     let old_changes = key_changes(old, rules)?;
     let new_changes = key_changes(new, rules)?;
-    let versions = Versions {
+    let versions = TreeVersions {
         staged: new.staged.version(),
         committed: rules.last_commit.staged().version(),
     };
@@ -130,9 +130,9 @@ pub(in crate::overlay) fn compare_keys(
             (_, None) if skips_deletions && new_changes.get(key).is_none_or(Option::is_none) => {
                 continue;
             }
-            (_, None) => Kind::Deleted,
-            (None, Some(_)) => Kind::Added,
-            (Some(_), Some(_)) => Kind::Changed,
+            (_, None) => ChangeKind::Deleted,
+            (None, Some(_)) => ChangeKind::Added,
+            (Some(_), Some(_)) => ChangeKind::Changed,
         };
         let change = KeyChange {
             key,

@@ -6,7 +6,7 @@ use crate::keyspace::step::{self, Level};
 use crate::overlay::ino::Ino;
 use crate::overlay::merged::Merged;
 use crate::overlay::naming::Naming;
-use crate::overlay::staged::{Entry, Kind};
+use crate::overlay::staged::{Entry, NodeKind};
 use std::ops::Bound;
 
 impl Merged<'_> {
@@ -16,7 +16,7 @@ impl Merged<'_> {
         if dir.is_root() {
             return Naming::Root(style);
         }
-        if !dir.is_in_tree() {
+        if !dir.is_in_key_tree() {
             return Naming::Bucket(style);
         }
         let level = match self.place(dir) {
@@ -89,14 +89,15 @@ impl Merged<'_> {
     ///
     /// # Errors
     /// Damage on the way to `dir`.
-    pub fn new_step(&self, dir: Ino, name: &[u8], kind: Kind) -> Result<Option<Vec<u8>>> {
+    pub fn new_step(&self, dir: Ino, name: &[u8], kind: NodeKind) -> Result<Option<Vec<u8>>> {
         let naming = self.naming(dir);
         let steps = naming.steps(name).unwrap_or_default();
-        let is_of_kind = |step: &&Vec<u8>| naming.is_directory(step) == (kind == Kind::Directory);
+        let is_of_kind =
+            |step: &&Vec<u8>| naming.is_directory(step) == (kind == NodeKind::Directory);
         let Some(step) = steps.iter().find(is_of_kind) else {
             return Ok(None);
         };
-        let is_inside = kind == Kind::File && step::other(step).is_none();
+        let is_inside = kind == NodeKind::File && step::alias(step).is_none();
         let is_allowed = !is_inside || self.has_key_inside(dir);
         Ok(is_allowed.then(|| step.clone()))
     }
@@ -107,7 +108,7 @@ impl Merged<'_> {
     /// # Errors
     /// Damage that could hide the file.
     pub fn alias(&self, dir: Ino, step: &[u8]) -> Result<Option<(Vec<u8>, Ino)>> {
-        let other = step::other(step).filter(|_| !self.naming(dir).is_directory(step));
+        let other = step::alias(step).filter(|_| !self.naming(dir).is_directory(step));
         let Some(other) = other else {
             return Ok(None);
         };
@@ -119,14 +120,14 @@ impl Merged<'_> {
     pub fn has_key_inside(&self, dir: Ino) -> bool {
         self.place(dir).is_some_and(|(above, step)| {
             let name = self.naming(above).name(&step);
-            above.is_in_tree() && names::beside(&name) == Beside::Inside
+            above.is_in_key_tree() && names::beside(&name) == Beside::Inside
         })
     }
 
     /// Updates `steps`, the path of a key in the base, to the key's current path. The last step
     /// differs if the key was recreated under its other name.
     pub fn current_steps(&self, mut steps: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
-        let Some(other) = steps.last().and_then(|step| step::other(step)) else {
+        let Some(other) = steps.last().and_then(|step| step::alias(step)) else {
             return steps;
         };
         let dir = steps

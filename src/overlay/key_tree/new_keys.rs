@@ -1,9 +1,9 @@
 //! Completes the new keys of a key tree: a copy gets the exact stored bytes of its original, and
 //! keeps the lease that it was moved or copied with.
 
-use crate::keyspace::tree::{Record, Tree};
+use crate::keyspace::tree::{LeasedValue, Tree};
 use crate::overlay::commit::stored_value::StoreRules;
-use crate::overlay::key_tree::object_cache::Versions;
+use crate::overlay::key_tree::object_cache::TreeVersions;
 use crate::overlay::merged::Merged;
 use crate::view::text::{self, Note, Stored};
 use crate::view::warning::Warning;
@@ -54,7 +54,7 @@ pub(in crate::overlay) fn complete_new_keys<'a>(
     if new.is_empty() {
         return;
     }
-    let versions = Versions {
+    let versions = TreeVersions {
         staged: tree.staged.version(),
         committed: rules.last_commit.staged().version(),
     };
@@ -70,7 +70,7 @@ pub(in crate::overlay) fn complete_new_keys<'a>(
     for (key, value) in new {
         let original = originals.get(key);
         let record = original.and_then(|original| keys.original(snapshot, earlier, original));
-        if let Some(Record { value: stored, .. }) = record
+        if let Some(LeasedValue { value: stored, .. }) = record
             && !is_raw
             && value.stored.note != Note::Unchanged
         {

@@ -29,13 +29,13 @@ pub struct ObjectCache {
 
 /// The [versions](crate::overlay::Staged::version) of the two trees that a result is valid for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::overlay) struct Versions {
+pub(in crate::overlay) struct TreeVersions {
     pub staged: u64,
     pub committed: u64,
 }
 
 /// One memoized result.
-struct Memo<T>(Mutex<Option<(Versions, Arc<T>)>>);
+struct Memo<T>(Mutex<Option<(TreeVersions, Arc<T>)>>);
 
 impl<T> Default for Memo<T> {
     fn default() -> Memo<T> {
@@ -45,7 +45,7 @@ impl<T> Default for Memo<T> {
 
 impl<T> Memo<T> {
     /// Returns the result of `find`, memoized for these `versions`.
-    fn get_or_compute(&self, versions: Versions, find: impl FnOnce() -> T) -> Arc<T> {
+    fn get_or_compute(&self, versions: TreeVersions, find: impl FnOnce() -> T) -> Arc<T> {
         let cached = self.0.lock().clone();
         if let Some((_, found)) = cached.filter(|(valid_for, _)| *valid_for == versions) {
             return found;
@@ -94,7 +94,7 @@ impl ObjectCache {
     /// Returns the result of `review`, memoized for these `versions`.
     pub(in crate::overlay) fn review(
         &self,
-        versions: Versions,
+        versions: TreeVersions,
         review: impl FnOnce() -> Warnings,
     ) -> Arc<Warnings> {
         self.reviewed.get_or_compute(versions, review)
@@ -103,7 +103,7 @@ impl ObjectCache {
     /// Returns the result of `find`, memoized as in [`review`](Self::review).
     pub(in crate::overlay) fn originals(
         &self,
-        versions: Versions,
+        versions: TreeVersions,
         find: impl FnOnce() -> Originals,
     ) -> Arc<Originals> {
         self.originals.get_or_compute(versions, find)

@@ -147,7 +147,7 @@ impl Content {
 
     /// Returns the part to read from the journal for `size` bytes at `offset`; `None` if the
     /// content is in memory.
-    pub fn part(&self, offset: u64, size: usize) -> Option<Part> {
+    pub fn part(&self, offset: u64, size: usize) -> Option<ContentSlice> {
         let end = offset.saturating_add(size as u64);
         let content = match &self.0 {
             Bytes::InMemory(_) => return None,
@@ -170,7 +170,7 @@ impl Content {
             at = piece.end();
             starts_before_end
         });
-        Some(Part {
+        Some(ContentSlice {
             reader: Arc::clone(&content.reader),
             head,
             pieces: pieces.copied().collect(),
@@ -297,7 +297,7 @@ impl Content {
 }
 
 /// The pieces of a [`Content`] that cover one read request.
-pub struct Part {
+pub struct ContentSlice {
     reader: Arc<ContentReader>,
     /// The head of the content if the part begins in it, otherwise empty.
     head: Vec<u8>,
@@ -305,7 +305,7 @@ pub struct Part {
     start: u32,
 }
 
-impl Part {
+impl ContentSlice {
     /// Returns the offset of the part in the content.
     pub fn start(&self) -> u64 {
         self.start.into()

@@ -9,7 +9,7 @@ use flate2::read::DeflateDecoder;
 use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive};
 
 use super::stream::{Gzip, Zstd};
-use super::{Format, LIMIT_GIB, Problem};
+use super::{ArchiveFormat, LIMIT_GIB, Problem};
 
 /// The most bytes that an archive may unpack to.
 pub const LIMIT: u64 = LIMIT_GIB << 30;
@@ -24,7 +24,7 @@ const BUFFER_LEN: usize = 128 << 10;
 const MAX_TAR_HEADERS: u64 = 16 << 20;
 
 /// A regular file in an archive.
-pub struct Member<'a> {
+pub struct ArchiveFile<'a> {
     /// The path in the archive; empty for the only file of a gzip or Zstandard stream.
     pub name: String,
     /// A lower bound of the size in bytes, at most [`LIMIT`].
@@ -34,12 +34,12 @@ pub struct Member<'a> {
 }
 
 /// A function that is called for each member.
-pub type Visitor<'v> = dyn FnMut(Member<'_>) -> Result<(), Problem> + 'v;
+pub type Visitor<'v> = dyn FnMut(ArchiveFile<'_>) -> Result<(), Problem> + 'v;
 
 /// An archive that is open for one walk.
 pub struct Archive<'f> {
     file: &'f File,
-    format: Format,
+    format: ArchiveFormat,
     /// The walk has found a tar archive in the stream.
     pub is_tar: bool,
     /// The sum of the sizes that the members so far declare.
@@ -47,7 +47,7 @@ pub struct Archive<'f> {
 }
 
 impl<'f> Archive<'f> {
-    pub fn new(file: &'f File, format: Format) -> Archive<'f> {
+    pub fn new(file: &'f File, format: ArchiveFormat) -> Archive<'f> {
         Archive {
             file,
             format,
@@ -64,9 +64,9 @@ impl<'f> Archive<'f> {
         file.rewind()?;
         let source = BufReader::with_capacity(BUFFER_LEN, file);
         match self.format {
-            Format::Zip => self.walk_zip(visit),
-            Format::Gzip => self.walk_stream(Gzip::new(source), 0, visit),
-            Format::Zstd => {
+            ArchiveFormat::Zip => self.walk_zip(visit),
+            ArchiveFormat::Gzip => self.walk_stream(Gzip::new(source), 0, visit),
+            ArchiveFormat::Zstd => {
                 let mut stream = Zstd::new(source);
                 let min_len = stream.start_frame()?.unwrap_or(0);
                 self.walk_stream(stream, min_len, visit)
@@ -98,7 +98,7 @@ impl<'f> Archive<'f> {
             return self.walk_tar(content, visit);
         }
         self.count_toward_limit(min_len)?;
-        visit(Member {
+        visit(ArchiveFile {
             name: String::new(),
             min_len,
             content: &mut content,
@@ -117,7 +117,7 @@ impl<'f> Archive<'f> {
             let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
             let mut content = entry.by_ref().take(len);
             if kind.is_file() || kind.is_gnu_sparse() {
-                visit(Member {
+                visit(ArchiveFile {
                     name,
                     min_len: len,
                     content: &mut content,
@@ -158,7 +158,7 @@ impl<'f> Archive<'f> {
             };
             // This reader fails as soon as the content exceeds its declared size.
             let mut content = entry.verifying_reader(decoded);
-            visit(Member {
+            visit(ArchiveFile {
                 name,
                 min_len,
                 content: &mut content,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 
 use super::members::Archive;
-use super::{Format, Problem, unpack_command};
+use super::{ArchiveFormat, Problem, unpack_command};
 use crate::host::failure::{Failure, Result};
 
 /// The end of the path of kube-apiserver's key file in the archive.
@@ -16,7 +16,7 @@ const KEY_FILE: &str = "/encryption-config/encryption-config";
 const MAX_LEN: u64 = 16 << 20;
 
 /// The two files of a backup.
-pub struct Backup {
+pub struct OpenShiftBackup {
     /// The etcd snapshot.
     pub snapshot: PathBuf,
     /// The archive of the static pods' files.
@@ -27,7 +27,7 @@ pub struct Backup {
 ///
 /// # Errors
 /// The folder holds several backups.
-pub fn backup_in(folder: &Path) -> Result<Option<Backup>> {
+pub fn backup_in(folder: &Path) -> Result<Option<OpenShiftBackup>> {
     let mut names: Vec<String> = fs::read_dir(folder)
         .into_iter()
         .flatten()
@@ -61,7 +61,7 @@ pub fn backup_in(folder: &Path) -> Result<Option<Backup>> {
             ),
         ));
     }
-    Ok(Some(Backup {
+    Ok(Some(OpenShiftBackup {
         snapshot,
         resources,
     }))
@@ -72,7 +72,7 @@ pub fn backup_in(folder: &Path) -> Result<Option<Backup>> {
 ///
 /// # Errors
 /// The archive is truncated, corrupted or too large.
-pub fn key_files(archive: &File, format: Format, path: &Path) -> Result<Vec<Vec<u8>>> {
+pub fn key_files(archive: &File, format: ArchiveFormat, path: &Path) -> Result<Vec<Vec<u8>>> {
     let mut files = Vec::new();
     let mut bytes_left = MAX_LEN;
     let mut walker = Archive::new(archive, format);

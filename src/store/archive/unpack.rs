@@ -8,8 +8,8 @@ use std::path::Path;
 use os_display::Quotable;
 use parking_lot::Mutex;
 
-use super::members::{Archive, LIMIT, Member};
-use super::{Format, Problem, has_archive_name, unpack_command};
+use super::members::{Archive, ArchiveFile, LIMIT};
+use super::{ArchiveFormat, Problem, has_archive_name, unpack_command};
 use crate::bolt::{Metas, OpenError};
 use crate::host::failure::Result;
 use crate::host::file::new_file::NewFile;
@@ -30,7 +30,7 @@ static LAST_UNPACKED: Mutex<Option<(LastWrite, File)>> = Mutex::new(None);
 /// # Errors
 /// The archive is truncated or corrupted, has no database or several, has a data directory, or
 /// exceeds the size limit or the space of the temporary directory.
-pub fn unpack(archive: &File, format: Format, path: &Path) -> Result<File> {
+pub fn unpack(archive: &File, format: ArchiveFormat, path: &Path) -> Result<File> {
     let stamp = LastWrite::of(archive);
     let cached = LAST_UNPACKED
         .lock()
@@ -64,7 +64,9 @@ fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem
         has_database |= in_use.is_some();
         read?;
         let Some(in_use) = in_use else {
-            if Format::from_magic(&head).is_some() || has_archive_name(Path::new(&member.name)) {
+            if ArchiveFormat::from_magic(&head).is_some()
+                || has_archive_name(Path::new(&member.name))
+            {
                 nested.get_or_insert(member.name);
             }
             return Ok(());
@@ -119,7 +121,11 @@ fn database_size(head: &[u8]) -> Option<u64> {
 }
 
 /// Writes `chunk` and the rest of `member` to an unnamed file. Chunks of zeros become holes.
-fn extract_member(mut chunk: Vec<u8>, member: Member<'_>, in_use: u64) -> Result<File, Problem> {
+fn extract_member(
+    mut chunk: Vec<u8>,
+    member: ArchiveFile<'_>,
+    in_use: u64,
+) -> Result<File, Problem> {
     let needed = member.min_len.max(in_use);
     if needed > LIMIT {
         return Err(Problem::TooLarge);

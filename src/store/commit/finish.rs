@@ -12,7 +12,7 @@ use crate::overlay::{Change, Pending, Selection};
 use crate::panic_message;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::Report;
+use crate::store::commit::report::CommitReport;
 use crate::store::commit::rescue::Rescued;
 use crate::store::commit::staged::CommitOutcome;
 use crate::store::open_store::Store;
@@ -38,7 +38,7 @@ pub enum FinalAction {
 }
 
 /// Ends a mount: applies `action` to the staged edits, releases the lock, and reports.
-pub fn finish(store: &Store, action: FinalAction) -> Report {
+pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
     store.stop_edits();
     let report = match action {
         FinalAction::Commit(policy) => {
@@ -59,15 +59,19 @@ pub fn finish(store: &Store, action: FinalAction) -> Report {
         }
         FinalAction::Keep => keep_edits(store),
         FinalAction::Discard => discard(store),
-        FinalAction::CommandFailed => Report::done(drop_own_edits(store, "the command failed")),
-        FinalAction::Declined => Report::failed(drop_own_edits(store, "you declined the commit")),
+        FinalAction::CommandFailed => {
+            CommitReport::done(drop_own_edits(store, "the command failed"))
+        }
+        FinalAction::Declined => {
+            CommitReport::failed(drop_own_edits(store, "you declined the commit"))
+        }
     };
     store.release();
     report
 }
 
 /// Commits the staged edits. The file of `--output` is created even if there are none.
-fn commit_or_copy(store: &Store, policy: CommitPolicy) -> Report {
+fn commit_or_copy(store: &Store, policy: CommitPolicy) -> CommitReport {
     let report = commit(store, policy);
     if !report.failed && store.lacks_output() {
         return copy_unchanged(store);
@@ -76,23 +80,23 @@ fn commit_or_copy(store: &Store, policy: CommitPolicy) -> Report {
 }
 
 /// Creates the file of `--output` when there was nothing to commit: the user expects it.
-fn copy_unchanged(store: &Store) -> Report {
+fn copy_unchanged(store: &Store) -> CommitReport {
     let target = store.target().maybe_quote();
     match store.copy_unchanged() {
-        Ok(()) => Report::done(format!(
+        Ok(()) => CommitReport::done(format!(
             "nothing to commit; {target} is a copy of {} as it was mounted",
             store.path().maybe_quote()
         )),
-        Err(failure) => Report::failed(format!("{target} WAS NOT CREATED: {failure}")),
+        Err(failure) => CommitReport::failed(format!("{target} WAS NOT CREATED: {failure}")),
     }
 }
 
 /// Keeps the edits in the journal.
-fn keep_edits(store: &Store) -> Report {
+fn keep_edits(store: &Store) -> CommitReport {
     if store.staged_count() == Some(0) {
         return discard(store);
     }
-    Report::failed(format!(
+    CommitReport::failed(format!(
         "nothing was committed, {}. {}",
         describe_target(store),
         locate_edits(store)
@@ -230,14 +234,14 @@ pub fn describe_discarded(count: Option<u64>) -> String {
     }
 }
 
-fn discard(store: &Store) -> Report {
+fn discard(store: &Store) -> CommitReport {
     let what = match store.staged_count() {
         Some(0) => "nothing to discard".to_owned(),
         count => describe_discarded(count),
     };
     let message = format!("{what}, {}", describe_target(store));
     store.drop_edits();
-    Report::done(message)
+    CommitReport::done(message)
 }
 
 /// Runs `step`, and converts a panic into an error, so that waiting commands get an outcome.
@@ -246,7 +250,7 @@ fn catch_panic<T>(step: impl FnOnce() -> T) -> Result<T, String> {
 }
 
 /// Commits the staged edits, and reports.
-pub fn commit(store: &Store, policy: CommitPolicy) -> Report {
+pub fn commit(store: &Store, policy: CommitPolicy) -> CommitReport {
     let result = catch_panic(|| store.commit(policy)).unwrap_or_else(|panic| {
         Err(Failure::new(
             format!("internal error in boltfs ({panic}); please report this"),
@@ -260,7 +264,7 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> Report {
                 Some(_) => " more",
                 None => "",
             };
-            Report::done(format!(
+            CommitReport::done(format!(
                 "nothing{more} to commit, {}",
                 describe_target(store)
             ))
@@ -270,9 +274,9 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> Report {
             let mut notes = outcome.notes;
             undo = outcome.undo;
             notes.retain(|note| Some(note) != undo.as_ref());
-            Report::done(Message { text, notes })
+            CommitReport::done(Message { text, notes })
         }
-        Err(failure) => return Report::failed(format!("NOT COMMITTED: {failure}")),
+        Err(failure) => return CommitReport::failed(format!("NOT COMMITTED: {failure}")),
     };
     let refused = store.vfs().take_refused_mappings();
     report.message.notes.extend(refused);

@@ -16,7 +16,7 @@ use crate::keyspace::keyring::Keyring;
 use crate::keyspace::step;
 use crate::programs;
 use crate::store::recovery::operations::OperationPrinter;
-use crate::view::name::{Parent, Style};
+use crate::view::name::{NameStyle, Parent};
 
 /// The directory for files of which the journal has only the changed bytes. No bucket is shown
 /// under the name `.boltfs`.
@@ -24,7 +24,7 @@ pub const PARTIAL: &str = ".boltfs/partial";
 
 /// The counts of saved files.
 #[derive(Debug, Default)]
-pub struct Saved {
+pub struct SavedCounts {
     /// Files with their whole content.
     pub whole: u64,
     /// Files in [`PARTIAL`].
@@ -48,8 +48,8 @@ type Files<'a> = HashMap<(u64, Vec<u8>), Edits<'a>>;
 ///
 /// # Errors
 /// `to` exists, a file cannot be written, or the keys do not decrypt its content.
-pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Result<Saved> {
-    let mut printer = OperationPrinter::new(Style::default());
+pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Result<SavedCounts> {
+    let mut printer = OperationPrinter::new(NameStyle::default());
     let mut files = Files::new();
     for op in journal {
         printer.track_dirs(&op);
@@ -59,7 +59,7 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
         let what = format!("cannot create the directory {}: {e}", to.maybe_quote());
         Failure::new(what, "Give the name of a new directory.")
     })?;
-    let mut saved = Saved::default();
+    let mut saved = SavedCounts::default();
     for ((dir, key), edits) in files {
         let key = key.into();
         let keys = printer.keys(&DirKey { dir, key });
@@ -69,7 +69,7 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
             to.join(PARTIAL)
         };
         let path = top.join(path_in_mount(&keys));
-        write_file(&path, &edits, keyring.filter(|_| is_in_tree(&keys))).map_err(|e| {
+        write_file(&path, &edits, keyring.filter(|_| is_in_key_tree(&keys))).map_err(|e| {
             let what = format!("cannot save {}: {e}", path.maybe_quote());
             let next = "The journal is unchanged. Fix that, and save to a new directory.";
             Failure::new(what, next)
@@ -88,7 +88,7 @@ fn apply_op<'a>(files: &mut Files<'a>, op: Op<'a>, printer: &OperationPrinter) {
     let slot = |place: &DirKey<'_>| (place.dir, place.key.to_vec());
     // A new file replaces the one that has the same key under its other name.
     let remove_twin = |files: &mut Files<'a>, at: &DirKey<'_>| {
-        let twin = step::other(&at.key).filter(|_| is_in_tree(&printer.keys(at)));
+        let twin = step::alias(&at.key).filter(|_| is_in_key_tree(&printer.keys(at)));
         if let Some(twin) = twin {
             files.remove(&(at.dir, twin));
         }
@@ -119,13 +119,13 @@ fn apply_op<'a>(files: &mut Files<'a>, op: Op<'a>, printer: &OperationPrinter) {
     }
 }
 
-fn is_in_tree(keys: &[Vec<u8>]) -> bool {
+fn is_in_key_tree(keys: &[Vec<u8>]) -> bool {
     keys.first().is_some_and(|root| programs::is_tree(root))
 }
 
 /// Returns the relative path that a mount shows for these keys. No name in it is `..` or empty.
 fn path_in_mount(keys: &[Vec<u8>]) -> PathBuf {
-    let style = Style::default();
+    let style = NameStyle::default();
     let names: Vec<Vec<u8>> = match keys {
         [root, steps @ ..] if programs::is_tree(root) => {
             vec![

@@ -19,7 +19,7 @@ use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::journal::database_of;
 use crate::store::recovery::journal_state;
 use crate::store::recovery::journal_xattr::{self, RecordedJournal};
-use crate::vfs::{JournalStorage, Replaced};
+use crate::vfs::{JournalStorage, ReplacedJournal};
 use crate::view::side_file;
 
 /// The file that a mount writes its journal to.
@@ -93,7 +93,7 @@ impl JournalStorage for JournalFile {
     fn replace(
         &mut self,
         fill: &mut dyn FnMut(&dyn Disk) -> io::Result<()>,
-    ) -> io::Result<Replaced> {
+    ) -> io::Result<ReplacedJournal> {
         let new = NewFile::start(&self.path)?;
         let file = DbFile::from_file(new.file().try_clone()?, &self.path);
         if !file.try_lock()? {
@@ -106,7 +106,7 @@ impl JournalStorage for JournalFile {
             Err(PutError::NotDurable(e)) => Err(e),
         };
         let disk = Box::new(file);
-        Ok(Replaced { disk, named })
+        Ok(ReplacedJournal { disk, named })
     }
 
     fn remove(&mut self) -> io::Result<()> {

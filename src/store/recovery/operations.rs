@@ -5,11 +5,11 @@ use std::collections::HashMap;
 use crate::journal::{DirKey, Op, ROOT, Reader};
 use crate::overlay::naming;
 use crate::programs;
-use crate::view::name::Style;
+use crate::view::name::NameStyle;
 use crate::view::plural;
 
 /// Counts the edits in a journal, and describes the last few. `names` is the style of key names.
-pub fn summary(journal: &[u8], names: Style) -> String {
+pub fn summary(journal: &[u8], names: NameStyle) -> String {
     const SHOWN: usize = 5;
     let mut printer = OperationPrinter::new(names);
     let lines: Vec<String> = Reader::new(journal)
@@ -31,7 +31,7 @@ pub fn summary(journal: &[u8], names: Style) -> String {
 }
 
 /// Returns the path of the stored value that operation `number` (from 1) of a journal refers to.
-pub fn value_path(journal: Reader<'_>, number: u64, names: Style) -> String {
+pub fn value_path(journal: Reader<'_>, number: u64, names: NameStyle) -> String {
     let mut printer = OperationPrinter::new(names);
     for (n, op) in (1..).zip(journal) {
         match &op {
@@ -45,14 +45,14 @@ pub fn value_path(journal: Reader<'_>, number: u64, names: Style) -> String {
 /// Describes operations, in the order in which they are in the journal: each may name a directory
 /// by a number that an earlier one has defined.
 pub struct OperationPrinter {
-    names: Style,
+    names: NameStyle,
     /// The path of each numbered directory, as keys from the root down.
     dirs: HashMap<u64, Vec<Vec<u8>>>,
 }
 
 impl OperationPrinter {
     /// Creates a printer that shows keys in the style `names`.
-    pub fn new(names: Style) -> OperationPrinter {
+    pub fn new(names: NameStyle) -> OperationPrinter {
         OperationPrinter {
             names,
             dirs: HashMap::new(),

@@ -9,7 +9,7 @@ use os_display::Quotable;
 use crate::host::failure::{Failure, Result};
 use crate::store::recovery::journal_state::JournalDamage;
 use crate::store::recovery::operations::summary;
-use crate::view::name::Style;
+use crate::view::name::NameStyle;
 use crate::view::visible::visible;
 
 /// The user's decision about the edits of an earlier mount.
@@ -31,7 +31,7 @@ pub fn ask(
     path: &Path,
     journal: &[u8],
     damage: Option<&JournalDamage>,
-    names: Style,
+    names: NameStyle,
 ) -> Result<Decision> {
     let shown = path.maybe_quote();
     let summary = summary(journal, names);

@@ -14,7 +14,9 @@ use crate::store::open_store::Store;
 use crate::store::recovery::journal_file::{JournalFile, keep_copy};
 use crate::store::recovery::journal_state::JournalDamage;
 use crate::store::recovery::{operations, refusals, skipped};
-use crate::vfs::{self, ENCRYPTS, JournalBase, JournalStorage, MergedJournal, Replayed, Resumed};
+use crate::vfs::{
+    self, ENCRYPTS, JournalBase, JournalStorage, MergedJournal, ReplayedJournal, Resumed,
+};
 use crate::view::plural;
 
 /// The suffix under which a damaged journal is kept.
@@ -189,7 +191,7 @@ fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
 }
 
 /// Replays all operations of the journal at `path`.
-fn replay(store: &Store, path: &Path, reader: &mut Reader<'_>) -> Result<Replayed> {
+fn replay(store: &Store, path: &Path, reader: &mut Reader<'_>) -> Result<ReplayedJournal> {
     let vfs = store.vfs();
     vfs.replay(reader).map_err(|(number, e)| match e {
         vfs::Error::OtherValue => {
@@ -202,7 +204,7 @@ fn replay(store: &Store, path: &Path, reader: &mut Reader<'_>) -> Result<Replaye
 }
 
 /// Reports how much was recovered from the journal at `path`.
-fn report_recovered(store: &Store, path: &Path, replayed: &Replayed) -> Result<()> {
+fn report_recovered(store: &Store, path: &Path, replayed: &ReplayedJournal) -> Result<()> {
     log::warn!(
         "recovered {} of an earlier mount: {} pending",
         plural::count(replayed.count, "operation"),
@@ -228,7 +230,7 @@ fn resume_journal(
     path: &Path,
     disk: Box<dyn Disk>,
     valid: u64,
-    replayed: Replayed,
+    replayed: ReplayedJournal,
 ) -> Result<Resumed> {
     let journal = path.maybe_quote();
     let journal = Journal::resume(disk, valid).map_err(|e| {

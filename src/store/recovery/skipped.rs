@@ -8,7 +8,7 @@ use os_display::Quotable;
 use crate::host::file::new_file::{NewFile, PutError};
 use crate::overlay::three_way::Conflict;
 use crate::overlay::{ViewOptions, naming};
-use crate::vfs::{Reason, Skipped, SkippedEdit};
+use crate::vfs::{SkipReason, Skipped, SkippedEdit};
 use crate::view::visible::line;
 use crate::view::{plural, side_file};
 
@@ -74,19 +74,21 @@ fn describe(skipped: &Skipped, view: &ViewOptions) -> String {
         SkippedEdit::Sequence(sequence) => format!("the sequence {sequence} of {path}/"),
     };
     let reason = match &skipped.reason {
-        Reason::Conflict(Conflict::BothChanged) => "it was changed in the database too",
-        Reason::Conflict(Conflict::BucketGone) => "its bucket was deleted in the database",
-        Reason::Conflict(Conflict::SourceChanged) => "the source was changed in the database",
-        Reason::Unproved => "the journal cannot prove that the value is the one that was edited",
-        Reason::NotEmpty if skipped.edit == SkippedEdit::RemoveBucket => {
+        SkipReason::Conflict(Conflict::BothChanged) => "it was changed in the database too",
+        SkipReason::Conflict(Conflict::BucketGone) => "its bucket was deleted in the database",
+        SkipReason::Conflict(Conflict::SourceChanged) => "the source was changed in the database",
+        SkipReason::Unproved => {
+            "the journal cannot prove that the value is the one that was edited"
+        }
+        SkipReason::NotEmpty if skipped.edit == SkippedEdit::RemoveBucket => {
             "the bucket has keys that stay; any removal in it that is not listed is still recovered"
         }
-        Reason::NotEmpty => "it would replace a bucket with keys that stay",
-        Reason::HigherSequence => "the database has a higher one",
-        Reason::PartOfMove => "it depends on a move or a write that is not recovered",
-        Reason::InSkippedBucket => "the change of its bucket is not recovered",
-        Reason::CopySkipped => "a copy of the value is not recovered",
-        Reason::Failed(error) => error,
+        SkipReason::NotEmpty => "it would replace a bucket with keys that stay",
+        SkipReason::HigherSequence => "the database has a higher one",
+        SkipReason::PartOfMove => "it depends on a move or a write that is not recovered",
+        SkipReason::InSkippedBucket => "the change of its bucket is not recovered",
+        SkipReason::CopySkipped => "a copy of the value is not recovered",
+        SkipReason::Failed(error) => error,
     };
     format!("{edit} ({})", line(reason))
 }

@@ -28,7 +28,7 @@ impl Vfs {
         }
         let (_, offset) = ino.element()?;
         let page = self.snapshot().pgid_at(offset);
-        if !ino.is_in_tree() {
+        if !ino.is_in_key_tree() {
             return Some(page);
         }
         let meta = self.snapshot().meta();

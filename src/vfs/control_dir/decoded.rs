@@ -6,7 +6,7 @@
 use super::nodes;
 use crate::bolt::Element;
 use crate::decoded::{is_passed_through, key_line};
-use crate::overlay::{self, Form, Ino, Kind};
+use crate::overlay::{self, Form, Ino, NodeKind};
 use crate::vfs::cache::text_cache::slice_for_read;
 use crate::vfs::{Attr, DirEntry, Error, Result, Vfs};
 use std::sync::Arc;
@@ -15,8 +15,8 @@ impl Vfs {
     /// Converts a node's attributes to its mirror's attributes.
     fn decoded_attr(&self, attr: Attr) -> Result<Attr> {
         let size = match attr.kind {
-            Kind::Directory => 0,
-            Kind::File => match self.decoded_edit(attr.ino)? {
+            NodeKind::Directory => 0,
+            NodeKind::File => match self.decoded_edit(attr.ino)? {
                 Some(text) => text.len() as u64,
                 None => {
                     let key_line = self.key_line(attr.ino)?;
@@ -45,7 +45,7 @@ impl Vfs {
     fn key_line(&self, ino: Ino) -> Result<Vec<u8>> {
         let staged = self.read_staged();
         let ino = self.node_of(&staged, ino)?;
-        if ino.is_in_tree() {
+        if ino.is_in_key_tree() {
             return Ok(Vec::new());
         }
         let line = self.steady(|| {

@@ -10,7 +10,7 @@ use super::nodes::{
 use crate::bolt::check;
 use crate::bolt::meta::NO_FREELIST;
 use crate::keyspace::{self, HistorySource};
-use crate::overlay::{Attrs, Ino, Kind, Selection};
+use crate::overlay::{Attrs, Ino, NodeKind, Selection};
 use crate::vfs::{Attr, DirEntry, Error, Result, SetAttr, Vfs};
 use crate::view::visible::visible;
 
@@ -18,9 +18,9 @@ impl Vfs {
     /// Implements [`Vfs::getattr`] for `.boltfs` and its files.
     pub(in crate::vfs) fn fixed_attr(&self, ino: Ino) -> Result<Attr> {
         let kind = if ino == DIR {
-            Kind::Directory
+            NodeKind::Directory
         } else {
-            Kind::File
+            NodeKind::File
         };
         let (size, time) = match ino {
             DIR => (0, self.options.time),
@@ -47,7 +47,7 @@ impl Vfs {
             size,
             attrs,
             nlink: 1,
-            volatile: kind == Kind::File,
+            volatile: kind == NodeKind::File,
         })
     }
 

@@ -6,7 +6,7 @@
 //! lease whichever file is moved over it.
 
 use crate::keyspace::tree::Earlier;
-use crate::overlay::{Entry, Ino, Kind, Staged};
+use crate::overlay::{Entry, Ino, NodeKind, Staged};
 use crate::vfs::{Invalidations, Vfs};
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ impl Vfs {
             return aligned;
         };
         let tree = self.merged(staged);
-        let is_key = |ino: Ino, kind| ino.is_in_tree() && kind == Kind::File;
+        let is_key = |ino: Ino, kind| ino.is_in_key_tree() && kind == NodeKind::File;
         let files = staged.nodes().filter(|(ino, node)| is_key(*ino, node.kind));
         for (ino, node) in files {
             let Some((dir, step)) = tree.place(ino) else {
@@ -46,7 +46,7 @@ impl Vfs {
             } else if let Some(lease) = keys.lease_of(self.snapshot(), appended, &key)
                 && lease != tree.lease(ino)
             {
-                let node = Arc::make_mut(&mut aligned).node_mut(ino, Kind::File);
+                let node = Arc::make_mut(&mut aligned).node_mut(ino, NodeKind::File);
                 node.sequence = Some(lease.cast_unsigned());
             }
         }

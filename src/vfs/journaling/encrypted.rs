@@ -52,7 +52,7 @@ impl Vfs {
     /// Returns true if the file `ino` is encrypted in the journal. Such content also stays in
     /// memory.
     pub(in crate::vfs) fn is_encrypted_in_journal(&self, ino: Ino) -> bool {
-        ino.is_in_tree() && self.journal_keyring().is_some()
+        ino.is_in_key_tree() && self.journal_keyring().is_some()
     }
 
     /// Returns `data`, written to the file `ino`, in the form that the journal stores.
@@ -61,7 +61,7 @@ impl Vfs {
         ino: Ino,
         data: &'d [u8],
     ) -> Cow<'d, [u8]> {
-        let keyring = if ino.is_in_tree() {
+        let keyring = if ino.is_in_key_tree() {
             self.journal_keyring()
         } else {
             None
@@ -81,7 +81,7 @@ impl Vfs {
         ino: Ino,
         data: &'d [u8],
     ) -> Result<Cow<'d, [u8]>> {
-        if !ino.is_in_tree() {
+        if !ino.is_in_key_tree() {
             return Ok(Cow::Borrowed(data));
         }
         let Some(keyring) = self.journal_keyring() else {

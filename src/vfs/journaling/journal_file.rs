@@ -27,7 +27,7 @@ pub trait JournalStorage: Send {
     fn replace(
         &mut self,
         fill: &mut dyn FnMut(&dyn Disk) -> io::Result<()>,
-    ) -> io::Result<Replaced>;
+    ) -> io::Result<ReplacedJournal>;
 
     /// Removes the journal file.
     ///
@@ -40,7 +40,7 @@ pub trait JournalStorage: Send {
 }
 
 /// A file that has replaced the journal.
-pub struct Replaced {
+pub struct ReplacedJournal {
     /// The file.
     pub disk: Box<dyn Disk>,
     /// `Ok` if the rename is durable across a power failure.

@@ -19,7 +19,7 @@ use database::Database;
 pub use merge::JournalBase;
 use merge::Merge;
 use net::NetResult;
-pub use skipped::{Reason, Skipped, SkippedEdit};
+pub use skipped::{SkipReason, Skipped, SkippedEdit};
 use std::sync::Arc;
 
 /// The result of merging a journal with the database.

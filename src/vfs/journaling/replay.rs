@@ -2,7 +2,7 @@
 
 use crate::journal::{self, DirKey, Journal, Op, Reader};
 use crate::keyspace::step;
-use crate::overlay::{Ino, Kind};
+use crate::overlay::{Ino, NodeKind};
 use crate::vfs::ops::rename::EntryPath;
 use crate::vfs::{Error, RenameMode, Result, SetAttr, Vfs};
 use std::collections::HashMap;
@@ -12,12 +12,12 @@ pub struct Resumed {
     /// The journal, after its last operation.
     pub journal: Journal,
     /// The result of [`Vfs::replay`].
-    pub replayed: Replayed,
+    pub replayed: ReplayedJournal,
 }
 
 /// The outcome of a replay.
 #[derive(Default)]
-pub struct Replayed {
+pub struct ReplayedJournal {
     /// Number of edits.
     pub count: u64,
     /// The directories, by their number in the journal.
@@ -29,8 +29,8 @@ impl Vfs {
     ///
     /// # Errors
     /// The first operation that fails, with its number. The journal does not fit the database then.
-    pub fn replay(&self, journal: &mut Reader<'_>) -> Result<Replayed, (u64, Error)> {
-        let mut replayed = Replayed::default();
+    pub fn replay(&self, journal: &mut Reader<'_>) -> Result<ReplayedJournal, (u64, Error)> {
+        let mut replayed = ReplayedJournal::default();
         for (number, op) in (1..).zip(journal) {
             self.apply(&op, &mut replayed).map_err(|e| (number, e))?;
         }
@@ -38,7 +38,7 @@ impl Vfs {
     }
 
     /// Replays one operation, and counts it if it is an edit.
-    pub(in crate::vfs) fn apply(&self, op: &Op<'_>, replayed: &mut Replayed) -> Result<()> {
+    pub(in crate::vfs) fn apply(&self, op: &Op<'_>, replayed: &mut ReplayedJournal) -> Result<()> {
         let is_edit = !matches!(
             op,
             Op::Directory { .. } | Op::Stored { .. } | Op::Commit { .. } | Op::Bytes { .. }
@@ -49,18 +49,18 @@ impl Vfs {
         match op {
             Op::Directory { at, number } => self.register_directory(at, *number, replayed),
             Op::Create { at } => self
-                .make_key(replayed.dir(at)?, &at.key, Kind::File)
+                .make_key(replayed.dir(at)?, &at.key, NodeKind::File)
                 .map(drop),
             Op::Mkdir { at } => self.make_directory(at, replayed).map(drop),
             Op::Unlink { at } => {
                 let EntryPath { dir, entry } = self.align_name(at, replayed)?;
-                self.remove(dir, entry, Kind::File)
+                self.remove(dir, entry, NodeKind::File)
             }
             Op::Rmdir { at } => {
                 let EntryPath { dir, entry } = replayed.entry(at)?;
-                match self.remove(dir, entry, Kind::Directory) {
+                match self.remove(dir, entry, NodeKind::Directory) {
                     // The directory was empty at the last commit, so it was not stored.
-                    Err(Error::NotFound) if dir.is_in_tree() => Ok(()),
+                    Err(Error::NotFound) if dir.is_in_key_tree() => Ok(()),
                     removed => removed,
                 }
             }
@@ -71,7 +71,9 @@ impl Vfs {
                     RenameMode::Replace
                 };
                 let is_alias = |other: Vec<u8>| from.dir == to.dir && other == *to.key;
-                if replayed.dir(to)?.is_in_tree() && step::other(&from.key).is_some_and(is_alias) {
+                if replayed.dir(to)?.is_in_key_tree()
+                    && step::alias(&from.key).is_some_and(is_alias)
+                {
                     // Both names stand for one key.
                     return self.node_at(to, replayed).map(drop);
                 }
@@ -104,11 +106,11 @@ impl Vfs {
         &self,
         place: &DirKey<'_>,
         number: u64,
-        replayed: &mut Replayed,
+        replayed: &mut ReplayedJournal,
     ) -> Result<()> {
         let ino = match self.node_at(place, replayed) {
             // No commit stores an empty directory of a key tree.
-            Err(Error::NotFound) if replayed.dir(place)?.is_in_tree() => {
+            Err(Error::NotFound) if replayed.dir(place)?.is_in_key_tree() => {
                 self.make_directory(place, replayed)?
             }
             found => found?,
@@ -125,7 +127,7 @@ impl Vfs {
         &self,
         place: &DirKey<'_>,
         mark: u64,
-        replayed: &Replayed,
+        replayed: &ReplayedJournal,
     ) -> Result<()> {
         let has_value = match self.node_at(place, replayed) {
             Ok(ino) => self.stored_mark(ino) == Some(mark),
@@ -140,7 +142,11 @@ impl Vfs {
     }
 
     /// Returns the node at `place`.
-    pub(in crate::vfs) fn node_at(&self, place: &DirKey<'_>, replayed: &Replayed) -> Result<Ino> {
+    pub(in crate::vfs) fn node_at(
+        &self,
+        place: &DirKey<'_>,
+        replayed: &ReplayedJournal,
+    ) -> Result<Ino> {
         self.open_tree(replayed.dir(place)?, &place.key)?;
         let dir = self.align_name(place, replayed)?.dir;
         let staged = self.read_staged();
@@ -151,7 +157,11 @@ impl Vfs {
     /// Returns the directory and the key of `place`, after giving its file the name that the
     /// earlier mount had for it. A key that was shown as `p%` before a commit is `p` in a new mount
     /// if there is no directory `p`.
-    fn align_name<'a>(&self, place: &'a DirKey<'_>, replayed: &Replayed) -> Result<EntryPath<'a>> {
+    fn align_name<'a>(
+        &self,
+        place: &'a DirKey<'_>,
+        replayed: &ReplayedJournal,
+    ) -> Result<EntryPath<'a>> {
         let path = replayed.entry(place)?;
         let alias = self.alias(&self.read_staged(), path.dir, &place.key)?;
         if let Some(alias) = alias {
@@ -163,10 +173,10 @@ impl Vfs {
 
     /// Creates a directory. In a key tree, a file of the same name moves to where a key that is
     /// also a prefix is shown: next to the directory, or inside it if the name is too long.
-    fn make_directory(&self, place: &DirKey<'_>, replayed: &Replayed) -> Result<Ino> {
+    fn make_directory(&self, place: &DirKey<'_>, replayed: &ReplayedJournal) -> Result<Ino> {
         let dir = replayed.dir(place)?;
-        let new_dir = self.make_key(dir, &place.key, Kind::Directory)?;
-        if !dir.is_in_tree() {
+        let new_dir = self.make_key(dir, &place.key, NodeKind::Directory)?;
+        if !dir.is_in_key_tree() {
             return Ok(new_dir);
         }
         let Some(file) = place.key.strip_suffix(b"/") else {
@@ -180,7 +190,7 @@ impl Vfs {
                 tree.has_key_inside(new_dir),
             )
         };
-        if let Some(beside) = step::other(file)
+        if let Some(beside) = step::alias(file)
             && has_file
         {
             let to = if is_inside {
@@ -194,7 +204,7 @@ impl Vfs {
     }
 }
 
-impl Replayed {
+impl ReplayedJournal {
     pub(in crate::vfs) fn dir(&self, place: &DirKey<'_>) -> Result<Ino> {
         match place.dir {
             journal::ROOT => Ok(Ino::ROOT),

@@ -1,6 +1,6 @@
 //! Attributes: stat, chmod, chown, utimes, truncate.
 
-use crate::overlay::{Attrs, Found, Ino, Kind, Staged};
+use crate::overlay::{Attrs, FoundNode, Ino, NodeKind, Staged};
 use crate::vfs::control_dir::nodes;
 use crate::vfs::{Error, FreeSpace, Result, Vfs};
 use std::time::SystemTime;
@@ -11,7 +11,7 @@ pub struct Attr {
     /// The inode number.
     pub ino: Ino,
     /// File or directory.
-    pub kind: Kind,
+    pub kind: NodeKind,
     /// Rendered length of the content in bytes; 0 for a directory.
     pub size: u64,
     /// Owner, mode and times.
@@ -88,7 +88,7 @@ impl Vfs {
     /// [`Error::NotExecutable`], and the errors of [`getattr`](Self::getattr).
     pub fn verify_executable(&self, ino: Ino) -> Result<()> {
         let attr = self.getattr(ino)?;
-        if attr.kind == Kind::Directory || attr.attrs.mode & 0o111 != 0 {
+        if attr.kind == NodeKind::Directory || attr.attrs.mode & 0o111 != 0 {
             Ok(())
         } else {
             Err(Error::NotExecutable)
@@ -101,10 +101,10 @@ impl Vfs {
             let attrs = staged
                 .node(ino)
                 .and_then(|node| node.attrs.as_deref().copied())
-                .unwrap_or_else(|| self.initial_attrs(Kind::Directory));
+                .unwrap_or_else(|| self.initial_attrs(NodeKind::Directory));
             return Ok(Attr {
                 ino,
-                kind: Kind::Directory,
+                kind: NodeKind::Directory,
                 size: 0,
                 attrs,
                 nlink: 1,
@@ -122,8 +122,8 @@ impl Vfs {
     }
 
     /// Returns the attributes of a node that was found in a directory.
-    pub(in crate::vfs) fn attr(&self, staged: &Staged, found: &Found<'_>) -> Attr {
-        let Found { ino, kind, element } = *found;
+    pub(in crate::vfs) fn attr(&self, staged: &Staged, found: &FoundNode<'_>) -> Attr {
+        let FoundNode { ino, kind, element } = *found;
         let node = if staged.is_empty() {
             None
         } else {
@@ -134,7 +134,7 @@ impl Vfs {
             .unwrap_or_else(|| self.initial_attrs(kind));
         let content = node.and_then(|node| node.content.as_ref());
         let size = match (kind, content, element) {
-            (Kind::Directory, ..) => 0,
+            (NodeKind::Directory, ..) => 0,
             (_, Some(content), _) => content.len() as u64,
             (_, None, Some(element)) => self.text_cache.len(&element, self.form(ino)),
             (_, None, None) => 0,
@@ -178,7 +178,7 @@ impl Vfs {
             if let Some(mode) = set.mode {
                 attrs.mode = (mode & 0o7777) as u16;
             }
-            if kind == Kind::File && (set.uid.is_some() || set.gid.is_some()) {
+            if kind == NodeKind::File && (set.uid.is_some() || set.gid.is_some()) {
                 drop_set_ids(attrs);
             }
             attrs.uid = set.uid.unwrap_or(attrs.uid);
@@ -199,7 +199,7 @@ impl Vfs {
         &self,
         staged: &'a mut Staged,
         ino: Ino,
-        kind: Kind,
+        kind: NodeKind,
     ) -> &'a mut Attrs {
         let initial = self.initial_attrs(kind);
         staged
@@ -209,12 +209,12 @@ impl Vfs {
     }
 
     /// Updates the ctime of `ino`, after an attribute or its name changed.
-    pub(in crate::vfs) fn touch_attrs(&self, staged: &mut Staged, ino: Ino, kind: Kind) {
+    pub(in crate::vfs) fn touch_attrs(&self, staged: &mut Staged, ino: Ino, kind: NodeKind) {
         self.attrs_mut(staged, ino, kind).ctime = SystemTime::now();
     }
 
     /// Updates the mtime and ctime of `ino`, after its content or entries changed.
-    pub(in crate::vfs) fn touch(&self, staged: &mut Staged, ino: Ino, kind: Kind) {
+    pub(in crate::vfs) fn touch(&self, staged: &mut Staged, ino: Ino, kind: NodeKind) {
         let now = SystemTime::now();
         let attrs = self.attrs_mut(staged, ino, kind);
         attrs.mtime = now;

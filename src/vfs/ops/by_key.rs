@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::overlay::{Content, Ino, Kind};
+use crate::overlay::{Content, Ino, NodeKind};
 use crate::vfs::{Result, SetAttr, Vfs};
 
 impl Vfs {
@@ -13,7 +13,7 @@ impl Vfs {
     pub fn bucket_by_key(&self, dir: Ino, key: &[u8]) -> Result<Ino> {
         match self.find_key(dir, key)? {
             Some(ino) => Ok(ino),
-            None => self.make_key(dir, key, Kind::Directory),
+            None => self.make_key(dir, key, NodeKind::Directory),
         }
     }
 
@@ -28,7 +28,7 @@ impl Vfs {
         };
         let ino = match self.find_key(dir, key)? {
             Some(ino) => self.setattr(ino, empty)?.ino,
-            None => self.make_key(dir, key, Kind::File)?,
+            None => self.make_key(dir, key, NodeKind::File)?,
         };
         self.fill(ino, content)
     }

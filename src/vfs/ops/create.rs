@@ -2,7 +2,7 @@
 
 use super::dir::EntryRef;
 use crate::journal::Op;
-use crate::overlay::{Attrs, Ino, Key, Kind, Node, Staged};
+use crate::overlay::{Attrs, Ino, Key, NodeKind, Staged, StagedNode};
 use crate::vfs::{Attr, Error, Result, Vfs};
 use crate::view::name::{Decoded, Parent};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ impl Vfs {
         self.create_node(
             dir,
             EntryRef::Name(name),
-            Kind::File,
+            NodeKind::File,
             Access { mode, uid, gid },
         )
     }
@@ -44,13 +44,13 @@ impl Vfs {
         self.create_node(
             dir,
             EntryRef::Name(name),
-            Kind::Directory,
+            NodeKind::Directory,
             Access { mode, uid, gid },
         )
     }
 
     /// Creates the empty file or directory `key` in `dir`, with the mount's default mode and owner.
-    pub(in crate::vfs) fn make_key(&self, dir: Ino, key: &[u8], kind: Kind) -> Result<Ino> {
+    pub(in crate::vfs) fn make_key(&self, dir: Ino, key: &[u8], kind: NodeKind) -> Result<Ino> {
         let Attrs { mode, uid, gid, .. } = self.initial_attrs(kind);
         let access = Access {
             mode: mode.into(),
@@ -65,14 +65,14 @@ impl Vfs {
         &self,
         dir: Ino,
         entry_ref: EntryRef<'_>,
-        kind: Kind,
+        kind: NodeKind,
         access: Access,
     ) -> Result<Attr> {
         if entry_ref.is_fixed(dir) {
             return Err(Error::Exists);
         }
         self.require_editable(dir)?;
-        if dir == Ino::ROOT && kind == Kind::File {
+        if dir == Ino::ROOT && kind == NodeKind::File {
             return Err(Error::NotPermitted);
         }
         let plan = self.plan()?;
@@ -85,8 +85,8 @@ impl Vfs {
             }
             let in_base = self.verify_edit(&staged, dir, &key)?;
             let alias = match kind {
-                Kind::File => self.alias(&staged, dir, &key)?,
-                Kind::Directory => None,
+                NodeKind::File => self.alias(&staged, dir, &key)?,
+                NodeKind::Directory => None,
             };
             (key, in_base, self.copy_ups_for_dir(&staged, dir)?, alias)
         };
@@ -99,8 +99,8 @@ impl Vfs {
             }
             let at = names.entry(dir, &key)?;
             Some(match kind {
-                Kind::File => Op::Create { at },
-                Kind::Directory => Op::Mkdir { at },
+                NodeKind::File => Op::Create { at },
+                NodeKind::Directory => Op::Mkdir { at },
             })
         })?;
         edit.copy_up(copy_ups);
@@ -108,19 +108,19 @@ impl Vfs {
             edit.retire(dir, &alias.key, alias.ino, alias.in_base);
         }
         let attrs = new_attrs(&edit, dir, kind, access);
-        let mut node = Node::new(kind);
+        let mut node = StagedNode::new(kind);
         // A file in a key tree keeps its lease ID in `sequence`. The ID 0 means no lease.
         node.sequence = inherited_lease
             .filter(|&lease| lease != 0)
             .map(i64::cast_unsigned);
         node.attrs = Some(Box::new(attrs));
-        if kind == Kind::File {
+        if kind == NodeKind::File {
             node.content = Some(Arc::default());
         }
         node.place = Some((dir, key.clone()));
         let ino = edit.add(dir, node);
         edit.set(dir, key, ino, in_base);
-        self.touch(&mut edit, dir, Kind::Directory);
+        self.touch(&mut edit, dir, NodeKind::Directory);
         Ok(Attr {
             ino,
             kind,
@@ -137,10 +137,10 @@ impl Vfs {
         staged: &Staged,
         dir: Ino,
         entry_ref: EntryRef<'_>,
-        kind: Kind,
+        kind: NodeKind,
     ) -> Result<Key> {
         if let EntryRef::Name(name) = entry_ref
-            && dir.is_in_tree()
+            && dir.is_in_key_tree()
         {
             let tree = self.merged(staged);
             let step = match tree.step(dir, name)? {
@@ -169,7 +169,7 @@ impl Vfs {
 }
 
 /// Returns the initial attributes of a new node in `dir`.
-fn new_attrs(staged: &Staged, dir: Ino, kind: Kind, access: Access) -> Attrs {
+fn new_attrs(staged: &Staged, dir: Ino, kind: NodeKind, access: Access) -> Attrs {
     let Access { mode, uid, gid } = access;
     let now = SystemTime::now();
     let mut attrs = Attrs {
@@ -184,7 +184,7 @@ fn new_attrs(staged: &Staged, dir: Ino, kind: Kind, access: Access) -> Attrs {
     let parent = staged.node(dir).and_then(|node| node.attrs.as_deref());
     if let Some(parent) = parent.filter(|parent| parent.mode & SET_GROUP_ID != 0) {
         attrs.gid = parent.gid;
-        if kind == Kind::Directory {
+        if kind == NodeKind::Directory {
             attrs.mode |= SET_GROUP_ID;
         }
     }

@@ -5,7 +5,7 @@ mod whole_bucket;
 use crate::bolt::limits::MAX_KEY;
 use crate::journal::Op;
 use crate::keyspace::step::Step;
-use crate::overlay::{Found, Ino, Kind, Naming, Position, Staged};
+use crate::overlay::{FoundNode, Ino, Naming, NodeKind, Position, Staged};
 use crate::programs;
 use crate::vfs::control_dir::nodes;
 use crate::vfs::copy_up::is_displaced;
@@ -131,7 +131,7 @@ impl Vfs {
         staged: &'a Staged,
         dir: Ino,
         name: &[u8],
-    ) -> Result<Option<Found<'a>>> {
+    ) -> Result<Option<FoundNode<'a>>> {
         match self.key(staged, dir, EntryRef::Name(name))? {
             Some(key) => Ok(self.merged(staged).find(dir, &key)?),
             None => Ok(None),
@@ -150,7 +150,7 @@ impl Vfs {
             EntryRef::Key(key) if key.len() > MAX_KEY => return Err(Error::NameTooLong),
             EntryRef::Key(key) => return Ok(Some(key.to_vec())),
         };
-        if dir.is_in_tree() {
+        if dir.is_in_key_tree() {
             return self.step(staged, dir, name);
         }
         let names = self.options.view.names;
@@ -196,7 +196,7 @@ impl Vfs {
         }
         if cookie_from < COOKIE_DOT {
             let attr = self.getattr(dir)?;
-            if attr.kind != Kind::Directory {
+            if attr.kind != NodeKind::Directory {
                 return Err(Error::NotDirectory);
             }
             let dot = DirEntry {
@@ -285,7 +285,7 @@ impl Vfs {
 
     /// Returns true if damage that was found earlier may hide entries of `dir`.
     fn is_known_incomplete(&self, dir: Ino) -> Result<bool> {
-        if dir.is_in_tree() && self.base.are_trees_damaged() {
+        if dir.is_in_key_tree() && self.base.are_trees_damaged() {
             return Ok(true);
         }
         let base_dir = self.base.dir(dir)?;
@@ -298,8 +298,8 @@ impl Vfs {
             return Err(Error::NotFound);
         }
         match self.merged(staged).kind(ino)? {
-            Some(Kind::Directory) => Ok(()),
-            Some(Kind::File) => Err(Error::NotDirectory),
+            Some(NodeKind::Directory) => Ok(()),
+            Some(NodeKind::File) => Err(Error::NotDirectory),
             None => Err(Error::Stale),
         }
     }
@@ -310,7 +310,7 @@ impl Vfs {
     /// [`Error::NotFound`], [`Error::IsDirectory`].
     pub fn unlink(&self, dir: Ino, name: &[u8]) -> Result<()> {
         let dir = self.dir_to_edit(dir, name);
-        self.remove(dir, EntryRef::Name(name), Kind::File)
+        self.remove(dir, EntryRef::Name(name), NodeKind::File)
     }
 
     /// Removes an empty directory.
@@ -319,7 +319,7 @@ impl Vfs {
     /// [`Error::NotFound`], [`Error::NotDirectory`], [`Error::NotEmpty`].
     pub fn rmdir(&self, dir: Ino, name: &[u8]) -> Result<()> {
         let dir = self.dir_to_edit(dir, name);
-        self.remove(dir, EntryRef::Name(name), Kind::Directory)
+        self.remove(dir, EntryRef::Name(name), NodeKind::Directory)
     }
 
     /// Removes the entry `entry_ref` in `dir`. A directory must be empty.
@@ -327,7 +327,7 @@ impl Vfs {
         &self,
         dir: Ino,
         entry_ref: EntryRef<'_>,
-        kind: Kind,
+        kind: NodeKind,
     ) -> Result<()> {
         if entry_ref.is_fixed(dir) {
             return Err(Error::NotPermitted);
@@ -342,7 +342,7 @@ impl Vfs {
         removed
     }
 
-    fn remove_entry(&self, dir: Ino, entry_ref: EntryRef<'_>, kind: Kind) -> Result<()> {
+    fn remove_entry(&self, dir: Ino, entry_ref: EntryRef<'_>, kind: NodeKind) -> Result<()> {
         let plan = self.plan()?.for_removal();
         let (key, ino, in_base, copy_ups) = {
             let staged = plan.tree();
@@ -353,12 +353,12 @@ impl Vfs {
                 .ok_or(Error::NotFound)?;
             let ino = found.ino;
             match (kind, found.kind) {
-                (Kind::File, Kind::Directory) => return Err(Error::IsDirectory),
-                (Kind::Directory, Kind::File) => return Err(Error::NotDirectory),
-                (Kind::Directory, Kind::Directory) => {
+                (NodeKind::File, NodeKind::Directory) => return Err(Error::IsDirectory),
+                (NodeKind::Directory, NodeKind::File) => return Err(Error::NotDirectory),
+                (NodeKind::Directory, NodeKind::Directory) => {
                     self.require_empty(&staged, ino, entry_ref)?
                 }
-                (Kind::File, Kind::File) => {}
+                (NodeKind::File, NodeKind::File) => {}
             }
             let in_base = self.verify_edit(&staged, dir, &key)?;
             (key, ino, in_base, self.copy_ups_for_dir(&staged, dir)?)
@@ -366,16 +366,16 @@ impl Vfs {
         let mut edit = plan.record(|names| {
             let at = names.entry(dir, &key)?;
             Some(match kind {
-                Kind::File => Op::Unlink { at },
-                Kind::Directory => Op::Rmdir { at },
+                NodeKind::File => Op::Unlink { at },
+                NodeKind::Directory => Op::Rmdir { at },
             })
         })?;
         edit.copy_up(copy_ups);
         edit.clear(dir, &key, in_base);
-        if kind == Kind::Directory {
+        if kind == NodeKind::Directory {
             edit.remove_dir(ino);
         }
-        self.touch(&mut edit, dir, Kind::Directory);
+        self.touch(&mut edit, dir, NodeKind::Directory);
         Ok(())
     }
 

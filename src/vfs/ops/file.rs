@@ -3,11 +3,11 @@
 use super::attr::drop_set_ids;
 use crate::bolt::limits::MAX_VALUE;
 use crate::journal::{Op, ReadError};
-use crate::overlay::{Content, Ino, Kind, Staged};
+use crate::overlay::{Content, Ino, NodeKind, Staged};
 use crate::vfs::cache::text_cache::slice_for_read;
 use crate::vfs::control_dir::nodes;
 use crate::vfs::copy_up::CopyUp;
-use crate::vfs::edit::{Applied, Plan};
+use crate::vfs::edit::{Applied, EditPlan};
 use crate::vfs::{Error, Result, Vfs};
 use std::cell::Cell;
 use std::sync::Arc;
@@ -145,7 +145,7 @@ impl Vfs {
         }
         let record = edit.record_end.take().filter(|_| stays_in_journal);
         let content = edit
-            .node_mut(ino, Kind::File)
+            .node_mut(ino, NodeKind::File)
             .content
             .get_or_insert_default();
         let content = Arc::make_mut(content);
@@ -161,9 +161,9 @@ impl Vfs {
                 content[start..end].copy_from_slice(data);
             }
         }
-        self.touch(&mut edit, ino, Kind::File);
+        self.touch(&mut edit, ino, NodeKind::File);
         if set_ids == SetIdBits::Clear {
-            drop_set_ids(self.attrs_mut(&mut edit, ino, Kind::File));
+            drop_set_ids(self.attrs_mut(&mut edit, ino, NodeKind::File));
         }
         Ok(())
     }
@@ -191,8 +191,8 @@ impl Vfs {
             })
         })?;
         edit.copy_up(copy_ups);
-        edit.node_mut(ino, Kind::File).content = Some(Arc::clone(&content));
-        self.touch(&mut edit, ino, Kind::File);
+        edit.node_mut(ino, NodeKind::File).content = Some(Arc::clone(&content));
+        self.touch(&mut edit, ino, NodeKind::File);
         Ok(())
     }
 
@@ -233,7 +233,7 @@ impl Vfs {
     /// Truncates or extends the file `ino` to `size` bytes.
     pub(in crate::vfs) fn resize<'a>(
         &self,
-        mut plan: Plan<'a>,
+        mut plan: EditPlan<'a>,
         ino: Ino,
         size: u64,
     ) -> Result<Applied<'a>> {
@@ -270,7 +270,7 @@ impl Vfs {
                 edit.set_content(ino, new_content);
             }
             let content = edit
-                .node_mut(ino, Kind::File)
+                .node_mut(ino, NodeKind::File)
                 .content
                 .get_or_insert_default();
             if let Some(content) = Arc::make_mut(content).in_memory_mut() {
@@ -280,7 +280,7 @@ impl Vfs {
                 }
             }
         }
-        self.touch(&mut edit, ino, Kind::File);
+        self.touch(&mut edit, ino, NodeKind::File);
         Ok(edit)
     }
 
@@ -293,8 +293,8 @@ impl Vfs {
             None => self.merged(staged).kind(ino)?,
         };
         match kind {
-            Some(Kind::File) => self.copy_ups_for_node(staged, ino),
-            Some(Kind::Directory) => Err(Error::IsDirectory),
+            Some(NodeKind::File) => self.copy_ups_for_node(staged, ino),
+            Some(NodeKind::Directory) => Err(Error::IsDirectory),
             None => Err(Error::Stale),
         }
     }
@@ -329,7 +329,7 @@ impl Vfs {
 
     /// Makes sure that the journal has the content from which an edit of `ino` starts. To be called
     /// before the edit is recorded.
-    fn record_content<'a>(&self, plan: Plan<'a>, ino: Ino) -> Result<Plan<'a>> {
+    fn record_content<'a>(&self, plan: EditPlan<'a>, ino: Ino) -> Result<EditPlan<'a>> {
         if !self.journal.lock().older.contains(&ino) {
             return Ok(plan);
         }
@@ -371,7 +371,7 @@ impl Vfs {
     /// is staged, or the content is shared, this makes a copy that will take its place.
     fn load_for_edit<'a>(
         &self,
-        plan: Plan<'a>,
+        plan: EditPlan<'a>,
         ino: Ino,
         len: usize,
     ) -> Result<PlanWithContent<'a>> {
@@ -398,7 +398,7 @@ impl Vfs {
     /// because it is shared or not in memory. The content has at least `size` bytes.
     fn truncated_copy<'a>(
         &self,
-        plan: Plan<'a>,
+        plan: EditPlan<'a>,
         ino: Ino,
         size: usize,
     ) -> Result<PlanWithContent<'a>> {
@@ -419,7 +419,7 @@ impl Vfs {
     /// from the journal.
     fn copy_staged_content<'a>(
         &self,
-        plan: Plan<'a>,
+        plan: EditPlan<'a>,
         ino: Ino,
         copy: impl FnOnce(&Content) -> Result<Content, ReadError>,
     ) -> Result<PlanWithContent<'a>> {
@@ -436,10 +436,10 @@ impl Vfs {
 }
 
 /// A planned edit, and the copy that will replace the staged content, if one was needed.
-type PlanWithContent<'a> = (Plan<'a>, Option<Content>);
+type PlanWithContent<'a> = (EditPlan<'a>, Option<Content>);
 
 /// Returns a reference to the staged content of the file `ino`.
-fn staged_content(plan: &Plan<'_>, ino: Ino) -> Option<Arc<Content>> {
+fn staged_content(plan: &EditPlan<'_>, ino: Ino) -> Option<Arc<Content>> {
     plan.tree().node(ino)?.content.clone()
 }
 

@@ -2,7 +2,7 @@
 
 use super::dir::EntryRef;
 use crate::journal::Op;
-use crate::overlay::{Ino, Key, Kind, Staged};
+use crate::overlay::{Ino, Key, NodeKind, Staged};
 use crate::vfs::alias::Alias;
 use crate::vfs::copy_up::CopyUp;
 use crate::vfs::edit::Applied;
@@ -45,7 +45,7 @@ struct Location {
 /// One side of a rename: its entry, the node there, and whether the base has the key.
 struct Side {
     location: Location,
-    node: Option<(Ino, Kind)>,
+    node: Option<(Ino, NodeKind)>,
     in_base: bool,
     /// The file of the same key under its other name, which is replaced.
     alias: Option<Alias>,
@@ -95,7 +95,7 @@ impl Vfs {
         }
         self.require_editable(from.dir)?;
         self.require_editable(to.dir)?;
-        if from.dir.is_in_tree() != to.dir.is_in_tree() {
+        if from.dir.is_in_key_tree() != to.dir.is_in_key_tree() {
             return Err(Error::OtherTree);
         }
         let plan = self.plan()?;
@@ -134,7 +134,7 @@ impl Vfs {
                 self.touch_attrs(&mut edit, other, kind);
             }
             _ => {
-                if let Some((other, Kind::Directory)) = target.node {
+                if let Some((other, NodeKind::Directory)) = target.node {
                     edit.remove_dir(other);
                 }
                 edit.clear(from.dir, &from.key, source.in_base);
@@ -147,8 +147,8 @@ impl Vfs {
             }
             self.touch_attrs(&mut edit, ino, kind);
         }
-        self.touch(&mut edit, from.dir, Kind::Directory);
-        self.touch(&mut edit, to.dir, Kind::Directory);
+        self.touch(&mut edit, from.dir, NodeKind::Directory);
+        self.touch(&mut edit, to.dir, NodeKind::Directory);
         Ok(())
     }
 
@@ -163,7 +163,7 @@ impl Vfs {
     ) -> Option<i64> {
         let tree = self.merged(staged);
         let lease = |side: &Side| match (side.node, &side.alias) {
-            (Some((ino, Kind::File)), _) if ino.is_in_tree() => tree.lease(ino),
+            (Some((ino, NodeKind::File)), _) if ino.is_in_key_tree() => tree.lease(ino),
             (None, Some(alias)) => tree.lease(alias.ino),
             _ => 0,
         };
@@ -207,12 +207,12 @@ impl Vfs {
                 self.verify_movable(staged, other, kind, from.dir)?;
             }
             (RenameMode::Replace, Some((other, kind))) => match (source_kind, kind) {
-                (Kind::File, Kind::Directory) => return Err(Error::IsDirectory),
-                (Kind::Directory, Kind::File) => return Err(Error::NotDirectory),
-                (Kind::Directory, Kind::Directory) => {
+                (NodeKind::File, NodeKind::Directory) => return Err(Error::IsDirectory),
+                (NodeKind::Directory, NodeKind::File) => return Err(Error::NotDirectory),
+                (NodeKind::Directory, NodeKind::Directory) => {
                     self.require_empty(staged, other, to.entry)?
                 }
-                (Kind::File, Kind::File) => {}
+                (NodeKind::File, NodeKind::File) => {}
             },
             (_, None) => {}
         }
@@ -237,15 +237,15 @@ impl Vfs {
     }
 
     /// Verifies that the node may be moved to `dir`.
-    fn verify_movable(&self, staged: &Staged, ino: Ino, kind: Kind, dir: Ino) -> Result<()> {
-        if kind == Kind::File && dir == Ino::ROOT {
+    fn verify_movable(&self, staged: &Staged, ino: Ino, kind: NodeKind, dir: Ino) -> Result<()> {
+        if kind == NodeKind::File && dir == Ino::ROOT {
             return Err(Error::NotPermitted);
         }
         // Every key in the directory would change. `mv` falls back to copying.
-        if kind == Kind::Directory && dir.is_in_tree() {
+        if kind == NodeKind::Directory && dir.is_in_key_tree() {
             return Err(Error::OtherTree);
         }
-        if kind == Kind::Directory && self.merged(staged).is_inside(dir, ino) {
+        if kind == NodeKind::Directory && self.merged(staged).is_inside(dir, ino) {
             return Err(Error::Invalid);
         }
         Ok(())
@@ -253,7 +253,7 @@ impl Vfs {
 }
 
 /// Puts a node at one side of a rename.
-fn place_node(edit: &mut Applied<'_>, side: &Side, ino: Ino, kind: Kind) {
+fn place_node(edit: &mut Applied<'_>, side: &Side, ino: Ino, kind: NodeKind) {
     let Location { dir, key } = &side.location;
     edit.set(*dir, key.clone(), ino, side.in_base);
     edit.node_mut(ino, kind).place = Some((*dir, key.clone()));

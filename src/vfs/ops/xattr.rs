@@ -3,7 +3,7 @@
 
 use crate::codec::hex;
 use crate::journal::Op;
-use crate::overlay::{Found, Ino, Kind, Staged};
+use crate::overlay::{FoundNode, Ino, NodeKind, Staged};
 use crate::vfs::control_dir::nodes;
 use crate::vfs::{Error, Result, Vfs};
 
@@ -45,7 +45,7 @@ impl Vfs {
 
     fn read_xattr(&self, ino: Ino, name: &[u8]) -> Result<Vec<u8>> {
         let ino = self.node_of(&self.read_staged(), ino)?;
-        if ino.is_in_tree() {
+        if ino.is_in_key_tree() {
             return self
                 .tree_attributes(ino)?
                 .into_iter()
@@ -62,7 +62,7 @@ impl Vfs {
             }
             SEQUENCE => {
                 let found = tree.node(ino)?.ok_or(Error::Stale)?;
-                if found.kind != Kind::Directory {
+                if found.kind != NodeKind::Directory {
                     return Err(Error::NoAttribute);
                 }
                 Ok(self.sequence(&staged, &found)?.to_string().into_bytes())
@@ -71,7 +71,7 @@ impl Vfs {
         }
     }
 
-    fn sequence(&self, staged: &Staged, found: &Found<'_>) -> Result<u64> {
+    fn sequence(&self, staged: &Staged, found: &FoundNode<'_>) -> Result<u64> {
         let new = staged.node(found.ino).and_then(|node| node.sequence);
         match (new, self.base.dir(found.ino)?) {
             (Some(sequence), _) => Ok(sequence),
@@ -90,7 +90,7 @@ impl Vfs {
             return Ok(Vec::new());
         }
         let ino = self.node_of(&self.read_staged(), ino)?;
-        if ino.is_in_tree() {
+        if ino.is_in_key_tree() {
             let attributes = self.steady(|| self.tree_attributes(ino))?;
             let names = attributes
                 .iter()
@@ -99,7 +99,7 @@ impl Vfs {
         }
         let kind = self.steady(|| self.merged(&self.read_staged()).kind(ino))?;
         let mut names = [KEY, &[0]].concat();
-        if kind.ok_or(Error::Stale)? == Kind::Directory {
+        if kind.ok_or(Error::Stale)? == NodeKind::Directory {
             names.extend_from_slice(SEQUENCE);
             names.push(0);
         }
@@ -113,7 +113,7 @@ impl Vfs {
     /// [`Error::NotSupported`] for any other attribute, as from a file system without that
     /// namespace; [`Error::Invalid`] for a value that is not a number.
     pub fn setxattr(&self, ino: Ino, name: &[u8], value: &[u8], how: SetXattr) -> Result<()> {
-        let names = if ino.is_in_tree() {
+        let names = if ino.is_in_key_tree() {
             self.base.names()
         } else {
             None
@@ -160,7 +160,7 @@ impl Vfs {
     /// Attaches the new key `ino` to a lease, given in hex.
     fn set_lease(&self, ino: Ino, value: &[u8]) -> Result<()> {
         // A directory is not stored, so a journal could not name it after a commit.
-        if self.getattr(ino)?.kind == Kind::Directory {
+        if self.getattr(ino)?.kind == NodeKind::Directory {
             return Err(Error::NotSupported);
         }
         let text = str::from_utf8(value).map_err(|_| Error::Invalid)?;
@@ -184,10 +184,10 @@ impl Vfs {
             })
         })?;
         edit.copy_up(copy_ups);
-        let kind = if ino.is_in_tree() {
-            Kind::File
+        let kind = if ino.is_in_key_tree() {
+            NodeKind::File
         } else {
-            Kind::Directory
+            NodeKind::Directory
         };
         edit.node_mut(ino, kind).sequence = Some(sequence);
         Ok(())

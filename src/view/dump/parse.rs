@@ -12,7 +12,7 @@ use serde_core::de::IgnoredAny;
 use super::path::{self, PathError};
 use super::write::FORMAT;
 use crate::bolt::limits::{MAX_KEY, MAX_VALUE};
-use crate::view::json::{self, MAX_DEPTH, Separators, Style};
+use crate::view::json::{self, JsonStyle, MAX_DEPTH, Separators};
 
 /// The meaning of a line.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,21 +24,21 @@ pub enum Line {
     /// The last line of a dump.
     End,
     /// A bucket or a key.
-    Entry(Entry),
+    Entry(DumpEntry),
 }
 
 /// A bucket or a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entry {
+pub struct DumpEntry {
     /// The keys from the root down: at least one for a bucket, and two for a key.
     pub path: Vec<Vec<u8>>,
     /// The content at that path.
-    pub content: Content,
+    pub content: DumpContent,
 }
 
 /// The content at a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Content {
+pub enum DumpContent {
     /// A bucket.
     Bucket {
         /// The sequence, if the line has one.
@@ -276,17 +276,17 @@ impl<'a> Members<'a> {
         let sequence = self.take(&["sequence"]).map(Member::number).transpose()?;
         let content = if is_bucket || sequence.is_some() {
             self.finish(if is_bucket { "bucket" } else { "sequence" })?;
-            Content::Bucket { sequence }
+            DumpContent::Bucket { sequence }
         } else {
             let value = self.take_value()?;
             match &path[..] {
                 [_] => return Err(LineError::KeyInRoot),
                 [.., key] if key.len() > MAX_KEY => return Err(LineError::KeyTooLong),
                 _ if value.len() as u64 > MAX_VALUE => return Err(LineError::ValueTooLong),
-                _ => Content::Value(value),
+                _ => DumpContent::Value(value),
             }
         };
-        Ok(Line::Entry(Entry { path, content }))
+        Ok(Line::Entry(DumpEntry { path, content }))
     }
 
     /// Interprets a line with the empty path: the first or the last one of a dump.
@@ -331,7 +331,7 @@ impl<'a> Members<'a> {
         if !json.starts_with(['{', '[']) {
             return Ok([json, if newline { "\n" } else { "" }].concat().into());
         }
-        let style = Style {
+        let style = JsonStyle {
             separators,
             newline,
         };

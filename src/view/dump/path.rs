@@ -2,7 +2,7 @@
 
 use crate::bolt::text::{escaped_head, push_escaped};
 use crate::codec::hex;
-use crate::view::name::{self, Decoded, Parent, Style};
+use crate::view::name::{self, Decoded, NameStyle, Parent};
 
 /// The reason why a path stands for no key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -26,7 +26,7 @@ pub enum PathError {
 
 /// Appends the name of `key` in `parent` to `path`.
 pub fn push_name(path: &mut Vec<u8>, key: &[u8], parent: Parent) {
-    let style = Style::default();
+    let style = NameStyle::default();
     if !style.is_cut(key) {
         style.encode_into(path, key, parent);
     } else if style.is_hex(key) {

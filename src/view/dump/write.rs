@@ -45,7 +45,7 @@ pub fn key(out: &mut impl Write, path: &[u8], value: &[u8]) -> io::Result<()> {
         let mut encoder = EncoderWriter::new(&mut *out, &STANDARD);
         encoder.write_all(value)?;
         encoder.finish()?.write_all(b"\"")?;
-    } else if let Some(json::Shown { style, .. }) = json::inspect(value) {
+    } else if let Some(json::ShownJson { style, .. }) = json::inspect(value) {
         out.write_all(br#","json":"#)?;
         out.write_all(value.trim_ascii_end())?;
         if style.separators == Separators::Spaced {

@@ -5,29 +5,29 @@ mod random;
 use super::*;
 use crate::view::testing::Rng;
 
-const COMPACT: Style = Style {
+const COMPACT: JsonStyle = JsonStyle {
     separators: Separators::Compact,
     newline: false,
 };
-const SPACED: Style = Style {
+const SPACED: JsonStyle = JsonStyle {
     separators: Separators::Spaced,
     newline: false,
 };
-const STYLES: [Style; 4] = [
+const STYLES: [JsonStyle; 4] = [
     COMPACT,
-    Style {
+    JsonStyle {
         newline: true,
         ..COMPACT
     },
     SPACED,
-    Style {
+    JsonStyle {
         newline: true,
         ..SPACED
     },
 ];
 
 /// Renders a value, and asserts the invariants of the rendering.
-fn show(value: &[u8]) -> Option<(Vec<u8>, Style)> {
+fn show(value: &[u8]) -> Option<(Vec<u8>, JsonStyle)> {
     let inspected = inspect(value);
     let mut out = b"before".to_vec();
     let rendered = render(value, &mut out);
@@ -104,7 +104,7 @@ fn looks_like_jq() {
 
 #[test]
 fn styles() {
-    let table: &[(&str, Option<Style>)] = &[
+    let table: &[(&str, Option<JsonStyle>)] = &[
         (r#"{"a":1,"b":[2,3]}"#, Some(STYLES[0])),
         ("{\"a\":1,\"b\":[2,3]}\n", Some(STYLES[1])),
         (r#"{"a": 1, "b": [2, 3]}"#, Some(STYLES[2])),

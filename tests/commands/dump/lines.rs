@@ -3,7 +3,7 @@
 #[path = "../../fuzz/src/dump.rs"]
 mod target;
 
-use boltfs::view::dump::parse::{Content, Entry};
+use boltfs::view::dump::parse::{DumpContent, DumpEntry};
 
 use crate::common::Rng;
 use crate::common::rng::seeded;
@@ -58,9 +58,9 @@ fn any_key_and_value_round_trip_through_a_dump_line() {
         let depth = rng.below(4);
         let space = *rng.pick(&["", "", " ", "\n"]);
         let value = random_json(rng, depth, space) + *rng.pick(&["", "", "\n", " ", "\r\n"]);
-        target::round_trip(&Entry {
+        target::round_trip(&DumpEntry {
             path: vec![random_key(rng), random_key(rng)],
-            content: Content::Value(value.into()),
+            content: DumpContent::Value(value.into()),
         });
         let len = rng.below(400);
         target::run(&rng.bytes(len));

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use boltfs::k8s::display::{Form, Shown};
+use boltfs::k8s::display::{ObjectForm, ShownValue};
 use serde_json::Value;
 
 use crate::common::TempDir;
@@ -191,7 +191,7 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
     let all = live_values(&unpack_database(&dir));
     let key = "/registry/configmaps/default/cm-1";
     let value = &all[key];
-    let Shown::Object(expected) = Shown::of(value, Form::Yaml) else {
+    let ShownValue::Object(expected) = ShownValue::of(value, ObjectForm::Yaml) else {
         panic!("not shown as an object");
     };
     let with_line = [&value[..], b"\n"].concat();
@@ -208,8 +208,8 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
     // Encoding gives the same object, for the key that its metadata implies.
     let output = run_piped(&["etcd", "encode", "-"], &expected);
     assert_eq!(
-        Shown::of(&output.stdout, Form::Yaml),
-        Shown::Object(expected.clone())
+        ShownValue::of(&output.stdout, ObjectForm::Yaml),
+        ShownValue::Object(expected.clone())
     );
     let yaml = String::from_utf8(expected).expect("text");
     for (from, to, message) in [

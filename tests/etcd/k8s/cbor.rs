@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use boltfs::etcd::mvcc::index::Index;
-use boltfs::k8s::display::{Form, Saved, Shown, save};
+use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, save};
 use boltfs::k8s::format::cbor::{self, CborError};
 use boltfs::k8s::format::json;
-use boltfs::k8s::node::{Member, Node, Value};
+use boltfs::k8s::node::{MapMember, Node, Value};
 use boltfs::k8s::object;
 use boltfs::k8s::schema::Schema;
 use boltfs::k8s::verify::{Unreadable, verify};
@@ -31,10 +31,10 @@ fn gadgets() -> BTreeMap<String, Vec<u8>> {
         .collect()
 }
 
-fn shown_text(stored: &[u8], form: Form) -> String {
-    match Shown::of(stored, form) {
-        Shown::Object(text) => String::from_utf8(text).unwrap(),
-        Shown::AsStored => panic!("not shown as an object"),
+fn shown_text(stored: &[u8], form: ObjectForm) -> String {
+    match ShownValue::of(stored, form) {
+        ShownValue::Object(text) => String::from_utf8(text).unwrap(),
+        ShownValue::AsStored => panic!("not shown as an object"),
     }
 }
 
@@ -67,7 +67,7 @@ fn stored_cbor_decodes_to_the_object_that_kube_apiserver_serves() {
     for (name, stored) in &gadgets {
         let node = cbor::read(stored).unwrap();
         assert_eq!(cbor::write(&node).unwrap(), *stored, "{name}");
-        for form in [Form::Yaml, Form::Json] {
+        for form in [ObjectForm::Yaml, ObjectForm::Json] {
             let text = shown_text(stored, form);
             assert_eq!(
                 save(text.as_bytes(), Some(stored)),
@@ -84,7 +84,7 @@ fn stored_cbor_decodes_to_the_object_that_kube_apiserver_serves() {
     let mut served = json::read(served).unwrap();
     let metadata = served.get_mut("metadata").unwrap();
     metadata.remove(&["resourceVersion"]);
-    let shown = json::read(&shown_text(&gadgets["all"], Form::Json)).unwrap();
+    let shown = json::read(&shown_text(&gadgets["all"], ObjectForm::Json)).unwrap();
     assert_eq!(canonical_json(shown), canonical_json(served));
 }
 
@@ -204,7 +204,10 @@ fn invalid_cbor_is_found() {
         assert_eq!(verify(body), Ok(()));
         let stored = [cbor::MAGIC, body].concat();
         assert_eq!(cbor::read(&stored), Err(CborError::Foreign));
-        assert_eq!(Shown::of(&stored, Form::Yaml), Shown::AsStored);
+        assert_eq!(
+            ShownValue::of(&stored, ObjectForm::Yaml),
+            ShownValue::AsStored
+        );
     }
     let number = Node::new(Value::Number("1e999".to_owned()));
     let refusal = cbor::write(&number).unwrap_err();
@@ -239,7 +242,7 @@ fn random_node(rng: &mut Rng, depth: usize) -> Node {
             let members = members.into_iter();
             Value::Map(
                 members
-                    .map(|(name, node)| Member::new(name, node))
+                    .map(|(name, node)| MapMember::new(name, node))
                     .collect(),
             )
         }
@@ -263,7 +266,7 @@ fn any_value_round_trips_through_cbor_and_damage_never_panics() {
         let gadget = rng.pick(&gadgets[..]).clone();
         let damaged = mutate(rng, &gadget);
         if let Some(node) = object::read(&damaged) {
-            let text = shown_text(&damaged, Form::Yaml);
+            let text = shown_text(&damaged, ObjectForm::Yaml);
             assert_eq!(
                 save(text.as_bytes(), Some(&damaged)),
                 Ok(Saved::Same),

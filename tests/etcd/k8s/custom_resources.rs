@@ -1,6 +1,6 @@
 //! Objects that are stored as JSON are shown as YAML, and keep their JSON formatting.
 
-use boltfs::k8s::display::{Form, Saved, Shown, save};
+use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, save};
 use boltfs::k8s::{custom_resources, object};
 
 use super::fixture_values;
@@ -8,9 +8,9 @@ use super::fixture_values;
 const WIDGET: &str = "/registry/example.com/widgets/default/w1";
 
 fn yaml(stored: &[u8]) -> String {
-    match Shown::of(stored, Form::Yaml) {
-        Shown::Object(text) => String::from_utf8(text).unwrap(),
-        Shown::AsStored => panic!("not shown as an object"),
+    match ShownValue::of(stored, ObjectForm::Yaml) {
+        ShownValue::Object(text) => String::from_utf8(text).unwrap(),
+        ShownValue::AsStored => panic!("not shown as an object"),
     }
 }
 

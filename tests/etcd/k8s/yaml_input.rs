@@ -1,7 +1,7 @@
 //! YAML files as editors save them: each gives the same object as a clean file, or is refused with
 //! the line and the cause.
 
-use boltfs::k8s::display::{Form, Saved, Shown, save};
+use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, save};
 
 use super::fixture_values;
 
@@ -37,7 +37,7 @@ fn text_encoding_and_line_endings_do_not_change_an_object() {
     let values = fixture_values("k136.snap.db");
     let mut objects = 0;
     for (key, stored) in &values {
-        let Shown::Object(text) = Shown::of(stored, Form::Yaml) else {
+        let ShownValue::Object(text) = ShownValue::of(stored, ObjectForm::Yaml) else {
             continue;
         };
         let text = String::from_utf8(text).unwrap();

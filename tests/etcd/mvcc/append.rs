@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use boltfs::etcd::check::check;
-use boltfs::etcd::mvcc::append::{AppendOptions, Appended, EditError, KeyChange, append};
+use boltfs::etcd::mvcc::append::{AppendError, AppendOptions, Appended, KeyChange, append};
 use boltfs::etcd::mvcc::index::Index;
 
 use crate::common::{Etcd, Rng, TempDir};
@@ -241,7 +241,7 @@ fn a_revision_bump_marks_older_revisions_as_compacted() {
             options,
             &Appended::default(),
         );
-        assert!(matches!(error, Err(EditError::Bump(_))));
+        assert!(matches!(error, Err(AppendError::Bump(_))));
     }
 }
 
@@ -261,9 +261,9 @@ fn an_empty_key_and_a_revision_overflow_are_refused() {
             &Appended::default(),
         )
     };
-    assert!(matches!(run(b"", None), Err(EditError::EmptyKey)));
+    assert!(matches!(run(b"", None), Err(AppendError::EmptyKey)));
     assert!(matches!(
         run(b"a", Some(i64::MAX)),
-        Err(EditError::Exhausted)
+        Err(AppendError::Exhausted)
     ));
 }

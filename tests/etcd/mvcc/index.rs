@@ -6,9 +6,9 @@ use boltfs::bolt::Snapshot;
 use boltfs::etcd::is_etcd;
 use boltfs::etcd::meta::Cluster;
 use boltfs::etcd::mvcc::index::{Index, IndexError};
-use boltfs::etcd::tree::directories::{self, Directory, NodeKind};
+use boltfs::etcd::tree::directories::{self, Directory, TreeNode};
 use boltfs::keyspace::names::{self, KeyKind};
-use boltfs::view::name::Style;
+use boltfs::view::name::NameStyle;
 
 use crate::common::{Etcd, Fixture, Rng, TempDir};
 use crate::support::keys::{
@@ -23,10 +23,11 @@ fn walk(snapshot: &Snapshot, index: &Index) -> HashMap<Vec<u8>, usize> {
     let mut todo = vec![(Vec::new(), Directory::Root)];
     while let Some((path, directory)) = todo.pop() {
         let mut names = BTreeSet::new();
-        for entry in directories::children(index, snapshot, directory, Style::Mostly) {
+        for entry in directories::children(index, snapshot, directory, NameStyle::Mostly) {
             let shown = String::from_utf8_lossy(&entry.name).into_owned();
             assert!(names.insert(entry.name.clone()), "{shown} is listed twice");
-            let by_name = directories::find(index, snapshot, directory, &entry.name, Style::Mostly);
+            let by_name =
+                directories::find(index, snapshot, directory, &entry.name, NameStyle::Mostly);
             assert_eq!(by_name, Some(entry.kind), "{shown}");
             let path = if path.is_empty() {
                 entry.name
@@ -34,14 +35,20 @@ fn walk(snapshot: &Snapshot, index: &Index) -> HashMap<Vec<u8>, usize> {
                 [&path[..], b"/", &entry.name].concat()
             };
             match entry.kind {
-                NodeKind::Directory(below) => todo.push((path, below)),
-                NodeKind::File(position) => {
+                TreeNode::Directory(below) => todo.push((path, below)),
+                TreeNode::File(position) => {
                     let earlier = found.insert(path.clone(), position);
                     assert!(earlier.is_none(), "two files at {path:?}");
                 }
             }
         }
-        let missing = directories::find(index, snapshot, directory, b"no such name", Style::Mostly);
+        let missing = directories::find(
+            index,
+            snapshot,
+            directory,
+            b"no such name",
+            NameStyle::Mostly,
+        );
         assert_eq!(missing, None);
     }
     found

@@ -4,7 +4,7 @@ use std::fs;
 
 use boltfs::bolt::Map;
 use boltfs::etcd::rebuild::inspect::inspect;
-use boltfs::etcd::rebuild::report::Doubt;
+use boltfs::etcd::rebuild::report::KeyDoubt;
 use boltfs::etcd::rebuild::{JoinOptions, Rebuilder};
 use boltfs::etcd::wal::read::{Segment, Wal};
 
@@ -102,7 +102,9 @@ fn a_stale_last_overflow_page_with_shorter_content_is_not_trusted() {
     let rebuilder = Rebuilder::new(&map, &wal, &|| {});
     let report = rebuilder.join(&wal, JoinOptions::up_to(u64::MAX)).report;
     assert!(
-        report.doubtful.contains(&(b"/last".to_vec(), Doubt::Value)),
+        report
+            .doubtful
+            .contains(&(b"/last".to_vec(), KeyDoubt::Value)),
         "{report:?}"
     );
 }

@@ -7,7 +7,7 @@ use boltfs::bolt::Snapshot;
 use boltfs::etcd::cluster::validation::{Concern, review};
 use boltfs::etcd::mvcc::append::{AppendOptions, Appended, KeyChange, append};
 use boltfs::etcd::mvcc::index::Index;
-use boltfs::k8s::display::{Form, Saved, Shown, save};
+use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, save};
 use boltfs::k8s::object::{ENCRYPTED, MAGIC};
 use boltfs::k8s::placement::Misplaced;
 
@@ -33,7 +33,7 @@ fn stored_value(snapshot: &Snapshot, key: &str) -> Vec<u8> {
 }
 
 fn edit_as_yaml(stored: &[u8], edit: impl Fn(&str) -> String) -> Vec<u8> {
-    let Shown::Object(text) = Shown::of(stored, Form::Yaml) else {
+    let ShownValue::Object(text) = ShownValue::of(stored, ObjectForm::Yaml) else {
         panic!("not shown as an object");
     };
     match save(

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use boltfs::etcd::mvcc::index::Index;
-use boltfs::k8s::display::{Form, Shown};
+use boltfs::k8s::display::{ObjectForm, ShownValue};
 
 use crate::common::case::Running;
 use crate::common::mount::{BOLTFS, boltfs};
@@ -15,9 +15,9 @@ use crate::common::{Etcd, Mount, TempDir};
 use crate::support::keys::{live_values, open, save_snapshot, served_keys, start_restored, unpack};
 
 fn yaml(value: &[u8]) -> String {
-    match Shown::of(value, Form::Yaml) {
-        Shown::Object(text) => String::from_utf8(text).unwrap(),
-        Shown::AsStored => panic!("not shown as an object"),
+    match ShownValue::of(value, ObjectForm::Yaml) {
+        ShownValue::Object(text) => String::from_utf8(text).unwrap(),
+        ShownValue::AsStored => panic!("not shown as an object"),
     }
 }
 

@@ -6,7 +6,7 @@ use std::fs;
 
 use boltfs::bolt::check::{Report, Severity};
 use boltfs::bolt::{CommitError, CommitOptions, FreePages, Snapshot};
-use boltfs::overlay::Kind as NodeKind;
+use boltfs::overlay::NodeKind;
 use boltfs::vfs::Error;
 
 use crate::common::case::{Case, assert_failed};

@@ -1,7 +1,7 @@
 //! The lines of a dump: any key and value are parsed back as they were written, and any line is
 //! either refused or means something that a dump can hold.
 
-use boltfs::view::dump::parse::{Content, Entry, Line, parse};
+use boltfs::view::dump::parse::{DumpContent, DumpEntry, Line, parse};
 use boltfs::view::dump::{path, write};
 use boltfs::view::name::Parent;
 
@@ -11,9 +11,9 @@ pub fn run(input: &[u8]) {
     if let Some((&len, rest)) = input.split_first()
         && let Some((key, value)) = rest.split_at_checked(usize::from(len).max(1))
     {
-        round_trip(&Entry {
+        round_trip(&DumpEntry {
             path: vec![key.to_vec(), key.to_vec()],
-            content: Content::Value(value.to_vec()),
+            content: DumpContent::Value(value.to_vec()),
         });
     }
 }
@@ -37,7 +37,7 @@ pub fn as_line(line: &[u8]) {
 }
 
 /// Writes `entry`, and parses the line.
-pub fn round_trip(entry: &Entry) {
+pub fn round_trip(entry: &DumpEntry) {
     let mut names = Vec::new();
     let mut line = Vec::new();
     for (depth, key) in entry.path.iter().enumerate() {
@@ -45,9 +45,9 @@ pub fn round_trip(entry: &Entry) {
         path::push_name(&mut names, key, Parent::at_depth(depth));
     }
     let written = match &entry.content {
-        Content::Bucket { sequence: None } => return,
-        Content::Bucket { sequence: Some(n) } => write::bucket(&mut line, &names, *n),
-        Content::Value(value) => write::key(&mut line, &names, value),
+        DumpContent::Bucket { sequence: None } => return,
+        DumpContent::Bucket { sequence: Some(n) } => write::bucket(&mut line, &names, *n),
+        DumpContent::Value(value) => write::key(&mut line, &names, value),
     };
     written.unwrap();
     let text = str::from_utf8(&line).expect("a line is UTF-8");

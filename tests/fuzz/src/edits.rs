@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::time::UNIX_EPOCH;
 
 use boltfs::bolt::Snapshot;
-use boltfs::overlay::{Ino, Kind, Selection};
+use boltfs::overlay::{Ino, NodeKind, Selection};
 use boltfs::vfs::{Error, RenameMode, Result, SetAttr, SetXattr, Vfs, VfsOptions};
 use boltfs::view::name::{self, Parent};
 
@@ -149,15 +149,15 @@ impl Mounted {
 
     /// Looks up `key`, and asserts that the result agrees with the model unless the key is
     /// misplaced.
-    fn lookup(&self, path: &Path, dir: Ino, key: &[u8]) -> Result<Option<(Ino, Kind)>> {
+    fn lookup(&self, path: &Path, dir: Ino, key: &[u8]) -> Result<Option<(Ino, NodeKind)>> {
         let found = match self.vfs.lookup(dir, &file_name(path, key)) {
             Ok(attr) => Some((attr.ino, attr.kind)),
             Err(Error::NotFound) => None,
             Err(e) => return Err(e),
         };
         let expected = self.get(path, key).map(|node| match node {
-            Node::Value(_) => Kind::File,
-            Node::Bucket(_) => Kind::Directory,
+            Node::Value(_) => NodeKind::File,
+            Node::Bucket(_) => NodeKind::Directory,
         });
         let same = found.map(|(_, kind)| kind) == expected;
         assert!(
@@ -217,7 +217,7 @@ impl Mounted {
         let Some(key) = key else {
             return Ok(());
         };
-        let Some((ino, Kind::File)) = self.lookup(path, dir, &key)? else {
+        let Some((ino, NodeKind::File)) = self.lookup(path, dir, &key)? else {
             return Ok(());
         };
         self.vfs.write(ino, offset as u64, &data)?;

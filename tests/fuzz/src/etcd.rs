@@ -4,7 +4,7 @@
 //! The first byte selects the format of the rest.
 
 use boltfs::etcd::mvcc::record::{KeyValue, RecordKey};
-use boltfs::k8s::display::{Form, Saved, Shown, read, save};
+use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, read, save};
 use boltfs::k8s::format::{cbor, json};
 use boltfs::k8s::node::Node;
 use boltfs::k8s::object::{self, MAGIC};
@@ -36,14 +36,17 @@ fn verify_record(bytes: &[u8]) {
 /// Asserts that a stored object can be restored from its YAML and JSON forms.
 fn verify_stored(value: &[u8]) {
     let Some(before) = object::read(value) else {
-        assert_eq!(Shown::of(value, Form::Yaml), Shown::AsStored);
+        assert_eq!(
+            ShownValue::of(value, ObjectForm::Yaml),
+            ShownValue::AsStored
+        );
         return;
     };
-    for form in [Form::Yaml, Form::Json] {
-        let text = match Shown::of(value, form) {
-            Shown::Object(text) => text,
-            Shown::AsStored if value.starts_with(b"{") => value.to_vec(),
-            Shown::AsStored => panic!("an object is shown as it is stored"),
+    for form in [ObjectForm::Yaml, ObjectForm::Json] {
+        let text = match ShownValue::of(value, form) {
+            ShownValue::Object(text) => text,
+            ShownValue::AsStored if value.starts_with(b"{") => value.to_vec(),
+            ShownValue::AsStored => panic!("an object is shown as it is stored"),
         };
         assert_eq!(save(&text, Some(value)), Ok(Saved::Same));
         // decode(encode(decode(x))) must equal decode(x). Objects that a server would reject are

@@ -11,7 +11,7 @@ use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use boltfs::overlay::{Form, Ino};
 use boltfs::vfs::{Vfs, VfsOptions};
 use boltfs::view::encoding::to_plain_utf8 as plain_text;
-use boltfs::view::json::{MAX_SHOWN, Separators, Style, collapse, inspect, render};
+use boltfs::view::json::{JsonStyle, MAX_SHOWN, Separators, collapse, inspect, render};
 use boltfs::view::number::rounded;
 use boltfs::view::text::{Note, is_text, shown, shown_len, stored, stored_raw};
 
@@ -111,7 +111,7 @@ fn verify_render(value: &[u8]) {
     }
 }
 
-const COMPACT: Style = Style {
+const COMPACT: JsonStyle = JsonStyle {
     separators: Separators::Compact,
     newline: false,
 };

@@ -4,7 +4,7 @@
 //! parent directory, and whether the key is repeated.
 
 use boltfs::bolt::meta::fnv1a;
-use boltfs::view::name::{Decoded, MAX_NAME, NameError, Parent, Style, decode, encode, path};
+use boltfs::view::name::{Decoded, MAX_NAME, NameError, NameStyle, Parent, decode, encode, path};
 
 use super::input::Input;
 
@@ -24,7 +24,9 @@ pub fn run(input: &[u8]) {
     // Different keys have different names, unless their hashes collide.
     let (one, other) = key.split_at(key.len() / 2);
     let same = encode(one, parent) == encode(other, parent);
-    assert!(!same || one == other || (Style::default().is_cut(one) && fnv1a(one) == fnv1a(other)));
+    assert!(
+        !same || one == other || (NameStyle::default().is_cut(one) && fnv1a(one) == fnv1a(other))
+    );
     let name = encode(&key, parent);
     if let Some(last) = key.last_mut() {
         *last ^= 1 << (mode >> 5);
@@ -36,7 +38,7 @@ fn verify_as_key(key: &[u8], parent: Parent) {
     let name = encode(key, parent);
     assert_file_name(&name);
     assert_eq!(
-        Style::default().is_cut(key),
+        NameStyle::default().is_cut(key),
         encode(key, Parent::Other).len() > 237 && is_hashed(&encode(key, Parent::Other))
     );
     let text = path([key, key].into_iter());

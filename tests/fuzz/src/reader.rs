@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 use boltfs::bolt::check::{Options as CheckOptions, Severity, check};
 use boltfs::bolt::salvage::{self, Salvage, Start};
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
-use boltfs::overlay::{Ino, Kind};
+use boltfs::overlay::{Ino, NodeKind};
 use boltfs::vfs::{Error, Vfs, VfsOptions};
 
 use super::common::read::{read_at_most, show};
@@ -126,7 +126,7 @@ impl Walk {
                 if self
                     .vfs
                     .getattr(ino)
-                    .is_ok_and(|attr| attr.kind == Kind::Directory)
+                    .is_ok_and(|attr| attr.kind == NodeKind::Directory)
                 {
                     dirs.push((ino, depth + 1));
                 }
@@ -186,13 +186,13 @@ impl Walk {
         let Ok(attr) = vfs.getattr(ino) else { return };
         let read = |offset, size| vfs.read(ino, offset, size, |bytes| bytes.len());
         match attr.kind {
-            Kind::File => {
+            NodeKind::File => {
                 let len = read(0, 1 << 17).unwrap();
                 assert_eq!(len as u64, attr.size.min(1 << 17));
                 assert_eq!(read(attr.size, 100).ok(), Some(0));
                 assert_eq!(read(u64::MAX, 100).ok(), Some(0));
             }
-            Kind::Directory => assert!(read(0, 10).is_err()),
+            NodeKind::Directory => assert!(read(0, 10).is_err()),
         }
     }
 }

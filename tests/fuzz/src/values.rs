@@ -3,7 +3,7 @@
 //!
 //! The input is an edit (offset, length, replacement) and then the value.
 
-use boltfs::decoded::editable::{Address, Catalog, Outcome, fields, save, shown};
+use boltfs::decoded::editable::{Address, Catalog, SaveOutcome, fields, save, shown};
 use boltfs::view::text::is_text;
 
 use super::input::Input;
@@ -27,21 +27,24 @@ pub fn run(input: &[u8]) {
             catalog.lookup(at(b"copy"), node, |()| Some(value.to_vec()))
         })
     };
-    assert_eq!(saved(&text, Some(value)), Outcome::Encoded(value.to_vec()));
-    assert_eq!(saved(&text, None), Outcome::Encoded(value.to_vec()));
+    assert_eq!(
+        saved(&text, Some(value)),
+        SaveOutcome::Encoded(value.to_vec())
+    );
+    assert_eq!(saved(&text, None), SaveOutcome::Encoded(value.to_vec()));
 
     let (start, rest) = text.split_at(offset % text.len());
     let end = rest.get(removed.into()..).unwrap_or_default();
     let edited = [start, inserted, end].concat();
     saved(&edited, None);
     match saved(&edited, Some(value)) {
-        Outcome::Encoded(bytes) => {
+        SaveOutcome::Encoded(bytes) => {
             if let Some(again) = shown(&bytes) {
-                assert_eq!(saved(&again, Some(&bytes)), Outcome::Encoded(bytes));
+                assert_eq!(saved(&again, Some(&bytes)), SaveOutcome::Encoded(bytes));
             }
         }
-        Outcome::Refused(why) => assert!(!why.is_empty()),
-        Outcome::Other => assert!(!is_text(&edited) || shown(&edited).is_some()),
-        Outcome::EncodedAlike(_) => panic!("the key has a pattern of its own"),
+        SaveOutcome::Refused(why) => assert!(!why.is_empty()),
+        SaveOutcome::Other => assert!(!is_text(&edited) || shown(&edited).is_some()),
+        SaveOutcome::EncodedAlike(_) => panic!("the key has a pattern of its own"),
     }
 }

@@ -1,6 +1,6 @@
 //! The JSON of each format, the bytes that result from an edit, and the edits that are refused.
 
-use boltfs::decoded::editable::{Lookup, Outcome, save, shown};
+use boltfs::decoded::editable::{Lookup, SaveOutcome, save, shown};
 
 const MEMBER: &[u8] = b"\x08\x01\x12\x0c\x12\x03one\x1a\x05a:820";
 const NOON: &[u8] = b"\x01\0\0\0\x0e\xe1\x0f\xe5\xc0\0\0\0\0\xff\xff";
@@ -13,7 +13,7 @@ fn compact_json(value: &[u8]) -> String {
         .collect()
 }
 
-fn save_over(content: impl AsRef<[u8]>, stored: &[u8]) -> Outcome {
+fn save_over(content: impl AsRef<[u8]>, stored: &[u8]) -> SaveOutcome {
     save(content.as_ref(), Some(stored), &|_| Lookup::Unknown)
 }
 
@@ -23,7 +23,7 @@ fn assert_edit(stored: &[u8], from: &str, to: &str, expected: &[u8]) {
     let text = compact_json(stored);
     assert!(text.contains(from), "{text}");
     let outcome = save_over(text.replace(from, to), stored);
-    assert_eq!(outcome, Outcome::Encoded(expected.to_vec()), "{text}");
+    assert_eq!(outcome, SaveOutcome::Encoded(expected.to_vec()), "{text}");
 }
 
 // Proves V18, V32.
@@ -97,7 +97,7 @@ fn unchanged_fields_keep_their_bytes_and_changed_ones_their_type() {
     );
     assert_eq!(
         save_over(r#"{"b":1,"a":5}"#, wide),
-        Outcome::Encoded(wide.to_vec())
+        SaveOutcome::Encoded(wide.to_vec())
     );
 
     let long = "x".repeat(40);
@@ -128,7 +128,7 @@ fn unchanged_fields_keep_their_bytes_and_changed_ones_their_type() {
     let expected = b"\x01{\"a\": \"<\\u00e9\", \"b\": [1.0, 3]}\n";
     assert_eq!(
         save_over(r#"{"a":"<é","b":[1,3]}"#, json),
-        Outcome::Encoded(expected.to_vec())
+        SaveOutcome::Encoded(expected.to_vec())
     );
 
     let in_zone = b"\x01\0\0\0\x0e\xe1\x0f\xe5\xc0\0\0\0\x05\0\x78";
@@ -146,11 +146,11 @@ fn protobuf_fields_can_be_added_and_repeated() {
     assert_edit(MEMBER, "820\"", "820\",\"1\":true", voter);
     let two = [MEMBER, b"\x12\x05\x12\x03two"].concat();
     let json = r#"{"1":1,"2":[{"2":"one","3":"a:820"},{"2":"two"}]}"#;
-    assert_eq!(save_over(json, MEMBER), Outcome::Encoded(two));
+    assert_eq!(save_over(json, MEMBER), SaveOutcome::Encoded(two));
     // A message that has lost its only text can still be edited.
     assert_eq!(
         save_over(r#"{"1":2}"#, b"\x08\x01"),
-        Outcome::Encoded(b"\x08\x02".to_vec())
+        SaveOutcome::Encoded(b"\x08\x02".to_vec())
     );
 }
 
@@ -171,10 +171,10 @@ fn line_endings_and_text_encodings_do_not_change_the_bytes() {
     for content in contents {
         assert_eq!(
             save_over(content, MEMBER),
-            Outcome::Encoded(expected.to_vec())
+            SaveOutcome::Encoded(expected.to_vec())
         );
     }
-    assert_eq!(save_over(expected, MEMBER), Outcome::Other);
+    assert_eq!(save_over(expected, MEMBER), SaveOutcome::Other);
 }
 
 // Proves V20.
@@ -222,7 +222,7 @@ fn an_edit_that_cannot_be_encoded_is_refused_with_the_field() {
     ];
     for (stored, content, expected) in rows {
         let outcome = save_over(content, stored);
-        let is_refused = matches!(&outcome, Outcome::Refused(why) if why.contains(expected));
+        let is_refused = matches!(&outcome, SaveOutcome::Refused(why) if why.contains(expected));
         assert!(is_refused, "{expected}: {outcome:?}");
     }
 }

@@ -1,6 +1,6 @@
 //! A model test with random values and edits. An independent encoder computes the expected bytes.
 
-use boltfs::decoded::editable::{Lookup, Outcome, save, shown};
+use boltfs::decoded::editable::{Lookup, SaveOutcome, save, shown};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -234,7 +234,11 @@ fn an_edit_gives_the_bytes_that_an_encoder_writes_for_the_edited_value() {
             model.edit(rng);
             let edited = model.to_json(format).to_string();
             let saved = save(edited.as_bytes(), Some(&stored), &|_| Lookup::Unknown);
-            assert_eq!(saved, Outcome::Encoded(model.to_bytes(format)), "{edited}");
+            assert_eq!(
+                saved,
+                SaveOutcome::Encoded(model.to_bytes(format)),
+                "{edited}"
+            );
         }
     });
 }

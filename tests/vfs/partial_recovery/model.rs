@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use boltfs::overlay::Kind;
+use boltfs::overlay::NodeKind;
 use boltfs::vfs::{Error, RenameMode, SetXattr, Skipped, SkippedEdit};
 
 use super::merge_into;
@@ -81,7 +81,7 @@ impl Editor<'_> {
     fn is_bucket(&self, path: &str) -> bool {
         self.fs
             .stat(path)
-            .is_ok_and(|attr| attr.kind == Kind::Directory)
+            .is_ok_and(|attr| attr.kind == NodeKind::Directory)
     }
 
     /// Returns a path in an existing bucket. With few names, the parties often collide.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
-use boltfs::overlay::Kind;
+use boltfs::overlay::NodeKind;
 use boltfs::vfs::{Error, RenameMode, SetXattr};
 
 use super::model::View;
@@ -91,8 +91,8 @@ fn walk(fs: &Fs) -> (Vec<String>, Vec<String>) {
         for name in fs.ls(&dir) {
             let path = format!("{dir}/{name}");
             match fs.stat(&path).unwrap().kind {
-                Kind::Directory => dirs.push(path),
-                Kind::File => files.push(path),
+                NodeKind::Directory => dirs.push(path),
+                NodeKind::File => files.push(path),
             }
         }
         next += 1;

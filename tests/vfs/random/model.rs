@@ -4,7 +4,7 @@ mod driver;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use boltfs::overlay::{Kind, PendingKind};
+use boltfs::overlay::{ChangeKind, NodeKind};
 use boltfs::vfs::Error;
 use boltfs::view::text;
 
@@ -198,14 +198,14 @@ impl Model {
     }
 
     /// Returns all linked nodes of one kind, in a fixed order.
-    fn linked(&self, kind: Kind) -> Vec<Id> {
+    fn linked(&self, kind: NodeKind) -> Vec<Id> {
         let mut found = Vec::new();
         let mut stack = vec![ROOT];
         while let Some(id) = stack.pop() {
             if self.is_dir(id) {
                 stack.extend(self.entries(id).values());
             }
-            if self.is_dir(id) == (kind == Kind::Directory) {
+            if self.is_dir(id) == (kind == NodeKind::Directory) {
                 found.push(id);
             }
         }
@@ -334,7 +334,7 @@ impl Model {
             touched: BTreeSet::new(),
             tree: self.tree(base, ROOT),
         };
-        for dir in self.linked(Kind::Directory) {
+        for dir in self.linked(NodeKind::Directory) {
             let Body::Dir { entries, .. } = &self.nodes[dir] else {
                 continue;
             };
@@ -371,7 +371,7 @@ impl Model {
 
     /// Returns true if the base's bucket at `path` is still linked anywhere.
     fn is_still_linked(&self, path: &[Vec<u8>]) -> bool {
-        self.linked(Kind::Directory)
+        self.linked(NodeKind::Directory)
             .into_iter()
             .any(|id| match &self.nodes[id] {
                 Body::Dir {
@@ -396,10 +396,10 @@ impl Model {
         sub: &Tree,
         path: Option<&[Vec<u8>]>,
         now: Option<Id>,
-    ) -> Option<PendingKind> {
+    ) -> Option<ChangeKind> {
         match now.map(|id| &self.nodes[id]) {
-            Some(Body::Dir { seq, .. }) => (*seq != sub.seq).then_some(PendingKind::Changed),
-            _ => (!self.is_still_linked(path.unwrap_or(&[]))).then_some(PendingKind::Deleted),
+            Some(Body::Dir { seq, .. }) => (*seq != sub.seq).then_some(ChangeKind::Changed),
+            _ => (!self.is_still_linked(path.unwrap_or(&[]))).then_some(ChangeKind::Deleted),
         }
     }
 
@@ -457,26 +457,26 @@ impl Model {
             match current_id.map(|id| (id, &self.nodes[id])) {
                 Some((id, Body::File { .. })) => {
                     let new = self.stored_value(base, dir, key, id);
-                    let kind = old.map_or(PendingKind::Added, |_| PendingKind::Changed);
+                    let kind = old.map_or(ChangeKind::Added, |_| ChangeKind::Changed);
                     if old != Some(&new) {
                         changes.push(value(kind, Some(new.len() as u64)));
                     }
                 }
                 Some((id, Body::Dir { origin, .. })) => {
                     if old.is_some() {
-                        changes.push(value(PendingKind::Deleted, None));
+                        changes.push(value(ChangeKind::Deleted, None));
                     }
                     match origin {
                         _ if is_unmoved => {}
                         Some(origin) => changes.push(Change {
                             from: Some(origin.path.clone()),
-                            ..bucket_change(PendingKind::Moved)
+                            ..bucket_change(ChangeKind::Moved)
                         }),
-                        None => changes.push(bucket_change(PendingKind::Added)),
+                        None => changes.push(bucket_change(ChangeKind::Added)),
                     }
                     self.diff_dir(base, id, path, changes);
                 }
-                None if old.is_some() => changes.push(value(PendingKind::Deleted, None)),
+                None if old.is_some() => changes.push(value(ChangeKind::Deleted, None)),
                 None => {}
             }
             path.pop();
@@ -487,7 +487,7 @@ impl Model {
 /// One pending change.
 #[derive(Debug, PartialEq, Eq)]
 struct Change {
-    kind: PendingKind,
+    kind: ChangeKind,
     path: Vec<Vec<u8>>,
     bucket: bool,
     old_len: Option<u64>,

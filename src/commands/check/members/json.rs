@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::report::{MembersReport, Verdict};
+use super::report::{MemberVerdict, MembersReport};
 use super::text::{records_line, wal_line};
 use crate::view::visible;
 
@@ -28,8 +28,8 @@ pub(super) fn json(report: &MembersReport<'_>) -> Value {
                     "verdict": directory.verdict.word(),
                     "reasons": directory.verdict.reasons(),
                     "failure": match &directory.verdict {
-                        Verdict::Unchecked(failure) => Some(failure.kind().name()),
-                        Verdict::Sound | Verdict::Damaged(_) => None,
+                        MemberVerdict::Unchecked(failure) => Some(failure.kind().name()),
+                        MemberVerdict::Sound | MemberVerdict::Damaged(_) => None,
                     },
                 })
             });

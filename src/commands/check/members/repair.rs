@@ -7,14 +7,14 @@ use os_display::Quotable;
 use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::plan::{Overrides, Plan, Refusal};
 use crate::datadir::recovery::{RecoveryOptions, recover};
-use crate::etcd::membership::compare::{Choice, Comparison};
+use crate::etcd::membership::compare::{Choice, MemberComparison};
 use crate::etcd::rebuild::report::Unproved;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
 use crate::open::{self, Options};
 
 /// The command that creates a new cluster with the state of the chosen member.
-pub(super) struct Repair {
+pub(super) struct RepairCommand {
     /// The number of the directory that the command replaces. This is not the chosen member's
     /// if that one has lost its member ID with its WAL.
     pub directory: usize,
@@ -25,14 +25,14 @@ pub(super) struct Repair {
 }
 
 /// The directories of the members, in the order of the command line.
-pub(super) struct Planner<'a> {
+pub(super) struct RepairPlanner<'a> {
     pub paths: &'a [PathBuf],
     /// `None` for a directory that could not be checked.
     pub files: Vec<Option<&'a DirectoryFiles>>,
     pub options: &'a Options,
 }
 
-impl Planner<'_> {
+impl RepairPlanner<'_> {
     /// Returns the raft index that a repair of `member` reaches, less the writes that it may lose
     /// before that index. `alone` is its plan without inputs.
     pub fn recoverable_index(&self, member: usize, alone: &Plan) -> u64 {
@@ -54,10 +54,10 @@ impl Planner<'_> {
     /// A directory cannot be read any more.
     pub fn repair(
         &self,
-        comparison: &Comparison,
+        comparison: &MemberComparison,
         choice: &Choice,
         plans: &[Option<Plan>],
-    ) -> Result<Repair> {
+    ) -> Result<RepairCommand> {
         let mut options = self.options.clone();
         options.wal.include_uncommitted = choice.tail.is_needed();
         let mut agreeing = self.other_members(choice.member);
@@ -86,7 +86,7 @@ impl Planner<'_> {
             }
         }
         let path = &self.paths[choice.member];
-        Ok(Repair {
+        Ok(RepairCommand {
             directory: choice.member,
             command: plans[choice.member]
                 .as_ref()
@@ -100,7 +100,12 @@ impl Planner<'_> {
     }
 
     /// Returns the repair of a sound member without a plan, which would read all directories again.
-    fn repair_of_sound(&self, member: usize, from: &[usize], options: &Options) -> Result<Repair> {
+    fn repair_of_sound(
+        &self,
+        member: usize,
+        from: &[usize],
+        options: &Options,
+    ) -> Result<RepairCommand> {
         let mut refusals = Vec::new();
         if let Some(files) = self.files[member]
             && files.directory.count_v2_keys(&files.read_wal()?) > 0
@@ -116,7 +121,7 @@ impl Planner<'_> {
         from: &[usize],
         plan: &Plan,
         options: &Options,
-    ) -> Repair {
+    ) -> RepairCommand {
         let mut repair = self.build_command(member, from, &plan.refusals, options);
         let outcome = format!("The repair gives {}", plan.outcome());
         repair.caveat = Some(match repair.caveat {
@@ -132,7 +137,7 @@ impl Planner<'_> {
         from: &[usize],
         refusals: &[Refusal],
         options: &Options,
-    ) -> Repair {
+    ) -> RepairCommand {
         let shown = |number: usize| self.paths[number].maybe_quote();
         let mut command = format!("boltfs repair {} --force-new-cluster", shown(member));
         if options.wal.include_uncommitted {
@@ -156,7 +161,7 @@ impl Planner<'_> {
         if refusals.iter().any(is_forced) {
             command.push_str(" --force");
         }
-        Repair {
+        RepairCommand {
             directory: member,
             command,
             caveat: refusals.iter().find_map(caveat).map(str::to_owned),

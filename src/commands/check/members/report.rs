@@ -4,16 +4,16 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use super::repair::Repair;
+use super::repair::RepairCommand;
 use crate::etcd::membership::compare::member::MemberState;
-use crate::etcd::membership::compare::{Choice, Comparison};
+use crate::etcd::membership::compare::{Choice, MemberComparison};
 use crate::etcd::mvcc::append::last_revision;
 use crate::host::failure::Failure;
 use crate::view::plural::{count, subject};
 
 /// The result of checking one directory by itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum MemberVerdict {
     /// etcd starts from the directory with all its data.
     Sound,
     /// The directory is damaged. Holds the causes, as sentences.
@@ -22,28 +22,28 @@ pub(super) enum Verdict {
     Unchecked(Failure),
 }
 
-impl Verdict {
+impl MemberVerdict {
     /// Returns the verdict in one word.
     pub fn word(&self) -> &'static str {
         match self {
-            Verdict::Sound => "sound",
-            Verdict::Damaged(_) => "damaged",
-            Verdict::Unchecked(_) => "unchecked",
+            MemberVerdict::Sound => "sound",
+            MemberVerdict::Damaged(_) => "damaged",
+            MemberVerdict::Unchecked(_) => "unchecked",
         }
     }
 
     /// Returns the reasons for the verdict, as sentences.
     pub fn reasons(&self) -> Vec<String> {
         match self {
-            Verdict::Sound => Vec::new(),
-            Verdict::Damaged(causes) => causes.clone(),
-            Verdict::Unchecked(failure) => vec![failure.to_string()],
+            MemberVerdict::Sound => Vec::new(),
+            MemberVerdict::Damaged(causes) => causes.clone(),
+            MemberVerdict::Unchecked(failure) => vec![failure.to_string()],
         }
     }
 }
 
 /// The facts about one directory. A field is `None` if the file that has it is unreadable.
-pub(super) struct Directory<'a> {
+pub(super) struct MemberDirectory<'a> {
     pub path: &'a Path,
     pub id: Option<u64>,
     pub name: Option<String>,
@@ -51,23 +51,23 @@ pub(super) struct Directory<'a> {
     pub committed: u64,
     /// The revision of the database file, without the WAL.
     pub revision: Option<i64>,
-    pub verdict: Verdict,
+    pub verdict: MemberVerdict,
 }
 
-impl<'a> Directory<'a> {
+impl<'a> MemberDirectory<'a> {
     /// Describes `members[number]`. Its name may be known only to another member.
     pub fn new(
         path: &'a Path,
         members: &[MemberState<'_>],
         number: usize,
-        verdict: Verdict,
+        verdict: MemberVerdict,
     ) -> Self {
         let state = &members[number];
         let named = members
             .iter()
             .flat_map(MemberState::members)
             .find(|member| Some(member.id) == state.id() && !member.name.is_empty());
-        Directory {
+        MemberDirectory {
             path,
             id: state.id(),
             name: named.map(|member| member.name),
@@ -83,10 +83,10 @@ impl<'a> Directory<'a> {
 /// The directories in the order of the command line, and their comparison.
 pub(super) struct MembersReport<'a> {
     pub cluster_id: Option<u64>,
-    pub directories: Vec<Directory<'a>>,
-    pub comparison: Comparison,
+    pub directories: Vec<MemberDirectory<'a>>,
+    pub comparison: MemberComparison,
     /// The repair of the chosen member, if there is one.
-    pub repair: Option<Repair>,
+    pub repair: Option<RepairCommand>,
 }
 
 impl MembersReport<'_> {
@@ -113,7 +113,8 @@ impl MembersReport<'_> {
 
     /// Returns true if a member is sound, and does not differ from the majority.
     fn is_healthy(&self, number: usize) -> bool {
-        self.directories[number].verdict == Verdict::Sound && !self.comparison.is_outvoted(number)
+        self.directories[number].verdict == MemberVerdict::Sound
+            && !self.comparison.is_outvoted(number)
     }
 
     /// Returns two members that have diverged, and of which no majority shows one to be wrong.

@@ -7,7 +7,7 @@ use clap::{Arg, Args, Command, ValueEnum};
 
 use crate::commands::args::KeyFileArgs;
 use crate::commands::etcd::database_args::DatabaseArgs;
-use crate::k8s::display::Form;
+use crate::k8s::display::ObjectForm;
 
 /// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
@@ -32,10 +32,10 @@ impl Output {
     }
 
     /// Returns the syntax in which objects are printed.
-    pub(super) fn form(self) -> Form {
+    pub(super) fn form(self) -> ObjectForm {
         match self {
-            Output::Json => Form::Json,
-            Output::Yaml | Output::Raw | Output::Keys | Output::Table => Form::Yaml,
+            Output::Json => ObjectForm::Json,
+            Output::Yaml | Output::Raw | Output::Keys | Output::Table => ObjectForm::Yaml,
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::etcd::mvcc::index::Index;
 use crate::host::failure::Result;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::printed;
-use crate::k8s::display::{Form, write};
+use crate::k8s::display::{ObjectForm, write};
 use crate::k8s::object_key::Roots;
 use crate::view::plural;
 use crate::view::visible::{self, line};
@@ -24,12 +24,12 @@ pub(super) fn print(
     manifests: &Manifests,
     snapshot: &Snapshot,
     index: &Index,
-    form: Form,
+    form: ObjectForm,
 ) -> Result<()> {
     let mut out = BufWriter::new(io::stdout().lock());
     let mut write_all = || {
         for object in manifests.objects(snapshot, index) {
-            if form == Form::Yaml {
+            if form == ObjectForm::Yaml {
                 out.write_all(b"---\n")?;
             }
             out.write_all(&write(&object, form))?;

@@ -12,7 +12,7 @@ use crate::k8s::object_key::Roots;
 
 /// The keys that the arguments select.
 #[derive(Default)]
-pub(super) struct Selection {
+pub(super) struct KeySelection {
     /// The prefixes of the clusters, if the request needs to split keys.
     pub roots: Roots,
     /// Positions of the keys in the index.
@@ -27,9 +27,9 @@ pub(super) struct Selection {
     pub elsewhere: Vec<Vec<u8>>,
 }
 
-impl Selection {
+impl KeySelection {
     /// Finds the keys that match both an argument and `--namespace`.
-    pub fn of(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Selection {
+    pub fn of(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> KeySelection {
         let namespace = get.namespace.as_deref();
         let is_table = matches!(get.output, Some(Format::Own(Output::Table)));
         let roots = match namespace {
@@ -43,7 +43,7 @@ impl Selection {
                 kv.is_some_and(|kv| roots.is_in_namespace(kv.key, namespace))
             })
         };
-        let mut selection = Selection::default();
+        let mut selection = KeySelection::default();
         if get.keys.is_empty() {
             selection.positions = (0..index.len()).filter(is_inside).collect();
         }
@@ -80,7 +80,7 @@ impl Selection {
             selection.is_one = arguments.len() == 1 && found.len() == 1 && names_objects;
             selection.positions.extend(found);
         }
-        Selection { roots, ..selection }
+        KeySelection { roots, ..selection }
     }
 
     /// Returns true if there are keys, and each argument has matched one.

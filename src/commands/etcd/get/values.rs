@@ -11,7 +11,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::printed;
 use crate::k8s::columns;
-use crate::k8s::display::Shown;
+use crate::k8s::display::ShownValue;
 use crate::k8s::format::json;
 use crate::k8s::object::{self, ENCRYPTED, MAGIC};
 use crate::k8s::object_key::Roots;
@@ -94,9 +94,9 @@ fn decryption_failure(index: &Index, kv: &KeyValue<'_>) -> Option<Failure> {
 fn print_one(out: &mut dyn Write, kv: &KeyValue<'_>, output: Output) -> Result<io::Result<()>> {
     let shown = match output {
         Output::Raw => kv.value.to_vec(),
-        _ => match Shown::of(kv.value, output.form()) {
-            Shown::Object(text) => text,
-            Shown::AsStored => text::shown(kv.value).into_owned(),
+        _ => match ShownValue::of(kv.value, output.form()) {
+            ShownValue::Object(text) => text,
+            ShownValue::AsStored => text::shown(kv.value).into_owned(),
         },
     };
     if !is_text(&shown) && io::stdout().is_terminal() {
@@ -118,9 +118,9 @@ fn print_all(out: &mut dyn Write, found: &[KeyValue<'_>], output: Output) -> io:
             writeln!(out, "{key}")?;
             continue;
         }
-        let (text, is_json) = match Shown::of(kv.value, output.form()) {
-            Shown::Object(text) => (text, true),
-            Shown::AsStored => {
+        let (text, is_json) = match ShownValue::of(kv.value, output.form()) {
+            ShownValue::Object(text) => (text, true),
+            ShownValue::AsStored => {
                 let text = std::str::from_utf8(kv.value);
                 let is_json = text.is_ok_and(|text| json::read(text).is_ok());
                 (text::shown(kv.value).into_owned(), is_json)

@@ -10,14 +10,14 @@ use crate::etcd::mvcc::history::authorship::Authorship;
 use crate::etcd::mvcc::history::rebuilt::{UNORDERED_SUB, is_guess};
 use crate::etcd::mvcc::record::{KeyValue, RecordKey};
 use crate::k8s::apply_form;
-use crate::k8s::display::{Form, write};
+use crate::k8s::display::{ObjectForm, write};
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::ops::diff::compare;
 use crate::view::text;
 use crate::view::visible::{self, line, visible};
 
 /// One listed change.
-pub struct Change<'a> {
+pub struct ListedChange<'a> {
     /// The revision and the tombstone mark.
     pub record: RecordKey,
     /// The key and the value.
@@ -29,7 +29,7 @@ pub struct Change<'a> {
     pub range_end: &'a [u8],
 }
 
-impl Change<'_> {
+impl ListedChange<'_> {
     fn verb(&self) -> &'static str {
         if self.record.is_tombstone {
             "delete"
@@ -71,7 +71,7 @@ impl Change<'_> {
 
     /// Returns the change as a JSON object. `with_value` adds the stored bytes, in base64.
     pub fn as_json(&self, with_value: bool) -> serde_json::Value {
-        let Change { record, author, .. } = self;
+        let ListedChange { record, author, .. } = self;
         let is_approximate = record.is_tombstone || (author.time.is_some() && !author.is_exact);
         let mut object = json!({
             "revision": record.revision.main,
@@ -107,7 +107,7 @@ impl Change<'_> {
         let shown = |value: &[u8]| {
             let value = keys.decrypt(self.kv.key, value)?;
             let text = match apply_form::read(&value) {
-                Some(object) => write(&object, Form::Yaml),
+                Some(object) => write(&object, ObjectForm::Yaml),
                 None => text::shown(&value).into_owned(),
             };
             Ok(String::from_utf8_lossy(&text).into_owned())

@@ -11,7 +11,7 @@ use crate::etcd::wal::request::KeyRange;
 use crate::k8s::object_key::Roots;
 
 /// Key prefixes and kubectl-style names, limited to a namespace.
-pub struct Selection<'a> {
+pub struct LogSelection<'a> {
     prefixes: &'a [OsString],
     objects: Vec<ResourceSelector<'a>>,
     namespace: Option<&'a str>,
@@ -19,7 +19,7 @@ pub struct Selection<'a> {
     roots: Roots,
 }
 
-impl<'a> Selection<'a> {
+impl<'a> LogSelection<'a> {
     /// Selects keys by `prefixes`, and objects by `names`, which need the `index` of the live keys.
     pub fn new(
         prefixes: &'a [OsString],
@@ -27,14 +27,14 @@ impl<'a> Selection<'a> {
         namespace: Option<&'a str>,
         snapshot: &Snapshot,
         index: Option<&Index>,
-    ) -> Selection<'a> {
+    ) -> LogSelection<'a> {
         let objects = names.iter().filter_map(|name| {
             ResourceSelector::read(snapshot, index?, name.as_encoded_bytes(), namespace)
         });
         let markers = namespace.and_then(|_| {
             Index::latest_of(snapshot, &mut |kv| Roots::marked_by(kv.key).is_some()).ok()
         });
-        Selection {
+        LogSelection {
             roots: markers.map_or_else(Roots::default, |markers| all_roots(snapshot, &markers)),
             prefixes,
             objects: objects.collect(),

@@ -4,11 +4,11 @@ use super::Sources;
 use crate::datadir::diagnosis::applied_of;
 use crate::datadir::input::Input;
 use crate::datadir::layer::{commit_to, state_of};
-use crate::datadir::plan::Source;
+use crate::datadir::plan::StateSource;
 use crate::datadir::recovery::candidate::Candidate;
 use crate::etcd::audit::{Horizon, LiveKeys};
 use crate::etcd::membership::members::raft;
-use crate::etcd::meta::Compaction;
+use crate::etcd::meta::CompactionState;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::rebuild::JoinOptions;
@@ -78,10 +78,10 @@ impl<'a> Sources<'a> {
         let snapshot = commit_to(&file, &state, changes.edits(&state))
             .and_then(|_| state_of(&file))
             .map_err(|e| copy::failed(file.path(), &e))?;
-        live.revision = Compaction::read(&snapshot).revision().max(newest);
+        live.revision = CompactionState::read(&snapshot).revision().max(newest);
         let evidence = earlier_evidence.as_ref().unwrap_or(self.evidence);
         Ok(Candidate::of(
-            Source::Pages,
+            StateSource::Pages,
             &file,
             &snapshot,
             &live,
@@ -98,7 +98,7 @@ impl<'a> Sources<'a> {
         if is_alone || self.options.include_uncommitted {
             return end;
         }
-        let committed = self.known_committed(&Source::Pages);
+        let committed = self.known_committed(&StateSource::Pages);
         wal.hard_state.commit.max(committed).min(end)
     }
 

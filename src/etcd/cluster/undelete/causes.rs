@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 
 use super::deletions::{Deletion, Deletions};
-use super::helm::Release;
-use super::history::{History, Start, State};
+use super::helm::HelmRelease;
+use super::history::{DeletionStart, History, State};
 use super::target::DEFINITIONS;
 use crate::k8s::resources::ROOTS;
 
@@ -15,7 +15,7 @@ enum Reference<'d> {
     Uid(&'d str),
     /// An object whose UID is unknown, by namespace and name.
     Name(Option<&'d str>, &'d str),
-    Release(&'d Release),
+    Release(&'d HelmRelease),
     /// Any release in this namespace.
     ReleaseIn(&'d str),
 }
@@ -130,7 +130,7 @@ impl<'d, 'a> Candidates<'d, 'a> {
         let cause = self.last_before(self.deletions.of(key.as_bytes()), deletion)?;
         let state = self
             .history
-            .state(key.as_bytes(), &Start::after(deletion.begin.main));
+            .state(key.as_bytes(), &DeletionStart::after(deletion.begin.main));
         let is_gone = matches!(state, State::Deleted);
         is_gone.then_some(cause)
     }

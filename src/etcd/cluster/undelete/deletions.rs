@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 
-use super::helm::{self, Release};
-use super::history::{History, Start};
-use super::sources::Change;
+use super::helm::{self, HelmRelease};
+use super::history::{DeletionStart, History};
+use super::sources::PastChange;
 use super::target::DEFINITIONS;
 use crate::etcd::mvcc::record::Revision;
 use crate::k8s::deletion_mark::has_lost_content;
@@ -44,9 +44,9 @@ pub struct Deletion<'a> {
     /// The key, if it is that of a Kubernetes object.
     pub place: Option<ObjectKey<'a>>,
     /// The mark or, without one, the tombstone.
-    pub first: Change<'a>,
+    pub first: PastChange<'a>,
     /// The change before `first`.
-    pub before: Option<Change<'a>>,
+    pub before: Option<PastChange<'a>>,
     /// The first write; for a namespace or a CRD without a mark, that of its content.
     pub begin: Revision,
     /// The last write, or a point after all changes while the object is terminating.
@@ -69,8 +69,8 @@ pub struct Deletion<'a> {
 pub struct Facts {
     pub uid: String,
     /// The owners; for a volume that is deleted with its claim, that claim.
-    pub owners: Vec<Owner>,
-    pub release: Option<Release>,
+    pub owners: Vec<OwnerReference>,
+    pub release: Option<HelmRelease>,
     /// The status, if the object is the record of a Helm release.
     pub release_status: String,
     /// Kubernetes or Helm deletes such an object in normal operation.
@@ -78,7 +78,7 @@ pub struct Facts {
 }
 
 /// A reference to an owner.
-pub struct Owner {
+pub struct OwnerReference {
     pub uid: String,
     pub name: String,
 }
@@ -95,7 +95,7 @@ impl<'a> Deletions<'a> {
         let mut all = Vec::new();
         for (&key, changes) in &history.keys {
             // Only these keys are worth decoding in every version.
-            let is_marked = |last: &Change<'_>| history.is_marked(key, last.kv.value);
+            let is_marked = |last: &PastChange<'_>| history.is_marked(key, last.kv.value);
             if changes.iter().any(|change| change.is_tombstone)
                 || changes.last().is_some_and(is_marked)
             {
@@ -129,7 +129,10 @@ impl<'a> Deletions<'a> {
 }
 
 /// Returns the positions in `changes` that belong to each deletion of their key, oldest first.
-fn deletion_ranges(history: &History<'_>, changes: &[Change<'_>]) -> Vec<RangeInclusive<usize>> {
+fn deletion_ranges(
+    history: &History<'_>,
+    changes: &[PastChange<'_>],
+) -> Vec<RangeInclusive<usize>> {
     let mut ranges = Vec::new();
     // The first change of the deletion that is in progress.
     let mut open: Option<usize> = None;
@@ -155,7 +158,7 @@ fn deletion_ranges(history: &History<'_>, changes: &[Change<'_>]) -> Vec<RangeIn
 impl<'a> Deletion<'a> {
     fn new(
         history: &History<'a>,
-        changes: &[Change<'a>],
+        changes: &[PastChange<'a>],
         range: RangeInclusive<usize>,
     ) -> Option<Deletion<'a>> {
         let first = *changes.get(*range.start())?;
@@ -169,7 +172,7 @@ impl<'a> Deletion<'a> {
             .flatten()
             .find(|change| !change.is_tombstone)
             .map(|put| put.kv.value);
-        let is_back = |next: &&Change<'_>| {
+        let is_back = |next: &&PastChange<'_>| {
             value.is_none_or(|value| history.is_same_object(key, value, next.kv.value))
         };
         let place = history.place_in_cluster(key);
@@ -222,13 +225,13 @@ impl<'a> Deletion<'a> {
     }
 
     /// Returns the point before which the deleted values are taken.
-    pub fn start(&self, history: &History<'_>) -> Start {
+    pub fn start(&self, history: &History<'_>) -> DeletionStart {
         let mut at = self.begin;
         // The content of a namespace is known from the oldest revision on.
         if self.is_before_history && self.is_container() {
             at = Revision::first_of(history.oldest).min(self.end);
         }
-        Start {
+        DeletionStart {
             at,
             is_before_history: self.is_before_history,
         }
@@ -241,7 +244,7 @@ impl<'a> Deletion<'a> {
     }
 
     /// Returns the release, if this deletion is the start of a `helm uninstall`.
-    pub fn uninstalled_release(&self) -> Option<&Release> {
+    pub fn uninstalled_release(&self) -> Option<&HelmRelease> {
         let facts = self.facts.as_ref()?;
         let status = &facts.release_status[..];
         let is_vanished = self.first.is_inferred && status == "deployed";
@@ -281,7 +284,7 @@ impl Facts {
         } else {
             None
         };
-        let owners = references.iter().chain(claim).map(|owner| Owner {
+        let owners = references.iter().chain(claim).map(|owner| OwnerReference {
             uid: owner.text_at(&["uid"]).to_owned(),
             name: owner.text_at(&["name"]).to_owned(),
         });

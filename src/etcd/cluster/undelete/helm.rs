@@ -5,7 +5,7 @@ use crate::k8s::node::Node;
 
 /// The namespace and the name of a release.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Release {
+pub struct HelmRelease {
     pub namespace: String,
     pub name: String,
 }
@@ -32,7 +32,7 @@ pub fn is_uninstalled(object: &Node) -> bool {
 }
 
 /// Returns the release that has installed `object`, or of which it is a record.
-pub fn release(object: &Node) -> Option<Release> {
+pub fn release(object: &Node) -> Option<HelmRelease> {
     let annotation = |name| object.text_at(&["metadata", "annotations", name]);
     let (namespace, name) = if status(object).is_empty() {
         let namespace = annotation("meta.helm.sh/release-namespace");
@@ -41,7 +41,7 @@ pub fn release(object: &Node) -> Option<Release> {
         let namespace = object.text_at(&["metadata", "namespace"]);
         (namespace, object.text_at(&["metadata", "labels", "name"]))
     };
-    (!name.is_empty()).then(|| Release {
+    (!name.is_empty()).then(|| HelmRelease {
         namespace: namespace.to_owned(),
         name: name.to_owned(),
     })

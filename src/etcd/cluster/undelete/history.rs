@@ -9,11 +9,11 @@ use std::collections::HashMap;
 use std::ops::Bound;
 
 use super::helm;
-use super::plan::{Databases, Location, Origin, PlanError};
-use super::sources::{Change, Changes, Past, Sources, is_same_history, join};
+use super::plan::{Databases, HistoryOrigin, PlanError, ValueLocation};
+use super::sources::{Changes, DatabaseHistory, HistorySources, PastChange, is_same_history, join};
 use super::target::Target;
 use crate::etcd::buckets::{LEASE_BUCKET, bucket};
-use crate::etcd::meta::Compaction;
+use crate::etcd::meta::CompactionState;
 use crate::etcd::mvcc::record::Revision;
 use crate::etcd::wal::history::Uncertainty;
 use crate::k8s::deletion_mark::is_marked;
@@ -34,7 +34,7 @@ pub struct History<'a> {
     /// Some records of a source cannot be read.
     pub(super) is_damaged: bool,
     /// The sources that were joined, newest first.
-    sources: Vec<Past<'a>>,
+    sources: Vec<DatabaseHistory<'a>>,
     /// The number of sources at the start that leave no revision out.
     continuous: usize,
     /// The number of continuous sources that are not a backup.
@@ -47,7 +47,7 @@ pub struct History<'a> {
 
 /// The point in the history at which a deletion began.
 #[derive(Debug, Clone, Copy)]
-pub struct Start {
+pub struct DeletionStart {
     /// The first record that belongs to the deletion.
     pub at: Revision,
     /// The deletion began even earlier, before the oldest revision.
@@ -63,9 +63,9 @@ pub enum State<'a> {
     /// The key existed, and its value is older than the history.
     Unknown,
     /// The key had this value.
-    Value(Change<'a>),
+    Value(PastChange<'a>),
     /// The key existed, and this is the first value that was written afterwards.
-    Later(Change<'a>),
+    Later(PastChange<'a>),
 }
 
 impl<'a> History<'a> {
@@ -73,14 +73,17 @@ impl<'a> History<'a> {
     ///
     /// # Errors
     /// The backup is of another cluster.
-    pub fn read(databases: Databases<'a>, sources: &Sources<'a>) -> Result<History<'a>, PlanError> {
+    pub fn read(
+        databases: Databases<'a>,
+        sources: &HistorySources<'a>,
+    ) -> Result<History<'a>, PlanError> {
         let mut is_damaged = false;
         let mut history = History {
             databases,
             keys: sources.own.read(0, &mut is_damaged),
             oldest: sources.own.oldest(),
             latest: sources.own.latest(),
-            backup_end: sources.backup.as_ref().map(Past::latest),
+            backup_end: sources.backup.as_ref().map(DatabaseHistory::latest),
             is_damaged,
             sources: vec![sources.own],
             continuous: 1,
@@ -111,7 +114,7 @@ impl<'a> History<'a> {
         Ok(history)
     }
 
-    fn add_source(&mut self, older: Past<'a>, changes: Changes<'a>) {
+    fn add_source(&mut self, older: DatabaseHistory<'a>, changes: Changes<'a>) {
         let newer = self.sources.last();
         let uncertainty = newer.and_then(|newer| newer.uncertainty);
         let has_no_gap = self.continuous == self.sources.len();
@@ -146,7 +149,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns the changes of `key`, oldest first.
-    pub(super) fn changes(&self, key: &[u8]) -> &[Change<'a>] {
+    pub(super) fn changes(&self, key: &[u8]) -> &[PastChange<'a>] {
         self.keys.get(key).map_or(&[], Vec::as_slice)
     }
 
@@ -263,7 +266,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns true for an updated object that cannot be decrypted.
-    pub(super) fn may_hide_mark(&self, change: &Change<'_>) -> bool {
+    pub(super) fn may_hide_mark(&self, change: &PastChange<'_>) -> bool {
         !change.is_tombstone
             && change.kv.version != 1
             && self.plaintext(change.kv.key, change.kv.value).is_none()
@@ -286,23 +289,26 @@ impl<'a> History<'a> {
     }
 
     /// Returns true if only a backup has the change.
-    pub(super) fn is_from_backup(&self, change: &Change<'_>) -> bool {
+    pub(super) fn is_from_backup(&self, change: &PastChange<'_>) -> bool {
         change.source >= self.own
     }
 
     /// Returns the source of `change`, and a revision at which that source shows the value.
-    pub(super) fn locate(&self, change: &Change<'_>) -> Location {
+    pub(super) fn locate(&self, change: &PastChange<'_>) -> ValueLocation {
         let key = change.kv.key;
         let source = self.sources.get(change.source);
-        let revision = change.revision.main.max(source.map_or(0, Past::oldest));
-        let compacted = Compaction::read(self.databases.live).compact_revision();
+        let revision = change
+            .revision
+            .main
+            .max(source.map_or(0, DatabaseHistory::oldest));
+        let compacted = CompactionState::read(self.databases.live).compact_revision();
         let origin = match change.source.checked_sub(1) {
-            None if compacted.is_some_and(|compacted| revision < compacted) => Origin::Wal,
-            None => Origin::Database,
+            None if compacted.is_some_and(|compacted| revision < compacted) => HistoryOrigin::Wal,
+            None => HistoryOrigin::Database,
             Some(_) if self.backup_end.is_some() && change.source + 1 == self.sources.len() => {
-                Origin::Backup
+                HistoryOrigin::Backup
             }
-            Some(age) => Origin::OldMember(age),
+            Some(age) => HistoryOrigin::OldMember(age),
         };
         let uncertainty = source.and_then(|source| source.uncertainty);
         let is_shown = !change.is_guess()
@@ -310,19 +316,19 @@ impl<'a> History<'a> {
             && uncertainty.is_none_or(|uncertainty| {
                 uncertainty.around(revision).is_none() && !uncertainty.is_unknown(key, revision)
             });
-        Location {
+        ValueLocation {
             origin,
             revision: is_shown.then_some(revision),
         }
     }
 
     /// Returns true if changes may be missing between this one and the oldest revision.
-    pub(super) fn is_before_gap(&self, change: &Change<'_>) -> bool {
+    pub(super) fn is_before_gap(&self, change: &PastChange<'_>) -> bool {
         change.source >= self.continuous
     }
 
     /// Returns true if a WAL leaves the state of `key` at `start` in doubt.
-    pub(super) fn is_uncertain(&self, key: &[u8], start: &Start) -> bool {
+    pub(super) fn is_uncertain(&self, key: &[u8], start: &DeletionStart) -> bool {
         let changes = self.changes(key);
         let before = changes.partition_point(|change| change.revision < start.at);
         // A key that is gone, and has no later change, proves that its last deletion succeeded.
@@ -342,7 +348,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns the state of `key` at `start`.
-    pub(super) fn state(&self, key: &[u8], start: &Start) -> State<'a> {
+    pub(super) fn state(&self, key: &[u8], start: &DeletionStart) -> State<'a> {
         let changes = self.changes(key);
         let split = changes.partition_point(|change| change.revision < start.at);
         let (before, after) = changes.split_at(split);
@@ -371,7 +377,12 @@ impl<'a> History<'a> {
     /// Returns true if `next`, the first change after `start`, says more about the key at `start`
     /// than `last`, which precedes a gap: the key exists after all, or `next` only adds a deletion
     /// mark to the newest value.
-    fn outdates(&self, next: &Change<'_>, last: &Change<'_>, start: &Start) -> bool {
+    fn outdates(
+        &self,
+        next: &PastChange<'_>,
+        last: &PastChange<'_>,
+        start: &DeletionStart,
+    ) -> bool {
         let has_gap = self.is_before_gap(last) && next.source < last.source;
         let is_after_source = || {
             let source = self.sources.get(last.source);
@@ -385,10 +396,10 @@ impl<'a> History<'a> {
     }
 }
 
-impl Start {
+impl DeletionStart {
     /// Returns the point that follows all changes of `revision`.
-    pub fn after(revision: i64) -> Start {
-        Start {
+    pub fn after(revision: i64) -> DeletionStart {
+        DeletionStart {
             at: Revision::first_of(revision.saturating_add(1)),
             is_before_history: false,
         }

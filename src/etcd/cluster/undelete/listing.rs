@@ -19,9 +19,9 @@ const RECENT: SignedDuration = SignedDuration::from_hours(1);
 
 /// The recent incidents.
 #[derive(Debug, Default)]
-pub struct Listing {
+pub struct IncidentList {
     /// The incidents, newest first.
-    pub incidents: Vec<Summary>,
+    pub incidents: Vec<IncidentSummary>,
     /// The number of older incidents.
     pub omitted: u64,
     /// The oldest revision from which on all deletions are known.
@@ -32,7 +32,7 @@ pub struct Listing {
 
 /// The description of one incident.
 #[derive(Debug)]
-pub struct Summary {
+pub struct IncidentSummary {
     /// The revision of the first write, which identifies the incident.
     pub first: i64,
     /// The revision of the last deletion.
@@ -49,16 +49,16 @@ pub struct Summary {
     pub encrypted_releases: u64,
 }
 
-impl Listing {
+impl IncidentList {
     /// Lists the incidents that are neither routine nor undone; with a `namespace`, only those that
     /// deleted something in it.
-    pub fn new(history: &History<'_>, namespace: Option<&str>) -> Listing {
+    pub fn new(history: &History<'_>, namespace: Option<&str>) -> IncidentList {
         let incidents = Incidents::find(history);
         let all = &incidents.deletions.all;
-        let mut listing = Listing {
+        let mut listing = IncidentList {
             oldest: history.oldest,
             is_damaged: history.is_damaged,
-            ..Listing::default()
+            ..IncidentList::default()
         };
         let mut newest: Option<Timestamp> = None;
         let mut is_full = false;
@@ -88,7 +88,7 @@ impl Listing {
                 is_full =
                     listing.incidents.len() >= MIN_LISTED && age.is_none_or(|age| age > RECENT);
                 if !is_full {
-                    let summary = Summary::new(history, &incidents, &members, time);
+                    let summary = IncidentSummary::new(history, &incidents, &members, time);
                     listing.incidents.push(summary);
                 }
             }
@@ -105,14 +105,14 @@ fn is_open(history: &History<'_>, incidents: &Incidents<'_>, position: usize) ->
     deletion.undone_at.is_none() && !matches!(state, State::Absent | State::Deleted)
 }
 
-impl Summary {
+impl IncidentSummary {
     fn new(
         history: &History<'_>,
         incidents: &Incidents<'_>,
         members: &[usize],
         time: Authorship,
-    ) -> Summary {
-        let mut summary = Summary {
+    ) -> IncidentSummary {
+        let mut summary = IncidentSummary {
             first: i64::MAX,
             last: 0,
             time,

@@ -21,7 +21,7 @@ pub struct Databases<'a> {
 
 /// The user's selection.
 #[derive(Debug, Clone, Copy)]
-pub struct Request<'a> {
+pub struct UndeleteRequest<'a> {
     /// Incidents, each by the revision of its first write.
     pub incidents: &'a [i64],
     /// Keys, directories of keys, or `KIND/NAME`.
@@ -34,9 +34,9 @@ pub struct Request<'a> {
 
 /// The writes that undo a deletion, and everything that the user must know about them.
 #[derive(Debug, Default)]
-pub struct Plan {
+pub struct UndeletePlan {
     /// The values to store, by key.
-    pub puts: BTreeMap<Vec<u8>, Put>,
+    pub puts: BTreeMap<Vec<u8>, PlannedPut>,
     /// The outcome for each incident and name of the request.
     pub targets: Vec<TargetOutcome>,
     /// The incidents of which names undo only a part: the number of keys that stay deleted, by the
@@ -45,23 +45,23 @@ pub struct Plan {
     /// The same for the incidents next to an undone one, which the same command may have made.
     pub neighbours: BTreeMap<i64, u64>,
     /// The sources of the earlier values that are refused or uncertain, by key.
-    pub locations: BTreeMap<Vec<u8>, Location>,
+    pub locations: BTreeMap<Vec<u8>, ValueLocation>,
     /// The keys that need the user's attention.
-    pub findings: BTreeMap<Finding, BTreeSet<Vec<u8>>>,
+    pub findings: BTreeMap<KeyFinding, BTreeSet<Vec<u8>>>,
 }
 
 /// The place of an earlier value in the sources.
 #[derive(Debug, Clone, Copy)]
-pub struct Location {
+pub struct ValueLocation {
     /// The source.
-    pub origin: Origin,
+    pub origin: HistoryOrigin,
     /// A revision at which the source shows the value; `None` if only its WAL does.
     pub revision: Option<i64>,
 }
 
 /// A source of the history.
 #[derive(Debug, Clone, Copy)]
-pub enum Origin {
+pub enum HistoryOrigin {
     /// The database that is edited.
     Database,
     /// The WAL of that database, which a commit moves to a new `member.old-DATE`.
@@ -74,7 +74,7 @@ pub enum Origin {
 
 /// A value to store.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Put {
+pub struct PlannedPut {
     /// The stored bytes: ciphertext for an encrypted object.
     pub value: Vec<u8>,
     /// The lease ID; 0 for none.
@@ -105,7 +105,7 @@ pub struct TargetOutcome {
 
 /// A fact about a key that the user must know.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Finding {
+pub enum KeyFinding {
     /// The key was deleted, and the history does not have its value.
     NoValue,
     /// The deletion of this target began before the history, so unnamed keys may be missing.
@@ -152,16 +152,16 @@ pub enum Finding {
     MayBeMarked,
 }
 
-impl Finding {
+impl KeyFinding {
     /// Returns true if the user gets less than was deleted, or may.
     pub fn is_loss(&self) -> bool {
         !matches!(
             self,
-            Finding::StorageMayBeDeleted
-                | Finding::Unmarked
-                | Finding::LaterValue
-                | Finding::FromBackup
-                | Finding::MayBeMarked
+            KeyFinding::StorageMayBeDeleted
+                | KeyFinding::Unmarked
+                | KeyFinding::LaterValue
+                | KeyFinding::FromBackup
+                | KeyFinding::MayBeMarked
         )
     }
 }
@@ -207,10 +207,10 @@ pub enum PlanError {
     OtherCluster,
 }
 
-impl Plan {
+impl UndeletePlan {
     /// Returns true if everything that was deleted comes back, provably.
     pub fn is_complete(&self) -> bool {
-        !self.findings.keys().any(Finding::is_loss)
+        !self.findings.keys().any(KeyFinding::is_loss)
     }
 
     /// Returns true if `key` comes back, or a finding names it.
@@ -218,7 +218,7 @@ impl Plan {
         self.puts.contains_key(key) || self.findings.values().any(|keys| keys.contains(key))
     }
 
-    pub(super) fn note(&mut self, finding: Finding, key: &[u8]) {
+    pub(super) fn note(&mut self, finding: KeyFinding, key: &[u8]) {
         let keys = self.findings.entry(finding).or_default();
         keys.insert(key.to_vec());
     }

@@ -3,25 +3,25 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::helm;
-use super::history::{History, Start, State};
+use super::history::{DeletionStart, History, State};
 use super::incidents::Incidents;
-use super::plan::{Finding, Plan, PlanError, Put};
-use super::sources::Change;
+use super::plan::{KeyFinding, PlanError, PlannedPut, UndeletePlan};
+use super::sources::PastChange;
 use crate::k8s::deletion_mark::without_mark;
 use crate::k8s::encryption::DecryptError;
 use crate::k8s::object::{self, ENCRYPTED};
 
-/// The state of one run of [`Plan::new`].
+/// The state of one run of [`UndeletePlan::new`].
 pub struct Planner<'h, 'a> {
     pub history: &'h History<'a>,
     pub incidents: &'h Incidents<'a>,
-    pub plan: Plan,
+    pub plan: UndeletePlan,
     /// The positions of the deletions that the plan undoes.
     pub undone: HashSet<usize>,
     /// The restored keys that are not the content of a namespace, and may lack their owners.
     pub single_keys: BTreeSet<&'a [u8]>,
     /// The restored claims, each with the start of its deletion.
-    pub claims: BTreeMap<&'a [u8], Start>,
+    pub claims: BTreeMap<&'a [u8], DeletionStart>,
     /// The objects that may depend on a named one.
     pub suspects: Vec<&'a [u8]>,
     /// The bursts and namespaces that were searched for such objects.
@@ -29,7 +29,7 @@ pub struct Planner<'h, 'a> {
     /// The positions of the deletions in a named directory that are next to the selected incident.
     pub nearby: Vec<usize>,
     /// The change that has supplied the earlier value of each key.
-    earlier: HashMap<&'a [u8], Change<'a>>,
+    earlier: HashMap<&'a [u8], PastChange<'a>>,
 }
 
 /// The reason for which a key is brought back.
@@ -50,7 +50,7 @@ impl<'h, 'a> Planner<'h, 'a> {
         Planner {
             history,
             incidents,
-            plan: Plan::default(),
+            plan: UndeletePlan::default(),
             undone: HashSet::new(),
             single_keys: BTreeSet::new(),
             claims: BTreeMap::new(),
@@ -65,7 +65,12 @@ impl<'h, 'a> Planner<'h, 'a> {
     ///
     /// # Errors
     /// The value cannot be decrypted with the given keys.
-    pub fn restore(&mut self, key: &'a [u8], start: &Start, role: Role) -> Result<(), PlanError> {
+    pub fn restore(
+        &mut self,
+        key: &'a [u8],
+        start: &DeletionStart,
+        role: Role,
+    ) -> Result<(), PlanError> {
         let history = self.history;
         if role == Role::Selected && history.has_expired(key) {
             return Ok(());
@@ -77,16 +82,16 @@ impl<'h, 'a> Planner<'h, 'a> {
             State::Unknown => {
                 let is_replaced = live.is_some_and(|live| !history.is_uninstalled(key, live));
                 let finding = if is_replaced {
-                    Finding::Recreated
+                    KeyFinding::Recreated
                 } else {
-                    Finding::NoValue
+                    KeyFinding::NoValue
                 };
                 self.plan.note(finding, key);
                 return Ok(());
             }
             State::Absent | State::Deleted => {
                 if live.is_none() && history.is_uncertain(key, start) {
-                    self.plan.note(Finding::NoValue, key);
+                    self.plan.note(KeyFinding::NoValue, key);
                 }
                 return Ok(());
             }
@@ -97,9 +102,9 @@ impl<'h, 'a> Planner<'h, 'a> {
         } else if self.add_put(&change, role)? {
             let is_later = matches!(state, State::Later(_));
             if change.is_guess() || !is_later && history.is_uncertain(key, start) {
-                self.plan.note(Finding::Uncertain, key);
+                self.plan.note(KeyFinding::Uncertain, key);
             } else if is_later && !history.is_marked(key, change.kv.value) {
-                self.plan.note(Finding::LaterValue, key);
+                self.plan.note(KeyFinding::LaterValue, key);
             }
         }
         if !self.plan.puts.contains_key(key) {
@@ -117,34 +122,36 @@ impl<'h, 'a> Planner<'h, 'a> {
 
     /// Plans to store the value of `change` at its key, which is not live. Returns false if a
     /// finding explains why it is not stored.
-    fn add_put(&mut self, change: &Change<'_>, role: Role) -> Result<bool, PlanError> {
+    fn add_put(&mut self, change: &PastChange<'_>, role: Role) -> Result<bool, PlanError> {
         let key = change.kv.key;
         let Some(value) = self.value_to_store(key, change.kv.value)? else {
-            self.plan.note(Finding::Undecodable, key);
+            self.plan.note(KeyFinding::Undecodable, key);
             return Ok(false);
         };
         if role != Role::Content && self.history.may_hide_mark(change) {
             if helm::is_record(key) && role != Role::AtRevision {
-                self.plan.note(Finding::EncryptedRelease, key);
+                self.plan.note(KeyFinding::EncryptedRelease, key);
                 return Ok(false);
             }
-            self.plan.note(Finding::MayBeMarked, key);
+            self.plan.note(KeyFinding::MayBeMarked, key);
         }
         if self.history.is_from_backup(change) {
-            self.plan.note(Finding::FromBackup, key);
+            self.plan.note(KeyFinding::FromBackup, key);
         }
         let lease = change.kv.lease;
-        self.plan.puts.insert(key.to_vec(), Put { value, lease });
+        self.plan
+            .puts
+            .insert(key.to_vec(), PlannedPut { value, lease });
         Ok(true)
     }
 
     /// Leaves a live value as it is, except for the mark of the deletion that is undone.
-    fn keep_live(&mut self, old: &Change<'_>, live: &[u8], role: Role) {
+    fn keep_live(&mut self, old: &PastChange<'_>, live: &[u8], role: Role) {
         let history = self.history;
         let key = old.kv.key;
         let is_same = history.is_same_object(key, old.kv.value, live);
         if !is_same {
-            self.plan.note(Finding::Recreated, key);
+            self.plan.note(KeyFinding::Recreated, key);
         }
         let is_named = matches!(role, Role::Named | Role::AtRevision);
         if !(is_same || is_named) || !history.is_marked(key, live) {
@@ -159,10 +166,12 @@ impl<'h, 'a> Planner<'h, 'a> {
         };
         match value {
             Some(value) => {
-                self.plan.puts.insert(key.to_vec(), Put { value, lease: 0 });
-                self.plan.note(Finding::Unmarked, key);
+                self.plan
+                    .puts
+                    .insert(key.to_vec(), PlannedPut { value, lease: 0 });
+                self.plan.note(KeyFinding::Unmarked, key);
             }
-            None => self.plan.note(Finding::Undecodable, key),
+            None => self.plan.note(KeyFinding::Undecodable, key),
         }
     }
 
@@ -203,8 +212,8 @@ impl<'h, 'a> Planner<'h, 'a> {
     /// Finds the sources in which the user can look at the values that are refused or uncertain.
     pub fn locate_values(&mut self) {
         for (finding, keys) in &self.plan.findings {
-            let is_refused = matches!(finding, Finding::Recreated | Finding::AddressTaken(_));
-            if !is_refused && *finding != Finding::Uncertain {
+            let is_refused = matches!(finding, KeyFinding::Recreated | KeyFinding::AddressTaken(_));
+            if !is_refused && *finding != KeyFinding::Uncertain {
                 continue;
             }
             for change in keys.iter().filter_map(|key| self.earlier.get(&key[..])) {

@@ -3,10 +3,10 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::history::{Start, State};
-use super::plan::{Databases, Finding, PlanError, Put};
+use super::history::{DeletionStart, State};
+use super::plan::{Databases, KeyFinding, PlanError, PlannedPut};
 use super::planner::{Planner, Role};
-use super::sources::Change;
+use super::sources::PastChange;
 use super::target::DEFINITIONS;
 use crate::k8s::node::Node;
 use crate::k8s::object_key::ObjectKey;
@@ -42,7 +42,7 @@ impl<'a> Planner<'_, 'a> {
             };
             match volume {
                 Some(volume) => self.add_volume(&volume, &place, &start)?,
-                None => self.plan.note(Finding::UnreadableClaim, key),
+                None => self.plan.note(KeyFinding::UnreadableClaim, key),
             }
         }
         Ok(())
@@ -65,7 +65,7 @@ impl<'a> Planner<'_, 'a> {
         volumes
     }
 
-    fn claim_in(&self, volume: &Change<'_>) -> Option<[String; 2]> {
+    fn claim_in(&self, volume: &PastChange<'_>) -> Option<[String; 2]> {
         claim_of(&self.history.object(volume.kv.key, volume.kv.value)?)
     }
 
@@ -75,7 +75,7 @@ impl<'a> Planner<'_, 'a> {
         &mut self,
         key: &[u8],
         claim: &ObjectKey<'_>,
-        start: &Start,
+        start: &DeletionStart,
     ) -> Result<(), PlanError> {
         let live = self.history.live_value(key);
         let is_needed = live.is_none_or(|live| self.history.is_marked(key, live));
@@ -85,7 +85,7 @@ impl<'a> Planner<'_, 'a> {
             self.restore(change.kv.key, start, Role::Content)?;
         }
         let Some(value) = self.planned_value(key) else {
-            self.plan.note(Finding::NoVolume, key);
+            self.plan.note(KeyFinding::NoVolume, key);
             return Ok(());
         };
         let Some(volume) = self.history.object(key, value) else {
@@ -94,9 +94,9 @@ impl<'a> Planner<'_, 'a> {
         let was_released = is_needed || volume.text_at(&["status", "phase"]) != "Bound";
         let policy = volume.text_at(&["spec", "persistentVolumeReclaimPolicy"]);
         if claim_of(&volume).is_some_and(|bound| bound != namespaced_name(claim)) {
-            self.plan.note(Finding::VolumeTaken, key);
+            self.plan.note(KeyFinding::VolumeTaken, key);
         } else if was_released && ["Delete", "Recycle"].contains(&policy) {
-            self.plan.note(Finding::StorageMayBeDeleted, key);
+            self.plan.note(KeyFinding::StorageMayBeDeleted, key);
         }
         Ok(())
     }
@@ -113,7 +113,7 @@ impl<'a> Planner<'_, 'a> {
         let mut findings = Vec::new();
         for key in self.plan.puts.keys() {
             let missing = self.missing_definition(key);
-            findings.extend(missing.map(|name| (Finding::NoDefinition(name), key.clone())));
+            findings.extend(missing.map(|name| (KeyFinding::NoDefinition(name), key.clone())));
         }
         let single_keys = self.single_keys.iter();
         findings
@@ -122,7 +122,7 @@ impl<'a> Planner<'_, 'a> {
             .suspects
             .iter()
             .filter(|key| self.planned_value(key).is_none() && !self.plan.mentions(key));
-        findings.extend(left.map(|key| (Finding::MayDepend, key.to_vec())));
+        findings.extend(left.map(|key| (KeyFinding::MayDepend, key.to_vec())));
         for (finding, key) in findings {
             self.plan.note(finding, &key);
         }
@@ -193,7 +193,8 @@ impl<'a> Planner<'_, 'a> {
             match addresses.iter().find_map(|address| taken.get(address)) {
                 Some(other) => {
                     self.plan.puts.remove(&key);
-                    self.plan.note(Finding::AddressTaken(other.clone()), &key);
+                    self.plan
+                        .note(KeyFinding::AddressTaken(other.clone()), &key);
                 }
                 None => taken.extend(addresses.into_iter().map(|address| (address, key.clone()))),
             }
@@ -219,13 +220,13 @@ impl<'a> Planner<'_, 'a> {
         }
         services.retain(|key, _| self.history.live_value(key).is_none());
         for (key, service) in services {
-            let is_own = |change: &&Change<'_>| {
+            let is_own = |change: &&PastChange<'_>| {
                 let address = self.history.object(&key, change.kv.value);
                 address.is_some_and(|address| parent_of(&address) == service)
             };
             if let Some(change) = self.history.changes(&key).iter().rfind(is_own) {
                 let value = change.kv.value.to_vec();
-                self.plan.puts.insert(key, Put { value, lease: 0 });
+                self.plan.puts.insert(key, PlannedPut { value, lease: 0 });
             }
         }
     }
@@ -244,11 +245,11 @@ impl<'a> Planner<'_, 'a> {
 
     /// Returns a finding if the planned object at `key` has owners, and the result has none of
     /// them. Returns `None` also if that is unknown, as for an owner that is a custom resource.
-    fn check_owners(&self, key: &[u8]) -> Option<Finding> {
+    fn check_owners(&self, key: &[u8]) -> Option<KeyFinding> {
         let place = self.history.place(key)?;
         let object = self.history.object(key, &self.plan.puts.get(key)?.value)?;
         let owners = object.items_at(&["metadata", "ownerReferences"]);
-        let mut finding = Finding::NoOwner;
+        let mut finding = KeyFinding::NoOwner;
         for owner in owners {
             let kind = Resource::of_kind(owner.text_at(&["apiVersion"]), owner.text_at(&["kind"]))?;
             let namespace = place.namespace.map(|name| format!("{name}/"));
@@ -261,7 +262,7 @@ impl<'a> Planner<'_, 'a> {
                     return None;
                 }
                 if self.planned_value(&key).is_some() || self.plan.mentions(&key) {
-                    finding = Finding::OwnerRefused;
+                    finding = KeyFinding::OwnerRefused;
                 }
             }
         }

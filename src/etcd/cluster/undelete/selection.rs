@@ -7,8 +7,8 @@
 use std::collections::{BTreeSet, HashSet};
 
 use super::deletions::Deletion;
-use super::history::{Start, State};
-use super::plan::{Finding, PlanError, Subject, TargetOutcome};
+use super::history::{DeletionStart, State};
+use super::plan::{KeyFinding, PlanError, Subject, TargetOutcome};
 use super::planner::{Planner, Role};
 use super::target::Target;
 
@@ -37,7 +37,8 @@ impl<'a> Planner<'_, 'a> {
             let is_cut = deletion.is_before_history
                 || root == roots[0] && self.history.touches_compaction(deletion.begin);
             if is_cut && !deletion.is_container() {
-                self.plan.note(Finding::BeganBeforeHistory, deletion.key());
+                self.plan
+                    .note(KeyFinding::BeganBeforeHistory, deletion.key());
             }
         }
         let start = all[roots[0]].start(self.history);
@@ -47,7 +48,7 @@ impl<'a> Planner<'_, 'a> {
         let ranges =
             |at| uncertainty.map_or(0, |uncertainty| uncertainty.incomplete_ranges(at).count());
         if ranges(start.revision()) > ranges(last) {
-            self.plan.findings.entry(Finding::Unnamed).or_default();
+            self.plan.findings.entry(KeyFinding::Unnamed).or_default();
         }
         self.add_outcome(Subject::Incident(revision), &start, 0, None);
         Ok(())
@@ -59,7 +60,7 @@ impl<'a> Planner<'_, 'a> {
     /// There is nothing to undo, or a value cannot be decrypted.
     pub fn add_target(&mut self, target: &Target, revision: Option<i64>) -> Result<(), PlanError> {
         if let Some(revision) = revision {
-            return self.add_target_at(target, &Start::after(revision));
+            return self.add_target_at(target, &DeletionStart::after(revision));
         }
         let own = self.incidents.deletions.of(&target.key);
         match (own, self.history.backup_end) {
@@ -77,7 +78,7 @@ impl<'a> Planner<'_, 'a> {
                 Ok(())
             }
             ([], Some(_)) if target.has_content() => self.add_directory(target),
-            ([], Some(end)) => self.add_target_at(target, &Start::after(end)),
+            ([], Some(end)) => self.add_target_at(target, &DeletionStart::after(end)),
             ([], None) => Err(PlanError::NotDeleted(target.key.clone())),
         }
     }
@@ -100,7 +101,7 @@ impl<'a> Planner<'_, 'a> {
         });
         let Some(last) = last else {
             return match history.backup_end {
-                Some(end) => self.add_target_at(target, &Start::after(end)),
+                Some(end) => self.add_target_at(target, &DeletionStart::after(end)),
                 None => Err(PlanError::NotDeleted(target.key.clone())),
             };
         };
@@ -122,11 +123,11 @@ impl<'a> Planner<'_, 'a> {
         let deleted = || parts.iter().map(|&position| all[position].key());
         if deleted().all(|key| history.has_expired(key)) {
             for key in deleted() {
-                self.plan.note(Finding::Expired, key);
+                self.plan.note(KeyFinding::Expired, key);
             }
         }
         if is_before_history && history.backup_end.is_none() {
-            self.plan.note(Finding::BeganBeforeHistory, &target.key);
+            self.plan.note(KeyFinding::BeganBeforeHistory, &target.key);
         }
         self.note_unnamed(target, &start);
         if !self.is_one_request(target, &parts) {
@@ -169,7 +170,7 @@ impl<'a> Planner<'_, 'a> {
 
     /// Brings back the keys of `target` that existed at `start`, and the dependents that they have
     /// lost since.
-    fn add_target_at(&mut self, target: &Target, start: &Start) -> Result<(), PlanError> {
+    fn add_target_at(&mut self, target: &Target, start: &DeletionStart) -> Result<(), PlanError> {
         let history = self.history;
         let deletions = &self.incidents.deletions;
         let mut keys = history.content(target);
@@ -213,7 +214,7 @@ impl<'a> Planner<'_, 'a> {
 
     /// Returns the point before the deletion at `position`, or before its cause. An object that was
     /// created after its cause began has only its own deletion.
-    fn start_of(&self, position: usize) -> Start {
+    fn start_of(&self, position: usize) -> DeletionStart {
         let deletion = &self.incidents.deletions.all[position];
         let start = self.incidents.top(position).start(self.history);
         match self.history.state(deletion.key(), &start) {
@@ -224,7 +225,7 @@ impl<'a> Planner<'_, 'a> {
 
     /// Undoes the deletion at `position` and those that it has caused. Returns their start, and the
     /// number of keys in a namespace or CRD that had been deleted by then.
-    fn undo(&mut self, position: usize, role: Role) -> Result<(Start, u64), PlanError> {
+    fn undo(&mut self, position: usize, role: Role) -> Result<(DeletionStart, u64), PlanError> {
         let deletions = &self.incidents.deletions;
         let start = self.start_of(position);
         let mut deleted_earlier = 0;
@@ -247,7 +248,8 @@ impl<'a> Planner<'_, 'a> {
             let is_covered = deletion.before.is_some() && self.history.backup_end.is_some();
             let has_dependents = target.has_content() || deletion.may_own();
             if deletion.is_before_history && has_dependents && !is_covered {
-                self.plan.note(Finding::BeganBeforeHistory, deletion.key());
+                self.plan
+                    .note(KeyFinding::BeganBeforeHistory, deletion.key());
             }
             // The content of a namespace can have dependents outside of it, such as volumes.
             for &dependent in &deletion.dependents {
@@ -260,7 +262,7 @@ impl<'a> Planner<'_, 'a> {
         }
         let key = deletions.all[position].key();
         if self.is_left_out(key) {
-            self.plan.note(Finding::NoValue, key);
+            self.plan.note(KeyFinding::NoValue, key);
         }
         Ok((start, deleted_earlier))
     }
@@ -284,7 +286,7 @@ impl<'a> Planner<'_, 'a> {
 
     /// Brings back the content of a namespace, a CRD or a directory. Returns the number of its keys
     /// that had been deleted by `start`.
-    fn add_content(&mut self, target: &Target, start: &Start) -> Result<u64, PlanError> {
+    fn add_content(&mut self, target: &Target, start: &DeletionStart) -> Result<u64, PlanError> {
         let history = self.history;
         let mut deleted_earlier = 0;
         for key in history.content(target) {
@@ -336,7 +338,7 @@ impl<'a> Planner<'_, 'a> {
     }
 
     /// Notes that a range deletion may have removed keys of `target` that no source names.
-    fn note_unnamed(&mut self, target: &Target, start: &Start) {
+    fn note_unnamed(&mut self, target: &Target, start: &DeletionStart) {
         let uncertainty = self.history.oldest_uncertainty().into_iter();
         let mut ranges =
             uncertainty.flat_map(|uncertainty| uncertainty.incomplete_ranges(start.revision()));
@@ -347,7 +349,7 @@ impl<'a> Planner<'_, 'a> {
                 || target.contains(&[first, b"-"].concat())
         };
         if target.has_content() && ranges.any(overlaps) {
-            self.plan.note(Finding::Unnamed, &target.key);
+            self.plan.note(KeyFinding::Unnamed, &target.key);
         }
     }
 
@@ -362,7 +364,7 @@ impl<'a> Planner<'_, 'a> {
         if let Some(revision) = starts.min() {
             for position in nearby {
                 self.plan
-                    .note(Finding::Nearby(revision), all[position].key());
+                    .note(KeyFinding::Nearby(revision), all[position].key());
             }
         }
         let undone: BTreeSet<_> = self
@@ -399,13 +401,13 @@ impl<'a> Planner<'_, 'a> {
     fn add_outcome(
         &mut self,
         subject: Subject,
-        start: &Start,
+        start: &DeletionStart,
         earlier: u64,
         previous: Option<i64>,
     ) {
         let history = self.history;
         if history.is_damaged {
-            self.plan.findings.entry(Finding::Unnamed).or_default();
+            self.plan.findings.entry(KeyFinding::Unnamed).or_default();
         }
         let latest = history.latest.max(history.backup_end.unwrap_or(0));
         self.plan.targets.push(TargetOutcome {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::bolt::Snapshot;
-use crate::etcd::meta::Compaction;
+use crate::etcd::meta::CompactionState;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::history::rebuilt::is_guess;
 use crate::etcd::mvcc::history::versions::records;
@@ -12,7 +12,7 @@ use crate::etcd::wal::history::Uncertainty;
 
 /// A database, with the revisions that were rebuilt from its WAL.
 #[derive(Clone, Copy)]
-pub struct Past<'a> {
+pub struct DatabaseHistory<'a> {
     /// The records.
     pub snapshot: &'a Snapshot,
     /// The gaps in the rebuilt revisions.
@@ -20,18 +20,18 @@ pub struct Past<'a> {
 }
 
 /// The sources of the history, in the order in which they supply a value.
-pub struct Sources<'a> {
+pub struct HistorySources<'a> {
     /// The database that is edited.
-    pub own: Past<'a>,
+    pub own: DatabaseHistory<'a>,
     /// The `member.old-DATE` directories, newest first. A commit leaves the previous WAL there.
-    pub old_members: Vec<Past<'a>>,
+    pub old_members: Vec<DatabaseHistory<'a>>,
     /// The argument of `--from`.
-    pub backup: Option<Past<'a>>,
+    pub backup: Option<DatabaseHistory<'a>>,
 }
 
 /// One change of a key.
 #[derive(Debug, Clone, Copy)]
-pub struct Change<'a> {
+pub struct PastChange<'a> {
     pub revision: Revision,
     pub is_tombstone: bool,
     /// The key, and its state after the change.
@@ -43,19 +43,19 @@ pub struct Change<'a> {
 }
 
 /// The changes of each key, oldest first.
-pub type Changes<'a> = BTreeMap<&'a [u8], Vec<Change<'a>>>;
+pub type Changes<'a> = BTreeMap<&'a [u8], Vec<PastChange<'a>>>;
 
-impl Change<'_> {
+impl PastChange<'_> {
     /// Returns true if the change is a request in the WAL that may have failed.
     pub fn is_guess(&self) -> bool {
         is_guess(self.revision)
     }
 }
 
-impl<'a> Past<'a> {
+impl<'a> DatabaseHistory<'a> {
     /// Returns the oldest revision at which all keys are known; 0 if nothing was compacted.
     pub fn oldest(&self) -> i64 {
-        Compaction::read(self.snapshot)
+        CompactionState::read(self.snapshot)
             .compact_revision()
             .unwrap_or(0)
     }
@@ -66,7 +66,7 @@ impl<'a> Past<'a> {
     }
 
     /// Returns true if no revision is missing between `older` and this source.
-    pub fn continues(&self, older: &Past<'_>) -> bool {
+    pub fn continues(&self, older: &DatabaseHistory<'_>) -> bool {
         let oldest = self.oldest();
         let uncertain = self
             .uncertainty
@@ -84,13 +84,15 @@ impl<'a> Past<'a> {
                 None => *is_damaged = true,
                 // A restore with a revision bump leaves a record without a key.
                 Some(record) if record.kv.key.is_empty() => {}
-                Some(Record { key, kv, .. }) => changes.entry(kv.key).or_default().push(Change {
-                    revision: key.revision,
-                    is_tombstone: key.is_tombstone,
-                    kv,
-                    source,
-                    is_inferred: false,
-                }),
+                Some(Record { key, kv, .. }) => {
+                    changes.entry(kv.key).or_default().push(PastChange {
+                        revision: key.revision,
+                        is_tombstone: key.is_tombstone,
+                        kv,
+                        source,
+                        is_inferred: false,
+                    })
+                }
             }
         }
         changes
@@ -101,7 +103,7 @@ impl<'a> Past<'a> {
 /// the restore of a snapshot it did not: the old member then has writes that were discarded.
 pub(super) fn is_same_history(newer: &Changes<'_>, older: &Changes<'_>, end: i64) -> bool {
     newer.iter().all(|(key, changes)| {
-        let last = |changes: &[Change<'_>]| {
+        let last = |changes: &[PastChange<'_>]| {
             let last = changes
                 .iter()
                 .filter(|change| !change.is_guess())
@@ -134,18 +136,18 @@ pub(super) fn join<'a>(
             if changes.is_empty() && first.is_guess() && first.is_tombstone {
                 let revision = Revision::first_of(first.revision.main);
                 let last = last.filter(|last| !last.is_tombstone);
-                changes.extend(last.map(|last| Change { revision, ..last }));
+                changes.extend(last.map(|last| PastChange { revision, ..last }));
             }
         }
         if let Some(&last) = changes.last().filter(|last| !last.is_tombstone) {
             let in_range = uncertainty.and_then(|uncertainty| uncertainty.range_deletion(key, end));
             let revision = Revision::first_of(in_range.unwrap_or(end.saturating_add(1)));
-            let is_recreated = |first: &Change<'_>| {
+            let is_recreated = |first: &PastChange<'_>| {
                 revision < first.revision
                     && (first.kv.version == 1 || first.kv.create_revision > last.revision.main)
             };
             if known.first().is_none_or(is_recreated) {
-                changes.push(Change {
+                changes.push(PastChange {
                     revision,
                     is_tombstone: true,
                     kv: KeyValue {

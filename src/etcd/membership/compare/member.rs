@@ -19,7 +19,7 @@ pub enum Health {
 
 /// The last entry of a raft log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Position {
+pub struct RaftPosition {
     /// The term; `None` if only a database of etcd 3.4 has the entry.
     pub term: Option<u64>,
     /// The raft index.
@@ -93,11 +93,11 @@ impl<'a> MemberState<'a> {
     }
 
     /// Returns the last entry of the WAL, of a raft snapshot or of the database.
-    pub(super) fn position(&self) -> Option<Position> {
+    pub(super) fn position(&self) -> Option<RaftPosition> {
         let in_wal = self.last_in_wal();
         let applied = self.cluster.consistent_index.or(self.index_on_pages);
         match applied.filter(|&applied| in_wal.is_none_or(|last| last.index < applied)) {
-            Some(index) => Some(Position {
+            Some(index) => Some(RaftPosition {
                 term: self.cluster.term.filter(|&term| term > 0),
                 index,
             }),
@@ -106,12 +106,12 @@ impl<'a> MemberState<'a> {
     }
 
     /// Returns the last entry or raft snapshot of the WAL.
-    pub(super) fn last_in_wal(&self) -> Option<Position> {
+    pub(super) fn last_in_wal(&self) -> Option<RaftPosition> {
         let wal = self.wal.as_ref()?;
         let last = wal.range().map(|run| run.last);
         // etcd ignores a snapshot record that no HardState has committed.
         let snapshot = Some(wal.snapshot).filter(|&index| index <= wal.hard_state.commit);
-        let ends = last.into_iter().chain(snapshot).map(|index| Position {
+        let ends = last.into_iter().chain(snapshot).map(|index| RaftPosition {
             term: wal.term(index),
             index,
         });

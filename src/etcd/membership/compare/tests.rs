@@ -2,7 +2,7 @@
 
 use super::member::{Health, MemberState};
 use super::quorum::Tail;
-use super::{Choice, Comparison};
+use super::{Choice, MemberComparison};
 use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::meta::Member;
 use crate::etcd::wal::frame::{RecordType, WalWriter};
@@ -51,7 +51,7 @@ fn read_members(files: &[Vec<u8>], voters: u64) -> Vec<MemberState<'_>> {
 }
 
 fn choice(members: &[MemberState<'_>]) -> Choice {
-    Comparison::of(members).choice.unwrap()
+    MemberComparison::of(members).choice.unwrap()
 }
 
 /// Returns the committed, undecided and uncommitted requests of the chosen member.
@@ -137,7 +137,7 @@ fn a_damaged_member_is_chosen_if_more_of_it_can_be_recovered() {
 fn a_conflict_is_a_split_only_at_a_committed_entry() {
     for (commit, is_split) in [(1, false), (2, true)] {
         let files = [wal(1, &[2, 2, 2, 2], 2, commit), wal(2, &[2, 3], 3, 2)];
-        let comparison = Comparison::of(&read_members(&files, 3));
+        let comparison = MemberComparison::of(&read_members(&files, 3));
         let found = comparison.wals[0];
         assert_eq!(
             (found.members, found.index, found.terms),
@@ -154,7 +154,7 @@ fn entries_that_a_snapshot_from_the_leader_has_replaced_are_ignored() {
     deposed.record(RecordType::Snapshot, &message(&[3, 3]));
     deposed.record(RecordType::HardState, &message(&[3, 0, 3]));
     let files = [deposed.into_bytes(), wal(2, &[2, 3, 3, 3], 3, 4)];
-    let comparison = Comparison::of(&read_members(&files, 3));
+    let comparison = MemberComparison::of(&read_members(&files, 3));
     assert_eq!(comparison.wals, []);
     let position = comparison.positions[0].unwrap();
     assert_eq!((position.term, position.index), (Some(3), 3));
@@ -168,6 +168,9 @@ fn a_database_without_a_term_is_ranked_by_the_committed_index() {
         members.push(MemberState::new(None, None, Health::Repairable));
         members[1].cluster.consistent_index = Some(3);
         assert_eq!(choice(&members).member, chosen);
-        assert_eq!(Comparison::of(&members).positions[1].unwrap().term, term);
+        assert_eq!(
+            MemberComparison::of(&members).positions[1].unwrap().term,
+            term
+        );
     }
 }

@@ -16,7 +16,7 @@ use crate::k8s::encryption::EncryptionKeys;
 const TIME_SAMPLES: usize = 512;
 
 /// All changes in revision order. A change is identified by its position in that order.
-pub struct Changes<'a> {
+pub struct ChangeList<'a> {
     snapshot: &'a Snapshot,
     /// The keys for the timestamps and managers in encrypted objects.
     keys: &'a EncryptionKeys,
@@ -39,7 +39,7 @@ struct Link {
     previous_put: Option<usize>,
 }
 
-impl<'a> Changes<'a> {
+impl<'a> ChangeList<'a> {
     /// Reads bucket `key`.
     ///
     /// # Errors
@@ -48,7 +48,7 @@ impl<'a> Changes<'a> {
         snapshot: &'a Snapshot,
         keys: &'a EncryptionKeys,
         now: Timestamp,
-    ) -> Result<Changes<'a>, Error> {
+    ) -> Result<ChangeList<'a>, Error> {
         let mut links = Vec::new();
         let mut damaged = 0;
         let mut latest: HashMap<&[u8], usize> = HashMap::new();
@@ -76,7 +76,7 @@ impl<'a> Changes<'a> {
                 previous_put = Some(position);
             }
         }
-        let mut changes = Changes {
+        let mut changes = ChangeList {
             snapshot,
             keys,
             stride: links.len().div_ceil(TIME_SAMPLES).max(1),

@@ -9,7 +9,7 @@ use crate::etcd::mvcc::record::{KeyValue, Record, Revision};
 
 /// One change of a key.
 #[derive(Debug, Clone, Copy)]
-pub struct Version<'a> {
+pub struct KeyVersion<'a> {
     /// The revision of the change.
     pub revision: Revision,
     /// The change is a deletion.
@@ -18,7 +18,7 @@ pub struct Version<'a> {
     pub kv: KeyValue<'a>,
 }
 
-impl Version<'_> {
+impl KeyVersion<'_> {
     /// Returns true if the change is a request in the WAL that may have failed.
     pub fn is_guess(&self) -> bool {
         is_guess(self.revision)
@@ -26,7 +26,7 @@ impl Version<'_> {
 }
 
 /// The changes of each key, oldest first.
-pub type Versions<'a> = BTreeMap<&'a [u8], Vec<Version<'a>>>;
+pub type Versions<'a> = BTreeMap<&'a [u8], Vec<KeyVersion<'a>>>;
 
 /// Returns all MVCC records in revision order. `None` stands for a damaged page or record.
 pub fn records(snapshot: &Snapshot) -> impl Iterator<Item = Option<Record<'_>>> {
@@ -49,7 +49,7 @@ pub fn versions(snapshot: &Snapshot, is_selected: impl Fn(&[u8]) -> bool) -> Ver
     let records = records(snapshot).flatten();
     for Record { key, kv, .. } in records.filter(|record| !record.kv.key.is_empty()) {
         if is_selected(kv.key) {
-            versions.entry(kv.key).or_default().push(Version {
+            versions.entry(kv.key).or_default().push(KeyVersion {
                 revision: key.revision,
                 is_tombstone: key.is_tombstone,
                 kv,

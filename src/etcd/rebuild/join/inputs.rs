@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use crate::etcd::rebuild::anchors::Anchor;
 use crate::etcd::rebuild::records::{PageRecord, PageRecords};
-use crate::etcd::rebuild::steps::{Start, Steps};
+use crate::etcd::rebuild::steps::{StartState, Steps};
 
 /// An upper bound for every revision, which leaves room to count on.
 pub const UNBOUNDED: i64 = i64::MAX / 4;
@@ -16,7 +16,7 @@ pub struct Inputs<'p, 'a> {
     pub by_key: &'p [&'p PageRecord<'a>],
     pub steps: &'p Steps<'a>,
     pub anchors: &'p [Anchor<'a>],
-    pub start: Start,
+    pub start: StartState,
     /// No page is newer than the last step, as far as the files show.
     pub has_wal_end: bool,
     /// An alarm may have been active.

@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 
 use super::inputs::{Inputs, last_revision};
-use crate::etcd::rebuild::joined_key::{Change, JoinedKey, WalPoint};
+use crate::etcd::rebuild::joined_key::{JoinedKey, KeyRequest, WalPoint};
 use crate::etcd::rebuild::joined_keys::{JoinedKeys, KeyMap};
 use crate::etcd::rebuild::leases::{LeaseChange, LeaseRequest};
 use crate::etcd::rebuild::ranges::{Ranges, RevisionRange};
-use crate::etcd::rebuild::steps::{Start, Step};
+use crate::etcd::rebuild::steps::{StartState, WalStep};
 use crate::etcd::wal::alarms::Alarms;
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::apply::leases::is_valid_grant;
@@ -102,7 +102,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             unseen: Vec::new(),
         };
         // Unless the WAL begins with the cluster, unseen requests have run before it.
-        if inputs.start != Start::Empty {
+        if inputs.start != StartState::Empty {
             round.note_unseen(Interval {
                 min: 1,
                 max: start.max,
@@ -166,7 +166,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     }
 
     /// Passes over unreadable entries. Every key and every lease is unknown afterwards.
-    fn skip_unreadable(&mut self, step: &Step<'a>) {
+    fn skip_unreadable(&mut self, step: &WalStep<'a>) {
         let revisions = self.timeline.created_by(self.step);
         self.note_unseen(revisions);
         self.unseen.push(Unseen {
@@ -178,7 +178,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     }
 
     /// Executes a request. `anchor` is the put that a record proves.
-    fn execute(&mut self, step: &Step<'a>, encoded: &'a [u8], anchor: Option<Put<'a>>) {
+    fn execute(&mut self, step: &WalStep<'a>, encoded: &'a [u8], anchor: Option<Put<'a>>) {
         let request = Request::read(encoded).unwrap_or(Request::Nothing);
         let is_admitted = self.is_admitted(&request);
         match request {
@@ -305,7 +305,13 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     }
 
     /// Updates the existence of a lease, and keeps the request for bucket `lease`.
-    fn change_lease(&mut self, step: &Step<'a>, id: i64, change: LeaseChange, is_executed: Answer) {
+    fn change_lease(
+        &mut self,
+        step: &WalStep<'a>,
+        id: i64,
+        change: LeaseChange,
+        is_executed: Answer,
+    ) {
         let before = self.has_lease(id);
         let after = match change {
             LeaseChange::Grant { .. } => Answer::Yes,
@@ -340,7 +346,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             return;
         }
         let revision = self.timeline.created_by(self.step);
-        let change = Change {
+        let change = KeyRequest {
             put,
             is_executed,
             revision,

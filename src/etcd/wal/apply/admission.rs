@@ -2,7 +2,7 @@
 //! between etcd's releases and members.
 
 use super::permissions::{Access, Caller, Reads, Scope, required_access};
-use super::rules::{Ambiguity, Cause, Patch, Release};
+use super::rules::{Ambiguity, Cause, Patch, ReleaseRules};
 use super::{Applier, ReplayError};
 use crate::etcd::membership::members::ConfChangeResult;
 use crate::etcd::wal::answer::Answer;
@@ -103,7 +103,7 @@ impl<'a> Applier<'a> {
         reads: Reads,
     ) -> Option<Cause> {
         let minor = self.minor;
-        let release = Release { minor, patch };
+        let release = ReleaseRules { minor, patch };
         if release.counts_nested_puts() && self.alarms.refuses_nested_put(request) {
             return Some(Cause::NestedPutWithoutSpace);
         }

@@ -19,7 +19,7 @@ use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::buckets::{AUTH_BUCKET, ROLES_BUCKET, USERS_BUCKET};
 use crate::etcd::meta::elements;
 use crate::etcd::wal::buckets::Buckets;
-use crate::etcd::wal::request::{AuthChange, KeyRange, Message};
+use crate::etcd::wal::request::{AuthChange, KeyRange, ProtoMessage};
 
 const ENABLED: &[u8] = b"authEnabled";
 const REVISION: &[u8] = b"authRevision";
@@ -91,10 +91,10 @@ impl Auth {
         let setting =
             |name| entries(AUTH_BUCKET).find_map(|(key, value)| (key == name).then_some(value));
         let revision = setting(REVISION).and_then(|bytes| bytes.try_into().ok());
-        let users =
-            entries(USERS_BUCKET).map(|(name, user)| (name.to_vec(), User::read(Message(user))));
+        let users = entries(USERS_BUCKET)
+            .map(|(name, user)| (name.to_vec(), User::read(ProtoMessage(user))));
         let roles = entries(ROLES_BUCKET).map(|(name, role)| {
-            let permissions = Message(role).repeated(2).map(Message);
+            let permissions = ProtoMessage(role).repeated(2).map(ProtoMessage);
             (name.to_vec(), permissions.map(Permission::read).collect())
         });
         Auth {
@@ -177,7 +177,7 @@ impl Auth {
 
     /// Applies a change. Returns false if etcd refuses it.
     pub fn change(&mut self, change: AuthChange<'_>, request: u64, buckets: &mut Buckets) -> bool {
-        let message = Message(change.message);
+        let message = ProtoMessage(change.message);
         let name = message.bytes(1);
         let accepted = match change.field {
             AuthChange::ENABLE => self.enable(buckets),
@@ -189,7 +189,7 @@ impl Auth {
             ROLE_ADD => Some(self.save_role(name, Vec::new(), buckets)),
             ROLE_DELETE => self.delete_role(name, buckets),
             ROLE_GRANT_PERMISSION => {
-                let permission = Permission::read(Message(message.bytes(2)));
+                let permission = Permission::read(ProtoMessage(message.bytes(2)));
                 self.grant(name, permission, buckets)
             }
             ROLE_REVOKE_PERMISSION => self.revoke(name, message.key_range(2, 3), buckets),
@@ -228,7 +228,7 @@ impl Auth {
     fn change_user(
         &mut self,
         field: u32,
-        message: Message<'_>,
+        message: ProtoMessage<'_>,
         request: u64,
         buckets: &mut Buckets,
     ) -> Option<AuthRevision> {
@@ -239,7 +239,7 @@ impl Auth {
             // Add {1 name, 2 password, 3 options, 4 hash}
             (USER_ADD, None) if !name.is_empty() => {
                 let mut user = User {
-                    no_password: Some(Message(message.bytes(3)).number(1) != 0),
+                    no_password: Some(ProtoMessage(message.bytes(3)).number(1) != 0),
                     ..User::default()
                 };
                 user.set_password(argument, message.bytes(4), request)?;
@@ -348,12 +348,12 @@ impl Auth {
 }
 
 impl User {
-    fn read(user: Message<'_>) -> User {
+    fn read(user: ProtoMessage<'_>) -> User {
         let options = user.repeated(4).last();
         User {
             password: user.bytes(2).to_vec(),
             roles: user.repeated(3).map(<[u8]>::to_vec).collect(),
-            no_password: options.map(|options| Message(options).number(1) != 0),
+            no_password: options.map(|options| ProtoMessage(options).number(1) != 0),
         }
     }
 
@@ -404,7 +404,7 @@ fn bcrypt_hash(password: &[u8], salt: [u8; 16]) -> String {
 }
 
 impl Permission {
-    fn read(permission: Message<'_>) -> Permission {
+    fn read(permission: ProtoMessage<'_>) -> Permission {
         Permission {
             kind: permission.number(1),
             key: permission.bytes(2).to_vec(),

@@ -4,7 +4,7 @@
 //! alarms need none when they are applied.
 
 use crate::codec::protobuf::{Fields, WireError};
-use crate::etcd::wal::request::{KeyRange, Message};
+use crate::etcd::wal::request::{KeyRange, ProtoMessage};
 
 // Fields of `InternalRaftRequest`.
 const ID: u32 = 1;
@@ -29,7 +29,7 @@ pub struct Caller<'a> {
 impl<'a> Caller<'a> {
     /// Reads the header of the request in an entry's data.
     pub fn read(data: &'a [u8]) -> Caller<'a> {
-        let header = Message(Message(data).bytes(HEADER));
+        let header = ProtoMessage(ProtoMessage(data).bytes(HEADER));
         Caller {
             request_id: header.number(1),
             user: header.bytes(2),
@@ -83,14 +83,14 @@ pub fn required_access(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, Wir
     };
     match field.number {
         PUT => {
-            let request = Message(field.bytes()?);
+            let request = ProtoMessage(field.bytes()?);
             require_put(request, &mut needs);
             require_put_options(request, &mut needs);
         }
-        DELETE_RANGE => require_delete(Message(field.bytes()?), &mut needs),
+        DELETE_RANGE => require_delete(ProtoMessage(field.bytes()?), &mut needs),
         TXN => require_txn(field.bytes()?, scope, &mut needs)?,
         LEASE_REVOKE => {
-            let lease = Message(field.bytes()?).number(1);
+            let lease = ProtoMessage(field.bytes()?).number(1);
             needs.push(Access::LeaseKeys(lease.cast_signed()));
         }
         FIRST_AUTH..=LAST_AUTH => needs.push(Access::Admin),
@@ -100,12 +100,12 @@ pub fn required_access(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, Wir
 }
 
 /// Adds the permission for the key of a PutRequest {1 key}.
-fn require_put<'a>(put: Message<'a>, needs: &mut Vec<Access<'a>>) {
+fn require_put<'a>(put: ProtoMessage<'a>, needs: &mut Vec<Access<'a>>) {
     needs.push(Access::Write(KeyRange::one(put.bytes(1))));
 }
 
 /// Adds the permissions for the options of a PutRequest {1 key, 3 lease, 4 prev_kv}.
-fn require_put_options<'a>(put: Message<'a>, needs: &mut Vec<Access<'a>>) {
+fn require_put_options<'a>(put: ProtoMessage<'a>, needs: &mut Vec<Access<'a>>) {
     if put.number(3) != 0 {
         needs.push(Access::LeaseKeys(put.number(3).cast_signed()));
     }
@@ -115,7 +115,7 @@ fn require_put_options<'a>(put: Message<'a>, needs: &mut Vec<Access<'a>>) {
 }
 
 /// Adds the permissions for a DeleteRangeRequest {1 key, 2 range_end, 3 prev_kv}.
-fn require_delete<'a>(delete: Message<'a>, needs: &mut Vec<Access<'a>>) {
+fn require_delete<'a>(delete: ProtoMessage<'a>, needs: &mut Vec<Access<'a>>) {
     needs.push(Access::Write(delete.key_range(1, 2)));
     if delete.number(3) != 0 {
         needs.push(Access::Read(delete.key_range(1, 2)));
@@ -131,7 +131,7 @@ fn require_txn<'a>(
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            1 => needs.push(Access::Read(Message(field.bytes()?).key_range(3, 64))),
+            1 => needs.push(Access::Read(ProtoMessage(field.bytes()?).key_range(3, 64))),
             2 | 3 => require_operation(field.bytes()?, scope, needs)?,
             _ => {}
         }
@@ -149,16 +149,16 @@ fn require_operation<'a>(
         let field = field?;
         match field.number {
             1 if scope.reads == Reads::Checked => {
-                needs.push(Access::Read(Message(field.bytes()?).key_range(1, 2)));
+                needs.push(Access::Read(ProtoMessage(field.bytes()?).key_range(1, 2)));
             }
             2 => {
-                let request = Message(field.bytes()?);
+                let request = ProtoMessage(field.bytes()?);
                 require_put(request, needs);
                 if scope.whole_transaction {
                     require_put_options(request, needs);
                 }
             }
-            3 => require_delete(Message(field.bytes()?), needs),
+            3 => require_delete(ProtoMessage(field.bytes()?), needs),
             4 if scope.whole_transaction => {
                 let reads = Reads::Checked;
                 require_txn(field.bytes()?, Scope { reads, ..scope }, needs)?;

@@ -40,13 +40,13 @@ pub struct Assumptions {
 
 /// The checks of one release.
 #[derive(Debug, Clone, Copy)]
-pub struct Release {
+pub struct ReleaseRules {
     /// `None` if the database does not record it.
     pub minor: Option<u32>,
     pub patch: Patch,
 }
 
-impl Release {
+impl ReleaseRules {
     /// Returns true if the release has a fix that was backported to the minor versions from
     /// `backported` on, and that is in every release from `always` on.
     fn has_fix(self, backported: u32, always: u32) -> bool {
@@ -147,7 +147,8 @@ mod tests {
     fn only_backported_fixes_depend_on_the_patch_release() {
         let both = |version: &str| {
             let minor = minor_version(version.as_bytes());
-            [Patch::First, Patch::Latest].map(|patch| Release { minor, patch }.counts_nested_puts())
+            [Patch::First, Patch::Latest]
+                .map(|patch| ReleaseRules { minor, patch }.counts_nested_puts())
         };
         assert_eq!(both("3.4.0"), [false, false]);
         assert_eq!(both("3.5.0"), [false, true]);

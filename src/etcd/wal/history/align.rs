@@ -4,15 +4,15 @@
 //! begins. The first and the last candidate bound the timeline. With one candidate, the bounds are
 //! exact.
 
-use super::evidence::{Evidence, KeyEvidence, KnownPut, PutAttempt};
-use super::simulate::Start;
+use super::evidence::{HistoryFacts, KeyEvidence, KnownPut, PutAttempt};
+use super::simulate::InitialState;
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::timeline::Timeline;
 
 /// Narrows `timeline` with the known revisions of all keys. Revisions that only a Txn names are
 /// ignored if the WAL begins with the cluster, which needs no premise.
-pub fn run(evidence: &Evidence<'_>, start: Start, timeline: &mut Timeline) {
-    let use_premises = start == Start::Unknown;
+pub fn run(evidence: &HistoryFacts<'_>, start: InitialState, timeline: &mut Timeline) {
+    let use_premises = start == InitialState::Unknown;
     for key in evidence.keys.values() {
         let before_wal = timeline.at(0).max;
         let is_usable =

@@ -10,7 +10,7 @@ use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::{IndexRange, Wal};
 use crate::etcd::wal::request::{
-    AuthChange, CompareOperator, CompareTarget, Message, Operation, Request, Txn,
+    AuthChange, CompareOperator, CompareTarget, Operation, ProtoMessage, Request, Txn,
 };
 use crate::etcd::wal::timeline::Interval;
 
@@ -27,7 +27,7 @@ const MAX_ID_DISTANCE: i64 = 1 << 16;
 const HEADER: u32 = 100;
 
 /// The contents of a compacted database.
-pub struct Database<'a> {
+pub struct CompactedDatabase<'a> {
     /// The current revision.
     pub revision: i64,
     /// The compact revision.
@@ -42,9 +42,9 @@ pub struct Database<'a> {
     pub auth: bool,
 }
 
-impl<'a> Database<'a> {
+impl<'a> CompactedDatabase<'a> {
     /// Reads `base`, which is at `revision`.
-    pub fn read(base: &'a Snapshot, cluster: &Cluster, revision: i64) -> Database<'a> {
+    pub fn read(base: &'a Snapshot, cluster: &Cluster, revision: i64) -> CompactedDatabase<'a> {
         let elements = |name| {
             bucket(base, name)
                 .ok()
@@ -55,7 +55,7 @@ impl<'a> Database<'a> {
         let records = elements(KEY_BUCKET).map(|element| Record::read(&element.ok()?).ok());
         let leases = elements(LEASE_BUCKET).filter_map(|element| element.ok()?.key.try_into().ok());
         let alarms = cluster.alarms.iter();
-        Database {
+        CompactedDatabase {
             revision,
             compacted: cluster.compaction.compact_revision().unwrap_or(0),
             records: Box::new(records),
@@ -99,7 +99,7 @@ impl<'a> Requests<'a> {
 }
 
 /// A request that can change keys or leases.
-pub struct Step<'a> {
+pub struct HistoryStep<'a> {
     /// The encoded request. Decoding it again is cheap, and takes far less memory than keeping it.
     pub encoded: &'a [u8],
     /// Authentication may have been enabled, so the request may have been denied.
@@ -157,8 +157,8 @@ pub struct KeyEvidence<'a> {
 
 /// All facts, arranged by step and by key.
 #[derive(Default)]
-pub struct Evidence<'a> {
-    pub steps: Vec<Step<'a>>,
+pub struct HistoryFacts<'a> {
+    pub steps: Vec<HistoryStep<'a>>,
     pub keys: HashMap<&'a [u8], KeyEvidence<'a>>,
     /// The database's current revision.
     pub revision: i64,
@@ -174,8 +174,8 @@ pub struct Evidence<'a> {
     series_ends: Vec<i64>,
 }
 
-impl<'a> Evidence<'a> {
-    pub fn gather(database: Database<'a>, requests: &Requests<'a>) -> Evidence<'a> {
+impl<'a> HistoryFacts<'a> {
+    pub fn gather(database: CompactedDatabase<'a>, requests: &Requests<'a>) -> HistoryFacts<'a> {
         // A request that cannot be decoded may have changed anything: start after it.
         let last_unknown = requests
             .encoded
@@ -183,13 +183,13 @@ impl<'a> Evidence<'a> {
             .map(|data| Request::read(data))
             .rposition(|request| matches!(request, Err(_) | Ok(Request::Other(_))));
         let encoded = &requests.encoded[last_unknown.map_or(0, |last| last + 1)..];
-        let mut evidence = Evidence {
+        let mut evidence = HistoryFacts {
             revision: database.revision.max(1),
             compacted: database.compacted,
             old_leases: database.leases,
             starts_empty: requests.starts_empty && last_unknown.is_none(),
             is_complete: requests.is_complete,
-            ..Evidence::default()
+            ..HistoryFacts::default()
         };
         evidence.add_steps(encoded, database.alarms, database.auth);
         for record in database.records {
@@ -277,7 +277,7 @@ impl<'a> Evidence<'a> {
             } else {
                 Answer::UNKNOWN
             };
-            self.steps.push(Step {
+            self.steps.push(HistoryStep {
                 encoded: data,
                 may_be_denied,
                 alarm_period,
@@ -454,7 +454,7 @@ pub fn revision_guard<'a>(txn: &Txn<'a>) -> Option<(&'a [u8], i64)> {
 /// Returns true if etcd chose the ID that a LeaseGrant request grants, so that the lease is new.
 /// etcd takes the lease ID and then the request ID from the same counter.
 pub fn is_generated_lease(encoded: &[u8], lease: i64) -> bool {
-    let request_id = Message(Message(encoded).bytes(HEADER)).number(1);
+    let request_id = ProtoMessage(ProtoMessage(encoded).bytes(HEADER)).number(1);
     // etcd clears the sign bit of a generated lease ID.
     let distance = (request_id.cast_signed() & i64::MAX).wrapping_sub(lease);
     (1..MAX_ID_DISTANCE).contains(&distance)

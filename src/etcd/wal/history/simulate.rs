@@ -9,7 +9,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::evidence::{Evidence, is_generated_lease, revision_guard};
+use super::evidence::{HistoryFacts, is_generated_lease, revision_guard};
 use super::keys::KeyStates;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::etcd::wal::answer::Answer;
@@ -21,14 +21,14 @@ use crate::etcd::wal::timeline::{Interval, Timeline};
 
 /// The state of etcd before the first step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Start {
+pub enum InitialState {
     Empty,
     Unknown,
 }
 
 /// A change that a step may have made.
 #[derive(Clone, Copy)]
-pub struct Change<'a> {
+pub struct PossibleChange<'a> {
     /// Numbers that are unknown are 0.
     pub kv: KeyValue<'a>,
     pub is_deletion: bool,
@@ -39,19 +39,19 @@ pub struct Change<'a> {
 }
 
 /// The result of a step that may have written.
-pub struct Outcome<'a> {
+pub struct StepOutcome<'a> {
     /// The revision that the step created, if it wrote.
     pub revision: Interval,
     /// The step wrote, and `revision` is one number.
     pub is_exact: bool,
-    pub changes: Vec<Change<'a>>,
+    pub changes: Vec<PossibleChange<'a>>,
     /// Ranges in which the step may have deleted keys that are older than the WAL.
     pub deleted_ranges: Vec<KeyRange<'a>>,
     /// The step may have deleted keys that were attached to a lease before the WAL begins.
     pub revokes_old_lease: bool,
 }
 
-impl Outcome<'_> {
+impl StepOutcome<'_> {
     /// Returns true if `changes` are exactly the changes of the step.
     pub fn is_complete(&self) -> bool {
         let all_certain = self.changes.iter().all(|change| change.is_certain);
@@ -98,7 +98,7 @@ impl Plan<'_> {
 }
 
 struct Simulation<'a, 'e> {
-    evidence: &'e Evidence<'a>,
+    evidence: &'e HistoryFacts<'a>,
     timeline: &'e mut Timeline,
     keys: KeyStates<'a>,
     /// The existence of each lease that the database or a request names.
@@ -111,10 +111,10 @@ struct Simulation<'a, 'e> {
 
 /// Executes all steps and narrows `timeline`. Calls `visit` for each step that may have written.
 pub fn run<'a>(
-    evidence: &Evidence<'a>,
-    start: Start,
+    evidence: &HistoryFacts<'a>,
+    start: InitialState,
     timeline: &mut Timeline,
-    visit: &mut dyn FnMut(&Outcome<'a>),
+    visit: &mut dyn FnMut(&StepOutcome<'a>),
 ) {
     let steps = evidence.steps.iter().enumerate();
     let puts = steps
@@ -127,7 +127,7 @@ pub fn run<'a>(
     let mut simulation = Simulation {
         evidence,
         timeline,
-        keys: KeyStates::new(start == Start::Unknown),
+        keys: KeyStates::new(start == InitialState::Unknown),
         leases: old_leases.map(|&id| (id, Answer::Yes)).collect(),
         new_leases: HashSet::new(),
         replaced: HashSet::new(),
@@ -266,7 +266,7 @@ impl<'a> Simulation<'a, '_> {
     }
 
     /// Decides whether the step wrote, and applies its effects.
-    fn execute(&mut self, step: usize, mut plan: Plan<'a>) -> Option<Outcome<'a>> {
+    fn execute(&mut self, step: usize, mut plan: Plan<'a>) -> Option<StepOutcome<'a>> {
         if plan.is_accepted == Answer::No {
             plan = Plan::new(Answer::No);
         }
@@ -305,7 +305,7 @@ impl<'a> Simulation<'a, '_> {
             change.was_absent &= is_executed || before == KeyState::Absent;
             changes.push(change);
         }
-        (wrote != Answer::No).then_some(Outcome {
+        (wrote != Answer::No).then_some(StepOutcome {
             revision,
             is_exact: wrote == Answer::Yes && revision.exact().is_some(),
             changes,
@@ -360,7 +360,7 @@ impl<'a> Simulation<'a, '_> {
         put: &Put<'a>,
         before: KeyState<'a>,
         revision: Interval,
-    ) -> (KeyState<'a>, Change<'a>) {
+    ) -> (KeyState<'a>, PossibleChange<'a>) {
         let mut fields = before.after_put(put, revision);
         if before != KeyState::Absent
             && let Some(main) = revision.exact()
@@ -375,7 +375,7 @@ impl<'a> Simulation<'a, '_> {
                 fields.version = Interval::exactly(next.kv.version);
             }
         }
-        let change = Change {
+        let change = PossibleChange {
             kv: KeyValue {
                 mod_revision: 0,
                 ..fields.record(put.key)
@@ -388,8 +388,8 @@ impl<'a> Simulation<'a, '_> {
     }
 }
 
-fn deletion_result<'a>(key: &'a [u8], before: KeyState<'a>) -> (KeyState<'a>, Change<'a>) {
-    let change = Change {
+fn deletion_result<'a>(key: &'a [u8], before: KeyState<'a>) -> (KeyState<'a>, PossibleChange<'a>) {
+    let change = PossibleChange {
         kv: KeyValue::tombstone(key),
         is_deletion: true,
         is_certain: before.exists() == Answer::Yes,

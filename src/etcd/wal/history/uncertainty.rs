@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::ops::{Range, RangeInclusive};
 
-use super::evidence::Evidence;
-use super::simulate::Outcome;
+use super::evidence::HistoryFacts;
+use super::simulate::StepOutcome;
 use crate::etcd::wal::request::KeyRange;
 
 /// The gaps in the rebuilt history.
@@ -107,7 +107,7 @@ pub(super) struct UncertaintyBuilder<'a> {
 impl<'a> UncertaintyBuilder<'a> {
     /// Accounts for the next step. A key is unknown from its first uncertain change up to its next
     /// proved one. `is_exact` is true if the revision of the step is proved.
-    pub fn add(&mut self, outcome: &Outcome<'a>, is_exact: bool) {
+    pub fn add(&mut self, outcome: &StepOutcome<'a>, is_exact: bool) {
         let revision = outcome.revision;
         if is_exact {
             self.exact.push(revision.min);
@@ -133,7 +133,7 @@ impl<'a> UncertaintyBuilder<'a> {
     }
 
     /// Returns the result. `first` is the oldest rebuilt revision.
-    pub fn finish(self, evidence: &Evidence<'a>, first: i64) -> Uncertainty {
+    pub fn finish(self, evidence: &HistoryFacts<'a>, first: i64) -> Uncertainty {
         let mut revisions = Vec::new();
         let mut next = first;
         // The database itself shows the compact revision.

@@ -38,7 +38,7 @@ impl Wal<'_> {
         for field in Fields::new(conf_state) {
             let field = field.ok()?;
             if field.number <= 4 {
-                ids.push(field.number().ok()?);
+                ids.push(field.varint().ok()?);
             }
         }
         (!ids.is_empty()).then_some((record.index, ids))

@@ -1,7 +1,7 @@
 //! Parses the protobuf encoding of a request.
 
 use super::{
-    AuthChange, Compare, CompareOperator, CompareTarget, KeyRange, Message, Operation, Put,
+    AuthChange, Compare, CompareOperator, CompareTarget, KeyRange, Operation, ProtoMessage, Put,
     Request, Txn,
 };
 use crate::codec::protobuf::{Field, Fields, Payload, WireError};
@@ -51,7 +51,7 @@ impl<'a> Request<'a> {
 
     /// Returns true if the data of a raft entry is a request to the v2 store, with any method.
     pub fn is_v2(data: &[u8]) -> bool {
-        parse_v2(data).is_some() || parse_v2(Message(data).bytes(2)).is_some()
+        parse_v2(data).is_some() || parse_v2(ProtoMessage(data).bytes(2)).is_some()
     }
 }
 
@@ -108,8 +108,10 @@ fn parse_request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
             _ => Request::Nothing,
         },
         11 => {
-            let checkpoints = Message::checked(field.bytes()?)?.repeated(1).map(Message);
-            let pair = |checkpoint: Message<'_>| {
+            let checkpoints = ProtoMessage::checked(field.bytes()?)?
+                .repeated(1)
+                .map(ProtoMessage);
+            let pair = |checkpoint: ProtoMessage<'_>| {
                 (
                     checkpoint.number(1).cast_signed(),
                     checkpoint.number(2).cast_signed(),
@@ -121,7 +123,7 @@ fn parse_request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
         3 | 1012 | 1013 | 1102 | 1106 | 1107 | 1202 | 1302 | 9900 => Request::Nothing,
         1000 | 1011 | 1100..=1105 | 1200..=1204 => Request::Auth(AuthChange {
             field: field.number,
-            message: Message::checked(field.bytes()?)?.0,
+            message: ProtoMessage::checked(field.bytes()?)?.0,
         }),
         1300 => {
             let version = Fields::new(field.bytes()?)
@@ -146,8 +148,8 @@ fn parse_put(data: &[u8]) -> Result<Put<'_>, WireError> {
             1 => put.key = field.bytes()?,
             2 => put.value = field.bytes()?,
             3 => put.lease = field.signed()?,
-            5 => put.ignore_value = field.number()? != 0,
-            6 => put.ignore_lease = field.number()? != 0,
+            5 => put.ignore_value = field.varint()? != 0,
+            6 => put.ignore_lease = field.varint()? != 0,
             _ => {}
         }
     }
@@ -221,8 +223,8 @@ fn parse_compare(data: &[u8]) -> Result<Compare<'_>, WireError> {
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            1 => result = field.number()?,
-            2 => target = field.number()?,
+            1 => result = field.varint()?,
+            2 => target = field.varint()?,
             3 => keys.key = field.bytes()?,
             4..=8 => operand = Some(field),
             64 => keys.end = field.bytes()?,

@@ -15,7 +15,7 @@
 use std::cell::Cell;
 use std::collections::HashMap;
 
-use super::applied::Applied;
+use super::applied::AppliedState;
 use super::records::Records;
 use crate::etcd::mvcc::record::{Record, RecordKey};
 use crate::etcd::wal::entry::EntryData;
@@ -92,7 +92,7 @@ pub fn find_changed<'a>(
     wal: &Wal<'a>,
     records: &Records<'a>,
     last_foreign: Option<i64>,
-    applied: Option<&Applied>,
+    applied: Option<&AppliedState>,
 ) -> Vec<ChangedValue> {
     let attempts = Attempts::read(wal);
     let (mut matches, has_all) = attempts.match_backwards(records.all(), last_foreign);

@@ -9,14 +9,14 @@ use glob::Pattern;
 
 use crate::bolt::text::is_text;
 use crate::codec::hex;
-use crate::view::name::{Parent, Style};
+use crate::view::name::{NameStyle, Parent};
 
 /// A pattern for one component of a path.
 pub struct KeyPattern {
     /// The pattern as typed, for names.
     name: Pattern,
     form: Form,
-    style: Style,
+    style: NameStyle,
     /// With `%XX` resolved, for a key that is text: `?` is one character.
     text: Option<Pattern>,
     /// Likewise for any other key: `?` is one byte. Bytes are matched as Latin-1 characters.
@@ -63,7 +63,7 @@ impl Form {
 impl KeyPattern {
     /// Parses `typed`, for names in `style`. Returns `None` if it has no wildcard, or is not a
     /// valid pattern.
-    pub fn new(typed: &[u8], style: Style) -> Option<KeyPattern> {
+    pub fn new(typed: &[u8], style: NameStyle) -> Option<KeyPattern> {
         let typed = str::from_utf8(typed).ok()?;
         if !typed.contains(['*', '?', '[']) {
             return None;

@@ -2,10 +2,10 @@
 //! with a plain `%`, or as a decimal ID.
 
 use crate::codec::hex;
-use crate::overlay::{Ino, Kind};
+use crate::overlay::{Ino, NodeKind};
 use crate::vfs::Vfs;
 use crate::view::ids;
-use crate::view::name::{Parent, Style};
+use crate::view::name::{NameStyle, Parent};
 
 /// Maximum number of lookups in one search: a database can match a path in very many ways.
 const MAX_LOOKUPS: usize = 10_000;
@@ -33,7 +33,7 @@ pub fn find_existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
                 if after.is_empty() {
                     return String::from_utf8(entry_path).ok();
                 }
-                if attr.kind == Kind::Directory {
+                if attr.kind == NodeKind::Directory {
                     stack.push((attr.ino, [&entry_path[..], b"/"].concat(), after));
                 }
             }
@@ -43,7 +43,7 @@ pub fn find_existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
 }
 
 /// Returns the file names that `typed` can mean.
-fn candidate_names(typed: &[u8], style: Style, at_root: bool) -> Vec<Vec<u8>> {
+fn candidate_names(typed: &[u8], style: NameStyle, at_root: bool) -> Vec<Vec<u8>> {
     let lower = typed.to_ascii_lowercase();
     let mut keys = vec![typed.to_vec(), [b"/", typed].concat()];
     keys.extend(ids::binary_keys(typed));
@@ -60,7 +60,7 @@ fn candidate_names(typed: &[u8], style: Style, at_root: bool) -> Vec<Vec<u8>> {
 
 /// Returns `typed` with each invalid name replaced by the encoded name of the key with that text.
 /// Returns `None` if all names are valid.
-pub fn escape_invalid_names(typed: &str, style: Style) -> Option<String> {
+pub fn escape_invalid_names(typed: &str, style: NameStyle) -> Option<String> {
     let escape = |name: &str| {
         let key = name.as_bytes();
         if !key.is_empty() && key != b"." && style.decode(key, Parent::Other).is_err() {

@@ -1,13 +1,13 @@
 //! Rebuilds the content of a file from the writes in a journal, to compare it.
 
-use super::net::Node;
+use super::net::NetNode;
 use crate::bolt::limits::MAX_VALUE;
 use crate::journal::Op;
 use crate::overlay::Ino;
 use crate::vfs::Vfs;
 
 /// Returns the index of the first edit of `node` that counts: its last truncation to nothing.
-pub fn first_effective_edit(node: &Node<'_>) -> usize {
+pub fn first_effective_edit(node: &NetNode<'_>) -> usize {
     node.edits.iter().rposition(is_emptying).unwrap_or(0)
 }
 
@@ -24,7 +24,7 @@ fn is_emptying(op: &Op<'_>) -> bool {
 pub fn rebuild(
     vfs: &Vfs,
     dir: Ino,
-    node: &Node<'_>,
+    node: &NetNode<'_>,
     base: Option<&[u8]>,
     earlier: &mut dyn FnMut(&[u8]),
 ) -> Option<Vec<u8>> {

@@ -1,15 +1,15 @@
 //! Finds the places of a journal's net result in the database as it is now.
 
 use super::net::{NetResult, NodeId, ROOT, SlotId};
-use super::skipped::Reason;
+use super::skipped::SkipReason;
 use crate::keyspace::names::KeyKind;
 use crate::keyspace::step;
-use crate::overlay::{Found, Ino, Kind, Merged, Position, Staged};
+use crate::overlay::{FoundNode, Ino, Merged, NodeKind, Position, Staged};
 use crate::vfs::{Result, Vfs};
 
 /// The counterpart in the database of a bucket of the journal.
 #[derive(Clone)]
-pub enum Bucket {
+pub enum StoredBucket {
     /// This directory.
     At(Ino),
     /// None, because the journal creates the bucket.
@@ -17,7 +17,7 @@ pub enum Bucket {
     /// None: the database no longer has the bucket.
     Gone,
     /// Unknown, because the database cannot be read there.
-    Unreadable(Reason),
+    Unreadable(SkipReason),
 }
 
 /// The database, addressed by the places of a net result.
@@ -27,7 +27,7 @@ pub struct Database<'m> {
     /// An empty tree, so that lookups never see the edits of a trial.
     unedited: Staged,
     /// The counterpart of each node that is a bucket.
-    pub buckets: Vec<Bucket>,
+    pub buckets: Vec<StoredBucket>,
 }
 
 impl<'m> Database<'m> {
@@ -37,17 +37,19 @@ impl<'m> Database<'m> {
             vfs,
             net,
             unedited: Staged::default(),
-            buckets: vec![Bucket::New; net.nodes.len()],
+            buckets: vec![StoredBucket::New; net.nodes.len()],
         };
-        database.buckets[ROOT] = Bucket::At(Ino::ROOT);
+        database.buckets[ROOT] = StoredBucket::At(Ino::ROOT);
         for (id, node) in net.nodes.iter().enumerate() {
             if let Some(origin) = node.origin
-                && node.kind == Kind::Directory
+                && node.kind == NodeKind::Directory
             {
                 database.buckets[id] = match database.entry(origin) {
-                    Ok(Some(found)) if found.kind == Kind::Directory => Bucket::At(found.ino),
-                    Ok(_) => Bucket::Gone,
-                    Err(reason) => Bucket::Unreadable(reason),
+                    Ok(Some(found)) if found.kind == NodeKind::Directory => {
+                        StoredBucket::At(found.ino)
+                    }
+                    Ok(_) => StoredBucket::Gone,
+                    Err(reason) => StoredBucket::Unreadable(reason),
                 };
             }
         }
@@ -58,18 +60,18 @@ impl<'m> Database<'m> {
     ///
     /// # Errors
     /// The database cannot be read there.
-    pub fn entry(&self, slot: SlotId) -> Result<Option<Found<'_>>, Reason> {
+    pub fn entry(&self, slot: SlotId) -> Result<Option<FoundNode<'_>>, SkipReason> {
         let slot = &self.net.slots[slot];
         match &self.buckets[slot.dir] {
-            Bucket::At(dir) => Ok(self.find(*dir, &slot.key)?),
-            Bucket::New | Bucket::Gone => Ok(None),
-            Bucket::Unreadable(reason) => Err(reason.clone()),
+            StoredBucket::At(dir) => Ok(self.find(*dir, &slot.key)?),
+            StoredBucket::New | StoredBucket::Gone => Ok(None),
+            StoredBucket::Unreadable(reason) => Err(reason.clone()),
         }
     }
 
-    fn find(&self, dir: Ino, key: &[u8]) -> Result<Option<Found<'_>>> {
+    fn find(&self, dir: Ino, key: &[u8]) -> Result<Option<FoundNode<'_>>> {
         let tree = self.vfs.merged(&self.unedited);
-        if dir.is_in_tree() {
+        if dir.is_in_key_tree() {
             return walk(tree, dir, &steps_to(tree, dir, key)?);
         }
         self.vfs.open_tree(dir, key)?;
@@ -80,7 +82,7 @@ impl<'m> Database<'m> {
     pub fn empty_buckets(&self, slots: &[SlotId]) -> Vec<SlotId> {
         let tree = self.vfs.merged(&self.unedited);
         let is_empty_bucket = |&slot: &SlotId| match self.entry(slot) {
-            Ok(Some(found)) if found.kind == Kind::Directory => tree
+            Ok(Some(found)) if found.kind == NodeKind::Directory => tree
                 .list(found.ino, Position::Start)
                 .is_ok_and(|mut entries| entries.next().is_none()),
             _ => false,
@@ -110,7 +112,7 @@ impl<'m> Database<'m> {
     /// # Errors
     /// The bucket is damaged.
     pub fn has_only_known_keys(&self, node: NodeId) -> Result<bool> {
-        let Bucket::At(dir) = self.buckets[node] else {
+        let StoredBucket::At(dir) = self.buckets[node] else {
             return Ok(false);
         };
         let slots = &self.net.nodes[node].slots;
@@ -154,7 +156,7 @@ impl<'m> Database<'m> {
 
     fn steps(&self, tree: NodeId, key: &[u8]) -> Vec<Vec<u8>> {
         let current = match self.buckets[tree] {
-            Bucket::At(root) => steps_to(self.vfs.merged(&self.unedited), root, key).ok(),
+            StoredBucket::At(root) => steps_to(self.vfs.merged(&self.unedited), root, key).ok(),
             _ => None,
         };
         current.unwrap_or_else(|| step::to_key(key, KeyKind::Leaf, self.vfs.options.view.names))
@@ -183,8 +185,8 @@ pub fn steps_to(tree: Merged<'_>, root: Ino, key: &[u8]) -> Result<Vec<Vec<u8>>>
 }
 
 /// Follows `steps` from `root`. Returns `None` if one of them is missing.
-fn walk<'t>(tree: Merged<'t>, root: Ino, steps: &[Vec<u8>]) -> Result<Option<Found<'t>>> {
-    let mut found: Option<Found<'t>> = None;
+fn walk<'t>(tree: Merged<'t>, root: Ino, steps: &[Vec<u8>]) -> Result<Option<FoundNode<'t>>> {
+    let mut found: Option<FoundNode<'t>> = None;
     for step in steps {
         found = tree.find(found.map_or(root, |dir| dir.ino), step)?;
         if found.is_none() {

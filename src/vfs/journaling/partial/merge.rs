@@ -5,13 +5,13 @@
 //! has deleted or overwritten, and no move or copy of it is skipped.
 
 use super::content;
-use super::database::{Bucket, Database};
-use super::net::{NetResult, Node, NodeId, SlotId};
-use super::skipped::{Reason, Skipped, SkippedEdit};
+use super::database::{Database, StoredBucket};
+use super::net::{NetNode, NetResult, NodeId, SlotId};
+use super::skipped::{SkipReason, Skipped, SkippedEdit};
 use crate::decoded::editable::Lookup;
 use crate::journal::{self, MARKED};
-use crate::overlay::three_way::{self, Change, Comparison, Conflict, Edit, Outcome};
-use crate::overlay::{Found, Ino, Kind};
+use crate::overlay::three_way::{self, Conflict, MergeChange, MergeFact, MergeOutcome, UserEdit};
+use crate::overlay::{FoundNode, Ino, NodeKind};
 use crate::vfs::Vfs;
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
@@ -27,13 +27,13 @@ pub enum JournalBase {
 
 /// The decision for one place.
 #[derive(Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum MergeDecision {
     /// The database needs no edit here.
     Unchanged,
     /// The user's change is made.
     Recover,
     /// The user's change is skipped.
-    Skip(Reason),
+    Skip(SkipReason),
 }
 
 /// Identifies file content, to recognize a copy.
@@ -62,7 +62,7 @@ pub struct Merge<'m, 'a> {
     /// The database as it is now (theirs).
     pub database: Database<'m>,
     /// The decision for each slot.
-    pub verdicts: Vec<Verdict>,
+    pub verdicts: Vec<MergeDecision>,
     /// The buckets in which no change is recovered.
     pub blocked: HashSet<NodeId>,
     /// True if the database is known to be the base.
@@ -84,7 +84,7 @@ impl<'m, 'a> Merge<'m, 'a> {
             vfs,
             net,
             database: Database::new(vfs, net),
-            verdicts: vec![Verdict::Unchanged; net.slots.len()],
+            verdicts: vec![MergeDecision::Unchanged; net.slots.len()],
             blocked: HashSet::new(),
             is_base,
             originals: None,
@@ -94,8 +94,8 @@ impl<'m, 'a> Merge<'m, 'a> {
         let removed = (0..net.slots.len()).filter(|&at| net.is_removed_bucket(net.slots[at].dir));
         let slots = net.top_down.iter().copied().chain(removed);
         for slot in slots.filter(|&slot| net.is_changed(slot)) {
-            merge.verdicts[slot] = merge.decide(slot).unwrap_or_else(Verdict::Skip);
-            if matches!(merge.verdicts[slot], Verdict::Skip(_)) {
+            merge.verdicts[slot] = merge.decide(slot).unwrap_or_else(MergeDecision::Skip);
+            if matches!(merge.verdicts[slot], MergeDecision::Skip(_)) {
                 merge.todo.push(slot);
             }
         }
@@ -104,7 +104,7 @@ impl<'m, 'a> Merge<'m, 'a> {
     }
 
     /// Skips the change at `slot`, and all changes that depend on it.
-    pub fn skip(&mut self, slot: SlotId, reason: Reason) {
+    pub fn skip(&mut self, slot: SlotId, reason: SkipReason) {
         self.skip_later(slot, reason);
         self.skip_dependents();
     }
@@ -117,13 +117,13 @@ impl<'m, 'a> Merge<'m, 'a> {
 
     /// Describes the change at `at`, if it is skipped and is not the source of a skipped move.
     fn skipped_at(&self, at: SlotId) -> Option<Skipped> {
-        let Verdict::Skip(reason) = &self.verdicts[at] else {
+        let MergeDecision::Skip(reason) = &self.verdicts[at] else {
             return None;
         };
         let net = self.net;
-        let is_skipped = |slot: SlotId| matches!(self.verdicts[slot], Verdict::Skip(_));
+        let is_skipped = |slot: SlotId| matches!(self.verdicts[slot], MergeDecision::Skip(_));
         let slot = &net.slots[at];
-        let is_key = net.nodes[slot.after.or(slot.before)?].kind == Kind::File;
+        let is_key = net.nodes[slot.after.or(slot.before)?].kind == NodeKind::File;
         let edit = match (slot.after, net.moved_from(at)) {
             (_, Some(from)) => SkippedEdit::Move(self.database.path_in_base(from)),
             (Some(_), None) if is_key => SkippedEdit::Write,
@@ -144,67 +144,71 @@ impl<'m, 'a> Merge<'m, 'a> {
         let slots = self.net.top_down.iter().copied();
         let moved = slots.filter(|&at| {
             let is_bucket = self.net.moved_from(at).is_some() && self.file_at(at).is_none();
-            is_bucket && self.verdicts[at] == Verdict::Recover
+            is_bucket && self.verdicts[at] == MergeDecision::Recover
         });
         moved.map(|at| self.database.path(at)).collect()
     }
 
     /// Decides the change at `at` by itself. The place of its bucket is already decided.
-    fn decide(&mut self, at: SlotId) -> Result<Verdict, Reason> {
+    fn decide(&mut self, at: SlotId) -> Result<MergeDecision, SkipReason> {
         let net = self.net;
         let theirs = self.database.entry(at)?;
         let slot = &net.slots[at];
         let edit = match slot.after.map(|node| &net.nodes[node]) {
-            None => Edit::Delete,
-            Some(node) if node.kind == Kind::File => Edit::Store,
-            Some(node) if node.origin.is_none() => Edit::CreateBucket,
-            Some(_) => Edit::MoveBucket,
+            None => UserEdit::Delete,
+            Some(node) if node.kind == NodeKind::File => UserEdit::Store,
+            Some(node) if node.origin.is_none() => UserEdit::CreateBucket,
+            Some(_) => UserEdit::MoveBucket,
         };
-        let change = Change {
+        let change = MergeChange {
             edit,
             theirs: theirs.map(|found| found.kind),
-            is_bucket_gone: matches!(self.database.buckets[slot.dir], Bucket::Gone),
+            is_bucket_gone: matches!(self.database.buckets[slot.dir], StoredBucket::Gone),
         };
         let outcome = three_way::decide(change, |comparison| match comparison {
-            Comparison::TheirsIsBase => self.is_base_at(at),
-            Comparison::SourceIsBase => net.moved_from(at).map_or(Ok(true), |s| self.is_base_at(s)),
-            Comparison::TheirsIsOurs => Ok(self.is_ours(at) == Some(true)),
-            Comparison::OursIsBase => Ok(self.is_undone(at) == Some(true)),
+            MergeFact::TheirsIsBase => self.is_base_at(at),
+            MergeFact::SourceIsBase => net.moved_from(at).map_or(Ok(true), |s| self.is_base_at(s)),
+            MergeFact::TheirsIsOurs => Ok(self.is_ours(at) == Some(true)),
+            MergeFact::OursIsBase => Ok(self.is_undone(at) == Some(true)),
         })?;
         let their_ino = theirs.map(|found| found.ino);
         Ok(match outcome {
-            Outcome::Ours => Verdict::Recover,
-            Outcome::Theirs => {
-                if let (Edit::CreateBucket, Some(node), Some(ino)) = (edit, slot.after, their_ino) {
-                    self.database.buckets[node] = Bucket::At(ino);
+            MergeOutcome::Ours => MergeDecision::Recover,
+            MergeOutcome::Theirs => {
+                if let (UserEdit::CreateBucket, Some(node), Some(ino)) =
+                    (edit, slot.after, their_ino)
+                {
+                    self.database.buckets[node] = StoredBucket::At(ino);
                 }
-                Verdict::Unchanged
+                MergeDecision::Unchanged
             }
-            Outcome::Conflict(conflict) => {
-                Verdict::Skip(self.conflict_reason(at, change, conflict))
+            MergeOutcome::Conflict(conflict) => {
+                MergeDecision::Skip(self.conflict_reason(at, change, conflict))
             }
         })
     }
 
     /// Returns the most specific reason for a conflict.
-    fn conflict_reason(&self, at: SlotId, change: Change, conflict: Conflict) -> Reason {
+    fn conflict_reason(&self, at: SlotId, change: MergeChange, conflict: Conflict) -> SkipReason {
         let net = self.net;
         let compared = match conflict {
             Conflict::BothChanged => net.slots[at].before,
             Conflict::SourceChanged => net.slots[at].after,
             Conflict::BucketGone => None,
         };
-        let is_bucket = change.theirs == Some(Kind::Directory);
+        let is_bucket = change.theirs == Some(NodeKind::Directory);
         match compared.map(|node| (node, &net.nodes[node])) {
-            Some((id, _)) if is_bucket && net.is_removed_bucket(id) => Reason::NotEmpty,
-            Some((_, node)) if node.kind == Kind::File && node.mark.is_none() => Reason::Unproved,
-            _ => Reason::Conflict(conflict),
+            Some((id, _)) if is_bucket && net.is_removed_bucket(id) => SkipReason::NotEmpty,
+            Some((_, node)) if node.kind == NodeKind::File && node.mark.is_none() => {
+                SkipReason::Unproved
+            }
+            _ => SkipReason::Conflict(conflict),
         }
     }
 
     /// Returns true if the database has the entry of the base at `at`. The entries of a bucket are
     /// compared at their own places. A bucket that is moved takes all new keys along.
-    fn is_base_at(&self, at: SlotId) -> Result<bool, Reason> {
+    fn is_base_at(&self, at: SlotId) -> Result<bool, SkipReason> {
         let theirs = self.database.entry(at)?;
         if self.is_base {
             return Ok(true);
@@ -216,10 +220,12 @@ impl<'m, 'a> Merge<'m, 'a> {
         let node = &self.net.nodes[before];
         Ok(match node.kind {
             kind if kind != theirs.kind => false,
-            Kind::File => {
+            NodeKind::File => {
                 node.mark.is_some() && node.mark == stored_value(theirs).map(journal::mark)
             }
-            Kind::Directory => node.place.is_some() || self.database.has_only_known_keys(before)?,
+            NodeKind::Directory => {
+                node.place.is_some() || self.database.has_only_known_keys(before)?
+            }
         })
     }
 
@@ -275,23 +281,23 @@ impl<'m, 'a> Merge<'m, 'a> {
     }
 
     /// Returns the file that is at `at` in the end.
-    fn file_at(&self, at: SlotId) -> Option<&'m Node<'a>> {
+    fn file_at(&self, at: SlotId) -> Option<&'m NetNode<'a>> {
         let node = &self.net.nodes[self.net.slots[at].after?];
-        (node.kind == Kind::File).then_some(node)
+        (node.kind == NodeKind::File).then_some(node)
     }
 
     /// Returns a directory that shows and journals its values as the bucket of `at` does.
     fn directory_of(&self, at: SlotId) -> Ino {
         match self.database.buckets[self.net.slots[at].dir] {
-            Bucket::At(dir) => dir,
+            StoredBucket::At(dir) => dir,
             _ => Ino::ROOT,
         }
     }
 
     /// Skips a recovered change, and queues it for [`skip_dependents`](Self::skip_dependents).
-    fn skip_later(&mut self, slot: SlotId, reason: Reason) {
-        if self.verdicts[slot] == Verdict::Recover {
-            self.verdicts[slot] = Verdict::Skip(reason);
+    fn skip_later(&mut self, slot: SlotId, reason: SkipReason) {
+        if self.verdicts[slot] == MergeDecision::Recover {
+            self.verdicts[slot] = MergeDecision::Skip(reason);
             self.todo.push(slot);
         }
     }
@@ -302,7 +308,7 @@ impl<'m, 'a> Merge<'m, 'a> {
         while let Some(at) = self.todo.pop() {
             let slot = &net.slots[at];
             for other in net.moved_from(at).into_iter().chain(net.moved_to(at)) {
-                self.skip_later(other, Reason::PartOfMove);
+                self.skip_later(other, SkipReason::PartOfMove);
             }
             if let Some(after) = slot.after {
                 self.block_subtree(after);
@@ -316,7 +322,7 @@ impl<'m, 'a> Merge<'m, 'a> {
                 && let Some(bucket) = net.nodes[slot.dir].origin
                 && !matches!(self.database.entry(at), Ok(None))
             {
-                self.skip_later(bucket, Reason::NotEmpty);
+                self.skip_later(bucket, SkipReason::NotEmpty);
             }
         }
     }
@@ -326,11 +332,11 @@ impl<'m, 'a> Merge<'m, 'a> {
         let net = self.net;
         let mut nodes = vec![node];
         while let Some(node) = nodes.pop() {
-            if net.nodes[node].kind == Kind::File || !self.blocked.insert(node) {
+            if net.nodes[node].kind == NodeKind::File || !self.blocked.insert(node) {
                 continue;
             }
             for &at in net.nodes[node].slots.values() {
-                self.skip_later(at, Reason::InSkippedBucket);
+                self.skip_later(at, SkipReason::InSkippedBucket);
                 let slot = &net.slots[at];
                 nodes.extend(slot.after);
                 nodes.extend(slot.before.filter(|&old| net.is_removed_bucket(old)));
@@ -346,7 +352,7 @@ impl<'m, 'a> Merge<'m, 'a> {
         let slot = &net.slots[at];
         let mut contents = Vec::new();
         for &node in &slot.history {
-            if net.nodes[node].kind == Kind::Directory || !self.copies.insert(node) {
+            if net.nodes[node].kind == NodeKind::Directory || !self.copies.insert(node) {
                 continue;
             }
             // The copy of a value that came back to its own place endangers no other value.
@@ -371,7 +377,7 @@ impl<'m, 'a> Merge<'m, 'a> {
             .filter_map(|c| originals.remove(c))
             .flatten()
         {
-            self.skip_later(original, Reason::CopySkipped);
+            self.skip_later(original, SkipReason::CopySkipped);
         }
         self.originals = Some(originals);
     }
@@ -386,7 +392,10 @@ impl<'m, 'a> Merge<'m, 'a> {
                 .before
                 .is_some_and(|node| !net.nodes[node].edits.is_empty());
             let survives = net.moved_to(at).is_some() && !is_edited;
-            if self.verdicts[at] != Verdict::Recover || survives || self.is_ours(at) == Some(true) {
+            if self.verdicts[at] != MergeDecision::Recover
+                || survives
+                || self.is_ours(at) == Some(true)
+            {
                 continue;
             }
             let Some(value) = self.value_at(at) else {
@@ -414,8 +423,8 @@ impl<'m, 'a> Merge<'m, 'a> {
 }
 
 /// Returns the stored value of a key; `None` for a bucket.
-fn stored_value(found: Found<'_>) -> Option<&[u8]> {
-    if found.kind != Kind::File {
+fn stored_value(found: FoundNode<'_>) -> Option<&[u8]> {
+    if found.kind != NodeKind::File {
         return None;
     }
     let element = found.element?;

@@ -6,7 +6,7 @@
 
 use crate::journal::{self, DirKey, Op, Reader};
 use crate::keyspace::step::{self, Level};
-use crate::overlay::Kind;
+use crate::overlay::NodeKind;
 use std::collections::{BTreeMap, HashMap};
 use std::mem;
 
@@ -19,9 +19,9 @@ pub type SlotId = usize;
 pub const ROOT: NodeId = 0;
 
 /// A key or a bucket.
-pub struct Node<'a> {
+pub struct NetNode<'a> {
     /// The kind. An entry of the base counts as a bucket unless an operation shows otherwise.
-    pub kind: Kind,
+    pub kind: NodeKind,
     /// The node's place in the base; `None` for a new node and for the root.
     pub origin: Option<SlotId>,
     /// The node's place in the end; `None` for a removed node and for the root.
@@ -61,7 +61,7 @@ enum Numbered {
 /// The net result of a journal.
 pub struct NetResult<'a> {
     /// All nodes that the journal mentions.
-    pub nodes: Vec<Node<'a>>,
+    pub nodes: Vec<NetNode<'a>>,
     /// All places that the journal mentions.
     pub slots: Vec<Slot>,
     /// The places in the buckets that exist in the end, each after the place of its bucket.
@@ -89,7 +89,7 @@ impl<'a> NetResult<'a> {
             maybe_replaced: Vec::new(),
             numbered: HashMap::from([(journal::ROOT, Numbered::Bucket(ROOT))]),
         };
-        net.add_node(Kind::Directory, None);
+        net.add_node(NodeKind::Directory, None);
         for op in journal {
             if net.apply(op, tree).is_none() {
                 net.invalid += 1;
@@ -101,7 +101,7 @@ impl<'a> NetResult<'a> {
     /// Completes the result. The base had an empty bucket at each of the `replaced` places.
     pub fn finish(&mut self, replaced: Vec<SlotId>) {
         for slot in replaced {
-            self.slots[slot].before = Some(self.add_node(Kind::Directory, Some(slot)));
+            self.slots[slot].before = Some(self.add_node(NodeKind::Directory, Some(slot)));
         }
         self.place_nodes();
         self.join_recreated_buckets();
@@ -128,8 +128,8 @@ impl<'a> NetResult<'a> {
 
     /// Returns true if `node` is a bucket that does not exist in the end.
     pub fn is_removed_bucket(&self, node: NodeId) -> bool {
-        let Node { kind, place, .. } = self.nodes[node];
-        node != ROOT && kind == Kind::Directory && place.is_none()
+        let NetNode { kind, place, .. } = self.nodes[node];
+        node != ROOT && kind == NodeKind::Directory && place.is_none()
     }
 
     /// Applies one operation. Returns `None` if it contradicts the ones before it.
@@ -139,9 +139,9 @@ impl<'a> NetResult<'a> {
                 let numbered = self.resolve_directory(at, tree)?;
                 self.numbered.insert(*number, numbered);
             }
-            Op::Mkdir { at } | Op::Rmdir { at } if self.is_in_tree(at) => {}
-            Op::Create { at } => self.create(at, Kind::File)?,
-            Op::Mkdir { at } => self.create(at, Kind::Directory)?,
+            Op::Mkdir { at } | Op::Rmdir { at } if self.is_in_key_tree(at) => {}
+            Op::Create { at } => self.create(at, NodeKind::File)?,
+            Op::Mkdir { at } => self.create(at, NodeKind::Directory)?,
             Op::Unlink { at } | Op::Rmdir { at } => {
                 if matches!(op, Op::Unlink { .. }) {
                     self.resolve_file(at)?;
@@ -160,7 +160,7 @@ impl<'a> NetResult<'a> {
                 let to = self.resolve_slot(to)?;
                 if !exchange && from != to {
                     self.inherit_lease(moved, to);
-                    let is_bucket = self.nodes[moved].kind == Kind::Directory;
+                    let is_bucket = self.nodes[moved].kind == NodeKind::Directory;
                     if is_bucket && self.slots[to].history.is_empty() {
                         self.maybe_replaced.push(to);
                     }
@@ -201,7 +201,7 @@ impl<'a> NetResult<'a> {
         Some(Numbered::Bucket(node))
     }
 
-    fn is_in_tree(&self, at: &DirKey<'_>) -> bool {
+    fn is_in_key_tree(&self, at: &DirKey<'_>) -> bool {
         matches!(self.numbered.get(&at.dir), Some(Numbered::InTree { .. }))
     }
 
@@ -236,9 +236,9 @@ impl<'a> NetResult<'a> {
         let is_in_base = dir == ROOT || self.nodes[dir].origin.is_some();
         if is_in_base && self.slots[slot].history.is_empty() {
             let kind = if self.tree == Some(dir) {
-                Kind::File
+                NodeKind::File
             } else {
-                Kind::Directory
+                NodeKind::Directory
             };
             let node = self.add_node(kind, Some(slot));
             self.slots[slot].before = Some(node);
@@ -248,14 +248,14 @@ impl<'a> NetResult<'a> {
     }
 
     /// Returns the node at `at`, which the operation shows to be a key.
-    fn resolve_file(&mut self, at: &DirKey<'_>) -> Option<&mut Node<'a>> {
+    fn resolve_file(&mut self, at: &DirKey<'_>) -> Option<&mut NetNode<'a>> {
         let (_, node) = self.resolve_entry(at)?;
         let node = &mut self.nodes[node];
-        node.kind = Kind::File;
+        node.kind = NodeKind::File;
         Some(node)
     }
 
-    fn create(&mut self, at: &DirKey<'_>, kind: Kind) -> Option<()> {
+    fn create(&mut self, at: &DirKey<'_>, kind: NodeKind) -> Option<()> {
         let slot = self.resolve_slot(at)?;
         let node = self.add_node(kind, None);
         self.inherit_lease(node, slot);
@@ -279,8 +279,8 @@ impl<'a> NetResult<'a> {
         self.nodes[node].lease_donors.extend(donors);
     }
 
-    fn add_node(&mut self, kind: Kind, origin: Option<SlotId>) -> NodeId {
-        self.nodes.push(Node {
+    fn add_node(&mut self, kind: NodeKind, origin: Option<SlotId>) -> NodeId {
+        self.nodes.push(NetNode {
             kind,
             origin,
             place: None,
@@ -321,7 +321,7 @@ impl<'a> NetResult<'a> {
         while let Some(slot) = todo.pop() {
             if let (Some(old), Some(new)) = (self.slots[slot].before, self.slots[slot].after)
                 && self.is_removed_bucket(old)
-                && self.nodes[new].kind == Kind::Directory
+                && self.nodes[new].kind == NodeKind::Directory
                 && self.nodes[new].origin.is_none()
             {
                 self.move_entries(new, old);

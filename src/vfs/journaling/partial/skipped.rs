@@ -11,7 +11,7 @@ pub struct Skipped {
     /// The change.
     pub edit: SkippedEdit,
     /// The reason.
-    pub reason: Reason,
+    pub reason: SkipReason,
 }
 
 /// The kind of a skipped change.
@@ -33,7 +33,7 @@ pub enum SkippedEdit {
 
 /// The reason why a change is skipped.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Reason {
+pub enum SkipReason {
     /// The change conflicts with one in the database.
     Conflict(Conflict),
     /// The journal has no fingerprint of the value that was edited.
@@ -52,8 +52,8 @@ pub enum Reason {
     Failed(String),
 }
 
-impl From<Error> for Reason {
-    fn from(e: Error) -> Reason {
-        Reason::Failed(e.to_string())
+impl From<Error> for SkipReason {
+    fn from(e: Error) -> SkipReason {
+        SkipReason::Failed(e.to_string())
     }
 }

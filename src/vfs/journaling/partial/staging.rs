@@ -5,15 +5,15 @@
 //! works, and is really renamed, so that it keeps its stored bytes, its sequence and its lease.
 
 use super::content::first_effective_edit;
-use super::database::{Bucket, steps_to};
-use super::merge::{Merge, Verdict};
+use super::database::{StoredBucket, steps_to};
+use super::merge::{Merge, MergeDecision};
 use super::net::{NodeId, ROOT, SlotId};
-use super::skipped::{Reason, Skipped, SkippedEdit};
+use super::skipped::{SkipReason, Skipped, SkippedEdit};
 use crate::journal::{self, DirKey, Op};
-use crate::overlay::three_way::{self, Change, Comparison, Conflict, Edit, Outcome};
-use crate::overlay::{Ino, Kind};
+use crate::overlay::three_way::{self, Conflict, MergeChange, MergeFact, MergeOutcome, UserEdit};
+use crate::overlay::{Ino, NodeKind};
 use crate::vfs::ops::xattr::SEQUENCE;
-use crate::vfs::{Error, Replayed, Result, Vfs};
+use crate::vfs::{Error, ReplayedJournal, Result, Vfs};
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 
@@ -23,7 +23,7 @@ pub struct Trial<'a> {
     /// The records that were replayed. They are valid only if nothing was `refused`.
     pub records: Vec<Vec<Op<'a>>>,
     /// The changes that the file system has refused.
-    pub refused: Vec<(SlotId, Reason)>,
+    pub refused: Vec<(SlotId, SkipReason)>,
     /// The sequences that were not set. No other change depends on a sequence.
     pub skipped_sequences: Vec<Skipped>,
 }
@@ -33,7 +33,7 @@ struct Staging<'m, 'a> {
     vfs: &'m Vfs,
     merge: &'m Merge<'m, 'a>,
     trial: Trial<'a>,
-    replayed: Replayed,
+    replayed: ReplayedJournal,
     /// The number of each directory in the new journal.
     numbers: HashMap<Ino, u64>,
     /// The buckets that were created.
@@ -52,7 +52,7 @@ pub fn stage<'m, 'a>(vfs: &'m Vfs, merge: &'m Merge<'m, 'a>) -> Trial<'a> {
         vfs,
         merge,
         trial: Trial::default(),
-        replayed: Replayed::default(),
+        replayed: ReplayedJournal::default(),
         numbers: HashMap::from([(Ino::ROOT, journal::ROOT)]),
         created: HashMap::new(),
         parked: HashMap::new(),
@@ -60,7 +60,7 @@ pub fn stage<'m, 'a>(vfs: &'m Vfs, merge: &'m Merge<'m, 'a>) -> Trial<'a> {
         vacated: BTreeSet::new(),
     };
     let net = merge.net;
-    let is_recovered = |slot: &SlotId| merge.verdicts[*slot] == Verdict::Recover;
+    let is_recovered = |slot: &SlotId| merge.verdicts[*slot] == MergeDecision::Recover;
     let origins = net.nodes.iter().rev().filter_map(|node| node.origin);
     for slot in origins.filter(is_recovered) {
         if let Err(e) = staging.vacate(slot) {
@@ -93,11 +93,11 @@ impl<'a> Staging<'_, 'a> {
         };
         let at = self.place_of_slot(slot)?;
         let dir = self.replayed.dir(&at)?;
-        if dir.is_in_tree() {
+        if dir.is_in_key_tree() {
             self.vacated.insert(dir);
         }
         let destination = net.moved_to(slot).map(|to| &self.merge.verdicts[to]);
-        if destination != Some(&Verdict::Recover) {
+        if destination != Some(&MergeDecision::Recover) {
             return self.remove(at);
         }
         let to = self.parking_place(node)?;
@@ -120,7 +120,7 @@ impl<'a> Staging<'_, 'a> {
         } else if node.origin.is_none() {
             // A journal of format 1 does not record that a rename has replaced an entry.
             self.remove(at.clone())?;
-            if node.kind == Kind::Directory {
+            if node.kind == NodeKind::Directory {
                 self.replay_and_record(Op::Mkdir { at: at.clone() })?;
                 let made = self.vfs.node_at(&at, &self.replayed)?;
                 self.created.insert(id, made);
@@ -133,7 +133,8 @@ impl<'a> Staging<'_, 'a> {
             edit.places_mut().for_each(|place| place.clone_from(&at));
             self.replay_and_record(edit)?;
         }
-        if node.kind == Kind::File && (node.sequence.is_some() || !node.lease_donors.is_empty()) {
+        if node.kind == NodeKind::File && (node.sequence.is_some() || !node.lease_donors.is_empty())
+        {
             let sequence = self.merge.database.lease(id);
             self.replay_and_record(Op::Sequence { at, sequence })?;
         }
@@ -144,7 +145,7 @@ impl<'a> Staging<'_, 'a> {
     fn merge_sequence(&mut self, slot: SlotId) {
         let net = self.merge.net;
         if let Some(node) = net.slots[slot].after
-            && net.nodes[node].kind == Kind::Directory
+            && net.nodes[node].kind == NodeKind::Directory
             && let Some(sequence) = net.nodes[node].sequence
             && let Err(reason) = self.set_sequence(slot, node, sequence)
         {
@@ -156,37 +157,42 @@ impl<'a> Staging<'_, 'a> {
         }
     }
 
-    fn set_sequence(&mut self, slot: SlotId, node: NodeId, sequence: u64) -> Result<(), Reason> {
+    fn set_sequence(
+        &mut self,
+        slot: SlotId,
+        node: NodeId,
+        sequence: u64,
+    ) -> Result<(), SkipReason> {
         match &self.merge.database.buckets[node] {
-            _ if self.merge.blocked.contains(&node) => return Err(Reason::InSkippedBucket),
-            Bucket::Gone => return Err(Reason::Conflict(Conflict::BucketGone)),
-            Bucket::Unreadable(reason) => return Err(reason.clone()),
-            Bucket::At(_) | Bucket::New => {}
+            _ if self.merge.blocked.contains(&node) => return Err(SkipReason::InSkippedBucket),
+            StoredBucket::Gone => return Err(SkipReason::Conflict(Conflict::BucketGone)),
+            StoredBucket::Unreadable(reason) => return Err(reason.clone()),
+            StoredBucket::At(_) | StoredBucket::New => {}
         }
         let digits = self.vfs.getxattr(self.directory(node)?, SEQUENCE)?;
         let theirs = String::from_utf8_lossy(&digits).parse().unwrap_or(u64::MAX);
-        let change = Change {
-            edit: Edit::SetSequence,
-            theirs: Some(Kind::Directory),
+        let change = MergeChange {
+            edit: UserEdit::SetSequence,
+            theirs: Some(NodeKind::Directory),
             is_bucket_gone: false,
         };
         // A journal does not record the old sequence. A higher one overwrites nothing, whereas a
         // lower one would make the application hand out IDs again.
         let outcome = three_way::decide(change, |comparison| {
-            Ok::<_, Reason>(match comparison {
-                Comparison::TheirsIsBase => theirs < sequence,
-                Comparison::TheirsIsOurs => theirs == sequence,
-                Comparison::OursIsBase => false,
-                Comparison::SourceIsBase => true,
+            Ok::<_, SkipReason>(match comparison {
+                MergeFact::TheirsIsBase => theirs < sequence,
+                MergeFact::TheirsIsOurs => theirs == sequence,
+                MergeFact::OursIsBase => false,
+                MergeFact::SourceIsBase => true,
             })
         })?;
         match outcome {
-            Outcome::Ours => {
+            MergeOutcome::Ours => {
                 let at = self.place_of_slot(slot)?;
                 Ok(self.replay_and_record(Op::Sequence { at, sequence })?)
             }
-            Outcome::Theirs => Ok(()),
-            Outcome::Conflict(_) => Err(Reason::HigherSequence),
+            MergeOutcome::Theirs => Ok(()),
+            MergeOutcome::Conflict(_) => Err(SkipReason::HigherSequence),
         }
     }
 
@@ -246,7 +252,7 @@ impl<'a> Staging<'_, 'a> {
 
     fn directory(&self, node: NodeId) -> Result<Ino> {
         match self.merge.database.buckets[node] {
-            Bucket::At(ino) => Ok(ino),
+            StoredBucket::At(ino) => Ok(ino),
             _ => self.created.get(&node).copied().ok_or(Error::NotFound),
         }
     }
@@ -255,7 +261,7 @@ impl<'a> Staging<'_, 'a> {
     fn place_of_slot(&mut self, slot: SlotId) -> Result<DirKey<'a>> {
         let slot = &self.merge.net.slots[slot];
         let mut dir = self.directory(slot.dir)?;
-        if !dir.is_in_tree() {
+        if !dir.is_in_key_tree() {
             return self.dir_key(dir, slot.key.clone());
         }
         let mut steps = steps_to(self.vfs.merged(&self.vfs.read_staged()), dir, &slot.key)?;
@@ -299,20 +305,20 @@ impl<'a> Staging<'_, 'a> {
     }
 
     /// Returns the node at `at`, also if it has the other name of its key.
-    fn find_existing(&self, at: &DirKey<'_>) -> Result<Option<(Ino, Kind)>> {
+    fn find_existing(&self, at: &DirKey<'_>) -> Result<Option<(Ino, NodeKind)>> {
         let dir = self.replayed.dir(at)?;
         let staged = self.vfs.read_staged();
         if let Some(found) = self.vfs.merged(&staged).find(dir, &at.key)? {
             return Ok(Some((found.ino, found.kind)));
         }
         let alias = self.vfs.alias(&staged, dir, &at.key)?;
-        Ok(alias.map(|alias| (alias.ino, Kind::File)))
+        Ok(alias.map(|alias| (alias.ino, NodeKind::File)))
     }
 
     fn remove(&mut self, at: DirKey<'a>) -> Result<()> {
         match self.find_existing(&at)? {
-            Some((_, Kind::File)) => self.replay_and_record(Op::Unlink { at }),
-            Some((_, Kind::Directory)) => self.replay_and_record(Op::Rmdir { at }),
+            Some((_, NodeKind::File)) => self.replay_and_record(Op::Unlink { at }),
+            Some((_, NodeKind::Directory)) => self.replay_and_record(Op::Rmdir { at }),
             None => Ok(()),
         }
     }
@@ -330,7 +336,7 @@ impl<'a> Staging<'_, 'a> {
     fn replay_and_record(&mut self, op: Op<'a>) -> Result<()> {
         let mut record = Vec::new();
         for at in op.places() {
-            if let Some((ino, Kind::File)) = self.find_existing(at)?
+            if let Some((ino, NodeKind::File)) = self.find_existing(at)?
                 && self.vfs.staged_content(ino).is_none()
                 && let Some(mark) = self.vfs.stored_mark(ino)
             {

@@ -6,7 +6,7 @@ use std::ops::Bound;
 
 use super::EntryRef;
 use crate::bolt::page::HEADER;
-use crate::overlay::{Entry, Found, Ino, Kind, Staged};
+use crate::overlay::{Entry, FoundNode, Ino, NodeKind, Staged};
 use crate::vfs::control_dir::nodes;
 use crate::vfs::{Attr, Result, Vfs};
 
@@ -26,7 +26,7 @@ impl Vfs {
         let dir = self.dir_to_edit(dir, name);
         let entry_ref = EntryRef::Name(name);
         let has_journal = self.journal.lock().file.is_some();
-        if has_journal || dir.is_in_tree() || entry_ref.is_fixed(dir) {
+        if has_journal || dir.is_in_key_tree() || entry_ref.is_fixed(dir) {
             return Ok(false);
         }
         self.require_editable(dir)?;
@@ -48,7 +48,7 @@ impl Vfs {
         edit.copy_up(copy_ups);
         edit.clear(dir, &key, in_base);
         edit.remove_dir(ino);
-        self.touch(&mut edit, dir, Kind::Directory);
+        self.touch(&mut edit, dir, NodeKind::Directory);
         Ok(true)
     }
 
@@ -141,8 +141,10 @@ impl Vfs {
 
     /// Returns true if the directory `ino` shows exactly the elements of a stored bucket.
     fn is_unedited_bucket(&self, ino: Ino) -> bool {
-        let is_special =
-            ino.is_root() || ino.is_in_tree() || ino.undecoded().is_some() || nodes::is_fixed(ino);
+        let is_special = ino.is_root()
+            || ino.is_in_key_tree()
+            || ino.undecoded().is_some()
+            || nodes::is_fixed(ino);
         let staged = self.read_staged();
         let is_edited = staged.entries(ino, Bound::Unbounded).next().is_some();
         !is_special && !is_edited && !staged.is_removed(ino)
@@ -159,9 +161,9 @@ impl Vfs {
 
 /// Returns true if `found` is a bucket in which nothing but deletions is staged. Staged nodes at
 /// any depth have an entry in each directory above them, so checking one level is enough.
-fn can_drop(staged: &Staged, found: &Found<'_>) -> bool {
+fn can_drop(staged: &Staged, found: &FoundNode<'_>) -> bool {
     let mut entries = staged.entries(found.ino, Bound::Unbounded);
-    found.kind == Kind::Directory
-        && !found.ino.is_in_tree()
+    found.kind == NodeKind::Directory
+        && !found.ino.is_in_key_tree()
         && entries.all(|(_, entry)| entry == Entry::Whiteout)
 }

@@ -136,7 +136,7 @@ fn random_documents_in_every_style() {
             assert!(
                 found == style
                     || found
-                        == Style {
+                        == JsonStyle {
                             separators: Separators::Compact,
                             ..style
                         }

@@ -16,7 +16,7 @@ fn check_round_trip(key: &[u8], parent: Parent) -> Vec<u8> {
     );
     assert!(!(parent == Parent::Root && n == CONTROL_DIR));
     let mut appended = b"before".to_vec();
-    Style::Mostly.encode_into(&mut appended, key, parent);
+    NameStyle::Mostly.encode_into(&mut appended, key, parent);
     assert_eq!(appended.strip_prefix(b"before"), Some(&n[..]));
     match decode(&n, parent) {
         Ok(Decoded::Key(k)) => assert_eq!(k, key),
@@ -49,7 +49,7 @@ fn names_round_trip_in_each_style() {
     let mut rng = Rng::new(4);
     for _ in 0..10_000 {
         let key = random_key(&mut rng);
-        for style in [Style::Mostly, Style::Hex, Style::Text] {
+        for style in [NameStyle::Mostly, NameStyle::Hex, NameStyle::Text] {
             if is_its_own_name(&key, Parent::Other) {
                 continue;
             }
@@ -65,9 +65,9 @@ fn names_round_trip_in_each_style() {
             assert!(is_whole, "{style:?}: {key:?}");
             let is_hex = name.starts_with(b"0x");
             let wanted = match style {
-                Style::Hex => !is_text(&key),
-                Style::Text => false,
-                Style::Mostly => is_hex,
+                NameStyle::Hex => !is_text(&key),
+                NameStyle::Text => false,
+                NameStyle::Mostly => is_hex,
             };
             assert_eq!(is_hex, wanted, "{style:?}: {key:?}");
         }

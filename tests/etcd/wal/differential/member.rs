@@ -11,7 +11,7 @@ use boltfs::etcd::buckets::{KEY_BUCKET, LEASE_BUCKET, META_BUCKET, bucket};
 use boltfs::etcd::meta::FINISHED;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::{Record, Revision};
-use boltfs::etcd::rebuild::Content;
+use boltfs::etcd::rebuild::RebuiltContent;
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use boltfs::etcd::wal::replay::{ReplayLimit, replay};
@@ -170,7 +170,7 @@ impl Member {
             );
             commit_to(file, &base, replayed.unwrap().edits());
         };
-        let whole = write_content(&Content::default());
+        let whole = write_content(&RebuiltContent::default());
         advance(&whole, model.wal.len());
         let replayed = State::of(&whole.snapshot());
         let modeled: Vec<_> = model.keys.values().map(|kv| format!("{kv:?}")).collect();
@@ -179,7 +179,7 @@ impl Member {
             (model.revision, &modeled)
         );
 
-        let file = write_content(&Content::default());
+        let file = write_content(&RebuiltContent::default());
         let applied = model.wal.len() - rng.below(2) * rng.below(30);
         let mut ends: Vec<_> = (0..4).map(|_| rng.range(1, applied)).collect();
         ends.extend(compactions.range(..=applied).map(|(index, _)| index));
@@ -230,7 +230,7 @@ impl Member {
 
     /// Returns the database after the entries that `limit` allows.
     pub fn database_at(&self, limit: ReplayLimit) -> Snapshot {
-        let file = write_content(&Content::default());
+        let file = write_content(&RebuiltContent::default());
         let base = file.snapshot();
         let wal = read_wal(&self.permitted);
         let index = Index::latest(&base).unwrap();
@@ -309,7 +309,7 @@ fn commit_to<'a>(file: &'a MemDisk, base: &'a Snapshot, edits: Edits<'a>) {
     commit(file, base, None, changes, &CommitOptions::default()).unwrap();
 }
 
-pub fn write_content(content: &Content<'_>) -> MemDisk {
+pub fn write_content(content: &RebuiltContent<'_>) -> MemDisk {
     let file = MemDisk::new(Vec::new());
     let shape = Shape {
         page_size: PAGE as _,

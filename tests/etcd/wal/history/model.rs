@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
-use boltfs::etcd::wal::history::Database;
+use boltfs::etcd::wal::history::CompactedDatabase;
 use boltfs::etcd::wal::request::{Compare, CompareTarget, KeyRange, Operation, Put, Request, Txn};
 
 /// Field numbers of etcd's `InternalRaftRequest`.
@@ -199,8 +199,8 @@ impl<'a> Model<'a> {
         self.records.iter().copied().filter(is_kept).collect()
     }
 
-    pub fn database(&self, records: Vec<Record<'a>>, compacted: i64) -> Database<'a> {
-        Database {
+    pub fn database(&self, records: Vec<Record<'a>>, compacted: i64) -> CompactedDatabase<'a> {
+        CompactedDatabase {
             revision: self.revision,
             compacted,
             records: Box::new(records.into_iter().map(Some)),

@@ -5,7 +5,7 @@ mod verify;
 
 use std::collections::{BTreeMap, HashMap};
 
-use boltfs::overlay::{Ino, Kind};
+use boltfs::overlay::{Ino, NodeKind};
 use boltfs::vfs::{Error, RenameMode};
 use boltfs::view::name::{self, Parent};
 
@@ -64,7 +64,7 @@ impl Driver {
     }
 
     fn pick_dir(&mut self, rng: &mut Rng) -> Id {
-        let dirs = self.model.linked(Kind::Directory);
+        let dirs = self.model.linked(NodeKind::Directory);
         *rng.pick(&dirs)
     }
 
@@ -81,12 +81,12 @@ impl Driver {
     /// One random operation.
     pub fn step(&mut self, rng: &mut Rng) {
         match rng.below(40) {
-            0..=4 => self.create(rng, Kind::File),
-            5..=6 => self.create(rng, Kind::Directory),
+            0..=4 => self.create(rng, NodeKind::File),
+            5..=6 => self.create(rng, NodeKind::Directory),
             7..=12 => self.write(rng),
             13..=15 => self.truncate(rng),
-            16..=18 => self.remove(rng, Kind::File),
-            19..=21 => self.remove(rng, Kind::Directory),
+            16..=18 => self.remove(rng, NodeKind::File),
+            19..=21 => self.remove(rng, NodeKind::Directory),
             22..=27 => self.rename(rng),
             28..=29 => self.read_while_changing(rng),
             30 => self.clear(rng),
@@ -132,14 +132,14 @@ impl Driver {
         (name, key.len() <= 255 || known)
     }
 
-    fn create(&mut self, rng: &mut Rng, kind: Kind) {
+    fn create(&mut self, rng: &mut Rng, kind: NodeKind) {
         let dir = self.pick_dir(rng);
         let key = self.pick_key(rng, dir);
         self.create_at(dir, key, kind);
     }
 
-    fn create_at(&mut self, dir: Id, key: Vec<u8>, kind: Kind) {
-        let is_dir = kind == Kind::Directory;
+    fn create_at(&mut self, dir: Id, key: Vec<u8>, kind: NodeKind) {
+        let is_dir = kind == NodeKind::Directory;
         let at = self.ino(dir);
         let (name, can_be_named) = self.name(dir, &key);
         let expected = if dir == ROOT && !is_dir {
@@ -180,7 +180,7 @@ impl Driver {
     }
 
     fn pick_file(&mut self, rng: &mut Rng) -> Option<(Id, Ino)> {
-        let files = self.model.linked(Kind::File);
+        let files = self.model.linked(NodeKind::File);
         if files.is_empty() {
             return None;
         }
@@ -234,14 +234,14 @@ impl Driver {
         self.resize(id, ino, size);
     }
 
-    fn remove(&mut self, rng: &mut Rng, kind: Kind) {
+    fn remove(&mut self, rng: &mut Rng, kind: NodeKind) {
         let dir = self.pick_dir(rng);
         let key = self.pick_key(rng, dir);
         self.remove_at(dir, &key, kind);
     }
 
-    fn remove_at(&mut self, dir: Id, key: &[u8], kind: Kind) {
-        let is_dir = kind == Kind::Directory;
+    fn remove_at(&mut self, dir: Id, key: &[u8], kind: NodeKind) {
+        let is_dir = kind == NodeKind::Directory;
         let at = self.ino(dir);
         let child = self.model.entries(dir).get(key).copied();
         if let Some(child) = child {

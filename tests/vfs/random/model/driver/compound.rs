@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use boltfs::overlay::Kind;
+use boltfs::overlay::NodeKind;
 use boltfs::vfs::{Error, RenameMode};
 use boltfs::view::name::{self, Parent};
 
@@ -56,8 +56,8 @@ impl Driver {
                     .unwrap_or_else(|| panic!("{} is not there", name.escape_ascii()));
                 let known = *self.inos.entry(id).or_insert(attr.ino);
                 assert_eq!((known, attr.nlink), (attr.ino, 1));
-                assert_eq!(attr.kind == Kind::Directory, self.model.is_dir(id));
-                if attr.kind == Kind::File {
+                assert_eq!(attr.kind == NodeKind::Directory, self.model.is_dir(id));
+                if attr.kind == NodeKind::File {
                     assert_eq!(attr.size, self.model.file_content(id).len() as u64);
                 }
                 *seen.entry(key.clone()).or_insert(0) += 1;
@@ -79,14 +79,14 @@ impl Driver {
         let key = self.pick_key(rng, dir);
         untouched.remove(&key);
         match rng.below(4) {
-            0 => self.remove_at(dir, &key, Kind::File),
-            1 => self.remove_at(dir, &key, Kind::Directory),
+            0 => self.remove_at(dir, &key, NodeKind::File),
+            1 => self.remove_at(dir, &key, NodeKind::Directory),
             2 => {
                 let new = self.pick_key(rng, dir);
                 untouched.remove(&new);
                 self.rename_at(dir, &key, dir, &new, RenameMode::Replace);
             }
-            _ => self.create(rng, Kind::File),
+            _ => self.create(rng, NodeKind::File),
         }
     }
 
@@ -100,7 +100,7 @@ impl Driver {
         if let Some((above, key)) = self.model.parent.get(&dir).cloned()
             && rng.one_in(2)
         {
-            self.remove_at(above, &key, Kind::Directory);
+            self.remove_at(above, &key, NodeKind::Directory);
             if rng.one_in(2) {
                 let at = self.ino(above);
                 let (name, _) = self.name(above, &key);
@@ -123,9 +123,9 @@ impl Driver {
         for (key, id) in self.model.entries(dir).clone() {
             if self.model.is_dir(id) {
                 self.clear_dir(id);
-                self.remove_at(dir, &key, Kind::Directory);
+                self.remove_at(dir, &key, NodeKind::Directory);
             } else {
-                self.remove_at(dir, &key, Kind::File);
+                self.remove_at(dir, &key, NodeKind::File);
             }
         }
     }
@@ -146,7 +146,7 @@ impl Driver {
         }
         let contents = [from, to].map(|id| self.model.file_content(id));
         self.rename_at(from_dir, &from_key, to_dir, &to_key, RenameMode::Replace);
-        self.create_at(from_dir, from_key.clone(), Kind::File);
+        self.create_at(from_dir, from_key.clone(), NodeKind::File);
         let copy = self.model.entries(from_dir)[&from_key];
         for (id, content) in [copy, from].into_iter().zip(contents) {
             let ino = self.ino(id);
@@ -202,9 +202,9 @@ impl Driver {
             self.fs.vfs.forget(self.inos[&id]);
         } else {
             let kind = if rng.one_in(2) {
-                Kind::Directory
+                NodeKind::Directory
             } else {
-                Kind::File
+                NodeKind::File
             };
             let all = self.model.linked(kind);
             if !all.is_empty() {

@@ -1,6 +1,6 @@
 //! Comparisons of the file system's content, pending changes and commits with the model.
 
-use boltfs::overlay::{Ino, Kind, Selection};
+use boltfs::overlay::{Ino, NodeKind, Selection};
 use boltfs::view::name::{self, Parent};
 
 use super::super::{Change, Model, ROOT};
@@ -11,7 +11,7 @@ use crate::common::read::read;
 impl Driver {
     /// Compares everything that can be seen.
     pub(super) fn check(&mut self) {
-        for dir in self.model.linked(Kind::Directory) {
+        for dir in self.model.linked(NodeKind::Directory) {
             let at = self.ino(dir);
             let (mut names, end) = self.fs.list(at, 7);
             end.unwrap();
