@@ -26,6 +26,9 @@ pub struct Output {
     pub stderr: String,
 }
 
+/// The exit status of a Rust program that panics.
+const PANIC_STATUS: i32 = 101;
+
 impl Output {
     /// Returns true if the program exited with 0.
     pub fn is_success(&self) -> bool {
@@ -49,13 +52,14 @@ impl Output {
         self
     }
 
-    /// Asserts that the program failed without timing out.
+    /// Asserts that the program failed without timing out or panicking.
     #[track_caller]
     pub fn expect_failure(self) -> Output {
         assert!(
             self.status.is_some_and(|status| !status.success()),
             "{self}"
         );
+        assert_ne!(self.code(), Some(PANIC_STATUS), "{self}");
         self
     }
 }
@@ -171,12 +175,20 @@ fn capture_output(timeout: Duration, command: &mut Command, input: &[u8]) -> Out
     }
 }
 
-/// Returns `lines` as a bash script, in which `not COMMAND` asserts that the command fails.
+/// Returns `lines` as a bash script, in which `not COMMAND` asserts that the command fails. A panic
+/// (101) and a missing command (127) do not count as the expected failure.
 ///
 /// `! COMMAND` is rejected: `set -e` ignores its status, so it would assert nothing.
 #[track_caller]
 pub fn script(lines: &str) -> String {
-    const NOT: &str = "not() { if \"$@\"; then echo \"succeeded: $*\" >&2; exit 1; fi; }\n";
+    const NOT: &str = r#"not() {
+        local status=0
+        "$@" || status=$?
+        case $status in
+            0 | 101 | 127) echo "unexpected exit status $status: $*" >&2; exit 1 ;;
+        esac
+    }
+"#;
     let commands = lines.split(['\n', ';']).flat_map(|part| part.split("&&"));
     for command in commands.map(str::trim_start) {
         assert!(
