@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::codec::hex;
 use crate::control::identity::{self, Secret, Unreachable};
 use crate::control::protocol::{
-    MAX_ANSWER_LEN, MountPhase, STRICT_UNMOUNT, UnmountRefusal, receive, send, texts,
+    MAX_ANSWER_LEN, MountPhase, STRICT_UNMOUNT, UnmountRefusal, receive, send, strings_in,
 };
 use crate::control::request::ControlRequest;
 use crate::host::mount::mountinfo::Mount;
@@ -173,9 +173,9 @@ impl Client {
                 Ok(UnmountAnswer::Unmounted(namespace))
             }
             "yours" => Ok(UnmountAnswer::Yours),
-            "detached" => Ok(UnmountAnswer::Detached(texts(value))),
+            "detached" => Ok(UnmountAnswer::Detached(strings_in(value))),
             "command" => Ok(UnmountAnswer::WithCommand(value["pid"].as_u64())),
-            "refused" => match UnmountRefusal::of(value) {
+            "refused" => match UnmountRefusal::from_json(value) {
                 Some(refusal) => Ok(UnmountAnswer::Refused(refusal)),
                 None => Err(unexpected(&answer)),
             },
@@ -197,7 +197,7 @@ impl Client {
     pub fn report(&mut self, each: &mut dyn FnMut(MountPhase)) -> io::Result<CommitReport> {
         loop {
             let answer = self.read_answer()?;
-            match MountPhase::of(&answer) {
+            match MountPhase::from_json(&answer) {
                 Some(phase) => each(phase),
                 None => return self.parse_report(&answer),
             }

@@ -43,6 +43,9 @@ const MAX_ANSWER_LEN: u64 = 4096;
 /// Length of a secret and of a nonce, in bytes.
 const SECRET_LEN: usize = 32;
 
+/// The number of hash bytes in the name of the socket.
+const NAME_HASH_LEN: usize = 16;
+
 /// A random challenge, which keeps an old proof from being replayed.
 pub type Nonce = [u8; SECRET_LEN];
 
@@ -95,7 +98,8 @@ impl Secret {
     /// # Errors
     /// The name is too long, which it never is.
     pub fn address(&self) -> io::Result<SocketAddr> {
-        let name = hex::encode(self.mac(&[b"boltfs name"]).get(..16).unwrap_or_default());
+        let hash = self.mac(&[b"boltfs name"]);
+        let name = hex::encode(hash.get(..NAME_HASH_LEN).unwrap_or_default());
         SocketAddr::from_abstract_name(format!("boltfs/{name}"))
     }
 
@@ -174,19 +178,22 @@ pub fn learn(mount: &Mount, timeout: Option<Duration>) -> Result<Secret, Unreach
         .process_group(0)
         .spawn()
         .map_err(Unreachable::Io)?;
-    let mut stdout = child.stdout.take();
+    let stdout = child.stdout.take();
+
+    // A read from a pipe has no timeout, so a thread does it.
     let (sender, receiver) = mpsc::channel();
     let read = move || {
-        let mut text = String::new();
-        let read = stdout
-            .as_mut()
-            .map(|stdout| stdout.take(MAX_ANSWER_LEN).read_to_string(&mut text));
-        let _ = sender.send(read.transpose().map(|_| text));
+        let answer = match stdout {
+            Some(stdout) => io::read_to_string(stdout.take(MAX_ANSWER_LEN)),
+            None => Ok(String::new()),
+        };
+        let _ = sender.send(answer);
     };
     thread::Builder::new()
         .name("learn".to_owned())
         .spawn(read)
         .map_err(Unreachable::Io)?;
+
     let answer = match timeout {
         Some(timeout) => receiver.recv_timeout(timeout),
         None => receiver.recv().map_err(|_| RecvTimeoutError::Disconnected),
@@ -254,7 +261,7 @@ fn read_secret(arguments: &[OsString]) -> Result<String, Errno> {
     };
     let flags = OFlags::PATH | OFlags::CLOEXEC | OFlags::NOFOLLOW;
     let root = rustix::fs::open(Path::new(point), flags, Mode::empty())?;
-    // This comes first, since the mount need not answer it.
+    // The mount ID is checked first, because reading it sends no request to the daemon.
     let actual_id = procfs::mount_of(&root).map(|id| id.to_string());
     if let Some(actual_id) = actual_id.filter(|actual_id| id != actual_id.as_str()) {
         return Ok(format!("covered {actual_id}"));

@@ -21,9 +21,13 @@ pub fn mount_with(output: &Path) -> Option<PathBuf> {
 
 fn has_output(mount: &Mount, output: &Path) -> bool {
     let timeout = Some(ANSWER_TIMEOUT);
-    let status = Client::connect(mount, timeout).ok().and_then(|mut client| {
-        client.give_up_after(timeout).ok()?;
-        client.status(0).ok()
-    });
-    status.is_some_and(|status| status["info"]["output"] == output.display().to_string())
+    let Ok(mut client) = Client::connect(mount, timeout) else {
+        return false;
+    };
+    if client.give_up_after(timeout).is_err() {
+        return false;
+    }
+    client
+        .status(0)
+        .is_ok_and(|status| status["info"]["output"] == output.display().to_string())
 }

@@ -7,10 +7,10 @@
 //! ```text
 //! {"request": "unmount", "point": "/mnt", "discard": false, "lazy": false, "force": false}
 //!     {"unmounted": {"namespace": "mnt:[7]"}}
-//!     {"yours": true}     it is not in the tree of this process, only in the command's
+//!     {"yours": true}     the mount is only in the command's mount namespace
 //!     {"detached": [...]}, {"command": {"pid": 7}}, {"refused": {...}}
 //! {"request": "unmounted", "itself": true}
-//!     nothing: the command has done it, or found it done
+//!     no reply; "itself" is false if the command found the mount already gone
 //! {"request": "damage"}
 //!     {"damage": "..."}   the damage to confirm before a commit, or null
 //! {"request": "commit"}, {"request": "commit --force --strict"}, {"request": "discard"}
@@ -21,10 +21,10 @@
 //!     {"change": {...}, "old": {...}, "new": {...}} for each, {"end": {...}}
 //! ```
 //!
-//! Any reply may be `{"error": "..."}` instead. After `unmounted` and `yours` the daemon sends
-//! `{"phase": {...}}` for each new phase, and `{"report": {...}}` at the end. The bytes of a
-//! change's values follow its line, and `"sent"` is their number; a long value is replaced by its
-//! hash.
+//! Any reply may be `{"error": "..."}` instead. After `unmounted` and `yours` the daemon sends a
+//! line such as `{"phase": "in use"}` for each new [`MountPhase`], and `{"report": {...}}` at the
+//! end. The bytes of a change's values follow its line, and `"sent"` is their number; a long value
+//! is replaced by its hash.
 
 use std::io::{self, BufRead, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -45,7 +45,7 @@ pub const MAX_REQUEST_LEN: u64 = 64 * 1024;
 /// Longest answer, in bytes: the path of a change can consist of thousands of long keys.
 pub const MAX_ANSWER_LEN: u64 = 1 << 30;
 
-/// Sends these messages, or none of them.
+/// Sends `messages`, one line each. After an error, a part of them may have been sent.
 pub fn send(stream: &mut impl Write, messages: &[&Value]) -> io::Result<()> {
     let lines: String = messages.iter().map(|m| format!("{m}\n")).collect();
     stream.write_all(lines.as_bytes())
@@ -96,11 +96,11 @@ impl UnmountRefusal {
     }
 
     /// Parses a refusal.
-    pub fn of(value: &Value) -> Option<UnmountRefusal> {
+    pub fn from_json(value: &Value) -> Option<UnmountRefusal> {
         let (kind, value) = value.as_object()?.iter().next()?;
         let text = value.as_str().map(str::to_owned);
         match kind.as_str() {
-            "busy" => Some(UnmountRefusal::Busy(texts(value))),
+            "busy" => Some(UnmountRefusal::Busy(strings_in(value))),
             "elsewhere" => text.map(UnmountRefusal::Elsewhere),
             "covered" => Some(UnmountRefusal::Covered(text)),
             "strict" => text.map(UnmountRefusal::Strict),
@@ -111,10 +111,11 @@ impl UnmountRefusal {
 }
 
 /// Returns the strings in a JSON array.
-pub fn texts(value: &Value) -> Vec<String> {
-    value
-        .as_array()
-        .map_or(&[][..], Vec::as_slice)
+pub fn strings_in(value: &Value) -> Vec<String> {
+    let Some(array) = value.as_array() else {
+        return Vec::new();
+    };
+    array
         .iter()
         .filter_map(Value::as_str)
         .map(str::to_owned)
@@ -155,14 +156,14 @@ impl MountPhase {
     }
 
     /// Parses a phase.
-    pub fn of(message: &Value) -> Option<MountPhase> {
+    pub fn from_json(message: &Value) -> Option<MountPhase> {
         match message["phase"].as_str()? {
             "in use" => Some(MountPhase::InUse),
             "committing" => Some(MountPhase::Committing {
                 reads_all: message["reads_all"] == true,
             }),
             word => Some(MountPhase::Progress {
-                doing: Phase::of(word)?,
+                doing: Phase::from_word(word)?,
                 percent: u8::try_from(message["percent"].as_u64()?).ok()?,
             }),
         }

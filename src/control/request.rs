@@ -23,7 +23,7 @@ impl ControlRequest {
     }
 
     /// Parses a request of the protocol or the control file: its name, and its options.
-    pub fn of(line: &str) -> Option<ControlRequest> {
+    pub fn parse(line: &str) -> Option<ControlRequest> {
         let words: Vec<_> = line.split_ascii_whitespace().collect();
         let options = match &words[..] {
             ["discard"] => return Some(ControlRequest::Discard),
@@ -43,7 +43,7 @@ impl ControlRequest {
 }
 
 impl fmt::Display for ControlRequest {
-    /// Writes the form that [`ControlRequest::of`] parses.
+    /// Writes the form that [`ControlRequest::parse`] parses.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.word())?;
         if let ControlRequest::Commit(policy) = self {

@@ -255,6 +255,7 @@ struct Connection<'a> {
 impl Connection<'_> {
     /// Answers the requests of one client until it disconnects.
     fn serve(&self) -> io::Result<()> {
+        // rustix's `socket_peercred` cannot represent the PID 0 of a peer in another PID namespace.
         let user = getsockopt(self.stream, PeerCredentials)?.uid();
         if user != 0 && user != rustix::process::geteuid().as_raw() {
             return Err(io::Error::other(format!("refused user {user}")));
@@ -279,33 +280,35 @@ impl Connection<'_> {
                         self.shared.respond.unmounted();
                     }
                 }
-                _ if !self.shared.respond.is_alive() => {
-                    self.reply(&json!({ "error": "it was unmounted" }))?;
-                }
-                "damage" => {
-                    let damage = self.shared.respond.damage_to_confirm();
-                    self.reply(&json!({ "damage": damage }))?;
-                }
-                "status" => self.status(&request)?,
-                "changes" => {
-                    // The user may be reading in a pager; no other thread waits for this write.
-                    self.stream.set_write_timeout(None)?;
-                    send_changes(self.stream, self.shared)?;
-                    self.stream.set_write_timeout(Some(SEND_TIMEOUT))?;
-                }
-                _ => {
-                    let answer = match ControlRequest::of(name) {
-                        Some(request) => {
-                            let report = self.shared.respond.execute(request, self.listener());
-                            report_to_json(&report, ReportOrigin::Other)
-                        }
-                        None => json!({ "error": "no such request" }),
-                    };
-                    self.reply(&answer)?;
-                }
+                _ => self.answer_while_mounted(name, &request)?,
             }
         }
         Ok(())
+    }
+
+    /// Answers a request that needs a live mount.
+    fn answer_while_mounted(&self, name: &str, request: &Value) -> io::Result<()> {
+        let respond = &self.shared.respond;
+        if !respond.is_alive() {
+            return self.reply(&json!({ "error": "it was unmounted" }));
+        }
+        match name {
+            "damage" => self.reply(&json!({ "damage": respond.damage_to_confirm() })),
+            "status" => self.status(request),
+            "changes" => {
+                // The user may be reading in a pager; no other thread waits for this write.
+                self.stream.set_write_timeout(None)?;
+                send_changes(self.stream, self.shared)?;
+                self.stream.set_write_timeout(Some(SEND_TIMEOUT))
+            }
+            _ => {
+                let Some(request) = ControlRequest::parse(name) else {
+                    return self.reply(&json!({ "error": "no such request" }));
+                };
+                let report = respond.execute(request, self.listener());
+                self.reply(&report_to_json(&report, ReportOrigin::Other))
+            }
+        }
     }
 
     fn reply(&self, message: &Value) -> io::Result<()> {
@@ -335,26 +338,18 @@ impl Connection<'_> {
     /// Unmounts for this client. The decision is locked from before the unmount until the client's
     /// request is recorded, so the mount cannot conclude without it.
     fn unmount(&self, request: &Value) -> io::Result<()> {
-        let Shared {
-            shutdown_state,
-            respond,
-            ..
-        } = self.shared;
+        let shutdown_state = &self.shared.shutdown_state;
+        let respond = &self.shared.respond;
         if let Some(command) = respond.command()
             && respond.is_alive()
         {
             return self.reply(&json!({ "command": command }));
         }
         let point = request["point"].as_str().unwrap_or_default();
-        let intent = UnmountRequest {
-            discard: request["discard"] == true,
-            policy: CommitPolicy {
-                force: request["force"] == true,
-                strict: request["request"] == STRICT_UNMOUNT,
-            },
-            keep: false,
-        };
+        let intent = parse_intent(request);
+        let lazy = request["lazy"] == true && !intent.discard;
         let by = self.number;
+
         let mut decided = shutdown_state.lock_decision();
         // The request of a client that has exited meanwhile is void.
         if !is_connected(self.stream) {
@@ -365,14 +360,9 @@ impl Connection<'_> {
         {
             return self.reply(&json!({ "refused": refusal.to_json() }));
         }
-        let waiter = |intent| Waiter {
-            number: self.number,
-            stream: Arc::clone(self.stream),
-            intent,
-            unmounted: false,
-        };
+
         let unmounted = json!({ "unmounted": { "namespace": namespace() } });
-        match respond.unmount(point, request["lazy"] == true && !intent.discard) {
+        match respond.unmount(point, lazy) {
             UnmountAttempt::Unmounted => {
                 // The unmount can take long, and the client may have given up meanwhile.
                 let intent = if is_connected(self.stream) {
@@ -382,7 +372,7 @@ impl Connection<'_> {
                 };
                 decided.get_or_insert(Decided { by, intent });
                 // Added before the mount can conclude, so that this client gets the report.
-                let sent = shutdown_state.add_waiter(waiter(UnmountRequest::default()), &unmounted);
+                let sent = self.subscribe_to_report(UnmountRequest::default(), &unmounted);
                 drop(decided);
                 respond.unmounted();
                 if respond.is_alive() {
@@ -391,11 +381,9 @@ impl Connection<'_> {
                 sent
             }
             UnmountAttempt::Ended => {
-                shutdown_state.add_waiter(waiter(UnmountRequest::default()), &unmounted)
+                self.subscribe_to_report(UnmountRequest::default(), &unmounted)
             }
-            UnmountAttempt::NotHere => {
-                shutdown_state.add_waiter(waiter(intent), &json!({ "yours": true }))
-            }
+            UnmountAttempt::NotHere => self.subscribe_to_report(intent, &json!({ "yours": true })),
             UnmountAttempt::Detached(users) => {
                 decided.get_or_insert(Decided { by, intent });
                 self.reply(&json!({ "detached": users }))
@@ -404,6 +392,18 @@ impl Connection<'_> {
                 self.reply(&json!({ "refused": refusal.to_json() }))
             }
         }
+    }
+
+    /// Adds this client to those that get the report, and sends it `answer`. `intent` counts only
+    /// if the client unmounts by itself.
+    fn subscribe_to_report(&self, intent: UnmountRequest, answer: &Value) -> io::Result<()> {
+        let waiter = Waiter {
+            number: self.number,
+            stream: Arc::clone(self.stream),
+            intent,
+            unmounted: false,
+        };
+        self.shared.shutdown_state.add_waiter(waiter, answer)
     }
 
     /// Returns a listener that sends the progress of a commit to the client.
@@ -426,6 +426,18 @@ impl Connection<'_> {
             Err(why) => json!({ "error": why }),
         };
         self.reply(&answer)
+    }
+}
+
+/// Parses the action that an unmount request wants for the edits.
+fn parse_intent(request: &Value) -> UnmountRequest {
+    UnmountRequest {
+        discard: request["discard"] == true,
+        policy: CommitPolicy {
+            force: request["force"] == true,
+            strict: request["request"] == STRICT_UNMOUNT,
+        },
+        keep: false,
     }
 }
 

@@ -123,22 +123,24 @@ impl ShutdownState {
     pub fn conclude(&self) -> UnmountRequest {
         let decided = self.decided.lock();
         let state = self.state.lock();
-        let mut waiters = state.waiters.iter();
         if let Some(Decided { by, intent }) = *decided {
             // Keep the edits if the client that asked to discard them has disconnected.
             let is_client = |w: &Waiter| w.number == by && is_connected(&w.stream);
-            if intent.discard && !waiters.any(is_client) {
+            if intent.discard && !state.waiters.iter().any(is_client) {
                 return UnmountRequest::KEEP;
             }
             return intent;
         }
-        let counts = |w: &&Waiter| w.unmounted || is_connected(&w.stream);
-        let intents = waiters.filter(counts).map(|w| w.intent);
-        intents.fold(UnmountRequest::default(), |all, intent| UnmountRequest {
-            discard: all.discard || intent.discard,
-            policy: all.policy.union(intent.policy),
-            keep: false,
-        })
+
+        // The daemon has not unmounted, so any client that has not given up may have done it.
+        let mut combined = UnmountRequest::default();
+        for waiter in &state.waiters {
+            if waiter.unmounted || is_connected(&waiter.stream) {
+                combined.discard |= waiter.intent.discard;
+                combined.policy = combined.policy.union(waiter.intent.policy);
+            }
+        }
+        combined
     }
 
     /// Sends the report to all waiting clients, and to later ones. Returns true if any got it.

@@ -50,7 +50,7 @@ impl BusyPoll {
     pub fn new(device: Option<Arc<OwnedFd>>) -> BusyPoll {
         let processors = thread::available_parallelism().map_or(1, NonZero::get);
         BusyPoll {
-            device: device.filter(|_| processors > 1),
+            device: if processors > 1 { device } else { None },
             start: Instant::now(),
             answered: AtomicU64::default(),
             is_polling: AtomicBool::default(),
@@ -95,7 +95,11 @@ impl BusyPoll {
     /// last answer.
     fn stay_away(&self, device: &OwnedFd, since: Duration) {
         let mut away = self.away.lock();
-        let time_away = AWAY * (1 << (3 * *away).min(4));
+        let time_away = match *away {
+            0 => AWAY,
+            1 => AWAY * 8,
+            _ => AWAY * 16,
+        };
         *away += 1;
         // Checks periodically whether the mount has ended, which waits for all threads.
         while self.needed.wait_for(&mut away, AWAY).timed_out()

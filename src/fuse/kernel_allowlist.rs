@@ -16,7 +16,7 @@ impl Version {
     }
 
     /// Parses the first two numbers of a kernel release, such as `5.10.0-32-amd64`.
-    fn of_release(release: &str) -> Option<Version> {
+    fn parse_release(release: &str) -> Option<Version> {
         let mut numbers = release.split(|c: char| !c.is_ascii_digit());
         let major = numbers.next()?.parse().ok()?;
         let minor = numbers.next()?.parse().ok()?;
@@ -40,7 +40,7 @@ pub(super) fn unverified_reason(protocol: Version) -> Option<String> {
 }
 
 fn unverified_reason_for(release: &str, protocol: Version) -> Option<String> {
-    let is_known_release = Version::of_release(release).is_some_and(|v| RELEASES.contains(&v));
+    let is_known_release = Version::parse_release(release).is_some_and(|v| RELEASES.contains(&v));
     if is_known_release && PROTOCOLS.contains(&protocol) {
         return None;
     }

@@ -15,6 +15,8 @@ use std::time::Duration;
 
 const INVAL_INODE: u32 = 2;
 const STORE: u32 = 4;
+/// The offset with which [`INVAL_INODE`] invalidates only the attributes.
+const NO_CONTENT: i64 = -1;
 /// The length of either notification without its payload, in bytes.
 const HEADER_LEN: usize = 40;
 
@@ -61,7 +63,7 @@ pub(super) fn is_unknown(device: &OwnedFd, ino: Ino) -> bool {
 /// Invalidates the cached attributes of `ino`. The kernel takes no lock for that which a request
 /// could hold.
 pub(super) fn forget_attributes(device: &OwnedFd, ino: Ino) {
-    forget(device, ino, -1);
+    forget(device, ino, NO_CONTENT);
 }
 
 /// Invalidates the cached content of `ino` too. The kernel waits for requests on the file, so an

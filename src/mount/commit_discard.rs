@@ -176,7 +176,7 @@ impl CommitDiscardHandler {
 impl Control for CommitDiscardHandler {
     fn command(&self, command: &[u8]) -> Result<(), Error> {
         let word = String::from_utf8_lossy(command.trim_ascii());
-        match ControlRequest::of(&word) {
+        match ControlRequest::parse(&word) {
             Some(request) => self
                 .run_request(request, None)
                 .map(drop)

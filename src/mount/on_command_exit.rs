@@ -118,6 +118,7 @@ fn take_terminal(terminal: impl AsFd) {
     let stop = SigSet::from(Signal::SIGTTOU);
     if stop.thread_block().is_ok() {
         // If this fails, the read fails and reports the cause.
+        // A process group outside of our PID namespace has the ID 0, which rustix cannot represent.
         let _ = nix::unistd::tcsetpgrp(terminal, nix::unistd::getpgrp());
         let _ = stop.thread_unblock();
     }

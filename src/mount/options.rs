@@ -83,7 +83,7 @@ impl MountOptions {
                 known.push(b',');
             }
             for byte in option {
-                if matches!(byte, b',' | b'\\' | b'"') {
+                if needs_escape(byte) {
                     known.push(b'\\');
                 }
                 known.push(byte);
@@ -142,6 +142,7 @@ impl MountOptions {
             (b"backup", Some(file)) if !file.is_empty() => {
                 self.backup = Some(PathBuf::from(OsString::from_vec(file.to_vec())));
             }
+            (b"backup", _) => return Err(invalid("give the file: backup=FILE")),
             (b"encryption-config", Some(file)) if !file.is_empty() => {
                 self.view.key_files.push(OsStr::from_bytes(file).into());
             }
@@ -154,7 +155,6 @@ impl MountOptions {
                 self.view.wal.dir = Some(OsStr::from_bytes(dir).into());
             }
             (b"wal-dir", _) => return Err(invalid("give etcd's WAL directory: wal-dir=DIR")),
-            (b"backup", _) => return Err(invalid("give the file: backup=FILE")),
             (b"uid" | b"gid" | b"umask", _) => self.set_owner(name, text()).map_err(invalid)?,
             (b"remount", None) => return Err(OptionError::Remount),
             (name, _) if is_generic_option(name) => {}
@@ -180,6 +180,11 @@ impl MountOptions {
     }
 }
 
+/// Returns true for a byte that has a meaning in an option list, unless a backslash precedes it.
+fn needs_escape(byte: u8) -> bool {
+    matches!(byte, b',' | b'\\' | b'"')
+}
+
 /// Splits a list into options, and removes the backslashes and quotes that protect commas.
 fn split(list: &[u8]) -> Vec<Vec<u8>> {
     let mut options = Vec::new();
@@ -187,8 +192,9 @@ fn split(list: &[u8]) -> Vec<Vec<u8>> {
     let mut quoted = false;
     let mut bytes = list.iter().copied().peekable();
     while let Some(byte) = bytes.next() {
-        let escaped = bytes.next_if(|&next| byte == b'\\' && matches!(next, b',' | b'\\' | b'"'));
-        if let Some(escaped) = escaped {
+        if byte == b'\\'
+            && let Some(escaped) = bytes.next_if(|&next| needs_escape(next))
+        {
             option.push(escaped);
             continue;
         }

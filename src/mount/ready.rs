@@ -42,8 +42,7 @@ pub const ASK: &str = "--ask";
 /// # Errors
 /// The limit on open files is too low.
 pub fn reserve_descriptors() -> io::Result<Vec<File>> {
-    let files = (0..SPARE_FILES).map(|_| File::open("/dev/null"));
-    files.collect()
+    (0..SPARE_FILES).map(|_| File::open("/dev/null")).collect()
 }
 
 /// Probes the mount until every FUSE thread has served a request.
@@ -147,8 +146,9 @@ fn send_probes(point: &Path, mount_id: &str) -> io::Result<()> {
         };
         // If a thread cannot be started, return before the last request: no request is answered
         // until all have arrived.
-        let requests: io::Result<Vec<_>> = (1..EVENT_LOOPS).map(|_| spawn_request()).collect();
-        let requests = requests?;
+        let requests = (1..EVENT_LOOPS)
+            .map(|_| spawn_request())
+            .collect::<io::Result<Vec<_>>>()?;
         rustix::fs::fstatfs(&place)?;
         for request in requests {
             request

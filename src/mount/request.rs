@@ -80,32 +80,18 @@ pub fn run(request: &MountRequest) -> Result<Ended> {
 }
 
 fn mount_and_serve(request: &MountRequest, created: Option<&CreatedDatabase>) -> Result<Ended> {
-    let to_edit = !request.view.read_only
-        && request.meta.is_none()
-        && request.destination == Destination::Database { backup: None };
-    let damaged = open::whole_directory(&request.database, &open_options(request));
-    let source = match damaged.filter(|found| found.has_wal() && !request.create) {
-        // The database may be missing.
-        Some(directory) => directory.database(),
-        None => {
-            open::require_database(&request.database, &request.view.wal)?;
-            if to_edit {
-                database::find_to_edit(&request.database)?
-            } else {
-                database::find(&request.database)?
-            }
-        }
-    };
-    let private;
-    let given = match &request.point {
+    let source = find_source(request)?;
+    let temporary_point;
+    let requested_point = match &request.point {
         Some(point) => point,
         None => {
-            private = mountpoint::TempMountPoint::new()?;
-            private.path()
+            temporary_point = mountpoint::TempMountPoint::new()?;
+            temporary_point.path()
         }
     };
-    remove_stale_mount(given);
-    let point = mountpoint::check(given, &source)?;
+    remove_stale_mount(requested_point);
+    let point = mountpoint::check(requested_point, &source)?;
+
     let destination = if request.view.read_only {
         Destination::DryRun
     } else {
@@ -114,6 +100,7 @@ fn mount_and_serve(request: &MountRequest, created: Option<&CreatedDatabase>) ->
     let access = Access::of(&request.view, &destination);
     let (opened, lost) = open(request, created, &source, access)?;
     database::warn_of_newer(&source, &opened.snapshot, request.view.read_only);
+
     let plan = MountPlan {
         source,
         point,
@@ -135,16 +122,36 @@ fn mount_and_serve(request: &MountRequest, created: Option<&CreatedDatabase>) ->
     serve(&request.mode, &plan, &store)
 }
 
+/// Returns the path of the database file that the request names.
+fn find_source(request: &MountRequest) -> Result<PathBuf> {
+    if let Some(directory) = open::whole_directory(&request.database, &open_options(request))
+        && directory.has_wal()
+        && !request.create
+    {
+        // The database may be missing.
+        return Ok(directory.database());
+    }
+    open::require_database(&request.database, &request.view.wal)?;
+    let edits_in_place = !request.view.read_only
+        && request.meta.is_none()
+        && request.destination == Destination::Database { backup: None };
+    if edits_in_place {
+        database::find_to_edit(&request.database)
+    } else {
+        database::find(&request.database)
+    }
+}
+
 /// Removes a stale boltfs mount, whose daemon has died. The mount is unusable, and its edits are in
 /// the journal.
-fn remove_stale_mount(given: &Path) {
-    if let Ok(point) = mountinfo::resolve(given)
+fn remove_stale_mount(requested_point: &Path) {
+    if let Ok(point) = mountinfo::resolve(requested_point)
         && let Ok(Some(dead)) = mountinfo::at(&point)
         && dead.is_ours()
         && mountpoint::is_dead(&point)
         && syscall::unmount(&point, UnmountMode::Lazy).is_ok()
     {
-        let shown = given.maybe_quote();
+        let shown = requested_point.maybe_quote();
         log::warn!("removed a stale mount from {shown}");
     }
 }

@@ -153,12 +153,8 @@ fn announce_and_start(
         events: events.clone(),
     };
     let server = listen(plan, socket, handler).map_err(undo.on_error("cannot serve the mount"))?;
-    let signal_events = events.clone();
-    blocked
-        .wait_each(move |signal| {
-            let _ = signal_events.send(Event::Signal(signal));
-        })
-        .map_err(undo.on_error("cannot start a thread"))?;
+    forward_signals(blocked, events.clone()).map_err(undo.on_error("cannot start a thread"))?;
+
     let command = match mode {
         ServeMode::Background => {
             print_keys_location(plan, store);
@@ -193,6 +189,13 @@ fn announce_and_start(
         server,
         command,
         accessed,
+    })
+}
+
+/// Starts the thread that sends each terminating signal to `events`.
+fn forward_signals(blocked: Blocked, events: Sender<Event>) -> io::Result<()> {
+    blocked.wait_each(move |signal| {
+        let _ = events.send(Event::Signal(signal));
     })
 }
 
@@ -289,12 +292,14 @@ fn conclude(
     live.commits.end();
     let waiters = live.server.map(Server::end);
     let intent = waiters.as_ref().map(Waiters::intent).unwrap_or_default();
+
     let action = match decided {
         Some(action) => action,
         None if intent.keep => FinalAction::Keep,
         None if intent.discard => FinalAction::Discard,
         None => FinalAction::Commit(intent.policy),
     };
+
     let reads_all = damage::first_commit_reads_all(store);
     if let Some(waiters) = &waiters {
         waiters.send_phase(MountPhase::Committing { reads_all });
@@ -318,6 +323,7 @@ fn conclude(
         .progress
         .during(listener, || finish::finish(store, action));
     drop(waiting);
+
     let delivered = waiters.is_some_and(|waiters| waiters.send_report(&report));
     if !(delivered && in_background) {
         say(&report.message);

@@ -123,6 +123,7 @@ fn start(
         secret.clone(),
     ));
     let socket = Socket::bind(secret);
+
     let poll = BusyPoll::new(Some(Arc::clone(&connection)));
     let fuse = Fuse::new(store.vfs(), commits.clone(), Arc::clone(&connection))
         .map_err(undo.on_error("cannot start a thread"))?;
@@ -178,11 +179,10 @@ fn start_prefetch(
         "-o noprefetch".to_owned()
     } else if limits::is_open_file_limit_low() {
         "few open files are allowed (ulimit -n)".to_owned()
+    } else if let Err(e) = prefetch.start(connection, !plan.read_only) {
+        e.to_string()
     } else {
-        prefetch
-            .start(connection, !plan.read_only)
-            .err()?
-            .to_string()
+        return None;
     };
     log::info!("small files are not read ahead: {why}");
     Some(why)

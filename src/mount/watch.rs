@@ -60,33 +60,36 @@ pub fn wait_for_end(
     let mut exit = None;
     let mut hung_up = false;
     let mut interrupted = false;
-    let mut ended = None;
+    // The end of the session, if it came while the command was running.
+    let mut early_end = None;
     let mut timeout = Duration::MAX;
     let session = loop {
         match event_rx.recv_timeout(timeout) {
             Ok(Event::Ended(end)) if command.is_none() => break end,
             Ok(Event::Ended(end)) => {
                 warn_of_early_unmount(mount);
-                ended = Some(end);
+                early_end = Some(end);
                 timeout = Duration::MAX;
             }
             Ok(Event::Unmounted) => timeout = END_TIMEOUT,
-            Ok(event @ (Event::Signal(_) | Event::Command(_))) => {
-                match (event, &command) {
-                    (Event::Signal(signal), Some(running)) => {
-                        hung_up |= signal == Signal::SIGHUP;
-                        running.signal(signal);
-                        continue;
-                    }
-                    (Event::Command(status), _) => {
-                        command = None;
-                        let mut child = Exit::of(status);
-                        child.hung_up |= hung_up;
-                        exit = Some(child);
-                    }
-                    (event, _) => interrupted = matches!(event, Event::Signal(Signal::SIGINT)),
+            Ok(Event::Signal(signal)) => {
+                if let Some(running) = &command {
+                    hung_up |= signal == Signal::SIGHUP;
+                    running.signal(signal);
+                    continue;
                 }
-                if let Some(end) = ended.take() {
+                interrupted = signal == Signal::SIGINT;
+                if unmount_everywhere(own_mount, store) {
+                    break SessionEnd::Unmounted;
+                }
+                timeout = END_TIMEOUT;
+            }
+            Ok(Event::Command(status)) => {
+                command = None;
+                let mut child = Exit::of(status);
+                child.hung_up |= hung_up;
+                exit = Some(child);
+                if let Some(end) = early_end.take() {
                     break end;
                 }
                 if unmount_everywhere(own_mount, store) {

@@ -31,19 +31,19 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 pub const IF_HIDDEN: &str = "If that was deleted, do not stop etcd, which has the last copy open: \
                              run boltfs check as root on the host, outside of any container.";
 
-/// Refuses to go on if a running etcd holds a deleted database or WAL segment. `given` is its
+/// Refuses to go on if a running etcd holds a deleted database or WAL segment. `path` is its
 /// database, its `member`, its data directory or the parent of that, and need not exist any more.
 ///
 /// # Errors
 /// There are such files. The message has the command that saves them.
-pub fn refuse(given: &Path) -> Result<()> {
-    let Some(place) = Place::of(given) else {
+pub fn refuse(path: &Path) -> Result<()> {
+    let Some(place) = Place::resolve(path) else {
         return Ok(());
     };
     let search = move || {
         procfs::exclusive_lockers()
             .into_iter()
-            .find_map(|pid| Rescue::of(pid, &place))
+            .find_map(|pid| Rescue::find(pid, &place))
     };
     match timeout::within(SEARCH_TIMEOUT, search).flatten() {
         Some(rescue) => Err(rescue.failure()),
@@ -60,12 +60,12 @@ struct Place {
 }
 
 impl Place {
-    fn of(given: &Path) -> Option<Place> {
-        let given = std::path::absolute(given).ok()?;
-        given.ancestors().find_map(|ancestor| {
+    fn resolve(path: &Path) -> Option<Place> {
+        let path = std::path::absolute(path).ok()?;
+        path.ancestors().find_map(|ancestor| {
             Some(Place {
                 existing: ancestor.canonicalize().ok()?,
-                missing: given.strip_prefix(ancestor).ok()?.to_owned(),
+                missing: path.strip_prefix(ancestor).ok()?.to_owned(),
             })
         })
     }
@@ -102,20 +102,20 @@ struct OpenFile {
 }
 
 fn open_files(pid: u32) -> Vec<OpenFile> {
-    let open_file = |(_, descriptor): (String, PathBuf)| {
-        let target = fs::read_link(&descriptor).ok()?;
+    let mut files = Vec::new();
+    for (_, descriptor) in procfs::descriptors(pid) {
+        let Ok(target) = fs::read_link(&descriptor) else {
+            continue;
+        };
         let bytes = target.as_os_str().as_bytes();
         let deleted = bytes.strip_suffix(b" (deleted)");
-        Some(OpenFile {
+        files.push(OpenFile {
             path: OsStr::from_bytes(deleted.unwrap_or(bytes)).into(),
             is_deleted: deleted.is_some(),
             descriptor,
-        })
-    };
-    procfs::descriptors(pid)
-        .into_iter()
-        .filter_map(open_file)
-        .collect()
+        });
+    }
+    files
 }
 
 /// The deleted files of one etcd.
@@ -129,39 +129,53 @@ struct Rescue {
 
 impl Rescue {
     /// Returns `None` unless the process is the etcd of `place`, and has deleted files open.
-    fn of(pid: u32, place: &Place) -> Option<Rescue> {
+    fn find(pid: u32, place: &Place) -> Option<Rescue> {
         // A mount daemon rescues its database itself. k3s has etcd in a process of another name.
         if procfs::name(pid) == "boltfs" {
             return None;
         }
         let open = open_files(pid);
         let mut databases = open.iter().filter(|file| file.path.ends_with(DATABASE));
-        let (database, seen) =
-            databases.find_map(|file| Some((&file.path, place.seen_by(pid, &file.path)?)))?;
+        let (database, seen) = databases.find_map(|file| {
+            let seen = place.seen_by(pid, &file.path)?;
+            Some((&file.path, seen))
+        })?;
         let own_path = |theirs: &Path| match theirs.strip_prefix(seen) {
             Ok(below) => place.existing.join(below).components().collect(),
             Err(_) if procfs::shares_mounts(pid) => theirs.to_owned(),
             Err(_) => procfs::path_in_root(pid, theirs),
         };
-        let is_needed = |file: &&OpenFile| {
-            file.path == *database || file.path.extension() == Some("wal".as_ref())
-        };
-        let deleted = open.iter().filter(|file| file.is_deleted).filter(is_needed);
-        let files = deleted.map(|file| (own_path(&file.path), file.descriptor.clone()));
-        let rescue = Rescue {
+
+        let mut files = BTreeMap::new();
+        for file in &open {
+            let is_needed = file.path == *database || file.path.extension() == Some("wal".as_ref());
+            if file.is_deleted && is_needed {
+                files.insert(own_path(&file.path), file.descriptor.clone());
+            }
+        }
+        if files.is_empty() {
+            return None;
+        }
+        Some(Rescue {
             pid,
             database: own_path(database),
-            files: files.collect(),
-        };
-        (!rescue.files.is_empty()).then_some(rescue)
+            files,
+        })
     }
 
     fn failure(&self) -> Failure {
         let has_database = self.files.contains_key(&self.database);
         let segments = self.files.len() - usize::from(has_database);
-        let database = has_database.then(|| "the database".to_owned());
-        let wal = (segments > 0).then(|| plural::count(segments as u64, "WAL segment"));
-        let deleted = Vec::from_iter(database.into_iter().chain(wal)).join(" and ");
+        let mut deleted = Vec::new();
+        if has_database {
+            deleted.push("the database".to_owned());
+        }
+        if segments > 0 {
+            deleted.push(plural::count(segments as u64, "WAL segment"));
+        }
+        let deleted = deleted.join(" and ");
+
+        // The database is `member/snap/db`.
         let member = self.database.ancestors().nth(2).unwrap_or(&self.database);
         let what = format!(
             "{} has lost {deleted}: deleted, but still in use by {} (pid {})",
@@ -188,12 +202,15 @@ impl Rescue {
         if let Some(owner) = owner
             && !missing.is_empty()
         {
-            let missing = missing.iter().map(|path| path.maybe_quote().to_string());
+            let quoted: Vec<_> = missing
+                .iter()
+                .map(|path| path.maybe_quote().to_string())
+                .collect();
             steps.push(format!(
                 "install -d -m 700 -o {} -g {} {}",
                 owner.uid(),
                 owner.gid(),
-                Vec::from_iter(missing).join(" ")
+                quoted.join(" ")
             ));
         }
         for (path, descriptor) in &self.files {

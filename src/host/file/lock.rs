@@ -105,7 +105,7 @@ fn grace_period(file: &dyn Lockable) -> Option<Duration> {
 /// Returns true if the lock is held only by daemons whose mounts are detached. They commit and
 /// exit.
 fn is_unmounted(file: &dyn Lockable) -> bool {
-    let locked = LockedFile::of(file);
+    let locked = LockedFile::identify(file);
     match timeout::within(SEARCH_TIMEOUT, move || find_owner(&locked)) {
         Some(LockOwner::Held(held)) => {
             !held.is_empty() && held.iter().all(|p| p.is_detached_daemon)
@@ -134,20 +134,19 @@ fn locking_pids(file: &File) -> Vec<u32> {
 
 /// Lists the visible processes that hold a lock on `file`.
 pub fn holders_of(file: &dyn Lockable) -> Vec<u32> {
-    let holders = lock_id(file.file())
-        .map(|lock_id| holders(&lock_id))
-        .into_iter()
-        .flatten();
-    holders.map(|holder| holder.pid).collect()
+    let Some(lock_id) = lock_id(file.file()) else {
+        return Vec::new();
+    };
+    holders(&lock_id).iter().map(|holder| holder.pid).collect()
 }
 
 /// Returns the error for a database whose lock is still held after `waited`.
 fn in_use_failure(file: &dyn Lockable, waited: Duration) -> Failure {
     let shown = file.path().maybe_quote();
-    let locked = LockedFile::of(file);
+    let locked = LockedFile::identify(file);
     // The search touches no file, but reading `/proc` can block on a process.
-    let found = timeout::within(SEARCH_TIMEOUT, move || find_owner(&locked)).unwrap_or_default();
-    let processes = match found {
+    let owner = timeout::within(SEARCH_TIMEOUT, move || find_owner(&locked)).unwrap_or_default();
+    let processes = match owner {
         LockOwner::Mounted { point } => {
             return Failure::new(
                 format!("{shown} is mounted on {point} already"),
@@ -195,16 +194,19 @@ fn in_use_failure(file: &dyn Lockable, waited: Duration) -> Failure {
 /// Returns true if `database` is etcd's, has no WAL segment at the default place, and the open
 /// files of its `holders` are hidden from this user.
 fn may_hold_deleted_wal(database: &Path, holders: &[Process]) -> bool {
-    let has_segment = || {
-        fs::read_dir(database.with_file_name("../wal"))
-            .into_iter()
-            .flatten()
-            .flatten()
-            .map(|e| e.path())
-            .any(|path| path.extension() == Some("wal".as_ref()))
-    };
     let is_hidden = |holder: &Process| !procfs::has_visible_files(holder.pid);
-    database.ends_with("member/snap/db") && holders.iter().all(is_hidden) && !has_segment()
+    database.ends_with("member/snap/db")
+        && holders.iter().all(is_hidden)
+        && !has_wal_segment(&database.with_file_name("../wal"))
+}
+
+fn has_wal_segment(directory: &Path) -> bool {
+    let Ok(entries) = fs::read_dir(directory) else {
+        return false;
+    };
+    entries
+        .flatten()
+        .any(|entry| entry.path().extension() == Some("wal".as_ref()))
 }
 
 fn describe_processes(processes: &[Process]) -> String {
@@ -254,7 +256,7 @@ struct Process {
 }
 
 impl LockedFile {
-    fn of(file: &dyn Lockable) -> LockedFile {
+    fn identify(file: &dyn Lockable) -> LockedFile {
         let path = file.path();
         LockedFile {
             lock_id: lock_id(file.file()).unwrap_or_default(),
@@ -329,7 +331,7 @@ fn holders(lock_id: &str) -> Vec<Holder> {
     let mut holders = procfs::holders(pids.iter().copied(), lock_id);
     if holders.is_empty() {
         // The process that took a lock may have ended and left it to a child.
-        holders = procfs::holders(procfs::all(), lock_id);
+        holders = procfs::holders(procfs::other_pids(), lock_id);
     }
     if holders.is_empty() {
         // The holder belongs to another user, whose open files are not visible.

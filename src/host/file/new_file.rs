@@ -117,8 +117,9 @@ impl NewFile {
         if (current.uid(), current.gid()) != (target.uid(), target.gid()) {
             let owner = fchown(&self.file, Some(target.uid()), Some(target.gid()));
             if owner.is_err() && fchown(&self.file, None, Some(target.gid())).is_err() {
-                // With another group, group and others get no more than the model's group had.
-                let group = mode >> 3 & 7;
+                // The file has another group, which gets no access. The members of the model's
+                // group now count as others, so others get no more than that group had.
+                let group = (mode >> 3) & 0o7;
                 mode &= 0o700 | group;
             }
         }
@@ -142,9 +143,11 @@ impl NewFile {
     pub fn put_as_copy(self, source: &File) -> Result<(), PutError> {
         self.copy_permissions_from(source)
             .map_err(PutError::NotNamed)?;
-        let changed = source.metadata().and_then(|metadata| metadata.modified());
-        let changed = changed.and_then(|time| self.file.set_modified(time));
-        changed.map_err(PutError::NotNamed)?;
+        source
+            .metadata()
+            .and_then(|metadata| metadata.modified())
+            .and_then(|time| self.file.set_modified(time))
+            .map_err(PutError::NotNamed)?;
         self.put(Replace::Nothing)
     }
 
@@ -229,10 +232,9 @@ fn try_rename(from: &Path, to: &Path, flags: RenameFlags) -> io::Result<bool> {
 /// Replaces `old` by the file `new`. Another program may put a file there at any moment, so the two
 /// paths are exchanged, and the file that comes out is verified to be `old`.
 fn replace(old: &File, destination: &Path, new: &Path) -> io::Result<()> {
-    let is_old =
-        |path| Ok::<_, io::Error>(file_id(&fs::metadata(path)?) == file_id(&old.metadata()?));
     let is_exchanged = try_rename(new, destination, RenameFlags::EXCHANGE)?;
-    if is_old(if is_exchanged { new } else { destination })? {
+    let replaced = if is_exchanged { new } else { destination };
+    if file_id(&fs::metadata(replaced)?) == file_id(&old.metadata()?) {
         if !is_exchanged {
             fs::rename(new, destination)?;
         }
@@ -300,9 +302,7 @@ pub fn next_data(file: &File, at: u64, len: u64) -> io::Result<Option<Range<u64>
 }
 
 /// Copies the bytes from `start` to before `end` to the same place.
-fn copy_range(from: &File, to: &File, start: u64, end: u64) -> io::Result<()> {
-    let mut from = from;
-    let mut to = to;
+fn copy_range(mut from: &File, mut to: &File, start: u64, end: u64) -> io::Result<()> {
     from.seek(io::SeekFrom::Start(start))?;
     to.seek(io::SeekFrom::Start(start))?;
     // The kernel copies where it can. A file that is truncated meanwhile has fewer bytes.

@@ -23,7 +23,7 @@ pub fn names(path: &Path) -> String {
 }
 
 fn pids_from_proc(path: &Path) -> Vec<u32> {
-    procfs::all()
+    procfs::other_pids()
         .into_iter()
         .filter(|&pid| procfs::has_open(pid, path))
         .collect()
@@ -40,6 +40,7 @@ fn can_lease(file: &File) -> Option<bool> {
 
     /// From `asm-generic/fcntl.h`.
     const F_SETSIG: libc::c_int = 10;
+    // rustix has neither `F_SETLEASE` nor `F_SETSIG`.
     let fcntl = |command, argument: libc::c_int| {
         // SAFETY: the descriptor is open, and both commands used here take a plain integer.
         match unsafe { libc::fcntl(file.as_raw_fd(), command, argument) } {

@@ -9,6 +9,16 @@ use std::os::unix::fs::MetadataExt;
 
 use crate::host::file::xattr::{self, POSIX_ACL};
 
+/// The first bytes of an ACL: its version.
+const ACL_HEADER: [u8; 4] = 2_u32.to_le_bytes();
+/// The length of an ACL entry, in bytes.
+const ENTRY_LEN: usize = 8;
+
+// The tags of ACL entries.
+const NAMED_USER: u16 = 0x02;
+const GROUP: u16 = 0x04;
+const NAMED_GROUP: u16 = 0x08;
+
 /// Returns the mode of `file`, without the permissions that its ACL denies.
 ///
 /// # Errors
@@ -26,16 +36,13 @@ pub fn mode(file: &File) -> io::Result<u32> {
 /// Removes from `mode` what the ACL `acl` denies. An ACL is a version, 2, and entries of a tag
 /// (u16), permissions (u16) and a user or group (u32), little-endian (linux/posix_acl_xattr.h).
 fn restrict_to_acl(mode: u32, acl: &[u8]) -> u32 {
-    const NAMED_USER: u16 = 0x02;
-    const GROUP: u16 = 0x04;
-    const NAMED_GROUP: u16 = 0x08;
-    let mut group = mode >> 3 & 7;
-    let mut other = mode & 7;
+    let mut group = (mode >> 3) & 0o7;
+    let mut other = mode & 0o7;
     let mask = group;
-    let Some((&[2, 0, 0, 0], entries)) = acl.split_first_chunk() else {
+    let Some((&ACL_HEADER, entries)) = acl.split_first_chunk() else {
         return mode & !0o077;
     };
-    for entry in entries.chunks_exact(8) {
+    for entry in entries.chunks_exact(ENTRY_LEN) {
         let &[tag_low, tag_high, low, high, ..] = entry else {
             continue;
         };
@@ -51,7 +58,7 @@ fn restrict_to_acl(mode: u32, acl: &[u8]) -> u32 {
             _ => {}
         }
     }
-    mode & !0o077 | group << 3 | other
+    (mode & !0o077) | (group << 3) | other
 }
 
 #[cfg(test)]
@@ -74,19 +81,19 @@ mod tests {
         const USER: u16 = 0x01;
         const MASK: u16 = 0x10;
         const OTHER: u16 = 0x20;
-        let of = |mode, named: (u16, u16), group| {
-            let entries = [(USER, 6), named, (0x04, group), (MASK, 6), (OTHER, 4)];
+        let restrict = |mode, named: (u16, u16), group| {
+            let entries = [(USER, 6), named, (GROUP, group), (MASK, 6), (OTHER, 4)];
             restrict_to_acl(mode, &acl(&entries))
         };
         // One user may read: nobody else may.
-        assert_eq!(of(0o100_660, (0x02, 4), 0), 0o100_600);
+        assert_eq!(restrict(0o100_660, (NAMED_USER, 4), 0), 0o100_600);
         // One user is kept out, regardless of their groups.
-        assert_eq!(of(0o664, (0x02, 0), 6), 0o600);
+        assert_eq!(restrict(0o664, (NAMED_USER, 0), 6), 0o600);
         // A group is kept out: somebody in the file's own group as well may read.
-        assert_eq!(of(0o664, (0x08, 0), 6), 0o660);
-        assert_eq!(of(0o664, (0x08, 6), 4), 0o644);
+        assert_eq!(restrict(0o664, (NAMED_GROUP, 0), 6), 0o660);
+        assert_eq!(restrict(0o664, (NAMED_GROUP, 6), 4), 0o644);
         // The mask counts for those who are named.
-        assert_eq!(of(0o604, (0x02, 6), 6), 0o600);
+        assert_eq!(restrict(0o604, (NAMED_USER, 6), 6), 0o600);
         for unknown in [&b""[..], &[3, 0, 0, 0], &[2, 0]] {
             assert_eq!(restrict_to_acl(0o666, unknown), 0o600);
         }

@@ -9,7 +9,7 @@ use rustix::fs::{Mode, OFlags};
 
 use crate::host::mount::mountinfo::{Device, Mount};
 use crate::host::process::procfs::{
-    DescriptorInfo, LEARN, all, argument, descriptor_info, descriptors, mount_of, name,
+    DescriptorInfo, LEARN, argument, descriptor_info, descriptors, mount_of, name, other_pids,
 };
 
 /// A process that keeps a mount from being unmounted.
@@ -31,7 +31,7 @@ impl fmt::Display for User {
 
 /// Lists the other processes that use a mount.
 pub fn users(mount: &Mount) -> Vec<User> {
-    all()
+    other_pids()
         .into_iter()
         // The helper that reads a mount's secret exits in a moment.
         .filter(|&pid| argument(pid, 1).is_none_or(|word| word != LEARN))
@@ -39,14 +39,14 @@ pub fn users(mount: &Mount) -> Vec<User> {
             Some(User {
                 pid,
                 name: name(pid),
-                usage: use_of(pid, mount)?,
+                usage: describe_usage(pid, mount)?,
             })
         })
         .collect()
 }
 
 /// Returns how the process uses `mount`, if it does.
-fn use_of(pid: u32, mount: &Mount) -> Option<String> {
+fn describe_usage(pid: u32, mount: &Mount) -> Option<String> {
     for (link, usage) in [
         ("cwd", "has its working directory in it"),
         ("root", "has its root directory in it"),
@@ -80,7 +80,7 @@ fn is_inspection(pid: u32, descriptor: DescriptorInfo) -> bool {
 
 /// Returns the inode numbers of the mount's files that visible processes have mapped.
 pub fn mapped(device: Device) -> BTreeSet<u64> {
-    all()
+    other_pids()
         .into_iter()
         .flat_map(|pid| mapped_by(pid, device))
         .collect()

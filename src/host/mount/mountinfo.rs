@@ -72,10 +72,10 @@ impl Mount {
         self.numeric_option("group_id=")
     }
 
-    fn numeric_option(&self, option: &str) -> Option<u32> {
+    fn numeric_option(&self, prefix: &str) -> Option<u32> {
         self.super_options
             .split(',')
-            .find_map(|given| given.strip_prefix(option)?.parse().ok())
+            .find_map(|option| option.strip_prefix(prefix)?.parse().ok())
     }
 }
 
@@ -118,7 +118,7 @@ pub fn find(mount: &Mount) -> io::Result<Option<Mount>> {
     Ok(table()?.into_iter().find(same))
 }
 
-/// Returns true if `mount` is still in the table.
+/// Returns true if `mount` is still in the table, or if the table cannot be read.
 pub fn is_there(mount: &Mount) -> bool {
     find(mount).map_or(true, |found| found.is_some())
 }
@@ -167,23 +167,23 @@ fn decode_path(field: &[u8]) -> PathBuf {
     let mut bytes = Vec::with_capacity(field.len());
     let mut rest = field;
     while let Some((&first, tail)) = rest.split_first() {
-        let octal = tail
-            .get(..3)
-            .filter(|_| first == b'\\')
-            .and_then(|digits| std::str::from_utf8(digits).ok())
-            .and_then(|digits| u8::from_str_radix(digits, 8).ok());
-        match octal {
-            Some(byte) => {
-                bytes.push(byte);
-                rest = tail.get(3..).unwrap_or_default();
-            }
-            None => {
-                bytes.push(first);
-                rest = tail;
-            }
+        if first == b'\\'
+            && let Some((digits, after)) = tail.split_first_chunk()
+            && let Some(byte) = parse_octal(digits)
+        {
+            bytes.push(byte);
+            rest = after;
+        } else {
+            bytes.push(first);
+            rest = tail;
         }
     }
     PathBuf::from(OsString::from_vec(bytes))
+}
+
+fn parse_octal(digits: &[u8; 3]) -> Option<u8> {
+    let digits = std::str::from_utf8(digits).ok()?;
+    u8::from_str_radix(digits, 8).ok()
 }
 
 /// Returns the absolute path of a possible mount point, as the mount table has it. Only its
@@ -219,19 +219,20 @@ pub enum PathLocation {
     Elsewhere(PathBuf),
 }
 
-/// Resolves `given` until it reaches a boltfs mount in `table`. The mount itself is never accessed:
+/// Resolves `path` until it reaches a boltfs mount in `table`. The mount itself is never accessed:
 /// its daemon may be dead or stopped, and it contains no symbolic links.
 ///
 /// # Errors
 /// The path cannot be resolved.
-pub fn locate(given: &Path, table: &[Mount]) -> io::Result<PathLocation> {
-    let start = if given.is_absolute() {
+pub fn locate(path: &Path, table: &[Mount]) -> io::Result<PathLocation> {
+    let start = if path.is_absolute() {
         PathBuf::from("/")
     } else {
         std::env::current_dir()?
     };
     let owned = |part: Component<'_>| part.as_os_str().to_owned();
-    let mut ahead: Vec<OsString> = given.components().rev().map(owned).collect();
+    // A stack of the components that remain to be resolved: the next one is last.
+    let mut ahead: Vec<OsString> = path.components().rev().map(owned).collect();
     ahead.extend(start.components().rev().map(owned));
     let mut at = PathBuf::from("/");
     let mut links = 0;
@@ -334,21 +335,21 @@ mod tests {
             mount("/proc/sys", FSTYPE),
             mount("/proc/sys/kernel", "tmpfs"),
         ];
-        let ours = |given: &str| match locate(Path::new(given), &table) {
+        let ours = |path: &str| match locate(Path::new(path), &table) {
             Ok(PathLocation::Ours(mount)) => Some(mount.point.clone()),
             Ok(PathLocation::Elsewhere(_)) | Err(_) => None,
         };
         let found = Some(PathBuf::from("/proc/sys"));
-        for given in [
+        for path in [
             "/proc/sys",
             "/proc/sys/",
             "/proc/sys/no/such",
             "/proc/self/../sys/./b/../..//sys/k",
         ] {
-            assert_eq!(ours(given), found, "{given}");
+            assert_eq!(ours(path), found, "{path}");
         }
-        for given in ["/proc", "/proc/sys/..", "/proc/sys/kernel", "/no/such"] {
-            assert_eq!(ours(given), None, "{given}");
+        for path in ["/proc", "/proc/sys/..", "/proc/sys/kernel", "/no/such"] {
+            assert_eq!(ours(path), None, "{path}");
         }
         let place = locate(Path::new("/proc/thread-self/../no-such"), &table).unwrap();
         let wanted = format!("/proc/{}/task/no-such", std::process::id());

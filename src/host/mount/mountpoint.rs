@@ -15,20 +15,21 @@ use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo;
 use crate::host::process::procfs::path_of_descriptor;
 
-/// Validates and opens the mount point `given`.
+/// Validates and opens the mount point `requested`.
 ///
 /// `database` is the canonical path of the database.
 ///
 /// # Errors
-/// `given` does not exist, is not a directory, is a mount point already, or contains the database.
-pub fn check(given: &Path, database: &Path) -> Result<MountPoint> {
-    let shown = given.maybe_quote();
-    let point = mountinfo::resolve(given).map_err(|e| unusable_failure(given, &e))?;
-    let held = MountPoint::hold(&point).map_err(|e| unusable_failure(given, &e))?;
-    verify_free(given, &point)?;
+/// `requested` does not exist, is not a directory, is a mount point already, or contains the
+/// database.
+pub fn check(requested: &Path, database: &Path) -> Result<MountPoint> {
+    let shown = requested.maybe_quote();
+    let point = mountinfo::resolve(requested).map_err(|e| unusable_failure(requested, &e))?;
+    let held = MountPoint::hold(&point).map_err(|e| unusable_failure(requested, &e))?;
+    verify_free(requested, &point)?;
     // Use the descriptor: the path may lead elsewhere by now.
     let stat =
-        rustix::fs::fstat(&held.directory).map_err(|e| unusable_failure(given, &e.into()))?;
+        rustix::fs::fstat(&held.directory).map_err(|e| unusable_failure(requested, &e.into()))?;
     if !FileType::from_raw_mode(stat.st_mode).is_dir() {
         return Err(Failure::new(
             format!("{shown} is not a directory"),
@@ -48,9 +49,9 @@ pub fn check(given: &Path, database: &Path) -> Result<MountPoint> {
     Ok(held)
 }
 
-/// Verifies that nothing is mounted on `point`, the resolved form of `given`.
-fn verify_free(given: &Path, point: &Path) -> Result<()> {
-    let shown = given.maybe_quote();
+/// Verifies that nothing is mounted on `point`, the resolved form of `requested`.
+fn verify_free(requested: &Path, point: &Path) -> Result<()> {
+    let shown = requested.maybe_quote();
     let Some(mount) = mountinfo::at(point).map_err(|e| no_table(&e))? else {
         return Ok(());
     };
@@ -162,6 +163,7 @@ impl TempMountPoint {
     /// The directory cannot be created.
     pub fn new() -> Result<TempMountPoint> {
         let template = std::env::temp_dir().join("boltfs-XXXXXX");
+        // mkdtemp(3) is a function of the C library, so rustix does not have it.
         nix::unistd::mkdtemp(&template)
             .map(TempMountPoint)
             .map_err(|e| {
@@ -202,8 +204,8 @@ fn warn_if_not_empty(point: &MountPoint) {
     }
 }
 
-fn unusable_failure(given: &Path, e: &io::Error) -> Failure {
-    let shown = given.maybe_quote();
+fn unusable_failure(requested: &Path, e: &io::Error) -> Failure {
+    let shown = requested.maybe_quote();
     match e.kind() {
         io::ErrorKind::NotFound => Failure::new(
             format!("the mount point {shown} does not exist"),
@@ -254,8 +256,8 @@ pub fn is_dead(point: &Path) -> bool {
 mod tests {
     use super::*;
 
-    fn refused(given: &str) -> String {
-        check(Path::new(given), Path::new("/proc/self/db"))
+    fn refused(requested: &str) -> String {
+        check(Path::new(requested), Path::new("/proc/self/db"))
             .unwrap_err()
             .to_string()
     }

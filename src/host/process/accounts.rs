@@ -37,12 +37,14 @@ fn find_in_lines(lines: &str, name: &str) -> Option<u32> {
 /// Asks NSS, which may know more names than the file.
 #[cfg(not(target_feature = "crt-static"))]
 fn user_from_nss(name: &str) -> Option<u32> {
-    Some(User::from_name(name).ok()??.uid.as_raw())
+    let user = User::from_name(name).ok().flatten()?;
+    Some(user.uid.as_raw())
 }
 
 #[cfg(not(target_feature = "crt-static"))]
 fn group_from_nss(name: &str) -> Option<u32> {
-    Some(Group::from_name(name).ok()??.gid.as_raw())
+    let group = Group::from_name(name).ok().flatten()?;
+    Some(group.gid.as_raw())
 }
 
 /// A statically linked binary cannot load NSS modules, which need the system's C library.

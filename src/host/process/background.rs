@@ -68,7 +68,7 @@ pub fn start(args: &[OsString], point: Option<&Path>) -> Result<u8> {
 
 /// Removes a stale mount that a failed daemon may have left on `point`. The error is the advice if
 /// one remains.
-fn remove_stale_mount(point: Option<&Path>, before: &[Mount]) -> std::result::Result<(), String> {
+fn remove_stale_mount(point: Option<&Path>, before: &[Mount]) -> Result<(), String> {
     let left = point
         .and_then(|point| mountinfo::resolve(point).ok())
         .and_then(|point| mountinfo::at(&point).ok().flatten())
@@ -91,28 +91,28 @@ fn remove_stale_mount(point: Option<&Path>, before: &[Mount]) -> std::result::Re
     ))
 }
 
-fn report_failed_start(status: ExitStatus, left: std::result::Result<(), String>) -> Result<u8> {
-    if let Err(left) = &left {
-        say(left);
+/// Reports a daemon that has exited without a live mount. `cleanup` is the result of
+/// [`remove_stale_mount`].
+fn report_failed_start(status: ExitStatus, cleanup: Result<(), String>) -> Result<u8> {
+    if let Err(advice) = &cleanup {
+        say(advice);
     }
-    match status.code() {
+    if let Some(code) = status.code() {
         // Without a live mount the exit status is never 0.
-        Some(code) => Ok(u8::try_from(code).unwrap_or(1).max(1)),
-        None => Err(Failure::new(
-            format!(
-                "the process that was to serve the mount was killed by signal {}",
-                status.signal().unwrap_or_default()
-            ),
-            format!(
-                "{}Is there too little memory (ulimit -v)? For more: boltfs -f -v DB MOUNTPOINT",
-                if left.is_ok() {
-                    "Nothing is mounted. "
-                } else {
-                    ""
-                }
-            ),
-        )),
+        return Ok(u8::try_from(code).unwrap_or(1).max(1));
     }
+    let signal = status.signal().unwrap_or_default();
+    let state = if cleanup.is_ok() {
+        "Nothing is mounted. "
+    } else {
+        ""
+    };
+    Err(Failure::new(
+        format!("the process that was to serve the mount was killed by signal {signal}"),
+        format!(
+            "{state}Is there too little memory (ulimit -v)? For more: boltfs -f -v DB MOUNTPOINT"
+        ),
+    ))
 }
 
 /// Closes the descriptors inherited from the shell, such as a script's lock file. Must be called in
@@ -123,10 +123,11 @@ pub fn close_inherited_files() {
     };
     let numbers: Vec<i32> = entries
         .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
-        .filter(|&number| number > 2)
+        .filter(|&number| number > rustix::stdio::raw_stderr())
         .collect();
     for number in numbers {
         // One of the descriptors belonged to the directory listing, and is closed already.
+        // rustix closes a raw descriptor only in unsafe code, and requires it to be open.
         let _ = nix::unistd::close(number);
     }
     // Through /proc/self/exe the kernel named us "exe".

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::thread;
 
-use nix::sys::signal::{SigSet, Signal, kill};
-use nix::unistd::Pid;
+// rustix has no signal masks.
+use nix::sys::signal::{SigSet, Signal};
+use rustix::process::{Pid, WaitOptions, kill_process, waitpid};
 
 use crate::host::process::limits;
 
@@ -24,6 +25,9 @@ pub const NOT_RUN: u8 = 126;
 
 /// The exit status for a command that is not found, as in a shell.
 const NOT_FOUND: u8 = 127;
+
+/// A shell adds the signal number to this, for the exit status of a killed command.
+const SIGNAL_BASE: u8 = 128;
 
 /// Replaces this process by `command`, with no signal blocked and with the limit of open files that
 /// `boltfs` was started with. Returns only if that fails: the exit status, and why.
@@ -92,7 +96,9 @@ impl Running {
             };
         }
         let mut child = child.args(command).spawn()?;
-        let pid = Pid::from_raw(child.id().cast_signed());
+        let pid = Pid::from_child(&child);
+
+        // A raw wait status has the exit code in its second byte.
         let not_found = ExitStatus::from_raw(i32::from(NOT_FOUND) << 8);
         let wait = move || ended(child.wait().unwrap_or(not_found));
         let waiting = thread::Builder::new()
@@ -100,8 +106,8 @@ impl Running {
             .spawn(wait);
         if let Err(e) = waiting {
             // The mount or the server is about to end, so the command must not continue.
-            let _ = kill(pid, Signal::SIGKILL);
-            let _ = nix::sys::wait::waitpid(pid, None);
+            let _ = kill_process(pid, rustix::process::Signal::KILL);
+            let _ = waitpid(Some(pid), WaitOptions::empty());
             return Err(e);
         }
         Ok(Running { pid })
@@ -109,13 +115,16 @@ impl Running {
 
     /// Returns the PID.
     pub fn id(&self) -> u32 {
-        self.pid.as_raw().cast_unsigned()
+        self.pid.as_raw_nonzero().get().cast_unsigned()
     }
 
     /// Forwards a signal, unless it is for Ctrl-C or Ctrl-\, which the terminal has sent already.
     pub fn signal(&self, signal: Signal) {
-        if !matches!(signal, Signal::SIGINT | Signal::SIGQUIT) {
-            let _ = kill(self.pid, signal);
+        if matches!(signal, Signal::SIGINT | Signal::SIGQUIT) {
+            return;
+        }
+        if let Some(signal) = rustix::process::Signal::from_named_raw(signal as i32) {
+            let _ = kill_process(self.pid, signal);
         }
     }
 }
@@ -133,12 +142,14 @@ impl Exit {
     /// Converts a child's status.
     pub fn of(exit: ExitStatus) -> Exit {
         /// The exit status of a shell that got SIGHUP.
-        const HUNG_UP: u8 = 128 + Signal::SIGHUP as u8;
-        let code = exit
-            .code()
-            .or_else(|| Some(128 + exit.signal()?))
-            .unwrap_or(255);
-        let status = u8::try_from(code).unwrap_or(255);
+        const HUNG_UP: u8 = SIGNAL_BASE + Signal::SIGHUP as u8;
+        let code = match exit.signal() {
+            Some(signal) => Some(i32::from(SIGNAL_BASE) + signal),
+            None => exit.code(),
+        };
+        let status = code
+            .and_then(|code| u8::try_from(code).ok())
+            .unwrap_or(u8::MAX);
         Exit {
             status,
             hung_up: status == HUNG_UP,

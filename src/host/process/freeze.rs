@@ -9,6 +9,7 @@ use std::marker::PhantomData;
 use std::thread;
 use std::time::{Duration, Instant};
 
+// rustix has neither ptrace(2) nor signal masks, and its wait status does not decode ptrace events.
 use nix::errno::Errno;
 use nix::sys::ptrace;
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
@@ -84,7 +85,9 @@ impl Frozen {
                 }
             }
             for thread in stopping {
-                self.threads.extend(await_stop(pid, thread, deadline)?);
+                if let Some(stopped) = await_stop(pid, thread, deadline)? {
+                    self.threads.push(stopped);
+                }
             }
             requested.extend(new);
         }

@@ -44,7 +44,7 @@ pub fn is_stopped(pid: u32) -> bool {
 /// Returns true if the process was killed or is exiting, and still holds resources.
 pub fn is_ending(pid: u32) -> bool {
     const PF_EXITING: u64 = 0x4;
-    const SIGKILL: u64 = 1 << (Signal::KILL.as_raw() - 1);
+    const SIGKILL_BIT: u64 = 1 << (Signal::KILL.as_raw() - 1);
     let fields = read_stat(format!("/proc/{pid}/stat")).unwrap_or_default();
     // proc(5): the state is field 3, the flags are field 9.
     let flags = fields
@@ -55,14 +55,15 @@ pub fn is_ending(pid: u32) -> bool {
         return true;
     }
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let pending = status
+    // The signals that are pending for the thread and for the process, as bit masks.
+    status
         .lines()
         .filter_map(|line| {
             line.strip_prefix("SigPnd:")
                 .or(line.strip_prefix("ShdPnd:"))
         })
-        .filter_map(|signals| u64::from_str_radix(signals.trim(), 16).ok());
-    pending.fold(0, |all, signals| all | signals) & SIGKILL != 0
+        .filter_map(|signals| u64::from_str_radix(signals.trim(), 16).ok())
+        .any(|signals| signals & SIGKILL_BIT != 0)
 }
 
 /// Reads the state from the `stat` file of a process or thread; `None` if it has exited.
@@ -92,7 +93,7 @@ pub struct Serving {
 /// a stopped one is preferred. For messages only: it may serve another mount of the same database.
 pub fn serving(mount: &Mount) -> Option<Serving> {
     let serves = |&pid: &u32| has_open(pid, &mount.source) && serves_fuse(pid);
-    all()
+    other_pids()
         .into_iter()
         .filter(serves)
         .map(|pid| Serving {
@@ -120,7 +121,7 @@ pub(in crate::host) fn has_visible_files(pid: u32) -> bool {
 }
 
 /// Lists the PIDs of all other processes, in order.
-pub fn all() -> Vec<u32> {
+pub fn other_pids() -> Vec<u32> {
     let Ok(entries) = fs::read_dir("/proc") else {
         return Vec::new();
     };
@@ -175,15 +176,17 @@ pub fn holders(pids: impl IntoIterator<Item = u32>, lock_id: &str) -> Vec<Holder
 /// `/proc/locks` reads `1: FLOCK  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`.
 pub(in crate::host) fn exclusive_lockers() -> BTreeSet<u32> {
     let table = fs::read_to_string("/proc/locks").unwrap_or_default();
-    let locker = |line: &str| match Vec::from_iter(line.split_whitespace())[..] {
-        [_, "FLOCK", _, "WRITE", pid, ..] => pid.parse().ok(),
-        _ => None,
-    };
-    table
-        .lines()
-        .filter_map(locker)
-        .filter(|&pid| pid != std::process::id())
-        .collect()
+    let mut lockers = BTreeSet::new();
+    for line in table.lines() {
+        let fields: Vec<_> = line.split_whitespace().collect();
+        if let [_, "FLOCK", _, "WRITE", pid, ..] = fields[..]
+            && let Ok(pid) = pid.parse::<u32>()
+            && pid != std::process::id()
+        {
+            lockers.insert(pid);
+        }
+    }
+    lockers
 }
 
 /// Returns a path to the file that the process sees at the absolute `path`.
@@ -279,9 +282,9 @@ mod tests {
             .spawn()
             .unwrap();
         // A process that another test is starting has all our files open for a moment.
-        let mut holders = holders(all(), number);
+        let mut holders = holders(other_pids(), number);
         holders.retain(|holder| holder.pid == child.id());
-        let none = super::holders(all(), "00:00:1");
+        let none = super::holders(other_pids(), "00:00:1");
         child.kill().unwrap();
         child.wait().unwrap();
 

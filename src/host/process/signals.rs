@@ -4,6 +4,7 @@
 use std::io;
 use std::sync::Arc;
 
+// rustix has neither signal masks nor sigwait(3).
 use nix::sys::signal::{SigSet, Signal};
 use parking_lot::Mutex;
 

@@ -91,7 +91,11 @@ fn print_notices(receiver: &Receiver<Event>) {
     let mut waiting: Option<Message> = None;
     let mut line: Option<ProgressLine> = None;
     loop {
-        let timeout = waiting.as_ref().map_or(Duration::MAX, |_| NOTICE_DELAY);
+        let timeout = if waiting.is_some() {
+            NOTICE_DELAY
+        } else {
+            Duration::MAX
+        };
         match receiver.recv_timeout(timeout) {
             Ok(Event::Waiting(message)) => waiting = Some(message),
             Ok(Event::Progress(path, phase, percent)) => line

@@ -195,6 +195,7 @@ fn datagram(pid: u32, severity: Severity, message: &str) -> String {
         .rfind(|&end| line.is_char_boundary(end))
         .unwrap_or(0);
     let line = line.get(..end).unwrap_or_default();
+    // The PRI field of RFC 3164, section 4.1.1.
     let priority = FACILITY * 8 + severity as u8;
     format!("<{priority}>boltfs[{pid}]: {line}")
 }

@@ -59,7 +59,7 @@ impl Phase {
     }
 
     /// Parses the name of a phase.
-    pub fn of(word: &str) -> Option<Phase> {
+    pub fn from_word(word: &str) -> Option<Phase> {
         Phase::WORDS
             .iter()
             .find(|(_, name)| *name == word)
@@ -102,8 +102,8 @@ impl Progress {
     /// reported once.
     pub fn of(&self, phase: Phase) -> impl FnMut(u64, u64) + '_ {
         let mut reported = None;
-        move |done, all| {
-            let percent = percent(done, all);
+        move |done, total| {
+            let percent = percent(done, total);
             if reported != Some(percent) {
                 reported = Some(percent);
                 let listener = self.0.lock().clone();
@@ -114,22 +114,22 @@ impl Progress {
         }
     }
 
-    /// Returns a callback to call once for each of `all` completed items.
-    pub fn each(&self, phase: Phase, all: u64) -> impl Fn() + '_ {
+    /// Returns a callback to call once for each of `total` completed items.
+    pub fn each(&self, phase: Phase, total: u64) -> impl Fn() + '_ {
         const ITEMS_PER_REPORT: u64 = 1024;
         let done = Cell::new(0_u64);
         let report = RefCell::new(self.of(phase));
         move || {
             done.set(done.get() + 1);
             if done.get().is_multiple_of(ITEMS_PER_REPORT) {
-                report.borrow_mut()(done.get(), all);
+                report.borrow_mut()(done.get(), total);
             }
         }
     }
 }
 
-fn percent(done: u64, all: u64) -> u8 {
-    let percent = done.saturating_mul(100) / all.max(1);
+fn percent(done: u64, total: u64) -> u8 {
+    let percent = done.saturating_mul(100) / total.max(1);
     u8::try_from(percent).unwrap_or(100).min(100)
 }
 
