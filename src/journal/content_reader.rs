@@ -188,7 +188,7 @@ impl Piece {
 
     /// Splits `data` into pieces. It is at offset `at` in the journal and at `start` in the
     /// content.
-    pub fn of(data: &[u8], at: u64, start: u32) -> impl Iterator<Item = Piece> {
+    pub fn split(data: &[u8], at: u64, start: u32) -> impl Iterator<Item = Piece> {
         let mut next = at;
         let mut end = start;
         data.chunks(MAX_PIECE).map(move |chunk| {

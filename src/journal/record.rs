@@ -156,7 +156,7 @@ macro_rules! places {
 }
 
 impl<'a> Op<'a> {
-    /// Returns the places that the operation names.
+    /// Returns the places that the operation names, in the order in which a record stores them.
     pub fn places(&self) -> impl Iterator<Item = &DirKey<'a>> {
         places!(self).into_iter().flatten()
     }
@@ -216,6 +216,7 @@ impl Origin {
         }
     }
 
+    /// Encodes the header, whose layout is in the [module documentation](super).
     pub(super) fn to_bytes(self) -> [u8; HEADER] {
         let mut b = [0; HEADER];
         b[..16].copy_from_slice(MAGIC);
@@ -229,6 +230,7 @@ impl Origin {
         b
     }
 
+    /// Parses the header. Returns `None` if it is incomplete, or has a wrong magic or checksum.
     pub(super) fn read(bytes: &[u8]) -> Option<Origin> {
         let b: &[u8; HEADER] = bytes.first_chunk()?;
         let crc = u32::from_le_bytes(*b[40..].first_chunk()?);
@@ -236,7 +238,7 @@ impl Origin {
         if !is_known || crc != crc32fast::hash(&b[..40]) {
             return None;
         }
-        // The 48-bit bump ends where the transaction ID begins.
+        // The shift drops bytes 16 and 17, which precede the 48-bit bump.
         let bump = u64::from_le_bytes(*b[16..].first_chunk()?) >> 16;
         let txid = u64::from_le_bytes(*b[24..].first_chunk()?);
         let checksum = u64::from_le_bytes(*b[32..].first_chunk()?);
@@ -269,34 +271,29 @@ pub(super) fn encode<'a>(ops: &'a [Op<'_>], out: &mut Vec<u8>) -> &'a [u8] {
     encode_op(last, out)
 }
 
+/// Appends the code, the places and the numbers of `op` to `out`. Returns the data of a write.
 fn encode_op<'a>(op: &'a Op<'_>, out: &mut Vec<u8>) -> &'a [u8] {
-    let (code, places, numbers): (u8, [Option<&DirKey<'_>>; 2], [Option<u64>; 2]) = match op {
-        Op::Directory { at, number } => (code::DIRECTORY, [Some(at), None], [Some(*number), None]),
-        Op::Create { at } => (code::CREATE, [Some(at), None], [None; 2]),
-        Op::Mkdir { at } => (code::MKDIR, [Some(at), None], [None; 2]),
-        Op::Unlink { at } => (code::UNLINK, [Some(at), None], [None; 2]),
-        Op::Rmdir { at } => (code::RMDIR, [Some(at), None], [None; 2]),
-        Op::Rename { from, to, exchange } => (
-            code::RENAME,
-            [Some(from), Some(to)],
-            [Some((*exchange).into()), None],
-        ),
-        Op::Write { at, offset, .. } => (code::WRITE, [Some(at), None], [Some(*offset), None]),
-        Op::Resize { at, size } => (code::RESIZE, [Some(at), None], [Some(*size), None]),
-        Op::Sequence { at, sequence } => {
-            (code::SEQUENCE, [Some(at), None], [Some(*sequence), None])
-        }
-        Op::Commit { txid, checksum } => (code::COMMIT, [None; 2], [Some(*txid), Some(*checksum)]),
-        Op::Bytes { offset, mark } => (code::BYTES, [None; 2], [Some(*offset), Some(*mark)]),
-        Op::Stored { at, mark } => (code::STORED, [Some(at), None], [Some(*mark), None]),
+    let (code, numbers): (u8, &[u64]) = match *op {
+        Op::Directory { number, .. } => (code::DIRECTORY, &[number]),
+        Op::Create { .. } => (code::CREATE, &[]),
+        Op::Mkdir { .. } => (code::MKDIR, &[]),
+        Op::Unlink { .. } => (code::UNLINK, &[]),
+        Op::Rmdir { .. } => (code::RMDIR, &[]),
+        Op::Rename { exchange, .. } => (code::RENAME, &[u64::from(exchange)]),
+        Op::Write { offset, .. } => (code::WRITE, &[offset]),
+        Op::Resize { size, .. } => (code::RESIZE, &[size]),
+        Op::Sequence { sequence, .. } => (code::SEQUENCE, &[sequence]),
+        Op::Commit { txid, checksum } => (code::COMMIT, &[txid, checksum]),
+        Op::Bytes { offset, mark } => (code::BYTES, &[offset, mark]),
+        Op::Stored { mark, .. } => (code::STORED, &[mark]),
     };
     out.push(code);
-    for place in places.into_iter().flatten() {
+    for place in op.places() {
         varint::put(out, place.dir);
         varint::put(out, place.key.len() as u64);
         out.extend_from_slice(&place.key);
     }
-    for number in numbers.into_iter().flatten() {
+    for &number in numbers {
         varint::put(out, number);
     }
     match op {
@@ -326,10 +323,11 @@ impl<'a> Iterator for PayloadReader<'a> {
             Some((&code::AND, rest)) => {
                 self.0 = rest;
                 let len = usize::try_from(self.read_number()?).ok()?;
-                let (encoded, rest) = self
-                    .0
-                    .split_at_checked(len)
-                    .filter(|(_, r)| !r.is_empty())?;
+                let (encoded, rest) = self.0.split_at_checked(len)?;
+                // `AND` promises a further operation.
+                if rest.is_empty() {
+                    return None;
+                }
                 self.0 = rest;
                 encoded
             }

@@ -25,7 +25,7 @@ pub struct JournalSearch<'a> {
     /// The longest payload considered after a damaged record, in bytes.
     longest: usize,
     /// True once a record was found. Otherwise a second pass looks for longer records.
-    found: bool,
+    has_found_record: bool,
     /// True if `at` is the end of the previous record.
     at_boundary: bool,
     /// The operations of the current record that have not been returned yet.
@@ -45,7 +45,7 @@ impl<'a> JournalSearch<'a> {
             start: at,
             at,
             longest: USUAL_PAYLOAD,
-            found: false,
+            has_found_record: false,
             at_boundary: true,
             rest: PayloadReader::default(),
             budget,
@@ -110,10 +110,13 @@ impl<'a> Iterator for JournalSearch<'a> {
             return Some(op);
         }
         loop {
-            let found = self.find_record();
-            if found.is_some() || self.found || self.gave_up() || self.longest == usize::MAX {
-                self.found |= found.is_some();
-                return found;
+            if let Some(op) = self.find_record() {
+                self.has_found_record = true;
+                return Some(op);
+            }
+            let is_second_pass = self.longest == usize::MAX;
+            if self.has_found_record || self.gave_up() || is_second_pass {
+                return None;
             }
             // The first pass found nothing: search again, for records of any length.
             self.at = self.start;

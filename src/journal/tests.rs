@@ -115,11 +115,11 @@ fn ops() -> Vec<Op<'static>> {
 /// The operations of one append are read completely or not at all.
 #[test]
 fn operations_of_one_record_are_not_torn_apart() {
-    let all = ops();
+    let appended = ops();
     let memory = Memory::with_limit(usize::MAX);
     let mut journal = Journal::start(Box::new(memory.clone()), ORIGIN).unwrap();
     let mut ends = vec![(HEADER, 0)];
-    for record in all.chunks(5) {
+    for record in appended.chunks(5) {
         journal.append(record).unwrap();
         let (_, count) = ends[ends.len() - 1];
         ends.push((journal.end() as usize, count + record.len()));
@@ -128,13 +128,16 @@ fn operations_of_one_record_are_not_torn_apart() {
     for cut in (HEADER..bytes.len()).step_by(701).chain([bytes.len()]) {
         let (_, count) = ends.iter().rfind(|(end, _)| *end <= cut).unwrap();
         let reader = read_to_end(&bytes[..cut]);
-        assert!(reader.again().eq(all[..*count].iter().cloned()), "at {cut}");
+        assert!(
+            reader.again().eq(appended[..*count].iter().cloned()),
+            "at {cut}"
+        );
         assert!(!reader.is_damaged(), "at {cut}");
     }
     let mut damaged = bytes.clone();
     damaged[HEADER + 8] ^= 1;
     let found: Vec<_> = read_to_end(&damaged).search_rest().collect();
-    assert_eq!(found, all[5..]);
+    assert_eq!(found, appended[5..]);
 }
 
 #[test]
@@ -186,11 +189,7 @@ fn appended_operations_are_read_back() {
 #[test]
 fn a_journal_cut_anywhere_loses_only_the_record_that_is_cut() {
     let bytes = journal_bytes();
-    let mut ends = vec![];
-    let mut reader = Reader::new(&bytes).unwrap();
-    while reader.next().is_some() {
-        ends.push(reader.valid_len() as usize);
-    }
+    let ends = &record_ends(&bytes)[1..];
     for len in (0..ends[8] + 20).chain([bytes.len() - 1]) {
         let whole = ends.iter().filter(|&&end| end <= len).count();
         match Reader::new(&bytes[..len]) {
@@ -217,6 +216,7 @@ fn a_flipped_bit_ends_the_journal_before_its_record() {
     }
 }
 
+/// Returns the end offsets of the header and of each record.
 fn record_ends(bytes: &[u8]) -> Vec<usize> {
     let mut reader = Reader::new(bytes).unwrap();
     let mut ends = vec![HEADER];
@@ -405,7 +405,7 @@ fn a_journal_moves_to_another_disk() {
     };
     journal.append(std::slice::from_ref(&write)).unwrap();
     let start = journal.end() - data.len() as u64;
-    let piece = Piece::of(&data, start, 0).next().unwrap();
+    let piece = Piece::split(&data, start, 0).next().unwrap();
 
     let file = tempfile::tempfile().unwrap();
     let disk = || {

@@ -150,12 +150,24 @@ impl Journal {
         let mut record = std::mem::take(&mut self.buffer);
         let data = encode_record(ops, &mut record);
         let end = self.len + (record.len() + data.len()) as u64;
-        let reserve = |bytes| self.disk.make_room(self.len, end + bytes);
-        let reserved = reserve(RESERVE).or_else(|_| spare.map_or(Ok(()), reserve));
-        let result = reserved.and_then(|()| self.write(&mut record, data));
+        let result = self
+            .reserve_space(end, spare)
+            .and_then(|()| self.write(&mut record, data));
         record.shrink_to(MAX_INLINE * 2);
         self.buffer = record;
         result
+    }
+
+    /// Preallocates the space up to `end`, and the whole [`RESERVE`] after it. If that fails,
+    /// `spare` bytes after `end` suffice; with `None`, nothing has to be preallocated.
+    fn reserve_space(&self, end: u64, spare: Option<u64>) -> io::Result<()> {
+        if self.disk.make_room(self.len, end + RESERVE).is_ok() {
+            return Ok(());
+        }
+        match spare {
+            Some(spare) => self.disk.make_room(self.len, end + spare),
+            None => Ok(()),
+        }
     }
 
     /// Appends the record of a commit: `commit`, and the `marks` of its new pages. On a full disk
@@ -164,15 +176,17 @@ impl Journal {
     /// # Errors
     /// As for [`append`](Self::append).
     pub fn append_commit(&mut self, commit: Op<'_>, marks: &[(u64, u64)]) -> io::Result<()> {
+        /// An upper bound on the encoded length of one mark, in bytes.
+        const MAX_MARK_LEN: usize = 32;
         /// The number of marks that take at most half of the commit's reserve. The other half is
         /// for a second attempt.
-        const MAX_RESERVED_MARKS: usize = COMMIT_RESERVE as usize / 2 / 32;
+        const MAX_RESERVED_MARKS: usize = COMMIT_RESERVE as usize / 2 / MAX_MARK_LEN;
         let record = |step| {
-            let marks = marks.iter().step_by(step);
-            let marks = marks.map(|&(offset, mark)| Op::Bytes { offset, mark });
-            std::iter::once(commit.clone())
-                .chain(marks)
-                .collect::<Vec<_>>()
+            let mut ops = vec![commit.clone()];
+            for &(offset, mark) in marks.iter().step_by(step) {
+                ops.push(Op::Bytes { offset, mark });
+            }
+            ops
         };
         match self.append_with(&record(1), Need::Frees) {
             Err(e) if matches!(e.kind(), StorageFull | QuotaExceeded) => {

@@ -113,9 +113,10 @@ impl Base {
         if ino.is_in_key_tree() {
             return self.trees.element(&self.snapshot, ino);
         }
-        ino.element()
-            .map(|(_, offset)| self.snapshot.element_at(offset))
-            .transpose()
+        let Some((_, offset)) = ino.element() else {
+            return Ok(None);
+        };
+        self.snapshot.element_at(offset).map(Some)
     }
 
     /// Returns the base directory `ino`; `None` for a file and for a staged or fixed node.
@@ -126,11 +127,7 @@ impl Base {
         if ino.is_in_key_tree() {
             return self.dir_of_tree(ino);
         }
-        let cached = {
-            let dirs = self.dirs.read();
-            let slot = dirs.by_ino.get(&ino).copied();
-            slot.and_then(|slot| Some((slot, dirs.get(slot)?.bucket)))
-        };
+        let cached = self.dirs.read().find(ino);
         if let Some((slot, at)) = cached {
             return Ok(Some(BaseDir {
                 slot,
@@ -167,7 +164,8 @@ impl Base {
         }
         let (slot, offset) = ino.element()?;
         let parent = self.dirs.read().get(slot)?.ino;
-        Some((parent, self.snapshot.element_at(offset).ok()?.key))
+        let element = self.snapshot.element_at(offset).ok()?;
+        Some((parent, element.key))
     }
 
     /// Returns true if `ino` is in a view that edits do not affect, such as `.boltfs/base`.
@@ -262,7 +260,7 @@ impl Base {
                 let index = self
                     .snapshot
                     .map()
-                    .steady(|| Arc::new(LongNames::of(dir.bucket, self.view.names)));
+                    .steady(|| Arc::new(LongNames::scan(dir.bucket, self.view.names)));
                 if let Some(d) = self.dirs.write().get_mut(dir.slot) {
                     d.long_names = Some(index.clone());
                 }
@@ -307,18 +305,18 @@ impl Base {
             return Ok(Elements::Keys(after));
         }
         let element = self.snapshot.element_at(offset)?;
-        let cached = {
-            let dirs = self.dirs.read();
-            let slot = dirs.get(dir.slot);
-            slot.filter(|d| d.disordered).map(|d| d.order.clone())
+        let (is_disordered, cached) = match self.dirs.read().get(dir.slot) {
+            Some(d) if d.disordered => (true, d.order.clone()),
+            _ => (false, None),
         };
-        let order = match cached {
+        if !is_disordered {
             // The keys are sorted, so a seek finds the position again.
-            None => return Ok(Elements::Walk(dir.bucket.iter_after(&element))),
-            Some(Some(order)) => order,
-            // The keys are out of order, and their listing order is not cached yet.
-            Some(None) => {
-                let order = Arc::new(self.snapshot.map().steady(|| Order::of(dir.bucket)));
+            return Ok(Elements::Walk(dir.bucket.iter_after(&element)));
+        }
+        let order = match cached {
+            Some(order) => order,
+            None => {
+                let order = Arc::new(self.snapshot.map().steady(|| Order::scan(dir.bucket)));
                 if let Some(d) = self.dirs.write().get_mut(dir.slot) {
                     d.damaged |= !order.is_complete();
                     d.order = Some(order.clone());
@@ -355,7 +353,7 @@ impl Base {
             Some(displaced) => displaced,
             None => {
                 let map = self.snapshot().map();
-                let found = Arc::new(map.steady(|| MisplacedKeys::of(dir.bucket)));
+                let found = Arc::new(map.steady(|| MisplacedKeys::scan(dir.bucket)));
                 self.with_misplaced_keys(dir, |d| *d = Some(found.clone()));
                 found
             }

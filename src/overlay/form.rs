@@ -30,9 +30,10 @@ pub(super) fn warnings(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Warning> {
         Some(Binary::Refused(why)) => vec![Warning::Refused(why.clone())],
         Some(Binary::EncodedAlike) => vec![Warning::EncodedAlike],
         Some(Binary::Encoded) if new.bytes.is_empty() => vec![Warning::EmptiedMessage],
-        Some(Binary::Encoded) => {
-            Vec::from_iter(old.and_then(|old| rounding_warning(old, &new.bytes)))
-        }
+        Some(Binary::Encoded) => match old.and_then(|old| rounding_warning(old, &new.bytes)) {
+            Some(warning) => vec![warning],
+            None => Vec::new(),
+        },
     }
 }
 
@@ -45,13 +46,17 @@ fn rounding_warning(old: &[u8], new: &[u8]) -> Option<Warning> {
 
 fn warnings_on_bytes(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
     let mut warnings = warning::on_value(old, new, note);
-    let broken = old.and_then(|old| broken(old, new));
-    warnings.extend(broken.map(|broken| Warning::NoLonger {
-        format: broken.format,
-        place: broken.place,
-        lengths: broken.lengths,
-    }));
-    if old.is_some_and(|old| is_emptied_message(old, new)) {
+    let Some(old) = old else {
+        return warnings;
+    };
+    if let Some(broken) = broken(old, new) {
+        warnings.push(Warning::NoLonger {
+            format: broken.format,
+            place: broken.place,
+            lengths: broken.lengths,
+        });
+    }
+    if is_emptied_message(old, new) {
         warnings.push(Warning::EmptiedMessage);
     }
     warnings

@@ -235,30 +235,45 @@ impl<'a> Merged<'a> {
         let before = match position {
             Position::Start => Bound::Unbounded,
             Position::Staged(number) => Bound::Excluded(number),
+            // An empty range: all new entries come before the base's.
             Position::Base(_) => Bound::Excluded(0),
         };
-        let elements = |base_dir: &BaseDir<'a>| match position {
-            Position::Base(offset) => self.base.elements_after(base_dir, offset),
-            // Skip the hidden elements at the start. If the last of them cannot be read any more,
-            // the listing starts from the first element.
-            Position::Start | Position::Staged(_) => Ok(self
-                .staged
-                .emptied_up_to(dir)
-                .and_then(|offset| self.base.elements_after(base_dir, offset).ok())
-                .unwrap_or_else(|| self.base.elements(base_dir))),
-        };
         let base = match base_dir {
-            Some(base_dir) => Some((base_dir, elements(&base_dir)?)),
+            Some(base_dir) => Some((base_dir, self.base_elements(dir, &base_dir, position)?)),
             None => None,
+        };
+        let last_hidden = match position {
+            Position::Start | Position::Staged(_) => Some(0),
+            Position::Base(_) => None,
         };
         Ok(Listing {
             merged: *self,
             dir,
             staged: Box::new(self.staged.new_entries(dir, before)),
             base,
-            last_hidden: (!matches!(position, Position::Base(_))).then_some(0),
+            last_hidden,
             disordered: false,
         })
+    }
+
+    /// Returns the elements of `base_dir` that a listing of `dir` has after `position`.
+    fn base_elements(
+        &self,
+        dir: Ino,
+        base_dir: &BaseDir<'a>,
+        position: Position,
+    ) -> Result<Elements<'a>> {
+        if let Position::Base(offset) = position {
+            return self.base.elements_after(base_dir, offset);
+        }
+        // Skip the hidden elements at the start. If the last of them cannot be read any more, the
+        // listing starts from the first element.
+        if let Some(offset) = self.staged.emptied_up_to(dir)
+            && let Ok(elements) = self.base.elements_after(base_dir, offset)
+        {
+            return Ok(elements);
+        }
+        Ok(self.base.elements(base_dir))
     }
 }
 
@@ -337,12 +352,17 @@ impl<'a> Iterator for Listing<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         for (number, key, ino) in self.staged.by_ref() {
-            if let Some(found) = self.merged.node(ino).transpose() {
-                return Some(found.map(|found| ListEntry {
-                    key,
-                    found,
-                    position: Position::Staged(number),
-                }));
+            let position = Position::Staged(number);
+            match self.merged.node(ino) {
+                Ok(Some(found)) => {
+                    return Some(Ok(ListEntry {
+                        key,
+                        found,
+                        position,
+                    }));
+                }
+                Ok(None) => {}
+                Err(e) => return Some(Err(e)),
             }
         }
         loop {
@@ -364,7 +384,10 @@ impl<'a> Iterator for Listing<'a> {
                 self.note_emptied();
                 return Some(entry);
             }
-            self.last_hidden = self.last_hidden.map(|_| offset);
+            // A whiteout hides the element.
+            if self.last_hidden.is_some() {
+                self.last_hidden = Some(offset);
+            }
         }
     }
 }

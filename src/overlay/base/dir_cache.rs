@@ -117,6 +117,13 @@ impl DirCache {
         false
     }
 
+    /// Returns the slot and the bucket of the directory `ino`, if it was visited.
+    pub fn find(&self, ino: Ino) -> Option<(u32, BucketRef)> {
+        let slot = *self.by_ino.get(&ino)?;
+        let dir = self.get(slot)?;
+        Some((slot, dir.bucket))
+    }
+
     /// Returns the directory in `slot`.
     pub fn get(&self, slot: u32) -> Option<&Dir> {
         self.slots.get(slot as usize)
@@ -136,7 +143,7 @@ pub(in crate::overlay) struct LongNames {
     pub complete: bool,
 }
 
-/// A key that has a hashed name.
+/// A key that has a hashed name. The derived order compares `hash` first, which lookups rely on.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::overlay) struct LongName {
     pub hash: u64,
@@ -146,7 +153,7 @@ pub(in crate::overlay) struct LongName {
 
 impl LongNames {
     /// Scans all of `bucket`.
-    pub fn of(bucket: Bucket<'_>, names: NameStyle) -> LongNames {
+    pub fn scan(bucket: Bucket<'_>, names: NameStyle) -> LongNames {
         let mut keys = Vec::new();
         let mut complete = true;
         for element in bucket.iter() {

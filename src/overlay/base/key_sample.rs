@@ -18,12 +18,16 @@ pub(in crate::overlay) struct KeySample {
 
 impl KeySample {
     /// Samples the directory `dir` of `tree`. Entries that damage hides are skipped.
-    pub fn of(tree: Merged<'_>, dir: Ino) -> KeySample {
+    pub fn read(tree: Merged<'_>, dir: Ino) -> KeySample {
         let mut sample = KeySample::default();
-        let mut add = |key: &[u8], kind| match kind {
-            _ if is_leftover(key, tree.base.view().names) => {}
-            NodeKind::File => sample.values.push(key.to_vec()),
-            NodeKind::Directory => sample.buckets.push(key.to_vec()),
+        let mut add = |key: &[u8], kind| {
+            if is_leftover(key, tree.base.view().names) {
+                return;
+            }
+            match kind {
+                NodeKind::File => sample.values.push(key.to_vec()),
+                NodeKind::Directory => sample.buckets.push(key.to_vec()),
+            }
         };
         let listing = tree.list(dir, Position::Start).into_iter().flatten();
         for entry in listing.take(ENTRIES).flatten() {

@@ -20,7 +20,7 @@ pub struct Order {
 
 impl Order {
     /// Walks over all of `bucket`. Needs 24 bytes of memory for each element.
-    pub fn of(bucket: Bucket<'_>) -> Order {
+    pub fn scan(bucket: Bucket<'_>) -> Order {
         let mut offsets = Vec::new();
         let mut complete = true;
         for element in bucket.iter() {
@@ -36,6 +36,15 @@ impl Order {
             places,
             complete,
         }
+    }
+
+    /// Returns the index in the walk of the element at `offset`.
+    fn index_of(&self, offset: u64) -> Option<usize> {
+        let place = self
+            .places
+            .binary_search_by_key(&offset, |&(at, _)| at)
+            .ok()?;
+        self.places.get(place).map(|&(_, index)| index)
     }
 
     /// Returns true if the whole bucket was readable.
@@ -64,9 +73,9 @@ pub enum Elements<'a> {
 impl<'a> Elements<'a> {
     /// Returns the elements after the one at `offset`; none if the bucket has no element there.
     pub fn after(snapshot: &'a Snapshot, order: Arc<Order>, offset: u64) -> Elements<'a> {
-        let place = order.places.binary_search_by_key(&offset, |&(at, _)| at);
-        let place = place.ok().and_then(|at| order.places.get(at));
-        let next = place.map_or(order.offsets.len(), |&(_, index)| index + 1);
+        let next = order
+            .index_of(offset)
+            .map_or(order.offsets.len(), |index| index + 1);
         Elements::Known {
             snapshot,
             order,

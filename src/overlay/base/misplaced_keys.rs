@@ -13,7 +13,7 @@ pub struct MisplacedKeys {
 
 impl MisplacedKeys {
     /// Finds the misplaced keys by looking up each key of `bucket`.
-    pub fn of(bucket: Bucket<'_>) -> MisplacedKeys {
+    pub fn scan(bucket: Bucket<'_>) -> MisplacedKeys {
         let elements = bucket.iter().filter_map(Result::ok);
         let mut displaced: Vec<(&[u8], u64)> = elements
             .filter(|element| matches!(bucket.get(element.key), Ok(None)))

@@ -2,7 +2,7 @@
 
 use super::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
 use crate::bolt::{BucketEdit, Changes, Edit, Edits, Element, Result, Source};
-use crate::keyspace::tree::Earlier;
+use crate::keyspace::tree::Appended;
 use crate::overlay::ino::Ino;
 use crate::overlay::merged::Merged;
 use crate::overlay::staged::{Entry, NodeKind};
@@ -22,20 +22,20 @@ use std::rc::Rc;
 pub fn changes<'a>(
     tree: Merged<'a>,
     rules: StoreRules<'a>,
-    appended: Earlier<'a>,
+    appended: Option<&'a dyn Appended>,
 ) -> Result<Changes<'a>> {
     let changed = Rc::new(changed_dirs(tree, rules)?);
-    let edits = Walk {
+    let walk = Walk {
         tree,
         rules,
         changed,
+    };
+    let mut edits = walk.edits(Ino::ROOT);
+    if let Some(appended) = appended {
+        edits = merge_edits(edits, appended.edits());
     }
-    .edits(Ino::ROOT);
     Ok(Changes {
-        edits: match appended {
-            Some(appended) => merge_edits(edits, appended.edits()),
-            None => edits,
-        },
+        edits,
         moved: moved_bucket_offsets(tree),
     })
 }
@@ -48,6 +48,7 @@ fn merge_edits<'a>(one: Edits<'a>, other: Edits<'a>) -> Edits<'a> {
     Box::new(std::iter::from_fn(move || {
         let order = match (one.peek(), other.peek()) {
             (Some(Ok((a, _))), Some(Ok((b, _)))) => a.cmp(b),
+            // An error is passed on at once, and a stream that has ended yields to the other.
             (Some(Err(_)), _) | (_, None) => Ordering::Less,
             (_, Some(_)) => Ordering::Greater,
         };
@@ -109,18 +110,18 @@ fn classify_entry<'a>(dir: &StagedDir<'a>, key: &[u8], entry: Entry) -> Result<C
 
 /// Returns the element offsets of the base buckets that were moved.
 fn moved_bucket_offsets(tree: Merged<'_>) -> HashSet<u64> {
-    let of_base = tree.staged.nodes().filter_map(|(ino, node)| {
+    let mut offsets = HashSet::new();
+    for (ino, node) in tree.staged.nodes() {
         let is_bucket = node.kind == NodeKind::Directory && !ino.is_in_key_tree();
-        if !is_bucket {
-            return None;
+        if is_bucket
+            && let Some((_, offset)) = ino.element()
+            && !tree.is_at_origin(ino)
+            && tree.is_linked(ino)
+        {
+            offsets.insert(offset);
         }
-        let (_, offset) = ino.element()?;
-        Some((ino, offset))
-    });
-    of_base
-        .filter(|&(ino, _)| !tree.is_at_origin(ino) && tree.is_linked(ino))
-        .map(|(_, offset)| offset)
-        .collect()
+    }
+    offsets
 }
 
 /// Returns the staged sequence number of a bucket, if it differs from the base's.
@@ -133,8 +134,8 @@ pub(in crate::overlay) fn new_sequence(tree: Merged<'_>, ino: Ino) -> Result<Opt
 /// Returns the directories that differ from the base at any depth.
 fn changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<HashSet<Ino>> {
     let mut changed = HashSet::new();
-    let numbered = tree.staged.nodes().filter(|(_, n)| n.sequence.is_some());
-    let dirs = tree.staged.dirs().chain(numbered.map(|(ino, _)| ino));
+    let with_sequence = tree.staged.nodes().filter(|(_, n)| n.sequence.is_some());
+    let dirs = tree.staged.dirs().chain(with_sequence.map(|(ino, _)| ino));
     for dir in dirs.filter(|dir| !dir.is_in_key_tree()) {
         let mut at = dir;
         if differs_from_base(tree, dir, rules)? {
@@ -182,12 +183,16 @@ impl<'a> Walk<'a> {
             Ok(dir) => dir,
             Err(e) => return Box::new(std::iter::once(Err(e))),
         };
-        Box::new(entries.filter_map(move |(key, entry)| {
-            let edit = self.edit(&dir, &key, entry);
-            edit.map(|edit| Some((key, edit?))).transpose()
-        }))
+        Box::new(
+            entries.filter_map(move |(key, entry)| match self.edit(&dir, &key, entry) {
+                Ok(Some(edit)) => Some(Ok((key, edit))),
+                Ok(None) => None,
+                Err(e) => Some(Err(e)),
+            }),
+        )
     }
 
+    /// Returns the edit for the staged `entry`; `None` if the database needs none.
     fn edit(&self, dir: &StagedDir<'a>, key: &[u8], entry: Entry) -> Result<Option<Edit<'a>>> {
         let (ino, source) = match classify_entry(dir, key, entry)? {
             Change::Nothing => return Ok(None),

@@ -11,7 +11,7 @@ use super::patterns::Patterns;
 use crate::bolt::writer::Committed;
 use crate::bolt::{BucketRef, Disk, Error, OpenOptions, PageSet, Result, Snapshot};
 use crate::decoded::editable::{Lookup, PatternQuery};
-use crate::keyspace::tree::{Appended, Earlier};
+use crate::keyspace::tree::Appended;
 use crate::overlay::base::Base;
 use crate::overlay::ino::Ino;
 use crate::overlay::merged::Merged;
@@ -125,7 +125,7 @@ impl LastCommit {
     }
 
     /// Returns the records that all commits of this mount have appended for a key tree.
-    pub fn appended(&self) -> Earlier<'_> {
+    pub fn appended(&self) -> Option<&dyn Appended> {
         self.appended.as_deref()
     }
 
@@ -192,13 +192,13 @@ impl LastCommit {
 
     /// Returns the committed bucket at `path`; `None` if it is missing or damage hides it.
     pub fn bucket_at(&self, base: &Base, path: &[Cow<'_, [u8]>]) -> Option<BucketRef> {
-        find_bucket(self.snapshot(base), path).ok()?
+        find_bucket(self.snapshot(base), path).ok().flatten()
     }
 
     /// Returns the value at `key` of `bucket`, which comes from [`bucket_at`](Self::bucket_at);
     /// `None` if it is missing or damage hides it.
     pub fn value_in(&self, base: &Base, bucket: BucketRef, key: &[u8]) -> Option<Vec<u8>> {
-        find_value(self.snapshot(base), bucket, key).ok()?
+        find_value(self.snapshot(base), bucket, key).ok().flatten()
     }
 
     /// Checks whether any text value near `key` in `dir` ends in a newline. Returns `None` if there
@@ -276,9 +276,10 @@ impl LastCommit {
         let bucket = match known {
             Some(bucket) => bucket,
             None => {
-                let path = self.tree(base).path(dir);
-                let found = path.map(|path| find_bucket(self.snapshot(base), &path));
-                let bucket = found.transpose()?.flatten();
+                let bucket = match self.tree(base).path(dir) {
+                    Some(path) => find_bucket(self.snapshot(base), &path)?,
+                    None => None,
+                };
                 self.buckets.lock().insert(dir, bucket);
                 bucket
             }

@@ -69,9 +69,15 @@ pub(in crate::overlay) enum StoredEntry<'a> {
     Bucket(Ino),
 }
 
-/// Caches the element that the base has at one key. The outer `None` means not looked up yet.
+/// Caches the element that the base has at one key.
 #[derive(Default)]
-pub(in crate::overlay) struct BaseElement<'a>(Option<Option<Element<'a>>>);
+pub(in crate::overlay) enum BaseElement<'a> {
+    /// The key was not looked up yet.
+    #[default]
+    Unknown,
+    /// The result of the lookup.
+    Known(Option<Element<'a>>),
+}
 
 /// A directory in which something may be staged.
 #[derive(Clone)]
@@ -108,17 +114,17 @@ impl<'a> StagedDir<'a> {
         &self,
         key: &[u8],
         entry: Option<Entry>,
-        known: &mut BaseElement<'a>,
+        cache: &mut BaseElement<'a>,
     ) -> Result<Option<Element<'a>>> {
-        if let BaseElement(Some(known)) = *known {
-            return Ok(known);
+        if let BaseElement::Known(element) = *cache {
+            return Ok(element);
         }
-        let found = match (&self.base, self.edited_in_place(key, entry)?) {
+        let element = match (&self.base, self.edited_in_place(key, entry)?) {
             (Some(dir), None) => self.tree.base.find(dir, key)?,
             (_, edited) => edited,
         };
-        *known = BaseElement(Some(found));
-        Ok(found)
+        *cache = BaseElement::Known(element);
+        Ok(element)
     }
 
     /// Returns the base element if it was edited in place, as most are. The edit has verified that
@@ -138,12 +144,12 @@ impl<'a> StagedDir<'a> {
     pub fn is_newline_odd(&self, key: &[u8], new: &[u8]) -> bool {
         let last = self.rules.last_commit;
         match last.has_newlines_near(self.tree.base, self.dir, key) {
-            Some(any) => !any,
+            Some(has_newlines) => !has_newlines,
             None => new.iter().filter(|&&byte| byte == b'\n').count() == 1,
         }
     }
 
-    /// Returns the entry to store at `key`, where `entry` is staged. `known` caches the key's base
+    /// Returns the entry to store at `key`, where `entry` is staged. `cache` holds the key's base
     /// element and can be shared between trees.
     ///
     /// # Errors
@@ -152,14 +158,14 @@ impl<'a> StagedDir<'a> {
         &self,
         key: &[u8],
         entry: Option<Entry>,
-        known: &mut BaseElement<'a>,
+        cache: &mut BaseElement<'a>,
     ) -> Result<StoredEntry<'a>> {
         match entry {
             Some(Entry::Whiteout) => Ok(StoredEntry::Nothing),
             None if self.tree.staged.is_removed(self.dir) => Ok(StoredEntry::Nothing),
-            None => self.stored_in_base(self.base_element(key, entry, known)?),
+            None => self.stored_in_base(self.base_element(key, entry, cache)?),
             Some(Entry::Node { ino, .. }) => {
-                self.stored_node(key, ino, self.base_element(key, entry, known)?)
+                self.stored_node(key, ino, self.base_element(key, entry, cache)?)
             }
         }
     }
@@ -306,9 +312,9 @@ impl<'a> StagedDir<'a> {
         }
         let bucket = self.mounted.get_or_init(|| {
             let path = self.tree.path(self.dir)?;
-            find_bucket(base.snapshot(), &path).ok()?
+            find_bucket(base.snapshot(), &path).ok().flatten()
         });
-        find_value(base.snapshot(), (*bucket)?, key).ok()?
+        bucket.and_then(|bucket| find_value(base.snapshot(), bucket, key).ok().flatten())
     }
 
     /// Returns the database's value for a file, at whatever key.
@@ -335,7 +341,7 @@ impl<'a> StagedDir<'a> {
             let path = self.tree.path(self.dir)?;
             last.bucket_at(base, &path)
         });
-        last.value_in(base, (*bucket)?, key)
+        bucket.and_then(|bucket| last.value_in(base, bucket, key))
     }
 }
 

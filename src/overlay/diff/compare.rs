@@ -30,7 +30,7 @@ pub fn compare(
     let program = programs::of(new.base.snapshot());
     let mut path: Vec<Vec<u8>> = Vec::new();
     // An explicit stack, since deeply nested buckets would overflow the call stack. A directory is
-    // freed when its last entry is reached.
+    // freed when its last entry is reached, and `None` keeps its level on the stack.
     let open = |below| DirPair::new(old, new, below, rules).map(|pair| Some(Box::new(pair)));
     let mut stack = vec![open(Subdir::existing(Ino::ROOT))?];
     let sources = SourceSearch::new(old, new, rules);
@@ -51,8 +51,11 @@ pub fn compare(
             continue;
         }
         let mut with_refusals = |mut change: Change<'_>| {
-            let refusal = program.and_then(|program| startup_refusal(program, &change, new));
-            change.pending.warnings.extend(refusal);
+            if let Some(program) = program
+                && let Some(refusal) = startup_refusal(program, &change, new)
+            {
+                change.pending.warnings.push(refusal);
+            }
             each(change)
         };
         let (below, flow) = pair.compare(&entries, &path, &sources, &mut with_refusals)?;
@@ -83,20 +86,15 @@ pub fn compare(
 /// Returns the reason why `program` would not start after this change to the tree `new`.
 fn startup_refusal(program: &dyn Program, change: &Change<'_>, new: Merged<'_>) -> Option<Warning> {
     let pending = &change.pending;
-    let gone = match &pending.from {
+    let vacated = match &pending.from {
         Some(from) => Some(&from[..]),
         None => (pending.kind == ChangeKind::Deleted).then_some(&*pending.path),
     };
-    // Another bucket may have replaced it.
-    let is_gone = |path: &&[Vec<u8>]| {
-        let entry = path
-            .first()
-            .and_then(|key| new.staged.entry(Ino::ROOT, key));
-        entry == Some(Entry::Whiteout)
-    };
-    if let Some(warning) = gone
-        .filter(is_gone)
-        .and_then(|path| refusal_of_deletion(program, path))
+    // Without a whiteout, another bucket has taken the place of the old one.
+    if let Some(path) = vacated
+        && let Some(top_level) = path.first()
+        && new.staged.entry(Ino::ROOT, top_level) == Some(Entry::Whiteout)
+        && let Some(warning) = refusal_of_deletion(program, path)
     {
         return Some(warning);
     }

@@ -14,52 +14,39 @@ pub fn count(stats: &mut Stats, old: Merged<'_>, new: Merged<'_>, change: &Chang
     if change.objects.is_some() {
         return;
     }
-    let Stats {
-        keys_added,
-        keys_changed,
-        keys_deleted,
-        buckets_added,
-        buckets_deleted,
-        buckets_moved,
-        ..
-    } = stats;
-    let counter = match (change.pending.kind, change.pending.bucket) {
-        (ChangeKind::Added, false) => keys_added,
-        (ChangeKind::Changed, false) => keys_changed,
-        (ChangeKind::Deleted, false) => keys_deleted,
-        (ChangeKind::Added, true) => buckets_added,
-        (ChangeKind::Moved, _) => buckets_moved,
-        (ChangeKind::Changed, true) => return, // its sequence number
-        (ChangeKind::Deleted, true) => {
+    let is_bucket = change.pending.bucket;
+    match change.pending.kind {
+        ChangeKind::Added if is_bucket => stats.buckets_added += 1,
+        ChangeKind::Added => stats.keys_added += 1,
+        // A new sequence number is not counted.
+        ChangeKind::Changed if is_bucket => {}
+        ChangeKind::Changed => stats.keys_changed += 1,
+        ChangeKind::Deleted if is_bucket => {
             if let Some(ino) = change.gone {
-                count_deleted(ino, old, new, keys_deleted, buckets_deleted);
+                count_deleted(stats, old, new, ino);
             }
-            return;
         }
-    };
-    *counter += 1;
+        ChangeKind::Deleted => stats.keys_deleted += 1,
+        ChangeKind::Moved => stats.buckets_moved += 1,
+    }
 }
 
 /// Counts the bucket `ino` of `old` with all that is in it, except buckets that `new` still has.
 /// Damaged parts that cannot be read are not counted.
-fn count_deleted(ino: Ino, old: Merged<'_>, new: Merged<'_>, keys: &mut u64, buckets: &mut u64) {
+fn count_deleted(stats: &mut Stats, old: Merged<'_>, new: Merged<'_>, ino: Ino) {
     let mut todo = vec![ino];
     while let Some(dir) = todo.pop() {
-        *buckets += 1;
+        stats.buckets_deleted += 1;
         let Ok(list) = old.list(dir, Position::Start) else {
             continue;
         };
         // A bucket that was moved out before its directory was removed. Nothing is staged for a
         // directory that is gone.
-        let is_elsewhere = |ino| {
-            new.place(ino)
-                .map(|(parent, _)| parent)
-                .is_some_and(|parent| parent != dir)
-                && new.is_linked(ino)
-        };
+        let is_elsewhere =
+            |ino| new.place(ino).is_some_and(|(parent, _)| parent != dir) && new.is_linked(ino);
         for found in list.flatten().map(|entry| entry.found) {
             match found.kind {
-                staged::NodeKind::File => *keys += 1,
+                staged::NodeKind::File => stats.keys_deleted += 1,
                 staged::NodeKind::Directory if is_elsewhere(found.ino) => {}
                 staged::NodeKind::Directory => todo.push(found.ino),
             }

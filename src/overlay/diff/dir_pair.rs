@@ -43,14 +43,33 @@ fn entries<'a>(old: &'a Staged, new: &'a Staged, dir: Ino) -> impl Iterator<Item
             (Some(_), None) => Ordering::Less,
             (None, _) => Ordering::Greater,
         };
-        let old = old_entries.next_if(|_| order.is_le());
-        let new = new_entries.next_if(|_| order.is_ge());
-        let entry = |side: &Option<(_, Entry)>| side.as_ref().map(|&(_, entry)| entry);
-        Some(EntryPair {
-            old: entry(&old),
-            new: entry(&new),
-            key: old.or(new).map(|(key, _)| key)?,
-        })
+        match order {
+            Ordering::Less => {
+                let (key, old) = old_entries.next()?;
+                Some(EntryPair {
+                    key,
+                    old: Some(old),
+                    new: None,
+                })
+            }
+            Ordering::Greater => {
+                let (key, new) = new_entries.next()?;
+                Some(EntryPair {
+                    key,
+                    old: None,
+                    new: Some(new),
+                })
+            }
+            Ordering::Equal => {
+                let (key, old) = old_entries.next()?;
+                let (_, new) = new_entries.next()?;
+                Some(EntryPair {
+                    key,
+                    old: Some(old),
+                    new: Some(new),
+                })
+            }
+        }
     })
 }
 
@@ -128,7 +147,7 @@ impl<'a> DirPair<'a> {
         let old = self.old.tree;
         let new = self.new.tree;
         let known = self.ids.get_or_init(|| KnownIds {
-            sample: KeySample::of(old, self.dir),
+            sample: KeySample::read(old, self.dir),
             sequence: sequence(new, self.dir).unwrap_or(0),
             highest_in_unused: sequence::highest_id_in_unused(old, new, self.dir),
         });
@@ -246,7 +265,7 @@ impl<'b> KeyPair<'_, 'b> {
             bucket: node == NodeKind::Directory,
             old_len: self.old_value().map(|value| value.len() as u64),
             new_len: None,
-            warnings: Vec::from_iter(warning),
+            warnings: warning.into_iter().collect(),
             from: None,
             sequence: None,
             view,
@@ -264,8 +283,10 @@ impl<'b> KeyPair<'_, 'b> {
             StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
         };
         let original = self.dirs.original.as_ref();
-        if original.is_some_and(|dir| dir.original.is_replaced) && in_original.is_some() {
-            return in_original.map(|value| SourceValue::certain(Cow::Borrowed(value)));
+        if original.is_some_and(|dir| dir.original.is_replaced)
+            && let Some(value) = in_original
+        {
+            return Some(SourceValue::certain(Cow::Borrowed(value)));
         }
         if let Some(Entry::Node { ino, .. }) = self.entry
             && let Some(source) = self.sources.of_renamed(ino)
@@ -286,17 +307,17 @@ impl<'b> KeyPair<'_, 'b> {
 
     /// Returns the warnings on the value of a new key.
     fn warnings_on_added(&self, new: &Stored<'_>) -> Vec<Warning> {
-        let mut found = warnings(None, new);
+        let mut warnings = warnings(None, new);
         if matches!(self.in_original, StoredEntry::Value(_)) {
             // The original may have the same oddity.
-            found.retain(|warning| !warning.is_damage() || warning.is_refusal());
+            warnings.retain(|warning| !warning.is_damage() || warning.is_refusal());
         }
         let mut damage = self
             .find_source(new)
             .map_or(Vec::new(), |source| source.damage(new));
-        damage.retain(|warning| !found.contains(warning));
-        found.extend(damage);
-        found
+        damage.retain(|warning| !warnings.contains(warning));
+        warnings.extend(damage);
+        warnings
     }
 
     fn old_value(&self) -> Option<&'b [u8]> {
@@ -353,11 +374,13 @@ impl<'b> KeyPair<'_, 'b> {
                 None => self.warnings_on_added(new),
             });
             let key = self.path.last().map_or(&[][..], |key| key);
-            if old.is_none() && pending.warnings.contains(&Warning::EndsInNewline) {
-                let is_odd = self.dirs.new.is_newline_odd(key, &new.bytes);
+            if old.is_none()
+                && pending.warnings.contains(&Warning::EndsInNewline)
+                && !self.dirs.new.is_newline_odd(key, &new.bytes)
+            {
                 pending
                     .warnings
-                    .retain(|warning| is_odd || *warning != Warning::EndsInNewline);
+                    .retain(|warning| *warning != Warning::EndsInNewline);
             }
         }
         each(Change {
@@ -378,7 +401,9 @@ impl<'b> KeyPair<'_, 'b> {
         }
         Ok(each(Change::of(Pending {
             sequence: Some([was, now]),
-            warnings: Vec::from_iter(sequence::check_change(new, ino, was, now)),
+            warnings: sequence::check_change(new, ino, was, now)
+                .into_iter()
+                .collect(),
             ..self.pending(ChangeKind::Changed, NodeKind::Directory)
         })))
     }
@@ -407,9 +432,11 @@ impl<'b> KeyPair<'_, 'b> {
         };
         pending.old_len = None;
         let is_leftover = self.is_leftover(&pending);
-        if pending.kind == ChangeKind::Added && !is_leftover {
-            let warning = sequence::check_new_bucket(old, new, ino, original);
-            pending.warnings.extend(warning);
+        if pending.kind == ChangeKind::Added
+            && !is_leftover
+            && let Some(warning) = sequence::check_new_bucket(old, new, ino, original)
+        {
+            pending.warnings.push(warning);
         }
         let below = Subdir {
             ino,

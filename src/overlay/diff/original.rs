@@ -78,9 +78,13 @@ impl BucketIndex {
             return None;
         }
         let index = self.0.get_or_init(|| Self::build(new));
-        let with_first_key = index.buckets.get(&*keys().next()?)?;
+        let first_key = keys().next()?;
+        let with_first_key = index.buckets.get(&*first_key)?;
         let candidates = with_first_key.iter().filter_map(|&other| {
-            let bucket = new.base.dir(other).ok()??.bucket;
+            let Ok(Some(dir)) = new.base.dir(other) else {
+                return None;
+            };
+            let bucket = dir.bucket;
             let mut ours = keys();
             let has_all = bucket.iter().all(|element| {
                 element.is_ok_and(|element| ours.next().as_deref() == Some(element.key))
@@ -96,12 +100,13 @@ impl BucketIndex {
     /// Returns the values that `key` has in the mounted buckets.
     pub fn values_at<'a>(&self, tree: Merged<'a>, key: &[u8]) -> Vec<&'a [u8]> {
         let index = self.0.get_or_init(|| Self::build(tree));
-        index
-            .values
-            .get(key)
-            .into_iter()
-            .flatten()
-            .filter_map(|&ino| Some(tree.base.element(ino).ok()??.value))
+        let Some(files) = index.values.get(key) else {
+            return Vec::new();
+        };
+        files
+            .iter()
+            .filter_map(|&ino| tree.base.element(ino).ok().flatten())
+            .map(|element| element.value)
             .collect()
     }
 

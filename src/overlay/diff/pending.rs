@@ -75,7 +75,9 @@ impl Pending<'_> {
     /// Returns the warnings, the old path of a moved bucket, and any new sequence number.
     pub fn details(&self) -> Vec<String> {
         let mut details = self.short_warnings();
-        details.extend(self.shown_from().map(|from| format!("from {from}")));
+        if let Some(from) = self.shown_from() {
+            details.push(format!("from {from}"));
+        }
         if let Some([old, new]) = self.sequence {
             details.push(format!("sequence {new} (was {old})"));
         }
@@ -92,6 +94,7 @@ impl Pending<'_> {
 
     /// Returns the gravest class among the warnings, if there are any.
     pub fn class(&self) -> Option<Class> {
+        // The gravest class sorts first.
         self.warnings.iter().map(Warning::class).min()
     }
 
@@ -137,10 +140,8 @@ pub struct Change<'a> {
 impl<'a> Change<'a> {
     /// Returns the old and the new value: rendered in a key tree, otherwise as stored.
     pub fn values(&self) -> [Option<Cow<'_, [u8]>>; 2] {
-        let form = self.objects.map(Form::Objects);
-        [self.old, self.new].map(|value| {
-            value.map(|value| form.map_or(Cow::Borrowed(value), |form| form.shown(value)))
-        })
+        let form = self.objects.map_or(Form::Raw, Form::Objects);
+        [self.old, self.new].map(|value| value.map(|value| form.shown(value)))
     }
 
     /// Creates a change without values.

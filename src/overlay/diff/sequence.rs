@@ -16,8 +16,10 @@ use crate::view::warning::Warning;
 
 /// Returns the sequence of a bucket.
 pub(super) fn sequence(tree: Merged<'_>, ino: Ino) -> Result<u64> {
-    let base = || Ok(tree.base.dir(ino)?.map_or(0, |dir| dir.bucket.sequence()));
-    new_sequence(tree, ino)?.map_or_else(base, Ok)
+    if let Some(staged) = new_sequence(tree, ino)? {
+        return Ok(staged);
+    }
+    Ok(tree.base.dir(ino)?.map_or(0, |dir| dir.bucket.sequence()))
 }
 
 /// Returns the warning on the bucket `ino`, which only the tree `new` has, if it lacks a sequence.

@@ -65,28 +65,42 @@ impl<'a> SourceValue<'a> {
         if *self.value == *new.bytes {
             return Vec::new();
         }
-        let mut found = warnings(Some(&self.value), new);
+        let mut damage = warnings(Some(&self.value), new);
         // Without certainty, a value of another kind is no damage: only a malformed one is.
-        found.retain(|warning| match (self.link, warning) {
+        damage.retain(|warning| match (self.link, warning) {
             (Link::Certain, _) => warning.is_damage() && !warning.is_refusal(),
             (Link::Neighbor, Warning::NoLonger { .. }) => !is_structure(&new.bytes),
             (Link::Neighbor, Warning::Rounded(id)) => !has_next_id(&new.bytes, id),
             (_, Warning::BrokenJson(_) | Warning::NoLonger { .. } | Warning::Rounded(_)) => true,
             _ => false,
         });
-        found
+        damage
     }
 }
 
 /// Returns true if `value` contains the number after `id`, as the next record does.
 fn has_next_id(value: &[u8], id: &str) -> bool {
-    let next = id.parse::<u64>().ok().and_then(|id| id.checked_add(1));
-    next.is_some_and(|next| {
-        let next = next.to_string();
-        value
-            .split(|byte| !byte.is_ascii_digit())
-            .any(|number| number == next.as_bytes())
-    })
+    let Some(next) = id.parse::<u64>().ok().and_then(|id| id.checked_add(1)) else {
+        return false;
+    };
+    let next = next.to_string();
+    value
+        .split(|byte| !byte.is_ascii_digit())
+        .any(|number| number == next.as_bytes())
+}
+
+/// Rates `candidate` as the source of `new`; higher is likelier. Returns `None` if the two are
+/// unrelated.
+fn rate(candidate: &[u8], new: &[u8], new_sketch: &Sketch) -> Option<f64> {
+    let likeness = new_sketch.likeness(&Sketch::of(candidate));
+    let is_related = likeness >= SIMILAR || warning::on_numbers(candidate, new).is_some();
+    if !is_related {
+        return None;
+    }
+    if candidate == new {
+        return Some(IDENTICAL);
+    }
+    Some(likeness)
 }
 
 /// Values with an index of their words.
@@ -97,7 +111,7 @@ pub(super) struct Pool<'a> {
     words: HashMap<u64, Occurrences>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// The occurrences of one word in a [`Pool`].
 struct Occurrences {
     count: usize,
     /// The index of the first value with the word.
@@ -117,11 +131,16 @@ impl<'a> Pool<'a> {
 
     /// Returns the values that share the rarest words with `new`, filled up with the first ones.
     fn candidates(&self, new: &[u8]) -> Vec<&[u8]> {
-        let hashes = likeness::words(new).map(|word| self.words.hasher().hash_one(word));
-        let shared: BTreeSet<_> = hashes.filter_map(|hash| self.words.get(&hash)).collect();
+        let mut shared: Vec<&Occurrences> = likeness::words(new)
+            .map(|word| self.words.hasher().hash_one(word))
+            .filter_map(|hash| self.words.get(&hash))
+            .collect();
+        shared.sort_unstable_by_key(|word| (word.count, word.first));
+
         let mut seen = BTreeSet::new();
-        let indexes = shared.iter().map(|word| word.first);
-        indexes
+        shared
+            .iter()
+            .map(|word| word.first)
             .chain(0..self.values.len())
             .filter(|&index| seen.insert(index))
             .take(COMPARED)
@@ -164,8 +183,8 @@ impl<'a> SourceSearch<'a> {
 
     /// Returns the value that the file `ino` has in the old tree, at whatever key.
     pub fn of_renamed(&self, ino: Ino) -> Option<SourceValue<'a>> {
-        self.old.kind(ino).ok()??;
-        if !self.old.is_linked(ino) {
+        let existed = matches!(self.old.kind(ino), Ok(Some(_))) && self.old.is_linked(ino);
+        if !existed {
             return None;
         }
         let (dir, key) = self.old.place(ino)?;
@@ -183,21 +202,17 @@ impl<'a> SourceSearch<'a> {
         if new.in_original == Some(new.value) || !could_be_damaged {
             return None;
         }
+
         let sketch = Sketch::of(new.value);
-        let rate = |value: &'k [u8], link| {
-            let likeness = sketch.likeness(&Sketch::of(value));
-            let is_related = likeness >= SIMILAR || warning::on_numbers(value, new.value).is_some();
-            let rating = if value == new.value {
-                IDENTICAL
-            } else {
-                likeness
-            };
-            let value = Cow::Borrowed(value);
-            is_related.then_some((rating, SourceValue { value, link }))
-        };
-        if let Some((_, source)) = new.in_original.and_then(|value| rate(value, Link::Likely)) {
-            return Some(source);
+        if let Some(value) = new.in_original
+            && rate(value, new.value, &sketch).is_some()
+        {
+            return Some(SourceValue {
+                value: Cow::Borrowed(value),
+                link: Link::Likely,
+            });
         }
+
         let deleted = self.deleted.get_or_init(|| self.deleted_values());
         let neighbors = new.neighbors.get_or_init(|| {
             let mut pool = Pool::default();
@@ -206,15 +221,21 @@ impl<'a> SourceSearch<'a> {
         });
         let mut likely: Vec<&'k [u8]> = self.buckets.values_at(self.old, new.key);
         likely.extend(deleted.candidates(new.value));
-        let neighbors = neighbors.candidates(new.value).into_iter();
-        // Of equal ratings the last one wins, and a deleted value is a neighbor too.
-        neighbors
-            .filter_map(|value| rate(value, Link::Neighbor))
-            .chain(
-                likely
-                    .into_iter()
-                    .filter_map(|value| rate(value, Link::Likely)),
-            )
+        let neighbors = neighbors.candidates(new.value);
+
+        // A deleted value can be a neighbor too. Of equal ratings the last one wins, so the
+        // stronger link comes last.
+        let mut rated = Vec::new();
+        for (values, link) in [(neighbors, Link::Neighbor), (likely, Link::Likely)] {
+            for value in values {
+                if let Some(rating) = rate(value, new.value, &sketch) {
+                    let value = Cow::Borrowed(value);
+                    rated.push((rating, SourceValue { value, link }));
+                }
+            }
+        }
+        rated
+            .into_iter()
             .max_by(|(a, _), (b, _)| a.total_cmp(b))
             .map(|(_, source)| source)
     }

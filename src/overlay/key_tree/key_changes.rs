@@ -77,7 +77,9 @@ pub fn key_changes<'a>(tree: Merged<'a>, rules: StoreRules<'a>) -> Result<KeyCha
                     changes.entry(gone.to_vec()).or_default();
                 }
             }
-            todo.extend(ino.map(|ino| (ino, key)));
+            if let Some(ino) = ino {
+                todo.push((ino, key));
+            }
         }
     }
     complete_new_keys(&mut changes, tree, keys, rules);
@@ -111,25 +113,21 @@ pub(in crate::overlay) fn compare_keys(
     let reviewed = rules
         .object_cache
         .review(versions, || review(new.base, tree, &new_changes));
+
     let skips_deletions = selection == Selection::WithoutDeletions;
     let keys: BTreeSet<&Vec<u8>> = old_changes.keys().chain(new_changes.keys()).collect();
     for key in keys {
         let base = tree.value(snapshot, key);
-        let path = || path_of(new, tree, key);
-        let old_value = match old_changes.get(key) {
-            Some(value) => value.as_ref().and_then(NewValue::bytes),
-            None => base,
-        };
-        let new_value = match new_changes.get(key) {
-            Some(value) => value.as_ref().and_then(NewValue::bytes),
-            None => base,
-        };
+        let old_value = value_after(&old_changes, key, base);
+        let new_value = value_after(&new_changes, key, base);
+        let written = new_changes.get(key).and_then(Option::as_ref);
+        // An explicit deletion needs no warning, unlike a write that makes the server delete.
+        let is_explicit_deletion = new_value.is_none() && written.is_none();
+        if old_value == new_value || (skips_deletions && is_explicit_deletion) {
+            continue;
+        }
+
         let kind = match (old_value, new_value) {
-            _ if old_value == new_value => continue,
-            // An explicit deletion needs no warning.
-            (_, None) if skips_deletions && new_changes.get(key).is_none_or(Option::is_none) => {
-                continue;
-            }
             (_, None) => ChangeKind::Deleted,
             (None, Some(_)) => ChangeKind::Added,
             (Some(_), Some(_)) => ChangeKind::Changed,
@@ -139,8 +137,8 @@ pub(in crate::overlay) fn compare_keys(
             old: old_value,
             new: new_value,
         };
-        let found = reviewed.get(key).map_or(&[][..], Vec::as_slice);
-        let warnings = change.warnings(new_changes.get(key).and_then(Option::as_ref), view, found);
+        let from_review = reviewed.get(key).map_or(&[][..], Vec::as_slice);
+        let warnings = change.warnings(written, view, from_review);
         let pending = Pending {
             kind,
             bucket: false,
@@ -150,7 +148,7 @@ pub(in crate::overlay) fn compare_keys(
             from: None,
             sequence: None,
             view,
-            path: Cow::Owned(path()),
+            path: Cow::Owned(path_of(new, tree, key)),
         };
         let flow = each(Change {
             old: old_value,
@@ -163,6 +161,30 @@ pub(in crate::overlay) fn compare_keys(
         }
     }
     Ok(ControlFlow::Continue(()))
+}
+
+/// Returns the value of `key` after `changes`. `base` is its value in the base.
+fn value_after<'v>(
+    changes: &'v KeyChanges<'_>,
+    key: &[u8],
+    base: Option<&'v [u8]>,
+) -> Option<&'v [u8]> {
+    match changes.get(key) {
+        Some(value) => value.as_ref().and_then(NewValue::bytes),
+        None => base,
+    }
+}
+
+/// Returns the warning on a new key whose file, or a directory above it, is a tool's leftover.
+fn leftover_warning(key: &[u8], view: &ViewOptions) -> Option<Warning> {
+    let mut segments = key.rsplit(|&byte| byte == b'/');
+    let file_name = segments.next().unwrap_or_default();
+    if let Some(warning) = leftover::check(file_name, view.names) {
+        return Some(warning);
+    }
+    segments
+        .any(leftover::is_tool_file)
+        .then_some(Warning::ToolFile)
 }
 
 /// Validates the new values, and returns the warnings for each key.
@@ -183,7 +205,7 @@ fn review(
             warnings.is_some_and(|warnings| warnings.iter().any(Warning::is_refusal))
         };
         let refused = values
-            .filter_map(|(key, value)| Some((key, value?)))
+            .filter_map(|(key, value)| value.map(|value| (key, value)))
             .filter(|(key, _)| is_refused(key))
             .collect();
         for key in history.own_ciphertexts(&refused) {
@@ -224,17 +246,10 @@ impl KeyChange<'_> {
         if reviewed.iter().any(Warning::is_refusal) {
             return reviewed.to_vec();
         }
-        if self.old.is_none() {
-            let mut names = self.key.rsplit(|&byte| byte == b'/');
-            let own = leftover::check(names.next().unwrap_or_default(), view.names);
-            let above = || {
-                names
-                    .any(leftover::is_tool_file)
-                    .then_some(Warning::ToolFile)
-            };
-            if let Some(warning) = own.or_else(above) {
-                return [&[warning], reviewed].concat();
-            }
+        if self.old.is_none()
+            && let Some(warning) = leftover_warning(self.key, view)
+        {
+            return [&[warning], reviewed].concat();
         }
         let mut warnings = warnings_on_key(self.old, &value.stored);
         warnings.extend(value.warning.iter().chain(reviewed).cloned());
@@ -258,7 +273,7 @@ pub fn appended(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<Option<Box<dy
     let mut values = changes.iter().map(|(key, value)| {
         let value = value
             .as_ref()
-            .and_then(|value| Some((value.bytes()?, value.lease)));
+            .and_then(|value| value.bytes().map(|bytes| (bytes, value.lease)));
         (&key[..], value)
     });
     keys.append(tree.base.snapshot(), &mut values, earlier, rules.bump)

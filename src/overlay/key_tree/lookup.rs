@@ -108,10 +108,12 @@ impl Merged<'_> {
     /// # Errors
     /// Damage that could hide the file.
     pub fn alias(&self, dir: Ino, step: &[u8]) -> Result<Option<(Vec<u8>, Ino)>> {
-        let other = step::alias(step).filter(|_| !self.naming(dir).is_directory(step));
-        let Some(other) = other else {
+        let Some(other) = step::alias(step) else {
             return Ok(None);
         };
+        if self.naming(dir).is_directory(step) {
+            return Ok(None);
+        }
         let found = self.find(dir, &other)?;
         Ok(found.map(|found| (other, found.ino)))
     }

@@ -41,19 +41,22 @@ pub(in crate::overlay) fn complete_new_keys<'a>(
 ) {
     let snapshot = tree.base.longest_history();
     let earlier = rules.last_commit.appended();
-    let new: Vec<_> = changes
-        .iter_mut()
-        .filter_map(|(key, value)| {
-            let appended = rules.last_commit.appended_value(key);
-            let is_new = appended
-                .unwrap_or_else(|| keys.value(snapshot, key))
-                .is_none();
-            Some((&key[..], value.as_mut().filter(|_| is_new)?))
-        })
-        .collect();
+    let mut new = Vec::new();
+    for (key, value) in changes.iter_mut() {
+        let committed = rules
+            .last_commit
+            .appended_value(key)
+            .unwrap_or_else(|| keys.value(snapshot, key));
+        if committed.is_none()
+            && let Some(value) = value
+        {
+            new.push((&key[..], value));
+        }
+    }
     if new.is_empty() {
         return;
     }
+
     let versions = TreeVersions {
         staged: tree.staged.version(),
         committed: rules.last_commit.staged().version(),
@@ -66,6 +69,7 @@ pub(in crate::overlay) fn complete_new_keys<'a>(
         let texts = texts.iter().map(|(key, text)| (*key, &**text));
         keys.originals(snapshot, earlier, &texts.collect())
     });
+
     let is_raw = tree.base.view().are_objects_raw();
     for (key, value) in new {
         let original = originals.get(key);

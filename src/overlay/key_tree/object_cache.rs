@@ -47,12 +47,14 @@ impl<T> Memo<T> {
     /// Returns the result of `find`, memoized for these `versions`.
     fn get_or_compute(&self, versions: TreeVersions, find: impl FnOnce() -> T) -> Arc<T> {
         let cached = self.0.lock().clone();
-        if let Some((_, found)) = cached.filter(|(valid_for, _)| *valid_for == versions) {
-            return found;
+        if let Some((valid_for, result)) = cached
+            && valid_for == versions
+        {
+            return result;
         }
-        let found = Arc::new(find());
-        *self.0.lock() = Some((versions, Arc::clone(&found)));
-        found
+        let result = Arc::new(find());
+        *self.0.lock() = Some((versions, Arc::clone(&result)));
+        result
     }
 }
 

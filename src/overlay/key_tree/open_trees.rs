@@ -119,6 +119,7 @@ impl Trees {
         if !is_free || (parent != Ino::ROOT && revision.is_some()) {
             return Err(OpenError::None);
         }
+
         // Do this before locking: reading the WAL can take long.
         let older = match (revision, history) {
             (Some(revision), Some(history)) => history.state(revision)?,
@@ -128,7 +129,7 @@ impl Trees {
         if self.position(parent, name).is_some() {
             return Ok(()); // another thread was faster
         }
-        let same_name = self.all().find(|(_, opened)| *opened.name == *name);
+        let same_name = self.open_trees().find(|(_, opened)| *opened.name == *name);
         let (state, tree) = match same_name {
             Some((_, opened)) => (opened.state.clone(), Arc::clone(&opened.tree)),
             None => {
@@ -138,7 +139,8 @@ impl Trees {
                 (older, tree)
             }
         };
-        let index = self.all().count();
+
+        let index = self.open_trees().count();
         let place = self.opened.get(index).ok_or(OpenError::TooMany)?;
         let root = Dir {
             ino: Ino::of_tree(index),
@@ -157,12 +159,13 @@ impl Trees {
         Ok(())
     }
 
-    fn all(&self) -> impl Iterator<Item = (usize, &Opened)> {
+    /// Returns the open trees with their indexes. `opened` is filled from the front, without gaps.
+    fn open_trees(&self) -> impl Iterator<Item = (usize, &Opened)> {
         self.opened.iter().map_while(OnceLock::get).enumerate()
     }
 
     fn position(&self, parent: Ino, name: &[u8]) -> Option<usize> {
-        self.all()
+        self.open_trees()
             .find(|(_, opened)| opened.parent == parent && *opened.name == *name)
             .map(|(index, _)| index)
     }
@@ -197,7 +200,7 @@ impl Trees {
 
     /// Returns an open state with more revisions than `snapshot`, or else `snapshot`.
     pub fn longest_history<'a>(&'a self, snapshot: &'a Snapshot) -> &'a Snapshot {
-        self.all()
+        self.open_trees()
             .find(|(_, opened)| opened.state.is_some())
             .map_or(snapshot, |(_, opened)| opened.state(snapshot))
     }
@@ -210,7 +213,7 @@ impl Trees {
 
     fn latest_at(&self, parent: Ino) -> Option<(usize, &Opened)> {
         let is_latest = |opened: &Opened| opened.parent == parent && opened.revision.is_none();
-        self.all().find(|(_, opened)| is_latest(opened))
+        self.open_trees().find(|(_, opened)| is_latest(opened))
     }
 
     /// Returns true if an open tree has unreadable records, so that keys may be missing.
@@ -312,7 +315,8 @@ impl Trees {
         }
         let (slot, _) = ino.element()?;
         let parent = self.dirs.read().slots.get(slot as usize)?.ino;
-        Some((parent, self.element(snapshot, ino).ok()??.key))
+        let element = self.element(snapshot, ino).ok().flatten()?;
+        Some((parent, element.key))
     }
 }
 

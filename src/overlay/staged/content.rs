@@ -254,7 +254,7 @@ impl Content {
     /// [`can_append`](Self::can_append) must have returned true for it.
     pub fn append(&mut self, reader: &Arc<ContentReader>, at: u64, data: &[u8]) {
         let start = self.len() as u32;
-        let new = Piece::of(data, at, start);
+        let new = Piece::split(data, at, start);
         match &mut self.0 {
             Bytes::InJournal(content) => content.pieces.extend(new),
             Bytes::InMemory(head) => {
