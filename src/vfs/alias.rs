@@ -41,8 +41,8 @@ impl Vfs {
         self.steady(|| {
             let staged = self.read_staged();
             let tree = self.merged(&staged);
-            let step = tree.new_step(dir, name, NodeKind::File).ok()??;
-            let (_, ino) = tree.alias(dir, &step).ok()??;
+            let step = tree.new_step(dir, name, NodeKind::File).ok().flatten()?;
+            let (_, ino) = tree.alias(dir, &step).ok().flatten()?;
             Some(staged.numbers().of(ino))
         })
     }

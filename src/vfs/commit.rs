@@ -258,19 +258,24 @@ impl Vfs {
     /// unchanged since the last commit.
     fn sum_changed_lengths(&self, include: impl Fn(&Content) -> bool) -> usize {
         let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
-        let committed = |ino| last.staged().node(ino)?.content.as_ref();
-        let new = staged.nodes().filter_map(|(ino, node)| {
-            let content = node.content.as_ref()?;
-            let is_same = committed(ino).is_some_and(|old| Arc::ptr_eq(old, content));
-            (!is_same && include(content)).then(|| content.len())
-        });
-        new.sum()
+        let mut sum = 0;
+        for (ino, node) in staged.nodes() {
+            if let Some(content) = &node.content
+                && !last.has_same_content(ino, content)
+                && include(content)
+            {
+                sum += content.len();
+            }
+        }
+        sum
     }
 
     /// Returns the revision bump of the next commit. A bump needs a commit even if no change is
     /// pending.
     pub fn pending_revision_bump(&self) -> Option<i64> {
-        self.bump().filter(|_| self.committed_txid().is_none())
+        let bump = self.bump()?;
+        // Only the first commit of a mount bumps the revision.
+        self.committed_txid().is_none().then_some(bump)
     }
 
     /// Returns the revision bump of this mount's first commit.
@@ -323,12 +328,12 @@ impl Vfs {
     /// file `ino`. Returns `None` if there is no value or damage hides it.
     pub(super) fn stored_mark(&self, ino: Ino) -> Option<u64> {
         let last = Arc::clone(&self.committed.read());
-        match last.value_of(&self.base, ino).ok()? {
-            Some(value) => Some(journal::mark(&value)),
-            None => {
-                let element = self.base.element(ino).ok()??;
-                (!element.is_bucket()).then(|| journal::mark(element.value))
-            }
+        if let Some(value) = last.value_of(&self.base, ino).ok()? {
+            return Some(journal::mark(&value));
+        }
+        match self.base.element(ino) {
+            Ok(Some(element)) if !element.is_bucket() => Some(journal::mark(element.value)),
+            _ => None,
         }
     }
 

@@ -4,13 +4,14 @@ use super::{Error, Vfs};
 use crate::bolt::{self, Damage};
 use crate::keyspace::Program;
 use crate::overlay::naming;
-use crate::overlay::{Ino, Staged};
+use crate::overlay::{Ino, Staged, StagedNode};
 use crate::view::visible;
 use std::collections::BTreeSet;
 use std::io;
 
 /// Maximum number of findings that are reported individually as requests run into them.
 const MAX_REPORTED: usize = 100;
+
 // Findings are keyed by page ID. Those without a page get an ID that no real page has.
 
 /// The pseudo page ID of a truncated file.
@@ -24,7 +25,14 @@ const RECORDS: u64 = u64::MAX - 2;
 fn lost_files(staged: &Staged) -> impl Iterator<Item = Ino> {
     staged
         .nodes()
-        .filter_map(|(ino, node)| node.content.as_ref()?.is_known_lost().then_some(ino))
+        .filter(|(_, node)| has_lost_content(node))
+        .map(|(ino, _)| ino)
+}
+
+fn has_lost_content(node: &StagedNode) -> bool {
+    node.content
+        .as_ref()
+        .is_some_and(|content| content.is_known_lost())
 }
 
 impl Vfs {
@@ -64,20 +72,20 @@ impl Vfs {
     /// Returns true for the first check. The findings of later checks are ignored.
     pub fn note_check(
         &self,
-        found: impl Iterator<Item = (Option<u64>, String)>,
+        new_lines: impl Iterator<Item = (Option<u64>, String)>,
         more: u64,
     ) -> bool {
         let mut findings = self.findings.lock();
         if std::mem::replace(&mut findings.checked, true) {
             return false;
         }
-        let found: Vec<_> = found.collect();
-        let pages: BTreeSet<u64> = found.iter().filter_map(|(page, _)| *page).collect();
+        let new_lines: Vec<_> = new_lines.collect();
+        let pages: BTreeSet<u64> = new_lines.iter().filter_map(|(page, _)| *page).collect();
         // A check describes a page in more detail than the request that ran into it.
         findings
             .lines
             .retain(|(page, _)| page.is_none_or(|page| !pages.contains(&page)));
-        findings.lines.extend(found);
+        findings.lines.extend(new_lines);
         findings.pages.extend(pages);
         findings.more = more;
         findings.version += 1;
@@ -194,13 +202,7 @@ impl Vfs {
     /// was read: the key, or the list of pending changes.
     fn note_lost_edit(&self, staged: &Staged, at: Ino, why: &io::Error) {
         let tree = self.merged(staged);
-        let is_lost = |ino| {
-            staged
-                .node(ino)
-                .and_then(|node| node.content.as_ref())
-                .is_some_and(|content| content.is_known_lost())
-        };
-        let lost: Vec<Ino> = if is_lost(at) {
+        let lost: Vec<Ino> = if staged.node(at).is_some_and(has_lost_content) {
             vec![at]
         } else {
             lost_files(staged).collect()

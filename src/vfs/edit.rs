@@ -1,7 +1,7 @@
 //! An edit takes three steps. Their types keep them in order.
 //!
-//! 1. [`EditPlan`]: everything that can fail, and everything that has to be read, copied or allocated.
-//!    Readers see no change yet, so the edit can end at any point.
+//! 1. [`EditPlan`]: everything that can fail, and everything that has to be read, copied or
+//!    allocated. Readers see no change yet, so the edit can end at any point.
 //! 2. [`EditPlan::record`]: the operation is appended to the journal, if there is one.
 //! 3. [`Applied`], which only `record` creates: the tree changes in memory. Nothing can fail any
 //!    more.

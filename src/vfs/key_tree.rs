@@ -28,6 +28,9 @@ pub struct KeyTreeSummary {
 /// The file name suffix of objects shown for `kubectl apply`, which ignores files without one.
 const APPLY_SUFFIX: &[u8] = b".yaml";
 
+/// Largest database, in bytes, whose keys are counted while the user waits (about 10 ms).
+const MAX_COUNTED: u64 = 16 << 20;
+
 impl Vfs {
     /// Maps the kernel's `ino` to a node. If the mount shows only the key tree, a root maps to the
     /// root of that tree.
@@ -85,8 +88,6 @@ impl Vfs {
     pub fn key_tree_summary(&self) -> Option<KeyTreeSummary> {
         let program = self.base.program()?;
         let revision = self.steady(|| program.latest_revision(self.snapshot()))?;
-        /// Largest database, in bytes, whose keys are counted while the user waits (about 10 ms).
-        const MAX_COUNTED: u64 = 16 << 20;
         let in_use = self.snapshot().meta().bytes_in_use();
         if in_use.is_some_and(|bytes| bytes <= MAX_COUNTED) {
             self.open_tree(Ino::ROOT, program.names().tree.as_bytes())
@@ -185,19 +186,16 @@ impl Vfs {
         let names = self.base.names().ok_or(Error::Stale)?;
         let path = tree.path(ino).unwrap_or_default();
         let key = step::key(path.iter().skip(1).map(|step| &**step));
-        let others = self
-            .base
-            .attributes(ino)
-            .into_iter()
-            .map(|(name, value)| (name, value.into_bytes()));
-        let lease = match tree.lease(ino) {
-            0 => None,
-            lease => Some((names.lease, format!("{lease:016x}").into_bytes())),
-        };
-        Ok(std::iter::once((names.key, key))
-            .chain(others)
-            .chain(lease)
-            .collect())
+
+        let mut attributes = vec![(names.key, key)];
+        for (name, value) in self.base.attributes(ino) {
+            attributes.push((name, value.into_bytes()));
+        }
+        let lease = tree.lease(ino);
+        if lease != 0 {
+            attributes.push((names.lease, format!("{lease:016x}").into_bytes()));
+        }
+        Ok(attributes)
     }
 
     /// Sets the source of revisions that were compacted out of the database.

@@ -43,7 +43,8 @@ impl VfsOptions {
     /// Returns options whose initial attributes are derived from the database file.
     pub fn of_file(uid: u32, gid: u32, mode: u32, time: SystemTime) -> VfsOptions {
         let file_mode = (mode & 0o666) as u16;
-        let dir_mode = file_mode | (file_mode & 0o444) >> 2;
+        // The shift turns each read bit into the search bit of the same class.
+        let dir_mode = file_mode | ((file_mode & 0o444) >> 2);
         VfsOptions {
             view: Arc::default(),
             uid,

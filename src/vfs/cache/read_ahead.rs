@@ -69,8 +69,7 @@ impl Vfs {
             let ino = dir.ino(&element)?;
             let form = self.form(ino);
             let is_staged = self.read_staged().node(ino).is_some();
-            let fits = || self.text_cache.len(&element, form) <= max_len as u64;
-            if is_staged || !fits() {
+            if is_staged || self.text_cache.len(&element, form) > max_len as u64 {
                 continue;
             }
             let Some(place) = self.place_of(ino) else {

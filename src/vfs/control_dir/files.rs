@@ -75,7 +75,9 @@ impl Vfs {
         for (name, ino) in ENTRIES {
             entries.push((name, self.getattr(ino)?));
         }
-        entries.extend(self.lost_and_found()?.map(|attr| (LOST_AND_FOUND, attr)));
+        if let Some(attr) = self.lost_and_found()? {
+            entries.push((LOST_AND_FOUND, attr));
+        }
         // Cookies 1 and 2 are `.` and `..`.
         for (next, (name, attr)) in (3..).zip(entries) {
             let entry = DirEntry {
@@ -139,10 +141,9 @@ impl Vfs {
                     lines.push_str(&visible(&item.pending.to_string()));
                     lines.push('\n');
                 })?;
-                lines.extend(
-                    self.pending_revision_bump()
-                        .map(|by| self.format_pending_bump(by)),
-                );
+                if let Some(by) = self.pending_revision_bump() {
+                    lines.push_str(&self.format_pending_bump(by));
+                }
                 lines.into_bytes()
             }
             _ => Vec::new(),
@@ -193,16 +194,20 @@ impl Vfs {
         });
         let committed = self.committed_txid();
         // After a commit of this mount the other meta is no longer newer.
-        let newer = snapshot.newer().filter(|_| committed.is_none());
-        let about = &self.options.about;
+        let newer = if committed.is_none() {
+            snapshot.newer()
+        } else {
+            None
+        };
+        let mount = &self.options.about;
         Ok(json!({
-            "database": about.database,
-            "mountpoint": about.mountpoint,
-            "mode": about.mode.word(),
-            "output": about.output,
-            "backup": about.backup,
-            "started": about.started,
-            "user": about.user,
+            "database": mount.database,
+            "mountpoint": mount.mountpoint,
+            "mode": mount.mode.word(),
+            "output": mount.output,
+            "backup": mount.backup,
+            "started": mount.started,
+            "user": mount.user,
             "version": env!("CARGO_PKG_VERSION"),
             "pid": std::process::id(),
             "read_only": self.options.view.read_only,

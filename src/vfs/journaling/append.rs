@@ -86,7 +86,8 @@ impl Names<'_> {
     /// Returns the journal's number for `dir`. Directories on the way that have none get the next
     /// ones, parents first; [`Vfs::append_to_journal`] appends them in the same order.
     fn number_directory(&mut self, dir: Ino) -> Option<u64> {
-        let numbered = self.dirs.len() as u64;
+        // Numbers are consecutive from 1. The root has 0, and is not in `dirs`.
+        let first_new = self.dirs.len() as u64 + 1;
         let mut missing = Vec::new();
         let mut at = dir;
         let mut number = loop {
@@ -97,7 +98,7 @@ impl Names<'_> {
                 break number;
             }
             if let Some(index) = self.new_dirs.iter().position(|(ino, _)| *ino == at) {
-                break numbered + 1 + index as u64;
+                break first_new + index as u64;
             }
             let (parent, key) = self.tree.place(at)?;
             missing.push((at, key));
@@ -106,7 +107,7 @@ impl Names<'_> {
         for (ino, key) in missing.into_iter().rev() {
             let key = Cow::Owned(key.into_owned());
             let at = DirKey { dir: number, key };
-            number = numbered + 1 + self.new_dirs.len() as u64;
+            number = first_new + self.new_dirs.len() as u64;
             self.new_dirs.push((ino, Op::Directory { at, number }));
         }
         Some(number)
@@ -149,6 +150,7 @@ impl Vfs {
             ..
         } = names;
         drop(staged);
+
         // Operations that were built from lost bytes must not reach the journal.
         verify()?;
         if ops.is_empty() {
@@ -162,8 +164,8 @@ impl Vfs {
             let number = active.dirs.len() as u64 + 1;
             active.dirs.insert(ino, number);
         }
-        let all: Vec<_> = stored.into_iter().chain(ops).collect();
-        journal.append_with(&all, need).map_err(Error::Journal)?;
+        let record: Vec<_> = stored.into_iter().chain(ops).collect();
+        journal.append_with(&record, need).map_err(Error::Journal)?;
         if let Some(ino) = complete {
             active.older.remove(&ino);
         }

@@ -5,8 +5,8 @@
 //! of keys: it deletes an object whose last finalizer was removed, and an existing key keeps its
 //! lease whichever file is moved over it.
 
-use crate::keyspace::tree::Earlier;
-use crate::overlay::{Entry, Ino, NodeKind, Staged};
+use crate::keyspace::tree::Appended;
+use crate::overlay::{Entry, NodeKind, Staged};
 use crate::vfs::{Invalidations, Vfs};
 use std::sync::Arc;
 
@@ -16,16 +16,17 @@ impl Vfs {
     pub(in crate::vfs) fn align_with_commit(
         &self,
         staged: &Arc<Staged>,
-        appended: Earlier<'_>,
+        appended: Option<&dyn Appended>,
     ) -> Arc<Staged> {
         let mut aligned = Arc::clone(staged);
         let Some((_, keys)) = self.base.latest_tree() else {
             return aligned;
         };
         let tree = self.merged(staged);
-        let is_key = |ino: Ino, kind| ino.is_in_key_tree() && kind == NodeKind::File;
-        let files = staged.nodes().filter(|(ino, node)| is_key(*ino, node.kind));
-        for (ino, node) in files {
+        for (ino, node) in staged.nodes() {
+            if !ino.is_in_key_tree() || node.kind != NodeKind::File {
+                continue;
+            }
             let Some((dir, step)) = tree.place(ino) else {
                 continue;
             };

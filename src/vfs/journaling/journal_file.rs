@@ -134,8 +134,10 @@ impl ActiveJournal {
 
     /// Prepares to move the journal to the disk, if it is in memory.
     pub fn mover_to_disk(&self) -> Option<Mover> {
-        let journal = self.journal.as_ref().filter(|_| self.in_memory);
-        journal.map(Journal::mover)
+        if !self.in_memory {
+            return None;
+        }
+        self.journal.as_ref().map(Journal::mover)
     }
 
     /// Logs once that there is no journal on the disk, and why.

@@ -128,27 +128,27 @@ impl Vfs {
     /// [`Error::Journal`]: the edits since the last successful sync may not be on disk.
     pub fn sync(&self) -> Result<()> {
         // Edits and lookups go on while this waits for the disk.
-        if self.sync_file().is_ok() {
+        if self.try_sync_file() {
             return Ok(());
         }
         let _long = self.edit_lock.take_long();
         self.rewrite_journal().map_err(Error::Journal)
     }
 
-    /// Syncs the file of the journal.
-    ///
-    /// # Errors
-    /// The I/O error; `None` if there is no file.
-    fn sync_file(&self) -> std::result::Result<(), Option<io::Error>> {
+    /// Syncs the journal, if there is one. Returns false if the sync fails, or if the journal is
+    /// only in memory: it then has to be [rewritten](Self::rewrite_journal).
+    fn try_sync_file(&self) -> bool {
         let syncing = {
             let active = self.journal.lock();
-            match &active.journal {
-                None => return Ok(()),
-                Some(_) if active.in_memory => return Err(None),
-                Some(journal) => journal.syncing(),
+            let Some(journal) = &active.journal else {
+                return true;
+            };
+            if active.in_memory {
+                return false;
             }
+            journal.syncing()
         };
-        syncing.sync().map_err(Some)
+        syncing.sync().is_ok()
     }
 
     /// Makes the journal durable by rewriting it to a new file. The caller holds the edit lock.
@@ -197,10 +197,10 @@ impl Vfs {
                 _ => return Ok(()),
             }
         }
-        match self.sync_file() {
-            Ok(()) => Ok(()),
-            Err(_) => self.rewrite_journal().map_err(write_error),
+        if self.try_sync_file() {
+            return Ok(());
         }
+        self.rewrite_journal().map_err(write_error)
     }
 
     /// Removes the journal after its edits were committed as the state with `meta`, or dropped.
@@ -308,8 +308,10 @@ impl Vfs {
     /// Returns the path of the journal while it is on disk.
     pub fn journal_path(&self) -> Option<PathBuf> {
         let active = self.journal.lock();
-        active.on_disk()?;
-        Some(active.file.as_ref()?.path.clone())
+        match (&active.file, active.on_disk()) {
+            (Some(file), Some(_)) => Some(file.path.clone()),
+            _ => None,
+        }
     }
 }
 

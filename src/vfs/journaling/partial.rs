@@ -48,7 +48,7 @@ impl Vfs {
     /// nothing is staged afterwards.
     pub fn merge_journal<'a>(&self, journal: &Reader<'a>, base: JournalBase) -> MergedJournal<'a> {
         let tree = self.base.names().map(|names| names.tree.as_bytes());
-        let mut net = NetResult::of(journal.again(), tree);
+        let mut net = NetResult::from_journal(journal.again(), tree);
         let replaced = Database::new(self, &net).empty_buckets(&net.maybe_replaced);
         net.finish(replaced);
         let mut merge = Merge::new(self, &net, base);

@@ -70,19 +70,10 @@ impl Vfs {
                 } else {
                     RenameMode::Replace
                 };
-                let is_alias = |other: Vec<u8>| from.dir == to.dir && other == *to.key;
-                if replayed.dir(to)?.is_in_key_tree()
-                    && step::alias(&from.key).is_some_and(is_alias)
-                {
-                    // Both names stand for one key.
-                    return self.node_at(to, replayed).map(drop);
-                }
-                let from = self.align_name(from, replayed)?;
-                let to = self.align_name(to, replayed)?;
-                self.move_entry(from, to, mode)
+                self.replay_rename(from, to, mode, replayed)
             }
             Op::Write { at, offset, data } => {
-                let ino = self.node_at(at, replayed)?;
+                let ino = self.align_and_find(at, replayed)?;
                 self.write(ino, *offset, &self.decrypt_from_journal(ino, data)?)
             }
             Op::Resize { at, size } => {
@@ -90,15 +81,35 @@ impl Vfs {
                     size: Some(*size),
                     ..Default::default()
                 };
-                self.setattr(self.node_at(at, replayed)?, set).map(drop)
+                self.setattr(self.align_and_find(at, replayed)?, set)
+                    .map(drop)
             }
             Op::Sequence { at, sequence } => {
-                self.set_sequence(self.node_at(at, replayed)?, *sequence)
+                self.set_sequence(self.align_and_find(at, replayed)?, *sequence)
             }
             Op::Stored { at, mark } => self.require_stored_value(at, *mark, replayed),
             // This commit did not become visible, or the journal would not be replayed.
             Op::Commit { .. } | Op::Bytes { .. } => Ok(()),
         }
+    }
+
+    fn replay_rename(
+        &self,
+        from: &DirKey<'_>,
+        to: &DirKey<'_>,
+        mode: RenameMode,
+        replayed: &ReplayedJournal,
+    ) -> Result<()> {
+        let is_same_key = replayed.dir(to)?.is_in_key_tree()
+            && from.dir == to.dir
+            && step::alias(&from.key).is_some_and(|alias| alias == *to.key);
+        if is_same_key {
+            // Both names stand for one key, so aligning its name is the whole rename.
+            return self.align_and_find(to, replayed).map(drop);
+        }
+        let from = self.align_name(from, replayed)?;
+        let to = self.align_name(to, replayed)?;
+        self.move_entry(from, to, mode)
     }
 
     /// Gives the directory at `place` its number.
@@ -108,13 +119,14 @@ impl Vfs {
         number: u64,
         replayed: &mut ReplayedJournal,
     ) -> Result<()> {
-        let ino = match self.node_at(place, replayed) {
+        let ino = match self.align_and_find(place, replayed) {
             // No commit stores an empty directory of a key tree.
             Err(Error::NotFound) if replayed.dir(place)?.is_in_key_tree() => {
                 self.make_directory(place, replayed)?
             }
             found => found?,
         };
+        // A journal numbers its directories consecutively from 1.
         if number != replayed.dirs.len() as u64 + 1 {
             return Err(Error::Invalid);
         }
@@ -129,7 +141,7 @@ impl Vfs {
         mark: u64,
         replayed: &ReplayedJournal,
     ) -> Result<()> {
-        let has_value = match self.node_at(place, replayed) {
+        let has_value = match self.align_and_find(place, replayed) {
             Ok(ino) => self.stored_mark(ino) == Some(mark),
             Err(Error::NotFound) => false,
             Err(e) => return Err(e),
@@ -141,8 +153,9 @@ impl Vfs {
         }
     }
 
-    /// Returns the node at `place`.
-    pub(in crate::vfs) fn node_at(
+    /// Returns the node at `place`. This can stage a rename: a file that has the other name of its
+    /// key is first [moved](Self::align_name) to `place`. A key tree at `place` is opened.
+    pub(in crate::vfs) fn align_and_find(
         &self,
         place: &DirKey<'_>,
         replayed: &ReplayedJournal,
@@ -205,6 +218,7 @@ impl Vfs {
 }
 
 impl ReplayedJournal {
+    /// Returns the directory of `place`, or [`Error::Invalid`] if its number was never assigned.
     pub(in crate::vfs) fn dir(&self, place: &DirKey<'_>) -> Result<Ino> {
         match place.dir {
             journal::ROOT => Ok(Ino::ROOT),

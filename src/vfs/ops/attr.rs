@@ -5,6 +5,11 @@ use crate::vfs::control_dir::nodes;
 use crate::vfs::{Error, FreeSpace, Result, Vfs};
 use std::time::SystemTime;
 
+// Bits of a file mode.
+const SET_USER_ID: u16 = 0o4000;
+pub(super) const SET_GROUP_ID: u16 = 0o2000;
+const GROUP_EXECUTE: u16 = 0o010;
+
 /// The result of stat(2).
 #[derive(Debug, Clone, Copy)]
 pub struct Attr {
@@ -167,6 +172,7 @@ impl Vfs {
             Some(size) => self.resize(plan, ino, size)?,
             None => plan.record_nothing()?,
         };
+
         let changes_only_size = set.mode.is_none()
             && set.uid.is_none()
             && set.gid.is_none()
@@ -226,9 +232,9 @@ impl Vfs {
 /// it gets another owner. Set-group-id without execute permission for the group means something
 /// else and stays.
 pub(in crate::vfs) fn drop_set_ids(attrs: &mut Attrs) {
-    attrs.mode &= !0o4000;
-    if attrs.mode & 0o010 != 0 {
-        attrs.mode &= !0o2000;
+    attrs.mode &= !SET_USER_ID;
+    if attrs.mode & GROUP_EXECUTE != 0 {
+        attrs.mode &= !SET_GROUP_ID;
     }
 }
 

@@ -1,5 +1,6 @@
 //! Creates files and directories.
 
+use super::attr::SET_GROUP_ID;
 use super::dir::EntryRef;
 use crate::journal::Op;
 use crate::overlay::{Attrs, Ino, Key, NodeKind, Staged, StagedNode};
@@ -7,9 +8,6 @@ use crate::vfs::{Attr, Error, Result, Vfs};
 use crate::view::name::{Decoded, Parent};
 use std::sync::Arc;
 use std::time::SystemTime;
-
-/// The set-group-id bit of a mode.
-const SET_GROUP_ID: u16 = 0o2000;
 
 /// The mode and the owner that the creator of a node asks for.
 #[derive(Clone, Copy)]
@@ -93,6 +91,7 @@ impl Vfs {
         let inherited_lease = alias
             .as_ref()
             .map(|alias| self.merged(&plan.tree()).lease(alias.ino));
+
         let mut edit = plan.record(|names| {
             if let Some(alias) = &alias {
                 names.note_replaced(dir, &alias.key);
@@ -108,16 +107,16 @@ impl Vfs {
             edit.retire(dir, &alias.key, alias.ino, alias.in_base);
         }
         let attrs = new_attrs(&edit, dir, kind, access);
-        let mut node = StagedNode::new(kind);
-        // A file in a key tree keeps its lease ID in `sequence`. The ID 0 means no lease.
-        node.sequence = inherited_lease
-            .filter(|&lease| lease != 0)
-            .map(i64::cast_unsigned);
-        node.attrs = Some(Box::new(attrs));
-        if kind == NodeKind::File {
-            node.content = Some(Arc::default());
-        }
-        node.place = Some((dir, key.clone()));
+        let node = StagedNode {
+            kind,
+            content: (kind == NodeKind::File).then(Arc::default),
+            attrs: Some(Box::new(attrs)),
+            place: Some((dir, key.clone())),
+            // A file in a key tree keeps its lease ID in `sequence`. The ID 0 means no lease.
+            sequence: inherited_lease
+                .map(i64::cast_unsigned)
+                .filter(|&id| id != 0),
+        };
         let ino = edit.add(dir, node);
         edit.set(dir, key, ino, in_base);
         self.touch(&mut edit, dir, NodeKind::Directory);

@@ -74,10 +74,10 @@ impl Vfs {
             return self.getattr(ino);
         }
         if nodes::is_fixed(dir) {
-            return self
-                .lost_and_found()?
-                .filter(|_| name == nodes::LOST_AND_FOUND && dir == nodes::DIR)
-                .ok_or(Error::NotFound);
+            return match self.lost_and_found()? {
+                Some(attr) if dir == nodes::DIR && name == nodes::LOST_AND_FOUND => Ok(attr),
+                _ => Err(Error::NotFound),
+            };
         }
         let root = self.root_shown(dir);
         match self.lookup_in(root, name) {
@@ -98,11 +98,11 @@ impl Vfs {
                     let key = self
                         .key(&staged, dir, EntryRef::Name(name))?
                         .ok_or(Error::NotFound)?;
-                    self.merged(&staged).displaced(dir, &key)
+                    self.merged(&staged).displaced(dir, &key)?
                 }
-                found => Ok(found?),
+                result => result?,
             };
-            let found = found?.ok_or(Error::NotFound)?;
+            let found = found.ok_or(Error::NotFound)?;
             Ok(self.attr(&staged, &found))
         })
     }
@@ -154,7 +154,8 @@ impl Vfs {
             return self.step(staged, dir, name);
         }
         let names = self.options.view.names;
-        let (prefix, hash) = match names.decode(name, Parent::root_if(dir.is_root())) {
+        let parent = Parent::root_if(dir.is_root());
+        let (prefix, hash) = match names.decode(name, parent) {
             Ok(Decoded::Key(key)) if self.is_lost_and_found(dir, &key) => return Ok(None),
             Ok(Decoded::Key(key)) => return Ok(Some(key)),
             Ok(Decoded::Hashed { prefix, hash }) => (prefix, hash),
@@ -173,9 +174,9 @@ impl Vfs {
         let mut with_prefix = staged
             .entries(dir, std::ops::Bound::Included(&prefix))
             .take_while(|(key, _)| key.starts_with(&prefix));
-        match with_prefix.find(|(key, _)| names.encode(key, Parent::root_if(dir.is_root())) == name)
-        {
+        match with_prefix.find(|(key, _)| names.encode(key, parent) == name) {
             Some((key, _)) => Ok(Some(key.to_vec())),
+            // Damage in the base counts only if no staged key has the name.
             None => Ok(in_base?),
         }
     }

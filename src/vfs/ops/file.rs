@@ -56,14 +56,14 @@ impl Vfs {
             let staged = self.read_staged();
             let ino = self.node_of(&staged, ino)?;
             let content = staged.node(ino).and_then(|node| node.content.as_ref());
-            match content.map(|content| content.in_memory().ok_or(content)) {
+            if let Some(bytes) = content.and_then(|content| content.in_memory()) {
                 // The next write waits until the reply is sent. Cloning the content's `Arc` instead
                 // would force that write to copy the content.
-                Some(Ok(bytes)) => return Ok(reply(slice_for_read(bytes, offset, size))),
-                Some(Err(content)) => (ino, content.part(offset, size)),
-                None => (ino, None),
+                return Ok(reply(slice_for_read(bytes, offset, size)));
             }
+            (ino, content.and_then(|content| content.part(offset, size)))
         };
+
         if let Some(part) = part {
             // Reading the journal can wait for the disk, so it is done without a lock.
             let mut copy = REPLY_BUFFER.take();
@@ -75,6 +75,7 @@ impl Vfs {
             REPLY_BUFFER.set(copy);
             return answer;
         }
+
         // The bytes are copied first. If the kernel got them straight from the map, a part could be
         // lost on the way, and the request would never be answered.
         let mut copy = REPLY_BUFFER.take();
@@ -118,6 +119,7 @@ impl Vfs {
         let ino = self.node_of(&plan.tree(), ino)?;
         let copy_ups = self.copy_ups_for_content(&plan.tree(), ino)?;
         let start = offset as usize; // not greater than end
+
         // Content can be kept as pieces only if there is a journal.
         let mut plan = plan.begin_journal()?;
         let stays_in_journal = !self.is_encrypted_in_journal(ino)
@@ -130,6 +132,7 @@ impl Vfs {
         } else {
             (plan, new_content) = self.load_for_edit(plan, ino, end)?;
         }
+
         let plan = self.record_content(plan, ino)?;
         let mut edit = plan.record(|names| {
             let at = names.node(ino)?;
@@ -139,27 +142,21 @@ impl Vfs {
                 data: self.encrypt_for_journal(ino, data),
             })
         })?;
+
         edit.copy_up(copy_ups);
         if let Some(new_content) = new_content {
             edit.set_content(ino, new_content);
         }
-        let record = edit.record_end.take().filter(|_| stays_in_journal);
+        let record = edit.record_end.take();
         let content = edit
             .node_mut(ino, NodeKind::File)
             .content
             .get_or_insert_default();
         let content = Arc::make_mut(content);
-        if let Some(record) = record {
+        if stays_in_journal && let Some(record) = record {
             content.append(&record.reader, record.offset - data.len() as u64, data);
         } else if let Some(content) = content.in_memory_mut() {
-            if start == content.len() {
-                content.extend_from_slice(data);
-            } else {
-                if content.len() < end {
-                    content.resize(end, 0);
-                }
-                content[start..end].copy_from_slice(data);
-            }
+            write_at(content, start, data);
         }
         self.touch(&mut edit, ino, NodeKind::File);
         if set_ids == SetIdBits::Clear {
@@ -345,14 +342,19 @@ impl Vfs {
         };
         plan.record_existing_content(|names| {
             names.mark_content_complete(ino);
-            let at = names.node(ino);
-            let empty = at.clone().map(|at| Op::Resize { at, size: 0 });
-            let whole = at.map(|at| Op::Write {
+            let Some(at) = names.node(ino) else {
+                return Vec::new();
+            };
+            let truncate = Op::Resize {
+                at: at.clone(),
+                size: 0,
+            };
+            let write = Op::Write {
                 at,
                 offset: 0,
                 data: self.encrypt_for_journal(ino, &bytes),
-            });
-            empty.into_iter().chain(whole)
+            };
+            vec![truncate, write]
         })
     }
 
@@ -380,18 +382,13 @@ impl Vfs {
             return Ok((plan, Some(shown)));
         };
         let is_in_memory = content.in_memory().is_some();
+        // `prepare` succeeds only if the tree has the sole reference.
         drop(content);
-        let prepared = if is_in_memory {
-            plan.prepare(ino, |content| content.load(len))
-        } else {
-            None
-        };
-        match prepared {
-            Some(loaded) => loaded.map(|()| (plan, None)).map_err(load_error),
-            None => {
-                self.copy_staged_content(plan, ino, move |content| content.copy_into_memory(len))
-            }
+        if is_in_memory && let Some(loaded) = plan.prepare(ino, |content| content.load(len)) {
+            loaded.map_err(load_error)?;
+            return Ok((plan, None));
         }
+        self.copy_staged_content(plan, ino, move |content| content.copy_into_memory(len))
     }
 
     /// Copies the first `size` bytes of the file `ino` if its content cannot be truncated in place
@@ -437,6 +434,19 @@ impl Vfs {
 
 /// A planned edit, and the copy that will replace the staged content, if one was needed.
 type PlanWithContent<'a> = (EditPlan<'a>, Option<Content>);
+
+/// Writes `data` at `start` of `content`, and fills a gap before it with zeros.
+fn write_at(content: &mut Vec<u8>, start: usize, data: &[u8]) {
+    if start == content.len() {
+        content.extend_from_slice(data);
+        return;
+    }
+    let end = start + data.len();
+    if content.len() < end {
+        content.resize(end, 0);
+    }
+    content[start..end].copy_from_slice(data);
+}
 
 /// Returns a reference to the staged content of the file `ino`.
 fn staged_content(plan: &EditPlan<'_>, ino: Ino) -> Option<Arc<Content>> {

@@ -6,6 +6,7 @@ use crate::overlay::{Ino, Key, NodeKind, Staged};
 use crate::vfs::alias::Alias;
 use crate::vfs::copy_up::CopyUp;
 use crate::vfs::edit::Applied;
+use crate::vfs::journaling::append::Names;
 use crate::vfs::{Error, Result, Vfs};
 
 /// The behavior of a rename whose target exists.
@@ -98,6 +99,7 @@ impl Vfs {
         if from.dir.is_in_key_tree() != to.dir.is_in_key_tree() {
             return Err(Error::OtherTree);
         }
+
         let plan = self.plan()?;
         let Some(Move {
             source,
@@ -110,18 +112,8 @@ impl Vfs {
         let lease = self.inherited_lease(&plan.tree(), &source, &target, mode);
         let from = &source.location;
         let to = &target.location;
-        let mut edit = plan.record(|names| {
-            // An alias is first renamed to the new name, so that the key always has a file.
-            let alias = target.alias.iter().map(|alias| (to.dir, &alias.key));
-            let renames = alias.chain([(from.dir, &from.key)]).map(|(dir, key)| {
-                Some(Op::Rename {
-                    from: names.entry(dir, key)?,
-                    to: names.entry(to.dir, &to.key)?,
-                    exchange: mode == RenameMode::Exchange,
-                })
-            });
-            renames.flatten().collect::<Vec<_>>()
-        })?;
+
+        let mut edit = plan.record(|names| journal_ops(names, &source, &target, mode))?;
         for nodes in copy_ups {
             edit.copy_up(nodes);
         }
@@ -193,6 +185,7 @@ impl Vfs {
         if target.is_some_and(|(ino, _)| ino == source) {
             return Ok(None);
         }
+
         self.verify_movable(staged, source, source_kind, to.dir)?;
         let alias = match target {
             None => self.alias(staged, to.dir, &new_key)?,
@@ -216,6 +209,7 @@ impl Vfs {
             },
             (_, None) => {}
         }
+
         let side = |dir, key: Key, node, alias| {
             let in_base = self.verify_edit(staged, dir, &key)?;
             let location = Location { dir, key };
@@ -250,6 +244,30 @@ impl Vfs {
         }
         Ok(())
     }
+}
+
+/// Returns the operations that record a rename in the journal.
+fn journal_ops<'k>(
+    names: &mut Names<'_>,
+    source: &'k Side,
+    target: &'k Side,
+    mode: RenameMode,
+) -> Vec<Op<'k>> {
+    let exchange = mode == RenameMode::Exchange;
+    let mut ops = Vec::new();
+    let mut rename_to_target = |dir: Ino, key: &'k Key| {
+        if let Some(from) = names.entry(dir, key)
+            && let Some(to) = names.entry(target.location.dir, &target.location.key)
+        {
+            ops.push(Op::Rename { from, to, exchange });
+        }
+    };
+    // An alias is first renamed to the new name, so that the key always has a file.
+    if let Some(alias) = &target.alias {
+        rename_to_target(target.location.dir, &alias.key);
+    }
+    rename_to_target(source.location.dir, &source.location.key);
+    ops
 }
 
 /// Puts a node at one side of a rename.

@@ -121,12 +121,7 @@ impl Vfs {
         let is_key_metadata =
             names.is_some_and(|names| name.starts_with(names.attributes.as_bytes()));
         let is_ours = name == KEY || is_key_metadata;
-        if is_ours
-            && let Ok(current) = self.getxattr(ino, name).or_else(|e| match e {
-                Error::NoAttribute if ino.is_staged() => Ok(Vec::new()),
-                e => Err(e),
-            })
-        {
+        if is_ours && let Some(current) = self.current_xattr(ino, name) {
             // `mv` from another file system, `cp -a`, `rsync -X` and `tar --xattrs` set what they
             // found on the original, rsync before the file has its name.
             let is_new = self.node_of(&self.read_staged(), ino)?.is_staged();
@@ -141,6 +136,7 @@ impl Vfs {
             }
             return Ok(());
         }
+
         let is_bucket = name == SEQUENCE && self.getxattr(ino, SEQUENCE).is_ok();
         if !is_bucket {
             return Err(Error::NotSupported);
@@ -155,6 +151,16 @@ impl Vfs {
         }
         let sequence = text.parse().map_err(|_| Error::Invalid)?;
         self.set_sequence(ino, sequence)
+    }
+
+    /// Returns the value that a `setxattr` would replace. On a node that this mount created, a
+    /// missing attribute counts as empty.
+    fn current_xattr(&self, ino: Ino, name: &[u8]) -> Option<Vec<u8>> {
+        match self.getxattr(ino, name) {
+            Ok(value) => Some(value),
+            Err(Error::NoAttribute) if ino.is_staged() => Some(Vec::new()),
+            Err(_) => None,
+        }
     }
 
     /// Attaches the new key `ino` to a lease, given in hex.

@@ -92,19 +92,23 @@ impl<'m> Database<'m> {
 
     /// Returns the lease that the file `node` of a key tree has in the end; 0 for none.
     pub fn lease(&self, node: NodeId) -> u64 {
-        let own_lease = |node: &NodeId| {
-            let node = &self.net.nodes[*node];
-            node.sequence.or_else(|| {
-                let found = self.entry(node.origin?).ok()??;
-                let lease = self.vfs.merged(&self.unedited).lease(found.ino);
-                Some(lease.cast_unsigned())
-            })
-        };
         std::iter::once(&node)
             .chain(&self.net.nodes[node].lease_donors)
-            .filter_map(own_lease)
+            .filter_map(|&node| self.own_lease(node))
             .find(|&lease| lease != 0)
             .unwrap_or(0)
+    }
+
+    /// Returns the lease that the journal gives to the file `node`, or else its stored lease.
+    fn own_lease(&self, node: NodeId) -> Option<u64> {
+        let node = &self.net.nodes[node];
+        if let Some(lease) = node.sequence {
+            return Some(lease);
+        }
+        let origin = node.origin?;
+        let stored = self.entry(origin).ok().flatten()?;
+        let lease = self.vfs.merged(&self.unedited).lease(stored.ino);
+        Some(lease.cast_unsigned())
     }
 
     /// Returns true if the base had each key that the database has in the bucket `node`.

@@ -123,7 +123,8 @@ impl<'m, 'a> Merge<'m, 'a> {
         let net = self.net;
         let is_skipped = |slot: SlotId| matches!(self.verdicts[slot], MergeDecision::Skip(_));
         let slot = &net.slots[at];
-        let is_key = net.nodes[slot.after.or(slot.before)?].kind == NodeKind::File;
+        let node = slot.after.or(slot.before)?;
+        let is_key = net.nodes[node].kind == NodeKind::File;
         let edit = match (slot.after, net.moved_from(at)) {
             (_, Some(from)) => SkippedEdit::Move(self.database.path_in_base(from)),
             (Some(_), None) if is_key => SkippedEdit::Write,
@@ -218,8 +219,10 @@ impl<'m, 'a> Merge<'m, 'a> {
             (before, theirs) => return Ok(before.is_none() && theirs.is_none()),
         };
         let node = &self.net.nodes[before];
+        if node.kind != theirs.kind {
+            return Ok(false);
+        }
         Ok(match node.kind {
-            kind if kind != theirs.kind => false,
             NodeKind::File => {
                 node.mark.is_some() && node.mark == stored_value(theirs).map(journal::mark)
             }
@@ -265,7 +268,11 @@ impl<'m, 'a> Merge<'m, 'a> {
 
     /// Returns the value that the database has at `at`.
     fn value_at(&self, at: SlotId) -> Option<&[u8]> {
-        stored_value(self.database.entry(at).ok()??)
+        self.database
+            .entry(at)
+            .ok()
+            .flatten()
+            .and_then(stored_value)
     }
 
     /// Returns the value that `content` is stored as, in place of the value `previous`.
@@ -282,7 +289,8 @@ impl<'m, 'a> Merge<'m, 'a> {
 
     /// Returns the file that is at `at` in the end.
     fn file_at(&self, at: SlotId) -> Option<&'m NetNode<'a>> {
-        let node = &self.net.nodes[self.net.slots[at].after?];
+        let after = self.net.slots[at].after?;
+        let node = &self.net.nodes[after];
         (node.kind == NodeKind::File).then_some(node)
     }
 
@@ -338,8 +346,14 @@ impl<'m, 'a> Merge<'m, 'a> {
             for &at in net.nodes[node].slots.values() {
                 self.skip_later(at, SkipReason::InSkippedBucket);
                 let slot = &net.slots[at];
-                nodes.extend(slot.after);
-                nodes.extend(slot.before.filter(|&old| net.is_removed_bucket(old)));
+                if let Some(new) = slot.after {
+                    nodes.push(new);
+                }
+                if let Some(old) = slot.before
+                    && net.is_removed_bucket(old)
+                {
+                    nodes.push(old);
+                }
             }
         }
     }
@@ -372,12 +386,10 @@ impl<'m, 'a> Merge<'m, 'a> {
             .originals
             .take()
             .unwrap_or_else(|| self.index_originals());
-        for original in contents
-            .iter()
-            .filter_map(|c| originals.remove(c))
-            .flatten()
-        {
-            self.skip_later(original, SkipReason::CopySkipped);
+        for content in &contents {
+            for original in originals.remove(content).unwrap_or_default() {
+                self.skip_later(original, SkipReason::CopySkipped);
+            }
         }
         self.originals = Some(originals);
     }

@@ -79,7 +79,7 @@ pub struct NetResult<'a> {
 impl<'a> NetResult<'a> {
     /// Reduces the operations of `journal`. `tree` is the name of the database's key tree.
     /// [`finish`](Self::finish) completes the result.
-    pub fn of(journal: Reader<'a>, tree: Option<&[u8]>) -> NetResult<'a> {
+    pub fn from_journal(journal: Reader<'a>, tree: Option<&[u8]>) -> NetResult<'a> {
         let mut net = NetResult {
             nodes: Vec::new(),
             slots: Vec::new(),
@@ -115,15 +115,14 @@ impl<'a> NetResult<'a> {
 
     /// Returns the place in the base of the node that was moved to `slot`.
     pub fn moved_from(&self, slot: SlotId) -> Option<SlotId> {
-        let origin = self.nodes[self.slots[slot].after?].origin;
-        origin.filter(|&origin| origin != slot)
+        let node = self.slots[slot].after?;
+        self.nodes[node].origin.filter(|&origin| origin != slot)
     }
 
     /// Returns the final place of the node that was moved away from `slot`.
     pub fn moved_to(&self, slot: SlotId) -> Option<SlotId> {
-        self.nodes[self.slots[slot].before?]
-            .place
-            .filter(|&place| place != slot)
+        let node = self.slots[slot].before?;
+        self.nodes[node].place.filter(|&place| place != slot)
     }
 
     /// Returns true if `node` is a bucket that does not exist in the end.
@@ -211,7 +210,10 @@ impl<'a> NetResult<'a> {
             Numbered::Bucket(dir) => (*dir, at.key.to_vec()),
             Numbered::InTree { prefix, level } => {
                 let target = step::target(prefix, &at.key, *level)?;
-                (self.tree.filter(|_| !target.is_directory)?, target.key)
+                if target.is_directory {
+                    return None;
+                }
+                (self.tree?, target.key)
             }
         };
         if let Some(&slot) = self.nodes[dir].slots.get(&key) {
@@ -244,7 +246,7 @@ impl<'a> NetResult<'a> {
             self.slots[slot].before = Some(node);
             self.set_entry(slot, Some(node));
         }
-        Some((slot, self.slots[slot].after?))
+        self.slots[slot].after.map(|node| (slot, node))
     }
 
     /// Returns the node at `at`, which the operation shows to be a key.
@@ -275,8 +277,11 @@ impl<'a> NetResult<'a> {
         let replaced = &mut self.nodes[old];
         let may_have_lease = replaced.origin.is_some() || replaced.sequence.is_some();
         let earlier = mem::take(&mut replaced.lease_donors);
-        let donors = may_have_lease.then_some(old).into_iter().chain(earlier);
-        self.nodes[node].lease_donors.extend(donors);
+        let donors = &mut self.nodes[node].lease_donors;
+        if may_have_lease {
+            donors.push(old);
+        }
+        donors.extend(earlier);
     }
 
     fn add_node(&mut self, kind: NodeKind, origin: Option<SlotId>) -> NodeId {
@@ -295,13 +300,15 @@ impl<'a> NetResult<'a> {
 
     fn set_entry(&mut self, slot: SlotId, node: Option<NodeId>) {
         self.slots[slot].after = node;
-        self.slots[slot].history.extend(node);
+        if let Some(node) = node {
+            self.slots[slot].history.push(node);
+        }
     }
 
     /// Sets the place of each node that can be reached from the root, and empties all other
     /// buckets. A node is the `after` of at most one slot, so the walk ends.
     fn place_nodes(&mut self) {
-        let mut todo = Vec::from_iter(self.nodes[ROOT].slots.values().copied());
+        let mut todo: Vec<SlotId> = self.nodes[ROOT].slots.values().copied().collect();
         while let Some(slot) = todo.pop() {
             if let Some(node) = self.slots[slot].after {
                 self.nodes[node].place = Some(slot);
@@ -317,7 +324,7 @@ impl<'a> NetResult<'a> {
 
     /// Makes one bucket of a removed bucket and a new one at its place, and fills `top_down`.
     fn join_recreated_buckets(&mut self) {
-        let mut todo = Vec::from_iter(self.nodes[ROOT].slots.values().copied());
+        let mut todo: Vec<SlotId> = self.nodes[ROOT].slots.values().copied().collect();
         while let Some(slot) = todo.pop() {
             if let (Some(old), Some(new)) = (self.slots[slot].before, self.slots[slot].after)
                 && self.is_removed_bucket(old)

@@ -61,6 +61,7 @@ pub fn stage<'m, 'a>(vfs: &'m Vfs, merge: &'m Merge<'m, 'a>) -> Trial<'a> {
     };
     let net = merge.net;
     let is_recovered = |slot: &SlotId| merge.verdicts[*slot] == MergeDecision::Recover;
+    // A node of the base has a higher index than its bucket, so the reverse order is bottom-up.
     let origins = net.nodes.iter().rev().filter_map(|node| node.origin);
     for slot in origins.filter(is_recovered) {
         if let Err(e) = staging.vacate(slot) {
@@ -122,7 +123,7 @@ impl<'a> Staging<'_, 'a> {
             self.remove(at.clone())?;
             if node.kind == NodeKind::Directory {
                 self.replay_and_record(Op::Mkdir { at: at.clone() })?;
-                let made = self.vfs.node_at(&at, &self.replayed)?;
+                let made = self.vfs.align_and_find(&at, &self.replayed)?;
                 self.created.insert(id, made);
             } else {
                 self.replay_and_record(Op::Create { at: at.clone() })?;
@@ -130,7 +131,9 @@ impl<'a> Staging<'_, 'a> {
         }
         for edit in node.edits.iter().skip(first_effective_edit(node)) {
             let mut edit = edit.clone();
-            edit.places_mut().for_each(|place| place.clone_from(&at));
+            for place in edit.places_mut() {
+                place.clone_from(&at);
+            }
             self.replay_and_record(edit)?;
         }
         if node.kind == NodeKind::File && (node.sequence.is_some() || !node.lease_donors.is_empty())
@@ -163,8 +166,10 @@ impl<'a> Staging<'_, 'a> {
         node: NodeId,
         sequence: u64,
     ) -> Result<(), SkipReason> {
+        if self.merge.blocked.contains(&node) {
+            return Err(SkipReason::InSkippedBucket);
+        }
         match &self.merge.database.buckets[node] {
-            _ if self.merge.blocked.contains(&node) => return Err(SkipReason::InSkippedBucket),
             StoredBucket::Gone => return Err(SkipReason::Conflict(Conflict::BucketGone)),
             StoredBucket::Unreadable(reason) => return Err(reason.clone()),
             StoredBucket::At(_) | StoredBucket::New => {}
@@ -232,7 +237,7 @@ impl<'a> Staging<'_, 'a> {
                 self.parking.insert(at).clone()
             }
         };
-        let parking = self.vfs.node_at(&parking, &self.replayed)?;
+        let parking = self.vfs.align_and_find(&parking, &self.replayed)?;
         self.dir_key(parking, node.to_string().into_bytes())
     }
 
@@ -271,7 +276,7 @@ impl<'a> Staging<'_, 'a> {
             if self.find_existing(&at)?.is_none() {
                 self.replay_and_record(Op::Mkdir { at: at.clone() })?;
             }
-            dir = self.vfs.node_at(&at, &self.replayed)?;
+            dir = self.vfs.align_and_find(&at, &self.replayed)?;
         }
         self.dir_key(dir, last)
     }

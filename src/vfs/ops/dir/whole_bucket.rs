@@ -68,8 +68,14 @@ impl Vfs {
         if !old.is_unedited_bucket(old_ino) || !new.is_unedited_bucket(new_ino) {
             return None;
         }
-        let old_dir = old.base.dir(old_ino).ok()??;
-        let new_dir = new.base.dir(new_ino).ok()??;
+        let Ok(Some(old_dir)) = old.base.dir(old_ino) else {
+            return None;
+        };
+        let Ok(Some(new_dir)) = new.base.dir(new_ino) else {
+            return None;
+        };
+
+        // A merge join of the two buckets, which gives up at the first unreadable element.
         let mut old_elements = old_dir.bucket.iter();
         let mut new_elements = new_dir.bucket.iter();
         let mut old_next = old_elements.next().transpose().ok()?;
@@ -107,6 +113,7 @@ impl Vfs {
                 new_next = new_elements.next().transpose().ok()?;
             }
         }
+
         let is_sound = !old_elements.is_disordered()
             && !new_elements.is_disordered()
             && losses() == losses_before;
@@ -154,7 +161,7 @@ impl Vfs {
     fn named_attr(&self, dir: Ino, key: &[u8], ino: Ino) -> Option<NamedAttr> {
         let staged = self.read_staged();
         let tree = self.merged(&staged);
-        let found = tree.node(ino).ok()??;
+        let found = tree.node(ino).ok().flatten()?;
         Some((tree.naming(dir).name(key), self.attr(&staged, &found)))
     }
 }
