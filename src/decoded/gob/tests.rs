@@ -116,17 +116,22 @@ fn values_without_fields() {
 #[test]
 fn decoding_of_deeply_nested_values_terminates() {
     // type L struct { L []L }, and a slice of it.
-    let types = "17ff810301014c01ff8200010101014c01ff840000000cff83020101025b5d01ff840001ff820000";
-    let types = hex::decode(types).expect("hex");
+    let struct_type = "16ff81030101014c01ff8200010101014c01ff84000000";
+    let slice_type = "11ff83020101025b5d01ff840001ff820000";
+    let types = hex::decode([struct_type, slice_type].concat()).expect("hex");
     for depth in [3, 15, 40, 100_000] {
+        // The type ID of L; a slice of one item for each level; the end of each struct.
         let mut value = vec![0xff, 0x82];
         value.extend([1, 1].repeat(depth));
         value.extend(vec![0; depth + 1]);
         let mut whole = types.clone();
         let len = (value.len() as u32).to_be_bytes();
-        whole.push(0xfc);
+        whole.push(0xfc); // a length of four bytes follows
         whole.extend(len);
         whole.extend(value);
+        // Each level nests a struct and a slice.
+        let is_within_limit = 2 * depth < super::MAX_NESTING;
+        assert_eq!(super::is_structure(&whole), is_within_limit, "{depth}");
         decoded(&whole);
     }
 }
