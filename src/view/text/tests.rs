@@ -226,11 +226,7 @@ fn every_rule() {
         let text = String::from_utf8_lossy;
         let row = format!("{:?} over {:?}", text(content), previous.map(text));
         let got = stored(content, previous);
-        assert_eq!(
-            (&*text(&got.bytes), got.note),
-            (&*text(want), note),
-            "{row}"
-        );
+        assert_eq!((&*got.bytes, got.note), (want, note), "{row}");
 
         let raw = stored_raw(Cow::Borrowed(content), previous.map(Cow::Borrowed));
         let unchanged = previous == Some(content);
