@@ -55,6 +55,7 @@ impl Allocator {
             }
             None => {
                 self.no_fit_below.insert(count, u64::MAX);
+                // Move the run past each avoided page that it would contain.
                 while let Some(page) = self.avoid.next_from(self.hwm)
                     && page - self.hwm < count
                 {

@@ -9,6 +9,8 @@ use super::page::{Element, HEADER, Header, LEAF, Page, u64_at};
 
 /// Size of a bucket header in bytes.
 pub const BUCKET_HEADER: usize = 16;
+/// Offset of the sequence number in a bucket header.
+pub(super) const SEQUENCE_OFFSET: usize = 8;
 
 /// The location of a bucket's content, sufficient to reopen the bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +34,7 @@ impl BucketRef {
         let value = element.value;
         let damaged = || Error::page(pgid, Damage::BucketValue { len: value.len() });
         let root = u64_at(value, 0).ok_or_else(damaged)?;
-        let sequence = u64_at(value, 8).ok_or_else(damaged)?;
+        let sequence = u64_at(value, SEQUENCE_OFFSET).ok_or_else(damaged)?;
         if root == 0 && value.len() < BUCKET_HEADER + HEADER {
             return Err(damaged());
         }

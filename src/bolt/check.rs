@@ -175,7 +175,6 @@ fn check_once(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Pr
     preflight::check_metas(snapshot, &mut findings);
     preflight::check_file_end(snapshot, options.trailing, &mut findings);
     let list = StoredFreelist::read(snapshot, &mut findings);
-    let preflight_findings = findings.clone();
 
     let mut context = WalkContext::new(snapshot, &list);
     let threads = match options.threads {
@@ -183,25 +182,28 @@ fn check_once(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Pr
         0 => cpu_count(),
         n => n,
     };
-    let mut counts = None;
+    let mut parallel_counts = None;
     let mut walks = 1;
     if threads > 1 {
-        counts = walk_in_parallel(&context, threads, progress);
-        if counts.is_none() {
+        parallel_counts = walk_in_parallel(&context, threads, progress);
+        if parallel_counts.is_none() {
             walks += 1;
             context = WalkContext::new(snapshot, &list);
         }
     }
     let mut dangling = PageSet::new();
-    let mut counts = counts.unwrap_or_else(|| {
-        let mut walker = Walker::new(&context);
-        walker.findings = preflight_findings;
-        let counts = walk_serially(&mut walker, progress);
-        findings = std::mem::take(&mut walker.findings);
-        dangling = std::mem::take(&mut walker.dangling);
-        name_first_users(snapshot, &list, &mut findings, progress);
-        counts
-    });
+    let mut counts = match parallel_counts {
+        Some(counts) => counts,
+        None => {
+            let mut walker = Walker::new(&context);
+            walker.findings = findings;
+            let counts = walk_serially(&mut walker, progress);
+            findings = walker.findings;
+            dangling = walker.dangling;
+            name_first_users(snapshot, &list, &mut findings, progress);
+            counts
+        }
+    };
 
     let reachable = context.reached_pages.to_set();
     let free = account_free_pages(&context, &reachable, &list, &mut findings, &mut counts);
@@ -349,7 +351,8 @@ fn name_first_users(
         .kept_mut()
         .iter_mut()
         .filter(is_shared)
-        .filter_map(|f| Some((f.pgid?, None)))
+        .filter_map(|finding| finding.pgid)
+        .map(|pgid| (pgid, None))
         .collect();
     if wanted.is_empty() {
         return;

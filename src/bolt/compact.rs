@@ -74,17 +74,20 @@ fn selected_content<'a>(bucket: Bucket<'a>, wanted: Vec<&'a [Vec<u8>]>) -> Edits
             Ok(element) => element,
             Err(e) => return Some(Err(e)),
         };
-        let below = wanted.iter().filter_map(|names| {
-            let (first, below) = names.split_first()?;
-            (first == element.key).then_some(below)
+        // The rest of each wanted path that leads through this element.
+        let below: Vec<_> = wanted
+            .iter()
+            .filter_map(|names| names.split_first())
+            .filter(|(first, _)| *first == element.key)
+            .map(|(_, rest)| rest)
+            .collect();
+        if below.is_empty() {
+            return None;
+        }
+        let copy = edit(bucket, &element, |bucket| {
+            selected_content(bucket, below.clone())
         });
-        let below: Vec<_> = below.collect();
-        let edit = || {
-            edit(bucket, &element, |bucket| {
-                selected_content(bucket, below.clone())
-            })
-        };
-        (!below.is_empty()).then(|| Ok((Cow::Borrowed(element.key), edit()?)))
+        Some(copy.map(|edit| (Cow::Borrowed(element.key), edit)))
     }))
 }
 

@@ -225,9 +225,23 @@ impl<'a> Cursor<'a> {
         while let Some(item) = walk.step()
             && !walk.path().eq(self.path())
         {
-            keys.extend(item.map(|element| element.key));
+            if let Ok(element) = item {
+                keys.insert(element.key);
+            }
         }
         keys
+    }
+
+    /// Records the key that the last `step` returned. Returns false if it is a duplicate.
+    fn record_key(&mut self, key: &'a [u8]) -> bool {
+        if self.returned.is_none() && key > self.greatest {
+            self.greatest = key;
+            return true;
+        }
+        let mut keys = self.returned.take().unwrap_or_else(|| self.keys_before());
+        let is_new = keys.insert(key);
+        self.returned = Some(keys);
+        is_new
     }
 
     /// Returns the leaf page and index of the element that the last `next` returned.
@@ -243,18 +257,10 @@ impl<'a> Iterator for Cursor<'a> {
     fn next(&mut self) -> Option<Self::Item> {
         loop {
             let item = self.step()?;
-            if let Ok(element) = &item {
-                if self.returned.is_none() && element.key > self.greatest {
-                    self.greatest = element.key;
-                } else {
-                    let before = self.returned.take();
-                    let mut keys = before.unwrap_or_else(|| self.keys_before());
-                    let is_new = keys.insert(element.key);
-                    self.returned = Some(keys);
-                    if !is_new {
-                        continue;
-                    }
-                }
+            if let Ok(element) = &item
+                && !self.record_key(element.key)
+            {
+                continue;
             }
             return Some(item);
         }

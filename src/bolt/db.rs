@@ -8,6 +8,7 @@ use super::file::{DbFile, Disk};
 use super::free::FreePages;
 use super::limits::{self, LongKey};
 use super::map::Map;
+use super::page::Element;
 use super::snapshot::{Bucket, OpenOptions, Snapshot};
 use super::writer::{CommitError, CommitOptions, Committed, commit};
 use std::borrow::Cow;
@@ -187,8 +188,7 @@ impl Db {
     fn switch_to(&mut self, done: Committed) -> Result<()> {
         // If a step fails, the snapshot is outdated and no transaction may build on it.
         self.must_reopen = true;
-        let map = self.file.map();
-        let map = map.map_err(|e| Error::io("map the file", e))?;
+        let map = self.file.map().map_err(|e| Error::io("map the file", e))?;
         self.snapshot = Snapshot::open(map, OpenOptions::default())?;
         self.must_reopen = false;
         self.proof = done.free.map(Proof::Inherited);
@@ -256,6 +256,11 @@ enum Lookup<'s> {
     Bucket,
 }
 
+/// Returns the key of `element`, and its value unless it is a bucket.
+fn key_and_value(element: Element<'_>) -> (&[u8], Option<&[u8]>) {
+    (element.key, (!element.is_bucket()).then_some(element.value))
+}
+
 impl<'a> BucketMut<'_, 'a> {
     fn look_up(&self, key: &[u8]) -> Result<Lookup<'_>> {
         match self.staged.entries.get(key) {
@@ -264,8 +269,10 @@ impl<'a> BucketMut<'_, 'a> {
             Some(Entry::Bucket(_)) => return Ok(Lookup::Bucket),
             None => {}
         }
-        let element = self.base.map(|base| base.get(key)).transpose()?.flatten();
-        Ok(match element {
+        let Some(base) = self.base else {
+            return Ok(Lookup::Nothing);
+        };
+        Ok(match base.get(key)? {
             None => Lookup::Nothing,
             Some(element) if element.is_bucket() => Lookup::Bucket,
             Some(element) => Lookup::Value(element.value),
@@ -331,9 +338,9 @@ impl<'a> BucketMut<'_, 'a> {
         let Entry::Bucket(staged) = entry else {
             return Ok(None);
         };
-        let base = match self.base.filter(|_| !staged.is_new) {
-            Some(base) => base.bucket(name)?,
-            None => None,
+        let base = match self.base {
+            Some(base) if !staged.is_new => base.bucket(name)?,
+            _ => None,
         };
         Ok(Some(BucketMut {
             base,
@@ -418,10 +425,11 @@ impl<'a> BucketMut<'_, 'a> {
             .flatten()
             .peekable();
         let mut staged = self.staged.entries.iter().peekable();
+        // Merge the two sorted sequences. A staged entry hides the base's element with its key.
         std::iter::from_fn(move || {
             loop {
                 let old = match base.peek() {
-                    Some(Err(_)) => return base.next().map(|e| e.map(|e| (e.key, None))),
+                    Some(Err(_)) => return base.next().map(|item| item.map(key_and_value)),
                     Some(Ok(element)) => Some(element.key),
                     None => None,
                 };
@@ -431,8 +439,7 @@ impl<'a> BucketMut<'_, 'a> {
                     continue;
                 }
                 if new.is_none() || old.zip(new).is_some_and(|(old, new)| old < new) {
-                    let value = |e: super::Element<'a>| (!e.is_bucket()).then_some(e.value);
-                    return base.next().map(|e| e.map(|e| (e.key, value(e))));
+                    return base.next().map(|item| item.map(key_and_value));
                 }
                 match staged.next()? {
                     (_, Entry::Deleted) => {}

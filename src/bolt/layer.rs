@@ -20,15 +20,18 @@ impl Layer {
         let mut rest = buf;
         let mut at = offset;
         while !rest.is_empty() {
-            let (file, end) = match at {
-                at if at < self.below.start => (&self.file, self.below.start),
-                at if at < self.below.end => (under, self.below.end),
-                _ => (&self.file, u64::MAX),
+            let (file, end) = if at < self.below.start {
+                (&self.file, self.below.start)
+            } else if at < self.below.end {
+                (under, self.below.end)
+            } else {
+                (&self.file, u64::MAX)
             };
             let count = (end - at).min(rest.len() as u64) as usize;
             let (piece, remainder) = rest.split_at_mut(count);
             file.read_exact_at(piece, at)?;
-            (rest, at) = (remainder, at + count as u64);
+            rest = remainder;
+            at += count as u64;
         }
         Ok(())
     }

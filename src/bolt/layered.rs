@@ -87,6 +87,7 @@ fn create_layer(file: File, source: &DbFile, base: &Snapshot) -> io::Result<Laye
     let below = match source.layer() {
         Some((_, below)) => below,
         None => {
+            // The whole OS pages between the two meta pages and the high-water mark.
             let start = (2 * base.page_size() as u64).next_multiple_of(unit);
             start..(in_use / unit * unit).max(start)
         }

@@ -368,9 +368,8 @@ fn is_hole(_file: BorrowedFd<'_>, _range: Range<usize>) -> bool {
 /// To be called by the handler, with its own arguments.
 #[allow(unsafe_code)]
 unsafe fn forward_signal(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_void) {
-    // SAFETY: a handler installed with SA_SIGINFO takes these arguments; one without takes only the
-    // first. If there was no handler, the default action is restored, and the repeated fault kills
-    // the process.
+    // SAFETY: only a handler installed with SA_SIGINFO is called, and it takes these arguments.
+    // Otherwise the default action is restored, and the repeated fault kills the process.
     unsafe {
         let before = PREVIOUS_ACTION.get();
         match before {

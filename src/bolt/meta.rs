@@ -19,6 +19,8 @@ pub const MAGIC: u32 = 0xED0C_DAED;
 pub const VERSION: u32 = 2;
 /// Bytes of a meta record.
 pub const META_LEN: usize = 64;
+/// Offset of the checksum in a meta record. The checksum covers all bytes before it.
+const CHECKSUM_OFFSET: usize = 56;
 /// The freelist pgid that means that no freelist is stored (`NoFreelistSync`).
 pub const NO_FREELIST: u64 = u64::MAX;
 /// Smallest page size that is read.
@@ -93,7 +95,7 @@ impl Meta {
             VERSION => {}
             other => return Err(MetaError::Version(other)),
         }
-        if u64_of(56)? != fnv1a(&record[..56]) {
+        if u64_of(CHECKSUM_OFFSET)? != fnv1a(&record[..CHECKSUM_OFFSET]) {
             return Err(MetaError::Checksum);
         }
         Ok(Meta {
@@ -138,7 +140,7 @@ impl Meta {
     /// Returns the checksum in its stored form.
     pub fn checksum(&self) -> u64 {
         let page = self.to_page(0);
-        u64_at(&page, HEADER + 56).unwrap_or(0)
+        u64_at(&page, HEADER + CHECKSUM_OFFSET).unwrap_or(0)
     }
 }
 

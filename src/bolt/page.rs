@@ -262,13 +262,15 @@ impl<'a> Page<'a> {
     /// Returns `[start, start + len)` if it lies in the data area of the run.
     fn data(&self, index: usize, start: u64, len: u64) -> Result<&'a [u8]> {
         let floor = (HEADER + HEADER * self.count) as u64;
-        let end = start.checked_add(len);
-        end.filter(|_| start >= floor)
-            .and_then(|end| {
-                self.bytes
-                    .get(usize::try_from(start).ok()?..usize::try_from(end).ok()?)
-            })
-            .ok_or_else(|| self.error(Damage::ElementOutside { index }))
+        let outside = || self.error(Damage::ElementOutside { index });
+        if start < floor {
+            return Err(outside());
+        }
+        let end = start.checked_add(len).ok_or_else(outside)?;
+        let (Ok(start), Ok(end)) = (usize::try_from(start), usize::try_from(end)) else {
+            return Err(outside());
+        };
+        self.bytes.get(start..end).ok_or_else(outside)
     }
 
     /// Returns the offset in `bytes` of element header `index`, and the header.

@@ -163,8 +163,9 @@ impl<'a> End<'a> {
     fn enter(&mut self, page: Page<'a>) -> Result<()> {
         let mut remaining = 0..page.count();
         let verified = page.verify_order();
-        if let (Ok(()), None, Bound::Included(key) | Bound::Excluded(key)) =
-            (&verified, self.last, &self.bound)
+        if verified.is_ok()
+            && self.last.is_none()
+            && let Bound::Included(key) | Bound::Excluded(key) = &self.bound
         {
             let index = page.child_for(key)?;
             match self.direction {

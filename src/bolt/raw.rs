@@ -85,13 +85,13 @@ impl<'a> RawFile<'a> {
     pub fn page(&self, pgid: u64) -> Option<Page<'a>> {
         let header = self.header(pgid)?;
         let start = self.offset(pgid)?;
-        let mut overflow = (pgid + 1..self.pages()).take(header.overflow as usize);
-        let intact = overflow
-            .by_ref()
-            .take_while(|&next| self.header(next).is_none());
+        let intact_overflow = (pgid + 1..self.pages())
+            .take(header.overflow as usize)
+            .take_while(|&next| self.header(next).is_none())
+            .count();
         let run = self
             .bytes
-            .get(start..start + (1 + intact.count()) * self.page_size)?;
+            .get(start..start + (1 + intact_overflow) * self.page_size)?;
         Page::new(pgid, header, start as u64, run).ok()
     }
 
@@ -133,6 +133,7 @@ impl<'a> RawFile<'a> {
             let page = page.filter(|page| fits_range(page, from, to));
             let children = page.filter(|page| !page.is_leaf()).and_then(children);
             if let Some(children) = children {
+                // Push the last child first. Each child's range ends where the next one starts.
                 let mut next = to;
                 for (key, child) in children.into_iter().rev() {
                     stack.push(Visit {

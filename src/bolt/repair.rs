@@ -122,6 +122,7 @@ impl Plan {
 /// A bucket to rebuild, or one on the path to it.
 #[derive(Default, Clone)]
 struct Rebuild {
+    /// True if this bucket itself is rebuilt.
     whole: bool,
     below: BTreeMap<Vec<u8>, Rebuild>,
 }

@@ -149,7 +149,7 @@ struct Walk<'a> {
     /// The buckets on the paths in [`Walk::largest`], as (parent index, name).
     names: Vec<(usize, &'a [u8])>,
     /// The current bucket in `names`.
-    at: usize,
+    current_bucket: usize,
 }
 
 impl<'a> Walk<'a> {
@@ -171,7 +171,7 @@ impl<'a> Walk<'a> {
             stats,
             largest: Vec::new(),
             names: Vec::new(),
-            at: 0,
+            current_bucket: 0,
         };
         walk.open_bucket(&[], bucket.at());
         walk
@@ -245,7 +245,7 @@ impl<'a> Walk<'a> {
             let candidate = Candidate {
                 len: value,
                 key: element.key,
-                bucket: self.at,
+                bucket: self.current_bucket,
             };
             self.largest.insert(at, candidate);
             self.largest.truncate(MAX_LARGEST);
@@ -265,8 +265,8 @@ impl<'a> Walk<'a> {
         }
         let measure = Measure::new(self.snapshot.page_size());
         self.open_buckets.push(OpenBucket { name, measure });
-        self.names.push((self.at, name));
-        self.at = self.names.len() - 1;
+        self.names.push((self.current_bucket, name));
+        self.current_bucket = self.names.len() - 1;
         let entered = if at.is_inline() {
             self.enter_inline(at)
         } else {
@@ -288,11 +288,11 @@ impl<'a> Walk<'a> {
         if let Some(above) = self.open_buckets.last_mut() {
             above.measure.add_bucket(name.len(), compacted.value);
         }
-        let left = self.at;
-        self.at = self.names.get(left).map_or(0, |&(above, _)| above);
+        let closed = self.current_bucket;
+        self.current_bucket = self.names.get(closed).map_or(0, |&(above, _)| above);
         // Keep only buckets that are on the path to one of the largest values.
-        if self.largest.iter().all(|large| large.bucket < left) {
-            self.names.truncate(left);
+        if self.largest.iter().all(|large| large.bucket < closed) {
+            self.names.truncate(closed);
         }
     }
 
@@ -302,12 +302,11 @@ impl<'a> Walk<'a> {
         let mut inline = 1;
         if let Some(above) = self.frames.last_mut() {
             inline += above.inline;
-            let inline_budget = above
-                .inline_budget
-                .checked_sub(len)
-                .filter(|_| inline <= MAX_INLINE);
-            let damage = Damage::BucketValue { len: at.value_len };
-            above.inline_budget = inline_budget.ok_or_else(|| Error::page(page.pgid(), damage))?;
+            if len > above.inline_budget || inline > MAX_INLINE {
+                let damage = Damage::BucketValue { len: at.value_len };
+                return Err(Error::page(page.pgid(), damage));
+            }
+            above.inline_budget -= len;
         }
         let totals = self.totals_mut();
         totals.inline_buckets += 1;

@@ -42,12 +42,15 @@ impl AtomicPageSet {
     pub(super) fn to_set(&self) -> PageSet {
         let mut set = PageSet::new();
         for (n, block) in self.blocks.iter().enumerate() {
-            for (i, word) in block.get().iter().flat_map(|w| w.iter()).enumerate() {
+            let Some(words) = block.get() else {
+                continue;
+            };
+            for (i, word) in words.iter().enumerate() {
                 let mut word = word.load(Relaxed);
                 while word != 0 {
                     let bit = u64::from(word.trailing_zeros());
                     set.insert(n as u64 * BLOCK + i as u64 * 64 + bit);
-                    word &= word - 1;
+                    word &= word - 1; // clears the lowest set bit
                 }
             }
         }

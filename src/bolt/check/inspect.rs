@@ -119,7 +119,8 @@ impl<'a> Walker<'_, 'a> {
         };
         let mut keys = Keys::default();
         let last = page.count().saturating_sub(1);
-        for index in [0, last].into_iter().take(1 + last.min(1)) {
+        let ends: &[usize] = if last == 0 { &[0] } else { &[0, last] };
+        for &index in ends {
             if let Ok(Item { key, .. }) = read_item(&page, index) {
                 keys.add(index, key);
             }
@@ -389,7 +390,7 @@ impl<'a> Walker<'_, 'a> {
 struct Keys<'a> {
     first: Option<&'a [u8]>,
     last: Option<&'a [u8]>,
-    /// The greatest key, if the page is unsorted and it is not the last.
+    /// The greatest key. Differs from `last` only on an unsorted page.
     highest: Option<&'a [u8]>,
     /// Index of an empty key.
     empty: Option<usize>,

@@ -4,7 +4,7 @@
 //! most once, however many references it has, so the walk terminates on any file. The stack holds
 //! at most one frame for each page and for each level of inline buckets.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::preflight::WalkContext;
@@ -16,11 +16,11 @@ use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::MAX_LEVELS;
 
 /// Maximum nesting of inline buckets that is followed. bbolt never nests them.
-const MAX_INLINE: u32 = 256;
+const MAX_INLINE_DEPTH: u32 = 256;
 
 /// Distance past the high-water mark, in pages, up to which dangling references are recorded.
 /// Larger than one commit can grow the file.
-const DANGLING: u64 = 1 << 28;
+const MAX_DANGLING: u64 = 1 << 28;
 
 /// A page whose children are being walked.
 #[derive(Clone, Copy)]
@@ -46,7 +46,7 @@ pub(super) struct BucketFrame<'a> {
     /// A leaf at another level was reported.
     pub(super) uneven: bool,
     /// Nesting depth counted from the outermost inline bucket; 0 outside of inline buckets.
-    pub(super) inline: u32,
+    pub(super) inline_depth: u32,
     /// Other threads walk other parts of this bucket.
     pub(super) split: bool,
 }
@@ -135,7 +135,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             depth: 0,
             leaf_level: 0,
             uneven: false,
-            inline: 0,
+            inline_depth: 0,
             split: false,
         });
         if !self.enter(root, Bounds::ROOT) {
@@ -168,17 +168,8 @@ impl<'g, 'a> Walker<'g, 'a> {
     /// Splits the pending work into at least `min_tasks` tasks, if the tree's upper levels allow
     /// it. Tasks lose their bucket paths, so findings must be reproduced by an unsplit walk.
     pub(super) fn split(&mut self, min_tasks: usize) -> Vec<Task<'a>> {
-        let mut tasks = std::collections::VecDeque::new();
-        let take_top = |this: &mut Self| {
-            let frame = this.stack.pop()?;
-            let bucket = this.buckets.last_mut()?;
-            bucket.split = true;
-            Some(Task {
-                frame,
-                bucket: *bucket,
-            })
-        };
-        tasks.extend(take_top(self));
+        let mut tasks = VecDeque::new();
+        self.defer_top_page(&mut tasks);
         // Expanding a task may yield no further ones, so the number of attempts is limited.
         let mut attempts = min_tasks;
         while tasks.len() < min_tasks && attempts > 0 {
@@ -191,12 +182,25 @@ impl<'g, 'a> Walker<'g, 'a> {
             while !self.stack.is_empty() {
                 self.step();
                 if self.stack.len() > 1 {
-                    tasks.extend(take_top(self));
+                    self.defer_top_page(&mut tasks);
                     self.buckets.truncate(1);
                 }
             }
         }
         tasks.into()
+    }
+
+    /// Moves the top page from the stack to `tasks`, and marks its bucket as split.
+    fn defer_top_page(&mut self, tasks: &mut VecDeque<Task<'a>>) {
+        if let Some(frame) = self.stack.pop()
+            && let Some(bucket) = self.buckets.last_mut()
+        {
+            bucket.split = true;
+            tasks.push_back(Task {
+                frame,
+                bucket: *bucket,
+            });
+        }
     }
 
     /// Visits the next child of the top page. Returns `true` if a page was entered.
@@ -256,7 +260,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             depth: outer.depth + 1,
             leaf_level: 0,
             uneven: false,
-            inline: outer.inline,
+            inline_depth: outer.inline_depth,
             split: false,
         });
         self.counts.depth = self.counts.depth.max(outer.depth + 1);
@@ -265,7 +269,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 self.report(Kind::Unreadable, pgid, || e.to_string());
                 false
             }
-            Ok(at) if at.is_inline() => self.enter_inline(element, frame, outer.inline + 1),
+            Ok(at) if at.is_inline() => self.enter_inline(element, frame, outer.inline_depth + 1),
             Ok(at) => {
                 self.counts.buckets += 1;
                 if at.value_len != BUCKET_HEADER {
@@ -276,7 +280,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                         )
                     });
                 }
-                if outer.inline > 0 {
+                if outer.inline_depth > 0 {
                     self.report(Kind::Hidden, pgid, || {
                         format!(
                             "has its pages (from page {} on) below an inline bucket, where bbolt \
@@ -293,23 +297,29 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
     }
 
-    fn enter_inline(&mut self, element: &Element<'a>, frame: &Frame<'a>, inline: u32) -> bool {
+    /// Like [`enter`](Self::enter), for the page of the inline bucket in `element`.
+    fn enter_inline(
+        &mut self,
+        element: &Element<'a>,
+        frame: &Frame<'a>,
+        inline_depth: u32,
+    ) -> bool {
         let pgid = frame.page.pgid();
         let value = element.value;
         self.counts.inline_buckets += 1;
         if frame.facts.overlap {
             return false;
         }
-        if inline > MAX_INLINE {
+        if inline_depth > MAX_INLINE_DEPTH {
             let e = Error::page(pgid, Damage::TooDeep);
             self.findings.mark_unfollowed();
             self.report(Kind::Unreadable, pgid, || e.to_string());
             return false;
         }
         if let Some(bucket) = self.buckets.last_mut() {
-            bucket.inline = inline;
+            bucket.inline_depth = inline_depth;
         }
-        if inline > 1 {
+        if inline_depth > 1 {
             self.report(Kind::Inline, pgid, || {
                 format!("is inside an inline bucket (on page {pgid}), which bbolt never writes")
             });
@@ -360,17 +370,11 @@ impl<'g, 'a> Walker<'g, 'a> {
     }
 
     /// Enters the run at `pgid`: claims its pages, inspects it, and pushes it if it has children.
+    /// Returns true if the run was pushed.
     fn enter(&mut self, pgid: u64, bounds: Bounds<'a>) -> bool {
         let hwm = self.context.snapshot.meta().hwm;
         if pgid < 2 || pgid >= hwm {
-            if (hwm..hwm.saturating_add(DANGLING)).contains(&pgid) {
-                self.dangling.insert(pgid);
-            }
-            // If the page is in the file, its children may be too, past the high-water mark.
-            let in_file = self.pages_in_file();
-            if (hwm..in_file).contains(&pgid) {
-                self.dangling.insert_run(hwm, (in_file - hwm).min(DANGLING));
-            }
+            self.record_dangling(pgid, hwm);
             return self.report_lost_page(
                 pgid,
                 bounds,
@@ -408,7 +412,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 {
                     // Its tail may still be there, after the pages in use.
                     let end = self.pages_in_file().min(pgid + 1 + u64::from(overflow));
-                    let count = end.saturating_sub(hwm).min(DANGLING);
+                    let count = end.saturating_sub(hwm).min(MAX_DANGLING);
                     self.dangling.insert_run(hwm, count);
                 }
                 return self.report_lost_page(pgid, bounds, &e);
@@ -429,6 +433,19 @@ impl<'g, 'a> Walker<'g, 'a> {
             facts,
         });
         true
+    }
+
+    /// Records a reference to `pgid`, if that page lies past the high-water mark `hwm`.
+    fn record_dangling(&mut self, pgid: u64, hwm: u64) {
+        if (hwm..hwm.saturating_add(MAX_DANGLING)).contains(&pgid) {
+            self.dangling.insert(pgid);
+        }
+        // If the page is in the file, its children may be too, past the high-water mark.
+        let in_file = self.pages_in_file();
+        if (hwm..in_file).contains(&pgid) {
+            let count = (in_file - hwm).min(MAX_DANGLING);
+            self.dangling.insert_run(hwm, count);
+        }
     }
 
     /// Returns true if an earlier check has covered the page `pgid` and all below it.

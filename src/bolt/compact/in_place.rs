@@ -110,7 +110,7 @@ fn relocate(
             txid: meta.txid - 1,
             ..meta
         };
-        write_meta(disk, older, 1 - slot)?;
+        write_meta(disk, older, other_slot(slot))?;
         let map = disk.map().map_err(|e| Error::io("map the file", e))?;
         Snapshot::open(map, OpenOptions::default())
     };

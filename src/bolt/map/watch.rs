@@ -66,6 +66,7 @@ impl Watch {
         watch
     }
 
+    /// Reserves a free watch, or appends a new one to the list.
     fn claim() -> &'static Watch {
         for watch in watches() {
             let claimed =
@@ -86,6 +87,7 @@ impl Watch {
             unreadable: [const { AtomicUsize::new(0) }; MAX_UNREADABLE],
             next: OnceLock::new(),
         }));
+        // `set` fails for each link that is taken, also if another thread has just taken it.
         let mut last = &FIRST;
         while last.set(watch).is_err() {
             last = last.get().map_or(last, |before| &before.next);

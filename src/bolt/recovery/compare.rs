@@ -106,7 +106,7 @@ impl<'a> Comparison<'a> {
             pages,
             old: side(),
             new: side(),
-            buckets: Vec::from_iter(differs.then_some(root)),
+            buckets: if differs { vec![root] } else { Vec::new() },
             started: 0,
         }
     }
@@ -120,6 +120,7 @@ impl<'a> Comparison<'a> {
         Some(bucket)
     }
 
+    /// Returns the next step through the current bucket, in key order.
     pub fn next_pair(&mut self) -> Option<Pair<'a>> {
         loop {
             if let (Some(Item::Subtree(old)), Some(Item::Subtree(new))) =
@@ -136,6 +137,7 @@ impl<'a> Comparison<'a> {
                 (None, Some(_)) => Ordering::Greater,
                 (Some(old), Some(new)) => old.cmp(new),
             };
+            // Only the side with the lower key advances, or both if the keys are equal.
             let old_descends = order.is_le() && self.old.descend(&self.pages);
             let new_descends = order.is_ge() && self.new.descend(&self.pages);
             if !old_descends && !new_descends {

@@ -148,10 +148,13 @@ pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn()) -> Cure {
 fn rollback_to(current: &Snapshot, now: &Examination, root: &Root) -> Option<Rollback> {
     let pages_in_file = current.file_len() / current.page_size() as u64;
     // The freelist of a truncated file may list pages that are gone.
-    let freelist = root.freelist.filter(|_| root.end <= pages_in_file);
+    let freelist = match root.freelist {
+        Some(pgid) if root.end <= pages_in_file => pgid,
+        _ => NO_FREELIST,
+    };
     let meta = Meta {
         root: root.page,
-        freelist: freelist.unwrap_or(NO_FREELIST),
+        freelist,
         hwm: root.end.min(pages_in_file),
         txid: root.txid.unwrap_or(0),
         ..*current.meta()

@@ -187,15 +187,17 @@ pub fn examine(state: &Snapshot, report: Report) -> Examination {
     } else {
         None
     };
-    if let Some(older) = state.metas().get(other_slot(state.slot())) {
-        examination
-            .hints
-            .extend(hints::find_txid_gap(state.meta(), &older));
+    if let Some(older) = state.metas().get(other_slot(state.slot()))
+        && let Some(gap) = hints::find_txid_gap(state.meta(), &older)
+    {
+        examination.hints.push(gap);
     }
+
     // A leak needs no explanation where damage has cut pages off, or the freelist is not this
     // state's.
     let has_leak = examination.report.counts.leaked > 0 && !examination.is_tree_damaged();
     examination.add_page_signs(state);
+
     // Plain keys in the root bucket suggest a stale root page, unless everything else is in order
     // and the other state has a version of the same root page.
     let is_root_damage = |f: &Finding| f.kind.hides_pages() && f.place == Place::Bucket(Vec::new());
@@ -210,6 +212,7 @@ pub fn examine(state: &Snapshot, report: Report) -> Examination {
         Kind::RootKey => !has_own_root_keys,
         _ => false,
     });
+
     if has_leak && !examination.is_freelist_lost() {
         examination.add_leak(leak::explain(state, &examination.report, previous.as_ref()));
     }
@@ -220,6 +223,7 @@ pub fn examine(state: &Snapshot, report: Report) -> Examination {
             examination.add_hint(hint);
         }
     }
+
     // An application may well repeat a name, and a stale root page inside the tree upsets the
     // freelist or the other state.
     if examination.is_accounted()
@@ -245,15 +249,16 @@ fn other_state(state: &Snapshot) -> Option<Snapshot> {
 /// Returns true if the root page of `state` is a version of that of `other`. An
 /// application can put plain keys into the root bucket through a cursor, and a few do.
 fn has_related_root(state: &Snapshot, other: &Snapshot) -> bool {
+    const MAX_COMPARED: usize = 1000;
     let elements: Vec<_> = state
         .root()
         .iter()
         .map_while(Result::ok)
-        .take(1000)
+        .take(MAX_COMPARED)
         .collect();
-    let has_evidence = state.meta().freelist != NO_FREELIST;
+    let has_freelist = state.meta().freelist != NO_FREELIST;
     elements.iter().any(|element| {
         let was_there = matches!(other.root().get(element.key), Ok(Some(_)));
-        was_there && (has_evidence || element.is_bucket())
+        was_there && (has_freelist || element.is_bucket())
     })
 }

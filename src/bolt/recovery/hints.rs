@@ -78,13 +78,16 @@ pub(super) fn find_replaced_buckets(
 ) -> Vec<Hint> {
     let mut hints = Vec::new();
     let mut comparison = Comparison::new(previous.meta().root, state);
-    // Each call of `next_pair` takes one item, so this limits the pairs of all buckets together.
-    let mut budget = 0..MAX_COMPARED;
+    let mut budget = MAX_COMPARED;
     while let Some(bucket) = comparison.next_bucket() {
         let mut common = 0;
         let mut removed = 0;
         let mut added = 0;
-        while let Some(pair) = budget.next().and_then(|_| comparison.next_pair()) {
+        while budget > 0 {
+            budget -= 1;
+            let Some(pair) = comparison.next_pair() else {
+                break;
+            };
             match pair {
                 Pair::Elements { new: None, .. } => removed += 1,
                 Pair::Elements { old: None, .. } => added += 1,
@@ -96,13 +99,14 @@ pub(super) fn find_replaced_buckets(
             }
         }
         // Only a page that was used before can be stale, and an inline bucket has no page.
-        let reused = bucket
-            .new
-            .filter(|top| !Pages::of(state).is_inline(top) && top.pgid() < previous.meta().hwm);
-        let is_replaced = |top: &Page<'_>| {
-            common == 0 && 0 < added && added < removed && !is_nested_in(state, bucket.old, *top)
-        };
-        if let Some(top) = reused.filter(is_replaced) {
+        let is_reused =
+            |top: &Page<'_>| !Pages::of(state).is_inline(top) && top.pgid() < previous.meta().hwm;
+        let is_replaced = common == 0 && 0 < added && added < removed;
+        if let Some(top) = bucket.new
+            && is_reused(&top)
+            && is_replaced
+            && !is_nested_in(state, bucket.old, top)
+        {
             hints.push(Hint {
                 kind: HintKind::Vanished,
                 place: Place::Bucket(comparison.path()),
@@ -116,6 +120,7 @@ pub(super) fn find_replaced_buckets(
             });
         }
     }
+    // The hints count only if the previous state is intact, and had more keys in total.
     if !hints.is_empty() && keys_if_intact(previous).is_none_or(|keys| keys <= report.counts.keys) {
         hints.clear();
     }

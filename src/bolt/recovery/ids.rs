@@ -27,7 +27,9 @@ pub fn id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<IdGap> {
     let mut gaps = Vec::new();
     let mut pending = vec![(Path::new(), state.root())];
     while let Some((path, bucket)) = pending.pop() {
-        gaps.extend(find_gap(&bucket, &path));
+        if let Some(gap) = find_gap(&bucket, &path) {
+            gaps.push(gap);
+        }
         if path.len() == MAX_DEPTH {
             continue;
         }
@@ -46,6 +48,7 @@ pub fn id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<IdGap> {
     gaps
 }
 
+/// Returns the holes of `bucket`; `None` if it has none or too many, or a key that is no ID.
 fn find_gap(bucket: &Bucket<'_>, path: &Path) -> Option<IdGap> {
     let mut found = None;
     let mut previous: Option<u64> = None;

@@ -85,7 +85,10 @@ fn are_whole_runs(previous: &Snapshot, report: &Report, leaked: &PageSet) -> boo
 fn leaked_pages(state: &Snapshot, report: &Report) -> Option<PageSet> {
     let pages = state.file_len() / state.page_size() as u64;
     let mut leaked = report.reachable.absent_in(2, state.meta().hwm.min(pages));
-    for pgid in state.freelist().ok()?? {
+    let Ok(Some(listed)) = state.freelist() else {
+        return None;
+    };
+    for pgid in listed {
         leaked.remove(pgid);
     }
     leaked.remove_run(state.meta().freelist, report.counts.freelist);

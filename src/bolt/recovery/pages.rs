@@ -5,7 +5,7 @@ use crate::bolt::page::{Element, Page};
 use crate::bolt::salvage::pages::Pages;
 use crate::bolt::snapshot::Snapshot;
 
-/// Number of leading bytes without a zero that make a value count as text.
+/// A value counts as text if none of this many leading bytes is below a tab.
 const MIN_TEXT_LEN: usize = 128;
 /// Number of zeros at the end of a page that text does not have.
 const MIN_ZEROS: usize = 16;
@@ -53,8 +53,9 @@ pub(super) fn find_signs(state: &Snapshot, report: &Report) -> Vec<(u64, PageSig
         if page.overflow() > 0 {
             let elements = (0..page.count()).flat_map(|index| page.leaf(index));
             let mut zeroed = elements.filter_map(|element| find_zeroed_text(state, &element));
-            let first = zeroed.find(|&zeroed| zeroed != pgid);
-            signs.extend(first.map(|zeroed| (pgid, PageSign::ZeroedText(zeroed))));
+            if let Some(zeroed) = zeroed.find(|&zeroed| zeroed != pgid) {
+                signs.push((pgid, PageSign::ZeroedText(zeroed)));
+            }
         }
     }
     signs

@@ -120,7 +120,7 @@ impl<'a> Catalog<'a> {
     pub fn iter(&self) -> impl Iterator<Item = (u64, &Subtree<'a>)> {
         (0..)
             .zip(&self.subtrees)
-            .filter_map(|(pgid, subtree)| Some((pgid, subtree.as_ref()?)))
+            .filter_map(|(pgid, subtree)| subtree.as_ref().map(|subtree| (pgid, subtree)))
     }
 
     /// Pushes page `pgid`, and returns true, if the page is intact and was not entered before.

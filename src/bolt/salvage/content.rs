@@ -4,7 +4,7 @@ use super::log::merge;
 use super::plan::Salvage;
 use super::report::{LOST_AND_FOUND, Stray};
 use super::walk::{Elements, Follow, Link};
-use crate::bolt::bucket::{BUCKET_HEADER, inline_page};
+use crate::bolt::bucket::{BUCKET_HEADER, SEQUENCE_OFFSET, inline_page};
 use crate::bolt::edit::{BucketEdit, Edit, Edits, Source};
 use crate::bolt::page::{Element, Page, u64_at};
 use std::borrow::Cow;
@@ -103,8 +103,9 @@ impl<'a> Salvage<'a> {
         let has_adopted = self
             .adopted
             .get(&element.offset)
-            .is_some_and(|all| !all.is_empty());
+            .is_some_and(|adopted| !adopted.is_empty());
         let is_bucket = len == BUCKET_HEADER || (is_inline && len > BUCKET_HEADER);
+        // `Planned` finds the replacement by the link's offset, and ignores its target.
         (is_bucket || !replacement.pages.is_empty() || has_adopted)
             .then(|| Elements::below(Link::to_root(element.offset, 0), Planned(self)))
     }
@@ -152,8 +153,8 @@ impl<'a> Salvage<'a> {
                 return Some((key, Edit::Put(Cow::Borrowed(element.value))));
             }
             let replacement = self.replacements.get(&element.offset);
-            let sequence = u64_at(element.value, 8)
-                .or_else(|| replacement?.sequence)
+            let sequence = u64_at(element.value, SEQUENCE_OFFSET)
+                .or(replacement.and_then(|replacement| replacement.sequence))
                 .unwrap_or(0);
             let below = self.bucket_content(&element)?;
             let below: Box<dyn Iterator<Item = _> + 'p> = Box::new(self.entries(below, selection));

@@ -76,11 +76,11 @@ pub(super) fn find_fillings(
 ) -> Vec<Filling> {
     let mut search = Search::new(survey, orphans);
     search.fill(|search, hole| search.by_previous_state(hole, previous_root));
-    if !search.found.is_empty() {
+    if !search.fillings.is_empty() {
         search.fill(Search::by_other_link);
     }
     search.fill(Search::by_keys);
-    search.found
+    search.fillings
 }
 
 /// The state of the search. There may be as many holes as pages, so nothing may compare each hole
@@ -98,7 +98,7 @@ struct Search<'s, 'a> {
     /// Number of lost pages that may have been leaves with buckets.
     lost_with_buckets: usize,
     filled: HashSet<usize>,
-    found: Vec<Filling>,
+    fillings: Vec<Filling>,
 }
 
 impl<'s, 'a> Search<'s, 'a> {
@@ -113,7 +113,7 @@ impl<'s, 'a> Search<'s, 'a> {
             lost_of_unknown_height: 0,
             lost_with_buckets: 0,
             filled: HashSet::new(),
-            found: Vec::new(),
+            fillings: Vec::new(),
         };
         let lost: Vec<_> = (0..survey.holes.len())
             .filter(|&hole| survey.holes[hole].is_page_lost)
@@ -153,7 +153,7 @@ impl<'s, 'a> Search<'s, 'a> {
                 self.roots.remove(page);
             }
             self.filled.insert(filling.hole);
-            self.found.push(filling);
+            self.fillings.push(filling);
         }
         let roots = &self.roots;
         self.orphans
@@ -207,31 +207,31 @@ impl<'s, 'a> Search<'s, 'a> {
     /// Applies rule 3 to a wrong link, whose target has the height `level`.
     fn by_first_key(&self, link: &Link<'_>, level: usize) -> Option<(Rule, Vec<u64>)> {
         let first = link.branch_key()?;
-        let mut found = self.orphans_between(Some(first), link.high);
-        found.retain(|orphan| orphan.first == first && orphan.height == level);
-        (found.len() == 1).then(|| (Rule::FirstKey, root_pages(&found)))
+        let mut trees = self.orphans_between(Some(first), link.high);
+        trees.retain(|orphan| orphan.first == first && orphan.height == level);
+        (trees.len() == 1).then(|| (Rule::FirstKey, root_pages(&trees)))
     }
 
     /// Applies rule 4 to a lost page of the height `level`.
     fn by_key_range(&self, link: &Link<'_>, level: usize) -> Option<(Rule, Vec<u64>)> {
         let child_height = level.checked_sub(1)?;
-        let mut found = self.orphans_between(link.low, link.high);
-        found.retain(|orphan| orphan.height == child_height);
-        let is_proved = !found.is_empty() && are_disjoint(&found);
-        is_proved.then(|| (Rule::Neighbours, root_pages(&found)))
+        let mut trees = self.orphans_between(link.low, link.high);
+        trees.retain(|orphan| orphan.height == child_height);
+        let is_proved = !trees.is_empty() && are_disjoint(&trees);
+        is_proved.then(|| (Rule::Neighbours, root_pages(&trees)))
     }
 
     /// Applies rule 5 to a lost page of unknown height, which must be the only such page.
     fn by_order(&self, link: &Link<'_>) -> Option<(Rule, Vec<u64>)> {
         let survey = self.survey;
-        let found = self.orphans_between(link.low, link.high);
+        let trees = self.orphans_between(link.low, link.high);
         let is_proved = self.lost_of_unknown_height == 1
-            && found.len() > 1
-            && found.iter().all(|orphan| orphan.height == found[0].height)
-            && are_disjoint(&found)
-            && (!have_distinct_prefixes(&found) || had_a_branch(survey, &found))
-            && (link.at != 0 || found.iter().all(|orphan| holds_buckets(survey, orphan)));
-        is_proved.then(|| (Rule::Order, root_pages(&found)))
+            && trees.len() > 1
+            && trees.iter().all(|orphan| orphan.height == trees[0].height)
+            && are_disjoint(&trees)
+            && (!have_distinct_prefixes(&trees) || had_a_branch(survey, &trees))
+            && (link.at != 0 || trees.iter().all(|orphan| holds_buckets(survey, orphan)));
+        is_proved.then(|| (Rule::Order, root_pages(&trees)))
     }
 
     /// Returns the subtrees whose keys lie in `[low, high)`, in key order.
@@ -290,8 +290,10 @@ fn have_distinct_prefixes(trees: &[Orphan<'_>]) -> bool {
     let (Some(first), Some(last)) = (trees.first(), trees.last()) else {
         return false;
     };
-    let all = common(first.first, last.last);
-    trees.iter().all(|tree| common(tree.first, tree.last) > all)
+    let shared_prefix = common(first.first, last.last);
+    trees
+        .iter()
+        .all(|tree| common(tree.first, tree.last) > shared_prefix)
 }
 
 /// Returns true if an unused branch page refers to one of the subtrees by its first key.

@@ -66,14 +66,18 @@ impl<'a> Likely<'a> {
             let ended = ends.partition_point(|last| *last < key);
             begun.saturating_sub(ended)
         };
-        let copies = records.chunk_by(|a, b| a.key == b.key);
-        let kept = copies.filter_map(|copies| {
-            let record = copies.first()?;
-            let about = (log.about)(record)?;
+        let mut survivors = Vec::new();
+        for copies in records.chunk_by(|a, b| a.key == b.key) {
+            let record = copies[0];
+            let Some(about) = (log.about)(&record) else {
+                continue;
+            };
             let is_last = last.get(about.subject) == Some(&record.key);
-            (is_last && !about.is_end && copies.len() == spanning_pages(record.key))
-                .then_some(*record)
-        });
-        kept.collect()
+            // Rule 2, then rule 1: each page that spans the key must have a copy of the record.
+            if is_last && !about.is_end && copies.len() == spanning_pages(record.key) {
+                survivors.push(record);
+            }
+        }
+        survivors
     }
 }

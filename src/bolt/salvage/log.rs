@@ -72,6 +72,7 @@ impl<'a> Salvage<'a> {
         if ranges.0.is_empty() {
             return used_up;
         }
+
         let intact = intact_pages(&self.pages, &survey.reached, &|_| true, survey.tick);
         let pages = intact
             .iter()
@@ -79,10 +80,13 @@ impl<'a> Salvage<'a> {
         let mut likely = Likely::default();
         for page in pages.filter(|page| page.is_leaf()) {
             let is_in_use = is_in_use(page.pgid());
-            let from = match &log.kept_from {
-                _ if is_in_use => &[],
-                Some(from) => &from[..],
-                None => continue,
+            // A record on a free page may have been deleted, unless its key rules that out.
+            let from: &[u8] = if is_in_use {
+                &[]
+            } else if let Some(kept_from) = &log.kept_from {
+                kept_from
+            } else {
+                continue;
             };
             let elements = (0..page.count()).filter_map(|index| page.leaf(index).ok());
             let records: Vec<_> = elements.filter(|element| log.is_record(element)).collect();
@@ -96,6 +100,7 @@ impl<'a> Salvage<'a> {
                 used_up.insert(page.pgid());
             }
         }
+
         if log.has_only_grown {
             for range in &ranges.0 {
                 let elements = start
@@ -105,6 +110,7 @@ impl<'a> Salvage<'a> {
                     .extend(elements.filter(|element| log.is_record(element)));
             }
         }
+
         let bucket = self.root().find(|element| element.key == log.bucket);
         if let Some(end) = &log.kept_from {
             let state = bucket.and_then(|bucket| self.bucket_content(&bucket));
@@ -113,16 +119,22 @@ impl<'a> Salvage<'a> {
             self.likely = likely.len();
             self.records.extend(likely);
         }
+
         self.records.sort_by_key(|element| element.key);
         self.records.dedup_by_key(|element| element.key);
         self.log_offset = bucket.map_or(0, |element| element.offset);
+        self.count_recovered(&path);
+        used_up
+    }
+
+    /// Counts the sorted `records` that fall into each missing range of the bucket at `path`.
+    fn count_recovered(&mut self, path: &[Vec<u8>]) {
         for missing in self.missing.iter_mut().filter(|m| m.bucket == path) {
             let place = |key: &[u8]| self.records.partition_point(|record| record.key < key);
             let from = missing.from.as_deref().map_or(0, place);
             let to = missing.to.as_deref().map_or(self.records.len(), place);
             missing.records = to.saturating_sub(from);
         }
-        used_up
     }
 
     /// Replaces the lost root page of the bucket `log` with its root page in the previous state.

@@ -23,6 +23,7 @@ impl<'a> Salvage<'a> {
             return guesses;
         };
         self.fill_from(0, survey, versions, is_filled, &mut guesses);
+
         // A bucket that no other state has either gets its content last, from what is left.
         let is_empty = |index: &usize| {
             let hole = &survey.holes[*index];
@@ -32,7 +33,7 @@ impl<'a> Salvage<'a> {
             hole.link.parent.is_none() && hole.bucket != 0 && !has_content
         };
         let empty: Vec<_> = (0..survey.holes.len()).filter(is_empty).collect();
-        let known = survey.holes.len();
+        let first_new_hole = survey.holes.len();
         for &index in &empty {
             let Hole { link, bucket, .. } = survey.holes[index];
             let is_unused = |pgid| !survey.reached.contains(pgid) && !survey.donors.contains(pgid);
@@ -61,7 +62,8 @@ impl<'a> Salvage<'a> {
                 );
             }
         }
-        self.fill_from(known, survey, versions, is_filled, &mut guesses);
+        self.fill_from(first_new_hole, survey, versions, is_filled, &mut guesses);
+
         for elements in self.adopted.values_mut() {
             elements.sort_by_key(|element| element.key);
             elements.dedup_by_key(|element| element.key);
@@ -139,15 +141,14 @@ impl<'a> Salvage<'a> {
 
     /// Returns the elements of the leaf at `link` that end before its first lost overflow page.
     fn elements_before_damage(&self, link: &Link<'a>, reached: &PageSet) -> Vec<Element<'a>> {
-        let page = self.pages.page(link.pgid).ok().filter(|page| {
-            page.is_leaf()
-                && link.fits(page)
-                && link.matches_first_key(page)
-                && !reached.contains(link.pgid)
-        });
-        let Some((page, lost)) =
-            page.and_then(|page| Some((page, self.pages.lost_overflow(&page)?)))
-        else {
+        let Ok(page) = self.pages.page(link.pgid) else {
+            return Vec::new();
+        };
+        let is_own_leaf = page.is_leaf() && link.fits(&page) && link.matches_first_key(&page);
+        if !is_own_leaf || reached.contains(link.pgid) {
+            return Vec::new();
+        }
+        let Some(lost) = self.pages.lost_overflow(&page) else {
             return Vec::new();
         };
         let end = lost * self.pages.page_size as u64;

@@ -32,18 +32,11 @@ pub(super) fn intact_pages(
     while pgid < pages.end {
         tick();
         let is_free = !reached.contains(pgid) && among(pgid);
-        let page = if is_free {
-            pages.intact_page(pgid)
-        } else {
-            None
-        };
-        pgid += match page {
-            Some(page) => {
-                intact.insert(pgid);
-                u64::from(page.overflow()) + 1
-            }
-            None => 1,
-        };
+        if is_free && let Some(page) = pages.intact_page(pgid) {
+            intact.insert(pgid);
+            pgid += u64::from(page.overflow());
+        }
+        pgid += 1;
     }
     intact
 }

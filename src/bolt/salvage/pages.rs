@@ -72,14 +72,10 @@ impl<'a> Pages<'a> {
     pub fn page_ignoring_id(&self, pgid: u64) -> Result<Page<'a>> {
         let rest = self.bytes_from(pgid)?;
         let header = Header::read(rest).ok_or(Error::page(pgid, Damage::PastEndOfFile))?;
-        let found = self.parse(pgid, header, rest);
-        let is_valid = |page: &Page<'_>| page.verify_count().is_ok();
-        let page = match found {
-            Ok(page) if is_valid(&page) => page,
-            found => match self.with_inferred_header(pgid, rest) {
-                Some(page) => page,
-                None => found?,
-            },
+        let page = match self.parse(pgid, header, rest) {
+            Ok(page) if page.verify_count().is_ok() => page,
+            Ok(page) => self.with_inferred_header(pgid, rest).unwrap_or(page),
+            Err(e) => self.with_inferred_header(pgid, rest).ok_or(e)?,
         };
         let start = page.offset() as usize;
         if self.map.has_lost(start..start + page.bytes().len()) {
@@ -205,16 +201,13 @@ impl<'a> Pages<'a> {
         if page.overflow() == 0 {
             return None;
         }
-        self.first_overwritten(page.pgid(), page.bytes())
-            .or_else(|| {
-                let used = page.used().ok()?;
-                let dirty = page
-                    .bytes()
-                    .get(used..)?
-                    .iter()
-                    .position(|&byte| byte != 0)?;
-                Some(page.pgid() + ((used + dirty) / self.page_size) as u64)
-            })
+        if let Some(pgid) = self.first_overwritten(page.pgid(), page.bytes()) {
+            return Some(pgid);
+        }
+        let used = page.used().ok()?;
+        let padding = page.bytes().get(used..)?;
+        let dirty = padding.iter().position(|&byte| byte != 0)?;
+        Some(page.pgid() + ((used + dirty) / self.page_size) as u64)
     }
 
     fn has_possible_children(&self, page: &Page<'a>) -> bool {

@@ -138,10 +138,16 @@ impl<'a> Salvage<'a> {
             .filter(|free| !survey.holes.is_empty() && !free.intersects(&survey.reached));
         let is_in_use = |pgid| free.is_some_and(|free| pgid < start.hwm && !free.contains(pgid));
 
-        let mut found = HashMap::new();
+        let mut reattached = HashMap::new();
         if let Some((hole, root)) = log.and_then(|log| self.previous_root(survey, start, log)) {
             survey.fill(survey.holes[hole].bucket, &[root]);
-            found.insert(hole, (vec![root], Rule::Grown));
+            reattached.insert(
+                hole,
+                Found {
+                    pages: vec![root],
+                    rule: Rule::Grown,
+                },
+            );
         }
         let intact = intact_pages(&self.pages, &survey.reached, &is_in_use, survey.tick);
         let mut orphans: Vec<_> = trees(self.pages, &intact).collect();
@@ -162,18 +168,23 @@ impl<'a> Salvage<'a> {
             {
                 continue;
             }
-            if let Entry::Vacant(hole) = found.entry(filling.hole) {
+            if let Entry::Vacant(hole) = reattached.entry(filling.hole) {
                 survey.fill(bucket, &filling.pages);
-                hole.insert((filling.pages, filling.rule));
+                hole.insert(Found {
+                    pages: filling.pages,
+                    rule: filling.rule,
+                });
             }
         }
-        let guesses = self.mix(survey, &|hole| found.contains_key(&hole));
-        self.record_holes(survey, found, &guesses, start);
+
+        let guesses = self.mix(survey, &|hole| reattached.contains_key(&hole));
+        self.record_holes(survey, reattached, &guesses, start);
         if let Some(log) = log {
             let pages = self.find_records(survey, start, log, &is_in_use);
             orphans.retain(|orphan| !pages.contains(orphan.page.pgid()));
         }
         self.add_strays(survey, &orphans, Kind::InUse);
+
         let is_unread = |&pgid: &u64| !survey.reached.contains(pgid) && !start.list.contains(&pgid);
         let in_use = free.map(|free| free.absent_in(2, start.hwm));
         self.unread = in_use.map_or(0, |pages| pages.iter().filter(is_unread).count());
@@ -258,12 +269,12 @@ impl<'a> Salvage<'a> {
 
     /// Gives each tree a bucket of its own in `lost+found`.
     fn add_strays(&mut self, survey: &mut Survey<'a>, orphans: &[Orphan<'a>], kind: Kind) {
-        let found: Vec<_> = orphans
+        let strays: Vec<_> = orphans
             .iter()
             .filter(|orphan| claim(survey, orphan))
             .map(|orphan| self.new_stray(orphan, kind))
             .collect();
-        self.strays.extend(found);
+        self.strays.extend(strays);
     }
 
     fn new_stray(&self, orphan: &Orphan<'a>, kind: Kind) -> Stray {
@@ -286,19 +297,18 @@ impl<'a> Salvage<'a> {
     fn record_holes(
         &mut self,
         survey: &Survey<'a>,
-        mut found: HashMap<usize, (Vec<u64>, Rule)>,
+        mut reattached: HashMap<usize, Found>,
         guesses: &HashMap<usize, Guess>,
         start: &Start,
     ) {
         for (index, hole) in survey.holes.iter().enumerate() {
-            let found = found.remove(&index);
+            let found = reattached.remove(&index);
             let path = survey.path(hole.bucket);
-            let found = found.map(|(pages, rule)| Found { pages, rule });
             let guess = guesses.get(&index);
             let replacement = Replacement {
                 pages: match &found {
                     Some(found) => found.pages.clone(),
-                    None => Vec::from_iter(guess.and_then(|guess| guess.page)),
+                    None => guess.and_then(|guess| guess.page).into_iter().collect(),
                 },
                 sequence: start.previous_bucket(&path).map(|bucket| bucket.sequence),
             };

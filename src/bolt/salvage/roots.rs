@@ -77,6 +77,7 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
         }
     });
     let mut roots: Vec<Root> = candidates.collect();
+
     // Pages carry no transaction ID. But the high-water mark never falls, and most databases grow.
     roots.sort_by_key(|root| {
         let accounted_end = root.freelist.map(|_| root.end);
@@ -86,6 +87,7 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
         let list_txid = naming_list.map(|meta| meta.txid).max();
         Reverse((accounted_end, root.txid, list_txid, root.elements))
     });
+
     // The vote reads pages below each candidate, so their number is limited.
     let mut unnamed = 0;
     roots.retain(|root| {
@@ -98,6 +100,7 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
         let is_confirmed = root.txid.is_some() && root.freelist.is_some();
         is_confirmed || are_similar(&names(catalog, root.page), &top_level)
     });
+
     // An old root page whose link now leads to a later root page looks like a larger tree. The
     // stable sort moves such pages to the end, and keeps the order of the others.
     roots.sort_by_cached_key(|root| {
@@ -120,12 +123,12 @@ fn are_similar(a: &Names<'_>, b: &Names<'_>) -> bool {
 
 /// Returns the keys on page `pgid` itself, without those of its children.
 fn names<'a>(catalog: &Catalog<'a>, pgid: u64) -> Names<'a> {
-    let page = catalog.pages.page(pgid).ok();
-    let keys = page.into_iter().flat_map(|page| {
-        let indexes = 0..page.count();
-        indexes.filter_map(move |index| page.key(index).ok())
-    });
-    keys.collect()
+    let Ok(page) = catalog.pages.page(pgid) else {
+        return Names::new();
+    };
+    (0..page.count())
+        .filter_map(|index| page.key(index).ok())
+        .collect()
 }
 
 /// Returns the names of the pages of buckets that are nested below page `top`.
@@ -160,8 +163,13 @@ fn top_level_names<'a>(catalog: &Catalog<'a>, candidates: &[Root]) -> Names<'a> 
     let largest = candidates.iter().map(|root| root.elements).max();
     let mut standing_above = BTreeSet::new();
     for (root, own) in candidates.iter().zip(&groups) {
-        let mut gained = root.txid.map_or(0, |_| NAMED_BY_META);
-        gained += root.freelist.map_or(0, |_| ACCOUNTED);
+        let mut gained = 0;
+        if root.txid.is_some() {
+            gained += NAMED_BY_META;
+        }
+        if root.freelist.is_some() {
+            gained += ACCOUNTED;
+        }
         // A page above its own names has a stale link. A small nested bucket also stands above
         // others, so only a large tree gains from that.
         let below = names_below(catalog, root.page);

@@ -39,12 +39,10 @@ pub struct Search<'a> {
 impl<'a> Search<'a> {
     /// Reads the pages of `map` that `start` covers. `tick` is called for each.
     pub fn new(map: &'a Map, start: &Start, tick: &dyn Fn()) -> Search<'a> {
-        let metas: Vec<Meta> = Metas::find(map)
-            .ok()
-            .iter()
-            .flat_map(|metas| metas.slots)
-            .flatten()
-            .collect();
+        let metas: Vec<Meta> = match Metas::find(map) {
+            Ok(metas) => metas.slots.into_iter().flatten().collect(),
+            Err(_) => Vec::new(),
+        };
         let catalog = Catalog::of(start.pages(map), tick);
         let roots = roots::find(&catalog, &metas);
         Search { catalog, roots }

@@ -270,19 +270,19 @@ impl Start {
         low: &[u8],
     ) -> impl Iterator<Item = Element<'_>> {
         let root = self.other.as_ref().map(Snapshot::root);
-        let bucket = root.and_then(|root| root.bucket(bucket).ok()?);
-        bucket
-            .map(|bucket| bucket.iter_from(low))
-            .into_iter()
-            .flatten()
-            .flatten()
+        let bucket = root.and_then(|root| root.bucket(bucket).ok().flatten());
+        let cursor = bucket.map(|bucket| bucket.iter_from(low));
+        cursor.into_iter().flatten().filter_map(Result::ok)
     }
 
     /// Returns the bucket at `path` in the other state.
     pub(super) fn previous_bucket(&self, path: &[Vec<u8>]) -> Option<BucketRef> {
         let mut bucket = self.other.as_ref()?.root();
         for name in path {
-            bucket = bucket.bucket(name).ok()??;
+            let Ok(Some(below)) = bucket.bucket(name) else {
+                return None;
+            };
+            bucket = below;
         }
         Some(bucket.at())
     }
@@ -314,7 +314,10 @@ fn diagnose(map: &Map) -> OpenError {
 /// Returns the stored freelist, unless it is visibly corrupted.
 fn free_pages(state: &Snapshot) -> Option<PageSet> {
     let mut free = PageSet::new();
-    for pgid in state.freelist().ok()?? {
+    let Ok(Some(listed)) = state.freelist() else {
+        return None;
+    };
+    for pgid in listed {
         if !(2..state.meta().hwm).contains(&pgid) || !free.insert(pgid) {
             return None;
         }

@@ -214,10 +214,10 @@ impl<'a> Survey<'a> {
         }
         self.buckets[bucket].has_buckets = true;
         let parents = &self.buckets[bucket].versions;
-        let versions = self.versions.map(|all| {
+        let versions = self.versions.map(|versions| {
             let mut names = vec![element.key];
             names.extend(self.names(bucket));
-            all.of_bucket(parents, &names)
+            versions.of_bucket(parents, &names)
         });
         self.add_bucket(
             bucket,
@@ -282,12 +282,10 @@ impl<'a> Survey<'a> {
             }
         })?;
         // A branch page must be fully intact; a leaf may have single bad elements.
-        let order = if page.is_leaf() && IntactElements::of(&page).is_ordered() {
-            Ok(())
-        } else {
-            page.verify_order()
-        };
-        order.map_err(Rejection::LostPage)?;
+        let is_ordered_leaf = page.is_leaf() && IntactElements::of(&page).is_ordered();
+        if !is_ordered_leaf {
+            page.verify_order().map_err(Rejection::LostPage)?;
+        }
         if self.versions.is_some() && self.pages.lost_overflow(&page).is_some() {
             return Err(Rejection::LostPage(Error::page(pgid, Damage::Displaced)));
         }
@@ -382,20 +380,18 @@ impl<'a> Follow<'a> for Survey<'a> {
         let mut indexes = indexes.clone();
         indexes.sort_unstable();
         // Find each sequence of rejected elements between two trusted ones.
-        let ends = [page.count() as u64];
-        let intact = indexes.iter().map(|&index| u64::from(index)).chain(ends);
+        let end = page.count();
+        let intact = indexes.into_iter().map(usize::from).chain([end]);
         let mut next = 0;
         for index in intact {
             if index > next {
-                let key = |index: u64| page.key(index as usize).ok();
+                let key = |index| page.key(index).ok();
                 self.gaps.push(Gap {
                     bucket: self.bucket,
                     pgid: page.pgid(),
-                    count: (index - next) as usize,
+                    count: index - next,
                     after: next.checked_sub(1).and_then(key),
-                    before: Some(index)
-                        .filter(|&i| i < page.count() as u64)
-                        .and_then(key),
+                    before: if index < end { key(index) } else { None },
                 });
             }
             next = index + 1;

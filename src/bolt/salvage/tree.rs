@@ -39,7 +39,10 @@ fn path_to<'a>(pages: &Pages<'a>, top: Page<'a>, key: &[u8]) -> impl Iterator<It
 /// Looks up `key` below the page `top`.
 pub(super) fn get<'a>(pages: &Pages<'a>, top: Page<'a>, key: &[u8]) -> Option<Element<'a>> {
     let leaf = path_to(pages, top, key).find(Page::is_leaf)?;
-    leaf.leaf(leaf.search(key).ok()?.ok()?).ok()
+    let Ok(Ok(index)) = leaf.search(key) else {
+        return None;
+    };
+    leaf.leaf(index).ok()
 }
 
 /// Returns true if a leaf or a branch page below `top` has `key`.

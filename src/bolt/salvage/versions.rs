@@ -59,15 +59,18 @@ impl<'a> Versions<'a> {
     pub fn of_bucket(&self, parents: &[Page<'a>], names: &[&[u8]]) -> Vec<Page<'a>> {
         let pages = &self.catalog.pages;
         let name = names.first().copied().unwrap_or_default();
-        let mut found: Vec<Page<'a>> = Vec::new();
+        let mut tops: Vec<Page<'a>> = Vec::new();
         for &parent in parents {
             let top = get(pages, parent, name).and_then(|element| top_page(pages, &element));
-            let is_new = |top: &Page<'a>| found.iter().all(|page| page.offset() != top.offset());
-            found.extend(top.filter(is_new));
+            if let Some(top) = top
+                && tops.iter().all(|page| page.offset() != top.offset())
+            {
+                tops.push(top);
+            }
         }
-        found.retain(|top| !self.is_child(top) && !self.is_ancestor(top, names));
-        found.truncate(MAX_VERSIONS);
-        found
+        tops.retain(|top| !self.is_child(top) && !self.is_ancestor(top, names));
+        tops.truncate(MAX_VERSIONS);
+        tops
     }
 
     /// Returns true if `own`, the top page of a bucket, is probably a page of another bucket or
@@ -77,9 +80,9 @@ impl<'a> Versions<'a> {
             return false;
         }
         let rivals = others.iter().filter(|top| top.offset() != own.offset());
-        let all: Vec<_> = std::iter::once(&own).chain(rivals).copied().collect();
+        let candidates: Vec<_> = std::iter::once(&own).chain(rivals).copied().collect();
         let is_best = self
-            .best(&all)
+            .best(&candidates)
             .is_some_and(|best| best.offset() == own.offset());
         !is_best || self.is_child(&own) || self.is_ancestor(&own, names)
     }
@@ -87,32 +90,30 @@ impl<'a> Versions<'a> {
     /// Returns the largest unused branch page that shares no page with a bucket of the result, if
     /// it leads to more than `least` elements.
     pub fn largest_unused(&self, is_unused: &dyn Fn(u64) -> bool, least: u64) -> Option<u64> {
-        let is_apart = |pgid| {
-            let branch = self
-                .catalog
-                .pages
-                .page(pgid)
-                .ok()
-                .filter(|page| !page.is_leaf());
-            branch.is_some_and(|branch| {
-                let links = (0..branch.count()).flat_map(|at| Link::of(branch, at));
-                let is_own = |link: &Link<'a>| {
-                    self.catalog
-                        .pages
-                        .page(link.pgid)
-                        .is_ok_and(|child| link.matches_first_key(&child))
-                };
-                links.filter(is_own).all(|link| is_unused(link.pgid))
-            })
-        };
-        let large = self
-            .catalog
+        self.catalog
             .iter()
-            .filter(|(_, tree)| tree.elements > least);
-        large
-            .filter(|&(pgid, _)| is_unused(pgid) && is_apart(pgid))
+            .filter(|(_, tree)| tree.elements > least)
+            .filter(|&(pgid, _)| is_unused(pgid) && self.is_branch_of_unused(pgid, is_unused))
             .max_by_key(|(_, tree)| tree.elements)
             .map(|(pgid, _)| pgid)
+    }
+
+    /// Returns true if `pgid` is a branch page, and each child that matches its link is unused.
+    fn is_branch_of_unused(&self, pgid: u64, is_unused: &dyn Fn(u64) -> bool) -> bool {
+        let pages = &self.catalog.pages;
+        let branch = match pages.page(pgid) {
+            Ok(page) if !page.is_leaf() => page,
+            _ => return false,
+        };
+        let is_own = |link: &Link<'a>| {
+            pages
+                .page(link.pgid)
+                .is_ok_and(|child| link.matches_first_key(&child))
+        };
+        (0..branch.count())
+            .filter_map(|index| Link::of(branch, index))
+            .filter(is_own)
+            .all(|link| is_unused(link.pgid))
     }
 
     /// Returns the first of `versions` that another one confirms, or else the largest.
@@ -182,12 +183,18 @@ impl<'a> Versions<'a> {
                 self.collect_below(top, hole, is_unused, &mut older);
             }
         }
-        let mut pages: Vec<_> = hole
+        if older.is_complete {
+            return older;
+        }
+
+        let Some(candidates) = hole
             .branch_key()
             .and_then(|key| self.starting_with.get(key))
-            .filter(|_| !older.is_complete)
-            .into_iter()
-            .flatten()
+        else {
+            return older;
+        };
+        let mut pages: Vec<_> = candidates
+            .iter()
             .filter(|&&pgid| is_unused(pgid))
             .take(MAX_VERSIONS)
             .flat_map(|&pgid| self.catalog.pages.page(pgid))

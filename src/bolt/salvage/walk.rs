@@ -58,6 +58,7 @@ impl<'a> Link<'a> {
     /// Returns the link's key in its branch page.
     pub fn branch_key(&self) -> Option<&'a [u8]> {
         let parent = self.parent?;
+        // `at` is the offset of an element header. These follow a page header of the same size.
         let index = (self.at.checked_sub(parent.offset())? / HEADER as u64).checked_sub(1)?;
         Some(parent.child(index as usize).ok()?.key)
     }

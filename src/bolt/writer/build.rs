@@ -216,15 +216,26 @@ impl<'a> Builder<'a> {
             return Ok(Neighbour::Stays(0));
         };
         let left = entry.pgid;
-        let page = match tx.base().page(left) {
-            // A leaf may be under-filled, so nothing has to be taken back for its sake.
-            _ if !entry.old && level > 0 => None,
-            _ if !entry.old => return Ok(Neighbour::Stays(left)),
-            Ok(page) if page.is_leaf() == (above == 1) && tx.may_absorb_kept(&page, &entry.key) => {
-                Some(page)
+        let in_base = tx.base().page(left);
+        // A leaf may be underfull, so nothing has to be taken back for its sake.
+        if !entry.old && level == 0 {
+            return Ok(Neighbour::Stays(left));
+        }
+        // An old neighbour is expanded from its page. A new one (`None`) is taken back.
+        let page = if entry.old {
+            let Ok(page) = in_base else {
+                return Ok(Neighbour::Stays(left));
+            };
+            let has_expected_type = page.is_leaf() == (above == 1);
+            if !has_expected_type || !tx.may_absorb_kept(&page, &entry.key) {
+                return Ok(Neighbour::Stays(left));
             }
-            _ => return Ok(Neighbour::Stays(left)),
+            Some(page)
+        } else {
+            None
         };
+
+        // Set the pending content aside, and feed it again after the neighbour's content.
         entries.pop();
         let last = std::mem::take(&mut self.last);
         let (items, entries) = match level {

@@ -53,13 +53,13 @@ pub fn commit<'a>(
         prior,
         options,
     };
-    if options
-        .free
-        .is_some_and(|free| !free.applies_to(base.meta()))
+    if let Some(free) = options.free
+        && !free.applies_to(base.meta())
     {
         let text = "the proof of free pages is of another state".to_owned();
         return Err(Error::Contradiction(text).into());
     }
+
     // 1. Verify that the file is unchanged.
     let losses = base.map().losses();
     let old_len = commit.verify_unchanged()?;
@@ -72,12 +72,15 @@ pub fn commit<'a>(
     if let Some(changed) = commit.loss_error_since(losses) {
         return Err(changed);
     }
+
     // 2. to 4. Build and write the pages, make them durable.
     let prepared = commit
         .prepare(changes, txid, old_len, allocator)
         .map_err(CommitError::from)
         .and_then(|mut prepared| {
-            prepared.probes.extend(probe);
+            if let Some(probe) = probe {
+                prepared.probes.push(probe);
+            }
             commit.verify_not_truncated(&prepared.probes, prepared.len)?;
             if let Some(before_meta) = options.before_meta {
                 before_meta(&prepared.meta)?;
@@ -96,15 +99,13 @@ pub fn commit<'a>(
         commit.remove_appended(old_len);
         return Err(changed);
     }
+
     // 5. Writing the meta page is the commit point.
     match commit.write_meta(&prepared, slot) {
         Ok(()) => Ok(commit.to_committed(prepared, slot)),
         Err(why) => Err(CommitError::Unknown {
             why,
-            shows: commit
-                .read_metas()
-                .ok()
-                .and_then(|metas| current_txid(&metas)),
+            shows: commit.txid_on_disk(),
             txid,
         }),
     }
@@ -162,6 +163,12 @@ impl<'a> Commit<'a, '_> {
             *meta = read.filter(|meta| u64::from(meta.page_size) == size);
         }
         Ok(metas)
+    }
+
+    /// Reads back the ID of the file's current transaction, if that is possible.
+    fn txid_on_disk(&self) -> Option<u64> {
+        let metas = self.read_metas().ok()?;
+        current_txid(&metas)
     }
 
     fn size(&self) -> Result<u64> {
@@ -332,6 +339,7 @@ impl<'a> Commit<'a, '_> {
         if self.options.damaged {
             verify(&mut tx, root)?;
         }
+
         // 3. The freelist: all pages that neither the new tree nor the freelist itself uses.
         let mut listed = None;
         let (freelist, pages_unlisted) = match self.free_pages(&tx) {
@@ -361,6 +369,7 @@ impl<'a> Commit<'a, '_> {
             txid,
             ..*self.base.meta()
         };
+
         // 4. Sync the pages and the file length.
         let len = self.grow_and_sync(&meta, old_len)?;
         Ok(Prepared {

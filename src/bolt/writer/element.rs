@@ -46,19 +46,24 @@ impl Piece for BranchItem<'_> {
 }
 
 /// Encodes the element headers of a leaf page whose data follows in order, without gaps.
+///
+/// ```text
+/// 0 u32 flags | 4 u32 pos | 8 u32 ksize | 12 u32 vsize
+/// ```
 pub(super) fn element_headers(items: &[LeafItem<'_>]) -> impl Iterator<Item = [u8; HEADER]> {
+    // `pos` is the distance from an element's own header to its key. It spans this header and all
+    // later ones, and the data of all earlier elements, so it is never less than `HEADER`.
     let mut pos = HEADER * items.len();
     items.iter().map(move |item| {
         let mut header = [0; HEADER];
         let ksize = item.key.len();
         let vsize = item.value.len();
-        // `Sink::write_header` has already rejected sizes that do not fit.
-        for (at, n) in [item.flags, pos as u32, ksize as u32, vsize as u32]
-            .into_iter()
-            .enumerate()
-        {
-            header[4 * at..4 * at + 4].copy_from_slice(&n.to_le_bytes());
-        }
+        // The casts are lossless: `Sink::write_header` limits a page to about 2 GiB, and an inline
+        // page is far smaller.
+        header[..4].copy_from_slice(&item.flags.to_le_bytes());
+        header[4..8].copy_from_slice(&(pos as u32).to_le_bytes());
+        header[8..12].copy_from_slice(&(ksize as u32).to_le_bytes());
+        header[12..].copy_from_slice(&(vsize as u32).to_le_bytes());
         pos = pos + ksize + vsize - HEADER;
         header
     })

@@ -153,7 +153,9 @@ impl<T: Piece> Level<T> {
         let rest = std::mem::take(&mut self.rest);
         let empty = self.empty_like();
         let head = std::mem::replace(self, empty).head;
-        rest.into_iter().for_each(|piece| self.push(piece));
+        for piece in rest {
+            self.push(piece);
+        }
         Some(head)
     }
 
@@ -167,9 +169,11 @@ impl<T: Piece> Level<T> {
 
     /// Removes and returns the last piece.
     pub fn pop(&mut self) -> Option<T> {
-        let mut all = self.take();
-        let last = all.pop();
-        all.into_iter().for_each(|piece| self.push(piece));
+        let mut pieces = self.take();
+        let last = pieces.pop();
+        for piece in pieces {
+            self.push(piece);
+        }
         last
     }
 
@@ -177,37 +181,38 @@ impl<T: Piece> Level<T> {
     /// possible, neither is underfull.
     pub fn flush(&mut self) -> Vec<Vec<T>> {
         let empty = self.empty_like();
-        let mut all = std::mem::replace(self, empty);
+        let mut pending = std::mem::replace(self, empty);
         // Move pieces from the end of `head` while the second page is underfull. `moved` holds them
         // in reverse order, and `rest_size` already includes them.
         let mut moved = Vec::new();
-        while !all.rest.is_empty() && all.is_too_small(all.rest.len() + moved.len(), all.rest_size)
+        while !pending.rest.is_empty()
+            && pending.is_too_small(pending.rest.len() + moved.len(), pending.rest_size)
         {
-            if all.head.len() <= T::MIN_COUNT {
+            if pending.head.len() <= T::MIN_COUNT {
                 break;
             }
-            let Some(last) = all.head.last() else {
+            let Some(last) = pending.head.last() else {
                 break;
             };
             let size = last.size();
-            let needed = all.rest.len() + moved.len() < T::MIN_COUNT;
-            let fits = all.rest_size + size <= all.page_size
-                && !all.is_too_small(all.head.len() - 1, all.head_size - size);
+            let needed = pending.rest.len() + moved.len() < T::MIN_COUNT;
+            let fits = pending.rest_size + size <= pending.page_size
+                && !pending.is_too_small(pending.head.len() - 1, pending.head_size - size);
             if !needed && !fits {
                 break;
             }
-            all.head_size -= size;
-            all.rest_size += size;
-            moved.extend(all.head.pop());
+            pending.head_size -= size;
+            pending.rest_size += size;
+            moved.extend(pending.head.pop());
         }
-        let rest: Vec<T> = moved.into_iter().rev().chain(all.rest).collect();
+        let rest: Vec<T> = moved.into_iter().rev().chain(pending.rest).collect();
         if rest.is_empty() {
-            vec![all.head]
+            vec![pending.head]
         } else if rest.len() < T::MIN_COUNT {
-            all.head.extend(rest);
-            vec![all.head]
+            pending.head.extend(rest);
+            vec![pending.head]
         } else {
-            vec![all.head, rest]
+            vec![pending.head, rest]
         }
     }
 }

@@ -84,8 +84,7 @@ impl Measure {
     }
 
     /// Adds an entry to a branch level (0 is just above the leaves), and propagates splits upwards.
-    fn push_entry(&mut self, level: usize, entry: Branch) {
-        let mut level = level;
+    fn push_entry(&mut self, mut level: usize, entry: Branch) {
         let mut entries = vec![entry];
         while !entries.is_empty() {
             if self.branches.len() == level {
@@ -96,10 +95,14 @@ impl Measure {
                 self.branches[level].push(entry);
                 while let Some(full) = self.branches[level].split_page() {
                     self.count_page(&full);
-                    above.extend(full.into_iter().next());
+                    // A page's entry in its parent has the page's first key.
+                    if let Some(first) = full.into_iter().next() {
+                        above.push(first);
+                    }
                 }
             }
-            (level, entries) = (level + 1, above);
+            level += 1;
+            entries = above;
         }
     }
 

@@ -7,7 +7,7 @@
 use super::build::{Builder, Built};
 use super::element::{LeafItem, OldChild};
 use super::transaction::{Transaction, contradiction};
-use crate::bolt::bucket::{BUCKET_HEADER, BucketRef};
+use crate::bolt::bucket::{BUCKET_HEADER, BucketRef, SEQUENCE_OFFSET};
 use crate::bolt::edit::{BucketEdit, Edit, Edits, Source};
 use crate::bolt::error::{Damage, Error, Result};
 use crate::bolt::limits::{self, LongKey};
@@ -84,7 +84,7 @@ struct Frame<'a> {
     path: Vec<Step<'a>>,
     builder: Builder<'a>,
     /// The page that was entered last, for messages.
-    at: u64,
+    current_page: u64,
 }
 
 /// The next action for a frame.
@@ -124,7 +124,7 @@ pub(super) fn merge<'a>(tx: &mut Transaction<'a>, edits: Edits<'a>) -> Result<u6
             sequence,
             old_root,
             builder,
-            at,
+            current_page,
             ..
         } = *frame;
         let built = builder.finish(tx, element.is_some())?;
@@ -136,7 +136,7 @@ pub(super) fn merge<'a>(tx: &mut Transaction<'a>, edits: Edits<'a>) -> Result<u6
                 frame = parent;
                 let value = Cow::Owned(built.into_value(sequence));
                 let item = LeafItem { flags, key, value };
-                frame.builder.push_item(tx, item, at)?;
+                frame.builder.push_item(tx, item, current_page)?;
             }
             (_, _, Built::Paged(root)) => return Ok(root),
             (_, _, Built::Inline(_)) => unreachable!("the root bucket is never inline"),
@@ -158,7 +158,7 @@ impl<'a> Frame<'a> {
             edits,
             path: Vec::new(),
             builder: Builder::new(tx.page_size()),
-            at: 0,
+            current_page: 0,
         }
     }
 
@@ -197,8 +197,8 @@ impl<'a> Frame<'a> {
             return Err(Error::page(page.pgid(), Damage::Shared));
         }
         tx.release(&page)?;
-        self.at = page.pgid();
-        self.path.push(if page.is_leaf() {
+        self.current_page = page.pgid();
+        let step = if page.is_leaf() {
             // `None`, for no lower bound, is less than any key.
             if page.count() > 0 && low > Some(page.key(0)?) {
                 return Err(Error::page(page.pgid(), Damage::Unsorted { index: 0 }));
@@ -216,7 +216,8 @@ impl<'a> Frame<'a> {
                 level,
                 bound,
             }
-        });
+        };
+        self.path.push(step);
         Ok(())
     }
 
@@ -346,7 +347,7 @@ impl<'a> Frame<'a> {
                 }
                 let flags = 0;
                 self.builder
-                    .push_item(tx, LeafItem { flags, key, value }, self.at)?;
+                    .push_item(tx, LeafItem { flags, key, value }, self.current_page)?;
             }
             Edit::Bucket(edit) => {
                 verify_limits(&key, BUCKET_HEADER + HEADER, LongKey::Accept)?;
@@ -389,9 +390,11 @@ impl<'a> Frame<'a> {
                 None => tx.stats.buckets_added += 1,
             }
         }
-        let at = old
-            .map(|e| BucketRef::read(&e, base.pgid_at(e.offset)))
-            .transpose()?;
+
+        let at = match &old {
+            Some(element) => Some(BucketRef::read(element, base.pgid_at(element.offset))?),
+            None => None,
+        };
         let sequence = edit.sequence.or(at.map(|at| at.sequence)).unwrap_or(0);
         let flags = old.map_or(BUCKET_FLAG, |e| e.flags);
         let edits = Lookahead::new(edit.edits)?;
@@ -400,10 +403,11 @@ impl<'a> Frame<'a> {
             tx.keep_root(&e);
             let mut value = Cow::Borrowed(e.value);
             if at.is_some_and(|at| at.sequence != sequence) {
-                value.to_mut()[8..BUCKET_HEADER].copy_from_slice(&sequence.to_le_bytes());
+                value.to_mut()[SEQUENCE_OFFSET..BUCKET_HEADER]
+                    .copy_from_slice(&sequence.to_le_bytes());
             }
             self.builder
-                .push_item(tx, LeafItem { flags, key, value }, self.at)?;
+                .push_item(tx, LeafItem { flags, key, value }, self.current_page)?;
             return Ok(None);
         }
         let mut frame = Frame::new(tx, Some((key, flags)), sequence, edits);

@@ -58,15 +58,17 @@ impl<'a> Transaction<'a> {
     /// Returns true if every key below `children` is known to be lower than `key`.
     fn is_right_of(&self, children: &[OldChild<'a>], key: &[u8]) -> bool {
         let mut budget = MAX_EDGE_PAGES;
-        let last = children.iter().rev().map(|child| match child.page {
-            Some(page) => self.find_edge_key(page, Edge::Last, &mut budget, 0),
-            None => EdgeKey::Unknown,
-        });
-        match last.into_iter().find(|last| !matches!(last, EdgeKey::None)) {
-            Some(EdgeKey::Key(last)) => last < key,
-            Some(_) => false,
-            None => true,
+        for child in children.iter().rev() {
+            let Some(page) = child.page else {
+                return false;
+            };
+            match self.find_edge_key(page, Edge::Last, &mut budget, 0) {
+                EdgeKey::Key(last) => return last < key,
+                EdgeKey::Unknown => return false,
+                EdgeKey::None => {}
+            }
         }
+        true
     }
 
     /// Returns the first key below `page`, if there is a readable one.

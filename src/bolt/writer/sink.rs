@@ -75,6 +75,7 @@ impl<'d> Sink<'d> {
 
     /// Allocates a run for `size` bytes and seeks to it. Writing a run twice, or writing a page
     /// that did not come from the allocator, would destroy a committed state.
+    /// Returns the run's page ID and overflow count.
     fn begin_run(&mut self, size: usize) -> Result<(u64, u32)> {
         let pages = size.div_ceil(self.page_size) as u64;
         let overflow =
@@ -162,20 +163,19 @@ impl<'d> Sink<'d> {
             let first = self.start / self.page_size as u64;
             Error::io(format!("write the pages from {first} on"), e)
         })?;
-        self.probes
-            .extend(TruncationProbe::last_of(bytes, self.start));
+        if let Some(probe) = TruncationProbe::last_of(bytes, self.start) {
+            self.probes.push(probe);
+        }
         self.start += bytes.len() as u64;
         Ok(())
     }
 
     fn write_header(&mut self, flags: u16, count: usize, size: usize) -> Result<u64> {
         let too_long = Error::Limit(Limit::PageSize { len: size });
-        let Some(count) = u16::try_from(count)
-            .ok()
-            .filter(|_| size <= HEADER + MAX_ELEMENT)
-        else {
+        if size > HEADER + MAX_ELEMENT {
             return Err(too_long);
-        };
+        }
+        let count = u16::try_from(count).map_err(|_| too_long)?;
         let (id, overflow) = self.begin_run(size)?;
         let header = Header {
             id,
@@ -206,6 +206,7 @@ impl<'d> Sink<'d> {
     pub fn write_branch(&mut self, entries: &[BranchItem<'_>]) -> Result<u64> {
         let size = HEADER + entries.iter().map(Piece::size).sum::<usize>();
         let id = self.write_header(BRANCH, entries.len(), size)?;
+        // An element header is: u32 pos, u32 ksize, u64 child. `pos` is as in `element_headers`.
         let mut pos = HEADER * entries.len();
         for entry in entries {
             let mut header = [0; HEADER];
@@ -247,7 +248,7 @@ impl<'d> Sink<'d> {
             self.append(&pgid.to_le_bytes())?;
         }
         // The run may be longer than its content, by the ids of its own pages.
-        let used = HEADER + 8 * (count as usize + usize::from(is_long));
+        let used = freelist::size(count as usize);
         let run = (overflow as usize + 1) * self.page_size;
         for _ in 0..(run - used) / 8 {
             self.append(&[0; 8])?;

@@ -255,11 +255,14 @@ impl<'a> Transaction<'a> {
 
 /// Prefetches the headers of these pages into the CPU cache, so that the cache misses overlap.
 fn prefetch(base: &Snapshot, pages: &[u64]) {
+    /// The first three cache lines of a page. Pages are aligned to at least 512 bytes, so `|` adds
+    /// such an offset without overflow.
+    const CACHE_LINES: [u64; 3] = [0, 64, 128];
     let map = base.map();
     let size = base.page_size() as u64;
     let heads = pages
         .iter()
-        .flat_map(|pgid| [0, 64, 128].map(|at| pgid.saturating_mul(size) | at));
+        .flat_map(|pgid| CACHE_LINES.map(|at| pgid.saturating_mul(size) | at));
     let bytes = heads.filter_map(|at| map.get(usize::try_from(at).ok()?));
     std::hint::black_box(bytes.fold(0, |sum, byte| sum ^ byte));
 }

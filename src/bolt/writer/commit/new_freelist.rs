@@ -23,6 +23,7 @@ impl Commit<'_, '_> {
         if !(renew || has_usable_list) || tx.is_shared() {
             return None;
         }
+
         let mut free = match self.options.free {
             Some(free) => PageSet::clone(free),
             None => self.stored_free_pages()?,
@@ -33,6 +34,7 @@ impl Commit<'_, '_> {
         if free.intersects(tx.freed()) || free.intersects(tx.kept()) {
             return None;
         }
+
         // If pages are reached twice, a page that is replaced may have another use, and a damaged
         // reference may lead to the freelist. These pages are not freed, which costs space.
         if !self.options.damaged || self.options.unshared {
@@ -43,6 +45,8 @@ impl Commit<'_, '_> {
                 free.insert_run(first, pages);
             }
         }
+
+        // Add the pages by which the file has grown, then remove all that must not be reused.
         let hwm = tx.sink.allocator().hwm();
         free.insert_run(base.hwm, hwm.saturating_sub(base.hwm));
         for (first, pages) in tx.sink.written().runs() {
@@ -76,7 +80,9 @@ impl Commit<'_, '_> {
     /// pages out of range, and none of its own pages.
     fn stored_free_pages(&self) -> Option<PageSet> {
         let hwm = self.base.meta().hwm;
-        let ids = self.base.freelist().ok()??;
+        let Ok(Some(ids)) = self.base.freelist() else {
+            return None;
+        };
         let mut free = PageSet::new();
         for pgid in ids {
             if !(2..hwm).contains(&pgid) || !free.insert(pgid) {
@@ -85,9 +91,10 @@ impl Commit<'_, '_> {
         }
         let (header, _) = self.base.run(self.base.meta().freelist).ok()?;
         let first = self.base.meta().freelist;
-        let own = first..=first + u64::from(header.overflow);
-        own.into_iter()
-            .all(|pgid| !free.contains(pgid))
-            .then_some(free)
+        let last = first + u64::from(header.overflow);
+        if (first..=last).any(|pgid| free.contains(pgid)) {
+            return None;
+        }
+        Some(free)
     }
 }
