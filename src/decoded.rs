@@ -22,6 +22,7 @@ mod protobuf;
 
 use std::borrow::Cow;
 
+use crate::view::binary_number::ByteOrder;
 use crate::view::{json, text};
 pub use broken::{Broken, broken, is_emptied_message, is_structure};
 use out::{MAX_DEPTH, MAX_INPUT, Out, hex};
@@ -135,10 +136,7 @@ fn write_prefixed_json(out: &mut Out, value: &[u8]) {
         };
         let mut shown = Vec::new();
         if json::render(rest, &mut shown).is_some() {
-            let number = prefix
-                .iter()
-                .rev()
-                .fold(0u64, |number, &byte| number << 8 | u64::from(byte));
+            let number = ByteOrder::LittleEndian.read(prefix);
             out.line(format_args!("can be JSON after the prefix {number}:"));
             out.indented(|out| out.text(&shown));
             return;
@@ -152,6 +150,7 @@ fn write_field(out: &mut Out, name: &str, value: &[u8], depth: usize) {
         return;
     }
     let mut shown = Vec::new();
+    // A message can pass for text: the tag of a string in field 1 is a newline.
     let is_line = !value.first().is_some_and(u8::is_ascii_control);
     if json::render(value, &mut shown).is_some() {
         out.block(name, |out| out.text(&shown));

@@ -8,6 +8,16 @@ use crate::codec::varint;
 /// The highest field number that a tag can hold.
 pub const MAX_FIELD_NUMBER: u32 = (1 << 29) - 1;
 
+// A tag is a varint with the wire type in its lowest bits, and the field number above them.
+const WIRE_TYPE_BITS: u32 = 3;
+const WIRE_TYPE_MASK: u64 = (1 << WIRE_TYPE_BITS) - 1;
+
+// The wire types.
+const VARINT: u64 = 0;
+const FIXED64: u64 = 1;
+const DELIMITED: u64 = 2;
+const FIXED32: u64 = 5;
+
 /// The content of a field, by wire type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Payload<'a> {
@@ -67,19 +77,19 @@ impl<'a> Fields<'a> {
     fn read_field(&mut self) -> Result<Field<'a>, WireError> {
         let start = self.rest;
         let tag = self.read_varint()?;
-        let number = tag >> 3;
+        let number = tag >> WIRE_TYPE_BITS;
         if number == 0 || number > MAX_FIELD_NUMBER.into() {
             return Err(WireError::Number(number));
         }
-        let payload = match tag & 7 {
-            0 => Payload::Varint(self.read_varint()?),
-            1 => Payload::Fixed64(u64::from_le_bytes(self.read_array()?)),
-            2 => {
+        let payload = match tag & WIRE_TYPE_MASK {
+            VARINT => Payload::Varint(self.read_varint()?),
+            FIXED64 => Payload::Fixed64(u64::from_le_bytes(self.read_array()?)),
+            DELIMITED => {
                 let len = self.read_varint()?;
                 let len = usize::try_from(len).map_err(|_| WireError::CutOff)?;
                 Payload::Bytes(self.take(len)?)
             }
-            5 => Payload::Fixed32(u32::from_le_bytes(self.read_array()?)),
+            FIXED32 => Payload::Fixed32(u32::from_le_bytes(self.read_array()?)),
             kind => return Err(WireError::Kind(kind as u8)),
         };
         let used = start.len().saturating_sub(self.rest.len());
@@ -159,15 +169,19 @@ impl<'a> Field<'a> {
     }
 }
 
+fn put_tag(out: &mut Vec<u8>, field: u32, wire_type: u64) {
+    varint::put(out, u64::from(field) << WIRE_TYPE_BITS | wire_type);
+}
+
 /// Appends a field that holds an integer.
 pub fn put_number(out: &mut Vec<u8>, field: u32, value: u64) {
-    varint::put(out, u64::from(field) << 3);
+    put_tag(out, field, VARINT);
     varint::put(out, value);
 }
 
 /// Appends a field that holds bytes, text or a message.
 pub fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
-    varint::put(out, u64::from(field) << 3 | 2);
+    put_tag(out, field, DELIMITED);
     varint::put(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }
@@ -179,12 +193,12 @@ pub fn put_double(out: &mut Vec<u8>, field: u32, value: f64) {
 
 /// Appends a field of eight bytes.
 pub fn put_fixed64(out: &mut Vec<u8>, field: u32, bits: u64) {
-    varint::put(out, u64::from(field) << 3 | 1);
+    put_tag(out, field, FIXED64);
     out.extend_from_slice(&bits.to_le_bytes());
 }
 
 /// Appends a field of four bytes.
 pub fn put_fixed32(out: &mut Vec<u8>, field: u32, bits: u32) {
-    varint::put(out, u64::from(field) << 3 | 5);
+    put_tag(out, field, FIXED32);
     out.extend_from_slice(&bits.to_le_bytes());
 }

@@ -21,7 +21,11 @@ pub fn take(bytes: &mut &[u8]) -> Option<u64> {
         let (&byte, rest) = bytes.split_first()?;
         *bytes = rest;
         let bits = u64::from(byte & 0x7f);
-        number |= bits.checked_shl(shift).filter(|n| n >> shift == bits)?;
+        let shifted = bits << shift;
+        if shifted >> shift != bits {
+            return None; // the tenth byte has room for one bit only
+        }
+        number |= shifted;
         if byte & 0x80 == 0 {
             return Some(number);
         }

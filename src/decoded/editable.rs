@@ -84,7 +84,10 @@ pub fn save(content: &[u8], previous: Option<&[u8]>, search: &Search<'_>) -> Sav
         Err(_) => return SaveOutcome::Other,
     };
     // An earlier commit may have removed the only text by which a message is recognized.
-    let message = || read::message(previous?).filter(|_| catalog::is_numbered(&node));
+    let message = || match previous.and_then(read::message) {
+        Some(message) if catalog::is_numbered(&node) => Some(message),
+        _ => None,
+    };
     match pattern.or_else(message) {
         Some(pattern) => save_over_pattern(&pattern, &node, search),
         None => save_without_pattern(content, &node, previous, search),

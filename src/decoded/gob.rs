@@ -126,9 +126,10 @@ fn read(value: &[u8], out: &mut Out, depth: usize, write_field: FieldWriter) -> 
     let id = stream.read_type_id(Position::TopLevel)?;
     let name = match stream.types.get(&id).cloned().as_deref() {
         Some(Type::Struct(name, _)) => name.clone(),
-        // Any other type is encoded as the only field of a struct.
-        _ if stream.read_unsigned()? == 0 => String::new(),
-        _ => return None,
+        _ => {
+            stream.skip_singleton_delta()?;
+            String::new()
+        }
     };
     stream.write_value(out, "", id, depth, write_field)?;
     let defines_types = !stream.types.is_empty();
@@ -141,18 +142,17 @@ fn read(value: &[u8], out: &mut Out, depth: usize, write_field: FieldWriter) -> 
 /// Consumes an unsigned integer.
 fn read_unsigned(bytes: &mut &[u8]) -> Option<u64> {
     let (&first, rest) = bytes.split_first()?;
+    if first < 0x80 {
+        *bytes = rest;
+        return Some(u64::from(first));
+    }
     let len = usize::from(first.wrapping_neg());
-    let (number, rest) = match first {
-        0..=0x7f => (u64::from(first), rest),
-        _ if len > 8 => return None,
-        _ => {
-            let (digits, rest) = rest.split_at_checked(len)?;
-            let number = digits.iter().fold(0, |n, &byte| n << 8 | u64::from(byte));
-            (number, rest)
-        }
-    };
+    if len > INTEGER_LEN {
+        return None;
+    }
+    let (digits, rest) = rest.split_at_checked(len)?;
     *bytes = rest;
-    Some(number)
+    Some(digits.iter().fold(0, |n, &byte| n << 8 | u64::from(byte)))
 }
 
 fn read_bytes<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
@@ -184,6 +184,15 @@ impl<'a> Stream<'a> {
     fn read_text(&mut self) -> Option<String> {
         let text = std::str::from_utf8(self.read_bytes()?).ok()?;
         Some(text.escape_debug().to_string())
+    }
+
+    /// Consumes the field delta 0 before a value that is not a struct. gob encodes such a value as
+    /// the only field of a struct.
+    fn skip_singleton_delta(&mut self) -> Option<()> {
+        match self.read_unsigned()? {
+            0 => Some(()),
+            _ => None,
+        }
     }
 
     /// Consumes type definitions, and returns the type ID of the value that follows them.
@@ -286,6 +295,7 @@ impl<'a> Stream<'a> {
         if depth > MAX_NESTING || out.is_full() {
             return None;
         }
+        // Only interfaces and defined types, which have the higher IDs, can nest further.
         if depth == MAX_DEPTH && id >= INTERFACE {
             out.value(name, format_args!("…"));
             return out.silently(|out| self.write_value(out, name, id, depth + 1, write_field));
@@ -328,7 +338,7 @@ impl<'a> Stream<'a> {
                     .get(&id)
                     .is_some_and(|kind| matches!(**kind, Type::Struct(..)))
                 {
-                    self.read_unsigned().filter(|&n| n == 0)?;
+                    self.skip_singleton_delta()?;
                 }
                 self.write_value(out, name, id, depth + 1, write_field)?;
             }

@@ -54,6 +54,7 @@ fn read_unsigned(rest: &mut &[u8], len: usize) -> Option<u64> {
 }
 
 fn read_signed(rest: &mut &[u8], len: usize) -> Option<i64> {
+    // Shifting up and back down extends the sign.
     let unused = 64 - 8 * len as u32;
     Some((read_unsigned(rest, len)? << unused).cast_signed() >> unused)
 }
@@ -124,11 +125,12 @@ fn skip_value(rest: &mut &[u8]) -> Option<()> {
     let mut left = 1usize;
     while left > 0 {
         left -= 1;
-        left = left.checked_add(match read_item(rest)? {
+        let children = match read_item(rest)? {
             Item::Array(len) => len,
             Item::Map(len) => len.checked_mul(2)?,
             _ => 0,
-        })?;
+        };
+        left = left.checked_add(children)?;
         if left > rest.len() {
             return None;
         }

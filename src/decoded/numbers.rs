@@ -6,8 +6,14 @@ use super::out::Out;
 use crate::codec::{hex, varint};
 use crate::view::binary_number::{ByteOrder, NumberLayout, timestamp_unit};
 
+/// In fewer bytes than this, small negative numbers are common by chance.
+const MIN_SIGNED_LEN: usize = 4;
+
 /// Seconds from Go's epoch, the year 1, to the Unix epoch.
 pub(super) const YEAR_1_TO_1970: i64 = 62_135_596_800;
+
+/// The number of low bits that hold the seconds in an 8-byte MessagePack timestamp.
+pub(super) const MSGPACK_SECONDS_BITS: u32 = 34;
 
 /// Parses the output of Go's `time.Time.MarshalBinary`: version, seconds, nanoseconds, and the zone
 /// offset in minutes; version 2 adds the offset's seconds.
@@ -28,7 +34,8 @@ pub(super) fn parse_msgpack_time(value: &[u8]) -> Option<Timestamp> {
         4 => (u32::from_be_bytes(value.try_into().ok()?).into(), 0),
         8 => {
             let both = u64::from_be_bytes(value.try_into().ok()?);
-            ((both & 0x3_ffff_ffff).cast_signed(), (both >> 34) as u32)
+            let seconds = both & ((1 << MSGPACK_SECONDS_BITS) - 1);
+            (seconds.cast_signed(), (both >> MSGPACK_SECONDS_BITS) as u32)
         }
         12 => {
             let (nanos, seconds) = value.split_first_chunk()?;
@@ -46,19 +53,13 @@ pub(super) fn parse_msgpack_time(value: &[u8]) -> Option<Timestamp> {
 /// Formats `value` as a UUID if it has a valid version and variant.
 pub(super) fn format_uuid(value: &[u8]) -> Option<String> {
     let bytes: &[u8; 16] = value.try_into().ok()?;
-    let is_known = matches!(bytes[6] >> 4, 1..=8) && bytes[8] >> 6 == 0b10;
-    let digits = hex::encode(bytes);
-    let part = |from, to| digits.get(from..to).unwrap_or_default();
-    is_known.then(|| {
-        let parts = [
-            part(0, 8),
-            part(8, 12),
-            part(12, 16),
-            part(16, 20),
-            part(20, 32),
-        ];
-        parts.join("-")
-    })
+    let version = bytes[6] >> 4;
+    let variant = bytes[8] >> 6;
+    if !matches!(version, 1..=8) || variant != 0b10 {
+        return None;
+    }
+    let groups = [0..4, 4..6, 6..8, 8..10, 10..16].map(|group| hex::encode(&bytes[group]));
+    Some(groups.join("-"))
 }
 
 /// Writes the readings of a value of one to eight bytes as a number, the likeliest first.
@@ -78,8 +79,7 @@ pub(super) fn write_fixed_width(out: &mut Out, value: &[u8]) {
     if is_float {
         write_floats(out);
     }
-    // Among one or two bytes, small negative numbers are common by chance.
-    let is_signed_likely = value.len() >= 4;
+    let is_signed_likely = value.len() >= MIN_SIGNED_LEN;
     if is_signed_likely {
         write_negative(out, value, orders);
     }
@@ -126,6 +126,7 @@ fn small_negative(bytes: &[u8], order: ByteOrder) -> Option<i64> {
     if !matches!(bytes.len(), 1 | 2 | 4 | 8) {
         return None;
     }
+    // Shifting up and back down extends the sign.
     let unused = 64 - 8 * bytes.len();
     let number = (order.read(bytes) << unused).cast_signed() >> unused;
     let is_small = number.unsigned_abs() >> (8 * bytes.len().div_ceil(2)) == 0;
@@ -158,9 +159,11 @@ pub(super) fn describe_key(key: &[u8]) -> Option<String> {
             "a number, little-endian: {}",
             format_with_time(order.read(key))
         ),
-        _ => match small_negative(key, ByteOrder::BigEndian).filter(|_| key.len() >= 4) {
-            Some(negative) => format!("a number: {} ({negative})", number(key)),
-            None => format!("a number: {}", number(key)),
+        _ => match small_negative(key, ByteOrder::BigEndian) {
+            Some(negative) if key.len() >= MIN_SIGNED_LEN => {
+                format!("a number: {} ({negative})", number(key))
+            }
+            _ => format!("a number: {}", number(key)),
         },
     })
 }

@@ -19,7 +19,7 @@ pub(super) const MAX_DEPTH: usize = 16;
 pub(super) type FieldWriter = fn(&mut Out, &str, &[u8], usize);
 
 /// The purpose of a decoding pass.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 enum Mode {
     /// Produce the text.
     #[default]
@@ -57,7 +57,7 @@ pub(super) struct Out {
     mode: Mode,
     /// With [`Mode::Locate`]: the current path, and the best match so far, as memory addresses.
     path: Vec<Step>,
-    found: Option<NestedField>,
+    located: Option<NestedField>,
 }
 
 impl Out {
@@ -83,7 +83,7 @@ impl Out {
             ..Out::default()
         };
         read(&mut out);
-        out.found.map(|part| NestedField {
+        out.located.map(|part| NestedField {
             bytes: part.bytes.start.wrapping_sub(start)..part.bytes.end.wrapping_sub(start),
             ..part
         })
@@ -104,26 +104,22 @@ impl Out {
             let mut path = String::new();
             let steps = self.path.iter().map(|step| &*step.name);
             for step in steps.chain([name]).filter(|step| !step.is_empty()) {
-                let dot = if path.is_empty() || step.starts_with('[') {
-                    ""
-                } else {
-                    "."
-                };
-                path.push_str(dot);
+                if !path.is_empty() && !step.starts_with('[') {
+                    path.push('.');
+                }
                 path.push_str(step);
             }
-            self.found = Some(NestedField { path, bytes });
+            self.located = Some(NestedField { path, bytes });
         }
         is_match
     }
 
     /// Runs `read` with text output disabled.
     pub fn silently<T>(&mut self, read: impl FnOnce(&mut Out) -> T) -> T {
-        let mode = match self.mode {
-            Mode::Text => std::mem::replace(&mut self.mode, Mode::Validate),
-            Mode::Validate => Mode::Validate,
-            Mode::Locate(at) => Mode::Locate(at),
-        };
+        let mode = self.mode;
+        if let Mode::Text = mode {
+            self.mode = Mode::Validate;
+        }
         let result = read(self);
         self.mode = mode;
         result

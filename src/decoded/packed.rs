@@ -63,8 +63,10 @@ fn decompress_zstd(value: &[u8]) -> Option<Vec<u8>> {
 /// Decompresses raw snappy. It has no magic number, so a value counts as snappy only if it
 /// decompresses to more bytes than it has.
 fn decompress_snappy(value: &[u8]) -> Option<Vec<u8>> {
+    /// One element of snappy yields at most this many bytes for each of its own.
+    const MAX_RATIO: usize = 64;
     let len = snap::raw::decompress_len(value).ok()?;
-    let is_likely = len > value.len() && len <= MAX_SIZE && len / 64 <= value.len();
+    let is_likely = len > value.len() && len <= MAX_SIZE && len / MAX_RATIO <= value.len();
     if !is_likely {
         return None;
     }

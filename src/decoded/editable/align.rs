@@ -56,7 +56,7 @@ pub fn digest(node: &Node) -> u64 {
         Value::Bool(value) => hash(value),
         Value::Number(number) => hash(number.parse().map(f64::to_bits).ok()),
         Value::Text(text) | Value::Plain(text) => hash(text),
-        Value::List(items) => hash((JsonType::List, Vec::from_iter(items.iter().map(digest)))),
+        Value::List(items) => hash((JsonType::List, items.iter().map(digest).collect::<Vec<_>>())),
         Value::Map(members) => hash_members(members, digest),
     }
 }
@@ -64,7 +64,10 @@ pub fn digest(node: &Node) -> u64 {
 /// Hashes the names and kinds in `node`, regardless of scalar values and the lengths of lists.
 pub fn shape(node: &Node) -> u64 {
     match &node.value {
-        Value::List(items) => hash((JsonType::List, BTreeSet::from_iter(items.iter().map(shape)))),
+        Value::List(items) => hash((
+            JsonType::List,
+            items.iter().map(shape).collect::<BTreeSet<_>>(),
+        )),
         Value::Map(members) => hash_members(members, shape),
         _ => hash(JsonType::of(node)),
     }
@@ -74,7 +77,7 @@ fn hash_members(members: &[MapMember], hash_node: fn(&Node) -> u64) -> u64 {
     let hashes = members
         .iter()
         .map(|member| hash((&member.name, hash_node(&member.node))));
-    hash((JsonType::Map, BTreeSet::from_iter(hashes)))
+    hash((JsonType::Map, hashes.collect::<BTreeSet<_>>()))
 }
 
 /// Returns the names of the members of a map, or of the first item of a list.
@@ -119,7 +122,7 @@ fn find_most_similar(
     new: &Node,
 ) -> Option<usize> {
     candidates
-        .filter_map(|index| Some((similarity(old.get(index)?, new), index)))
+        .filter_map(|index| old.get(index).map(|old| (similarity(old, new), index)))
         .min_by_key(|&(score, _)| std::cmp::Reverse(score))
         .map(|(_, index)| index)
 }
@@ -183,6 +186,7 @@ pub fn match_members<'p, 'a, 'n>(
     let positions: HashMap<&str, usize> = old.iter().map(|old| &*old.name).zip(0..).collect();
     let position = |member: &MapMember| positions.get(&*member.name).copied();
     let mut ordered: Vec<&MapMember> = new.iter().collect();
+    // The stored values as JSON, which are needed only to find the pattern of a new name.
     let mut nodes = Vec::new();
     if new.iter().all(|member| position(member).is_some()) {
         ordered.sort_by_key(|member| position(member));
@@ -198,15 +202,15 @@ pub fn match_members<'p, 'a, 'n>(
     for (index, member) in ordered.into_iter().enumerate() {
         let own = position(member).and_then(|position| old.get(position));
         let similar = || {
-            let siblings =
-                indexes_near(index, old.len()).filter(|_| sibling_shows_encoding(&member.node));
-            let candidates = removed.iter().copied().chain(siblings);
-            let best = find_most_similar(&nodes, candidates, &member.node)?;
-            old.get(best).filter(|_| {
-                nodes
-                    .get(best)
-                    .is_some_and(|old| is_related(old, &member.node))
-            })
+            let mut candidates = removed.clone();
+            if sibling_shows_encoding(&member.node) {
+                candidates.extend(indexes_near(index, old.len()));
+            }
+            let best = find_most_similar(&nodes, candidates.into_iter(), &member.node)?;
+            if !is_related(nodes.get(best)?, &member.node) {
+                return None;
+            }
+            old.get(best)
         };
         aligned.push(Aligned {
             member,

@@ -117,7 +117,9 @@ impl<P: Clone> Catalog<P> {
             let node = part.node();
             let bytes = hash(value);
             let encodings = hash_encodings(&part);
-            self.binary_buckets.extend(address.bucket);
+            if let Some(bucket) = address.bucket {
+                self.binary_buckets.insert(bucket);
+            }
             self.binary_names.extend(names(&node).map(hash));
             for signature in Signature::all(address, &node) {
                 let identity = match signature {
@@ -128,7 +130,9 @@ impl<P: Clone> Catalog<P> {
                 self.insert(signature, Holders::Binary { first, identity });
             }
         } else if let Some(node) = parse_plain_json(value) {
-            self.plain_buckets.extend(address.bucket);
+            if let Some(bucket) = address.bucket {
+                self.plain_buckets.insert(bucket);
+            }
             self.plain_names.extend(names(&node).map(hash));
             for signature in Signature::all(address, &node) {
                 self.insert(signature, Holders::Plain);
@@ -155,17 +159,18 @@ impl<P: Clone> Catalog<P> {
     ) -> Lookup<V> {
         let PatternQuery(node) = query;
         let mut signatures = Signature::all(address, node).into_iter();
-        match signatures.find_map(|signature| self.holders.get_key_value(&signature)) {
-            Some((Signature::Content(_), Holders::Binary { first, .. })) => {
-                fetch(first).map_or(Lookup::Binary, Lookup::Copy)
-            }
-            _ if address
-                .bucket
-                .is_some_and(|bucket| self.has_only_json(bucket)) =>
-            {
-                Lookup::Plain
-            }
-            Some((Signature::Shape(_), Holders::Binary { first, .. })) => {
+        let strongest = signatures.find_map(|signature| self.holders.get_key_value(&signature));
+        // An exact copy of a binary value counts even in a bucket that has only JSON.
+        if let Some((Signature::Content(_), Holders::Binary { first, .. })) = strongest {
+            return fetch(first).map_or(Lookup::Binary, Lookup::Copy);
+        }
+        if let Some(bucket) = address.bucket
+            && self.has_only_json(bucket)
+        {
+            return Lookup::Plain;
+        }
+        match strongest {
+            Some((_, Holders::Binary { first, .. })) => {
                 fetch(first).map_or(Lookup::Binary, Lookup::Alike)
             }
             Some((_, Holders::Plain)) => Lookup::Plain,

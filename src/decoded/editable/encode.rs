@@ -245,7 +245,7 @@ fn put_message(out: &mut Vec<u8>, stored: &[MapEntry<'_>], at: Edited<'_>) -> Re
         fields.push((number, positions.get(&number).copied(), member));
     }
     fields.sort_by_key(|&(number, position, _)| {
-        let position = position.filter(|_| !is_ascending);
+        let position = if is_ascending { None } else { position };
         (position.unwrap_or(usize::MAX), number)
     });
     for (number, position, member) in fields {

@@ -23,12 +23,12 @@ pub fn fields(value: &[u8]) -> Option<Vec<FieldLine>> {
     let mut lines = Lines::default();
     let root = &FieldPath::Object;
     lines.add_part(&read::value(value)?, root, root)?;
-    Some(lines.all)
+    Some(lines.fields)
 }
 
 #[derive(Default)]
 struct Lines {
-    all: Vec<FieldLine>,
+    fields: Vec<FieldLine>,
     bytes: usize,
 }
 
@@ -48,14 +48,20 @@ impl Lines {
         }
         match &part.view {
             View::Inner(inner) => self.add_part(inner, path, names),
-            View::List(items) if !items.is_empty() => (0..)
-                .zip(items)
-                .try_for_each(|(at, item)| self.add_part(item, &FieldPath::Item(path, at), names)),
-            View::Map(entries) if !entries.is_empty() => entries.iter().try_for_each(|entry| {
-                let path = FieldPath::Field(path, &entry.name);
-                let names = FieldPath::Field(names, &entry.name);
-                self.add_part(&entry.part, &path, &names)
-            }),
+            View::List(items) if !items.is_empty() => {
+                for (index, item) in items.iter().enumerate() {
+                    self.add_part(item, &FieldPath::Item(path, index), names)?;
+                }
+                Some(())
+            }
+            View::Map(entries) if !entries.is_empty() => {
+                for entry in entries {
+                    let path = FieldPath::Field(path, &entry.name);
+                    let names = FieldPath::Field(names, &entry.name);
+                    self.add_part(&entry.part, &path, &names)?;
+                }
+                Some(())
+            }
             _ => self.add_line(part.node().value, path, names),
         }
     }
@@ -75,7 +81,7 @@ impl Lines {
         let text = line_at(path);
         let identity = line_at(names);
         self.bytes += text.len();
-        self.all.push(FieldLine { text, identity });
+        self.fields.push(FieldLine { text, identity });
         (self.bytes <= MAX_OUTPUT).then_some(())
     }
 }

@@ -103,6 +103,7 @@ pub fn put_integer(out: &mut Vec<u8>, number: i128, stored: &[u8]) {
     use Marker::{FixNeg, I8, I16, I32, I64, U8, U16, U32, U64};
     let bytes = number.to_be_bytes();
     let low = |width: usize| &bytes[bytes.len() - width..];
+    // A fixint is its own marker.
     if (-32..128).contains(&number) {
         out.extend(low(1));
         return;
@@ -117,6 +118,7 @@ pub fn put_integer(out: &mut Vec<u8>, number: i128, stored: &[u8]) {
     };
     for (marker, width) in markers.into_iter().zip([1, 2, 4, 8]) {
         let value_bits = 8 * width - usize::from(is_signed);
+        // The number fits if only copies of its sign bit remain above the value bits.
         if matches!(number >> value_bits, 0 | -1) {
             out.push(marker.to_u8());
             out.extend(low(width));

@@ -98,6 +98,7 @@ impl Format {
         }
         let after = |len: usize| bytes.get(len..);
         let has_json = |len: &usize| after(*len).and_then(json::inspect).is_some();
+        // The prefix is a 1-byte type tag, or libkv's 8-byte index.
         if let Some(len) = [1, 8].into_iter().find(has_json) {
             return Some(Format::PrefixedJson(len));
         }
@@ -222,7 +223,10 @@ impl Reader {
                 (len, Part::wrapping(raw, Encoding::Delimited, content))
             }
         };
-        (varint_len(u64::from(field.number) << 3) + len == raw.len()).then_some(part)
+        // A tag has three bits of wire type below the field number.
+        let tag_len = varint_len(u64::from(field.number) << 3);
+        let has_shortest_varints = tag_len + len == raw.len();
+        has_shortest_varints.then_some(part)
     }
 
     /// Consumes one item of MessagePack.

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use jiff::tz::Offset;
 
-use crate::decoded::numbers::{YEAR_1_TO_1970, parse_go_time};
+use crate::decoded::numbers::{MSGPACK_SECONDS_BITS, YEAR_1_TO_1970, parse_go_time};
 
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
 /// The position of the zone in a Go time, after the version, the seconds and the nanoseconds.
@@ -46,14 +46,16 @@ pub fn encode_go(text: &str, stored: &[u8]) -> Option<Vec<u8>> {
 /// Encodes `text` as the data of the shortest MessagePack timestamp.
 pub fn encode_msgpack(text: &str) -> Option<Vec<u8>> {
     let (seconds, nanos) = unix_time(text)?;
-    Some(match u32::try_from(seconds) {
-        Ok(seconds) if nanos == 0 => seconds.to_be_bytes().to_vec(),
-        _ if (0..1 << 34).contains(&seconds) => {
-            let both = u64::from(nanos) << 34 | seconds.cast_unsigned();
-            both.to_be_bytes().to_vec()
-        }
-        _ => [&nanos.to_be_bytes()[..], &seconds.to_be_bytes()].concat(),
-    })
+    if let Ok(seconds) = u32::try_from(seconds)
+        && nanos == 0
+    {
+        return Some(seconds.to_be_bytes().to_vec());
+    }
+    if (0..1 << MSGPACK_SECONDS_BITS).contains(&seconds) {
+        let both = u64::from(nanos) << MSGPACK_SECONDS_BITS | seconds.cast_unsigned();
+        return Some(both.to_be_bytes().to_vec());
+    }
+    Some([&nanos.to_be_bytes()[..], &seconds.to_be_bytes()].concat())
 }
 
 /// Returns true if `text` is a time in RFC 3339.
@@ -75,9 +77,8 @@ fn zone(text: &str) -> Option<i16> {
     if text.ends_with(['Z', 'z']) {
         return Some(UTC);
     }
-    let (sign, offset) = text
-        .get(text.len().checked_sub(6)?..)?
-        .split_at_checked(1)?;
+    let start = text.len().checked_sub("+hh:mm".len())?;
+    let (sign, offset) = text.get(start..)?.split_at_checked(1)?;
     let (hours, minutes) = offset.split_once(':')?;
     let number = |digits: &str| digits.parse::<u8>().ok().map(i16::from);
     let minutes = number(hours)? * 60 + number(minutes)?;
