@@ -59,7 +59,7 @@ impl NumberLayout {
         }
         let big = BigEndian.read(value);
         let little = LittleEndian.read(value);
-        let is_small = |number: u64| number >> (value.len() * 4) == 0;
+        let is_small = |number: u64| fits_lower_half(number, value.len());
         // Round floats end in zeros, so in the other byte order they are small integers. And a
         // small integer can be a timestamp in the other byte order.
         let (order, is_float) = if BigEndian.read_float(value).is_some() {
@@ -107,6 +107,13 @@ pub fn timestamp_unit(number: u64) -> Option<u64> {
         .find(|unit| SECONDS.contains(&(number / unit)))
 }
 
+/// Returns true if the upper half of a `number` of `width` bytes is zero. That is typical of
+/// counters and IDs, and rare for other data or in the wrong byte order.
+fn fits_lower_half(number: u64, width: usize) -> bool {
+    let bits = width * 8;
+    number >> (bits / 2) == 0
+}
+
 fn is_timestamp(number: u64) -> bool {
     timestamp_unit(number).is_some()
 }
@@ -131,7 +138,7 @@ pub fn broken_layout(old: &[u8], new: &[u8]) -> Option<NumberLayout> {
     // Short variable-length encodings, such as protobuf, have these lengths by chance.
     let number = layout.order.read(old);
     let is_likely = old.len() >= 4
-        && (layout.is_float || is_timestamp(number) || number >> (old.len() * 4) == 0);
+        && (layout.is_float || is_timestamp(number) || fits_lower_half(number, old.len()));
     let is_resized = is_likely && new.len() != old.len();
     (typed_number(new).is_some() || is_resized).then_some(layout)
 }

@@ -16,6 +16,12 @@ pub fn describe_syntax_error(text: &[u8]) -> Option<String> {
         return Some(format!("line {line} has a letter that is not UTF-8"));
     }
     let e = serde_json::from_slice::<IgnoredAny>(text).err()?;
+    if e.classify() == Category::Eof {
+        return Some(format!(
+            "line {}: a bracket or quote is not closed",
+            e.line()
+        ));
+    }
     let message = e.to_string();
     let message = message
         .rsplit_once(" at line ")
@@ -25,7 +31,6 @@ pub fn describe_syntax_error(text: &[u8]) -> Option<String> {
         .ok()
         .and_then(|rest| rest.chars().next());
     let cause = match next {
-        _ if e.classify() == Category::Eof => "a bracket or quote is not closed".to_owned(),
         Some(close @ ('}' | ']')) if before.trim_ascii_end().ends_with(b",") => {
             format!("there is a comma before {close}")
         }

@@ -136,7 +136,9 @@ pub fn binary_keys(name: &[u8]) -> Vec<Vec<u8>> {
     };
     let keys = ENCODINGS.into_iter().filter_map(|encoding| match encoding {
         Encoding::Binary(width, order) => {
-            Some(order.write(id, width)).filter(|key| order.read(key) == id)
+            let key = order.write(id, width);
+            let fits = order.read(&key) == id;
+            fits.then_some(key)
         }
         Encoding::Decimal => None,
     });
@@ -171,10 +173,14 @@ fn check_key_form(
     let is_usual = |key: &Vec<u8>| {
         width == 8 && ByteOrder::BigEndian.read(key) <= ByteOrder::LittleEndian.read(key)
     };
-    is_unlike.then(|| Warning::UnlikeIds {
-        width,
-        intended: number.filter(|_| sample.iter().any(is_usual)).map(locate),
-    })
+    if !is_unlike {
+        return None;
+    }
+    let intended = match number {
+        Some(id) if sample.iter().any(is_usual) => Some(locate(id)),
+        _ => None,
+    };
+    Some(Warning::UnlikeIds { width, intended })
 }
 
 fn check_sequence(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Warning> {

@@ -1,9 +1,9 @@
 //! Indents JSON values and restores them, by changing white space only.
 //!
-//! A JSON object or array is *shown* indented if its white space follows a known [style](JsonStyle), so
-//! that the stored bytes can be restored. The layout matches `jq .`: two spaces per level and a
-//! final newline. But tokens are copied verbatim, so numbers, escapes, member order and duplicate
-//! members are preserved. For every `v`
+//! A JSON object or array is *shown* indented if its white space follows a known
+//! [style](JsonStyle), so that the stored bytes can be restored. The layout matches `jq .`: two
+//! spaces per level and a final newline. But tokens are copied verbatim, so numbers, escapes,
+//! member order and duplicate members are preserved. For every `v`
 //!
 //! ```text
 //! render(v) gives text and style  =>  collapse(text, style) == v
@@ -173,7 +173,7 @@ struct Rewrite<'t, 'o, W> {
 }
 
 impl<W: Fn(Slot) -> &'static [u8]> Rewrite<'_, '_, W> {
-    /// Copies the text up to `end`, and adds `white`.
+    /// Copies the text up to `end`, and adds `space`. Returns `None` past the limit.
     #[inline(always)]
     fn copy_up_to(&mut self, end: usize, space: &[u8]) -> Option<()> {
         self.out.extend_from_slice(self.text.get(self.copied..end)?);
@@ -230,10 +230,12 @@ fn walk_stored(value: &[u8], sink: &mut impl Sink) -> Option<JsonStyle> {
         b"\n" => true,
         _ => return None,
     };
-    let separators = match spaces {
-        0 => Separators::Compact,
-        _ if spaces == separators => Separators::Spaced,
-        _ => return None,
+    let separators = if spaces == 0 {
+        Separators::Compact
+    } else if spaces == separators {
+        Separators::Spaced
+    } else {
+        return None;
     };
     Some(JsonStyle {
         separators,

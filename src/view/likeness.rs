@@ -7,6 +7,8 @@
 const END_LEN: usize = 512;
 /// The size of a [`Sketch`] in 64-bit words: 16 bits for each byte that counts.
 const SKETCH_WORDS: usize = 256;
+/// The width of a hash that selects one bit of a [`Sketch`].
+const HASH_BITS: u32 = (SKETCH_WORDS * 64).ilog2();
 
 fn ends(value: &[u8]) -> [&[u8]; 2] {
     let (head, rest) = value.split_at(value.len().min(END_LEN));
@@ -39,11 +41,10 @@ impl Sketch {
         let mut window = 0u32;
         for (at, &byte) in bytes.filter(|b| !b.is_ascii_whitespace()).enumerate() {
             window = ((window << 8) | u32::from(byte)) & 0x00ff_ffff;
-            // Fibonacci hashing, to 14 bits.
-            let bit = (window.wrapping_mul(0x9e37_79b1) >> 18) as usize;
-            if let Some(word) = bits.get_mut(bit / 64)
-                && at >= 2
-            {
+            // Fibonacci hashing: the top bits of the product are the hash.
+            let bit = (window.wrapping_mul(0x9e37_79b1) >> (u32::BITS - HASH_BITS)) as usize;
+            let is_window_full = at >= 2;
+            if is_window_full && let Some(word) = bits.get_mut(bit / 64) {
                 *word |= 1 << (bit % 64);
             }
         }

@@ -26,8 +26,8 @@
 //! U+202E, U+FEFF, …) are shown as they are: no terminal takes them for a command, they are part of
 //! ordinary right-to-left and emoji text, and every file system allows them.
 //!
-//! [`NameStyle`] selects which keys count as text; the other rules are fixed. The free functions use
-//! the default style.
+//! [`NameStyle`] selects which keys count as text; the other rules are fixed. The free functions
+//! use the default style.
 //!
 //! FNV-1a is not a cryptographic hash, so a hostile database can have two long keys with the same
 //! start and the same hash. They share a name, which finds one of them.
@@ -369,8 +369,10 @@ fn escaped_head(key: &[u8], parent: Parent) -> usize {
 }
 
 fn is_shown_as_text(key: &[u8], style: NameStyle) -> bool {
+    if is_text(key) {
+        return true;
+    }
     match style {
-        _ if is_text(key) => true,
         NameStyle::Mostly => is_mostly_text(key),
         NameStyle::Hex => false,
         NameStyle::Text => !key.is_empty(),

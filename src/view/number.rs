@@ -72,16 +72,8 @@ fn parse_inexact(token: &str) -> Option<(&str, f64)> {
 /// Counts the significant digits of a number.
 fn significant_digits(token: &str) -> usize {
     let mantissa = token.split(['e', 'E']).next().unwrap_or(token);
-    let digits: Vec<u8> = mantissa.bytes().filter(u8::is_ascii_digit).collect();
-    let first = digits
-        .iter()
-        .position(|&b| b != b'0')
-        .unwrap_or(digits.len());
-    let last = digits
-        .iter()
-        .rposition(|&b| b != b'0')
-        .map_or(first, |at| at + 1);
-    last - first
+    let digits: String = mantissa.chars().filter(char::is_ascii_digit).collect();
+    digits.trim_matches('0').len()
 }
 
 /// Returns the number tokens of a JSON text.
@@ -111,12 +103,13 @@ fn number_tokens(text: &[u8]) -> impl Iterator<Item = &str> {
 /// Returns the rest of `text` after the string literal that it starts with.
 fn skip_string(text: &[u8]) -> &[u8] {
     let mut escaped = false;
-    let end = text.iter().skip(1).position(|&b| {
-        let is_end = b == b'"' && !escaped;
-        escaped = b == b'\\' && !escaped;
-        is_end
-    });
-    end.and_then(|end| text.get(end + 2..)).unwrap_or_default()
+    for (at, &byte) in text.iter().enumerate().skip(1) {
+        if byte == b'"' && !escaped {
+            return &text[at + 1..];
+        }
+        escaped = byte == b'\\' && !escaped;
+    }
+    &[]
 }
 
 #[cfg(test)]

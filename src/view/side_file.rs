@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 use super::name::MAX_NAME;
 use crate::bolt::meta::fnv1a;
 
+/// The length of the end of a shortened name: `~` and 16 hex digits.
+const HASH_LEN: usize = 17;
+
 /// Returns `name` between `prefix` and `suffix`. If that exceeds the limit on file names, the end
 /// of `name` is replaced by `~` and a hash of the whole name.
 pub fn name(prefix: &str, name: &OsStr, suffix: &str) -> OsString {
@@ -19,6 +22,7 @@ pub fn name(prefix: &str, name: &OsStr, suffix: &str) -> OsString {
         let hash = format!("~{:016x}", fnv1a(name));
         let longest = max_len.saturating_sub(hash.len());
         // Some file systems refuse a name that is cut inside of a UTF-8 character.
+        // A character has at most four bytes, and all but its first are 0b10xx_xxxx.
         let starts_character = |at: &usize| name.get(*at).is_some_and(|byte| byte & 0xc0 != 0x80);
         let cut = (0..=longest).rev().take(4).find(starts_character);
         bytes.extend(name.iter().take(cut.unwrap_or(longest)));
@@ -30,7 +34,7 @@ pub fn name(prefix: &str, name: &OsStr, suffix: &str) -> OsString {
 
 /// Returns true if `stem`, a [`name`] without its suffix, ends as a shortened name does.
 pub fn is_shortened(stem: &[u8]) -> bool {
-    let end = stem.last_chunk::<17>();
+    let end = stem.last_chunk::<HASH_LEN>();
     matches!(end, Some([b'~', hash @ ..]) if hash.iter().all(u8::is_ascii_hexdigit))
 }
 

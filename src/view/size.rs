@@ -9,20 +9,20 @@ pub fn size(bytes: u64) -> String {
         return plural::count(bytes, "byte");
     }
     let mut value = bytes as f64 / 1024.0;
-    let mut units = UNITS.iter();
-    let mut unit = units.next();
-    while value >= 1023.95
-        && let Some(next) = units.next()
-    {
+    let mut unit = 0;
+    // Each threshold is just below a round number, because formatting rounds such a value up.
+    while value >= 1023.95 && unit + 1 < UNITS.len() {
         value /= 1024.0;
-        unit = Some(next);
+        unit += 1;
     }
-    let digits = match value {
-        v if v.fract() == 0.0 || v >= 99.95 => 0,
-        v if v >= 9.995 => 1,
-        _ => 2,
+    let decimals = if value.fract() == 0.0 || value >= 99.95 {
+        0
+    } else if value >= 9.995 {
+        1
+    } else {
+        2
     };
-    format!("{value:.digits$} {}", unit.unwrap_or(&"KiB"))
+    format!("{value:.decimals$} {}", UNITS[unit])
 }
 
 #[cfg(test)]

@@ -125,19 +125,21 @@ pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>) -> Stored<'a> {
 
 /// Converts `content` to the encoding and line endings of `previous`, if they differ.
 fn convert_to_form_of(previous: &[u8], content: &[u8]) -> Option<(Vec<u8>, Note)> {
-    let text = encoding::to_plain_utf8(content)
-        .filter(|_| is_text(previous) && encoding::to_plain_utf8(previous).is_none());
-    match (text, json::inspect(previous)) {
-        // In JSON the ends of lines are white space.
-        (text, Some(_)) => text.map(|text| (text, Note::EncodingKept)),
-        (Some(text), None) => {
-            let text = encoding::with_line_feeds(&text, previous).unwrap_or(text);
-            Some((text, Note::EncodingKept))
+    // In JSON the ends of lines are white space, and need no conversion.
+    let is_json = json::inspect(previous).is_some();
+    if let Some(mut text) = encoding::to_plain_utf8(content)
+        && is_text(previous)
+        && encoding::to_plain_utf8(previous).is_none()
+    {
+        if !is_json {
+            text = encoding::with_line_feeds(&text, previous).unwrap_or(text);
         }
-        (None, None) => {
-            encoding::with_line_feeds(content, previous).map(|text| (text, Note::LineEndsKept))
-        }
+        return Some((text, Note::EncodingKept));
     }
+    if is_json {
+        return None;
+    }
+    encoding::with_line_feeds(content, previous).map(|text| (text, Note::LineEndsKept))
 }
 
 /// Like [`stored`], for content that has the encoding and line endings of `previous`.
@@ -172,6 +174,7 @@ pub fn stored_of<'a>(content: Cow<'a, [u8]>, previous: Option<Cow<'a, [u8]>>) ->
         Cow::Owned(converted) => Some(converted),
         Cow::Borrowed(_) => None,
     };
+    // Borrowed bytes are either the previous value or a prefix of the content.
     let bytes = match (converted, previous) {
         (Some(converted), _) => Cow::Owned(converted),
         (None, Some(previous)) if note == Note::Unchanged => previous,

@@ -175,114 +175,112 @@ impl Warning {
 
     /// Returns the short form, for `.boltfs/pending`.
     pub fn short(&self) -> Cow<'static, str> {
-        Cow::Borrowed(match self {
-            Warning::Leftover => "looks like an editor's leftover",
-            Warning::ToolFile => "looks like a tool's leftover",
-            Warning::NoLongerJson => "no longer JSON",
-            Warning::BrokenJson(why) => return format!("no longer JSON: {why}").into(),
+        match self {
+            Warning::Leftover => "looks like an editor's leftover".into(),
+            Warning::ToolFile => "looks like a tool's leftover".into(),
+            Warning::NoLongerJson => "no longer JSON".into(),
+            Warning::BrokenJson(why) => format!("no longer JSON: {why}").into(),
             Warning::NoLonger { format, place, .. } => {
-                return format!("no longer {format}: {place}").into();
+                format!("no longer {format}: {place}").into()
             }
-            Warning::EmptiedMessage => "emptied protobuf",
-            Warning::EncodingKept => "stored as plain UTF-8",
-            Warning::LineEndsKept => "line ends as before",
-            Warning::OtherEncoding => "not plain UTF-8",
-            Warning::NewlineLeftOff | Warning::EmptyJsonTrimmed => "final newline left off",
-            Warning::EndsInNewline => "ends in a newline",
-            Warning::StoredCompact => "stored as compact JSON",
-            Warning::EncodedAlike => "encoded like similar values",
-            Warning::LeaseLeftOff => "without its lease",
-            Warning::LeaseEnded => "its lease has ended",
-            Warning::OnlyLineEnds | Warning::BinaryLineEnds => "only line ends differ",
-            Warning::OnlyEscapes => "only escapes differ",
-            Warning::Rounded(number) => return format!("number {number} was rounded").into(),
-            Warning::SequenceLost(was) => return format!("sequence number was {was}").into(),
-            Warning::SequenceMissing(id) => {
-                return format!("IDs up to {id} but no sequence").into();
-            }
+            Warning::EmptiedMessage => "emptied protobuf".into(),
+            Warning::EncodingKept => "stored as plain UTF-8".into(),
+            Warning::LineEndsKept => "line ends as before".into(),
+            Warning::OtherEncoding => "not plain UTF-8".into(),
+            Warning::NewlineLeftOff | Warning::EmptyJsonTrimmed => "final newline left off".into(),
+            Warning::EndsInNewline => "ends in a newline".into(),
+            Warning::StoredCompact => "stored as compact JSON".into(),
+            Warning::EncodedAlike => "encoded like similar values".into(),
+            Warning::LeaseLeftOff => "without its lease".into(),
+            Warning::LeaseEnded => "its lease has ended".into(),
+            Warning::OnlyLineEnds | Warning::BinaryLineEnds => "only line ends differ".into(),
+            Warning::OnlyEscapes => "only escapes differ".into(),
+            Warning::Rounded(number) => format!("number {number} was rounded").into(),
+            Warning::SequenceLost(was) => format!("sequence number was {was}").into(),
+            Warning::SequenceMissing(id) => format!("IDs up to {id} but no sequence").into(),
             Warning::AboveSequence { id, sequence } => {
-                return format!("ID {id} is above the sequence {sequence}").into();
+                format!("ID {id} is above the sequence {sequence}").into()
             }
             Warning::UnlikeIds { width, .. } => {
-                return format!("other keys are {width}-byte numbers").into();
+                format!("other keys are {width}-byte numbers").into()
             }
             Warning::NoLongerNumber { layout, .. } => {
-                return format!("no longer a binary number of {}", byte_count(layout.width)).into();
+                format!("no longer a binary number of {}", byte_count(layout.width)).into()
             }
-            Warning::Refused(why) => return format!("cannot be read: {why}").into(),
-            Warning::Misread(why) | Warning::Doubtful(why) => return why.clone().into(),
-        })
+            Warning::Refused(why) => format!("cannot be read: {why}").into(),
+            Warning::Misread(why) | Warning::Doubtful(why) => why.clone().into(),
+        }
     }
 
     /// Returns the long form, for the report of a commit: what happened and what to do.
     pub fn advice(&self) -> Cow<'static, str> {
-        Cow::Borrowed(match self {
+        match self {
             Warning::Leftover => {
-                "looks like an editor's leftover; delete it if you did not mean it"
+                "looks like an editor's leftover; delete it if you did not mean it".into()
             }
-            Warning::ToolFile => "looks like a tool's leftover; delete it if you did not mean it",
-            Warning::NoLongerJson => "was JSON and is not any more",
+            Warning::ToolFile => {
+                "looks like a tool's leftover; delete it if you did not mean it".into()
+            }
+            Warning::NoLongerJson => "was JSON and is not any more".into(),
             Warning::BrokenJson(why) => {
-                return format!("was JSON and is not any more: {why}; correct that").into();
+                format!("was JSON and is not any more: {why}; correct that").into()
             }
             Warning::NoLonger {
                 format,
                 place,
                 lengths,
-            } => return broken_format_advice(format, place, *lengths).into(),
-            Warning::EmptiedMessage => "was a protobuf message, and is empty now",
-            Warning::EncodingKept => {
+            } => broken_format_advice(format, place, *lengths).into(),
+            Warning::EmptiedMessage => "was a protobuf message, and is empty now".into(),
+            Warning::EncodingKept => Cow::Borrowed(
                 "was saved as UTF-16 or with a byte order mark; it is stored as plain UTF-8, as \
-                 before"
-            }
+                 before",
+            ),
             Warning::LineEndsKept => {
-                "was saved with CRLF line endings; it is stored with LF, as before"
+                "was saved with CRLF line endings; it is stored with LF, as before".into()
             }
-            Warning::OtherEncoding => {
+            Warning::OtherEncoding => Cow::Borrowed(
                 "is not plain UTF-8, which programs expect: save it as UTF-8 without a byte order \
-                 mark"
-            }
+                 mark",
+            ),
             Warning::NewlineLeftOff => {
-                "its final newline is not stored, since the previous value had none"
+                "its final newline is not stored, since the previous value had none".into()
             }
             Warning::EndsInNewline => {
-                "ends in a newline; if you did not mean it, write the value with printf"
+                "ends in a newline; if you did not mean it, write the value with printf".into()
             }
-            Warning::StoredCompact => "indented JSON under a new key is stored compact",
+            Warning::StoredCompact => "indented JSON under a new key is stored compact".into(),
             Warning::EncodedAlike => {
-                "is stored in the binary format of values with the same fields"
+                "is stored in the binary format of values with the same fields".into()
             }
-            Warning::EmptyJsonTrimmed => "empty JSON is stored without its final newline",
+            Warning::EmptyJsonTrimmed => "empty JSON is stored without its final newline".into(),
             Warning::LeaseLeftOff => {
-                "is stored without its lease, so it does not expire; `cp -a` keeps the lease"
+                "is stored without its lease, so it does not expire; `cp -a` keeps the lease".into()
             }
-            Warning::LeaseEnded => {
-                "had a lease that no longer exists: it is stored without one, and does not expire"
-            }
-            Warning::OnlyLineEnds | Warning::BinaryLineEnds => {
+            Warning::LeaseEnded => Cow::Borrowed(
+                "had a lease that no longer exists: it is stored without one, and does not expire",
+            ),
+            Warning::OnlyLineEnds | Warning::BinaryLineEnds => Cow::Borrowed(
                 "only its line endings differ, which nano normalizes in any file; restore the old \
-                 value if you changed nothing else"
-            }
-            Warning::OnlyEscapes => {
+                 value if you changed nothing else",
+            ),
+            Warning::OnlyEscapes => Cow::Borrowed(
                 "only escapes in its JSON strings differ, as jq rewrites \\u003c; restore the old \
-                 value if you changed nothing else"
-            }
-            Warning::Rounded(number) => return rounded_advice(number).into(),
-            Warning::SequenceLost(was) => return sequence_lost_advice(*was).into(),
-            Warning::SequenceMissing(id) => return sequence_missing_advice(*id).into(),
-            Warning::AboveSequence { id, sequence } => {
-                return above_sequence_advice(*id, *sequence).into();
-            }
+                 value if you changed nothing else",
+            ),
+            Warning::Rounded(number) => rounded_advice(number).into(),
+            Warning::SequenceLost(was) => sequence_lost_advice(*was).into(),
+            Warning::SequenceMissing(id) => sequence_missing_advice(*id).into(),
+            Warning::AboveSequence { id, sequence } => above_sequence_advice(*id, *sequence).into(),
             Warning::UnlikeIds { width, intended } => {
-                return unlike_ids_advice(*width, intended.as_ref()).into();
+                unlike_ids_advice(*width, intended.as_ref()).into()
             }
             Warning::NoLongerNumber { layout, typed } => {
-                return number_advice(*layout, typed.as_deref()).into();
+                number_advice(*layout, typed.as_deref()).into()
             }
             Warning::Refused(why) | Warning::Misread(why) | Warning::Doubtful(why) => {
-                return why.clone().into();
+                why.clone().into()
             }
-        })
+        }
     }
 }
 
@@ -335,7 +333,7 @@ fn unlike_ids_advice(width: usize, intended: Option<&IntendedKey>) -> String {
             if *exists {
                 format!(
                     "ID {id} exists already as {path}, and a rename would overwrite that record: \
-                 delete this key, or give it an unused ID"
+                     delete this key, or give it an unused ID"
                 )
             } else {
                 format!("rename it to {path} (boltfs name --int {id})")

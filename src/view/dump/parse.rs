@@ -156,6 +156,7 @@ impl<'a> Scanner<'a> {
     fn read_members(&mut self) -> Result<Members<'a>> {
         let mut members = Members(Vec::with_capacity(4));
         self.expect('{')?;
+        // Only an empty object may close here: after a comma, a member must follow.
         while !self.rest.starts_with('}') || !members.0.is_empty() {
             if !self.rest.starts_with('"') {
                 return Err(self.unexpected());
@@ -229,8 +230,8 @@ struct Members<'a>(Vec<Member<'a>>);
 
 impl<'a> Members<'a> {
     fn add(&mut self, quoted: &str, json: &'a str) -> Result<()> {
-        let given = unquote(quoted).unwrap_or_default();
-        let Some(name) = NAMES.into_iter().find(|name| *name == given) else {
+        let unquoted = unquote(quoted).unwrap_or_default();
+        let Some(name) = NAMES.into_iter().find(|name| *name == unquoted) else {
             return Err(LineError::UnknownMember(quoted.chars().take(40).collect()));
         };
         if self.0.iter().any(|member| member.name == name) {
@@ -279,12 +280,16 @@ impl<'a> Members<'a> {
             DumpContent::Bucket { sequence }
         } else {
             let value = self.take_value()?;
-            match &path[..] {
-                [_] => return Err(LineError::KeyInRoot),
-                [.., key] if key.len() > MAX_KEY => return Err(LineError::KeyTooLong),
-                _ if value.len() as u64 > MAX_VALUE => return Err(LineError::ValueTooLong),
-                _ => DumpContent::Value(value),
+            if path.len() == 1 {
+                return Err(LineError::KeyInRoot);
             }
+            if path.last().is_some_and(|key| key.len() > MAX_KEY) {
+                return Err(LineError::KeyTooLong);
+            }
+            if value.len() as u64 > MAX_VALUE {
+                return Err(LineError::ValueTooLong);
+            }
+            DumpContent::Value(value)
         };
         Ok(Line::Entry(DumpEntry { path, content }))
     }
