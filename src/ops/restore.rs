@@ -6,9 +6,11 @@ mod later_writes;
 mod members;
 mod recovered;
 mod replaced;
+mod request;
+mod source;
 mod steps;
 mod write;
 
 pub use installed::{Installed, Purpose};
 pub use members::MemberOptions;
-pub use steps::{Bump, Restore};
+pub use request::{Bump, Restore};

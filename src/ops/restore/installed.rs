@@ -33,7 +33,7 @@ pub struct Installed {
 impl Installed {
     /// Describes the member of `cluster` before it is written. `split` are the members of the old
     /// cluster, if the new one lacks the others.
-    pub(super) fn of(
+    pub(super) fn new(
         cluster: &NewCluster,
         split: &[Member],
         layout: Layout,
@@ -53,8 +53,7 @@ impl Installed {
         }
     }
 
-    pub(super) fn warn(&mut self, note: Option<String>) {
-        let warning = note.map(|note| format!("warning: {note}"));
-        self.warnings.extend(warning);
+    pub(super) fn warn(&mut self, note: &str) {
+        self.warnings.push(format!("warning: {note}"));
     }
 }

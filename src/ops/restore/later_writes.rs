@@ -5,7 +5,7 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use super::steps::{Bump, Restore};
+use super::request::{Bump, Restore};
 use crate::bolt::Snapshot;
 use crate::datadir::member::Kept;
 use crate::datadir::replay::{ReplayOptions, committed_limit};
@@ -187,21 +187,19 @@ impl Restore {
                     check DIR1 DIR2 …"
                 .to_owned();
         }
-        match later {
-            LaterWrites::InWal(_) if self.dry_run || !self.replaces_its_source() => {
-                format!(
-                    "To keep them, run before etcd starts: {}",
-                    self.command_with_wal_of(holder)
-                )
-            }
-            _ if self.dry_run => format!(
-                "To keep them, repair the directory instead: {}",
-                self.wal.command("check", holder)
-            ),
-            _ => format!(
-                "To keep them, go back as shown above, and repair the directory instead: {}",
-                self.wal.command("check", &self.directory)
-            ),
+        let can_replay =
+            matches!(later, LaterWrites::InWal(_)) && (self.dry_run || !self.replaces_its_source());
+        if can_replay {
+            let restore = self.command_with_wal_of(holder);
+            format!("To keep them, run before etcd starts: {restore}")
+        } else if self.dry_run {
+            let check = self.wal.command("check", holder);
+            format!("To keep them, repair the directory instead: {check}")
+        } else {
+            let check = self.wal.command("check", &self.directory);
+            format!(
+                "To keep them, go back as shown above, and repair the directory instead: {check}"
+            )
         }
     }
 

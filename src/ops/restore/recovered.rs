@@ -7,7 +7,8 @@ use os_display::Quotable;
 
 use super::installed::{Installed, Purpose};
 use super::replaced;
-use super::steps::{Restore, RestoreSource, is_same_path, len_without_hash, locate_wal};
+use super::request::Restore;
+use super::source::{RestoreSource, is_same_path, len_without_hash, locate_wal};
 use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::plan;
 use crate::datadir::recovered::Recovered;
@@ -109,9 +110,11 @@ impl Restore {
         } else {
             self.lock_replaced(&target)?
         };
-        let locked = other
-            .as_ref()
-            .or(files.database.as_ref().filter(|_| is_own));
+        let locked = if is_own {
+            files.database.as_ref()
+        } else {
+            other.as_ref()
+        };
         if !is_own && !self.dry_run {
             replaced::create_like(target.root(), files.directory.member());
         }

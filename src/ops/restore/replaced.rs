@@ -39,16 +39,23 @@ impl ReplacedDirectory {
         let wal = files.as_ref().and_then(|files| files.read().ok());
         let has_run = directory.has_run();
         let revision = directory.revision_on_disk();
-        let ids = database
-            .iter()
-            .flat_map(|db| Cluster::read(db).members)
-            .map(|member| member.id)
-            .chain(wal.iter().map(|wal| wal.metadata.member));
+        let mut member_ids = Vec::new();
+        if let Some(database) = &database {
+            member_ids.extend(
+                Cluster::read(database)
+                    .members
+                    .iter()
+                    .map(|member| member.id),
+            );
+        }
+        if let Some(wal) = &wal {
+            member_ids.push(wal.metadata.member);
+        }
         ReplacedDirectory {
             revision,
             served: served_before(directory, revision),
             has_run,
-            member_ids: ids.filter(|_| has_run).collect(),
+            member_ids: if has_run { member_ids } else { Vec::new() },
             v2_keys: wal.map_or(0, |wal| directory.count_v2_keys(&wal)),
         }
     }
@@ -65,15 +72,18 @@ impl ReplacedDirectory {
             .saturating_add(margin)
             .max(self.served.max(served).saturating_add(BUMP / 2));
         let missing = seen.saturating_sub(restored).max(1);
-        ((missing - 1) / BUMP + 1).saturating_mul(BUMP)
+        // Rounds up; `missing` is positive.
+        let bumps = (missing - 1) / BUMP + 1;
+        bumps.saturating_mul(BUMP)
     }
 }
 
 /// Returns the highest revision that clients may have seen of `directory` before or beside its
 /// `member`, whose database shows `revision`.
 fn served_before(directory: &DataDir, revision: Option<i64>) -> i64 {
-    let served = directory.served_revision();
-    let served = served.map_or(0, |served| served.revision);
+    let served = directory
+        .served_revision()
+        .map_or(0, |served| served.revision);
     if revision.is_some() || !directory.has_run() {
         return served;
     }
@@ -82,7 +92,9 @@ fn served_before(directory: &DataDir, revision: Option<i64>) -> i64 {
     let is_restored = files.is_some_and(|files| files.read().is_ok_and(|wal| wal.is_restored()));
     let restores = directory.other_generations().len().max(is_restored.into());
     let raised = BUMP.saturating_mul(i64::try_from(restores).unwrap_or(i64::MAX));
-    raised.max(served.saturating_add(raised.min(BUMP)))
+    // `served` may predate the last restore, if there was one, which adds one bump to it.
+    let last_bump = raised.min(BUMP);
+    raised.max(served.saturating_add(last_bump))
 }
 
 /// Returns the highest revision that clients may have seen of `directory`, which has `plan`.
@@ -90,13 +102,15 @@ pub fn served_by_source(directory: &DataDir, plan: &Plan) -> i64 {
     served_before(directory, directory.revision_on_disk()).max(plan.highest_revision)
 }
 
-/// Locates the data directory `given`, which need not exist. `wal_dir` is its `--wal-dir`.
+/// Locates the data `directory`, which need not exist. `wal_dir` is its `--wal-dir`.
 ///
 /// # Errors
-/// `given` is not a directory.
-pub fn locate(given: &Path, wal_dir: Option<&Path>) -> Result<DataDir> {
-    let shown = given.maybe_quote();
-    let path = given.canonicalize().or_else(|_| std::path::absolute(given));
+/// `directory` is not a directory.
+pub fn locate(directory: &Path, wal_dir: Option<&Path>) -> Result<DataDir> {
+    let shown = directory.maybe_quote();
+    let path = directory
+        .canonicalize()
+        .or_else(|_| std::path::absolute(directory));
     let path = path.map_err(|e| Failure::new(format!("{shown}: {e}"), "Check the path."))?;
     if path.exists() && !path.is_dir() {
         let next = "Give the data directory of etcd, or a new one.";

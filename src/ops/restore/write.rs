@@ -36,8 +36,8 @@ pub fn write_member(
     let new = NewMember::start(layout, state.file, 0, progress)?;
     let disk = new.database();
     if let Some(len) = state.len {
-        let cut = disk.set_len(len);
-        cut.map_err(|e| Error::io("cut the hash off the copy", e))?;
+        disk.set_len(len)
+            .map_err(|e| Error::io("cut the hash off the copy", e))?;
     }
     if let Some(by) = state.bump {
         let base = state_of(disk)?;
@@ -47,9 +47,10 @@ pub fn write_member(
     }
     let base = state_of(disk)?;
     let meta = commit_to(disk, &base, cluster.in_database(&base).edits(&base))?;
-    let checksum = state
-        .checksum
-        .map_or_else(|| checksum_of(state.snapshot), Ok)?;
+    let checksum = match state.checksum {
+        Some(checksum) => checksum,
+        None => checksum_of(state.snapshot)?,
+    };
     read_back(&state_of(disk)?, checksum, progress)?;
     new.finish(cluster, &meta, locked)
 }

@@ -1,0 +1,277 @@
+//! Reads the state to restore: opens and checks the source, and replays WALs on top of it.
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use super::installed::Purpose;
+use super::replaced;
+use super::request::Restore;
+use super::write::NewState;
+use crate::bolt::Snapshot;
+use crate::bolt::check::Severity;
+use crate::datadir::layer::commit_to_layer;
+use crate::datadir::replay::{ReplayOptions, replay_over_snapshot};
+use crate::datadir::wal_files::WalFiles;
+use crate::datadir::{notices, state};
+use crate::etcd::check::{self, Finding, Severity as Consequence};
+use crate::etcd::directory::DataDir;
+use crate::etcd::meta::{Cluster, Member};
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::mvcc::index::Index;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::progress::Progress;
+use crate::keyspace::wal::WalOptions;
+use crate::open::{self, Access, Depth, Opened, WalMode, verify_etcd};
+use crate::store::copy;
+use crate::store::copy::snapshot_hash::{self, SnapshotHash};
+use crate::store::recovery::warn_of_edits;
+use crate::view::{plural, visible};
+
+/// The state to restore.
+pub(super) struct RestoreSource {
+    pub opened: Opened,
+    /// Size of the database without the hash of a snapshot, if the file ends in one.
+    pub len: Option<u64>,
+    /// The member that wrote the replayed WAL.
+    pub own: Option<u64>,
+    /// No other voting member has ever started, so no cluster is split.
+    pub is_alone: bool,
+    pub notes: Vec<String>,
+    /// The checksum of the live keys, if they were audited.
+    pub checksum: Option<u64>,
+    /// The highest revision that clients may have seen of the source's cluster.
+    pub served: i64,
+    /// The members, if the state may have lost them.
+    pub members: Option<Vec<Member>>,
+    pub purpose: Purpose,
+}
+
+impl RestoreSource {
+    /// Returns the state to write, with `bump` revisions skipped.
+    pub(super) fn new_state(&self, bump: Option<i64>) -> NewState<'_> {
+        NewState {
+            file: &self.opened.file,
+            snapshot: &self.opened.snapshot,
+            len: self.len,
+            checksum: self.checksum,
+            bump,
+        }
+    }
+}
+
+impl Restore {
+    /// Opens and checks the source, and replays its own WAL and the WAL that `--wal` names.
+    pub(super) fn read_source(
+        &self,
+        path: &Path,
+        target: &DataDir,
+        progress: &Progress,
+    ) -> Result<RestoreSource> {
+        let is_own = target.database() == path;
+        let old_wal = match &self.old_wal {
+            Some(wal_path) => Some(locate_wal(wal_path, target)?),
+            None => None,
+        };
+        let own = DataDir::of_database(path);
+        let dir = own
+            .as_ref()
+            .and_then(|own| self.wal_dir_of_source(own, target));
+        let own = own.map(|own| own.with_wal_dir(dir.as_deref()));
+
+        let mode = match (&own, &old_wal) {
+            (Some(own), Some(old_wal))
+                if !own.has_wal() || is_same_path(own.wal(), old_wal.wal()) =>
+            {
+                WalMode::Given
+            }
+            _ => WalMode::Replay,
+        };
+        let options = open::Options {
+            wait: self.wait,
+            wal: WalOptions {
+                dir,
+                ..self.wal.clone()
+            },
+            // The old `member` is kept.
+            overwrite_lost_commit: true,
+            depth: Depth::Skip,
+            force: self.force,
+            ..open::Options::default()
+        };
+        let access = if is_own {
+            Access::Rewrite
+        } else {
+            Access::Copy
+        };
+        let opened = open::open(path, access, mode, &options)?;
+        verify_etcd(path, &opened.snapshot)?;
+        warn_of_edits(path);
+        self.check(path, &opened.snapshot, progress)?;
+        let base = &opened.snapshot;
+        if let Some(member) = &opened.member {
+            self.refuse_v2_keys(&member.directory, member.v2_keys)?;
+        }
+        let skipped = opened
+            .wal
+            .and_then(|wal| notices::skipped_entries(wal.left_out));
+        let mut source = RestoreSource {
+            len: len_without_hash(base),
+            checksum: None,
+            served: 0,
+            members: None,
+            purpose: Purpose::Restore,
+            is_alone: false,
+            own: opened.member.as_ref().map(|member| member.id),
+            notes: opened.note_on_copy().into_iter().chain(skipped).collect(),
+            opened,
+        };
+        if let Some(old_wal) = &old_wal {
+            self.replay(path, &mut source, old_wal)?;
+        }
+        Ok(source)
+    }
+
+    /// Returns `--wal-dir` if that is the WAL of `own`, the data directory of the source. It still
+    /// is if a directory without a WAL of its own is restored to another path.
+    pub(super) fn wal_dir_of_source(&self, own: &DataDir, target: &DataDir) -> Option<PathBuf> {
+        let has_segments = || WalFiles::open(target.wal()).is_ok_and(|files| !files.is_empty());
+        let shares_wal = own.member() == target.member() || !own.has_wal();
+        let dir = self.wal.dir.as_ref()?;
+        (shares_wal && has_segments()).then(|| dir.clone())
+    }
+
+    /// Replays the WAL of `old_wal` on top of `source`: point-in-time recovery.
+    fn replay(&self, path: &Path, source: &mut RestoreSource, old_wal: &DataDir) -> Result<()> {
+        let file = &source.opened.file;
+        let base = &source.opened.snapshot;
+        let files = state::open_wal(old_wal, base)?;
+        let wal = files.read()?;
+        self.refuse_v2_keys(old_wal, old_wal.count_v2_keys(&wal))?;
+        if self.revision.is_none() {
+            state::refuse_gap(old_wal, &wal)?;
+        }
+        let beside =
+            open::peek(&old_wal.database()).filter(|db| state::is_member(db, wal.metadata.member));
+        let options = ReplayOptions {
+            revision: self.revision,
+            include_uncommitted: self.wal.include_uncommitted,
+            revision_beside_wal: beside.as_ref().and_then(|db| last_revision(db).ok()),
+            applied_beside_wal: beside.and_then(|db| Cluster::read(&db).consistent_index),
+        };
+        let index = Index::latest(base).map_err(|e| damage_failure(path, &e))?;
+        let replayed = replay_over_snapshot(path, base, &index, &wal, options)?;
+        let now = commit_to_layer(file, base, &replayed, |replayed, _| replayed.edits())
+            .map_err(|e| copy::failed(path, &e))?;
+        files.verify()?;
+        state::warn_of_damage(&files, &wal, replayed.applied_before);
+        if self.revision.is_none() {
+            state::warn_of_uncommitted(replayed.uncommitted);
+        }
+        let writes = plural::count(replayed.writes() as u64, "write");
+        let from = replayed.revision_before;
+        let to = replayed.revision;
+        let note = format!("the WAL added {writes}: revision {from} became {to}");
+        source.notes.push(note);
+        source.own = Some(wal.metadata.member);
+        if source.len.is_some() {
+            source.len = now.snapshot.meta().bytes_in_use().max(source.len);
+        }
+        drop(replayed);
+        source.opened.continue_with(now);
+        Ok(())
+    }
+
+    /// Refuses a source whose hash is wrong, or that is corrupted.
+    pub(in crate::ops) fn check(
+        &self,
+        path: &Path,
+        base: &Snapshot,
+        progress: &Progress,
+    ) -> Result<()> {
+        if !self.skip_hash_check && snapshot_hash::of(base, progress) == SnapshotHash::Wrong {
+            return Err(Failure::new(
+                format!("{}: {}", path.maybe_quote(), snapshot_hash::WRONG_HASH),
+                "It was changed or damaged after it was taken. Take another snapshot, or take this \
+                 one as it is: --skip-hash-check",
+            ));
+        }
+        let report = snapshot_hash::check(base, progress);
+        match report.findings.count(Severity::Error) {
+            0 if self.force => Ok(()),
+            0 => refuse_unusable_records(path, base),
+            count => Err(damage_failure(path, &plural::count(count, "error"))),
+        }
+    }
+}
+
+/// Finds the WAL that `--wal` names: a data directory's WAL, or a directory of segments.
+pub(super) fn locate_wal(wal_path: &Path, target: &DataDir) -> Result<DataDir> {
+    let has_segments = |wal: &Path| WalFiles::open(wal).map(|files| !files.is_empty());
+    let directory = replaced::data_dir_at(wal_path);
+    let is_target = is_same_path(directory.member(), target.member()) && target.has_wal();
+    if is_target || is_same_path(wal_path, target.wal()) {
+        return Ok(target.clone());
+    }
+    if directory.has_wal() {
+        return Ok(directory);
+    }
+    if wal_path.join("wal").is_dir() {
+        return Ok(DataDir::of_member(wal_path));
+    }
+    if wal_path.is_dir() && has_segments(wal_path)? {
+        // For `member/wal` itself, the parent is the member.
+        return Ok(DataDir::of_member(&wal_path.join("..")).with_wal_dir(Some(wal_path)));
+    }
+    Err(Failure::new(
+        format!("{} has no WAL", wal_path.maybe_quote()),
+        "Give --wal a data directory with member/wal, or the directory with the *.wal files.",
+    ))
+}
+
+/// Returns true if both paths exist, and lead to the same place.
+pub(super) fn is_same_path(one: &Path, other: &Path) -> bool {
+    one.canonicalize()
+        .is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
+}
+
+/// Returns the size of a snapshot without the hash at its end; `None` for any other database.
+pub(super) fn len_without_hash(state: &Snapshot) -> Option<u64> {
+    snapshot_hash::is_snapshot(state).then(|| state.file_len() - snapshot_hash::LEN as u64)
+}
+
+pub(super) fn damage_failure(path: &Path, why: &dyn std::fmt::Display) -> Failure {
+    let shown = path.maybe_quote();
+    Failure::new(
+        format!("{shown} is damaged: {why}"),
+        format!("See where, and what can be saved: boltfs check {shown}"),
+    )
+}
+
+/// Refuses a database with data that etcd or kube-apiserver cannot start from. A restore replaces
+/// bucket `members`.
+fn refuse_unusable_records(path: &Path, base: &Snapshot) -> Result<()> {
+    let mut worst: Option<Finding> = None;
+    check::check(base, &mut |finding| {
+        let least = worst.as_ref().map(|worst| worst.problem.severity());
+        let is_worse = finding.problem.severity() > least.unwrap_or(Consequence::ServedWrongly);
+        if is_worse && finding.bucket != b"members" {
+            worst = Some(finding);
+        }
+    });
+    let Some(finding) = worst else {
+        return Ok(());
+    };
+    let shown = path.maybe_quote();
+    let what = match &finding.key {
+        Some(key) => format!("{shown} has the object {}", visible::key(key)),
+        None => {
+            let bucket = finding.bucket.escape_ascii();
+            format!("etcd would not start from {shown}: bucket {bucket}")
+        }
+    };
+    Err(Failure::new(
+        format!("{what}: {}", finding.problem),
+        format!("See what to do: boltfs check {shown}. To restore it all the same, add --force."),
+    ))
+}
