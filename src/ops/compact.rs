@@ -63,11 +63,15 @@ impl Compaction {
     pub fn run(&self) -> Result<Compacted> {
         let options = &self.options;
         let path = open::find(&self.database, &options.wal)?;
-        let output = self
-            .output
-            .as_deref()
-            .map(|output| destination::resolve_new(output, NewFileOption::Output, &path, None))
-            .transpose()?;
+        let output = match &self.output {
+            Some(output) => Some(destination::resolve_new(
+                output,
+                NewFileOption::Output,
+                &path,
+                None,
+            )?),
+            None => None,
+        };
         let in_place = output.is_none();
         let opened = if in_place {
             open::open(&path, Access::Rewrite, WalMode::Leave, options)?
@@ -85,6 +89,7 @@ impl Compaction {
             new_file::remove_stale(target)
                 .map_err(|e| write_failure(target, &Error::io("begin", e).into()))?;
         }
+
         let progress = Progress::shown(&path);
         let report = self.check(&path, base, &progress)?;
         let job = Job {

@@ -62,7 +62,7 @@ impl DatabaseSource {
         self.open_to_copy().map(|(store, _)| store)
     }
 
-    /// Like [`DatabaseSource::open_to_read`]. Also returns true if the state is that of a damaged data
+    /// Like [`Self::open_to_read`]. Also returns true if the state is that of a damaged data
     /// directory, and may lack writes.
     ///
     /// # Errors
@@ -79,13 +79,13 @@ impl DatabaseSource {
     /// Opens the database for edits that go to `destination`.
     ///
     /// # Errors
-    /// As [`DatabaseSource::open_to_read`]. Also if a killed mount has left uncommitted edits, which would
+    /// As [`Self::open_to_read`]. Also if a killed mount has left uncommitted edits, which would
     /// no longer apply after a commit.
     pub fn open_to_edit(&self, destination: &Destination) -> Result<Store> {
         self.open_state_to_edit(destination, &|| None)
     }
 
-    /// Like [`DatabaseSource::open_to_edit`], but at the transaction that `select_txid` returns, if one of
+    /// Like [`Self::open_to_edit`], but at the transaction that `select_txid` returns, if one of
     /// the meta pages has it. `select_txid` is called while the database is locked.
     pub fn open_state_to_edit(
         &self,

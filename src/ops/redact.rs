@@ -105,7 +105,7 @@ impl RedactRequest {
             remaining: RefCell::default(),
             all: self.all,
             paths: &self.paths,
-            found: self.paths.iter().map(|_| Cell::default()).collect(),
+            has_matched: self.paths.iter().map(|_| Cell::default()).collect(),
             replaced: Cell::new(0),
         }
     }
@@ -186,17 +186,24 @@ impl<'a> Place<'a> {
     fn child(&self, key: &'a [u8]) -> Place<'a> {
         let is_root = self.depth == 0;
         let name = LazyCell::new(|| name::encode(key, Parent::root_if(is_root)));
-        let follow = |&(index, rest): &(usize, Option<&'a str>)| {
+        let mut paths = Vec::new();
+        for &(index, rest) in &self.paths {
             let Some(rest) = rest else {
-                return Some((index, None));
+                paths.push((index, None));
+                continue;
             };
-            let mut names = rest.splitn(2, '/');
-            (names.next()?.as_bytes() == &name[..]).then(|| (index, names.next()))
-        };
+            let (first, below) = match rest.split_once('/') {
+                Some((first, below)) => (first, Some(below)),
+                None => (rest, None),
+            };
+            if first.as_bytes() == &name[..] {
+                paths.push((index, below));
+            }
+        }
         Place {
             depth: self.depth + 1,
             top_level: is_root.then_some(key),
-            paths: self.paths.iter().filter_map(follow).collect(),
+            paths,
         }
     }
 
@@ -218,7 +225,7 @@ struct Redaction<'p> {
     all: bool,
     paths: &'p [String],
     /// For each path, true once it has matched.
-    found: Vec<Cell<bool>>,
+    has_matched: Vec<Cell<bool>>,
     /// Number of replaced values.
     replaced: Cell<u64>,
 }
@@ -266,7 +273,7 @@ impl Redaction<'_> {
             _ => {
                 let mut is_named = self.all;
                 for index in place.child(element.key).matched_paths() {
-                    self.found[index].set(true);
+                    self.has_matched[index].set(true);
                     is_named = true;
                 }
                 if is_named {
@@ -314,8 +321,11 @@ impl Redaction<'_> {
                 value
             }
             Redacted::Undecryptable(value, e) => {
-                let has_key = !matches!(e, DecryptError::Plugin(_));
-                self.count_undecoded(&e, e.advice().filter(|_| has_key));
+                let advice = match e {
+                    DecryptError::Plugin(_) => None,
+                    _ => e.advice(),
+                };
+                self.count_undecoded(&e, advice);
                 value
             }
         };
@@ -330,9 +340,9 @@ impl Redaction<'_> {
     /// one, or if all values are redacted.
     fn mark_matching_paths(&self, key: &str) -> bool {
         let mut is_named = self.all;
-        for (given, found) in self.paths.iter().zip(&self.found) {
+        for (given, has_matched) in self.paths.iter().zip(&self.has_matched) {
             if key.starts_with(given.trim_end_matches('/')) {
-                found.set(true);
+                has_matched.set(true);
                 is_named = true;
             }
         }
@@ -348,8 +358,8 @@ impl Redaction<'_> {
 
     /// Checks that every path has matched, and that at least one value was replaced.
     fn verify(&self, database: &str) -> Result<()> {
-        let mut paths = self.paths.iter().zip(&self.found);
-        if let Some((path, _)) = paths.find(|(_, found)| !found.get()) {
+        let mut paths = self.paths.iter().zip(&self.has_matched);
+        if let Some((path, _)) = paths.find(|(_, has_matched)| !has_matched.get()) {
             return Err(Failure::new(
                 format!("{database} has no {}", path.maybe_quote()),
                 "Nothing was written. Name a bucket, BUCKET/KEY, or a prefix of etcd keys.",

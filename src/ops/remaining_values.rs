@@ -26,7 +26,11 @@ pub fn notes(path: &Path, snapshot: &Snapshot, wal: Option<&WalOptions>) -> Vec<
             plural::count(plan.dropped, "old record")
         ));
     }
-    notes.extend(wal.and_then(|wal| data_dir_note(path, wal)));
+    if let Some(wal) = wal
+        && let Some(note) = data_dir_note(path, wal)
+    {
+        notes.push(note);
+    }
     notes
 }
 

@@ -95,21 +95,21 @@ pub enum RepairVerdict {
 impl Repaired {
     /// Returns the verdict, or the failure of a plan that was stopped.
     pub fn verdict(&self) -> std::result::Result<RepairVerdict, &Failure> {
-        Ok(match self {
-            Repaired::Stopped { failure, .. } => return Err(failure),
-            Repaired::Done { plan, .. } if plan.is_exact() => RepairVerdict::Exact,
-            Repaired::Done { .. } => RepairVerdict::WithLosses,
+        match self {
+            Repaired::Stopped { failure, .. } => Err(failure),
+            Repaired::Done { plan, .. } if plan.is_exact() => Ok(RepairVerdict::Exact),
+            Repaired::Done { .. } => Ok(RepairVerdict::WithLosses),
             Repaired::File {
                 file,
                 corrected_access,
-            } => match (&file.commit, file.trust) {
+            } => Ok(match (&file.commit, file.trust) {
                 (_, Trust::Stale) | (Some(_), Trust::Unverified) => RepairVerdict::WithLosses,
                 (Some(commit), Trust::Verified) if commit.plan.go_back => RepairVerdict::RolledBack,
                 (Some(_), Trust::Verified) => RepairVerdict::Exact,
                 (None, _) if *corrected_access => RepairVerdict::Exact,
                 (None, _) => RepairVerdict::NothingToDo,
-            },
-        })
+            }),
+        }
     }
 }
 
@@ -181,6 +181,7 @@ impl Repair {
             let corrected_access = note.is_some();
             return Ok(DirectoryOutcome::Sound { corrected_access });
         }
+
         self.refuse_existing_output()?;
         let inputs = self.open_inputs(&files.directory)?;
         // The result is copied into the new `member`, so it is built on the same disk.
@@ -210,7 +211,7 @@ impl Repair {
         progress: &Progress,
     ) -> Result<RepairReport> {
         let plan = &recovered.plan;
-        let given = self.invocation(inputs);
+        let invocation = self.invocation(inputs);
 
         let overrides = Overrides {
             force: self.force,
@@ -221,7 +222,7 @@ impl Repair {
             .iter()
             .find(|refusal| refusal.applies_despite(overrides))
         {
-            return Err(plan.failure(refusal, &given));
+            return Err(plan.failure(refusal, &invocation));
         }
         if !self.dry_run
             && let (Some(path), Some(file)) = (&self.backup, &files.database)
@@ -244,10 +245,12 @@ impl Repair {
             ..
         } = recovered;
         drop((file, snapshot));
+        let installed = installed.map_err(|e| self.explain_full_disk(e, files, inputs))?;
+
         let reporter = Reporter {
             plan: &plan,
-            installed: &installed.map_err(|e| self.explain_full_disk(e, files, inputs))?,
-            given: &given,
+            installed: &installed,
+            invocation: &invocation,
             output: self.output.as_deref(),
         };
         Ok(if self.dry_run {
@@ -274,11 +277,13 @@ impl Repair {
     }
 
     fn invocation(&self, inputs: &[Input]) -> Invocation<'_> {
-        let files = [("--output", &self.output), ("--backup", &self.backup)]
-            .into_iter()
-            .filter_map(|(option, path)| {
-                Some(format!("{option} {}", path.as_ref()?.maybe_quote()))
-            });
+        let mut files = Vec::new();
+        if let Some(output) = &self.output {
+            files.push(format!("--output {}", output.maybe_quote()));
+        }
+        if let Some(backup) = &self.backup {
+            files.push(format!("--backup {}", backup.maybe_quote()));
+        }
         let backups = inputs
             .iter()
             .filter(|input| input.member.is_none())
@@ -288,7 +293,7 @@ impl Repair {
             });
         Invocation {
             options: self.options_of_plan(),
-            files: files.collect(),
+            files,
             backup: backups.max_by_key(|backup| backup.revision),
             ..Invocation::new(&self.database, &self.options.wal)
         }

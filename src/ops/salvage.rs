@@ -95,10 +95,10 @@ impl SalvageRequest {
     /// The database cannot be read at all, or the new file or the report cannot be written.
     pub fn run(&self) -> Result<SalvageOutcome> {
         let around = open::directory_with_wal(&self.database, &self.options);
-        let given = around.as_ref().unwrap_or(&self.database);
+        let source = around.as_ref().unwrap_or(&self.database);
         // A meta page or a root page selects a state of the file, so the WAL has no part in it.
         let selects_state = self.state.meta.is_some() || self.state.root.is_some();
-        if !selects_state && let Some(directory) = self.salvage_directory(given)? {
+        if !selects_state && let Some(directory) = self.salvage_directory(source)? {
             return Ok(SalvageOutcome::Directory(Box::new(directory)));
         }
         Ok(SalvageOutcome::File(Box::new(self.salvage_file()?)))
@@ -106,17 +106,16 @@ impl SalvageRequest {
 
     fn resolve(&self, database: &Path) -> Result<NewFiles> {
         let target = resolve_new(&self.output, NewFileOption::Output, database, None)?;
-        let report = self
-            .report
-            .as_deref()
-            .map(|file| resolve_new(file, NewFileOption::Report, database, None))
-            .transpose()?;
+        let report = match &self.report {
+            Some(file) => Some(resolve_new(file, NewFileOption::Report, database, None)?),
+            None => None,
+        };
         Ok(NewFiles { target, report })
     }
 
-    /// Saves the recovered state. Returns `None` unless `given` is a damaged data directory.
-    fn salvage_directory(&self, given: &Path) -> Result<Option<SalvagedDirectory>> {
-        let Some(directory) = open::whole_directory(given, &self.options) else {
+    /// Saves the recovered state. Returns `None` unless `source` is a damaged data directory.
+    fn salvage_directory(&self, source: &Path) -> Result<Option<SalvagedDirectory>> {
+        let Some(directory) = open::whole_directory(source, &self.options) else {
             return Ok(None);
         };
         let database = directory.database();
@@ -127,7 +126,7 @@ impl SalvageRequest {
         };
         let _claim = output_lock::claim(&target)?;
         let model = diagnosed.files.database.as_ref().unwrap_or(&recovered.file);
-        let progress = Progress::shown(given);
+        let progress = Progress::shown(source);
         let checksum = Some(recovered.checksum);
         save(&recovered.file, checksum, model, &target, &progress)?;
         if let Some(place) = &report {
@@ -138,7 +137,7 @@ impl SalvageRequest {
             log::warn!("--likely changes nothing: probable keys are kept, and listed as doubtful");
         }
         Ok(Some(SalvagedDirectory {
-            directory: given.to_owned(),
+            directory: source.to_owned(),
             output: target,
             plan: recovered.plan.clone(),
         }))

@@ -123,7 +123,10 @@ impl SnapshotRequest {
         let copy = new
             .finish(source.file(), &meta, trailer, Placement::NewName, &progress)
             .map_err(|e| copy::failed(target, &e))?;
-        let mut notes = Vec::from_iter(note);
+        let mut notes = Vec::new();
+        if let Some(note) = note {
+            notes.push(note);
+        }
         if trailer == SnapshotHash::Wrong {
             notes.push(format!("{WRONG_HASH}, and is left out"));
         }

@@ -1,5 +1,5 @@
 //! Brings deleted keys back: opens the database and the sources of its history, lists the
-//! incidents or makes a [`UndeletePlan`], and stages the plan's values byte for byte.
+//! incidents or makes an [`UndeletePlan`], and stages the plan's values byte for byte.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
@@ -71,7 +71,7 @@ pub struct LoadedHistory<T> {
 pub struct StagedUndelete {
     store: Store,
     /// The plan, to be shown before the commit.
-    pub found: LoadedHistory<Arc<UndeletePlan>>,
+    pub history: LoadedHistory<Arc<UndeletePlan>>,
 }
 
 impl StagedUndelete {
@@ -93,10 +93,18 @@ struct Rebuilt {
 impl Rebuilt {
     /// Takes the history out of `opened`.
     fn take(opened: &mut Opened) -> Result<Rebuilt> {
-        let known = opened.history.take().map(|history| history.read());
-        let (snapshot, range) = known.transpose()?.flatten().unzip();
-        let snapshot = snapshot.unwrap_or_else(|| opened.snapshot.clone());
-        Ok(Rebuilt { snapshot, range })
+        if let Some(history) = opened.history.take()
+            && let Some((snapshot, range)) = history.read()?
+        {
+            return Ok(Rebuilt {
+                snapshot,
+                range: Some(range),
+            });
+        }
+        Ok(Rebuilt {
+            snapshot: opened.snapshot.clone(),
+            range: None,
+        })
     }
 
     fn past(&self) -> DatabaseHistory<'_> {
@@ -110,10 +118,12 @@ impl Rebuilt {
     fn verify(&self, revision: i64) -> Result<()> {
         let next = "Give another revision.";
         Index::at(&self.snapshot, revision).map_err(|e| Failure::new(e.to_string(), next))?;
-        self.range
-            .as_ref()
-            .and_then(|range| range.refusal(revision))
-            .map_or(Ok(()), Err)
+        if let Some(range) = &self.range
+            && let Some(refusal) = range.refusal(revision)
+        {
+            return Err(refusal);
+        }
+        Ok(())
     }
 }
 
@@ -146,20 +156,20 @@ impl Undelete<'_> {
             },
             ..self.source.clone()
         };
-        let (store, found) = source.open_to_edit_with(destination, |opened| self.plan(opened))?;
+        let (store, history) = source.open_to_edit_with(destination, |opened| self.plan(opened))?;
         let vfs = store.vfs();
-        let plan = Arc::new(found.result);
+        let plan = Arc::new(history.result);
         damage::check_before_mount(&store);
         vfs.set_history_source(Arc::new(Planned(Arc::clone(&plan))));
         for (key, put) in &plan.puts {
             stage_key(&vfs, key, put).map_err(|e| vfs_failure(&store, &visible::key(key), &e))?;
         }
-        let found = LoadedHistory {
+        let history = LoadedHistory {
             result: plan,
-            older_sources: found.older_sources,
-            old_members: found.old_members,
+            older_sources: history.older_sources,
+            old_members: history.old_members,
         };
-        Ok(StagedUndelete { store, found })
+        Ok(StagedUndelete { store, history })
     }
 
     fn plan(&self, opened: &mut Opened) -> Result<LoadedHistory<UndeletePlan>> {
@@ -203,6 +213,7 @@ impl Undelete<'_> {
         {
             return Err(failure);
         }
+
         let databases = Databases {
             roots: &all_roots(live, &index),
             live,
@@ -319,21 +330,24 @@ impl Undelete<'_> {
     /// Returns `None` if no command line can name the key or its source.
     pub fn command_to_show<T>(
         &self,
-        found: &LoadedHistory<T>,
+        history: &LoadedHistory<T>,
         key: &[u8],
         location: &ValueLocation,
     ) -> Option<String> {
         let wal = &self.source.view.wal;
         let database = &self.source.database;
-        let is_plain = |key: &&str| !key.starts_with('-') && !key.contains(char::is_control);
-        let key = std::str::from_utf8(key).ok().filter(is_plain)?;
-        let moved = old_member(database).filter(|newest| !found.old_members.contains(newest));
+        let key = std::str::from_utf8(key).ok()?;
+        if key.starts_with('-') || key.contains(char::is_control) {
+            return None;
+        }
+        // A commit to a data directory has moved the WAL into a new `member.old-DATE`.
+        let moved = old_member(database).filter(|newest| !history.old_members.contains(newest));
         let other = match location.origin {
             HistoryOrigin::Database => None,
             HistoryOrigin::Wal if moved.is_some() && wal.dir.is_some() => return None,
             HistoryOrigin::Wal => moved.as_deref(),
             HistoryOrigin::OldMember(age) => {
-                Some(found.old_members.iter().rev().nth(age)?.as_path())
+                Some(history.old_members.iter().rev().nth(age)?.as_path())
             }
             HistoryOrigin::Backup => Some(self.from?),
         };
@@ -407,7 +421,7 @@ fn stage_key(vfs: &Vfs, key: &[u8], put: &PlannedPut) -> vfs::Result<()> {
     };
     for segment in segments {
         dir = match vfs.lookup(dir, segment) {
-            Ok(found) if found.kind == NodeKind::Directory => found.ino,
+            Ok(attr) if attr.kind == NodeKind::Directory => attr.ino,
             Ok(_) => {
                 vfs.rename(
                     dir,
@@ -424,7 +438,7 @@ fn stage_key(vfs: &Vfs, key: &[u8], put: &PlannedPut) -> vfs::Result<()> {
     }
     if vfs
         .lookup(dir, &name)
-        .is_ok_and(|found| found.kind == NodeKind::Directory)
+        .is_ok_and(|attr| attr.kind == NodeKind::Directory)
     {
         name = second_name(&name)?;
     }

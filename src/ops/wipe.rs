@@ -175,10 +175,12 @@ fn commit_and_overwrite(
 /// Removes the hidden copy of the database that a killed command has left next to it. That file
 /// contains deleted data too.
 fn remove_leftover(path: &Path, dry_run: bool) -> Result<()> {
-    let hidden = new_file::hidden_name(path).ok();
-    let Some(hidden) = hidden.filter(|hidden| hidden.symlink_metadata().is_ok()) else {
+    let Ok(hidden) = new_file::hidden_name(path) else {
         return Ok(());
     };
+    if hidden.symlink_metadata().is_err() {
+        return Ok(());
+    }
     let leftover = format!(
         "{}, a copy that an interrupted command left behind",
         hidden.maybe_quote()

@@ -121,9 +121,10 @@ impl UndeleteArgs {
             let what = "an incident is undone in all of its namespaces";
             return Err(Failure::new(what, "Omit -n, or name the objects."));
         }
+
         let staged = undelete.stage(&self.edit.destination())?;
-        let found = &staged.found;
-        let plan = &found.result;
+        let history = &staged.history;
+        let plan = &history.result;
         for target in &plan.targets {
             report_target(target, &undelete);
         }
@@ -138,7 +139,7 @@ impl UndeleteArgs {
         report_neighbours(plan, &undelete);
         say(&summary(plan));
         for (finding, keys) in &plan.findings {
-            let text = describe_finding(finding, &found.older_sources);
+            let text = describe_finding(finding, &history.older_sources);
             let keys = format_keys(keys);
             if finding.is_loss() || *finding == KeyFinding::StorageMayBeDeleted {
                 log::warn!("{text}{keys}");
@@ -146,13 +147,14 @@ impl UndeleteArgs {
                 say(&format!("note: {text}{keys}"));
             }
         }
+
         if reported(staged.commit(self.edit.policy())?) != SUCCESS {
             return Ok(TROUBLE);
         }
         let commands = plan
             .locations
             .iter()
-            .filter_map(|(key, at)| undelete.command_to_show(found, key, at));
+            .filter_map(|(key, at)| undelete.command_to_show(history, key, at));
         for command in commands.take(MAX_SHOWN) {
             say(&format!("to see an old value: {command}"));
         }
@@ -169,8 +171,8 @@ impl UndeleteArgs {
             return Err(Failure::new(what, format!("List the deletions: {command}")));
         }
         let mut opened = open_as_recorded(&self.file)?;
-        let found = undelete.list(&mut opened)?;
-        let listing = &found.result;
+        let history = undelete.list(&mut opened)?;
+        let listing = &history.result;
         let entries = listing
             .incidents
             .iter()
@@ -182,13 +184,13 @@ impl UndeleteArgs {
                 plural::subject(listing.omitted, "older incident")
             ));
         } else if listing.incidents.is_empty() {
-            let scope = self.namespace.as_deref().map(|name| {
-                format!(
+            let scope = match &self.namespace {
+                Some(name) => format!(
                     " in namespace {}. List all deletions: {command}",
                     line(name)
-                )
-            });
-            let scope = scope.unwrap_or_default();
+                ),
+                None => String::new(),
+            };
             say(&format!("the history has no deletion to undo{scope}"));
         }
         // Revision 2 is the first write of a cluster.
@@ -196,7 +198,7 @@ impl UndeleteArgs {
             say(&format!(
                 "the history begins at revision {}. To undo an older deletion, name what was \
                  deleted. {}",
-                listing.oldest, found.older_sources
+                listing.oldest, history.older_sources
             ));
         }
         let is_damaged = listing.is_damaged || opened.is_inexact();

@@ -102,9 +102,10 @@ fn print_differences(stores: &[Store; 2], view: &ViewOptions, mut printer: Print
         print_keys(trees, keys, &mut compared, &mut printer).map_err(damaged)?;
     }
     // The MVCC records are not listed again as a bucket if they were compared as keys.
-    let records = names
-        .filter(|_| has_keys)
-        .map(|names| names.records.as_bytes());
+    let records = match names {
+        Some(names) if has_keys => Some(names.records.as_bytes()),
+        _ => None,
+    };
     let mut buckets: BTreeMap<Vec<u8>, [Option<PathEntry>; 2]> = BTreeMap::new();
     for (side, vfs) in [&old, &new].into_iter().enumerate() {
         let root = root(&stores[side])?;

@@ -19,10 +19,18 @@ type Decoder = fn(&[u8]) -> Option<Vec<FieldLine>>;
 /// missing. Returns `None` if a value cannot be decoded, or if no field shows the difference.
 pub fn diff_fields(values: [Option<&[u8]>; 2]) -> Option<Vec<Changed>> {
     let decoders: [Decoder; 2] = [fields, decoded_lines];
-    decoders.into_iter().find_map(|decode| {
-        let [old, new] = values.map(|value| value.map_or(Some(Vec::new()), decode));
-        Some(diff_field_lines(&old?, &new?)).filter(|changed| !changed.is_empty())
-    })
+    for decode in decoders {
+        // A missing value has no fields.
+        let [Some(old), Some(new)] = values.map(|value| value.map_or(Some(Vec::new()), decode))
+        else {
+            continue;
+        };
+        let changed = diff_field_lines(&old, &new);
+        if !changed.is_empty() {
+            return Some(changed);
+        }
+    }
+    None
 }
 
 /// Returns the lines of `.boltfs/decoded`, for the formats that cannot be shown as JSON.

@@ -26,15 +26,11 @@ pub struct Stat {
 impl Stat {
     /// Counts a change with its old and its new value.
     pub fn add(&mut self, change: &ShownChange, sides: &[Option<ChangeValue<'_>>; 2], form: Form) {
-        let description = match (&change.from, &change.sequence) {
-            _ if !change.bucket => self
-                .count_lines(sides, form)
-                .unwrap_or_else(|| describe_lengths(sides)),
-            (Some(from), _) => format!("moved from {from}"),
-            (None, Some([old, new])) if change.kind == ShownKind::Changed => {
-                format!("sequence {old} → {new}")
-            }
-            _ => format!("bucket {}", change.kind),
+        let description = if change.bucket {
+            describe_bucket(change)
+        } else {
+            self.count_lines(sides, form)
+                .unwrap_or_else(|| describe_lengths(sides))
         };
         self.rows.push((change.path.clone(), description));
     }
@@ -56,6 +52,16 @@ impl Stat {
         self.added += added;
         self.removed += removed;
         Some(format!("+{added} -{removed}"))
+    }
+}
+
+fn describe_bucket(change: &ShownChange) -> String {
+    match (&change.from, &change.sequence) {
+        (Some(from), _) => format!("moved from {from}"),
+        (None, Some([old, new])) if change.kind == ShownKind::Changed => {
+            format!("sequence {old} → {new}")
+        }
+        _ => format!("bucket {}", change.kind),
     }
 }
 

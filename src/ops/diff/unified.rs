@@ -155,12 +155,8 @@ impl<W: Write> Diff<W> {
             });
         }
         for (side, sign, part) in [(old, '-', Part::Removed), (new, '+', Part::Added)] {
-            for line in side
-                .as_ref()
-                .and_then(bytes_if_short)
-                .into_iter()
-                .flat_map(hex_lines)
-            {
+            let bytes = side.as_ref().and_then(bytes_if_short).unwrap_or_default();
+            for line in hex_lines(bytes) {
                 self.write_line(part, &format!("{sign}{line}"))?;
             }
         }

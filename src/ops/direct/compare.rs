@@ -51,6 +51,7 @@ pub fn for_each_difference_with_progress(
             entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
             entries.into_iter().peekable()
         });
+        // Merge the sorted listings. A key and a bucket of the same name are not a pair.
         loop {
             let order = match (olds.peek(), news.peek()) {
                 (None, None) => break,
@@ -60,8 +61,11 @@ pub fn for_each_difference_with_progress(
                 (Some(_), None) => Ordering::Less,
                 (None, Some(_)) => Ordering::Greater,
             };
-            let a = olds.next_if(|_| order.is_le());
-            let b = news.next_if(|_| order.is_ge());
+            let (a, b) = match order {
+                Ordering::Less => (olds.next(), None),
+                Ordering::Equal => (olds.next(), news.next()),
+                Ordering::Greater => (None, news.next()),
+            };
             let is_same = is_same_entry([old, new], [a.as_ref(), b.as_ref()])?;
             if !is_same && !each(a.as_ref(), b.as_ref())? {
                 return Ok(());

@@ -59,6 +59,28 @@ impl Manifest {
         documents.iter().map(parse).collect()
     }
 
+    /// Returns the namespace of a namespaced object: its own, or else `default`.
+    fn namespace<'a>(&'a self, default: Option<&'a str>) -> Result<&'a str> {
+        let Identity {
+            kind,
+            name,
+            namespace,
+            ..
+        } = Identity::of(&self.object);
+        match (namespace, default) {
+            ("", None | Some("")) => {
+                let why = format!("{kind} {name} has no metadata.namespace");
+                Err(self.refusal(&why, "Add that field, or give --namespace NAME."))
+            }
+            ("", Some(default)) => Ok(default),
+            (own, Some(default)) if own != default => {
+                let why = format!("{kind} {name} is in the namespace {own}, not in {default}");
+                Err(self.refusal(&why, "Correct the file, or omit --namespace."))
+            }
+            (own, _) => Ok(own),
+        }
+    }
+
     fn refusal(&self, why: &str, next: &str) -> Failure {
         let what = line(&format!("{}: {why}", self.origin)).into_owned();
         Failure::new(what, format!("Nothing was changed. {next}"))
@@ -164,7 +186,7 @@ fn assign_key(
         api_version,
         kind,
         name,
-        namespace: own,
+        ..
     } = identity;
     let Some((root, location)) = layout.locate(root, &identity) else {
         let why = format!("the cluster has no resource for the kind {kind} of {api_version}");
@@ -176,18 +198,10 @@ fn assign_key(
         let why = format!("the {kind} has no metadata.name");
         return Err(manifest.refusal(&why, "Add a name; boltfs does not generate one."));
     }
-    identity.namespace = match (own, default_namespace) {
-        _ if !location.is_namespaced => "",
-        ("", None | Some("")) => {
-            let why = format!("{kind} {name} has no metadata.namespace");
-            return Err(manifest.refusal(&why, "Add that field, or give --namespace NAME."));
-        }
-        ("", Some(given)) => given,
-        (own, Some(given)) if own != given => {
-            let why = format!("{kind} {name} is in the namespace {own}, not in {given}");
-            return Err(manifest.refusal(&why, "Correct the file, or omit --namespace."));
-        }
-        (own, _) => own,
+    identity.namespace = if location.is_namespaced {
+        manifest.namespace(default_namespace)?
+    } else {
+        ""
     };
     let key = location.key(root, identity.namespace, name);
     placement::check(&key, root, &identity, Some(&location))

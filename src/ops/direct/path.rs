@@ -92,20 +92,20 @@ pub fn tree_name(store: &Store) -> Option<&'static str> {
     programs::of(store.vfs().snapshot()).map(|program| program.names().tree)
 }
 
-/// Returns `given`, prefixed with the key tree if it is an etcd key such as `/registry/…`.
-pub fn resolve_etcd_key<'a>(store: &Store, given: &'a OsStr) -> Cow<'a, OsStr> {
+/// Returns `typed`, prefixed with the key tree if it is an etcd key such as `/registry/…`.
+pub fn resolve_etcd_key<'a>(store: &Store, typed: &'a OsStr) -> Cow<'a, OsStr> {
     let vfs = store.vfs();
     let is_in_root = |name: &[u8]| vfs.lookup(Ino::ROOT, name).is_ok();
-    let has_slash = given.as_encoded_bytes().starts_with(b"/");
-    match (path_components(given).first(), tree_name(store)) {
+    let has_slash = typed.as_encoded_bytes().starts_with(b"/");
+    match (path_components(typed).first(), tree_name(store)) {
         (Some(first), Some(tree))
             if has_slash && !is_in_root(first) && is_in_root(tree.as_bytes()) =>
         {
             let mut path = OsString::from(tree);
-            path.push(given);
+            path.push(typed);
             Cow::Owned(path)
         }
-        _ => Cow::Borrowed(given),
+        _ => Cow::Borrowed(typed),
     }
 }
 
@@ -136,60 +136,60 @@ pub fn find_exact(store: &Store, path: &OsStr) -> Result<Option<PathEntry>> {
     lookup(&store.vfs(), path).map_err(|e| vfs_failure(store, &path.to_string_lossy(), &e))
 }
 
-/// Returns the entries that `given` matches. `*`, `?` and `[…]` are wildcards, unless an entry has
+/// Returns the entries that `typed` matches. `*`, `?` and `[…]` are wildcards, unless an entry has
 /// exactly that name. They match names, and the bytes of keys.
 ///
 /// # Errors
 /// Nothing matches, or a bucket on the path is damaged.
-pub fn find(store: &Store, given: &OsStr) -> Result<Vec<PathEntry>> {
-    let found = find_matches(store, given)?;
-    if found.is_empty() {
-        return Err(not_found_failure(store, given));
+pub fn find(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
+    let matches = find_matches(store, typed)?;
+    if matches.is_empty() {
+        return Err(not_found_failure(store, typed));
     }
-    Ok(found)
+    Ok(matches)
 }
 
 /// Like [`find`], but the result may be empty.
 ///
 /// # Errors
 /// A bucket on the path is damaged.
-pub fn find_matches(store: &Store, given: &OsStr) -> Result<Vec<PathEntry>> {
-    let mut found = Vec::new();
-    for_each_match(store, given, &mut |entry| {
-        found.push(entry);
+pub fn find_matches(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
+    let mut matches = Vec::new();
+    for_each_match(store, typed, &mut |entry| {
+        matches.push(entry);
         true
     })?;
-    Ok(found)
+    Ok(matches)
 }
 
-/// Calls `each` with the entries that `given` matches, until it returns `false`. Unlike [`find`],
+/// Calls `each` with the entries that `typed` matches, until it returns `false`. Unlike [`find`],
 /// this does not keep the matches of the last component in memory.
 ///
 /// # Errors
 /// As [`find`].
 pub fn find_each(
     store: &Store,
-    given: &OsStr,
+    typed: &OsStr,
     each: &mut dyn FnMut(PathEntry) -> bool,
 ) -> Result<()> {
     let mut has_match = false;
-    for_each_match(store, given, &mut |entry| {
+    for_each_match(store, typed, &mut |entry| {
         has_match = true;
         each(entry)
     })?;
     if !has_match {
-        return Err(not_found_failure(store, given));
+        return Err(not_found_failure(store, typed));
     }
     Ok(())
 }
 
 fn for_each_match(
     store: &Store,
-    given: &OsStr,
+    typed: &OsStr,
     each: &mut dyn FnMut(PathEntry) -> bool,
 ) -> Result<()> {
     let vfs = store.vfs();
-    let path = resolve_etcd_key(store, given);
+    let path = resolve_etcd_key(store, typed);
     let names = path_components(&path);
     let root = root(store)?;
     if names.is_empty() {
@@ -220,23 +220,22 @@ fn for_each_match(
     result
 }
 
-/// Finds the one entry that `given` names.
+/// Finds the one entry that `typed` names.
 ///
 /// # Errors
 /// As [`find`], and if it matches several.
-pub fn find_one(store: &Store, given: &OsStr) -> Result<PathEntry> {
-    let mut found = find(store, given)?;
-    match (found.pop(), found.len()) {
-        (Some(entry), 0) => Ok(entry),
-        (_, more) => Err(Failure::new(
-            format!(
-                "{} matches {} entries",
-                line(&given.to_string_lossy()),
-                more + 1
-            ),
-            "Name one.",
-        )),
+pub fn find_one(store: &Store, typed: &OsStr) -> Result<PathEntry> {
+    let mut matches = find(store, typed)?;
+    if matches.len() == 1
+        && let Some(entry) = matches.pop()
+    {
+        return Ok(entry);
     }
+    let shown = typed.to_string_lossy();
+    Err(Failure::new(
+        format!("{} matches {} entries", line(&shown), matches.len()),
+        "Name one.",
+    ))
 }
 
 /// Calls `each` with the entries of `parent` that `name` matches, until it returns `false`.
@@ -280,25 +279,26 @@ pub fn for_each_child(
 }
 
 /// Returns the failure for a path that does not exist.
-fn not_found_failure(store: &Store, given: &OsStr) -> Failure {
-    let path = given.to_string_lossy();
+fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
+    let path = typed.to_string_lossy();
     let database = store.path().maybe_quote();
     // Without quotes, final dots would be taken for the end of the sentence.
     let shown = path.maybe_quote().force(path.ends_with('.'));
     let what = format!("{database} has no {shown}");
     let below = path.trim_start_matches('/');
-    if let Some(tree) = tree_name(store).filter(|tree| !below.starts_with(tree))
+    if let Some(tree) = tree_name(store)
+        && !below.starts_with(tree)
         && let in_tree = format!("{tree}/{below}")
-        && find_matches(store, in_tree.as_ref()).is_ok_and(|found| !found.is_empty())
+        && find_matches(store, in_tree.as_ref()).is_ok_and(|matches| !matches.is_empty())
     {
         return Failure::new(
             what,
             format!("It is one of etcd's keys: {}", in_tree.maybe_quote()),
         );
     }
-    let next = match encoded_name_advice(store, given) {
+    let next = match encoded_name_advice(store, typed) {
         Some(next) => next,
-        None if path_components(given).contains(&&b".."[..]) => {
+        None if path_components(typed).contains(&&b".."[..]) => {
             "Paths in a database cannot contain \"..\": give the path from the root.".to_owned()
         }
         None => list_advice(store),
@@ -323,12 +323,12 @@ pub fn creation_failure(store: &Store, path: &str, e: &Error) -> Failure {
     }
 }
 
-/// Returns advice with the encoded name, if `given` is another spelling of an existing key.
-pub fn encoded_name_advice(store: &Store, given: &OsStr) -> Option<String> {
-    let given = given.as_encoded_bytes();
-    let given = given.strip_prefix(b".boltfs/decoded/").unwrap_or(given);
-    let path = spelling::find_existing(&store.vfs(), given)?;
-    (path.as_bytes() != given).then(|| format!("Use its encoded name: {}", path.maybe_quote()))
+/// Returns advice with the encoded name, if `typed` is another spelling of an existing key.
+pub fn encoded_name_advice(store: &Store, typed: &OsStr) -> Option<String> {
+    let typed = typed.as_encoded_bytes();
+    let typed = typed.strip_prefix(b".boltfs/decoded/").unwrap_or(typed);
+    let path = spelling::find_existing(&store.vfs(), typed)?;
+    (path.as_bytes() != typed).then(|| format!("Use its encoded name: {}", path.maybe_quote()))
 }
 
 /// Returns the advice for a path that does not exist.

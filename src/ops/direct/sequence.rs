@@ -39,9 +39,10 @@ pub fn set(store: &Store, bucket: &PathEntry, number: u64, force: bool) -> Resul
     let current = get(store, bucket)?;
     if !force && let Err(reuse) = refuse_reuse(store, bucket, current, number) {
         // --force overrides both refusals, so the user must see both before adding it.
-        store
-            .refuse_overwriting_lost_commit()
-            .inspect_err(|_| say(&reuse))?;
+        if let Err(lost_commit) = store.refuse_overwriting_lost_commit() {
+            say(&reuse);
+            return Err(lost_commit);
+        }
         return Err(reuse);
     }
     let digits = number.to_string();

@@ -82,11 +82,12 @@ pub fn read(objects: &Objects) -> Vec<ServedResource> {
         }
     }
     let mut resources = Resource::built_in().to_vec();
-    let events = Resource::of_kind("v1", "Event").cloned();
-    resources.extend(events.map(|events| Resource {
-        group: EVENTS_GROUP.to_owned(),
-        ..events
-    }));
+    if let Some(events) = Resource::of_kind("v1", "Event") {
+        resources.push(Resource {
+            group: EVENTS_GROUP.to_owned(),
+            ..events.clone()
+        });
+    }
     let mut entries: Vec<ServedResource> = resources
         .into_iter()
         .map(|resource| built_in_entry(objects, resource, &served))
@@ -164,8 +165,14 @@ impl ServedResource {
         };
         served.sort_by_key(|version| Reverse(version_priority(version)));
         let is_usable = |version: &String| samples.iter().any(|sample| fits(sample, version));
-        let unusable = served.iter().position(is_usable).unwrap_or(served.len());
-        let mut offered = served.split_off(if samples.is_empty() { 0 } else { unusable });
+        // Skip the preferred versions to which no stored object can be converted.
+        let first_usable = if samples.is_empty() {
+            0
+        } else {
+            served.iter().position(is_usable).unwrap_or(served.len())
+        };
+        let mut offered = served.split_off(first_usable);
+        // An object that does not fit the best version is offered in its stored one.
         for sample in samples {
             let (stored_group, stored) = split_api_version(sample.text_at(&["apiVersion"]));
             if stored_group == group && !offered.first().is_some_and(|best| fits(sample, best)) {
@@ -180,21 +187,20 @@ impl ServedResource {
 /// Returns one object for each version that is stored below `prefix`. Of the objects that are
 /// encrypted or not protobuf only the first is looked at, because each would have to be decoded.
 fn sample_objects(objects: &Objects, prefix: &str) -> Vec<Node> {
-    let mut seen = BTreeSet::new();
-    // `seen` records each version, so only its first object passes the filter.
-    let is_new = |&position: &usize| {
+    let mut seen_versions = BTreeSet::new();
+    let mut samples = Vec::new();
+    for position in objects.range(prefix) {
         let value = objects.stored(position).map_or(&[][..], |kv| kv.value);
-        seen.insert(
-            object::open(value)
-                .map(|envelope| envelope.api_version)
-                .ok(),
-        )
-    };
-    objects
-        .range(prefix)
-        .filter(is_new)
-        .filter_map(|position| objects.read(position).ok())
-        .collect()
+        let version = object::open(value)
+            .map(|envelope| envelope.api_version)
+            .ok();
+        if seen_versions.insert(version)
+            && let Ok(object) = objects.read(position)
+        {
+            samples.push(object);
+        }
+    }
+    samples
 }
 
 fn built_in_entry(objects: &Objects, resource: Resource, discovery: &Discovery) -> ServedResource {
@@ -255,13 +261,13 @@ fn custom_entry(objects: &Objects, definition: &Node) -> Option<ServedResource> 
     };
     let prefix = objects.prefix(&resource.directory);
     let mut entry = ServedResource::new(resource, prefix, spec.text_at(&["scope"]) != "Cluster");
-    for (field, value) in [
-        (&mut entry.singular, "singular"),
-        (&mut entry.list_kind, "listKind"),
-    ] {
-        if !name(value).is_empty() {
-            *field = name(value);
-        }
+    let singular = name("singular");
+    if !singular.is_empty() {
+        entry.singular = singular;
+    }
+    let list_kind = name("listKind");
+    if !list_kind.is_empty() {
+        entry.list_kind = list_kind;
     }
     entry.categories = names("categories");
     entry.conversion = match spec.text_at(&["conversion", "strategy"]) {
@@ -309,11 +315,13 @@ fn undeclared_entries(objects: &Objects, declared: &[ServedResource]) -> Vec<Ser
                 continue;
             };
             let prefix = format!("{root}{}/", key.directory);
+            // Skip the other objects of this resource.
             positions.start = positions.start.max(objects.range(&prefix).end);
             if !declared.contains(&*prefix)
                 && let Ok(object) = objects.read(position)
+                && let Some(entry) = entry_from_object(&object, &key, prefix)
             {
-                entries.extend(entry_from_object(&object, &key, prefix));
+                entries.push(entry);
             }
         }
     }

@@ -42,14 +42,13 @@ fn group_document(entries: &[Arc<ServedResource>], name: &str) -> Option<Value> 
         .collect();
     versions.sort_by_key(|version| (Reverse(version_priority(version)), *version));
     versions.dedup();
-    let describe =
-        |version| json!({"groupVersion": join_api_version(name, version), "version": version});
     let versions: Vec<Value> = versions
         .into_iter()
-        .map(|version| describe(version.as_str()))
+        .map(|version| json!({"groupVersion": join_api_version(name, version), "version": version}))
         .collect();
+    let preferred = versions.first()?;
     Some(json!({"kind": "APIGroup", "apiVersion": "v1", "name": name,
-                "preferredVersion": versions.first()?, "versions": versions}))
+                "preferredVersion": preferred, "versions": versions}))
 }
 
 fn resource_list(entries: &[Arc<ServedResource>], group: &str, version: &str) -> Option<Value> {
@@ -63,8 +62,9 @@ fn resource_list(entries: &[Arc<ServedResource>], group: &str, version: &str) ->
                "categories": entry.categories})
     });
     let resources: Vec<Value> = resources.collect();
-    (!resources.is_empty()).then(|| {
-        json!({"kind": "APIResourceList", "apiVersion": "v1",
-               "groupVersion": join_api_version(group, version), "resources": resources})
-    })
+    if resources.is_empty() {
+        return None;
+    }
+    Some(json!({"kind": "APIResourceList", "apiVersion": "v1",
+                "groupVersion": join_api_version(group, version), "resources": resources}))
 }

@@ -58,7 +58,7 @@ impl Reply {
     }
 
     /// Starts the response with the first chunk of `listing`.
-    fn of(mut listing: ListResponse) -> Result<Reply, Status> {
+    fn from_listing(mut listing: ListResponse) -> Result<Reply, Status> {
         let mut reply = Reply::new(StatusCode::OK, "");
         reply.start = listing.next_chunk()?;
         if let Some(stored) = &listing.unconverted {
@@ -112,6 +112,7 @@ impl Api {
         if Api::needs_body(request) {
             return answer_access_review(body);
         }
+
         let segments: Vec<_> = request
             .uri
             .path()
@@ -120,10 +121,11 @@ impl Api {
             .map(|segment| percent_decode_str(segment).decode_utf8_lossy())
             .collect();
         let path: Vec<&str> = segments.iter().map(|segment| &**segment).collect();
-        let target = ResourcePath::of(&path);
-        let subresource = target.and_then(|target| target.subresource);
-        if let Some(live) = subresource.filter(|name| LIVE_SUBRESOURCES.contains(name)) {
-            return Err(Status::needs_cluster(live));
+        let target = ResourcePath::parse(&path);
+        if let Some(subresource) = target.and_then(|target| target.subresource)
+            && LIVE_SUBRESOURCES.contains(&subresource)
+        {
+            return Err(Status::needs_cluster(subresource));
         }
         if request.method != Method::GET && request.method != Method::HEAD {
             return Err(Status::read_only());
@@ -139,9 +141,14 @@ impl Api {
             .get(ACCEPT)
             .and_then(|value| value.to_str().ok());
         let table = table_version(accept.unwrap_or_default())?;
+
         let mut key = entry.prefix.clone();
-        key.extend(target.namespace.map(|namespace| format!("{namespace}/")));
-        key.extend(target.name);
+        if let Some(namespace) = target.namespace {
+            key.push_str(&format!("{namespace}/"));
+        }
+        if let Some(name) = target.name {
+            key.push_str(name);
+        }
         let reply = match target.name {
             Some(_) => self.get(entry, &target, &key, &query, table),
             None => self.list(entry, &target, &key, &query, table),
@@ -221,7 +228,7 @@ impl Api {
                 ResponseShape::List,
                 table,
             )?;
-            return Reply::of(listing);
+            return Reply::from_listing(listing);
         }
         // A typed client would read another version as an empty object, so this is an error.
         let requested = join_api_version(target.group, target.version);
@@ -297,7 +304,7 @@ impl Api {
             shape,
             table,
         )?;
-        let mut reply = Reply::of(listing)?;
+        let mut reply = Reply::from_listing(listing)?;
         if shape == ResponseShape::Events {
             reply.idle = Some(timeout.map_or(Duration::MAX, Duration::from_secs));
         }
@@ -309,10 +316,10 @@ impl Api {
 fn answer_access_review(body: &[u8]) -> Result<Reply, Status> {
     let invalid = || Status::bad_request("the body is not a SelfSubjectAccessReview");
     let review = object::read(body).ok_or_else(invalid)?;
-    let mut attributes = ["resourceAttributes", "nonResourceAttributes"]
-        .into_iter()
-        .filter_map(|name| review.at(&["spec", name]));
-    let attributes = attributes.next().ok_or_else(invalid)?;
+    let attributes = review
+        .at(&["spec", "resourceAttributes"])
+        .or_else(|| review.at(&["spec", "nonResourceAttributes"]))
+        .ok_or_else(invalid)?;
     let is_allowed = matches!(attributes.text_at(&["verb"]), "get" | "list" | "watch")
         && !LIVE_SUBRESOURCES.contains(&attributes.text_at(&["subresource"]));
     let answer = json!({"kind": "SelfSubjectAccessReview", "apiVersion": "authorization.k8s.io/v1",

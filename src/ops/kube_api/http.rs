@@ -164,6 +164,7 @@ fn build_response(reply: Reply) -> Response<Chunks> {
     for warning in reply.warnings {
         let words: Vec<&str> = warning.split_whitespace().collect();
         let quoted = words.join(" ").replace('\\', "\\\\").replace('"', "\\\"");
+        // RFC 7234: the code of a persistent warning, no agent, and a quoted string.
         if let Ok(value) = HeaderValue::from_bytes(format!("299 - \"{quoted}\"").as_bytes()) {
             headers.append(WARNING, value);
         }

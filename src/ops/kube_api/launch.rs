@@ -72,16 +72,16 @@ pub struct Launch {
 }
 
 impl Launch {
-    /// Prepares `given`, or the user's shell if it is empty. `directory` has the kubeconfig, and
+    /// Prepares `command`, or the user's shell if it is empty. `directory` has the kubeconfig, and
     /// gets the startup files.
     ///
     /// # Errors
     /// A file cannot be written.
-    pub fn prepare(given: &[OsString], directory: &PrivateDirectory) -> io::Result<Launch> {
+    pub fn prepare(command: &[OsString], directory: &PrivateDirectory) -> io::Result<Launch> {
         let shell = env::var_os("SHELL")
             .filter(|shell| !shell.is_empty())
             .unwrap_or_else(|| "/bin/sh".into());
-        let (program, arguments) = given.split_first().unwrap_or((&shell, &[]));
+        let (program, arguments) = command.split_first().unwrap_or((&shell, &[]));
         let files = FILES.map(|(name, file)| (name, directory.path().join(file).into()));
         let switches = SWITCHES.map(|(name, value)| (name, value.into()));
         let mut launch = Launch {
@@ -115,7 +115,7 @@ impl Launch {
             "sudo" | "doas" | "su" | "runuser" | "tmux" | "screen" | "csh" | "tcsh" | "nu" => {
                 launch.guard = Guard::Unsure;
             }
-            _ if given.is_empty() => launch.guard = Guard::Unsure,
+            _ if command.is_empty() => launch.guard = Guard::Unsure,
             _ => launch.guard = Guard::Environment,
         }
         if launch.guard == Guard::StartupFiles {

@@ -37,33 +37,33 @@ pub struct Objects {
 }
 
 /// Returns the key prefixes under which kube-apiserver stored its objects, each with a trailing
-/// slash. `given` is kube-apiserver's `--etcd-prefix`.
+/// slash. `prefix` is kube-apiserver's `--etcd-prefix`.
 ///
 /// # Errors
-/// The database has no Kubernetes objects there, or has several clusters and none is `given`.
-pub fn find_roots(snapshot: &Snapshot, index: &Index, given: Option<&str>) -> Result<Vec<String>> {
+/// The database has no Kubernetes objects there, or has several clusters and `prefix` is `None`.
+pub fn find_roots(snapshot: &Snapshot, index: &Index, prefix: Option<&str>) -> Result<Vec<String>> {
     let has_keys = |root: &String| !index.range(snapshot, root.as_bytes()).is_empty();
-    let mut roots = match given {
-        Some(given) => {
-            let root = format!("/{}/", given.trim_matches('/')).replace("//", "/");
+    let mut roots = match prefix {
+        Some(prefix) => {
+            let root = format!("/{}/", prefix.trim_matches('/')).replace("//", "/");
             verify_is_cluster(&root, all_roots(snapshot, index).all())?;
             vec![root]
         }
         None => match default_roots(snapshot, index).all() {
-            found if found.iter().all(|root| ROOTS.contains(&&**root)) => {
+            clusters if clusters.iter().all(|root| ROOTS.contains(&&**root)) => {
                 ROOTS.map(str::to_owned).to_vec()
             }
             [root] => vec![root.clone()],
-            found => {
-                let found = visible::line(&found.join(", ")).into_owned();
-                let what = format!("the database holds several clusters: {found}");
+            clusters => {
+                let clusters = visible::line(&clusters.join(", ")).into_owned();
+                let what = format!("the database holds several clusters: {clusters}");
                 return Err(Failure::new(what, "Choose one with --etcd-prefix."));
             }
         },
     };
     roots.retain(has_keys);
     if roots.is_empty() {
-        let below = given.map_or(String::new(), |given| format!(" below {given}"));
+        let below = prefix.map_or(String::new(), |prefix| format!(" below {prefix}"));
         let revision = index.revision();
         return Err(Failure::new(
             format!("there are no Kubernetes objects{below} at revision {revision}"),
@@ -141,17 +141,20 @@ impl Objects {
 
     /// Returns the reasons why the keys that start with `prefix` may be incomplete or stale.
     pub fn warnings(&self, prefix: &str) -> Vec<String> {
-        let damage = (self.index.damaged() > 0 || self.is_inexact).then(|| {
-            "some of etcd's records cannot be read: objects may be missing, or show an earlier \
-             state. See what is damaged: boltfs check DB"
-                .to_owned()
-        });
+        let mut warnings = Vec::new();
+        if self.index.damaged() > 0 || self.is_inexact {
+            warnings.push(String::from(
+                "some of etcd's records cannot be read: objects may be missing, or show an earlier \
+                 state. See what is damaged: boltfs check DB",
+            ));
+        }
         let is_asked = |key: &[u8]| key.starts_with(prefix.as_bytes());
-        let unknown = self
-            .rebuilt
-            .as_ref()
-            .and_then(|range| range.unknown_keys_warning(self.index.revision(), is_asked));
-        damage.into_iter().chain(unknown).collect()
+        if let Some(range) = &self.rebuilt
+            && let Some(warning) = range.unknown_keys_warning(self.index.revision(), is_asked)
+        {
+            warnings.push(warning);
+        }
+        warnings
     }
 }
 

@@ -20,7 +20,7 @@ pub struct ResourcePath<'a> {
 
 impl<'a> ResourcePath<'a> {
     /// Interprets the segments of a path. Returns `None` if they name no resource.
-    pub fn of(path: &[&'a str]) -> Option<ResourcePath<'a>> {
+    pub fn parse(path: &[&'a str]) -> Option<ResourcePath<'a>> {
         let (group, version, rest) = match path {
             ["api", version, rest @ ..] => ("", *version, rest),
             ["apis", group, version, rest @ ..] => (*group, *version, rest),
@@ -84,23 +84,23 @@ impl Query {
 /// # Errors
 /// The client accepts neither in JSON.
 pub fn table_version(accept: &str) -> Result<Option<&'static str>, Status> {
-    // The closure returns `None` to skip a media range, and `Some(None)` to choose plain objects.
-    let choice = accept.split(',').find_map(|range| {
-        let mut parts = range.split(';').map(str::trim);
+    for media_range in accept.split(',') {
+        let mut parts = media_range.split(';').map(str::trim);
+        let media_type = parts.next().unwrap_or_default();
         if !matches!(
-            parts.next()?,
+            media_type,
             "" | "*/*" | "application/*" | "application/json"
         ) {
-            return None;
+            continue;
         }
         let parameter = |name| parts.clone().find_map(|part| part.strip_prefix(name));
         match (parameter("as="), parameter("v=")) {
-            (None, _) => Some(None),
-            (Some("Table"), Some("v1")) => Some(Some("meta.k8s.io/v1")),
-            (Some("Table"), Some("v1beta1")) => Some(Some("meta.k8s.io/v1beta1")),
-            _ => None,
+            (None, _) => return Ok(None),
+            (Some("Table"), Some("v1")) => return Ok(Some("meta.k8s.io/v1")),
+            (Some("Table"), Some("v1beta1")) => return Ok(Some("meta.k8s.io/v1beta1")),
+            _ => {}
         }
-    });
+    }
     let message = "boltfs etcd shell serves only application/json";
-    choice.ok_or_else(|| Status::new(hyper::StatusCode::NOT_ACCEPTABLE, message))
+    Err(Status::new(hyper::StatusCode::NOT_ACCEPTABLE, message))
 }

@@ -70,7 +70,8 @@ pub fn stage(store: &Store, spool: Spool) -> Result<()> {
         };
         let record = record.map_err(|e| spool_failure(&e))?;
         match stager.stage_record(level, record) {
-            Ok(below) => stack.extend(below),
+            Ok(Some(below)) => stack.push(below),
+            Ok(None) => {}
             Err(refusal) => return Err(staging_failure(store, &spool, &stack, record, refusal)),
         }
     }
@@ -126,7 +127,10 @@ impl<'a> Stager<'a> {
     ) -> std::result::Result<Option<Level<'a>>, Refusal> {
         let vfs = self.vfs;
         let key = record.key;
-        let old = level.base.map(|base| base.get(key)).transpose()?.flatten();
+        let old = match level.base {
+            Some(base) => base.get(key)?,
+            None => None,
+        };
         let base = match (record.kind, old) {
             (SpoolKind::Value, Some(old)) if old.is_bucket() => {
                 return Err(Refusal::Conflict("is a bucket in the database, not a key"));
@@ -160,8 +164,10 @@ impl<'a> Stager<'a> {
             Some(sequence) if sequence < current => self.kept_sequences += 1,
             _ => {}
         }
-        let is_streamed = self.streams && base.is_none();
-        Ok((!is_streamed).then(|| Level {
+        if self.streams && base.is_none() {
+            return Ok(None);
+        }
+        Ok(Some(Level {
             key,
             ino,
             base,
@@ -188,13 +194,22 @@ fn with_content<'a>(edits: Edits<'a>, mut records: SpoolRecords<'a>) -> Edits<'a
         let Edit::Bucket(mut bucket) = edit else {
             return Ok((key, edit));
         };
-        let record = records
-            .find(|record| !matches!(record, Ok(record) if *record.key != *key))
-            .ok_or_else(|| bolt::Error::other("a bucket is not in the input"))??;
+        let record = skip_to_key(&mut records, &key)?;
         if matches!(bucket.source, Source::New) {
             return Ok((key, record.edit()));
         }
         bucket.edits = with_content(bucket.edits, record.children());
         Ok((key, Edit::Bucket(bucket)))
     }))
+}
+
+/// Advances `records` past the one with `key`, and returns that record.
+fn skip_to_key<'a>(records: &mut SpoolRecords<'a>, key: &[u8]) -> bolt::Result<SpoolRecord<'a>> {
+    for record in records {
+        let record = record?;
+        if record.key == key {
+            return Ok(record);
+        }
+    }
+    Err(bolt::Error::other("a bucket is not in the input"))
 }

@@ -23,6 +23,12 @@ const KEY_LEN_OFFSET: usize = 24;
 /// Offset of the body length in a header.
 pub(super) const BODY_LEN_OFFSET: usize = 32;
 
+// The values of the field `kind` in a header.
+const TAG_VALUE: u64 = 1;
+const TAG_IMPLIED: u64 = 2;
+const TAG_BUCKET: u64 = 3;
+const TAG_BUCKET_WITH_SEQUENCE: u64 = 4;
+
 /// The type of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SpoolKind {
@@ -38,20 +44,23 @@ impl SpoolKind {
     /// Returns the header of a record of this kind.
     pub fn header(self, line: u64, key_len: usize, body_len: usize) -> [[u8; 8]; HEADER_LEN / 8] {
         let (tag, sequence) = match self {
-            SpoolKind::Value => (1, 0),
-            SpoolKind::Implied => (2, 0),
-            SpoolKind::Bucket(None) => (3, 0),
-            SpoolKind::Bucket(Some(sequence)) => (4, sequence),
+            SpoolKind::Value => (TAG_VALUE, 0),
+            SpoolKind::Implied => (TAG_IMPLIED, 0),
+            SpoolKind::Bucket(None) => (TAG_BUCKET, 0),
+            SpoolKind::Bucket(Some(sequence)) => (TAG_BUCKET_WITH_SEQUENCE, sequence),
         };
         [tag, line, sequence, key_len as u64, body_len as u64].map(u64::to_le_bytes)
     }
 
     fn read(header: &[u8]) -> Option<SpoolKind> {
         match u64_at(header, 0)? {
-            1 => Some(SpoolKind::Value),
-            2 => Some(SpoolKind::Implied),
-            3 => Some(SpoolKind::Bucket(None)),
-            4 => Some(SpoolKind::Bucket(Some(u64_at(header, SEQUENCE_OFFSET)?))),
+            TAG_VALUE => Some(SpoolKind::Value),
+            TAG_IMPLIED => Some(SpoolKind::Implied),
+            TAG_BUCKET => Some(SpoolKind::Bucket(None)),
+            TAG_BUCKET_WITH_SEQUENCE => {
+                let sequence = u64_at(header, SEQUENCE_OFFSET)?;
+                Some(SpoolKind::Bucket(Some(sequence)))
+            }
             _ => None,
         }
     }
@@ -183,6 +192,9 @@ impl<'a> Iterator for SpoolRecords<'a> {
         if self.map.has_lost_since(0) {
             return Some(Err(unreadable()));
         }
-        (!self.rest.is_empty()).then(|| self.read().ok_or_else(unreadable))
+        if self.rest.is_empty() {
+            return None;
+        }
+        Some(self.read().ok_or_else(unreadable))
     }
 }

@@ -160,10 +160,14 @@ impl SpoolWriter {
             }
             let len = (self.len() - bucket.body).to_le_bytes();
             let offset = bucket.start + BODY_LEN_OFFSET as u64;
-            let buffered = offset.checked_sub(self.written);
-            match buffered.and_then(|at| self.buffer.get_mut(at as usize..)?.first_chunk_mut()) {
-                Some(field) => *field = len,
-                None => self.write_at(&len, offset)?,
+            // The header is either wholly in the buffer, or wholly in the file.
+            if let Some(in_buffer) = offset.checked_sub(self.written)
+                && let Some(rest) = self.buffer.get_mut(in_buffer as usize..)
+                && let Some(field) = rest.first_chunk_mut()
+            {
+                *field = len;
+            } else {
+                self.write_at(&len, offset)?;
             }
         }
         Ok(())

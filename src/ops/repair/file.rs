@@ -148,6 +148,8 @@ impl FileRepair {
             Cure::Salvage(None) if force && structure.is_some() => trust = Trust::Stale,
             Cure::Salvage(None) => return Err(damage_refusal(&examination, structure.is_some())),
         }
+
+        // With a newer state in the file, keeping `base` is itself a rollback.
         if let Some(current) = newer_state(base) {
             let current_examination = lost_writes::examine(&current, progress);
             let chosen = Rollback::new(&current, &current_examination, base.clone(), examination);
@@ -182,7 +184,10 @@ impl FileRepair {
     fn write(self, request: &TransactionRequest) -> Result<RepairCommit> {
         let base = &self.transaction.base;
         let report = &self.transaction.report;
-        let mut notes = Vec::from_iter(self.keep_original(request)?);
+        let mut notes = Vec::new();
+        if let Some(note) = self.keep_original(request)? {
+            notes.push(note);
+        }
         let keys = report.counts.keys;
         let has_all_keys = |_: &Snapshot, now: &Report| {
             if now.counts.keys != keys {

@@ -15,6 +15,8 @@ use crate::etcd::membership::new_cluster::SEGMENT;
 use crate::host::failure::Failure;
 
 const MIB: u64 = 1 << 20;
+/// The unit of `st_blocks`, in bytes.
+const STAT_BLOCK: u64 = 512;
 
 /// The space on one disk, in bytes.
 struct Disk {
@@ -25,7 +27,7 @@ struct Disk {
 
 impl Disk {
     /// Examines the disk on which `path` is created.
-    fn of(path: &Path, needed: u64) -> Option<Disk> {
+    fn examine(path: &Path, needed: u64) -> Option<Disk> {
         let path = std::path::absolute(path).ok()?;
         let directory = path.ancestors().skip(1).find(|parent| parent.exists())?;
         let space = rustix::fs::statvfs(directory).ok()?;
@@ -54,13 +56,15 @@ pub(super) fn explain(
     };
     let needed = sizes.fold(own_size, u64::max).saturating_mul(2);
     let member = output.map_or(directory.member().to_owned(), |new| new.join("member"));
-    let member_disk = Disk::of(&member, needed.saturating_add(SEGMENT))?;
+    let member_disk = Disk::examine(&member, needed.saturating_add(SEGMENT))?;
     let wal = directory.wal().canonicalize().ok();
-    let wal_disk = wal.and_then(|wal| Disk::of(&wal, SEGMENT));
-    let is_fuller = |disk: &Disk| disk.free < SEGMENT && member_disk.free >= member_disk.needed;
-    let disk = wal_disk
-        .filter(|disk| output.is_none() && is_fuller(disk))
-        .unwrap_or(member_disk);
+    let wal_disk = wal.and_then(|wal| Disk::examine(&wal, SEGMENT));
+    // The disk of the WAL is only to blame if that of `member` has enough space.
+    let member_fits = member_disk.free >= member_disk.needed;
+    let disk = match wal_disk {
+        Some(wal_disk) if output.is_none() && member_fits && wal_disk.free < SEGMENT => wal_disk,
+        _ => member_disk,
+    };
 
     let mut lines = vec![format!(
         "No space is left on the disk of {}: the repair needs up to {} MiB, and {} are free.",
@@ -81,9 +85,18 @@ pub(super) fn explain(
 
 /// Names the empty segment that etcd has allocated in advance, and creates anew at its start.
 fn spare_segment_note(wal: &Path) -> Option<String> {
-    ["0.tmp", "1.tmp"].into_iter().find_map(|name| {
+    for name in ["0.tmp", "1.tmp"] {
         let path = wal.join(name);
-        let size = path.symlink_metadata().ok()?.blocks().saturating_mul(512) / MIB;
-        (size > 0).then(|| format!(" {} ({size} MiB) is safe to delete.", path.maybe_quote()))
-    })
+        let Ok(metadata) = path.symlink_metadata() else {
+            continue;
+        };
+        let size = metadata.blocks().saturating_mul(STAT_BLOCK) / MIB;
+        if size > 0 {
+            return Some(format!(
+                " {} ({size} MiB) is safe to delete.",
+                path.maybe_quote()
+            ));
+        }
+    }
+    None
 }

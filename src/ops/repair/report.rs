@@ -35,7 +35,7 @@ pub struct RepairReport {
 pub(super) struct Reporter<'a> {
     pub plan: &'a Plan,
     pub installed: &'a Installed,
-    pub given: &'a Invocation<'a>,
+    pub invocation: &'a Invocation<'a>,
     /// The new data directory, if the damaged one is not replaced.
     pub output: Option<&'a Path>,
 }
@@ -52,7 +52,10 @@ impl Reporter<'_> {
                 self.plan.use_of_backup()
             ));
         }
-        tail.push(format!("Run: {}", self.plan.command(self.given, |_| true)));
+        tail.push(format!(
+            "Run: {}",
+            self.plan.command(self.invocation, |_| true)
+        ));
         RepairReport {
             summary: self.summary(head, tail, "--json"),
             notes: self.notes(),
@@ -92,8 +95,9 @@ impl Reporter<'_> {
 
     /// Puts as many findings between `head` and `tail` as fit on the screen.
     fn summary(&self, head: String, tail: Vec<String>, rest: &str) -> Vec<String> {
-        // One line is left for a warning of a lower module.
-        let free_lines = MAX_LINES.saturating_sub(tail.len() + 2);
+        /// One line for `head`, and one for a warning that a lower module may have logged.
+        const RESERVED_LINES: usize = 2;
+        let free_lines = MAX_LINES.saturating_sub(tail.len() + RESERVED_LINES);
         [vec![head], self.plan.findings(free_lines, rest), tail].concat()
     }
 
@@ -104,7 +108,7 @@ impl Reporter<'_> {
 
     fn next_steps(&self) -> Vec<String> {
         let layout = &self.installed.layout;
-        let flags = match (self.output, &self.given.wal.dir) {
+        let flags = match (self.output, &self.invocation.wal.dir) {
             (Some(new), None) => format!("with --data-dir {}", new.maybe_quote()),
             (Some(new), Some(_)) => {
                 format!("with --data-dir {} and no --wal-dir", new.maybe_quote())
@@ -125,22 +129,24 @@ impl Reporter<'_> {
         steps.push(format!(
             "Next: start etcd {flags}, then restart kube-apiserver."
         ));
-        steps.extend(rejoin_step(&self.installed.left_out));
+        if let Some(step) = rejoin_step(&self.installed.left_out) {
+            steps.push(step);
+        }
         steps
     }
 
     /// Returns the command that repairs the damaged files again, with `option`.
     fn repeat_command(&self, option: &str) -> String {
-        let mut given = self.given.clone();
-        let mut wal = self.given.wal.clone();
+        let mut invocation = self.invocation.clone();
+        let mut wal = self.invocation.wal.clone();
         if let Some(old) = &self.installed.kept.member {
             // The old `member` links to its own WAL.
             wal.dir = None;
-            given.directory = old;
-            given.wal = &wal;
+            invocation.directory = old;
+            invocation.wal = &wal;
         }
-        given.files.clear();
-        let command = self.plan.command(&given, |_| true);
+        invocation.files.clear();
+        let command = self.plan.command(&invocation, |_| true);
         format!("{command} {option} --output NEWDIR")
     }
 
@@ -195,7 +201,7 @@ impl Reporter<'_> {
 /// Returns the step with which the `others` join the new cluster, if there are any.
 fn rejoin_step(others: &[Member]) -> Option<String> {
     let first = others.first()?;
-    let names = Vec::from_iter(others.iter().map(|member| line(&member.name)));
+    let names: Vec<_> = others.iter().map(|member| line(&member.name)).collect();
     Some(format!(
         "This is now the only member. On each other one ({}), stop etcd and move the data \
          directory away. Then add them one by one: etcdctl member add {} --peer-urls={}",

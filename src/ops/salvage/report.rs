@@ -90,7 +90,7 @@ pub fn of_directory(recovered: &Recovered, database: &Path, output: &Path) -> Va
         "transaction": recovered.snapshot.meta().txid,
         "root": recovered.snapshot.meta().root,
         "whole": plan.is_exact(),
-        "missing": Vec::from_iter(missing),
+        "missing": missing.collect::<Vec<_>>(),
         "lost+found": [],
         "older": plan.describe(usize::MAX),
         "plan": plan.json(),

@@ -74,9 +74,12 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
         }
         store.add_damage(git::lost_bucket_warnings(&exported, &staged.steps)?);
     }
-    let intent = writes
-        .then(|| CommitIntent::prepare(&exported, &store, &staged.buckets))
-        .transpose()?;
+
+    let intent = if writes {
+        Some(CommitIntent::prepare(&exported, &store, &staged.buckets)?)
+    } else {
+        None
+    };
     let report = commit(&store, request.policy)?;
     match intent {
         Some(intent) if report.failed => intent.record_failure(),

@@ -79,8 +79,10 @@ pub fn export_to(
             interrupt,
         }),
         Err(failure) => {
-            let left =
-                fs::remove_dir_all(&partial).map_or("Remove what is left", |()| "Nothing is left");
+            let left = match fs::remove_dir_all(&partial) {
+                Ok(()) => "Nothing is left",
+                Err(_) => "Remove what is left",
+            };
             Err(match interrupt.check() {
                 Err(e) => Failure::new(
                     format!("{} was not created: {e}", directory.maybe_quote()),
@@ -128,8 +130,8 @@ struct WantedBucket {
 fn resolve_buckets(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBucket>> {
     let vfs = store.vfs();
     let mut wanted = Vec::new();
-    for given in buckets {
-        for entry in find(store, given)? {
+    for pattern in buckets {
+        for entry in find(store, pattern)? {
             let shown = entry.display_path();
             let path = entry.path;
             if !shown.ends_with('/') || path.is_empty() {
@@ -138,24 +140,24 @@ fn resolve_buckets(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBuck
                     "Name buckets; without any, everything is exported.",
                 ));
             }
-            let ends = path
-                .match_indices('/')
-                .map(|(at, _)| at)
-                .chain([path.len()]);
-            let key = |end: usize| -> vfs::Result<Vec<u8>> {
-                let ino = lookup(&vfs, path.get(..end).unwrap_or_default().as_ref())?
-                    .ok_or(vfs::Error::NotFound)?
-                    .attr
-                    .ino;
-                let digits = vfs.getxattr(ino, b"user.bbolt.key")?;
-                hex::decode(digits).ok_or(vfs::Error::Invalid)
-            };
-            let keys: vfs::Result<_> = ends.map(key).collect();
-            let keys = keys.map_err(|e| vfs_failure(store, &shown, &e))?;
+            let keys = keys_along(&vfs, &path).map_err(|e| vfs_failure(store, &shown, &e))?;
             wanted.push(WantedBucket { path, keys });
         }
     }
     Ok(wanted)
+}
+
+/// Returns the key of each bucket on `path`, from the root down.
+fn keys_along(vfs: &Vfs, path: &str) -> vfs::Result<Vec<Vec<u8>>> {
+    let slashes = path.match_indices('/').map(|(at, _)| at);
+    let mut keys = Vec::new();
+    for end in slashes.chain([path.len()]) {
+        let ancestor = path.get(..end).unwrap_or_default();
+        let bucket = lookup(vfs, ancestor.as_ref())?.ok_or(vfs::Error::NotFound)?;
+        let digits = vfs.getxattr(bucket.attr.ino, b"user.bbolt.key")?;
+        keys.push(hex::decode(digits).ok_or(vfs::Error::Invalid)?);
+    }
+    Ok(keys)
 }
 
 /// Writes everything to `partial`. Returns the numbers of buckets and keys.
@@ -168,7 +170,7 @@ fn write_export(
     let metadata_dir = DirBuilder::new()
         .mode(0o700)
         .create(partial.join(DIRECTORY))
-        .and_then(|()| MetadataDir::of(partial))
+        .and_then(|()| MetadataDir::open(partial))
         .map_err(|e| write_failure(partial, &e))?;
     let keys: Vec<_> = match wanted {
         [] => vec![Vec::new()],
@@ -202,7 +204,7 @@ fn write_export(
         .map_err(|e| write_failure(metadata_dir.path(), &e))?;
     let buckets: Vec<_> = wanted.iter().map(|bucket| bucket.path.clone()).collect();
     let counts = export.counts;
-    ExportOrigin::of(store, options.source, &buckets, txid).write(&metadata_dir)?;
+    ExportOrigin::new(store, options.source, &buckets, txid).write(&metadata_dir)?;
     Ok(counts)
 }
 
@@ -243,10 +245,10 @@ fn write_base(
 /// The new copy cannot be written. The old one is then unchanged.
 pub fn renew_base(store: &Store, metadata_dir: &MetadataDir) -> Result<()> {
     const NEW: &str = "base.new";
-    let all = [Vec::new()];
+    let root_only = [Vec::new()];
     metadata_dir.remove(NEW);
     let written =
-        write_base(store, metadata_dir, NEW, &all, &Interrupt::default()).and_then(|_| {
+        write_base(store, metadata_dir, NEW, &root_only, &Interrupt::default()).and_then(|_| {
             metadata_dir
                 .rename(NEW, BASE)
                 .map_err(|e| write_failure(&metadata_dir.path().join(BASE), &e))

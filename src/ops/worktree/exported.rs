@@ -37,7 +37,7 @@ impl Worktree {
     /// # Errors
     /// `boltfs export` has not created the directory.
     pub fn open(directory: &Path) -> Result<Worktree> {
-        let exported = Worktree::of(
+        let exported = Worktree::open_with(
             directory,
             open_metadata_dir(directory)?,
             OpenMode::Read,
@@ -66,11 +66,11 @@ impl Worktree {
     pub fn open_to_apply(directory: &Path, mode: OpenMode, wait: Duration) -> Result<Worktree> {
         let metadata_dir = open_metadata_dir(directory)?;
         metadata_dir.verify_owner()?;
-        Worktree::of(directory, metadata_dir, mode, wait)
+        Worktree::open_with(directory, metadata_dir, mode, wait)
     }
 
     /// Like [`Worktree::open_to_apply`], with the metadata directory already open and verified.
-    pub fn of(
+    pub fn open_with(
         directory: &Path,
         metadata_dir: MetadataDir,
         mode: OpenMode,
@@ -151,7 +151,7 @@ impl Worktree {
 }
 
 fn open_metadata_dir(directory: &Path) -> Result<MetadataDir> {
-    MetadataDir::of(directory).map_err(|e| not_exported(directory, &e))
+    MetadataDir::open(directory).map_err(|e| not_exported(directory, &e))
 }
 
 fn read_origin(metadata_dir: &MetadataDir, directory: &Path) -> Result<ExportOrigin> {

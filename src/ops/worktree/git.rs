@@ -22,32 +22,33 @@ use crate::vfs::Vfs;
 /// # Errors
 /// The exported content cannot be read.
 pub fn lost_bucket_warnings(exported: &Worktree, steps: &[EditStep]) -> Result<Vec<String>> {
-    let removed = steps.iter().filter_map(|step| match step {
-        EditStep::Remove(path) => Some(path),
-        _ => None,
-    });
-    let mut removed = removed.peekable();
+    let removed: Vec<_> = steps
+        .iter()
+        .filter_map(|step| match step {
+            EditStep::Remove(path) => Some(path),
+            _ => None,
+        })
+        .collect();
     // A tree of etcd's keys has no buckets.
-    if removed.peek().is_none()
-        || exported.origin.view.keys_only
-        || !is_managed(&exported.directory)
-    {
+    if removed.is_empty() || exported.origin.view.keys_only || !is_managed(&exported.directory) {
         return Ok(Vec::new());
     }
     let before = exported.exported_view()?;
-    let is_missing = |path: &&PathBuf| exported.directory.join(path).symlink_metadata().is_err();
-    let lost = removed
-        .filter(is_missing)
-        .filter_map(|path| innermost_empty_buckets(&before, path));
-    let warning = |path: PathBuf| {
-        format!(
-            "{}/: this empty bucket is missing, and Git drops empty directories; to keep the \
-             bucket: mkdir -p {}",
-            path.display(),
-            exported.directory.join(&path).maybe_quote()
-        )
-    };
-    Ok(lost.flatten().map(warning).collect())
+    let mut warnings = Vec::new();
+    for path in removed {
+        if exported.directory.join(path).symlink_metadata().is_ok() {
+            continue;
+        }
+        for bucket in innermost_empty_buckets(&before, path).unwrap_or_default() {
+            warnings.push(format!(
+                "{}/: this empty bucket is missing, and Git drops empty directories; to keep the \
+                 bucket: mkdir -p {}",
+                bucket.display(),
+                exported.directory.join(&bucket).maybe_quote()
+            ));
+        }
+    }
+    Ok(warnings)
 }
 
 /// Returns the innermost buckets at `path`, if it is a bucket without a key at any depth.

@@ -50,8 +50,11 @@ pub fn is_ignored(name: &[u8]) -> bool {
 
 /// Returns true if the top level of `directory` has files that are not well-known.
 pub fn has_unknown_files(directory: &Path) -> bool {
-    let found = fs::read_dir(directory).into_iter().flatten().flatten();
-    found
-        .filter(|found| found.file_type().is_ok_and(|kind| kind.is_file()))
+    let Ok(entries) = fs::read_dir(directory) else {
+        return false;
+    };
+    entries
+        .flatten()
+        .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()))
         .any(|file| !is_known(file.file_name().as_encoded_bytes()))
 }

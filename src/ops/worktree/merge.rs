@@ -77,9 +77,9 @@ impl<'a> Merge<'a> {
             })
         };
         let buckets = &self.exported.origin.buckets;
-        let all = [String::new()];
+        let root_only = [String::new()];
         let buckets = if buckets.is_empty() {
-            &all[..]
+            &root_only[..]
         } else {
             buckets
         };
@@ -278,9 +278,9 @@ pub fn conflict_failure(store: &Store, directory: &Path, conflicts: &[PathConfli
         .map(|conflict| conflict.path.clone())
         .collect();
     let keys_only = store.vfs().options().view.keys_only;
-    let shown = match tree_name(store).filter(|_| keys_only) {
-        Some(tree) => format!("{tree}/{first}"),
-        None => first.to_owned(),
+    let shown = match tree_name(store) {
+        Some(tree) if keys_only => format!("{tree}/{first}"),
+        _ => first.to_owned(),
     };
     let shown = shown.maybe_quote();
     let is_there = lookup(&store.vfs(), first.as_ref()).is_ok_and(|found| found.is_some());

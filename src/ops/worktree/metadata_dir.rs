@@ -23,7 +23,7 @@ pub const ORIGIN: &str = "origin";
 
 /// The open directory.
 pub struct MetadataDir {
-    open: OwnedFd,
+    fd: OwnedFd,
     path: PathBuf,
 }
 
@@ -32,11 +32,11 @@ impl MetadataDir {
     ///
     /// # Errors
     /// The metadata directory is missing, inaccessible or a symbolic link.
-    pub fn of(directory: &Path) -> io::Result<MetadataDir> {
+    pub fn open(directory: &Path) -> io::Result<MetadataDir> {
         let path = directory.join(DIRECTORY);
         let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let open = rustix::fs::open(&path, flags, Mode::empty())?;
-        Ok(MetadataDir { open, path })
+        let fd = rustix::fs::open(&path, flags, Mode::empty())?;
+        Ok(MetadataDir { fd, path })
     }
 
     /// Returns the path, for messages and for code that can only open files by path.
@@ -45,9 +45,9 @@ impl MetadataDir {
     }
 
     /// Opens a file for reading. A symbolic link is not followed.
-    fn open(&self, name: &str) -> io::Result<File> {
+    fn open_file(&self, name: &str) -> io::Result<File> {
         let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        Ok(File::from(openat(&self.open, name, flags, Mode::empty())?))
+        Ok(File::from(openat(&self.fd, name, flags, Mode::empty())?))
     }
 
     /// Reads a file.
@@ -56,7 +56,7 @@ impl MetadataDir {
     /// The file cannot be read, or is a symbolic link.
     pub fn read(&self, name: &str) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
-        self.open(name)?.read_to_end(&mut bytes)?;
+        self.open_file(name)?.read_to_end(&mut bytes)?;
         Ok(bytes)
     }
 
@@ -67,7 +67,7 @@ impl MetadataDir {
     pub fn create(&self, name: &str) -> io::Result<File> {
         let flags = OFlags::CREATE | OFlags::EXCL | OFlags::RDWR | OFlags::CLOEXEC;
         let mode = Mode::RUSR | Mode::WUSR;
-        Ok(File::from(openat(&self.open, name, flags, mode)?))
+        Ok(File::from(openat(&self.fd, name, flags, mode)?))
     }
 
     /// Atomically replaces the content of a file.
@@ -97,13 +97,13 @@ impl MetadataDir {
         let Err(e) = self.replace(name, bytes) else {
             return Ok(());
         };
-        let len = self.open(name)?.metadata()?.len();
+        let len = self.open_file(name)?.metadata()?.len();
         let len = usize::try_from(len).map_err(io::Error::other)?;
         if bytes.len() > len.next_multiple_of(BLOCK) {
             return Err(e);
         }
         let flags = OFlags::WRONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let file = File::from(openat(&self.open, name, flags, Mode::empty())?);
+        let file = File::from(openat(&self.fd, name, flags, Mode::empty())?);
         // One write, so that a signal cannot leave half of it. The padding is JSON white space.
         let mut bytes = bytes.to_vec();
         bytes.resize(bytes.len().max(len), b'\n');
@@ -115,18 +115,18 @@ impl MetadataDir {
     /// # Errors
     /// The rename fails.
     pub fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        Ok(renameat(&self.open, from, &self.open, to)?)
+        Ok(renameat(&self.fd, from, &self.fd, to)?)
     }
 
     /// Removes a file, if it exists.
     pub fn remove(&self, name: &str) {
-        let _ = unlinkat(&self.open, name, AtFlags::empty());
+        let _ = unlinkat(&self.fd, name, AtFlags::empty());
     }
 
     /// Returns true if `name` is the open `file` itself, and not a symbolic link to it.
     pub fn is_same_file(&self, name: &str, file: &File) -> bool {
         let file_id = |file: &File| file.metadata().map(|stat| (stat.dev(), stat.ino()));
-        let named_id = self.open(name).and_then(|named| file_id(&named));
+        let named_id = self.open_file(name).and_then(|named| file_id(&named));
         named_id.is_ok_and(|named_id| file_id(file).is_ok_and(|id| id == named_id))
     }
 
@@ -137,8 +137,8 @@ impl MetadataDir {
     /// Another user owns the directory, `origin` or the base copy.
     pub fn verify_owner(&self) -> Result<()> {
         let me = rustix::process::geteuid().as_raw();
-        let files = [ORIGIN, BASE].map(|name| self.open(name));
-        let this = self.open.try_clone().map(File::from);
+        let files = [ORIGIN, BASE].map(|name| self.open_file(name));
+        let this = self.fd.try_clone().map(File::from);
         let mut owners = files
             .into_iter()
             .chain([this])

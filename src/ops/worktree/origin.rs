@@ -56,7 +56,7 @@ pub struct ExportOrigin {
 impl ExportOrigin {
     /// Returns the origin of an export of `buckets` from `store`. `base` is the transaction of the
     /// base copy.
-    pub fn of(
+    pub fn new(
         store: &Store,
         source: &DatabaseSource,
         buckets: &[String],
@@ -158,8 +158,8 @@ impl ExportOrigin {
     /// # Errors
     /// The file cannot be read or parsed.
     pub fn read(metadata_dir: &MetadataDir) -> io::Result<ExportOrigin> {
-        ExportOrigin::from_json(&serde_json::from_slice(&metadata_dir.read(ORIGIN)?)?)
-            .ok_or_else(|| io::ErrorKind::InvalidData.into())
+        let value = serde_json::from_slice(&metadata_dir.read(ORIGIN)?)?;
+        ExportOrigin::from_json(&value).ok_or_else(|| io::ErrorKind::InvalidData.into())
     }
 
     /// Sets the path of a database that was moved.
@@ -203,7 +203,7 @@ impl ExportOrigin {
             "meta": format!("{:016x}", self.checksum),
             option: setting,
             "etcd": self.view.keys_only,
-            "encryption-config": Vec::from_iter(key_files),
+            "encryption-config": key_files.collect::<Vec<_>>(),
             "buckets": self.buckets,
             "behind": self.is_behind,
             "base": self.base,

@@ -79,15 +79,18 @@ pub fn run_command(request: &CommandRequest) -> Result<CommandOutcome> {
     if request.source.view.read_only {
         set_modes(&export.directory, 0o500).map_err(to_failure)?;
     }
+
     let (sender, ended) = mpsc::channel();
-    let running = Running::start(&request.command, &export.directory, move |status| {
+    let on_exit = move |status| {
         let _ = sender.send(status);
-    });
-    let running = running.map_err(to_failure)?;
+    };
+    let running =
+        Running::start(&request.command, &export.directory, on_exit).map_err(to_failure)?;
     // Ctrl-C ends the command, not boltfs.
     interrupt.set_handler(move |signal| running.signal(signal));
     let status = ended.recv().map_err(|e| to_failure(io::Error::other(e)))?;
     let Exit { status, hung_up } = Exit::of(status);
+
     if request.source.view.read_only {
         let has_edited = export.report_dropped_edits();
         return Ok(if has_edited && status == 0 {
@@ -150,20 +153,7 @@ impl TempExport {
     fn new(database: &Path) -> Result<TempExport> {
         let temporary = std::env::temp_dir();
         clean_up_stale(&temporary);
-        let make = || -> nix::Result<(PathBuf, File)> {
-            loop {
-                let private =
-                    nix::unistd::mkdtemp(&temporary.join(format!("{DIRECTORY_PREFIX}XXXXXX")))?;
-                // Another boltfs may have removed the directory as stale before it was locked.
-                if let Some(lock) = try_lock_directory(&private)
-                    && private.exists()
-                {
-                    fcntl_setfd(&lock, FdFlags::empty()).map_err(|_| nix::errno::Errno::EBADF)?;
-                    return Ok((private, lock));
-                }
-            }
-        };
-        let (private, lock) = make().map_err(|e| {
+        let (private, lock) = create_private_directory(&temporary).map_err(|e| {
             let what = format!("cannot create a temporary directory: {}", e.desc());
             Failure::new(what, "Choose another location: TMPDIR=DIRECTORY boltfs …")
         })?;
@@ -214,6 +204,24 @@ fn describe_edits(directory: &Path) -> Result<String> {
     let exported = Worktree::open(directory)?;
     exported.stage()?;
     Ok(list_pending(&exported.base))
+}
+
+/// Creates a directory in `temporary`. Returns its path and its lock.
+fn create_private_directory(temporary: &Path) -> nix::Result<(PathBuf, File)> {
+    let template = temporary.join(format!("{DIRECTORY_PREFIX}XXXXXX"));
+    // Until the directory is locked, another boltfs may take it for stale, and lock and remove it.
+    // Each retry uses a new name.
+    loop {
+        let private = nix::unistd::mkdtemp(&template)?;
+        if let Some(lock) = try_lock_directory(&private)
+            && private.exists()
+        {
+            // Clear close-on-exec, so that the command inherits the lock. Only an invalid
+            // descriptor makes this call fail.
+            fcntl_setfd(&lock, FdFlags::empty()).map_err(|_| nix::errno::Errno::EBADF)?;
+            return Ok((private, lock));
+        }
+    }
 }
 
 /// Locks a directory, if this user owns it and no other process holds its lock.

@@ -89,7 +89,7 @@ struct Pair {
 /// The entries of a directory, sorted by name. Lookups mostly come in that order, so a cursor beats
 /// a hash table on a million names.
 struct Listing {
-    all: Vec<(Vec<u8>, DirEntry)>,
+    entries: Vec<(Vec<u8>, DirEntry)>,
     /// Index of the name that is expected next.
     next: usize,
 }
@@ -97,14 +97,16 @@ struct Listing {
 impl Listing {
     fn get(&mut self, name: &[u8]) -> Option<&mut DirEntry> {
         let is_next = self
-            .all
+            .entries
             .get(self.next)
             .is_some_and(|(next, _)| next == name);
         if !is_next {
-            let found = self.all.binary_search_by(|(other, _)| other[..].cmp(name));
+            let found = self
+                .entries
+                .binary_search_by(|(other, _)| other[..].cmp(name));
             self.next = found.ok()?;
         }
-        let (_, on_disk) = self.all.get_mut(self.next)?;
+        let (_, on_disk) = self.entries.get_mut(self.next)?;
         self.next += 1;
         Some(on_disk)
     }
@@ -186,7 +188,7 @@ impl<'a> Scanner<'a> {
         let mut moved = Vec::new();
         let mut directories = vec![(directory.to_owned(), DirectoryId::default())];
         while let Some((at, bucket)) = directories.pop() {
-            for (name, on_disk) in self.list(&at, at == directory, None)?.all {
+            for (name, on_disk) in self.list(&at, at == directory, None)?.entries {
                 let name = OsStr::from_bytes(&name);
                 if on_disk.identity.is_unique()
                     && let Some(&old_path) = self.places.get(&on_disk.identity)
@@ -215,7 +217,7 @@ impl<'a> Scanner<'a> {
             let is_root = pair.bucket.name.is_empty();
             let mut names = self.list(&pair.directory, is_root, Some(&pair.bucket))?;
             if !pair.is_own {
-                for (_, on_disk) in &mut names.all {
+                for (_, on_disk) in &mut names.entries {
                     on_disk.is_untouched = false;
                 }
             }
@@ -265,7 +267,7 @@ impl<'a> Scanner<'a> {
     /// Stages the entries that only the directory has.
     fn stage_added(&mut self, pair: &Pair, names: Listing, pairs: &mut Vec<Pair>) -> Result<()> {
         let new = names
-            .all
+            .entries
             .into_iter()
             .filter(|(_, on_disk)| !on_disk.is_known);
         for (name, on_disk) in new {
@@ -277,8 +279,10 @@ impl<'a> Scanner<'a> {
                 continue;
             }
             let moved = self.moved.remove(&on_disk.identity);
-            let old_path = moved.as_ref().and(self.places.get(&on_disk.identity));
-            let old_path = old_path.map(|old_path| old_path.to_path_buf());
+            let old_path = match self.places.get(&on_disk.identity) {
+                Some(old_path) if moved.is_some() => Some(old_path.to_path_buf()),
+                _ => None,
+            };
             self.perform(match moved {
                 Some(from) => EditStep::Move {
                     from: from.into(),
@@ -340,7 +344,7 @@ impl<'a> Scanner<'a> {
     ) -> Result<Listing> {
         let mut names = read_directory(directory, is_top_level, self.stamps)?;
         let holds_buckets = is_top_level && !self.vfs.options().view.keys_only;
-        names.all.retain(|(name, on_disk)| {
+        names.entries.retain(|(name, on_disk)| {
             let may_ignore = if on_disk.is_directory {
                 is_vcs_dir(directory, name)
             } else {
@@ -372,12 +376,16 @@ impl<'a> Scanner<'a> {
     fn collect_touched(&self, bucket: &PathEntry, names: &mut Listing) -> Result<Vec<PathEntry>> {
         let mut touched = Vec::new();
         let listed = self.vfs.readdir(bucket.attr.ino, 0, &mut |entry| {
-            let is_dots = entry.name == b"." || entry.name == b"..";
-            let is_file = !is_dots && entry.attr.kind == NodeKind::File;
-            match names.get(entry.name).filter(|on_disk| on_disk.is_untouched) {
-                Some(on_disk) if is_file => on_disk.is_known = true,
-                _ if is_dots => {}
-                _ => touched.push(bucket.child(entry.name, entry.attr)),
+            if entry.name == b"." || entry.name == b".." {
+                return true;
+            }
+            if let Some(on_disk) = names.get(entry.name)
+                && on_disk.is_untouched
+                && entry.attr.kind == NodeKind::File
+            {
+                on_disk.is_known = true;
+            } else {
+                touched.push(bucket.child(entry.name, entry.attr));
             }
             true
         });
@@ -404,7 +412,8 @@ impl<'a> Scanner<'a> {
         match compared {
             // The file has just been truncated.
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
-            other => other.map(|()| is_same).map_err(|e| read_failure(path, &e)),
+            Err(e) => Err(read_failure(path, &e)),
+            Ok(()) => Ok(is_same),
         }
     }
 }
@@ -412,7 +421,7 @@ impl<'a> Scanner<'a> {
 /// Lists a directory, without `.boltfs` at the top level.
 fn read_directory(directory: &Path, is_top_level: bool, stamps: &StatCache) -> Result<Listing> {
     let to_failure = |e: io::Error| read_failure(directory, &e);
-    let mut all = Vec::new();
+    let mut entries = Vec::new();
     for entry in fs::read_dir(directory).map_err(to_failure)? {
         let entry = entry.map_err(to_failure)?;
         let name = entry.file_name();
@@ -439,8 +448,8 @@ fn read_directory(directory: &Path, is_top_level: bool, stamps: &StatCache) -> R
                 DirectoryId::default()
             },
         };
-        all.push((name.into_encoded_bytes(), on_disk));
+        entries.push((name.into_encoded_bytes(), on_disk));
     }
-    all.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
-    Ok(Listing { all, next: 0 })
+    entries.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
+    Ok(Listing { entries, next: 0 })
 }

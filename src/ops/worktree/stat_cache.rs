@@ -95,32 +95,9 @@ impl StatCache {
     /// Reads the cache for transaction `txid` of the base copy. A missing or damaged cache is
     /// empty.
     pub fn read(metadata_dir: &MetadataDir, txid: u64) -> StatCache {
-        let bytes = metadata_dir.read(FILES).unwrap_or_default();
-        let (pairs, _) = bytes.as_chunks::<16>();
-        let number = |bytes: &[u8]| bytes.try_into().map_or(0, u64::from_le_bytes);
-        let files = pairs.iter().map(|pair| {
-            let (inode, time) = pair.split_at(8);
-            Stamp {
-                inode: number(inode),
-                ctime: number(time).cast_signed(),
-            }
-        });
-        let mut files: Vec<_> = files.collect();
-        files.sort_unstable();
-        let buckets = metadata_dir.read(BUCKETS).unwrap_or_default();
-        let buckets: Value = serde_json::from_slice(&buckets).unwrap_or_default();
-        let bucket = |value: &Value| {
-            let identity = DirectoryId {
-                inode: value[0].as_u64()?,
-                born: value[1].as_u64()?,
-            };
-            Some((identity, value[2].as_str()?.into()))
-        };
-        let buckets = buckets_at(&buckets, txid).and_then(Value::as_array);
-        let buckets = buckets.into_iter().flatten();
         StatCache {
-            files,
-            buckets: buckets.filter_map(bucket).collect(),
+            files: read_stamps(metadata_dir),
+            buckets: read_buckets(metadata_dir, txid),
         }
     }
 
@@ -150,6 +127,42 @@ impl StatCache {
         // Timestamps are too coarse to detect an edit, so every file must be compared by content.
         file.set_len(0)
     }
+}
+
+/// Reads the stamps, and sorts them for a binary search. Each is stored as two little-endian
+/// 64-bit words.
+fn read_stamps(metadata_dir: &MetadataDir) -> Vec<Stamp> {
+    let bytes = metadata_dir.read(FILES).unwrap_or_default();
+    let (words, _) = bytes.as_chunks();
+    let (pairs, _) = words.as_chunks();
+    let mut stamps: Vec<_> = pairs
+        .iter()
+        .map(|&[inode, ctime]| Stamp {
+            inode: u64::from_le_bytes(inode),
+            ctime: i64::from_le_bytes(ctime),
+        })
+        .collect();
+    stamps.sort_unstable();
+    stamps
+}
+
+/// Reads the buckets of transaction `txid`. Each is stored as `[inode, birth time, path]`.
+fn read_buckets(metadata_dir: &MetadataDir, txid: u64) -> Buckets {
+    let bytes = metadata_dir.read(BUCKETS).unwrap_or_default();
+    let file: Value = serde_json::from_slice(&bytes).unwrap_or_default();
+    let Some(Value::Array(records)) = buckets_at(&file, txid) else {
+        return Vec::new();
+    };
+    let mut buckets = Vec::new();
+    for record in records {
+        if let Some(inode) = record[0].as_u64()
+            && let Some(born) = record[1].as_u64()
+            && let Some(path) = record[2].as_str()
+        {
+            buckets.push((DirectoryId { inode, born }, path.into()));
+        }
+    }
+    buckets
 }
 
 /// Returns the buckets that `file` records for transaction `txid` of the base copy.

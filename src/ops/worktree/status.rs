@@ -23,7 +23,7 @@ pub fn is_exported(directory: &Path) -> bool {
     let found = mountinfo::table().and_then(|table| mountinfo::locate(directory, &table));
     let is_mount = matches!(found, Ok(mountinfo::PathLocation::Ours(_)));
     !is_mount
-        && MetadataDir::of(directory)
+        && MetadataDir::open(directory)
             .is_ok_and(|metadata_dir| ExportOrigin::read(&metadata_dir).is_ok())
 }
 

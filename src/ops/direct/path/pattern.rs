@@ -108,7 +108,7 @@ impl KeyPattern {
             Form::Name => by_name,
             Form::Hex => by_name || by_hex(),
             Form::Either => by_name || self.matches_key(key),
-            _ if self.has_suffix(name, key) => {
+            Form::Digits | Form::Key if self.has_suffix(name, key) => {
                 by_name || (!has_negated_class && self.matches_key(key))
             }
             Form::Digits if !starts_with_text(key) => {
@@ -154,15 +154,19 @@ fn has_dash_outside_class(typed: &str) -> bool {
 fn unescape(mut typed: &[u8]) -> Vec<u8> {
     let mut pattern = Vec::new();
     while let [first, rest @ ..] = typed {
-        let digits = if *first == b'%' { rest.get(..2) } else { None };
-        let escaped = digits.and_then(|digits| hex::decode(digits.to_ascii_lowercase()));
-        match escaped.as_deref() {
-            Some(&[byte @ (b'*' | b'?' | b'[' | b']')]) => pattern.extend([b'[', byte, b']']),
-            Some(byte) => pattern.extend(byte),
-            None => pattern.push(*first),
+        if *first == b'%'
+            && let Some((digits, after)) = rest.split_at_checked(2)
+            && let Some(decoded) = hex::decode(digits.to_ascii_lowercase())
+        {
+            match decoded[..] {
+                [byte @ (b'*' | b'?' | b'[' | b']')] => pattern.extend([b'[', byte, b']']),
+                _ => pattern.extend(decoded),
+            }
+            typed = after;
+        } else {
+            pattern.push(*first);
+            typed = rest;
         }
-        let skipped = if escaped.is_some() { 2 } else { 0 };
-        typed = rest.get(skipped..).unwrap_or_default();
     }
     pattern
 }

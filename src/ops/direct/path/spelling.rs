@@ -48,12 +48,16 @@ fn candidate_names(typed: &[u8], style: NameStyle, at_root: bool) -> Vec<Vec<u8>
     let mut keys = vec![typed.to_vec(), [b"/", typed].concat()];
     keys.extend(ids::binary_keys(typed));
     // Hex in upper case, without its prefix, or with the dashes of a UUID.
-    let digits = lower.strip_prefix(b"0x").unwrap_or(&lower).iter().copied();
-    keys.extend(hex::decode(Vec::from_iter(digits.filter(|&b| b != b'-'))));
-    let names = keys
-        .iter()
-        .map(|key| style.encode(key, Parent::root_if(at_root)));
-    let mut names: Vec<_> = [typed.to_vec()].into_iter().chain(names).collect();
+    let mut digits = lower.strip_prefix(b"0x").unwrap_or(&lower).to_vec();
+    digits.retain(|&byte| byte != b'-');
+    if let Some(key) = hex::decode(digits) {
+        keys.push(key);
+    }
+
+    let mut names = vec![typed.to_vec()];
+    for key in &keys {
+        names.push(style.encode(key, Parent::root_if(at_root)));
+    }
     names.dedup();
     names
 }
