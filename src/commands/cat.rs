@@ -113,7 +113,7 @@ impl Cat<'_> {
     fn print_matches(&mut self, path: &OsStr) {
         let mut batch = Vec::new();
         let mut bytes = 0;
-        let found = find_each(self.store, path, &mut |entry| {
+        let searched = find_each(self.store, path, &mut |entry| {
             // A batch is printed only at the next match, so `has_several` is set before any output.
             self.has_several |= !batch.is_empty();
             if bytes >= OUTPUT_BUFFER as u64 || batch.len() == BATCH {
@@ -126,7 +126,7 @@ impl Cat<'_> {
             self.written.is_ok()
         });
         self.print_values(&batch, bytes);
-        self.report_failure(found);
+        self.report_failure(searched);
     }
 
     fn report_failure(&mut self, result: Result<()>) {
@@ -228,11 +228,10 @@ impl Cat<'_> {
         }
         let gap = if self.has_heading { "\n" } else { "" };
         self.has_heading = true;
-        let path = entry
-            .path
-            .strip_prefix(DECODED)
-            .filter(|_| self.decoded)
-            .map_or(&*entry.path, |path| path.trim_start_matches('/'));
+        let path = match entry.path.strip_prefix(DECODED) {
+            Some(below) if self.decoded => below.trim_start_matches('/'),
+            _ => &entry.path,
+        };
         if let Err(e) = writeln!(self.out, "{gap}==> {} <==", line(path)) {
             return Ok(Err(e));
         }
@@ -253,9 +252,12 @@ fn note_on_key(vfs: &Vfs, entry: &PathEntry) -> Option<String> {
         return None;
     };
     let line = key_line(&key)?;
-    let text = read_value(vfs, entry).ok()??;
+    let text = read_value(vfs, entry).ok().flatten()?;
+    if text.ends_with(line.as_bytes()) {
+        return None;
+    }
     let name = String::from_utf8_lossy(&entry.name);
-    (!text.ends_with(line.as_bytes())).then(|| format!("{name}: {}", line.trim_end()))
+    Some(format!("{name}: {}", line.trim_end()))
 }
 
 /// Returns why the value `shown` could not be decrypted, if it is still ciphertext.

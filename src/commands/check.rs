@@ -10,6 +10,7 @@ mod start;
 mod upgrade;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Args;
 
@@ -21,7 +22,9 @@ use crate::datadir::key_files::read_keys_for;
 use crate::host::failure::Result;
 use crate::host::file::deleted;
 use crate::host::terminal::stdout::print;
+use crate::k8s::encryption::EncryptionKeys;
 use crate::keyspace::path_kind::PathKind;
+use crate::open;
 use crate::programs;
 use crate::store::directory::refusal;
 use crate::store::discover::{self, Discovered};
@@ -88,6 +91,7 @@ impl CheckArgs {
         if paths.len() > 1 && kinds.iter().any(is_etcd) {
             return members::run(&paths, &options, self.json);
         }
+
         let path = &*self.database;
         let keys = read_keys_for(path, &self.keys.key_files)?;
         options.state = OpenOptions {
@@ -102,8 +106,8 @@ impl CheckArgs {
             if path.is_dir() {
                 deleted::refuse(path)?;
             }
-            let found = discover::databases(&paths);
-            if found.is_empty() {
+            let databases = discover::databases(&paths);
+            if databases.is_empty() {
                 return Err(refusal(
                     path,
                     "No bbolt file was found in it. Give a database file.",
@@ -111,30 +115,44 @@ impl CheckArgs {
             }
             // A single directory that holds only etcd data directories falls through, and is
             // refused below with a message that names them.
-            if paths.len() > 1
-                || !found
-                    .iter()
-                    .all(|f| matches!(f, Discovered::DataDirectory(_)))
-            {
-                return several::run(&found, &options, &keys, self.json);
+            let has_only_data_directories = databases
+                .iter()
+                .all(|database| matches!(database, Discovered::DataDirectory(_)));
+            if paths.len() > 1 || !has_only_data_directories {
+                return several::run(&databases, &options, &keys, self.json);
             }
         }
-        let directory = directory::DirectoryVerdict::of(path, &options)?;
-        if let Some(verdict) = directory.as_ref().filter(|verdict| !verdict.is_sound()) {
-            verdict.print(path, &options, self.json)?;
+        self.check_one(&options, &keys)
+    }
+
+    /// Checks a single database file or data directory. Returns the exit status.
+    fn check_one(&self, options: &open::Options, keys: &Arc<EncryptionKeys>) -> Result<u8> {
+        let path = &*self.database;
+        let directory = directory::DirectoryVerdict::examine(path, options)?;
+        if let Some(verdict) = &directory
+            && !verdict.is_sound()
+        {
+            verdict.print(path, options, self.json)?;
             return Ok(ERRORS);
         }
-        let mut check = FileCheck::of(path, &options, &keys)?;
+
+        let mut check = FileCheck::run(path, options, keys)?;
         // Damaged pages crash etcd whatever its records hold, so advice on records would mislead.
-        if check.found.count(Severity::Error) == 0 {
-            match directory.as_ref().and_then(|found| found.start.as_ref()) {
-                Some(start) => check.advice.extend(start.conclude(&mut check.etcd)),
-                None => check.advice.extend(check.etcd.advice(path, &options.wal)),
+        if check.examination.count(Severity::Error) == 0 {
+            if let Some(verdict) = &directory
+                && let Some(start) = &verdict.start
+            {
+                check.advice.extend(start.conclude(&mut check.etcd));
+            } else if let Some(advice) = check.etcd.advice(path, &options.wal) {
+                check.advice.push(advice);
             }
         }
+
         if self.json {
             let mut result = json::file_json(path, &check);
-            directory.inspect(|verdict| verdict.add_to(path, &mut result));
+            if let Some(verdict) = directory {
+                verdict.add_to(path, &mut result);
+            }
             print(&format!("{result:#}\n"))?;
         } else {
             print(&check.text(path))?;

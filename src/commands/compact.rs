@@ -83,7 +83,7 @@ impl CompactArgs {
 
 fn summary(compacted: &Compacted) -> String {
     let path = compacted.database.maybe_quote();
-    let what = match &compacted.output {
+    let action = match &compacted.output {
         Some(output) => {
             let state = match compacted.older_txid {
                 Some(txid) => format!("transaction {txid} of "),
@@ -100,7 +100,7 @@ fn summary(compacted: &Compacted) -> String {
         bytes => format!("{} % saved", u128::from(bytes) * 100 / u128::from(before)),
     };
     format!(
-        "{what}: {} before, {} now ({saved})",
+        "{action}: {} before, {} now ({saved})",
         size(before),
         size(after)
     )

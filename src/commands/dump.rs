@@ -60,7 +60,10 @@ impl DumpArgs {
             Err(DumpError::Write(e)) => printed(Err(e))?,
             Err(DumpError::Read(e)) => return Err(damage_failure(&self.database, &e.to_string())),
         }
-        doubt.map_or(Ok(SUCCESS), |doubt| Err(self.doubt_failure(doubt)))
+        match doubt {
+            Some(doubt) => Err(self.doubt_failure(doubt)),
+            None => Ok(SUCCESS),
+        }
     }
 
     fn doubt_failure(&self, doubt: DumpDoubt) -> Failure {

@@ -51,14 +51,14 @@ impl ExportArgs {
         let exported = export_to(&source, &self.directory, &self.buckets)
             .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
         let shown = self.directory.maybe_quote();
-        let what = if self.buckets.is_empty() {
+        let extent = if self.buckets.is_empty() {
             "all"
         } else {
             "a part"
         };
         say(&format!(
-            "{shown} has {what} of {}: {}, {}. Edit it with any tool, and commit with: \
-         boltfs apply {shown}",
+            "{shown} has {extent} of {}: {}, {}. Edit it with any tool, and commit with: \
+             boltfs apply {shown}",
             source.database.maybe_quote(),
             plural::count(exported.buckets, "bucket"),
             plural::count(exported.keys, "key"),

@@ -96,9 +96,11 @@ impl JournalArgs {
                 None => Ok(None),
             };
         };
-        let keys = match reader.origin().objects & ENCRYPTS {
-            0 => None,
-            _ => Some(read_keys(&self.keys.key_files)?),
+        let is_encrypted = reader.origin().objects & ENCRYPTS != 0;
+        let keys = if is_encrypted {
+            Some(read_keys(&self.keys.key_files)?)
+        } else {
+            None
         };
         if keys.as_ref().is_some_and(|keys| !keys.can_encrypt()) {
             return Err(Failure::new(
@@ -126,8 +128,9 @@ impl JournalArgs {
         if reader.is_damaged() {
             let at = reader.valid_len();
             log::warn!("the journal is damaged at byte {at}: later edits were not saved");
+            return Ok(Some(FAILURE));
         }
-        Ok(Some(reader.is_damaged().into()))
+        Ok(Some(SUCCESS))
     }
 }
 

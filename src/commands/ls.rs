@@ -96,17 +96,17 @@ impl LsArgs {
             say(&failure);
             status = FAILURE;
         };
-        let mut found = Vec::new();
+        let mut selected = Vec::new();
         for path in &self.paths {
             match find(&store, path) {
-                Ok(entries) => found.extend(entries),
+                Ok(entries) => selected.extend(entries),
                 Err(failure) => report(failure),
             }
         }
         if self.paths.is_empty() {
-            found.push(root(&store)?);
+            selected.push(root(&store)?);
         }
-        for entry in found {
+        for entry in selected {
             list.print_tree(&store, entry, &mut report);
         }
         let List {

@@ -42,9 +42,9 @@ impl Form {
                     .ok_or_else(|| invalid("a key in hex", "Give pairs of digits, such as 0a1b."))
             }
             Form::Number => {
-                let number: Result<u64, _> = text.parse();
-                let number =
-                    number.map_err(|_| invalid("a number", "Give an integer, such as 14."))?;
+                let number: u64 = text
+                    .parse()
+                    .map_err(|_| invalid("a number", "Give an integer, such as 14."))?;
                 Ok(number.to_be_bytes().to_vec())
             }
         }
@@ -99,8 +99,7 @@ fn read_inputs(words: &[OsString]) -> Result<Vec<Vec<u8>>> {
         return Ok(words.iter().map(|word| word.clone().into_vec()).collect());
     }
     let mut input = Vec::new();
-    let read = io::stdin().lock().read_to_end(&mut input);
-    read.map_err(|e| {
+    io::stdin().lock().read_to_end(&mut input).map_err(|e| {
         let what = format!("cannot read standard input: {e}");
         Failure::new(what, "Pass the input as arguments.")
     })?;
@@ -150,14 +149,15 @@ impl NameArgs {
     /// # Errors
     /// A key is empty, or not in the selected notation.
     pub fn run(self) -> Result<u8> {
-        let names = read_inputs(&self.keys)?.into_iter().map(|typed| {
+        let mut names = Vec::new();
+        for typed in read_inputs(&self.keys)? {
             let key = self.form.form().parse(&typed)?;
             if key.is_empty() {
                 return Err(Failure::new("a key has at least one byte", "Give a key."));
             }
-            Ok(self.style.style().encode(&key, Parent::Other))
-        });
-        print_lines(&names.collect::<Result<Vec<_>>>()?)?;
+            names.push(self.style.style().encode(&key, Parent::Other));
+        }
+        print_lines(&names)?;
         Ok(SUCCESS)
     }
 }

@@ -136,7 +136,7 @@ fn describe_file(salvaged: &SalvagedFile) -> String {
         let total = lost.damaged_buckets.len();
         lines.push(format!(
             "Buckets that may be stale or incomplete: {}. A stale page in another bucket \
-                 cannot be ruled out.",
+             cannot be ruled out.",
             lost_writes::list_buckets(buckets, total as u64)
         ));
     }
@@ -178,9 +178,10 @@ fn describe_candidates(start: &Start) -> Vec<String> {
 }
 
 /// Adds a line for each of the first [`SHOWN`] items, and one that counts the rest.
-fn add_capped<T>(lines: &mut Vec<String>, all: &[T], line: impl Fn(&T) -> String) {
-    lines.extend(all.iter().take(SHOWN).map(line));
-    if let Some(more) = all.len().checked_sub(SHOWN).filter(|&more| more > 0) {
+fn add_capped<T>(lines: &mut Vec<String>, items: &[T], line: impl Fn(&T) -> String) {
+    lines.extend(items.iter().take(SHOWN).map(line));
+    if items.len() > SHOWN {
+        let more = items.len() - SHOWN;
         lines.push(format!("… and {more} more: --report FILE has all"));
     }
 }

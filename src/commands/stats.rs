@@ -112,17 +112,20 @@ impl StatsArgs {
 fn find_bucket<'a>(
     database: &Path,
     snapshot: &'a Snapshot,
-    given: &Path,
+    bucket_path: &Path,
 ) -> Result<(Vec<Vec<u8>>, Bucket<'a>)> {
-    let shown = given.maybe_quote();
+    let shown = bucket_path.maybe_quote();
     let advice = format!("See its buckets: boltfs stats {}", database.maybe_quote());
     let failure =
         |what: &str| Failure::new(format!("{} {what}", database.maybe_quote()), advice.clone());
     let damaged = |e| failure(&format!("is damaged on the way to {shown}: {e}"));
     let mut names = Vec::new();
     let mut current = snapshot.root();
-    let given = given.as_os_str().as_encoded_bytes();
-    for name in given.split(|&b| b == b'/').filter(|name| !name.is_empty()) {
+    let bucket_path = bucket_path.as_os_str().as_encoded_bytes();
+    for name in bucket_path
+        .split(|&b| b == b'/')
+        .filter(|name| !name.is_empty())
+    {
         let missing = || failure(&format!("has no bucket {shown}"));
         let key = key_of(current, name, Parent::root_if(names.is_empty())).ok_or_else(missing)?;
         let element = current.get(&key).map_err(damaged)?.ok_or_else(missing)?;
@@ -191,8 +194,8 @@ impl StatsReport<'_> {
         let [KEY_BUCKET, record] = self.full_keys(below)[..] else {
             return None;
         };
-        let records = bucket(self.snapshot, KEY_BUCKET).ok()??;
-        let element = records.get(record).ok()??;
+        let records = bucket(self.snapshot, KEY_BUCKET).ok().flatten()?;
+        let element = records.get(record).ok().flatten()?;
         if !is_etcd(self.snapshot) {
             return None;
         }
@@ -253,12 +256,12 @@ impl StatsReport<'_> {
                 "(outside nested buckets)".to_owned(),
             ));
         }
-        let all = if self.is_whole_file() {
+        let total_label = if self.is_whole_file() {
             "(all)".to_owned()
         } else {
             format!("(all of {})", self.mount_path(&[]))
         };
-        table.push((self.cells(total, total.pages().to_string()), all));
+        table.push((self.cells(total, total.pages().to_string()), total_label));
         let mut text = right_aligned(&table);
         if !others.is_empty() {
             let more = count(others.len() as u64, "smaller bucket");

@@ -32,16 +32,16 @@ pub fn send_request(point: &Path, _request: ControlRequest) -> Result<CommitRepo
 ///
 /// # Errors
 /// Always.
-pub fn run_status(given: Option<&Path>, _as_json: bool) -> Result<u8> {
-    Err(given.map_or_else(cannot_mount, no_mount_at))
+pub fn run_status(path: Option<&Path>, _as_json: bool) -> Result<u8> {
+    Err(path.map_or_else(cannot_mount, no_mount_at))
 }
 
 /// Refuses to show pending changes.
 ///
 /// # Errors
 /// Always.
-pub fn run_diff(given: &Path, _values: Option<Values>, _stat: bool) -> Result<u8> {
-    Err(no_mount_at(given))
+pub fn run_diff(path: &Path, _values: Option<Values>, _stat: bool) -> Result<u8> {
+    Err(no_mount_at(path))
 }
 
 /// Explains why this build cannot mount, and which commands to use instead.
@@ -57,10 +57,10 @@ pub fn cannot_mount() -> Failure {
     )
 }
 
-fn no_mount_at(given: &Path) -> Failure {
-    match status::export_advice(given) {
+fn no_mount_at(path: &Path) -> Failure {
+    match status::export_advice(path) {
         Some(next) => Failure::new(
-            format!("nothing is mounted on {}", given.maybe_quote()),
+            format!("nothing is mounted on {}", path.maybe_quote()),
             next,
         ),
         None => cannot_mount(),

@@ -18,7 +18,7 @@ pub(super) struct Situation<'a> {
     /// The database, as the user gave it.
     pub path: &'a Path,
     pub state: &'a Snapshot,
-    pub found: &'a Examination,
+    pub examination: &'a Examination,
     /// The meta page that the user has chosen.
     pub meta: Option<u8>,
 }
@@ -27,7 +27,7 @@ impl Situation<'_> {
     /// Returns the advice, one item per line; none for a sound database.
     pub fn advice(&self, cure: &Cure) -> Vec<String> {
         let mut lines = Vec::new();
-        if self.found.has(Kind::Truncated) {
+        if self.examination.has(Kind::Truncated) {
             lines.push(format!("If this file is a copy, it is torn. {COPY_AGAIN}"));
         }
         match cure {
@@ -39,10 +39,12 @@ impl Situation<'_> {
     }
 
     fn advise_keeping(&self, lines: &mut Vec<String>) {
-        lines.extend(self.readability());
-        let plan = Plan::of(self.state, &self.found.report);
+        if let Some(readability) = self.readability() {
+            lines.push(readability);
+        }
+        let plan = Plan::of(self.state, &self.examination.report);
         // bbolt works with leaked pages, and a repair would free them for reuse.
-        if self.found.has_unexplained_leak && self.found.count(Severity::Error) == 0 {
+        if self.examination.has_unexplained_leak && self.examination.count(Severity::Error) == 0 {
             lines.push(format!(
                 "If the application lacks data, look for it in the bucket lost+found of: boltfs \
                  salvage {} OUT{}",
@@ -65,7 +67,7 @@ impl Situation<'_> {
                 ),
                 None => format!("Repair it, with no change of content: {command}"),
             });
-        } else if !self.found.is_verified() {
+        } else if !self.examination.is_verified() {
             let command = read_only_mount_command(self.path, self.meta);
             lines.push(format!(
                 "Compare it with what the application should have: {command}"
@@ -75,33 +77,35 @@ impl Situation<'_> {
 
     /// Describes how far the content of an undamaged tree can be trusted; `None` if it is sound.
     fn readability(&self) -> Option<String> {
-        let found = self.found;
+        let examination = self.examination;
         // If the other meta page is damaged, it may have had a later transaction.
-        let of = if found.has(Kind::Meta) {
+        let scope = if examination.has(Kind::Meta) {
             format!(" of transaction {}", self.state.meta().txid)
         } else {
             String::new()
         };
-        let content = if !found.is_verified() {
-            let keys = count(found.report.counts.keys, "key");
-            format!("{keys}{of} can be read, but some may be stale or missing")
-        } else if found.has(Kind::Gaps) {
+        let content = if !examination.is_verified() {
+            let keys = count(examination.report.counts.keys, "key");
+            format!("{keys}{scope} can be read, but some may be stale or missing")
+        } else if examination.has(Kind::Gaps) {
             format!(
-                "All keys{of} can be read; only a comparison can show whether their values are \
+                "All keys{scope} can be read; only a comparison can show whether their values are \
                  intact"
             )
         } else {
-            format!("All content{of} can be read")
+            format!("All content{scope} can be read")
         };
-        if found.count(Severity::Error) > 0 {
+        if examination.count(Severity::Error) > 0 {
             let shown = self.path.maybe_quote();
             Some(format!(
                 "{content}. Let no other program write to {shown} before it is repaired."
             ))
-        } else if found.has(Kind::SnapshotHash) {
+        } else if examination.has(Kind::SnapshotHash) {
             Some("The B+tree is intact; only a comparison can show whether the values are.".into())
+        } else if examination.count(Severity::Warning) > 0 {
+            Some(format!("{content}."))
         } else {
-            (found.count(Severity::Warning) > 0).then(|| format!("{content}."))
+            None
         }
     }
 
@@ -112,7 +116,7 @@ impl Situation<'_> {
             lost_writes::describe_evidence(rollback)
         ));
         lines.push(format!("It has {}.", lost_writes::describe_cost(rollback)));
-        if !self.found.is_tree_damaged() {
+        if !self.examination.is_tree_damaged() {
             lines.push(format!(
                 "If the application has deleted the restored keys, keep the current state with \
                  --meta {}.",
@@ -127,7 +131,7 @@ impl Situation<'_> {
     }
 
     fn advise_salvage(&self, excessive: Option<&Rollback>, lines: &mut Vec<String>) {
-        let keys = count(self.found.report.counts.keys, "key");
+        let keys = count(self.examination.report.counts.keys, "key");
         lines.push(match excessive {
             Some(rollback) => format!(
                 "{keys} can be read. A rollback to {} would leave only {}.",
@@ -147,7 +151,11 @@ impl Situation<'_> {
     }
 
     fn repair_command(&self) -> String {
-        let force = damaged_newer_meta(self.state).map_or("", |_| " --force");
+        let force = if damaged_newer_meta(self.state).is_some() {
+            " --force"
+        } else {
+            ""
+        };
         let shown = self.path.maybe_quote();
         let meta = self.meta_option();
         format!("boltfs repair {shown}{meta}{force}")

@@ -47,19 +47,19 @@ impl DirectoryVerdict {
     ///
     /// # Errors
     /// The files cannot be read or locked.
-    pub fn of(path: &Path, options: &Options) -> Result<Option<DirectoryVerdict>> {
+    pub fn examine(path: &Path, options: &Options) -> Result<Option<DirectoryVerdict>> {
         let Some(directory) = open::whole_directory(path, options) else {
             return Ok(None);
         };
         let files = open::directory_files(directory, OpenMode::Read, options)?;
-        DirectoryVerdict::of_files(path, &files, options).map(Some)
+        DirectoryVerdict::examine_files(path, &files, options).map(Some)
     }
 
     /// Examines the open `files` of the directory at `path`.
     ///
     /// # Errors
     /// The files cannot be read.
-    pub fn of_files(
+    pub fn examine_files(
         path: &Path,
         files: &DirectoryFiles,
         options: &Options,
@@ -69,10 +69,12 @@ impl DirectoryVerdict {
         let diagnosis = files.diagnose(&wal, &progress);
         let database = diagnosis.database.as_ref().map(|db| db.snapshot.clone());
         if diagnosis.faults.is_empty() {
-            let outlook = |database| Outlook::of(&files.directory, database, &wal);
-            let outlook = database.as_ref().map(outlook);
+            let start = database.as_ref().map(|database| {
+                let outlook = Outlook::of(&files.directory, database, &wal);
+                StartOutlook::new(path, &options.wal, outlook)
+            });
             return Ok(DirectoryVerdict {
-                start: outlook.map(|outlook| StartOutlook::new(path, &options.wal, outlook)),
+                start,
                 database,
                 ..DirectoryVerdict::default()
             });
@@ -146,7 +148,9 @@ impl DirectoryVerdict {
         let mut lines = vec![format!(
             "{shown} is damaged. After a repair it has {outcome}"
         )];
-        lines.extend(self.prediction(path));
+        if let Some(prediction) = self.prediction(path) {
+            lines.push(prediction);
+        }
         let causes = self
             .faults
             .iter()

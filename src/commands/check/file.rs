@@ -22,7 +22,7 @@ use crate::view::plural::count;
 /// The result of checking one database file.
 pub(super) struct FileCheck {
     pub state: Snapshot,
-    pub found: Examination,
+    pub examination: Examination,
     pub cure: Cure,
     pub etcd: EtcdReport,
     /// The next steps, one per line.
@@ -36,43 +36,43 @@ impl FileCheck {
     ///
     /// # Errors
     /// The file cannot be opened or locked, or was truncated during the check.
-    pub fn of(path: &Path, options: &Options, keys: &Arc<EncryptionKeys>) -> Result<FileCheck> {
+    pub fn run(path: &Path, options: &Options, keys: &Arc<EncryptionKeys>) -> Result<FileCheck> {
         let opened = open::to_check(path, options)?;
         let file = opened.file;
         let state = opened.snapshot;
         warn_of_edits(file.path());
         let progress = Progress::shown(path);
-        let found = lost_writes::examine(&state, &progress);
-        let cure = lost_writes::cure(&state, &found, options.state.meta, &progress);
+        let examination = lost_writes::examine(&state, &progress);
+        let cure = lost_writes::cure(&state, &examination, options.state.meta, &progress);
         if state.map().has_lost_since(0) && state.map().cut().is_some() {
-            let what = format!("{} was truncated by another program", path.maybe_quote());
+            let shown = path.maybe_quote();
             return Err(Failure::new(
-                format!("{what} while it was checked"),
+                format!("{shown} was truncated by another program while it was checked"),
                 "Stop that program, and check again.",
             ));
         }
         let situation = Situation {
             path,
             state: &state,
-            found: &found,
+            examination: &examination,
             meta: options.state.meta,
         };
         Ok(FileCheck {
             advice: situation.advice(&cure),
-            etcd: EtcdReport::of(&state, keys).unwrap_or_default(),
+            etcd: EtcdReport::check(&state, keys).unwrap_or_default(),
             is_of_directory: open::whole_directory(path, options).is_some(),
             state,
-            found,
+            examination,
             cure,
         })
     }
 
     pub fn error_count(&self) -> u64 {
-        self.found.count(Severity::Error) + self.etcd.errors
+        self.examination.count(Severity::Error) + self.etcd.errors
     }
 
     pub fn warning_count(&self) -> u64 {
-        self.found.count(Severity::Warning) + self.etcd.warnings
+        self.examination.count(Severity::Warning) + self.etcd.warnings
     }
 
     /// Returns the findings, the verdict and the advice.
@@ -80,18 +80,13 @@ impl FileCheck {
         if self.is_of_directory {
             return self.text_for_directory(path);
         }
-        let findings = &self.found.report.findings;
+        let findings = &self.examination.report.findings;
         let etcd = &self.etcd;
         let mut lines: Vec<String> = findings.iter().map(ToString::to_string).collect();
         if findings.dropped() > 0 {
             lines.push(format!("… and {} more", findings.dropped()));
         }
-        lines.extend(
-            self.found
-                .hints
-                .iter()
-                .map(|hint| format!("warning: {}: {}", hint.place, hint.text)),
-        );
+        lines.extend(self.hint_lines());
         lines.extend(etcd.findings.iter().map(ToString::to_string));
         if etcd.omitted() > 0 {
             lines.push(format!("… and {} more in etcd's records", etcd.omitted()));
@@ -110,30 +105,44 @@ impl FileCheck {
     /// Returns the text for a data directory that needs no new `member`: the first errors and
     /// warnings, the verdict and the advice. Notes on the file format do not concern etcd.
     fn text_for_directory(&self, path: &Path) -> String {
-        let of_file = self
-            .found
-            .report
-            .findings
-            .iter()
-            .map(|found| (found.kind.severity(), found.to_string()));
-        let hints = self.found.hints.iter().map(|hint| {
-            let text = format!("warning: {}: {}", hint.place, hint.text);
-            (Severity::Warning, text)
-        });
-        let of_etcd = self
-            .etcd
-            .findings
-            .iter()
-            .map(|found| (found.severity, found.to_string()));
-        let mut findings = Vec::from_iter(of_file.chain(hints).chain(of_etcd));
-        findings.retain(|(severity, _)| *severity != Severity::Note);
-        findings.sort_by_key(|(severity, _)| *severity != Severity::Error);
-        let findings = findings.into_iter().map(|(_, text)| text).collect();
-        let free_lines = MAX_LINES.saturating_sub(self.advice.len() + 2).max(1);
-        let mut lines = fit(findings, free_lines, "--json");
+        /// One line for the verdict, and one for a warning that a lower module may have logged.
+        const RESERVED_LINES: usize = 2;
+
+        let free_lines = MAX_LINES
+            .saturating_sub(self.advice.len() + RESERVED_LINES)
+            .max(1);
+        let mut lines = fit(self.errors_then_warnings(), free_lines, "--json");
         lines.push(format!("{}: {}.", path.maybe_quote(), self.verdict()));
         lines.extend_from_slice(&self.advice);
         lines.join("\n") + "\n"
+    }
+
+    /// Returns one line for each error, followed by one for each warning.
+    fn errors_then_warnings(&self) -> Vec<String> {
+        let mut errors = Vec::new();
+        let mut warnings = Vec::new();
+        let mut add = |severity, line| match severity {
+            Severity::Error => errors.push(line),
+            Severity::Warning => warnings.push(line),
+            Severity::Note => {}
+        };
+        for finding in self.examination.report.findings.iter() {
+            add(finding.kind.severity(), finding.to_string());
+        }
+        for line in self.hint_lines() {
+            add(Severity::Warning, line);
+        }
+        for finding in &self.etcd.findings {
+            add(finding.severity, finding.to_string());
+        }
+        [errors, warnings].concat()
+    }
+
+    fn hint_lines(&self) -> impl Iterator<Item = String> {
+        self.examination
+            .hints
+            .iter()
+            .map(|hint| format!("warning: {}: {}", hint.place, hint.text))
     }
 
     /// Returns "sound", or the numbers of errors and warnings.
@@ -155,7 +164,7 @@ impl FileCheck {
     }
 
     fn statistics(&self) -> String {
-        let counts = &self.found.report.counts;
+        let counts = &self.examination.report.counts;
         let meta = self.state.meta();
         let inline = match counts.inline_buckets {
             0 => String::new(),

@@ -13,17 +13,17 @@ use crate::view::name;
 
 /// Returns the result of checking a file, with the same next steps as the text output.
 pub(super) fn file_json(path: &Path, check: &FileCheck) -> Value {
-    let found = &check.found;
+    let examination = &check.examination;
     let mut result = report_json(
         path,
         &check.state,
-        &found.report,
+        &examination.report,
         &check.etcd,
         &check.advice,
     );
     if let Some(findings) = result["findings"].as_array_mut() {
         findings.extend(
-            found
+            examination
                 .hints
                 .iter()
                 .map(|h| bbolt_finding(Severity::Warning, &h.place, h.pgid, &h.text)),
@@ -57,7 +57,7 @@ pub(super) fn report_json(
         "meta": state.slot(),
         "errors": findings.count(Severity::Error) + etcd.errors,
         "warnings": findings.count(Severity::Warning) + etcd.warnings,
-        "findings": Vec::from_iter(listed),
+        "findings": listed.collect::<Vec<_>>(),
         "omitted": findings.dropped() + etcd.omitted(),
         "buckets": counts.buckets + counts.inline_buckets,
         "keys": counts.keys,
@@ -70,7 +70,7 @@ pub(super) fn report_json(
             "freelist": counts.freelist,
             "free": counts.free,
         },
-        "advice": Vec::from_iter(advice.iter().flat_map(|advice| advice.lines())),
+        "advice": advice.iter().flat_map(|advice| advice.lines()).collect::<Vec<_>>(),
     })
 }
 
@@ -88,7 +88,7 @@ fn rollback_json(rollback: &Rollback) -> Value {
         "restored": cost.added,
         "lost": cost.removed,
         "changed": cost.changed,
-        "buckets": Vec::from_iter(buckets),
+        "buckets": buckets.collect::<Vec<_>>(),
     })
 }
 

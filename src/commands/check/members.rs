@@ -14,7 +14,6 @@ use crate::bolt::{OpenOptions, Snapshot};
 use crate::commands::exit::{FAILURE, SUCCESS, TROUBLE};
 use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::plan::Plan;
-use crate::etcd::directory::DataDir;
 use crate::etcd::is_etcd;
 use crate::etcd::membership::compare::MemberComparison;
 use crate::etcd::membership::compare::member::{Health, MemberState};
@@ -41,10 +40,13 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
         .iter()
         .map(|path| open::find_member(path))
         .collect::<Result<Vec<_>>>()?;
-    let open =
-        |directories: &DataDir| open::directory_files(directories.clone(), OpenMode::Read, options);
-    let files: Vec<_> = directories.iter().map(open).collect();
-    let databases = Vec::from_iter(files.iter().map(|_| OnceCell::new()));
+    let files: Vec<_> = directories
+        .iter()
+        .map(|directory| open::directory_files(directory.clone(), OpenMode::Read, options))
+        .collect();
+
+    // The states of the members borrow their databases from these cells.
+    let databases: Vec<_> = files.iter().map(|_| OnceCell::new()).collect();
     // Each member is judged with all its requests; `Tail` decides about the last ones.
     let mut options = options.clone();
     options.wal.include_uncommitted = true;
@@ -52,8 +54,9 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     let mut verdicts = Vec::new();
     let mut plans = Vec::new();
     for ((path, files), database) in paths.iter().zip(&files).zip(&databases) {
-        let files = files.as_ref().map_err(Failure::clone);
         let examined = files
+            .as_ref()
+            .map_err(Failure::clone)
             .and_then(|files| examine(path, files, database, &options))
             .unwrap_or_else(|failure| Examined {
                 state: MemberState::new(None, None, Health::Lossy),
@@ -65,6 +68,7 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
         plans.push(examined.plan);
     }
     identity::verify(paths, &directories, &members)?;
+
     let checked = files
         .iter()
         .zip(&verdicts)
@@ -86,19 +90,23 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     } else {
         text::text(&report)
     })?;
-    let any_verdict =
-        |test: fn(&MemberVerdict) -> bool| report.directories.iter().any(|d| test(&d.verdict));
-    Ok(
-        if any_verdict(|verdict| matches!(verdict, MemberVerdict::Unchecked(_))) {
-            TROUBLE
-        } else if any_verdict(|verdict| *verdict != MemberVerdict::Sound)
-            || report.comparison.has_diverged()
-        {
-            FAILURE
-        } else {
-            SUCCESS
-        },
-    )
+    Ok(exit_status(&report))
+}
+
+fn exit_status(report: &MembersReport<'_>) -> u8 {
+    let mut has_damage = false;
+    for directory in &report.directories {
+        match directory.verdict {
+            MemberVerdict::Unchecked(_) => return TROUBLE,
+            MemberVerdict::Damaged(_) => has_damage = true,
+            MemberVerdict::Sound => {}
+        }
+    }
+    if has_damage || report.comparison.has_diverged() {
+        FAILURE
+    } else {
+        SUCCESS
+    }
 }
 
 /// Compares the members, and plans the repair of the best one. `plans` are those of the damaged
@@ -112,14 +120,14 @@ fn compare_members<'a>(
     for (number, (member, plan)) in members.iter_mut().zip(plans).enumerate() {
         if let (Health::Lossy, Some(plan)) = (member.health, plan) {
             member.recoverable = planner.recoverable_index(number, plan);
-            member.index_on_pages = Some(plan.index).filter(|&index| index > 0);
+            member.index_on_pages = (plan.index > 0).then_some(plan.index);
         }
     }
     let comparison = MemberComparison::of(&members);
-    let repair = comparison
-        .choice
-        .as_ref()
-        .map(|c| planner.repair(&comparison, c, plans));
+    let repair = match &comparison.choice {
+        Some(choice) => Some(planner.repair(&comparison, choice, plans)?),
+        None => None,
+    };
     let directories = planner
         .paths
         .iter()
@@ -129,7 +137,7 @@ fn compare_members<'a>(
     Ok(MembersReport {
         cluster_id: members.iter().find_map(MemberState::cluster_id),
         directories: directories.collect(),
-        repair: repair.transpose()?,
+        repair,
         comparison,
     })
 }
@@ -149,7 +157,7 @@ fn examine<'a>(
     database: &'a OnceCell<Option<Snapshot>>,
     options: &open::Options,
 ) -> Result<Examined<'a>> {
-    let diagnosis = directory::DirectoryVerdict::of_files(path, files, options)?;
+    let diagnosis = directory::DirectoryVerdict::examine_files(path, files, options)?;
     let wal = files.read_wal()?.continuing(u64::MAX);
     let wal = files.wal.is_some().then_some(wal);
     let state = OpenOptions {
@@ -159,7 +167,11 @@ fn examine<'a>(
     let open_damaged = || Snapshot::open(files.map.clone(), state).ok();
     let database =
         database.get_or_init(|| diagnosis.database.or_else(open_damaged).filter(is_etcd));
-    let causes = Vec::from_iter(diagnosis.faults.iter().map(|fault| fault.cause.clone()));
+    let causes: Vec<_> = diagnosis
+        .faults
+        .iter()
+        .map(|fault| fault.cause.clone())
+        .collect();
     let is_complete = diagnosis
         .plan
         .as_ref()

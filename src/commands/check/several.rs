@@ -45,20 +45,20 @@ struct Row {
     json: Value,
 }
 
-/// Checks all that was `found`. Returns the exit status: 1 if a file is damaged, otherwise 2 if one
+/// Checks each of `databases`. Returns the exit status: 1 if a file is damaged, otherwise 2 if one
 /// could not be checked.
 ///
 /// # Errors
 /// The output cannot be written.
 pub(super) fn run(
-    found: &[Discovered],
+    databases: &[Discovered],
     options: &Options,
     keys: &Arc<EncryptionKeys>,
     as_json: bool,
 ) -> Result<u8> {
     let mut rows = Vec::new();
-    for found in found {
-        let row = Row::of(found, options, keys);
+    for database in databases {
+        let row = Row::check(database, options, keys);
         if !as_json {
             print(&format!("{}: {}\n", row.path.maybe_quote(), row.text))?;
         }
@@ -90,11 +90,14 @@ fn summary(rows: &[Row], worst: Option<&Row>) -> String {
         Health::Warnings,
         Health::Sound,
     ];
-    let counts = kinds.into_iter().filter_map(|health| {
+    let mut counts = Vec::new();
+    for health in kinds {
         let number = rows.iter().filter(|row| row.health == health).count();
-        (number > 0).then(|| format!("{number} {}", health.word()))
-    });
-    let counts = Vec::from_iter(counts).join(", ");
+        if number > 0 {
+            counts.push(format!("{number} {}", health.word()));
+        }
+    }
+    let counts = counts.join(", ");
     let next = worst.map_or(String::new(), |row| {
         format!("See what to do: boltfs check {}\n", row.path.maybe_quote())
     });
@@ -102,9 +105,9 @@ fn summary(rows: &[Row], worst: Option<&Row>) -> String {
 }
 
 impl Row {
-    fn of(found: &Discovered, options: &Options, keys: &Arc<EncryptionKeys>) -> Row {
-        match found {
-            Discovered::Database(path) => match FileCheck::of(path, options, keys) {
+    fn check(database: &Discovered, options: &Options, keys: &Arc<EncryptionKeys>) -> Row {
+        match database {
+            Discovered::Database(path) => match FileCheck::run(path, options, keys) {
                 Ok(check) => Row::checked(path, &check),
                 Err(failure) => Row::failed(path, Health::Unchecked, &failure),
             },
@@ -123,7 +126,7 @@ impl Row {
     }
 
     fn checked(path: &Path, check: &FileCheck) -> Row {
-        let keys = check.found.report.counts.keys;
+        let keys = check.examination.report.counts.keys;
         let (health, text) = if check.error_count() > 0 {
             let keys = subject(keys, "key");
             let text = format!("damaged: {}; {keys} readable", check.verdict());

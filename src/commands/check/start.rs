@@ -43,14 +43,14 @@ impl StartOutlook {
     pub fn conclude(&self, report: &mut EtcdReport) -> Vec<String> {
         let on_records = report.advice(&self.path, &self.wal);
         let has_bad_records = report.errors > 0;
-        let errors = self.errors();
-        report.errors += errors.len() as u64;
-        let findings = errors.into_iter().map(|text| EtcdFinding {
-            severity: Severity::Error,
-            place: None,
-            text,
-        });
-        report.findings.extend(findings);
+        for text in self.errors() {
+            report.errors += 1;
+            report.findings.push(EtcdFinding {
+                severity: Severity::Error,
+                place: None,
+                text,
+            });
+        }
         for text in self.warnings() {
             report.warnings += 1;
             report.findings.push(EtcdFinding {
@@ -59,8 +59,12 @@ impl StartOutlook {
                 text,
             });
         }
+
+        let mut advice = Vec::new();
         if let Some(obstacle) = self.obstacle() {
-            let mut advice = Vec::from_iter(on_records.filter(|_| has_bad_records));
+            if has_bad_records && let Some(on_records) = on_records {
+                advice.push(on_records);
+            }
             advice.extend([obstacle.prediction, obstacle.next_step]);
             return advice;
         }
@@ -69,11 +73,12 @@ impl StartOutlook {
         if let Some(version) = self.outlook.oldest_release {
             starts.push_str(&format!(" It needs release {version} or newer."));
         }
-        let conditions = self
-            .describe_quorum()
-            .into_iter()
-            .chain(self.describe_alarms());
-        Vec::from_iter([starts].into_iter().chain(conditions))
+        advice.push(starts);
+        if let Some(quorum) = self.describe_quorum() {
+            advice.push(quorum);
+        }
+        advice.extend(self.describe_alarms());
+        advice
     }
 
     /// Adds the facts to the object `data_directory` of the JSON `result`.
@@ -146,16 +151,15 @@ impl StartOutlook {
                 prediction: format!(
                     "etcd will not serve from {shown}: a removed member cannot rejoin."
                 ),
-                next_step:
-                    "To join again, move the data directory away, and run etcdctl member add on a \
-                 current member."
-                        .to_owned(),
+                next_step: "To join again, move the data directory away, and run etcdctl member \
+                            add on a current member."
+                    .to_owned(),
             });
         }
         self.outlook.inaccessible.as_ref().map(|_| Obstacle {
             prediction: format!(
                 "etcd will not start from {shown}, unless it runs as root: \"permission \
-                     denied\" or \"error listing data dir\"."
+                 denied\" or \"error listing data dir\"."
             ),
             next_step: format!(
                 "No data is damaged. To correct owners and modes, run as root: {}",
@@ -167,15 +171,15 @@ impl StartOutlook {
     fn describe_quorum(&self) -> Option<String> {
         let peers = &self.outlook.peers;
         let needed = peers.needed_for_quorum();
-        let voters = Vec::from_iter(peers.voters().map(describe_member));
+        let voters: Vec<_> = peers.voters().map(describe_member).collect();
         // A member that has just joined does not know the others yet.
-        (needed > 0 && !voters.is_empty()).then(|| {
-            format!(
-                "It serves requests only with quorum, for which it needs {needed} of these peers: \
-                 {}.",
-                voters.join(", ")
-            )
-        })
+        if needed == 0 || voters.is_empty() {
+            return None;
+        }
+        Some(format!(
+            "It serves requests only with quorum, for which it needs {needed} of these peers: {}.",
+            voters.join(", ")
+        ))
     }
 
     /// Describes one alarm. CORRUPT comes first: `boltfs etcd compact` does not cure it.
@@ -184,7 +188,7 @@ impl StartOutlook {
         let Some(first) = alarms.first() else {
             return Vec::new();
         };
-        let mut kinds = Vec::from_iter(alarms.iter().map(|alarm| alarm.kind.to_string()));
+        let mut kinds: Vec<_> = alarms.iter().map(|alarm| alarm.kind.to_string()).collect();
         kinds.sort_unstable();
         kinds.dedup();
         let worst = alarms.iter().find(|alarm| alarm.kind != AlarmKind::NoSpace);

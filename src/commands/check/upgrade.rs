@@ -95,40 +95,41 @@ impl<'a> UpgradeWarning<'a> {
     }
 
     fn cure(&self) -> String {
-        let how = match (&self.command, self.blocker) {
-            (Some(command), Blocker::V2Content { keys: 1.. }) => {
-                return format!("To drop the v2 keys: {command}");
+        if let Some(command) = &self.command {
+            let purpose = match self.blocker {
+                Blocker::V2Content { keys: 1.. } => "To drop the v2 keys",
+                Blocker::Learners(_) => "To drop the learners instead",
+                _ => "Before the upgrade",
+            };
+            return format!("{purpose}: {command}");
+        }
+        match self.blocker {
+            Blocker::Learners(_) => {
+                "To do without that flag, remove learners: etcdctl member remove ID".to_owned()
             }
-            (Some(command), Blocker::Learners(_)) => {
-                return format!("To drop the learners instead: {command}");
-            }
-            (Some(command), _) => return format!("Before the upgrade: {command}"),
-            (None, Blocker::Learners(_)) => {
-                return "To do without that flag, remove learners: etcdctl member remove ID".into();
-            }
-            (None, Blocker::V2Content { .. }) => format!(
-                "delete its content (ETCDCTL_API=2 etcdctl rm --recursive PATH), and \
-                 {TAKE_SNAPSHOT}"
+            Blocker::V2Content { .. } => format!(
+                "Before the upgrade, delete its content (ETCDCTL_API=2 etcdctl rm --recursive \
+                 PATH), and {TAKE_SNAPSHOT}"
             ),
-            (None, Blocker::V2ClientRequests(_)) => {
-                format!("stop the v2 clients, and {TAKE_SNAPSHOT}")
+            Blocker::V2ClientRequests(_) => {
+                format!("Before the upgrade, stop the v2 clients, and {TAKE_SNAPSHOT}")
             }
-            (None, Blocker::V2MemberRequests(_)) => TAKE_SNAPSHOT.to_owned(),
-            (None, Blocker::FormerMembers(_)) => "restart each member with 3.5.26 or a later 3.5; \
-                on 3.6, run etcdctl member remove ID"
-                .to_owned(),
-        };
-        format!("Before the upgrade, {how}")
+            Blocker::V2MemberRequests(_) => format!("Before the upgrade, {TAKE_SNAPSHOT}"),
+            Blocker::FormerMembers(_) => String::from(
+                "Before the upgrade, restart each member with 3.5.26 or a later 3.5; on 3.6, run \
+                 etcdctl member remove ID",
+            ),
+        }
     }
 }
 
 /// Lists the IDs and names of the first members.
 fn format_members(members: &[Member]) -> String {
-    let shown = members
-        .iter()
-        .take(SHOWN_MEMBERS)
-        .map(|member| format!("{:x} {}", member.id, line(&member.name)));
-    let mut shown = Vec::from_iter(shown.map(|text| text.trim_end().to_owned()));
+    let mut shown = Vec::new();
+    for member in members.iter().take(SHOWN_MEMBERS) {
+        let text = format!("{:x} {}", member.id, line(&member.name));
+        shown.push(text.trim_end().to_owned());
+    }
     if members.len() > SHOWN_MEMBERS {
         shown.push("…".to_owned());
     }

@@ -64,7 +64,7 @@ pub struct EtcdReport {
 impl EtcdReport {
     /// Checks etcd's records, and the encrypted values that `keys` can decrypt. Returns `None` if
     /// the database is not an etcd database.
-    pub fn of(snapshot: &Snapshot, keys: &Arc<EncryptionKeys>) -> Option<EtcdReport> {
+    pub fn check(snapshot: &Snapshot, keys: &Arc<EncryptionKeys>) -> Option<EtcdReport> {
         if !is_etcd(snapshot) {
             return None;
         }
@@ -143,20 +143,15 @@ impl EtcdReport {
         let keys = index.keys();
         let mut unchecked = 0;
         for kv in index.iter(snapshot) {
-            let error = match keys.decrypt(kv.key, kv.value) {
-                Ok(_) => continue,
-                Err(DecryptError::Plugin(_)) => {
-                    unchecked += 1;
-                    continue;
+            match keys.decrypt(kv.key, kv.value) {
+                Ok(_) => {}
+                Err(DecryptError::Plugin(_)) => unchecked += 1,
+                Err(DecryptError::NoKey { .. }) if keys.is_empty() => unchecked += 1,
+                Err(error) => {
+                    self.kubernetes_errors += 1;
+                    self.add_error(kv.key, &error);
                 }
-                Err(DecryptError::NoKey { .. }) if keys.is_empty() => {
-                    unchecked += 1;
-                    continue;
-                }
-                Err(error) => error,
-            };
-            self.kubernetes_errors += 1;
-            self.add_error(kv.key, &error);
+            }
         }
         if unchecked > 0 {
             let values = plural::subject(unchecked, "value");

@@ -75,7 +75,7 @@ impl CompactArgs {
 fn summary(compacted: &EtcdCompacted) -> String {
     let path = compacted.database.maybe_quote();
     let revision = compacted.revision;
-    let (what, size_after) = match &compacted.effect {
+    let (action, size_after) = match &compacted.effect {
         CompactionEffect::NothingToDo => {
             return format!(
                 "nothing to compact: {path} holds nothing older than revision {revision}"
@@ -84,8 +84,8 @@ fn summary(compacted: &EtcdCompacted) -> String {
         CompactionEffect::DryRun { size } => (format!("dry run: would compact {path}"), *size),
         CompactionEffect::Replaced { size } => (format!("compacted {path}"), Some(*size)),
         CompactionEffect::Copied { output, size } => {
-            let what = format!("{} is a copy of {path}, compacted", output.maybe_quote());
-            (what, Some(*size))
+            let action = format!("{} is a copy of {path}, compacted", output.maybe_quote());
+            (action, Some(*size))
         }
     };
     let after = size_after.map_or(String::new(), |bytes| format!(", {} after", size(bytes)));
@@ -95,7 +95,7 @@ fn summary(compacted: &EtcdCompacted) -> String {
         ""
     };
     format!(
-        "{what} at revision {revision}: {} dropped, {} left; {} before{after}; all live keys are \
+        "{action} at revision {revision}: {} dropped, {} left; {} before{after}; all live keys are \
          as they were{alarm}",
         plural::subject(compacted.dropped, "old record"),
         compacted.kept,

@@ -61,11 +61,12 @@ fn open_for(file: &DatabaseArgs, access: Access) -> Result<Opened> {
 
 /// Returns the state with the compacted revisions that the WAL still has, and their range.
 pub(super) fn with_history(opened: Opened) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
-    let known = opened.history.map(|history| history.read());
-    Ok(match known.transpose()?.flatten() {
-        Some((snapshot, range)) => (snapshot, Some(range)),
-        None => (opened.snapshot, None),
-    })
+    if let Some(history) = opened.history
+        && let Some((snapshot, range)) = history.read()?
+    {
+        return Ok((snapshot, Some(range)));
+    }
+    Ok((opened.snapshot, None))
 }
 
 /// Returns the state in which to read `revision`. A compacted revision is rebuilt from the WAL if
@@ -75,9 +76,13 @@ pub(super) fn state_at_revision(
     revision: Option<i64>,
 ) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
     let compacted = CompactionState::read(&opened.snapshot).compact_revision();
-    let Some(asked) = revision.filter(|&asked| compacted.is_some_and(|least| asked < least)) else {
+    let Some(asked) = revision else {
         return Ok((opened.snapshot, None));
     };
+    let is_compacted = compacted.is_some_and(|oldest| asked < oldest);
+    if !is_compacted {
+        return Ok((opened.snapshot, None));
+    }
     let (snapshot, range) = with_history(opened)?;
     let Some(range) = range.filter(|range| range.first <= asked) else {
         return Ok((snapshot, None));

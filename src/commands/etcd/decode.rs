@@ -55,8 +55,8 @@ impl DecodeArgs {
     pub fn run(self) -> Result<u8> {
         let keys = read_keys(&self.encryption.key_files)?;
         let input = read_input(&self)?;
-        let given = self.key.as_deref().unwrap_or_default();
-        let pairs = parse_pairs(&input, given.as_bytes());
+        let key = self.key.as_deref().unwrap_or_default();
+        let pairs = parse_pairs(&input, key.as_bytes());
         if pairs.is_empty() {
             return Err(Failure::new(
                 "there is no value: etcd has no such key, or etcdctl has failed",
@@ -152,14 +152,17 @@ fn parse_pairs(input: &[u8], key: &[u8]) -> Vec<Pair> {
     }
     // etcdctl appends a newline to the value.
     let input = input.strip_suffix(b"\n").unwrap_or(input);
-    let end = input.iter().position(|&byte| byte == b'\n');
-    let first = end.and_then(|end| input.split_at_checked(end));
-    let (key, value) = match first {
-        Some((first, [_, value @ ..])) if key.is_empty() && first.starts_with(b"/") => {
-            (first, value)
-        }
-        _ => (key, input),
-    };
+    let mut key = key;
+    let mut value = input;
+    // Without --print-value-only, the first line is the key.
+    if key.is_empty()
+        && input.starts_with(b"/")
+        && let Some(end) = input.iter().position(|&byte| byte == b'\n')
+        && let Some((first_line, [_newline, rest @ ..])) = input.split_at_checked(end)
+    {
+        key = first_line;
+        value = rest;
+    }
     if value.is_empty() {
         return Vec::new();
     }

@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::database_args::{DatabaseArgs, open_with_wal};
-use crate::etcd::mvcc::usage::{Amount, Group, KeyUsage, Usage, usage};
+use crate::etcd::mvcc::usage::{Amount, KeyUsage, Usage, usage};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::print;
 use crate::view::plural::count;
@@ -101,19 +101,19 @@ fn usage_text(report: &Usage) -> String {
         .iter()
         .map(|(name, amount)| (*amount, format_directory(name)));
     let mut text = format_table(rows.collect(), Some(report.total));
-    let is_of_namespace = |group: &&Group| group.namespace.is_some();
-    let namespaces = report.groups.iter().filter(is_of_namespace).map(|group| {
-        let namespace = group.namespace.as_deref().unwrap_or_default();
-        (
-            group.amount,
-            format_directory(&format!("{}/{namespace}", group.directory)),
-        )
-    });
-    let namespaces: Vec<_> = namespaces.collect();
+
+    let mut namespaces = Vec::new();
+    for group in &report.groups {
+        if let Some(namespace) = &group.namespace {
+            let name = format_directory(&format!("{}/{namespace}", group.directory));
+            namespaces.push((group.amount, name));
+        }
+    }
     if namespaces.len() > 1 {
         text.push_str("\nBy namespace\n");
         text.push_str(&format_table(namespaces, None));
     }
+
     if !report.largest.is_empty() {
         text.push_str("\nLargest keys\n");
     }
@@ -124,6 +124,7 @@ fn usage_text(report: &Usage) -> String {
             visible::key(&usage.key)
         ));
     }
+
     if !report.most_written.is_empty() {
         text.push_str("\nMost revisions\n");
     }
@@ -147,21 +148,22 @@ fn format_directory(directory: &str) -> String {
 }
 
 fn format_table(mut rows: Vec<(Amount, String)>, total: Option<Amount>) -> String {
-    let others = rows.split_off(rows.len().min(ROWS)).len() as u64;
-    rows.extend(total.map(|total| (total, "(all)".to_owned())));
+    let others = rows.len().saturating_sub(ROWS) as u64;
+    rows.truncate(ROWS);
+    if let Some(total) = total {
+        rows.push((total, "(all)".to_owned()));
+    }
     let head = ["live keys", "bytes", "old revisions", "bytes"].map(str::to_owned);
-    let lines = rows.into_iter().map(|(amount, name)| {
+    let mut lines = vec![(head, String::new())];
+    for (amount, name) in rows {
         let cells = [
             amount.live.to_string(),
             size(amount.live_bytes),
             amount.old.to_string(),
             size(amount.old_bytes),
         ];
-        (cells, name)
-    });
-    let lines: Vec<_> = std::iter::once((head, String::new()))
-        .chain(lines)
-        .collect();
+        lines.push((cells, name));
+    }
     let mut text = right_aligned(&lines);
     if others > 0 {
         text.push_str(&format!(

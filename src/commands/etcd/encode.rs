@@ -71,7 +71,7 @@ impl EncodeArgs {
         };
         let value = encode_for_storage(&content).map_err(|e| refused(&e))?;
         let object = object::read(&value).ok_or_else(|| refused(&"it is not an object"))?;
-        let is_given = self.key.is_some();
+        let is_explicit_key = self.key.is_some();
         let key = match self.key {
             Some(key) => key,
             None => key_of(&object)
@@ -79,7 +79,7 @@ impl EncodeArgs {
         };
         let value = apply_server_defaults(&key, value, &object);
         if !self.force
-            && let Some(why) = find_problem(&key, &value, is_given)
+            && let Some(why) = find_problem(&key, &value, is_explicit_key)
         {
             return Err(Failure::new(
                 format!("{shown}: {}", line(&why)),
@@ -147,8 +147,8 @@ fn apply_server_defaults(key: &str, value: Vec<u8>, object: &Node) -> Vec<u8> {
 }
 
 /// Returns the reason for which a commit would refuse `value` at `key`, as far as that is known
-/// without the database. `is_given` is true if the user has named the key.
-fn find_problem(key: &str, value: &[u8], is_given: bool) -> Option<String> {
+/// without the database. `is_explicit_key` is true if the user has named the key.
+fn find_problem(key: &str, value: &[u8], is_explicit_key: bool) -> Option<String> {
     let object = object::read(value)?;
     let identity = Identity::of(&object);
     let parts = KeyParts::of(key.as_bytes(), &identity);
@@ -160,7 +160,7 @@ fn find_problem(key: &str, value: &[u8], is_given: bool) -> Option<String> {
         .unwrap_or(default_root);
     let location = Location::built_in(&identity);
     match placement::check(key, root, &identity, location.as_ref()) {
-        Err(misplaced) if is_given => Some(misplaced.to_string()),
+        Err(misplaced) if is_explicit_key => Some(misplaced.to_string()),
         Err(misplaced) => Some(format!("{misplaced}, or give the key with --key")),
         Ok(()) => requirements::check(&object, None)
             .or_else(|| requirements::check_size(key.as_bytes(), value, None))

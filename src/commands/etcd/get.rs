@@ -45,27 +45,27 @@ impl GetArgs {
                 "Use --apply with -o yaml or -o json.",
             ));
         }
+
         let opened = open_with_wal(&self.file)?;
         let is_inexact = opened.is_inexact_recovery();
         let (snapshot, rebuilt) = state_at_revision(opened, self.revision)?;
-        let index = build_index(&snapshot, self.revision)?;
-        let index = match output {
-            Output::Raw => index,
-            _ => index.with_keys(
-                &snapshot,
-                &read_keys_for(&self.file.database, &self.encryption.key_files)?,
-            ),
-        };
+        let mut index = build_index(&snapshot, self.revision)?;
+        if output != Output::Raw {
+            let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
+            index = index.with_keys(&snapshot, &keys);
+        }
         if let Some(referral) = kubectl::referral(&self, &snapshot, &index) {
             return Err(referral);
         }
-        let selection = KeySelection::of(&self, &snapshot, &index);
+
+        let selection = KeySelection::resolve(&self, &snapshot, &index);
         let is_unknown =
             rebuilt.is_some_and(|range| warn_of_unknown(&self, &range, index.revision()));
         if index.damaged() > 0 {
             say(&damage_warning(&self.file, index.damaged()));
         }
         report_unmatched(&self, &selection, &snapshot, &index);
+
         let is_text = matches!(output, Output::Yaml | Output::Json);
         let is_namespace = self.namespace.is_some() && !selection.has_kinds;
         let is_printed = if selection.positions.is_empty() && output != Output::Raw {
@@ -73,13 +73,13 @@ impl GetArgs {
         } else if self.apply || (is_namespace && is_text) {
             self.print_manifests(&selection, &snapshot, &index, output)?
         } else {
-            let found = read_all(&snapshot, &index, &selection.positions);
-            match &found[..] {
+            let pairs = read_all(&snapshot, &index, &selection.positions);
+            match &pairs[..] {
                 [kv] if selection.is_one && !output.is_listing() => {
                     values::print_named(&index, kv, output)?;
                     true
                 }
-                found => self.print(found, &selection.roots, &index, output)?,
+                pairs => self.print(pairs, &selection.roots, &index, output)?,
             }
         };
         let is_complete =
@@ -87,18 +87,18 @@ impl GetArgs {
         Ok(u8::from(!is_complete || is_inexact))
     }
 
-    /// Prints the keys `found` as they are stored. Returns false if the format can show none of
+    /// Prints `pairs` as they are stored. Returns false if the format can show none of
     /// them, or if encrypted values were left out.
     fn print(
         &self,
-        found: &[KeyValue<'_>],
+        pairs: &[KeyValue<'_>],
         roots: &Roots,
         index: &Index,
         output: Output,
     ) -> Result<bool> {
         match output {
-            Output::Table => values::print_table(found, roots, self.namespace.is_some()),
-            _ => values::print(index, found, output),
+            Output::Table => values::print_table(pairs, roots, self.namespace.is_some()),
+            _ => values::print(index, pairs, output),
         }
     }
 
@@ -111,31 +111,31 @@ impl GetArgs {
         index: &Index,
         output: Output,
     ) -> Result<bool> {
-        let mut only = selection.positions.clone();
-        only.sort_unstable();
+        let mut selected = selection.positions.clone();
+        selected.sort_unstable();
         let scope = ManifestScope {
             roots: &selection.roots,
             namespace: self.namespace.as_deref(),
-            only: (!self.keys.is_empty()).then_some(&only),
+            only: (!self.keys.is_empty()).then_some(&selected),
             all: self.all,
         };
-        let found = Manifests::find(snapshot, index, scope);
-        if found.is_empty() {
+        let objects = Manifests::find(snapshot, index, scope);
+        if objects.is_empty() {
             say(&"there are no Kubernetes objects");
         }
         let is_listing = output.is_listing();
         if is_listing {
-            let listed = read_all(snapshot, index, &found.positions);
+            let listed = read_all(snapshot, index, &objects.positions);
             self.print(&listed, scope.roots, index, output)?;
         } else {
-            manifests::print(&found, snapshot, index, output.form())?;
+            manifests::print(&objects, snapshot, index, output.form())?;
         }
-        let is_whole = manifests::report_omissions(&found);
+        let is_whole = manifests::report_omissions(&objects);
         if !is_listing {
-            manifests::advise(&found);
-            manifests::warn_of_clusters(&found, scope.roots, snapshot, index);
+            manifests::advise(&objects);
+            manifests::warn_of_clusters(&objects, scope.roots, snapshot, index);
         }
-        Ok(is_whole && !found.positions.is_empty())
+        Ok(is_whole && !objects.positions.is_empty())
     }
 }
 
@@ -163,9 +163,14 @@ fn report_unmatched(get: &GetArgs, selection: &KeySelection, snapshot: &Snapshot
         });
     }
     for key in &selection.missing {
-        let of_kind = namespace.filter(|_| selection.has_kinds);
+        let searched_namespace = if selection.has_kinds { namespace } else { None };
         say(&explain_missing_key(
-            snapshot, &past, index, key, get.prefix, of_kind,
+            snapshot,
+            &past,
+            index,
+            key,
+            get.prefix,
+            searched_namespace,
         ));
         let kind = key.split(|&byte| byte == b'/').next().unwrap_or_default();
         let is_meant_as_kind = (namespace.is_some() || get.all_namespaces) && !kind.is_empty();

@@ -126,11 +126,10 @@ impl LogArgs {
             listed: 0,
             undated: 0,
         };
-        let requested = unapplied
-            .as_ref()
-            .map(Unapplied::writes)
-            .transpose()?
-            .unwrap_or_default();
+        let requested = match &unapplied {
+            Some(unapplied) => unapplied.writes()?,
+            None => Vec::new(),
+        };
         let next = unapplied.as_ref().map_or(0, Unapplied::next_revision);
         let printed = listing.print_requested(&requested, next, &changes);
         match printed.and_then(|()| listing.print(&changes)) {
@@ -138,6 +137,7 @@ impl LogArgs {
             Err(e) if e.kind() == io::ErrorKind::BrokenPipe => {}
             Err(e) => return Err(Failure::new(format!("cannot print: {e}"), "Try again.")),
         }
+
         if let Some(range) = rebuilt {
             let first = range.first;
             let compacted = range.compacted;
@@ -219,12 +219,20 @@ impl<W: Write> Listing<'_, W> {
                 continue;
             }
             let author = changes.authorship(position);
-            // A change of any key that is known to be old shows that all earlier ones are old.
-            match (self.args.since, author.time.filter(|_| author.is_exact)) {
-                (Some(since), Some(time)) if is_long_before(time, since) => break,
-                (Some(since), Some(time)) if time < since => continue,
-                _ if !is_selected => continue,
-                _ => {}
+            if let Some(since) = self.args.since
+                && let Some(time) = author.time
+                && author.is_exact
+            {
+                // A change of any key that is known to be old shows that all earlier ones are old.
+                if is_long_before(time, since) {
+                    break;
+                }
+                if time < since {
+                    continue;
+                }
+            }
+            if !is_selected {
+                continue;
             }
             let change = ListedChange {
                 record: record.key,
@@ -268,16 +276,14 @@ impl<W: Write> Listing<'_, W> {
     /// Explains an empty listing, and warns of the changes that `--since` cannot date.
     fn report(&self) {
         if self.listed == 0 && !self.is_full() {
-            let old = old_member(&self.args.file.database).map(|old| {
-                format!(
+            let mut message = "no change in the history matches".to_owned();
+            if let Some(old) = old_member(&self.args.file.database) {
+                message.push_str(&format!(
                     ". The history from before the last edit is in {}",
                     old.maybe_quote()
-                )
-            });
-            say(&format!(
-                "no change in the history matches{}",
-                old.unwrap_or_default()
-            ));
+                ));
+            }
+            say(&message);
         }
         if self.undated > 0 {
             log::warn!(

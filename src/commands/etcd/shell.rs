@@ -116,6 +116,7 @@ impl ShellArgs {
         signals::survive_limits();
         // From here on a signal goes to the command, so that the kubeconfig is always removed.
         let interrupt = Interrupt::listen().map_err(no_process)?;
+
         let server = HttpServer::bind().map_err(no_socket)?;
         let secret = Password::new().map_err(failed("read /dev/urandom", "Mount /dev."))?;
         let text = kubeconfig::render(server.address().map_err(no_socket)?, &secret);
@@ -124,6 +125,7 @@ impl ShellArgs {
         directory
             .write("kubeconfig", &text)
             .map_err(kubeconfig_failure)?;
+
         let launch = Launch::prepare(&self.command, &directory).map_err(kubeconfig_failure)?;
         self.announce(&launch, objects.index.revision());
         let (exited, exit) = oneshot::channel();

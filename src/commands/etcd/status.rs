@@ -41,48 +41,40 @@ impl StatusArgs {
     pub fn run(self) -> Result<u8> {
         let opened = open_with_wal(&self.file)?;
         let snapshot = &opened.snapshot;
-        let cluster = Cluster::read(snapshot);
-        let index = build_index(snapshot, None)?;
-        let metadata = opened.file.file().metadata();
-        let bytes = metadata.map_or(snapshot.file_len(), |metadata| metadata.len());
-        let v2_keys = opened.member.as_ref().map(|member| member.v2_keys);
-        let text = if self.json {
-            let mut json = status_json(&cluster, &index);
-            json["bytes"] = bytes.into();
-            json["defaultQuotaBytes"] = QUOTA.into();
-            json["log"] = opened.wal.as_ref().map_or(Value::Null, wal_json);
-            json["v2Keys"] = v2_keys.into();
-            format!("{json:#}\n")
-        } else {
-            let mut text = status_text(&cluster, &index);
-            let sizes = format!(
-                "{} (etcd's default --quota-backend-bytes is {})",
-                size(bytes),
-                size(QUOTA)
-            );
-            add_line(&mut text, "size", Some(sizes));
-            let v2_keys = v2_keys
-                .filter(|&count| count > 0)
-                .map(|count| format!("{count}, not in the database"));
-            add_line(&mut text, "v2 keys", v2_keys);
-            if let Some(wal) = &opened.wal {
-                add_wal(&mut text, wal);
-            }
-            let new_cluster_note = "a new one-member cluster: the others are wiped, and join again";
-            let has_others = opened.member.is_some() && cluster.members.len() > 1;
-            add_line(
-                &mut text,
-                "after an edit",
-                has_others.then_some(new_cluster_note),
-            );
-            text
+        let status = EtcdStatus {
+            cluster: Cluster::read(snapshot),
+            index: build_index(snapshot, None)?,
+            file_len: match opened.file.file().metadata() {
+                Ok(metadata) => metadata.len(),
+                Err(_) => snapshot.file_len(),
+            },
+            is_data_directory: opened.member.is_some(),
+            v2_keys: opened.member.as_ref().map(|member| member.v2_keys),
+            wal: opened.wal.as_ref(),
         };
-        print(&text)?;
+        if self.json {
+            print(&format!("{:#}\n", status_json(&status)))?;
+        } else {
+            print(&status_text(&status))?;
+        }
         Ok(SUCCESS)
     }
 }
 
-fn status_json(cluster: &Cluster, index: &Index) -> Value {
+/// The facts that the command prints.
+struct EtcdStatus<'a> {
+    cluster: Cluster,
+    index: Index,
+    /// The size of the database file in bytes.
+    file_len: u64,
+    is_data_directory: bool,
+    /// The number of keys in the v2 store, which only a data directory has.
+    v2_keys: Option<u64>,
+    wal: Option<&'a WalSummary>,
+}
+
+fn status_json(status: &EtcdStatus<'_>) -> Value {
+    let EtcdStatus { cluster, index, .. } = status;
     let hex = |id: &u64| format!("{id:x}");
     let revision = |revision: Option<Revision>| revision.map(|r| r.main);
     let members = cluster.members.iter().map(|member| {
@@ -114,47 +106,84 @@ fn status_json(cluster: &Cluster, index: &Index) -> Value {
         "alarms": alarms.collect::<Vec<_>>(),
         "auth": cluster.auth,
         "leases": cluster.leases,
+        "bytes": status.file_len,
+        "defaultQuotaBytes": QUOTA,
+        "log": status.wal.map(wal_json),
+        "v2Keys": status.v2_keys,
     })
 }
 
-/// Adds a line if `value` is present.
-fn add_line(text: &mut String, name: &str, value: Option<impl Display>) {
-    if let Some(value) = value {
-        text.push_str(&format!("{name:17} {value}\n"));
-    }
+fn add_line(text: &mut String, name: &str, value: impl Display) {
+    text.push_str(&format!("{name:17} {value}\n"));
 }
 
-fn status_text(cluster: &Cluster, index: &Index) -> String {
+fn status_text(status: &EtcdStatus<'_>) -> String {
+    let EtcdStatus { cluster, index, .. } = status;
     let mut text = String::new();
-    add_line(&mut text, "revision", Some(index.revision()));
-    add_line(&mut text, "live keys", Some(index.len()));
-    add_line(&mut text, "records", Some(index.records()));
-    let damaged = Some(index.damaged()).filter(|&damaged| damaged > 0);
-    add_line(&mut text, "damaged places", damaged);
-    let finished = cluster.compaction.finished;
-    let scheduled = cluster.compaction.scheduled;
-    add_line(&mut text, "compacted at", finished);
-    let begun = scheduled.filter(|_| scheduled != finished);
-    add_line(&mut text, "to compact at", begun);
-    add_line(&mut text, "consistent index", cluster.consistent_index);
-    add_line(&mut text, "term", cluster.term);
-    add_line(
-        &mut text,
-        "storage version",
-        cluster.storage_version.as_ref(),
+    add_line(&mut text, "revision", index.revision());
+    add_line(&mut text, "live keys", index.len());
+    add_line(&mut text, "records", index.records());
+    if index.damaged() > 0 {
+        add_line(&mut text, "damaged places", index.damaged());
+    }
+    add_cluster(&mut text, cluster);
+
+    let sizes = format!(
+        "{} (etcd's default --quota-backend-bytes is {})",
+        size(status.file_len),
+        size(QUOTA)
     );
-    add_line(
-        &mut text,
-        "cluster version",
-        cluster.cluster_version.as_ref(),
-    );
-    add_line(&mut text, "leases", Some(cluster.leases));
+    add_line(&mut text, "size", sizes);
+    if let Some(count) = status.v2_keys
+        && count > 0
+    {
+        add_line(
+            &mut text,
+            "v2 keys",
+            format!("{count}, not in the database"),
+        );
+    }
+    if let Some(wal) = status.wal {
+        add_wal(&mut text, wal);
+    }
+    if status.is_data_directory && cluster.members.len() > 1 {
+        let effect = "a new one-member cluster: the others are wiped, and join again";
+        add_line(&mut text, "after an edit", effect);
+    }
+    text
+}
+
+/// Adds the lines about the cluster's metadata, members and alarms.
+fn add_cluster(text: &mut String, cluster: &Cluster) {
+    let compaction = &cluster.compaction;
+    if let Some(revision) = compaction.finished {
+        add_line(text, "compacted at", revision);
+    }
+    if let Some(revision) = compaction.scheduled
+        && compaction.scheduled != compaction.finished
+    {
+        add_line(text, "to compact at", revision);
+    }
+    if let Some(index) = cluster.consistent_index {
+        add_line(text, "consistent index", index);
+    }
+    if let Some(term) = cluster.term {
+        add_line(text, "term", term);
+    }
+    if let Some(version) = &cluster.storage_version {
+        add_line(text, "storage version", version);
+    }
+    if let Some(version) = &cluster.cluster_version {
+        add_line(text, "cluster version", version);
+    }
+    add_line(text, "leases", cluster.leases);
     let auth = if cluster.auth {
         "on: clients must authenticate"
     } else {
         "off"
     };
-    add_line(&mut text, "auth", Some(auth));
+    add_line(text, "auth", auth);
+
     for member in &cluster.members {
         let name = match &*member.name {
             "" => "(never started)",
@@ -163,17 +192,15 @@ fn status_text(cluster: &Cluster, index: &Index) -> String {
         let learner = if member.is_learner { ", a learner" } else { "" };
         let id = member.id;
         let urls = member.peer_urls.join(",");
-        let member = format!("{id:x} {name} {urls}{learner}");
-        add_line(&mut text, "member", Some(member));
+        add_line(text, "member", format!("{id:x} {name} {urls}{learner}"));
     }
     for id in &cluster.removed {
-        add_line(&mut text, "removed member", Some(format!("{id:x}")));
+        add_line(text, "removed member", format!("{id:x}"));
     }
     for alarm in &cluster.alarms {
         let alarm = format!("{} of member {:x}", alarm.kind, alarm.member);
-        add_line(&mut text, "alarm", Some(alarm));
+        add_line(text, "alarm", alarm);
     }
-    text
 }
 
 fn wal_json(wal: &WalSummary) -> Value {
@@ -200,22 +227,23 @@ fn add_wal(text: &mut String, wal: &WalSummary) {
     let last = wal.last_entry;
     let files = plural::count(wal.segments as u64, "segment");
     let bytes = size(wal.bytes);
-    let all = format!("entries {first} to {last}, {files}, {bytes}");
-    add_line(text, "WAL", Some(all));
+    let extent = format!("entries {first} to {last}, {files}, {bytes}");
+    add_line(text, "WAL", extent);
+
     let unapplied = last.saturating_sub(wal.applied);
-    let only = (unapplied > 0).then(|| only_in_wal(unapplied, wal));
-    add_line(text, "only in the WAL", only);
-    if wal.left_out > 0 {
-        let what = "at its end, not known to be committed (--include-uncommitted)";
-        add_line(
-            text,
-            "left out",
-            Some(format!("{} {what}", format_entry_count(wal.left_out))),
-        );
+    if unapplied > 0 {
+        add_line(text, "only in the WAL", only_in_wal(unapplied, wal));
     }
-    let time = last_written(wal);
-    let time = time.map(|time| time.strftime("%Y-%m-%d %H:%M:%S %Z").to_string());
-    add_line(text, "last written", time);
+    if wal.left_out > 0 {
+        let uncommitted = format!(
+            "{} at its end, not known to be committed (--include-uncommitted)",
+            format_entry_count(wal.left_out)
+        );
+        add_line(text, "left out", uncommitted);
+    }
+    if let Some(time) = last_written(wal) {
+        add_line(text, "last written", time.strftime("%Y-%m-%d %H:%M:%S %Z"));
+    }
 }
 
 fn format_entry_count(count: u64) -> String {

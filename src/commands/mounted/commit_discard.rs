@@ -13,14 +13,14 @@ use crate::host::failure::{Failure, Result};
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::store::commit::report::CommitReport;
 
-/// Sends `request` to the daemon of the mount that contains `given`, and returns its report.
+/// Sends `request` to the daemon of the mount that contains `path`, and returns its report.
 ///
 /// # Errors
 /// No database is mounted there, or the mount daemon cannot be reached.
-pub fn send_request(given: &Path, request: ControlRequest) -> Result<CommitReport> {
-    let mount = connect::mount_at(given, request.word())?;
+pub fn send_request(path: &Path, request: ControlRequest) -> Result<CommitReport> {
+    let mount = connect::mount_at(path, request.word())?;
     if request == ControlRequest::Discard {
-        connect::require_mount_point(given, &mount, "discard")?;
+        connect::require_mount_point(path, &mount, "discard")?;
     }
     let point = mount.point.maybe_quote();
     let fallback_advice = || {

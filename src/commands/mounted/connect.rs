@@ -18,15 +18,15 @@ use crate::journal;
 use crate::ops::worktree::status;
 use crate::store::recovery::journal_file::abandoned_output;
 
-/// Returns the boltfs mount that contains `given`. `command` names the subcommand in error
+/// Returns the boltfs mount that contains `path`. `command` names the subcommand in error
 /// messages.
 ///
 /// # Errors
 /// There is no such mount.
-pub fn mount_at(given: &Path, command: &str) -> Result<Mount> {
-    let shown = given.maybe_quote();
+pub fn mount_at(path: &Path, command: &str) -> Result<Mount> {
+    let shown = path.maybe_quote();
     let table = mountinfo::table().map_err(|e| no_table(&e))?;
-    let place = mountinfo::locate(given, &table).map_err(|e| {
+    let place = mountinfo::locate(path, &table).map_err(|e| {
         Failure::new(
             format!("{shown}: {}", describe_error(&e)),
             "Give the directory it is mounted on.",
@@ -47,16 +47,16 @@ pub fn mount_at(given: &Path, command: &str) -> Result<Mount> {
                 _ => "Give the directory that a database is mounted on.".to_owned(),
             },
         )),
-        None => Err(not_mounted(given, command, &point, &table)),
+        None => Err(not_mounted(path, command, &point, &table)),
     }
 }
 
 /// Refuses to discard all edits of `mount` if the user named only a path inside it.
 ///
 /// # Errors
-/// `given` is not the mount point.
-pub fn require_mount_point(given: &Path, mount: &Mount, command: &str) -> Result<()> {
-    let part = mountinfo::resolve(given).unwrap_or_else(|_| given.to_owned());
+/// `path` is not the mount point.
+pub fn require_mount_point(path: &Path, mount: &Mount, command: &str) -> Result<()> {
+    let part = mountinfo::resolve(path).unwrap_or_else(|_| path.to_owned());
     let point = mount.point.maybe_quote();
     let base = mount.point.join(".boltfs/base");
     let undo = match part.strip_prefix(&mount.point) {
@@ -82,7 +82,7 @@ pub fn require_mount_point(given: &Path, mount: &Mount, command: &str) -> Result
     Err(Failure::new(
         format!(
             "boltfs {command} drops every edit in {point}, not only those in {}",
-            given.maybe_quote()
+            path.maybe_quote()
         ),
         format!("Nothing was dropped. {undo}\nTo drop all: boltfs {command} {point}"),
     ))
@@ -96,8 +96,8 @@ pub fn describe_error(e: &io::Error) -> String {
     }
 }
 
-fn not_mounted(given: &Path, command: &str, point: &Path, table: &[Mount]) -> Failure {
-    let what = format!("nothing is mounted on {}", given.maybe_quote());
+fn not_mounted(path: &Path, command: &str, point: &Path, table: &[Mount]) -> Failure {
+    let what = format!("nothing is mounted on {}", path.maybe_quote());
     // Users often pass the database instead of the mount point.
     let meant = table.iter().rfind(|m| m.is_ours() && m.source == point);
     if let Some(mount) = meant {
@@ -108,14 +108,14 @@ fn not_mounted(given: &Path, command: &str, point: &Path, table: &[Mount]) -> Fa
             format!("{source} is mounted on {point}: boltfs {command} {point}"),
         );
     }
-    if let Some(next) = status::export_advice(given) {
+    if let Some(next) = status::export_advice(path) {
         return Failure::new(what, next);
     }
-    if command == "diff" && given.is_file() {
-        let given = given.maybe_quote();
+    if command == "diff" && path.is_file() {
+        let path = path.maybe_quote();
         return Failure::new(
             what,
-            format!("To compare it with another database: boltfs diff {given} OTHER"),
+            format!("To compare it with another database: boltfs diff {path} OTHER"),
         );
     }
     let ours: Vec<_> = table
@@ -205,8 +205,12 @@ pub enum ForeignMount {
 /// Returns the owner of `mount` if this user may not contact its daemon. Uses only the mount table.
 fn foreign_owner(mount: &Mount) -> Option<ForeignMount> {
     let me = rustix::process::geteuid().as_raw();
-    let user = mount.user_id().filter(|&user| user != me && me != 0)?;
-    Some(ForeignMount::User(user))
+    let owner = mount.user_id()?;
+    let is_root = me == 0;
+    if owner == me || is_root {
+        return None;
+    }
+    Some(ForeignMount::User(owner))
 }
 
 /// Returns true if access was denied because this process is in a user namespace, where its UID

@@ -12,13 +12,13 @@ use crate::ops::diff::Printer;
 use crate::overlay::diff::shown_change;
 use crate::overlay::{Values, ViewOptions};
 
-/// Prints the pending changes of the mount at `given`; with `stat`, only their sizes. `values`
+/// Prints the pending changes of the mount at `path`; with `stat`, only their sizes. `values`
 /// overrides the option of the mount. Returns the exit status.
 ///
 /// # Errors
 /// No database is mounted there, or the mount daemon does not answer.
-pub fn run_diff(given: &Path, values: Option<Values>, stat: bool) -> Result<u8> {
-    let mount = connect::mount_at(given, "diff")?;
+pub fn run_diff(path: &Path, values: Option<Values>, stat: bool) -> Result<u8> {
+    let mount = connect::mount_at(path, "diff")?;
     let point = mount.point.maybe_quote();
     let fallback_advice = || {
         let old = mount.point.join(".boltfs/base/BUCKET");

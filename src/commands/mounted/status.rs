@@ -42,10 +42,10 @@ fn free_space(point: &Path) -> Option<u64> {
     Some(blocks.saturating_mul(s.f_frsize))
 }
 
-/// Returns the mount at `given`, or all boltfs mounts.
-fn select_mounts(given: Option<&Path>) -> Result<Vec<Mount>> {
-    if let Some(given) = given {
-        return Ok(vec![connect::mount_at(given, "status")?]);
+/// Returns the mount at `path`, or all boltfs mounts.
+fn select_mounts(path: Option<&Path>) -> Result<Vec<Mount>> {
+    if let Some(path) = path {
+        return Ok(vec![connect::mount_at(path, "status")?]);
     }
     let mut table = mountinfo::table().map_err(|e| no_table(&e))?;
     table.retain(Mount::is_ours);
@@ -56,29 +56,31 @@ fn select_mounts(given: Option<&Path>) -> Result<Vec<Mount>> {
 /// status: 1 if a mount does not answer, which then has an `error`.
 fn run_json(mounts: &[Mount]) -> Result<u8> {
     let mut status = SUCCESS;
-    let states = mounts.iter().map(|mount| match request_all_changes(mount) {
-        Ok(state) => state,
-        Err(e) => {
-            status = FAILURE;
-            json!({
-                "mountpoint": mount.point.to_string_lossy(),
-                "database": mount.source.to_string_lossy(),
-                "error": e.into_failure(mount).to_string(),
-            })
+    let mut states = Vec::new();
+    for mount in mounts {
+        match request_all_changes(mount) {
+            Ok(state) => states.push(state),
+            Err(e) => {
+                status = FAILURE;
+                states.push(json!({
+                    "mountpoint": mount.point.to_string_lossy(),
+                    "database": mount.source.to_string_lossy(),
+                    "error": e.into_failure(mount).to_string(),
+                }));
+            }
         }
-    });
-    let states: Vec<Value> = states.collect();
+    }
     stdout::print(&format!("{:#}\n", Value::Array(states)))?;
     Ok(status)
 }
 
-/// Prints the state of the mount at `given`, or of all boltfs mounts. Returns the exit status: 1 if
+/// Prints the state of the mount at `path`, or of all boltfs mounts. Returns the exit status: 1 if
 /// a mount does not answer.
 ///
 /// # Errors
-/// No database is mounted at `given`, or its daemon cannot be reached.
-pub fn run_status(given: Option<&Path>, as_json: bool) -> Result<u8> {
-    let mounts = select_mounts(given)?;
+/// No database is mounted at `path`, or its daemon cannot be reached.
+pub fn run_status(path: Option<&Path>, as_json: bool) -> Result<u8> {
+    let mounts = select_mounts(path)?;
     if as_json {
         return run_json(&mounts);
     }
@@ -92,14 +94,14 @@ pub fn run_status(given: Option<&Path>, as_json: bool) -> Result<u8> {
         if number > 0 {
             let _ = writeln!(out);
         }
-        match request_status(mount, given.is_none().then_some(NOTICE_DELAY)) {
+        match request_status(mount, path.is_none().then_some(NOTICE_DELAY)) {
             Ok(answer) => {
                 let _ = print_status(&mut out, mount, &answer);
             }
-            Err(NoAnswer::Foreign(owner)) if given.is_none() => {
+            Err(NoAnswer::Foreign(owner)) if path.is_none() => {
                 let _ = print_foreign(&mut out, mount, owner);
             }
-            Err(e) if given.is_some() => return Err(e.into_failure(mount)),
+            Err(e) if path.is_some() => return Err(e.into_failure(mount)),
             // Continue with the other mounts.
             Err(e) => {
                 let _ = writeln!(out, "{}", line(&e.into_failure(mount).to_string()));
@@ -175,7 +177,10 @@ fn print_status(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resul
     writeln!(out, "{database} is mounted on {point}")?;
     print_mount(out, &status["info"])?;
     let writes = status["info"]["mode"] != "read-only";
-    if let Some(free) = free_space(&mount.point).filter(|&free| writes && free < MIN_FREE_SPACE) {
+    if let Some(free) = free_space(&mount.point)
+        && writes
+        && free < MIN_FREE_SPACE
+    {
         writeln!(
             out,
             "  the disk is full, {} free: new content is refused until there is space; rm and \
@@ -195,8 +200,8 @@ fn print_status(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resul
         writeln!(out, "  damage: {place}")?;
     }
     if !damage.is_empty() {
-        let all = mount.point.join(".boltfs/damage");
-        writeln!(out, "  full list: {}", all.maybe_quote())?;
+        let full_list = mount.point.join(".boltfs/damage");
+        writeln!(out, "  full list: {}", full_list.maybe_quote())?;
     }
     let lost = escaped_strings(&status["lost"]);
     for key in &lost {
@@ -234,7 +239,9 @@ fn print_mount(out: &mut dyn Write, info: &Value) -> io::Result<()> {
     if let Some(txid) = info["txid"].as_u64() {
         parts.push(format!("transaction {txid}"));
     }
-    parts.extend(info["started"].as_str().and_then(format_mount_time));
+    if let Some(since) = info["started"].as_str().and_then(format_mount_time) {
+        parts.push(since);
+    }
     if let Some(pid) = info["pid"].as_u64() {
         parts.push(format!("boltfs pid {pid}"));
     }
@@ -294,7 +301,9 @@ fn summarize_etcd(info: &Value) -> Option<String> {
         parts.push(format!("the oldest is .etcd@{oldest}/"));
     }
     let alarms = info["alarms"].as_array().into_iter().flatten();
-    parts.extend(alarms.filter_map(|alarm| Some(format!("alarm {}", alarm.as_str()?))));
+    for alarm in alarms.filter_map(Value::as_str) {
+        parts.push(format!("alarm {alarm}"));
+    }
     if info["auth"] == true {
         parts.push("authentication enabled".to_owned());
     }
@@ -349,6 +358,7 @@ fn format_mount_time(started: &str) -> Option<String> {
     ))
 }
 
+/// Formats a duration in the largest unit of which it has at least two.
 fn format_duration(seconds: i64) -> String {
     let (n, unit) = match seconds {
         ..120 => (seconds.max(0), "second"),

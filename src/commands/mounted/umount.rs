@@ -36,14 +36,14 @@ const ATTEMPTS: u32 = 50;
 /// The pause before each retry.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
-/// Unmounts the mount that contains `given`, and returns the daemon's report.
+/// Unmounts the mount that contains `path`, and returns the daemon's report.
 ///
 /// # Errors
 /// No database is mounted there, the mount is busy, or the daemon exited without a report.
-pub fn umount(given: &Path, how: Unmount) -> Result<CommitReport> {
-    let mount = connect::mount_at(given, "umount")?;
+pub fn umount(path: &Path, how: Unmount) -> Result<CommitReport> {
+    let mount = connect::mount_at(path, "umount")?;
     if how.discard {
-        connect::require_mount_point(given, &mount, "umount --discard")?;
+        connect::require_mount_point(path, &mount, "umount --discard")?;
     }
     // Our own working directory may be inside, which would keep the mount busy.
     std::env::set_current_dir("/").map_err(|e| {
@@ -215,11 +215,11 @@ fn ends_with_command(mount: &Mount, pid: Option<u64>) -> Failure {
 }
 
 fn busy_failure(mount: &Mount, seen: &[String]) -> Failure {
-    let all = mountinfo::table().unwrap_or_default();
+    let mounts = mountinfo::table().unwrap_or_default();
     let is_inside =
         |other: &&Mount| other.point != mount.point && other.point.starts_with(&mount.point);
     // Unmounting must start with the last one, which has no mounts inside it.
-    if let Some(inner) = all.iter().rev().find(is_inside) {
+    if let Some(inner) = mounts.iter().rev().find(is_inside) {
         let point = mount.point.maybe_quote();
         let inside = inner.point.maybe_quote();
         let next = if inner.is_ours() {
@@ -246,9 +246,12 @@ fn busy_failure(mount: &Mount, seen: &[String]) -> Failure {
 /// Lists the processes that use the mount: those visible from here, or else those that the daemon
 /// has `seen`.
 fn describe_users(mount: &Mount, seen: &[String]) -> String {
-    let found = busy::users(mount);
-    let found: Vec<_> = found.iter().map(ToString::to_string).collect();
-    format_users(if found.is_empty() { seen } else { &found })
+    let visible_here: Vec<_> = busy::users(mount).iter().map(ToString::to_string).collect();
+    format_users(if visible_here.is_empty() {
+        seen
+    } else {
+        &visible_here
+    })
 }
 
 fn format_users(users: &[String]) -> String {

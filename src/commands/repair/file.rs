@@ -13,10 +13,12 @@ pub fn describe(repaired: &RepairedFile) -> Message {
         return describe_unchanged(repaired).into();
     };
     let path = repaired.database.maybe_quote();
-    let what = match &repaired.output {
-        _ if repaired.is_dry_run => format!("dry run, nothing was written; would repair {path}"),
-        Some(output) => format!("{} is a repaired copy of {path}", output.maybe_quote()),
-        None => format!("repaired {path}"),
+    let action = if repaired.is_dry_run {
+        format!("dry run, nothing was written; would repair {path}")
+    } else if let Some(output) = &repaired.output {
+        format!("{} is a repaired copy of {path}", output.maybe_quote())
+    } else {
+        format!("repaired {path}")
     };
     let result = match &commit.rollback {
         Some(rollback) => format!(
@@ -32,7 +34,7 @@ pub fn describe(repaired: &RepairedFile) -> Message {
         notes.push(format!("{doubt}. {COPY_DATA_DIRECTORY}"));
     }
     Message {
-        text: format!("{what}: {result}"),
+        text: format!("{action}: {result}"),
         notes,
     }
 }

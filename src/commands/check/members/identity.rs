@@ -36,7 +36,9 @@ pub(super) fn verify(
             let what = format!("{both} have different cluster IDs, {one:x} and {other:x}");
             return Err(Failure::new(what, ONE_CLUSTER));
         }
-        if let Some(id) = one.id().filter(|&id| other.id() == Some(id)) {
+        if let Some(id) = one.id()
+            && other.id() == Some(id)
+        {
             return Err(Failure::new(
                 format!("{both} are both member {id:x}"),
                 EACH_MEMBER_ONCE,
@@ -54,7 +56,9 @@ pub(super) fn verify(
 fn have_no_member_in_common(one: &MemberState<'_>, other: &MemberState<'_>) -> bool {
     let member_ids = |state: &MemberState<'_>| {
         let current = state.members().into_iter().map(|member| member.id);
-        Vec::from_iter(current.chain(state.cluster.removed.iter().copied()))
+        current
+            .chain(state.cluster.removed.iter().copied())
+            .collect::<Vec<_>>()
     };
     let one = member_ids(one);
     let other = member_ids(other);

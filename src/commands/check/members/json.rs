@@ -9,57 +9,39 @@ use crate::view::visible;
 /// Returns the comparison. `advice` holds the same next steps as the text output.
 pub(super) fn json(report: &MembersReport<'_>) -> Value {
     let comparison = &report.comparison;
-    let hex = |id: u64| format!("{id:x}");
     let path = |number: usize| report.directories[number].path.to_string_lossy();
-    let members =
-        report
-            .directories
-            .iter()
-            .zip(&comparison.positions)
-            .map(|(directory, position)| {
-                json!({
-                    "directory": directory.path.to_string_lossy(),
-                    "member_id": directory.id.map(hex),
-                    "name": directory.name,
-                    "last_term": position.and_then(|position| position.term),
-                    "last_index": position.map(|position| position.index),
-                    "committed_index": position.map(|_| directory.committed),
-                    "database_revision": directory.revision,
-                    "verdict": directory.verdict.word(),
-                    "reasons": directory.verdict.reasons(),
-                    "failure": match &directory.verdict {
-                        MemberVerdict::Unchecked(failure) => Some(failure.kind().name()),
-                        MemberVerdict::Sound | MemberVerdict::Damaged(_) => None,
-                    },
-                })
-            });
-    let wals = comparison.wals.iter().map(|found| {
+    let members: Vec<_> = (0..report.directories.len())
+        .map(|number| member_json(report, number))
+        .collect();
+    let wals = comparison.wals.iter().map(|divergence| {
         json!({
-            "kind": if found.is_split { "wal" } else { "uncommitted" },
-            "directories": found.members.map(path),
-            "index": found.index,
-            "terms": found.terms,
-            "message": wal_line(report, found),
+            "kind": if divergence.is_split { "wal" } else { "uncommitted" },
+            "directories": divergence.members.map(path),
+            "index": divergence.index,
+            "terms": divergence.terms,
+            "message": wal_line(report, divergence),
         })
     });
-    let records = comparison.records.iter().map(|found| {
+    let records = comparison.records.iter().map(|divergence| {
         json!({
             "kind": "mvcc",
-            "directories": found.members.map(path),
-            "revision": found.revision.main,
-            "keys": found.keys.each_ref().map(|key| key.as_deref().map(visible::key)),
-            "records": found.count,
-            "message": records_line(report, found),
+            "directories": divergence.members.map(path),
+            "revision": divergence.revision.main,
+            "keys": divergence.keys.each_ref().map(|key| key.as_deref().map(visible::key)),
+            "records": divergence.count,
+            "message": records_line(report, divergence),
         })
     });
     let choice = comparison.choice.as_ref().zip(report.repair.as_ref());
     let choice = choice.map(|(choice, repair)| {
+        let passed_over: Vec<_> = choice.passed_over.iter().copied().map(path).collect();
+        let missing_voters: Vec<_> = report.missing_voters(choice).into_iter().map(hex).collect();
         json!({
             "directory": path(repair.directory),
             "state_of": path(choice.member),
             "command": repair.command,
-            "passed_over": Vec::from_iter(choice.passed_over.iter().copied().map(path)),
-            "missing_voters": Vec::from_iter(report.missing_voters(choice).into_iter().map(hex)),
+            "passed_over": passed_over,
+            "missing_voters": missing_voters,
             "last_requests": {
                 "committed": choice.tail.committed,
                 "undecided": choice.tail.undecided,
@@ -69,11 +51,35 @@ pub(super) fn json(report: &MembersReport<'_>) -> Value {
     });
     json!({
         "cluster_id": report.cluster_id.map(hex),
-        "members": Vec::from_iter(members),
+        "members": members,
         "diverged": comparison.has_diverged(),
-        "differences": Vec::from_iter(wals.chain(records)),
+        "differences": wals.chain(records).collect::<Vec<_>>(),
         "has_quorum": comparison.choice.as_ref().is_some_and(|choice| report.has_quorum(choice)),
         "continue_with": choice,
         "advice": report.advice(),
     })
+}
+
+fn member_json(report: &MembersReport<'_>, number: usize) -> Value {
+    let directory = &report.directories[number];
+    let position = report.comparison.positions[number];
+    json!({
+        "directory": directory.path.to_string_lossy(),
+        "member_id": directory.id.map(hex),
+        "name": directory.name,
+        "last_term": position.and_then(|position| position.term),
+        "last_index": position.map(|position| position.index),
+        "committed_index": position.map(|_| directory.committed),
+        "database_revision": directory.revision,
+        "verdict": directory.verdict.word(),
+        "reasons": directory.verdict.reasons(),
+        "failure": match &directory.verdict {
+            MemberVerdict::Unchecked(failure) => Some(failure.kind().name()),
+            MemberVerdict::Sound | MemberVerdict::Damaged(_) => None,
+        },
+    })
+}
+
+fn hex(id: u64) -> String {
+    format!("{id:x}")
 }

@@ -40,12 +40,11 @@ impl RepairPlanner<'_> {
             return alone.index;
         }
         // The WAL may reach back to the state of another member, which then fills the holes.
-        let helped = self.plan(member, &self.other_members(member), self.options);
-        helped
-            .ok()
-            .flatten()
-            .map_or(0, |plan| intact_index(&plan))
-            .max(intact_index(alone))
+        let with_others = match self.plan(member, &self.other_members(member), self.options) {
+            Ok(Some(plan)) => intact_index(&plan),
+            Ok(None) | Err(_) => 0,
+        };
+        with_others.max(intact_index(alone))
     }
 
     /// Returns the repair for `choice`. `plans` are those of the damaged members, without inputs.
@@ -143,18 +142,17 @@ impl RepairPlanner<'_> {
         if options.wal.include_uncommitted {
             command.push_str(" --include-uncommitted");
         }
-        command.extend(
-            from.iter()
-                .map(|&other| format!(" --from {}", shown(other))),
-        );
+        for &other in from {
+            command.push_str(&format!(" --from {}", shown(other)));
+        }
         let needs_backup =
             |refusal: &Refusal| matches!(refusal, Refusal::LostUsers | Refusal::LostDatabase);
-        let given = Overrides {
+        let overrides = Overrides {
             force: false,
             force_new_cluster: true,
         };
         let is_forced =
-            |refusal: &Refusal| refusal.applies_despite(given) && !needs_backup(refusal);
+            |refusal: &Refusal| refusal.applies_despite(overrides) && !needs_backup(refusal);
         if refusals.iter().any(needs_backup) {
             command.push_str(" --from SNAPSHOT");
         }
@@ -169,8 +167,9 @@ impl RepairPlanner<'_> {
     }
 
     fn other_members(&self, member: usize) -> Vec<usize> {
-        let checked = (0..self.files.len()).filter(|&other| self.files[other].is_some());
-        checked.filter(|&other| other != member).collect()
+        (0..self.files.len())
+            .filter(|&other| other != member && self.files[other].is_some())
+            .collect()
     }
 
     /// Plans `boltfs repair` of `member` with the inputs `from`; `None` if it was not checked.
@@ -178,7 +177,10 @@ impl RepairPlanner<'_> {
         let Some(files) = self.files[member] else {
             return Ok(None);
         };
-        let from = Vec::from_iter(from.iter().map(|&other| self.paths[other].clone()));
+        let from: Vec<_> = from
+            .iter()
+            .map(|&other| self.paths[other].clone())
+            .collect();
         let progress = Progress::shown(&self.paths[member]);
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
         let recovery = RecoveryOptions {
@@ -192,16 +194,18 @@ impl RepairPlanner<'_> {
 }
 
 fn caveat(refusal: &Refusal) -> Option<&'static str> {
-    Some(match refusal {
-        Refusal::LostUsers | Refusal::LostDatabase => "A backup is needed, in place of SNAPSHOT.",
-        Refusal::DiscardedEntries(_) => {
-            "--force gives up the entries that etcd has cut from the WAL. Check that directory \
-             alone first: they can often be put back."
+    match refusal {
+        Refusal::LostUsers | Refusal::LostDatabase => {
+            Some("A backup is needed, in place of SNAPSHOT.")
         }
-        Refusal::MostKeysDropped => "--force drops most of the keys that were found.",
-        Refusal::V2Keys => "--force drops the keys of the v2 store.",
-        Refusal::OtherMembers | Refusal::NoWalDirectory | Refusal::NoMemberName => return None,
-    })
+        Refusal::DiscardedEntries(_) => Some(
+            "--force gives up the entries that etcd has cut from the WAL. Check that directory \
+             alone first: they can often be put back.",
+        ),
+        Refusal::MostKeysDropped => Some("--force drops most of the keys that were found."),
+        Refusal::V2Keys => Some("--force drops the keys of the v2 store."),
+        Refusal::OtherMembers | Refusal::NoWalDirectory | Refusal::NoMemberName => None,
+    }
 }
 
 /// Returns the raft index of `plan`, less one for each earlier write that may be lost.

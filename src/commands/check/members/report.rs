@@ -97,18 +97,22 @@ impl MembersReport<'_> {
 
     /// Returns the voting members that have no readable WAL among the directories.
     pub fn missing_voters(&self, choice: &Choice) -> Vec<u64> {
-        let is_missing = |&id: &u64| self.directories.iter().all(|given| given.id != Some(id));
+        let is_missing = |&id: &u64| {
+            self.directories
+                .iter()
+                .all(|directory| directory.id != Some(id))
+        };
         choice.voters.iter().copied().filter(is_missing).collect()
     }
 
     /// Returns true if the sound members are a quorum, and can simply be started.
     pub fn has_quorum(&self, choice: &Choice) -> bool {
-        let sound = (0..self.directories.len()).filter(|&number| self.is_healthy(number));
-        sound
-            .map(|number| &self.directories[number])
-            .filter(|given| given.id.is_some_and(|id| choice.voters.contains(&id)))
-            .count()
-            > choice.voters.len() / 2
+        let healthy_voters = (0..self.directories.len())
+            .filter(|&number| self.is_healthy(number))
+            .filter_map(|number| self.directories[number].id)
+            .filter(|id| choice.voters.contains(id))
+            .count();
+        healthy_voters > choice.voters.len() / 2
     }
 
     /// Returns true if a member is sound, and does not differ from the majority.
@@ -134,7 +138,9 @@ impl MembersReport<'_> {
         };
         let mut lines = vec![self.explain_choice(choice)];
         lines.extend(self.doubts(choice));
-        lines.extend(self.describe_tail(choice));
+        if let Some(tail) = self.describe_tail(choice) {
+            lines.push(tail);
+        }
         if repair.directory != choice.member {
             lines.push(format!(
                 "{} has lost its member ID with its WAL, so the command writes its state to {1}. \
@@ -143,7 +149,9 @@ impl MembersReport<'_> {
                 self.quoted_path(repair.directory)
             ));
         }
-        lines.extend(repair.caveat.clone());
+        if let Some(caveat) = &repair.caveat {
+            lines.push(caveat.clone());
+        }
         let command = &repair.command;
         if self.has_quorum(choice) && self.undecided_pair().is_none() {
             let replace = if (0..self.directories.len()).all(|number| self.is_healthy(number)) {
@@ -192,11 +200,14 @@ impl MembersReport<'_> {
     /// Lists the reasons why the choice may be wrong.
     fn doubts(&self, choice: &Choice) -> Vec<String> {
         let mut lines = Vec::new();
-        let outvoted = (0..self.directories.len()).filter(|&n| self.comparison.is_outvoted(n));
-        lines.extend(outvoted.map(|number| {
-            let shown = self.quoted_path(number);
-            format!("{shown} differs from the other members, which agree: do not start it.")
-        }));
+        for number in 0..self.directories.len() {
+            if self.comparison.is_outvoted(number) {
+                let shown = self.quoted_path(number);
+                lines.push(format!(
+                    "{shown} differs from the other members, which agree: do not start it."
+                ));
+            }
+        }
         if let Some(pair) = self.undecided_pair() {
             let [one, other] = pair.map(|n| self.quoted_path(n));
             lines.push(format!(
@@ -204,21 +215,24 @@ impl MembersReport<'_> {
                  all directories, and compare them first: boltfs diff {one} {other}"
             ));
         }
-        let unknown = self
+        let unknown: Vec<_> = self
             .comparison
             .positions
             .iter()
             .enumerate()
-            .filter(|(_, position)| position.is_some_and(|p| p.term.is_none()));
-        let unknown = Vec::from_iter(unknown.map(|(number, _)| self.quoted_path(number)));
+            .filter(|(_, position)| position.is_some_and(|p| p.term.is_none()))
+            .map(|(number, _)| self.quoted_path(number))
+            .collect();
         if !unknown.is_empty() {
             lines.push(format!(
                 "Ranked by the committed index, because the last term is unknown: {}.",
                 unknown.join(", ")
             ));
         }
+        // An acknowledged write is on a quorum, so any other quorum of WALs would include it.
         let missing = self.missing_voters(choice).len();
-        if missing > choice.voters.len().saturating_sub(1) / 2 {
+        let largest_minority = choice.voters.len().saturating_sub(1) / 2;
+        if missing > largest_minority {
             lines.push(format!(
                 "No WAL was read of {missing} of the {}. Those may have acknowledged later writes.",
                 count(choice.voters.len() as u64, "voting member")
@@ -243,6 +257,9 @@ impl MembersReport<'_> {
             .filter(|(requests, _)| *requests > 0)
             .map(|(n, what)| format!("{} {what}", subject(*n, "request")))
             .collect();
+        if parts.is_empty() {
+            return None;
+        }
         let effect = if !tail.is_needed() {
             "The command below leaves them out"
         } else if tail.uncommitted == 0 {
@@ -251,11 +268,9 @@ impl MembersReport<'_> {
             "--include-uncommitted applies them all; without it, acknowledged writes can be lost"
         };
         let shown = self.quoted_path(choice.member);
-        (!parts.is_empty()).then(|| {
-            format!(
-                "After the committed index of {shown}, {}. {effect}.",
-                parts.join("; ")
-            )
-        })
+        Some(format!(
+            "After the committed index of {shown}, {}. {effect}.",
+            parts.join("; ")
+        ))
     }
 }

@@ -26,15 +26,19 @@ const HEADINGS: [&str; 8] = [
 /// Returns a table of the members, the first findings, and the advice.
 pub(super) fn text(report: &MembersReport<'_>) -> String {
     let comparison = &report.comparison;
-    let wals = comparison.wals.iter().map(|found| wal_line(report, found));
+    let wals = comparison
+        .wals
+        .iter()
+        .map(|divergence| wal_line(report, divergence));
     let records = comparison
         .records
         .iter()
-        .map(|found| records_line(report, found));
+        .map(|divergence| records_line(report, divergence));
     let mut findings: Vec<_> = records.chain(wals).collect();
     for (number, directory) in report.directories.iter().enumerate() {
-        let first = fit(directory.verdict.reasons(), 1, "--json").pop();
-        findings.extend(first.map(|reason| format!("{}: {reason}", report.quoted_path(number))));
+        if let Some(reason) = fit(directory.verdict.reasons(), 1, "--json").pop() {
+            findings.push(format!("{}: {reason}", report.quoted_path(number)));
+        }
     }
     let advice = report.advice();
     let free_lines = MAX_LINES.saturating_sub(USUAL_TABLE + advice.len()).max(1);
@@ -83,11 +87,11 @@ fn format_table(report: &MembersReport<'_>) -> Vec<String> {
 }
 
 /// Describes a conflict between two WALs.
-pub(super) fn wal_line(report: &MembersReport<'_>, found: &WalDivergence) -> String {
-    let [ahead, behind] = found.members.map(|number| report.quoted_path(number));
-    let index = found.index;
-    let [newer, older] = found.terms;
-    if found.is_split {
+pub(super) fn wal_line(report: &MembersReport<'_>, divergence: &WalDivergence) -> String {
+    let [ahead, behind] = divergence.members.map(|number| report.quoted_path(number));
+    let index = divergence.index;
+    let [newer, older] = divergence.terms;
+    if divergence.is_split {
         format!(
             "{ahead} and {behind} have diverged: their WALs have different entries at index \
              {index} (terms {newer} and {older}), which raft cannot reconcile."
@@ -101,9 +105,9 @@ pub(super) fn wal_line(report: &MembersReport<'_>, found: &WalDivergence) -> Str
 }
 
 /// Describes the differences between two databases.
-pub(super) fn records_line(report: &MembersReport<'_>, found: &RecordDivergence) -> String {
-    let [one, other] = found.members.map(|number| report.quoted_path(number));
-    let keys = found
+pub(super) fn records_line(report: &MembersReport<'_>, divergence: &RecordDivergence) -> String {
+    let [one, other] = divergence.members.map(|number| report.quoted_path(number));
+    let keys = divergence
         .keys
         .each_ref()
         .map(|key| key.as_deref().map(visible::key));
@@ -116,7 +120,7 @@ pub(super) fn records_line(report: &MembersReport<'_>, found: &RecordDivergence)
     };
     format!(
         "{one} and {other} have diverged in {}, first at revision {}: {first}.",
-        count(found.count, "MVCC record"),
-        found.revision
+        count(divergence.count, "MVCC record"),
+        divergence.revision
     )
 }

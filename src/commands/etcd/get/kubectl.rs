@@ -18,13 +18,7 @@ use crate::k8s::resources::{ROOTS, full_name};
 
 /// Returns the message with the command to run instead, if the request needs kubectl.
 pub(super) fn referral(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Option<Failure> {
-    let has_root = |root: &&str| !index.range(snapshot, root.as_bytes()).is_empty();
-    let has_cluster = || ROOTS.iter().any(has_root) || !all_roots(snapshot, index).all().is_empty();
-    let first = get.keys.first().filter(|first| {
-        let first = first.as_bytes();
-        !get.prefix && !first.starts_with(b"/") && !is_key(snapshot, index, first) && has_cluster()
-    });
-    let first = first.and_then(|first| first.to_str()).unwrap_or_default();
+    let first = first_kubectl_word(get, snapshot, index).unwrap_or_default();
     let is_describe = first == "describe";
     let feature = if is_describe {
         "describe".to_owned()
@@ -39,14 +33,24 @@ pub(super) fn referral(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Opt
     } else {
         return None;
     };
-    let words = get.keys.get(usize::from(is_describe)..)?;
+
+    let words = if is_describe {
+        get.keys.get(1..)?
+    } else {
+        &get.keys
+    };
+    let format = if is_describe {
+        None
+    } else {
+        kubectl_format(get)
+    };
     let mut line = shell_command(get);
     line.push_str(if is_describe { " describe" } else { " get" });
     let mut arguments = object_arguments(get, words, snapshot, index);
     let options = [
         ("-l", get.selector.as_deref()),
         ("--field-selector", get.field_selector.as_deref()),
-        ("-o", kubectl_format(get).filter(|_| !is_describe)),
+        ("-o", format),
     ];
     for (option, value) in options {
         if let Some(value) = value {
@@ -60,6 +64,19 @@ pub(super) fn referral(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Opt
         format!("{feature} needs kubectl, which can read this database too:"),
         format!("\n  {line}"),
     ))
+}
+
+/// Returns the first operand if it can be a verb or a kind of kubectl: it is not an etcd key, and
+/// the database holds a Kubernetes cluster.
+fn first_kubectl_word<'a>(get: &'a GetArgs, snapshot: &Snapshot, index: &Index) -> Option<&'a str> {
+    let first = get.keys.first()?;
+    let bytes = first.as_bytes();
+    if get.prefix || bytes.starts_with(b"/") || is_key(snapshot, index, bytes) {
+        return None;
+    }
+    let has_keys = |root: &&str| !index.range(snapshot, root.as_bytes()).is_empty();
+    let has_cluster = ROOTS.iter().any(has_keys) || !all_roots(snapshot, index).all().is_empty();
+    if has_cluster { first.to_str() } else { None }
 }
 
 /// Returns the command line up to `kubectl`, with the options that decide which data is read.
@@ -122,14 +139,20 @@ fn object_arguments(
             kinds.push(word);
         }
     }
+
     if namespaces.is_empty() {
-        let found = names
+        let positions = names
             .iter()
-            .map(|name| name.as_bytes())
-            .filter_map(|name| ResourceSelector::read(snapshot, index, name, None))
+            .filter_map(|name| ResourceSelector::read(snapshot, index, name.as_bytes(), None))
             .flat_map(|selector| selector.positions(snapshot, index));
-        let keys = found.filter_map(|position| roots.object(index.get(snapshot, position)?.key));
-        namespaces.extend(keys.filter_map(|key| Some(key.namespace?.to_owned())));
+        for position in positions {
+            if let Some(kv) = index.get(snapshot, position)
+                && let Some(key) = roots.object(kv.key)
+                && let Some(namespace) = key.namespace
+            {
+                namespaces.insert(namespace.to_owned());
+            }
+        }
     }
     let namespace = get.namespace.as_ref().or(namespaces.first());
     let scope = match namespace {
@@ -163,7 +186,9 @@ fn resource_from_key(
     let Some(key) = roots.split(if is_directory { &directory } else { key }) else {
         return "all".into();
     };
-    namespaces.extend(key.namespace.map(str::to_owned));
+    if let Some(namespace) = key.namespace {
+        namespaces.insert(namespace.to_owned());
+    }
     let (plural, group) = key.plural_and_group();
     let resource = full_name(plural, group.unwrap_or_default());
     match key.name {

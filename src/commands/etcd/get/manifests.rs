@@ -124,9 +124,10 @@ pub(super) fn warn_of_clusters(
     let cluster = |&position: &usize| roots.cluster_of(index.get(snapshot, position)?.key);
     let clusters: BTreeSet<_> = manifests.positions.iter().filter_map(cluster).collect();
     if clusters.len() > 1 {
+        let clusters: Vec<_> = clusters.into_iter().collect();
         log::warn!(
             "these are the objects of several clusters: {}. To select one, give its prefix as KEY",
-            line(&Vec::from_iter(clusters).join(", "))
+            line(&clusters.join(", "))
         );
     }
 }

@@ -29,7 +29,7 @@ pub(super) struct KeySelection {
 
 impl KeySelection {
     /// Finds the keys that match both an argument and `--namespace`.
-    pub fn of(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> KeySelection {
+    pub fn resolve(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> KeySelection {
         let namespace = get.namespace.as_deref();
         let is_table = matches!(get.output, Some(Format::Own(Output::Table)));
         let roots = match namespace {
@@ -59,26 +59,26 @@ impl KeySelection {
                 Some(position) => position..position + 1,
                 None => index.range(snapshot, &selected_prefix(key, get.prefix)),
             };
-            let of_kind = if range.is_empty() && !get.prefix {
+            let selector = if range.is_empty() && !get.prefix {
                 ResourceSelector::read(snapshot, index, key, namespace)
             } else {
                 None
             };
-            let found = match &of_kind {
-                Some(of_kind) => of_kind.positions(snapshot, index),
+            let positions = match &selector {
+                Some(selector) => selector.positions(snapshot, index),
                 None => range.clone().filter(is_inside).collect(),
             };
-            if found.is_empty() {
+            if positions.is_empty() {
                 if range.is_empty() {
                     selection.missing.push(key.to_vec());
                 } else {
                     selection.elsewhere.push(key.to_vec());
                 }
             }
-            selection.has_kinds |= of_kind.is_some();
-            let names_objects = exact.is_some() || of_kind.is_some();
-            selection.is_one = arguments.len() == 1 && found.len() == 1 && names_objects;
-            selection.positions.extend(found);
+            selection.has_kinds |= selector.is_some();
+            let names_objects = exact.is_some() || selector.is_some();
+            selection.is_one = arguments.len() == 1 && positions.len() == 1 && names_objects;
+            selection.positions.extend(positions);
         }
         KeySelection { roots, ..selection }
     }

@@ -22,15 +22,15 @@ use crate::view::visible;
 
 /// Prints one table for each resource. Returns false if none of the keys has a row.
 pub(super) fn print_table(
-    found: &[KeyValue<'_>],
+    pairs: &[KeyValue<'_>],
     roots: &Roots,
     is_one_namespace: bool,
 ) -> Result<bool> {
-    let pairs = found.iter().map(|kv| (kv.key, kv.value));
-    let text = columns::format_tables(pairs, roots, is_one_namespace, Timestamp::now());
+    let rows = pairs.iter().map(|kv| (kv.key, kv.value));
+    let text = columns::format_tables(rows, roots, is_one_namespace, Timestamp::now());
     let mut out = io::stdout().lock();
     printed(out.write_all(text.as_bytes()).and_then(|()| out.flush()))?;
-    let others = found
+    let others = pairs
         .iter()
         .filter(|kv| roots.split(kv.key).is_none())
         .count() as u64;
@@ -56,16 +56,16 @@ pub(super) fn print_named(index: &Index, kv: &KeyValue<'_>, output: Output) -> R
 }
 
 /// Prints values or keys. Returns false if encrypted values were left out.
-pub(super) fn print(index: &Index, found: &[KeyValue<'_>], output: Output) -> Result<bool> {
+pub(super) fn print(index: &Index, pairs: &[KeyValue<'_>], output: Output) -> Result<bool> {
     if output == Output::Raw {
-        return Err(too_many_keys(found.len()));
+        return Err(too_many_keys(pairs.len()));
     }
     let mut out = BufWriter::new(io::stdout().lock());
-    let written = print_all(&mut out, found, output);
+    let written = print_all(&mut out, pairs, output);
     printed(written.and_then(|()| out.flush()))?;
     // The other formats describe an encrypted value in its place.
     if output == Output::Json
-        && let Some(failure) = found.iter().find_map(|kv| decryption_failure(index, kv))
+        && let Some(failure) = pairs.iter().find_map(|kv| decryption_failure(index, kv))
     {
         say(&failure);
         return Ok(false);
@@ -110,9 +110,9 @@ fn print_one(out: &mut dyn Write, kv: &KeyValue<'_>, output: Output) -> Result<i
 
 /// Prints several values, each preceded by its key. JSON output omits the keys, so that `jq` can
 /// read it.
-fn print_all(out: &mut dyn Write, found: &[KeyValue<'_>], output: Output) -> io::Result<()> {
+fn print_all(out: &mut dyn Write, pairs: &[KeyValue<'_>], output: Output) -> io::Result<()> {
     let mut left_out = 0;
-    for kv in found {
+    for kv in pairs {
         let key = visible::key(kv.key);
         if output == Output::Keys {
             writeln!(out, "{key}")?;
@@ -155,8 +155,7 @@ fn describe_binary(value: &[u8]) -> String {
         // k8s:enc:PROVIDER:v1:KEY-NAME:
         let mut parts = rest.split(|&byte| byte == b':').map(visible::key);
         let provider = parts.next().unwrap_or_default();
-        let key = parts.nth(1);
-        let key = key.unwrap_or_default();
+        let key = parts.nth(1).unwrap_or_default();
         return format!("{len} bytes, encrypted by kube-apiserver ({provider}, key {key})");
     }
     match object::decode(Schema::get(), value) {

@@ -28,17 +28,26 @@ impl<'a> LogSelection<'a> {
         snapshot: &Snapshot,
         index: Option<&Index>,
     ) -> LogSelection<'a> {
-        let objects = names.iter().filter_map(|name| {
-            ResourceSelector::read(snapshot, index?, name.as_encoded_bytes(), namespace)
-        });
-        let markers = namespace.and_then(|_| {
-            Index::latest_of(snapshot, &mut |kv| Roots::marked_by(kv.key).is_some()).ok()
-        });
+        let mut roots = Roots::default();
+        if namespace.is_some()
+            && let Ok(markers) =
+                Index::latest_of(snapshot, &mut |kv| Roots::marked_by(kv.key).is_some())
+        {
+            roots = all_roots(snapshot, &markers);
+        }
+        let objects = match index {
+            Some(index) => names
+                .iter()
+                .map(|name| name.as_encoded_bytes())
+                .filter_map(|name| ResourceSelector::read(snapshot, index, name, namespace))
+                .collect(),
+            None => Vec::new(),
+        };
         LogSelection {
-            roots: markers.map_or_else(Roots::default, |markers| all_roots(snapshot, &markers)),
             prefixes,
-            objects: objects.collect(),
+            objects,
             namespace,
+            roots,
         }
     }
 
