@@ -23,13 +23,13 @@ Example: boltfs edit db members/dd212e7b59732e04
 
 /// Rewrites the released spelling `--generate man|bash|zsh|fish` to the `generate` command.
 pub fn expand_generate(args: &[OsString]) -> Option<Vec<OsString>> {
-    let first = args.first()?.to_str()?.strip_prefix("--generate")?;
-    let what = match first.strip_prefix('=') {
-        Some(what) => what,
-        None if first.is_empty() => args.get(1)?.to_str()?,
-        None => return None,
+    let suffix = args.first()?.to_str()?.strip_prefix("--generate")?;
+    let kind = if suffix.is_empty() {
+        args.get(1)?.to_str()?
+    } else {
+        suffix.strip_prefix('=')?
     };
-    let words = match what {
+    let words = match kind {
         "man" => vec!["generate", "man"],
         shell => vec!["generate", "completions", shell],
     };
@@ -56,11 +56,14 @@ pub fn expand(word: &str, before: &[OsString], rest: &[OsString]) -> Option<Vec<
         ("sh" | "shell", [_]) if is_database => surround(&[], &["--shell"]),
         ("backup", [_, _]) if is_database => surround(&["snapshot"], &[]),
         ("edit" | "vi" | "vim", [database, key]) if is_database => {
-            let options = before.iter().chain(rest.iter().filter(is_option));
             let editor = "exec ${EDITOR:-vi} \"$BOLTFS_MOUNT/$0\"";
-            let words = ["--", "/bin/sh", "-c", editor].map(OsString::from);
-            let line = options.chain([*database]).cloned().chain(words);
-            Some(line.chain([path_in_mount(key)]).collect())
+            let mut line = before.to_vec();
+            line.extend(rest.iter().filter(is_option).cloned());
+            line.push(OsString::from(database));
+            line.extend(["--", "/bin/sh", "-c", editor].map(OsString::from));
+            // The argument after the script is its `$0`.
+            line.push(path_in_mount(key));
+            Some(line)
         }
         _ => None,
     }

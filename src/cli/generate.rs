@@ -199,11 +199,11 @@ fn add_path_completion(script: &str) -> String {
     let mut command = "";
     for line in rest.split_inclusive('\n') {
         // Each command is a `(NAME)` branch of a `case`, with one line for each argument.
-        let branch = line
-            .trim()
-            .strip_prefix('(')
-            .and_then(|line| line.strip_suffix(')'));
-        command = branch.unwrap_or(command);
+        if let Some(branch) = line.trim().strip_prefix('(')
+            && let Some(name) = branch.strip_suffix(')')
+        {
+            command = name;
+        }
         let is_operand = line.starts_with("':") || line.starts_with("'*:");
         if COMMANDS.contains(&command) && is_operand && !line.starts_with("'::number ") {
             text.push_str(&line.replace(":_default'", ":_boltfs_paths'"));

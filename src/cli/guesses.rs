@@ -127,18 +127,12 @@ pub const ONLY_HELP: &[(&str, &str)] = &[
 /// not in the tables.
 pub fn suggestion(word: &str, arguments: &[OsString]) -> Option<String> {
     let has_word = |guess: &&Guess| guess.words.split(' ').any(|known| known == word);
-    let mut forms = GUESSES.iter().filter(has_word);
-    let suggest = |guess: &Guess| {
-        Some(format!(
-            "To {}: {}",
-            guess.purpose,
-            fill_template(guess, arguments)?
-        ))
-    };
-    if let Some(suggestion) = forms.clone().find_map(suggest) {
-        return Some(suggestion);
+    for guess in GUESSES.iter().filter(has_word) {
+        if let Some(line) = fill_template(guess, arguments) {
+            return Some(format!("To {}: {line}", guess.purpose));
+        }
     }
-    if let Some(guess) = forms.next() {
+    if let Some(guess) = GUESSES.iter().find(has_word) {
         return Some(see_help(guess.command));
     }
     let (_, command) = ONLY_HELP.iter().find(|(known, _)| *known == word)?;
@@ -168,8 +162,8 @@ fn fill_template(guess: &Guess, arguments: &[OsString]) -> Option<String> {
     let mut line = parts.next()?.to_owned();
     for part in parts {
         let (name, text) = part.split_once('}')?;
-        let argument = arguments.get(names.iter().position(|known| *known == name)?)?;
-        line.push_str(&quote_operand(name, argument));
+        let position = names.iter().position(|known| *known == name)?;
+        line.push_str(&quote_operand(name, arguments.get(position)?));
         line.push_str(text);
     }
     Some(line)
@@ -180,11 +174,13 @@ fn fill_template(guess: &Guess, arguments: &[OsString]) -> Option<String> {
 fn is_valid_operand(name: &str, argument: &OsStr) -> bool {
     let path = Path::new(argument);
     let bytes = argument.as_encoded_bytes();
+    if bytes.starts_with(b"-") {
+        return false;
+    }
     let has_directory = || Path::new(".").join(path).parent().is_some_and(Path::is_dir);
     let is_mount = || path.join(".boltfs/info").exists();
     let is_export = || path.join(".boltfs/origin").exists();
     match name {
-        _ if bytes.starts_with(b"-") => false,
         "DB" => is_database(path),
         "FILE" => path.is_file(),
         "LINES" => path.is_file() && starts_with_object(path),
@@ -232,9 +228,10 @@ fn is_key(database: &Path, path: &[u8]) -> Option<bool> {
     let (key, ancestors) = keys.split_last()?;
     let mut bucket = opened.snapshot.root();
     for key in ancestors {
-        bucket = bucket.bucket(key).ok()??;
+        bucket = bucket.bucket(key).ok().flatten()?;
     }
-    Some(!bucket.get(key).ok()??.is_bucket())
+    let element = bucket.get(key).ok().flatten()?;
+    Some(!element.is_bucket())
 }
 
 /// Returns true if `path` is a file or an etcd data directory.
@@ -260,6 +257,9 @@ fn quote_operand(name: &str, argument: &OsStr) -> String {
 /// Encodes a `KEY` operand as a file name of a mount, unless it already is a valid one. Users of
 /// other programs are used to typing a key as it is stored.
 fn key_name(typed: &[u8]) -> Vec<u8> {
-    name::decode(typed, Parent::Other)
-        .map_or_else(|_| name::encode(typed, Parent::Other), |_| typed.to_vec())
+    if name::decode(typed, Parent::Other).is_ok() {
+        typed.to_vec()
+    } else {
+        name::encode(typed, Parent::Other)
+    }
 }

@@ -54,6 +54,7 @@ pub fn definition() -> Command {
 
 /// Returns the commands, grouped by task.
 fn groups(boltfs: &Command) -> Vec<(&'static str, Vec<Entry>)> {
+    // clap keeps the order of the table in `commands.rs`, in which each group is contiguous.
     let mut remaining = boltfs.get_subcommands();
     let mut groups = Vec::new();
     for &(group, count) in commands::Command::GROUPS {

@@ -189,22 +189,22 @@ fn write_command_list(commands: &[Subcommand], out: &mut dyn Write) -> io::Resul
 
 /// Returns the commands below `parent`. A group, such as `etcd`, is replaced by its commands.
 fn subcommands(parent: &Command) -> Vec<Subcommand> {
-    let mut found = Vec::new();
+    let mut commands = Vec::new();
     for command in parent.get_subcommands() {
         let name = command.get_name();
         if command.has_subcommands() {
             for inner in subcommands(command) {
                 let words = format!("{name} {}", inner.words);
-                found.push(Subcommand { words, ..inner });
+                commands.push(Subcommand { words, ..inner });
             }
         } else if name != "help" {
-            found.push(Subcommand {
+            commands.push(Subcommand {
                 words: name.to_owned(),
                 definition: command.clone(),
             });
         }
     }
-    found
+    commands
 }
 
 /// Completes the definition, so that each command has its global options and its full name.

@@ -35,20 +35,24 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMou
     let has_command = matches!(mode, ServeMode::Command(_));
     let fallback = command_fallback::request(&cli);
     let request = build_request(cli, options, mode).map_err(NotMounted::Failed)?;
-    match request::run(&request) {
-        Err(failure) if has_command => Ok(match fallback {
-            Some(request) if failure.kind() == FailureKind::NoFuse => {
-                command_fallback::run(&request)
-            }
-            _ => {
-                say(&failure);
-                FAILURE_WITH_COMMAND
-            }
-        }),
-        Err(failure) => Err(NotMounted::Failed(failure)),
-        Ok(ended) if has_command && ended.report.failed => Ok(FAILURE_WITH_COMMAND),
-        Ok(ended) => Ok(ended.command.unwrap_or(ended.report.exit_status())),
+    let failure = match request::run(&request) {
+        Ok(ended) if has_command && ended.report.failed => return Ok(FAILURE_WITH_COMMAND),
+        Ok(ended) => return Ok(ended.command.unwrap_or(ended.report.exit_status())),
+        Err(failure) => failure,
+    };
+    if !has_command {
+        return Err(NotMounted::Failed(failure));
     }
+
+    // Without FUSE, COMMAND can still run on exported files.
+    if failure.kind() == FailureKind::NoFuse
+        && let Some(fallback) = fallback
+    {
+        return Ok(command_fallback::run(&fallback));
+    }
+    // An error would exit with 1, which could be the status of COMMAND.
+    say(&failure);
+    Ok(FAILURE_WITH_COMMAND)
 }
 
 /// Parses the `-o` options, and refuses those that conflict with other options.

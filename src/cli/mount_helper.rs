@@ -97,6 +97,7 @@ fn parse(helper: Helper, args: impl IntoIterator<Item = OsString>) -> Result<Req
                 (b'l', Helper::Umount) => request.lazy = true,
                 _ => return Err(format!("unknown option '-{}'", char::from(flag))),
             }
+            // The rest of this argument, if any, was the value.
             if matches!(flag, b'o' | b't') {
                 break;
             }
@@ -124,10 +125,9 @@ pub fn mount_args(
         }
     }
     let mut options = MountOptions::default();
-    lists
-        .iter()
-        .try_for_each(|list| options.add(list))
-        .map_err(|e| e.to_string())?;
+    for list in &lists {
+        options.add(list).map_err(|e| e.to_string())?;
+    }
     if request.fake {
         return Ok(None);
     }

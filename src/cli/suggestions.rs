@@ -27,8 +27,8 @@ pub fn interpret(args: &[OsString], boltfs: &Command) -> Meaning {
     if let Some(args) = aliases::expand_generate(args) {
         return Meaning::Run(args);
     }
-    let line = Line::of(args, boltfs);
-    let Some(first) = line.operands.first().copied() else {
+    let operands = operand_indices(args, boltfs);
+    let Some(&first) = operands.first() else {
         return match args.last() {
             Some(last) if last == "--" => missing_command_mistake(),
             _ => Meaning::Run(args.to_owned()),
@@ -39,50 +39,52 @@ pub fn interpret(args: &[OsString], boltfs: &Command) -> Meaning {
         return Meaning::Run(args.to_owned());
     };
     if let Some(command) = boltfs.find_subcommand(word) {
-        return match before {
-            // With a database, `-h` means human-readable sizes, as in ls(1).
-            [] if word == "ls" && asks_for_help(command, rest) => {
-                Meaning::Run(vec![word.clone(), "--help".into()])
-            }
-            [] => detect_joined_path(command, rest)
-                .or_else(|| describe_as_get(command, rest))
-                .unwrap_or(Meaning::Run(args.to_owned())),
+        if !before.is_empty() {
             // After options, the word may be a database that is named like a command.
-            _ if exists(word) => Meaning::Run(args.to_owned()),
-            _ => move_options_after_command(before, command, rest, boltfs),
-        };
+            if exists(word) {
+                return Meaning::Run(args.to_owned());
+            }
+            return move_options_after_command(before, command, rest, boltfs);
+        }
+        // With a database, `-h` means human-readable sizes, as in ls(1).
+        if word == "ls" && asks_for_help(command, rest) {
+            return Meaning::Run(vec![word.clone(), "--help".into()]);
+        }
+        return detect_joined_path(command, rest)
+            .or_else(|| describe_as_get(command, rest))
+            .unwrap_or(Meaning::Run(args.to_owned()));
     }
+
     if args.last().is_some_and(|last| last == "--") {
         return missing_command_mistake();
     }
     let has_create = args.iter().any(|arg| arg == "--create");
-    match word.to_str() {
-        Some(_) if has_create => Meaning::Run(args.to_owned()),
+    let correction = match word.to_str() {
+        Some(_) if has_create => None,
         Some(text) if may_be_command(text) && !exists(word) => {
             interpret_unknown_word(text, before, rest, boltfs)
-                .unwrap_or(Meaning::Run(args.to_owned()))
         }
-        _ => detect_swapped_operands(args, &line, boltfs)
-            .or_else(|| detect_missing_operand(args, &line))
-            .unwrap_or(Meaning::Run(args.to_owned())),
-    }
+        _ => detect_swapped_operands(args, &operands, boltfs)
+            .or_else(|| detect_missing_operand(args, &operands)),
+    };
+    correction.unwrap_or(Meaning::Run(args.to_owned()))
 }
 
 /// Detects a database without a mount point, or a mount point without a database.
-fn detect_missing_operand(args: &[OsString], line: &Line) -> Option<Meaning> {
+fn detect_missing_operand(args: &[OsString], operands: &[usize]) -> Option<Meaning> {
     const NEEDS_NO_MOUNT_POINT: [&str; 6] = ["--", "--shell", "-h", "--help", "-V", "--version"];
-    let &[only] = line.operands.as_slice() else {
+    let &[index] = operands else {
         return None;
     };
-    let only = args.get(only)?;
-    let path = Path::new(only);
+    let operand = args.get(index)?;
+    let path = Path::new(operand);
     if args
         .iter()
         .any(|arg| NEEDS_NO_MOUNT_POINT.iter().any(|word| arg == word))
     {
         return None;
     }
-    let shown = only.maybe_quote();
+    let shown = operand.maybe_quote();
     if is_database(path) {
         return Some(Meaning::Mistake(format!(
             "the mount point is missing: mkdir -p mnt && boltfs {} mnt. Or open a shell in it: \
@@ -103,7 +105,7 @@ fn detect_missing_operand(args: &[OsString], line: &Line) -> Option<Meaning> {
 
 /// Returns true if `args` have `-h` and no operand.
 fn asks_for_help(command: &Command, args: &[OsString]) -> bool {
-    args.iter().any(|arg| arg == "-h") && Line::of(args, command).operands.is_empty()
+    args.iter().any(|arg| arg == "-h") && operand_indices(args, command).is_empty()
 }
 
 /// Detects `boltfs cat DB/KEY`, with a slash instead of a space.
@@ -112,7 +114,7 @@ fn detect_joined_path(command: &Command, rest: &[OsString]) -> Option<Meaning> {
     if !["ls", "cat", "put", "mv", "rm"].contains(&name) {
         return None;
     }
-    let operands = Line::of(rest, command).operands;
+    let operands = operand_indices(rest, command);
     let first = *operands.first()?;
     let path = Path::new(rest.get(first)?);
     let database = path.ancestors().skip(1).find(|above| above.is_file())?;
@@ -144,36 +146,34 @@ fn suggest_line_or_help(command: &Command, args: &[OsString]) -> String {
 /// Rewrites `boltfs etcd describe DB …` to `boltfs etcd get DB describe …`, which prints the
 /// command that runs kubectl.
 fn describe_as_get(command: &Command, rest: &[OsString]) -> Option<Meaning> {
-    let (verb, rest) = rest.split_first().filter(|(verb, _)| *verb == "describe")?;
+    let (verb, rest) = rest.split_first()?;
+    if verb != "describe" {
+        return None;
+    }
     let get = command.find_subcommand("get")?;
-    let database = *Line::of(rest, get).operands.first()?;
+    let database = *operand_indices(rest, get).first()?;
     let mut args = rest.to_owned();
     args.insert(database + 1, verb.clone());
     args.splice(..0, [command.get_name(), "get"].map(OsString::from));
     Some(Meaning::Run(args))
 }
 
-/// The indices of the operands among the arguments, up to a `--`.
-struct Line {
-    operands: Vec<usize>,
-}
-
-impl Line {
-    fn of(args: &[OsString], command: &Command) -> Line {
-        let mut operands = Vec::new();
-        let mut is_value = false;
-        for (at, arg) in args.iter().enumerate() {
-            match arg.to_str() {
-                _ if is_value => is_value = false,
-                Some("--") => break,
-                Some(option) if option.starts_with('-') && option.len() > 1 => {
-                    is_value = takes_next_argument(option, command);
+/// Returns the indices of the operands among `args`, up to a `--`.
+fn operand_indices(args: &[OsString], command: &Command) -> Vec<usize> {
+    let mut operands = Vec::new();
+    let mut args = args.iter().enumerate();
+    while let Some((index, arg)) = args.next() {
+        match arg.to_str() {
+            Some("--") => break,
+            Some(option) if option.starts_with('-') && option.len() > 1 => {
+                if takes_next_argument(option, command) {
+                    args.next();
                 }
-                _ => operands.push(at),
             }
+            _ => operands.push(index),
         }
-        Line { operands }
     }
+    operands
 }
 
 /// Returns true if the next argument is the value of this option.
@@ -272,26 +272,31 @@ fn interpret_unknown_word(
         return Some(interpret(&args, boltfs));
     }
     let others = [before, rest].concat();
-    let next = guesses::suggestion(word, &others).or_else(|| {
-        Some(suggest_line_or_help(
-            closest_command(word, boltfs)?,
-            &others,
-        ))
-    })?;
+    let next = match guesses::suggestion(word, &others) {
+        Some(suggestion) => suggestion,
+        None => {
+            let command = closest_command(word, boltfs)?;
+            suggest_line_or_help(command, &others)
+        }
+    };
     Some(Meaning::Mistake(format!(
         "{word} is neither a file nor a command. {next}"
     )))
 }
 
 /// Detects a mount point before the database, or a command after it.
-fn detect_swapped_operands(args: &[OsString], line: &Line, boltfs: &Command) -> Option<Meaning> {
-    let &[first_index, second_index, ..] = line.operands.as_slice() else {
+fn detect_swapped_operands(
+    args: &[OsString],
+    operands: &[usize],
+    boltfs: &Command,
+) -> Option<Meaning> {
+    let &[first_index, second_index, ..] = operands else {
         return None;
     };
     let first = args.get(first_index)?;
     let second = args.get(second_index)?;
-    let command = boltfs.find_subcommand(second).filter(|_| !exists(second));
-    if let Some(command) = command
+    if let Some(command) = boltfs.find_subcommand(second)
+        && !exists(second)
         && Path::new(first).is_file()
     {
         let mut others = args.to_owned();
@@ -346,15 +351,16 @@ fn closest_command<'a>(word: &str, boltfs: &'a Command) -> Option<&'a Command> {
         1 if word.len() > 3 => Some(2),
         _ => None,
     };
-    let ranked = boltfs
+    let (_, command) = boltfs
         .get_subcommands()
-        .filter_map(|command| Some((rank(command.get_name())?, command)));
-    let (_, command) = ranked.min_by_key(|&(rank, _)| rank)?;
+        .filter_map(|command| rank(command.get_name()).map(|rank| (rank, command)))
+        .min_by_key(|&(rank, _)| rank)?;
     Some(command)
 }
 
 /// Returns the Levenshtein distance between `a` and `b`.
 fn edit_distance(a: &[u8], b: &[u8]) -> usize {
+    // At the start of round `i`, `row[j]` is the distance between `a[..i]` and `b[..j]`.
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (i, x) in a.iter().enumerate() {
         let mut next = vec![i + 1];
