@@ -6,6 +6,7 @@
 //! | module | content |
 //! | --- | --- |
 //! | [`buckets`], [`meta`] | the root buckets; consistent index, compaction, members, alarms |
+//! | `proto` | the field numbers of etcd's protobuf messages |
 //! | [`directory`] | the layout of a data directory |
 //! | [`mvcc`] | bucket `key`: records, key index, history, appends, compaction |
 //! | [`wal`] | the WAL: parsing, replay, and rebuilding compacted revisions |
@@ -17,7 +18,7 @@
 //! | [`release`], [`upgrade`] | the release that the files belong to; what a later one rejects |
 //! | [`rebuild`] | etcd's state from all pages and the WAL |
 //! | [`audit`] | whether an input contradicts a recovered state |
-//! | [`salvage`] | which records of a damaged database can be recovered |
+//! | [`salvage`] | the revisions that a salvaged database lacks |
 //! | [`program`] | the implementation of the [`crate::keyspace`] traits |
 //!
 //! The module keeps no state. A mount keeps one [`Index`](mvcc::index::Index) for the latest
@@ -28,7 +29,7 @@
 //!    an inode number can carry both. A file is a position in the index.
 //!    [`tree::directories::children`] lists a directory, [`tree::directories::find`] looks up a
 //!    name.
-//! 3. [`Shown::of`](crate::k8s::display::ShownValue::of) renders a value as file content.
+//! 3. [`ShownValue::of`](crate::k8s::display::ShownValue::of) renders a value as file content.
 //! 4. [`save`](crate::k8s::display::save) converts saved content back. It returns no change, a new
 //!    value, or the reason why kube-apiserver would reject the object.
 //! 5. A commit passes the staged puts and deletions to [`cluster::validation::review`] and, if no
@@ -44,6 +45,7 @@ pub mod membership;
 pub mod meta;
 pub mod mvcc;
 pub mod program;
+mod proto;
 pub mod rebuild;
 pub mod release;
 pub mod salvage;

@@ -15,6 +15,7 @@ use super::buckets::{
 };
 use super::meta::{self, CONSISTENT_INDEX, FINISHED, SCHEDULED, TERM};
 use super::mvcc::record::{KeyError, Record, RecordError, Revision};
+use super::proto::lease;
 use crate::bolt::{Element, Error, Snapshot};
 use crate::codec::protobuf::{Fields, WireError};
 use crate::k8s::object::MAGIC;
@@ -386,13 +387,13 @@ fn check_leases(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) -> HashSet
     leases
 }
 
-/// Returns the ID in a `leasepb.Lease` {1 ID, 2 TTL, 3 RemainingTTL}. etcd ignores the bbolt key.
+/// Returns the ID in a `leasepb.Lease`. etcd ignores the bbolt key.
 fn parse_lease_id(value: &[u8]) -> Result<i64, WireError> {
     let mut id = 0;
     for field in Fields::new(value) {
         let field = field?;
         let number = field.signed()?;
-        if field.number == 1 {
+        if field.number == lease::ID {
             id = number;
         }
     }

@@ -10,6 +10,7 @@ use super::buckets::{
     REMOVED_BUCKET, bucket,
 };
 use super::mvcc::record::{KEY_LEN, Revision};
+use super::proto::alarm_member;
 use crate::bolt::{Element, Snapshot};
 use crate::codec::protobuf::Fields;
 
@@ -258,15 +259,15 @@ impl Member {
     }
 }
 
-/// Parses a key of bucket `alarm`: `etcdserverpb.AlarmMember` {1 member ID, 2 alarm type}.
+/// Parses a key of bucket `alarm`: an `etcdserverpb.AlarmMember`.
 pub(super) fn alarm(key: &[u8]) -> Option<Alarm> {
     let mut member = 0;
     let mut kind = 0;
     for field in Fields::new(key) {
         let field = field.ok()?;
         match field.number {
-            1 => member = field.varint().ok()?,
-            2 => kind = field.varint().ok()?,
+            alarm_member::MEMBER_ID => member = field.varint().ok()?,
+            alarm_member::ALARM => kind = field.varint().ok()?,
             _ => {}
         }
     }

@@ -12,13 +12,14 @@ use sha1::{Digest, Sha1};
 use super::peers::Peers;
 use crate::codec::go_json::push_escaped;
 use crate::etcd::meta::{Cluster, Member};
+use crate::etcd::proto::{attributes_request, conf_change, member_attributes};
 use crate::etcd::wal::buckets::Buckets;
 use crate::etcd::wal::request::ProtoMessage;
 
 pub(in crate::etcd) const MEMBERS: &[u8] = b"members";
 pub(in crate::etcd) const REMOVED: &[u8] = b"members_removed";
 
-// The types of a ConfChange {2 type, 3 member ID, 4 the member in JSON}.
+// The types of a ConfChange.
 const ADD: u64 = 0;
 const REMOVE: u64 = 1;
 const UPDATE: u64 = 2;
@@ -77,7 +78,8 @@ pub(in crate::etcd) fn member_key(id: u64) -> Vec<u8> {
 /// Returns the ID of the member that a ConfChange adds.
 pub(in crate::etcd) fn added_member(change: &[u8]) -> Option<u64> {
     let change = ProtoMessage(change);
-    matches!(change.number(2), ADD | ADD_LEARNER).then(|| change.number(3))
+    matches!(change.number(conf_change::TYPE), ADD | ADD_LEARNER)
+        .then(|| change.number(conf_change::NODE_ID))
 }
 
 /// The outcome of a ConfChange.
@@ -170,9 +172,9 @@ impl Membership {
         minor: Option<u32>,
     ) -> ConfChangeResult {
         let change = ProtoMessage(data);
-        let kind = change.number(2);
-        let id = change.number(3);
-        let context = change.bytes(4);
+        let kind = change.number(conf_change::TYPE);
+        let id = change.number(conf_change::NODE_ID);
+        let context = change.bytes(conf_change::CONTEXT);
         if kind > ADD_LEARNER || id == 0 {
             return ConfChangeResult::Unreadable;
         }
@@ -227,14 +229,17 @@ impl Membership {
         self.members.extend(self.extra_learners.remove_entry(&id));
     }
 
-    /// Applies the request with which etcd 3.6 publishes a member's attributes: {1 ID, 2 {1 name,
-    /// 2 client URLs}}.
+    /// Applies the request with which etcd 3.6 publishes a member's attributes.
     pub(in crate::etcd) fn publish_attributes(&mut self, data: &[u8]) {
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-        let attributes = ProtoMessage(ProtoMessage(data).bytes(2));
-        let name = text(attributes.bytes(1));
-        let client_urls = attributes.repeated(2).map(text);
-        self.set_attributes(ProtoMessage(data).number(1), name, client_urls.collect());
+        let request = ProtoMessage(data);
+        let id = request.number(attributes_request::MEMBER_ID);
+        let attributes = ProtoMessage(request.bytes(attributes_request::ATTRIBUTES));
+        let name = text(attributes.bytes(member_attributes::NAME));
+        let client_urls = attributes
+            .repeated(member_attributes::CLIENT_URLS)
+            .map(text);
+        self.set_attributes(id, name, client_urls.collect());
     }
 
     /// Applies a write to the v2 store, through which etcd 3.4 and 3.5 publish the attributes.

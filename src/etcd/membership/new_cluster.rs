@@ -13,6 +13,9 @@ use crate::bolt::{Edits, Snapshot};
 use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::buckets::META_BUCKET;
 use crate::etcd::meta::{CONF_STATE, CONSISTENT_INDEX, Member, TERM};
+use crate::etcd::proto::{
+    conf_change, conf_state, raft_entry, raft_snapshot, snap_file, snapshot_metadata, wal_snapshot,
+};
 use crate::etcd::wal::buckets::Buckets;
 use crate::etcd::wal::frame::{RecordType, WalWriter};
 
@@ -132,13 +135,19 @@ impl NewCluster {
             RecordType::Metadata,
             &encode_varint_fields([self.own, self.id()]),
         );
+        // Every WAL begins with a snapshot record of index 0 and term 0.
         writer.record(RecordType::Snapshot, &encode_varint_fields([0, 0]));
         for (index, member) in (1..).zip(&self.members) {
+            // The ID of the change is 0, and so is the type that adds a voter.
             let mut change = encode_varint_fields([0, 0, member.id]);
-            put_bytes(&mut change, 4, member_json(member).as_bytes());
+            put_bytes(
+                &mut change,
+                conf_change::CONTEXT,
+                member_json(member).as_bytes(),
+            );
 
             let mut entry = encode_varint_fields([ENTRY_CONF_CHANGE, FIRST_TERM, index]);
-            put_bytes(&mut entry, 4, &change);
+            put_bytes(&mut entry, raft_entry::DATA, &change);
             writer.record(RecordType::Entry, &entry);
         }
         let vote = self.members.first().map_or(0, |member| member.id);
@@ -147,7 +156,11 @@ impl NewCluster {
             &encode_varint_fields([FIRST_TERM, vote, self.last_entry()]),
         );
         let mut snapshot = encode_varint_fields([self.last_entry(), FIRST_TERM]);
-        put_bytes(&mut snapshot, 3, &self.encode_conf_state());
+        put_bytes(
+            &mut snapshot,
+            wal_snapshot::CONF_STATE,
+            &self.encode_conf_state(),
+        );
         writer.record(RecordType::Snapshot, &snapshot);
         writer.into_bytes()
     }
@@ -155,27 +168,35 @@ impl NewCluster {
     /// Returns the name and content of the `.snap` file, which holds the v2 store.
     pub fn snapshot(&self) -> (String, Vec<u8>) {
         let mut metadata = Vec::new();
-        put_bytes(&mut metadata, 1, &self.encode_conf_state());
-        put_number(&mut metadata, 2, self.last_entry());
-        put_number(&mut metadata, 3, FIRST_TERM);
+        put_bytes(
+            &mut metadata,
+            snapshot_metadata::CONF_STATE,
+            &self.encode_conf_state(),
+        );
+        put_number(&mut metadata, snapshot_metadata::INDEX, self.last_entry());
+        put_number(&mut metadata, snapshot_metadata::TERM, FIRST_TERM);
         let mut snapshot = Vec::new();
-        put_bytes(&mut snapshot, 1, v2store::json(&self.members).as_bytes());
-        put_bytes(&mut snapshot, 2, &metadata);
+        put_bytes(
+            &mut snapshot,
+            raft_snapshot::DATA,
+            v2store::json(&self.members).as_bytes(),
+        );
+        put_bytes(&mut snapshot, raft_snapshot::METADATA, &metadata);
         let mut file = Vec::new();
-        put_number(&mut file, 1, crc32c::crc32c(&snapshot).into());
-        put_bytes(&mut file, 2, &snapshot);
+        put_number(&mut file, snap_file::CRC, crc32c::crc32c(&snapshot).into());
+        put_bytes(&mut file, snap_file::DATA, &snapshot);
         let name = format!("{FIRST_TERM:016x}-{:016x}.snap", self.last_entry());
         (name, file)
     }
 
-    /// Encodes the `raftpb.ConfState` {1 voters, 5 auto_leave}.
+    /// Encodes the `raftpb.ConfState`.
     fn encode_conf_state(&self) -> Vec<u8> {
-        let mut conf_state = Vec::new();
+        let mut encoded = Vec::new();
         for member in &self.members {
-            put_number(&mut conf_state, 1, member.id);
+            put_number(&mut encoded, conf_state::VOTERS, member.id);
         }
-        put_number(&mut conf_state, 5, 0);
-        conf_state
+        put_number(&mut encoded, conf_state::AUTO_LEAVE, 0);
+        encoded
     }
 
     /// Returns the keys and values of bucket `members`.

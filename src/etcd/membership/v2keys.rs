@@ -9,6 +9,11 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use crate::etcd::proto::raft_request;
+use crate::etcd::proto::v2_request::{
+    EXPIRATION, IS_DIRECTORY, METHOD, PATH, PREVIOUS_EXISTS, PREVIOUS_INDEX, PREVIOUS_VALUE,
+    RECURSIVE, REFRESH, TIME, VALUE,
+};
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::snap::{RaftSnapshot, field};
@@ -16,19 +21,6 @@ use crate::etcd::wal::snap::{RaftSnapshot, field};
 /// Clients' keys are below this path. `/0` holds the members.
 const KEYS: &[u8] = b"/1/";
 const METHODS: [&[u8]; 4] = [b"PUT", b"POST", b"DELETE", b"SYNC"];
-
-// Fields of `etcdserverpb.Request`.
-const METHOD: u32 = 2;
-const PATH: u32 = 3;
-const VALUE: u32 = 4;
-const IS_DIRECTORY: u32 = 5;
-const PREVIOUS_VALUE: u32 = 6;
-const PREVIOUS_INDEX: u32 = 7;
-const PREVIOUS_EXISTS: u32 = 8;
-const EXPIRATION: u32 = 9;
-const RECURSIVE: u32 = 12;
-const TIME: u32 = 15;
-const REFRESH: u32 = 17;
 
 struct Key {
     value: Vec<u8>,
@@ -70,10 +62,12 @@ pub fn has_client_data(snapshot: RaftSnapshot<'_>) -> bool {
     is_filled(&top["1"]) || auth.any(|(_, directory)| is_filled(directory))
 }
 
-/// Returns the v2 request in an entry: the entry itself, or field 2 of an `InternalRaftRequest`.
+/// Returns the v2 request in an entry: the entry itself, or a field of an `InternalRaftRequest`.
 fn v2_request(entry: &[u8]) -> Option<&[u8]> {
     let is_v2 = |message: &&[u8]| METHODS.contains(&bytes_field(message, METHOD));
-    [entry, bytes_field(entry, 2)].into_iter().find(is_v2)
+    [entry, bytes_field(entry, raft_request::V2)]
+        .into_iter()
+        .find(is_v2)
 }
 
 fn bytes_field(message: &[u8], number: u32) -> &[u8] {

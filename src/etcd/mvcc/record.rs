@@ -12,6 +12,7 @@
 use std::fmt;
 
 use crate::codec::protobuf::{Fields, WireError, put_bytes, put_number};
+use crate::etcd::proto::key_value;
 use crate::view::plural;
 
 /// The length of a record key without the tombstone mark.
@@ -159,12 +160,12 @@ impl<'a> KeyValue<'a> {
         for field in Fields::new(bytes) {
             let field = field?;
             match field.number {
-                1 => kv.key = field.bytes()?,
-                2 => kv.create_revision = field.signed()?,
-                3 => kv.mod_revision = field.signed()?,
-                4 => kv.version = field.signed()?,
-                5 => kv.value = field.bytes()?,
-                6 => kv.lease = field.signed()?,
+                key_value::KEY => kv.key = field.bytes()?,
+                key_value::CREATE_REVISION => kv.create_revision = field.signed()?,
+                key_value::MOD_REVISION => kv.mod_revision = field.signed()?,
+                key_value::VERSION => kv.version = field.signed()?,
+                key_value::VALUE => kv.value = field.bytes()?,
+                key_value::LEASE => kv.lease = field.signed()?,
                 _ => {} // etcd ignores unknown fields
             }
         }
@@ -199,12 +200,12 @@ impl<'a> KeyValue<'a> {
                 put_number(out, field, number.cast_unsigned());
             }
         };
-        put_non_empty(&mut out, 1, self.key);
-        put_non_zero(&mut out, 2, self.create_revision);
-        put_non_zero(&mut out, 3, self.mod_revision);
-        put_non_zero(&mut out, 4, self.version);
-        put_non_empty(&mut out, 5, self.value);
-        put_non_zero(&mut out, 6, self.lease);
+        put_non_empty(&mut out, key_value::KEY, self.key);
+        put_non_zero(&mut out, key_value::CREATE_REVISION, self.create_revision);
+        put_non_zero(&mut out, key_value::MOD_REVISION, self.mod_revision);
+        put_non_zero(&mut out, key_value::VERSION, self.version);
+        put_non_empty(&mut out, key_value::VALUE, self.value);
+        put_non_zero(&mut out, key_value::LEASE, self.lease);
         out
     }
 }

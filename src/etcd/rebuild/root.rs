@@ -12,6 +12,7 @@ use crate::etcd::buckets::{
 };
 use crate::etcd::check;
 use crate::etcd::meta::Cluster;
+use crate::etcd::proto::{auth_role, auth_user};
 use crate::etcd::wal::apply::auth::Auth;
 use crate::etcd::wal::request::ProtoMessage;
 
@@ -226,7 +227,8 @@ fn read_bucket<'a>(
 /// Returns false if etcd cannot have written `element` to this bucket.
 fn belongs_to_bucket(bucket: &[u8], element: &Element<'_>) -> bool {
     match bucket {
-        USERS_BUCKET | ROLES_BUCKET => ProtoMessage(element.value).bytes(1) == element.key,
+        USERS_BUCKET => ProtoMessage(element.value).bytes(auth_user::NAME) == element.key,
+        ROLES_BUCKET => ProtoMessage(element.value).bytes(auth_role::NAME) == element.key,
         LEASE_BUCKET => element.key.len() == 8 && check::startup_problem(bucket, element).is_none(),
         // Errors in the other buckets are left to `check`: an edit repairs them.
         _ => true,

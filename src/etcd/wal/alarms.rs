@@ -7,6 +7,7 @@ use super::request::{Operation, Request};
 use crate::codec::protobuf::put_number;
 use crate::etcd::buckets::ALARM_BUCKET;
 use crate::etcd::meta::{Alarm, AlarmKind};
+use crate::etcd::proto::alarm_member;
 
 /// The active alarms, as member ID and alarm type.
 pub(in crate::etcd) struct Alarms {
@@ -33,9 +34,9 @@ impl Alarms {
         if has_changed {
             let mut key = Vec::new();
             if member != 0 {
-                put_number(&mut key, 1, member);
+                put_number(&mut key, alarm_member::MEMBER_ID, member);
             }
-            put_number(&mut key, 2, kind);
+            put_number(&mut key, alarm_member::ALARM, kind);
             buckets.set(ALARM_BUCKET, &key, on.then(Vec::new));
         }
     }

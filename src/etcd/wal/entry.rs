@@ -2,6 +2,10 @@
 //! `walpb.Snapshot`.
 
 use crate::codec::protobuf::{Fields, WireError};
+use crate::etcd::proto::raft_entry;
+
+/// The type of a `raftpb.Entry` with a request.
+const ENTRY_NORMAL: u64 = 0;
 
 /// An `etcdserverpb.Metadata`: identifies the member that wrote the WAL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -59,17 +63,17 @@ impl HardState {
 
 impl<'a> RaftEntry<'a> {
     pub(super) fn read(data: &'a [u8]) -> Result<RaftEntry<'a>, WireError> {
-        let mut kind = 0;
+        let mut kind = ENTRY_NORMAL;
         let mut term = 0;
         let mut index = 0;
         let mut content: &[u8] = &[];
         for field in Fields::new(data) {
             let field = field?;
             match field.number {
-                1 => kind = field.varint()?,
-                2 => term = field.varint()?,
-                3 => index = field.varint()?,
-                4 => content = field.bytes()?,
+                raft_entry::TYPE => kind = field.varint()?,
+                raft_entry::TERM => term = field.varint()?,
+                raft_entry::INDEX => index = field.varint()?,
+                raft_entry::DATA => content = field.bytes()?,
                 _ => {}
             }
         }
@@ -77,7 +81,7 @@ impl<'a> RaftEntry<'a> {
             index,
             term,
             content: match kind {
-                0 => EntryData::Request(content),
+                ENTRY_NORMAL => EntryData::Request(content),
                 _ => EntryData::ConfChange(content),
             },
         })

@@ -12,12 +12,18 @@
 
 use crate::codec::protobuf::{Fields, WireError, put_bytes, put_number};
 use crate::codec::varint;
+use crate::etcd::proto::wal_record::{CRC, DATA, TYPE};
 
 /// The size of the length field, and the alignment of records.
 pub(super) const UNIT: usize = 8;
 
 /// The number of low bits of the length field that hold the length of the record.
 const LEN_BITS: u32 = 56;
+const LEN_MASK: u64 = (1 << LEN_BITS) - 1;
+/// In the top byte of the length field: padding follows the record.
+const PADDED: u8 = 0x80;
+/// In the top byte of the length field: the length of the padding.
+const PADDING_MASK: u8 = 0x07;
 
 /// The type of a `walpb.Record`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,7 +49,7 @@ impl RecordType {
         RecordType::Snapshot,
     ];
 
-    fn of(number: u64) -> Result<RecordType, FrameError> {
+    fn from_number(number: u64) -> Result<RecordType, FrameError> {
         RecordType::ALL
             .into_iter()
             .find(|&kind| kind as u64 == number)
@@ -99,12 +105,13 @@ pub(super) fn read(file: &[u8], at: usize) -> Option<Result<WalRecord<'_>, Frame
     if head == 0 {
         return None;
     }
-    let padding = if head >> 63 == 1 {
-        (head >> LEN_BITS) & 7
+    let top_byte = (head >> LEN_BITS) as u8;
+    let padding = if top_byte & PADDED != 0 {
+        u64::from(top_byte & PADDING_MASK)
     } else {
         0
     };
-    let len = head & ((1 << LEN_BITS) - 1);
+    let len = head & LEN_MASK;
     let used = usize::try_from(len + padding).unwrap_or(usize::MAX);
     if rest.len() < used {
         return Some(Err(FrameError::Truncated));
@@ -118,7 +125,7 @@ pub(super) fn read(file: &[u8], at: usize) -> Option<Result<WalRecord<'_>, Frame
 /// `None` if the length field is not one that etcd writes.
 pub(super) fn extent(file: &[u8], at: usize) -> Option<usize> {
     let head = u64::from_le_bytes(*file.get(at..)?.first_chunk()?);
-    let len = usize::try_from(head & ((1 << LEN_BITS) - 1)).ok()?;
+    let len = usize::try_from(head & LEN_MASK).ok()?;
     let next = (at + UNIT).checked_add(len.checked_next_multiple_of(UNIT)?)?;
     (len > 0 && head == length_field(len)).then_some(next)
 }
@@ -126,7 +133,7 @@ pub(super) fn extent(file: &[u8], at: usize) -> Option<usize> {
 fn length_field(len: usize) -> u64 {
     match len.next_multiple_of(UNIT) - len {
         0 => len as u64,
-        padding => len as u64 | (0x80 | padding as u64) << LEN_BITS,
+        padding => len as u64 | (u64::from(PADDED) | padding as u64) << LEN_BITS,
     }
 }
 
@@ -135,12 +142,14 @@ fn length_field(len: usize) -> u64 {
 pub(super) fn read_canonical(file: &[u8], at: usize) -> Option<WalRecord<'_>> {
     let next = extent(file, at)?;
     let padded = file.get(at + UNIT..next)?;
-    let padding = usize::from(file.get(at + UNIT - 1)? & 7);
+    let top_byte = file.get(at + UNIT - 1)?;
+    let padding = usize::from(top_byte & PADDING_MASK);
     let message = padded.get(..padded.len().checked_sub(padding)?)?;
+    let expected = [TYPE, CRC, DATA];
     let numbers = Fields::new(message)
-        .take(4)
+        .take(expected.len() + 1)
         .map(|field| field.map_or(0, |field| field.number));
-    if !numbers.eq([1, 2, 3]) {
+    if !numbers.eq(expected) {
         return None;
     }
     parse(message, next).ok()
@@ -170,14 +179,14 @@ fn parse(message: &[u8], next: usize) -> Result<WalRecord<'_>, FrameError> {
     for field in Fields::new(message) {
         let field = field?;
         match field.number {
-            1 => kind = field.varint()?,
-            2 => checksum = field.varint()? as u32, // a uint32
-            3 => data = field.bytes()?,
+            TYPE => kind = field.varint()?,
+            CRC => checksum = field.varint()? as u32, // a uint32
+            DATA => data = field.bytes()?,
             _ => {}
         }
     }
     Ok(WalRecord {
-        kind: RecordType::of(kind)?,
+        kind: RecordType::from_number(kind)?,
         checksum,
         data,
         next,
@@ -214,10 +223,10 @@ impl WalWriter {
 
     fn write_frame(&mut self, kind: RecordType, data: Option<&[u8]>) {
         let mut record = Vec::new();
-        put_number(&mut record, 1, kind as u64);
-        put_number(&mut record, 2, self.checksum.into());
+        put_number(&mut record, TYPE, kind as u64);
+        put_number(&mut record, CRC, self.checksum.into());
         if let Some(data) = data {
-            put_bytes(&mut record, 3, data);
+            put_bytes(&mut record, DATA, data);
         }
         let padding = record.len().next_multiple_of(UNIT) - record.len();
         self.bytes.extend(length_field(record.len()).to_le_bytes());

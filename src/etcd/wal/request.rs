@@ -6,6 +6,7 @@ use std::cmp::Ordering;
 
 pub use self::parse::RequestError;
 use crate::codec::protobuf::{Fields, WireError};
+use crate::etcd::proto::raft_request;
 
 /// An `etcdserverpb.InternalRaftRequest`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,7 +49,7 @@ pub enum Request<'a> {
     },
     /// A `ClusterVersionSetRequest`.
     ClusterVersion(&'a [u8]),
-    /// An encoded `ClusterMemberAttrSetRequest` {1 member ID, 2 {1 name, 2 client URLs}}.
+    /// An encoded `ClusterMemberAttrSetRequest`: the name and client URLs of a member.
     Member(&'a [u8]),
     /// A `LeaseCheckpointRequest`: pairs of lease ID and remaining TTL in seconds.
     Checkpoint(Vec<(i64, i64)>),
@@ -69,9 +70,9 @@ pub struct AuthChange<'a> {
 
 impl AuthChange<'_> {
     /// The field of an `AuthEnableRequest`.
-    pub(in crate::etcd) const ENABLE: u32 = 1000;
+    pub(in crate::etcd) const ENABLE: u32 = raft_request::AUTH_ENABLE;
     /// The field of an `AuthDisableRequest`.
-    pub(in crate::etcd) const DISABLE: u32 = 1011;
+    pub(in crate::etcd) const DISABLE: u32 = raft_request::AUTH_DISABLE;
 
     /// Returns true if the request enables or disables authentication.
     pub(in crate::etcd) fn is_switch(&self) -> bool {

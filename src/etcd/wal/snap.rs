@@ -1,8 +1,8 @@
-//! A `.snap` file, the raft snapshot from which etcd replays the WAL:
-//! `snappb.Snapshot {1 crc, 2 data}` around a
-//! `raftpb.Snapshot {1 data, 2 metadata {1 conf_state, 2 index, 3 term}}`.
+//! A `.snap` file, the raft snapshot from which etcd replays the WAL: a `snappb.Snapshot` with a
+//! CRC, around a `raftpb.Snapshot`.
 
 use crate::codec::protobuf::{Field, Fields};
+use crate::etcd::proto::{raft_snapshot, snap_file, snapshot_metadata};
 
 /// A raft snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,17 +18,28 @@ pub struct RaftSnapshot<'a> {
 impl<'a> RaftSnapshot<'a> {
     /// Parses the content of a `.snap` file. Returns `None` if it is corrupted.
     pub fn read(file: &'a [u8]) -> Option<RaftSnapshot<'a>> {
-        let snapshot = field(file, 2)?.bytes().ok()?;
-        let crc = field(file, 1).map_or(Some(0), |crc| crc.varint().ok())?;
+        let snapshot = field(file, snap_file::DATA)?.bytes().ok()?;
+        let crc = varint_or_zero(file, snap_file::CRC)?;
         if crc != u64::from(crc32c::crc32c(snapshot)) {
             return None;
         }
-        let metadata = field(snapshot, 2)?.bytes().ok()?;
+        let metadata = field(snapshot, raft_snapshot::METADATA)?.bytes().ok()?;
         Some(RaftSnapshot {
-            index: field(metadata, 2)?.varint().ok()?,
-            term: field(metadata, 3).map_or(Some(0), |term| term.varint().ok())?,
-            v2_store: field(snapshot, 1).map_or(Some(&[][..]), |data| data.bytes().ok())?,
+            index: field(metadata, snapshot_metadata::INDEX)?.varint().ok()?,
+            term: varint_or_zero(metadata, snapshot_metadata::TERM)?,
+            v2_store: match field(snapshot, raft_snapshot::DATA) {
+                Some(data) => data.bytes().ok()?,
+                None => &[],
+            },
         })
+    }
+}
+
+/// Returns a varint field, which is 0 if it is missing. Returns `None` if it has another type.
+fn varint_or_zero(message: &[u8], number: u32) -> Option<u64> {
+    match field(message, number) {
+        Some(field) => field.varint().ok(),
+        None => Some(0),
     }
 }
 

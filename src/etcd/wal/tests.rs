@@ -4,6 +4,36 @@ use super::read::{IndexRange, Segment, Wal};
 use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::membership::members::{cluster_id, go_json, member_id};
 use crate::etcd::membership::new_cluster::NewCluster;
+use crate::etcd::proto::raft_entry;
+
+const MEMBER_ID: u64 = 7;
+const CLUSTER_ID: u64 = 9;
+/// The number of zeros after the last record of a segment.
+const PREALLOCATED: usize = 64;
+
+/// Encodes a message with the varint fields 1, 2 and so on. Zero fields are left out.
+fn message(numbers: &[u64]) -> Vec<u8> {
+    let mut message = Vec::new();
+    for (field, &number) in (1..).zip(numbers) {
+        if number != 0 {
+            put_number(&mut message, field, number);
+        }
+    }
+    message
+}
+
+/// Encodes a raft entry of term 1, without data.
+fn empty_entry(index: u64) -> Vec<u8> {
+    let mut entry = Vec::new();
+    put_number(&mut entry, raft_entry::TERM, 1);
+    put_number(&mut entry, raft_entry::INDEX, index);
+    entry
+}
+
+fn hard_state(term: u64, commit: u64) -> Vec<u8> {
+    let vote = 0;
+    message(&[term, vote, commit])
+}
 
 /// Writes WAL segments with entries of these indexes. Each entry holds its sequence number.
 fn segments(files: &[&[u64]]) -> Vec<Vec<u8>> {
@@ -11,18 +41,16 @@ fn segments(files: &[&[u64]]) -> Vec<Vec<u8>> {
     let mut checksum = 0;
     let files = files.iter().map(|indexes| {
         let mut writer = WalWriter::after(checksum);
-        writer.record(RecordType::Metadata, &[8, 7, 16, 9]);
+        writer.record(RecordType::Metadata, &message(&[MEMBER_ID, CLUSTER_ID]));
         for &index in *indexes {
             written += 1;
-            let mut entry = Vec::new();
-            put_number(&mut entry, 2, 1);
-            put_number(&mut entry, 3, index);
-            put_bytes(&mut entry, 4, &written.to_le_bytes());
+            let mut entry = empty_entry(index);
+            put_bytes(&mut entry, raft_entry::DATA, &written.to_le_bytes());
             writer.record(RecordType::Entry, &entry);
         }
         checksum = writer.checksum();
         let mut file = writer.into_bytes();
-        file.resize(file.len() + 64, 0);
+        file.resize(file.len() + PREALLOCATED, 0);
         file
     });
     files.collect()
@@ -54,7 +82,10 @@ fn an_entry_replaces_those_from_its_index_on() {
     let wal = read(&files);
     assert_eq!(entries(&wal), [(5, 1), (6, 2), (7, 4), (8, 7)]);
     assert_eq!((wal.range(), wal.damage.len()), (Some(run(5, 8)), 0));
-    assert_eq!((wal.metadata.member, wal.metadata.cluster), (7, 9));
+    assert_eq!(
+        (wal.metadata.member, wal.metadata.cluster),
+        (MEMBER_ID, CLUSTER_ID)
+    );
     assert_eq!(wal.after(6).count(), 2);
     // After a snapshot from the leader, the WAL continues at another index.
     let files = segments(&[&[1, 2], &[9, 10], &[3]]);
@@ -68,11 +99,11 @@ fn a_snapshot_from_the_leader_supersedes_the_uncommitted_entries() {
     let superseded = |index, term, applied| {
         let mut writer = WalWriter::after(0);
         for index in 1..=6 {
-            writer.record(RecordType::Entry, &[16, 1, 24, index]);
+            writer.record(RecordType::Entry, &empty_entry(index));
         }
-        writer.record(RecordType::HardState, &[8, 1, 24, 4]);
-        writer.record(RecordType::Snapshot, &[8, index, 16, term]);
-        writer.record(RecordType::HardState, &[8, term, 24, index]);
+        writer.record(RecordType::HardState, &hard_state(1, 4));
+        writer.record(RecordType::Snapshot, &message(&[index, term]));
+        writer.record(RecordType::HardState, &hard_state(term, index));
         read(&[writer.into_bytes()]).superseded_after(applied)
     };
     assert_eq!(superseded(90, 2, 3), Some(4));
@@ -103,7 +134,7 @@ fn damage_never_yields_a_wrong_entry_or_costs_a_later_segment() {
         assert!(entries(&wal).ends_with(&[(5, 5), (6, 6)]), "{at}");
     }
     let mut damaged = files.clone();
-    let last = damaged[0].len() - 65;
+    let last = damaged[0].len() - PREALLOCATED - 1;
     damaged[0][last] ^= 1;
     let wal = read(&damaged);
     assert_eq!(
@@ -121,10 +152,12 @@ fn damage_never_yields_a_wrong_entry_or_costs_a_later_segment() {
 #[test]
 fn reading_continues_after_a_damaged_record() {
     let files = segments(&[&[1, 2, 3, 4, 5, 6, 7]]);
+    let mut third_data = Vec::new();
+    put_bytes(&mut third_data, raft_entry::DATA, &3u64.to_le_bytes());
     let third = files[0]
-        .windows(10)
-        .position(|w| w == b"\x22\x08\x03\0\0\0\0\0\0\0");
-    let third = third.unwrap();
+        .windows(third_data.len())
+        .position(|window| window == third_data)
+        .unwrap();
     let mut changed = files.clone();
     changed[0][third + 4] = 1;
     let mut wal = read(&changed);
@@ -144,7 +177,7 @@ fn reading_continues_after_a_damaged_record() {
     // Zeros destroy the stored CRC too, so the next record only serves to verify the one after it.
     let mut zeroed = files.clone();
     let start = (0..third).rfind(|&at| super::frame::read_canonical(&files[0], at).is_some());
-    zeroed[0][start.unwrap()..third + 10].fill(0);
+    zeroed[0][start.unwrap()..third + third_data.len()].fill(0);
     let wal = read(&zeroed);
     assert_eq!(Vec::from_iter(wal.runs()), [run(1, 2), run(5, 7)]);
     assert_eq!(wal.damage[0].error, FrameError::Zeros);

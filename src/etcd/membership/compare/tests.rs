@@ -5,9 +5,11 @@ use super::quorum::Tail;
 use super::{Choice, MemberComparison};
 use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::meta::Member;
+use crate::etcd::proto::raft_entry;
 use crate::etcd::wal::frame::{RecordType, WalWriter};
 use crate::etcd::wal::read::{Segment, Wal};
 
+/// Encodes a message with the varint fields 1, 2 and so on.
 fn message(numbers: &[u64]) -> Vec<u8> {
     let mut message = Vec::new();
     for (field, &number) in (1..).zip(numbers) {
@@ -22,7 +24,7 @@ fn start_wal(id: u64, terms: &[u64]) -> WalWriter {
     writer.record(RecordType::Metadata, &message(&[id, 99]));
     for (index, &term) in (1..).zip(terms) {
         let mut entry = message(&[0, term, index]);
-        put_bytes(&mut entry, 4, &message(&[index]));
+        put_bytes(&mut entry, raft_entry::DATA, &message(&[index]));
         writer.record(RecordType::Entry, &entry);
     }
     writer

@@ -3,8 +3,8 @@
 //! | bucket | content |
 //! | --- | --- |
 //! | `auth` | `authEnabled` (one byte), `authRevision` (8 bytes, big-endian) |
-//! | `authUsers` | name → User {1 name, 2 bcrypt hash, 3 roles, 4 options {1 no password}} |
-//! | `authRoles` | name → Role {1 name, 2 permissions {1 type, 2 key, 3 range_end}} |
+//! | `authUsers` | name → `authpb.User`, with a bcrypt hash of the password |
+//! | `authRoles` | name → `authpb.Role` |
 
 use std::collections::BTreeMap;
 
@@ -18,6 +18,14 @@ use crate::bolt::Snapshot;
 use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::buckets::{AUTH_BUCKET, ROLES_BUCKET, USERS_BUCKET};
 use crate::etcd::meta::elements;
+use crate::etcd::proto::raft_request::{
+    ROLE_ADD, ROLE_DELETE, ROLE_GRANT_PERMISSION, ROLE_REVOKE_PERMISSION, USER_ADD,
+    USER_CHANGE_PASSWORD, USER_DELETE, USER_GRANT_ROLE, USER_REVOKE_ROLE,
+};
+use crate::etcd::proto::{
+    auth_permission, auth_request, auth_role, auth_user, change_password, grant_permission,
+    revoke_permission, user_add, user_options, user_role,
+};
 use crate::etcd::wal::buckets::Buckets;
 use crate::etcd::wal::request::{AuthChange, KeyRange, ProtoMessage};
 
@@ -32,17 +40,6 @@ const BCRYPT_COST: u32 = 10;
 const READ: u64 = 0;
 const WRITE: u64 = 1;
 const READ_WRITE: u64 = 2;
-
-// The fields of `InternalRaftRequest` that change users and roles.
-const USER_ADD: u32 = 1100;
-const USER_DELETE: u32 = 1101;
-const USER_CHANGE_PASSWORD: u32 = 1103;
-const USER_GRANT_ROLE: u32 = 1104;
-const USER_REVOKE_ROLE: u32 = 1105;
-const ROLE_ADD: u32 = 1200;
-const ROLE_DELETE: u32 = 1201;
-const ROLE_GRANT_PERMISSION: u32 = 1203;
-const ROLE_REVOKE_PERMISSION: u32 = 1204;
 
 /// The effect of an accepted change on the auth revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,7 +91,9 @@ impl Auth {
         let users = entries(USERS_BUCKET)
             .map(|(name, user)| (name.to_vec(), User::read(ProtoMessage(user))));
         let roles = entries(ROLES_BUCKET).map(|(name, role)| {
-            let permissions = ProtoMessage(role).repeated(2).map(ProtoMessage);
+            let permissions = ProtoMessage(role)
+                .repeated(auth_role::PERMISSIONS)
+                .map(ProtoMessage);
             (name.to_vec(), permissions.map(Permission::read).collect())
         });
         Auth {
@@ -176,23 +175,31 @@ impl Auth {
     }
 
     /// Applies a change. Returns false if etcd refuses it.
-    pub fn change(&mut self, change: AuthChange<'_>, request: u64, buckets: &mut Buckets) -> bool {
+    pub fn change(
+        &mut self,
+        change: AuthChange<'_>,
+        request_id: u64,
+        buckets: &mut Buckets,
+    ) -> bool {
         let message = ProtoMessage(change.message);
-        let name = message.bytes(1);
+        let name = message.bytes(auth_request::NAME);
         let accepted = match change.field {
             AuthChange::ENABLE => self.enable(buckets),
             AuthChange::DISABLE => Some(self.disable(buckets)),
             USER_ADD..=USER_REVOKE_ROLE => {
-                self.change_user(change.field, message, request, buckets)
+                self.change_user(change.field, message, request_id, buckets)
             }
             ROLE_ADD if name.is_empty() || self.roles.contains_key(name) => None,
             ROLE_ADD => Some(self.save_role(name, Vec::new(), buckets)),
             ROLE_DELETE => self.delete_role(name, buckets),
             ROLE_GRANT_PERMISSION => {
-                let permission = Permission::read(ProtoMessage(message.bytes(2)));
-                self.grant(name, permission, buckets)
+                let permission = ProtoMessage(message.bytes(grant_permission::PERMISSION));
+                self.grant(name, Permission::read(permission), buckets)
             }
-            ROLE_REVOKE_PERMISSION => self.revoke(name, message.key_range(2, 3), buckets),
+            ROLE_REVOKE_PERMISSION => {
+                let range = message.key_range(revoke_permission::KEY, revoke_permission::RANGE_END);
+                self.revoke(name, range, buckets)
+            }
             _ => None,
         };
         if accepted == Some(AuthRevision::Raised) {
@@ -229,46 +236,49 @@ impl Auth {
         &mut self,
         field: u32,
         message: ProtoMessage<'_>,
-        request: u64,
+        request_id: u64,
         buckets: &mut Buckets,
     ) -> Option<AuthRevision> {
-        let name = message.bytes(1);
-        let argument = message.bytes(2);
+        let name = message.bytes(auth_request::NAME);
         let is_protected = self.is_enabled && name == ROOT;
         let user = match (field, self.users.get(name).cloned()) {
-            // Add {1 name, 2 password, 3 options, 4 hash}
             (USER_ADD, None) if !name.is_empty() => {
+                let options = ProtoMessage(message.bytes(user_add::OPTIONS));
                 let mut user = User {
-                    no_password: Some(ProtoMessage(message.bytes(3)).number(1) != 0),
+                    no_password: Some(options.number(user_options::NO_PASSWORD) != 0),
                     ..User::default()
                 };
-                user.set_password(argument, message.bytes(4), request)?;
+                let hash = message.bytes(user_add::HASHED_PASSWORD);
+                user.set_password(message.bytes(user_add::PASSWORD), hash, request_id)?;
                 user
             }
-            // Delete {1 name}
             (USER_DELETE, Some(_)) if !is_protected => {
                 self.users.remove(name);
                 buckets.set(USERS_BUCKET, name, None);
                 return Some(AuthRevision::Raised);
             }
-            // ChangePassword {1 name, 2 password, 3 hash}
             (USER_CHANGE_PASSWORD, Some(mut user)) => {
-                user.set_password(argument, message.bytes(3), request)?;
+                let hash = message.bytes(change_password::HASHED_PASSWORD);
+                user.set_password(message.bytes(change_password::PASSWORD), hash, request_id)?;
                 user
             }
-            // GrantRole {1 name, 2 role}
-            (USER_GRANT_ROLE, Some(mut user))
-                if argument == ROOT || self.roles.contains_key(argument) =>
-            {
-                let Err(position) = user.roles.binary_search(&argument.to_vec()) else {
+            (USER_GRANT_ROLE, Some(mut user)) => {
+                let role = message.bytes(user_role::ROLE);
+                if role != ROOT && !self.roles.contains_key(role) {
+                    return None;
+                }
+                let Err(position) = user.roles.binary_search(&role.to_vec()) else {
                     return Some(AuthRevision::Kept);
                 };
-                user.roles.insert(position, argument.to_vec());
+                user.roles.insert(position, role.to_vec());
                 user
             }
-            // RevokeRole {1 name, 2 role}
-            (USER_REVOKE_ROLE, Some(mut user)) if !(is_protected && argument == ROOT) => {
-                let position = user.roles.iter().position(|role| role == argument)?;
+            (USER_REVOKE_ROLE, Some(mut user)) => {
+                let role = message.bytes(user_role::ROLE);
+                if is_protected && role == ROOT {
+                    return None;
+                }
+                let position = user.roles.iter().position(|granted| granted == role)?;
                 user.roles.remove(position);
                 user
             }
@@ -337,9 +347,9 @@ impl Auth {
         buckets: &mut Buckets,
     ) -> AuthRevision {
         let mut role = Vec::new();
-        put_bytes(&mut role, 1, name);
+        put_bytes(&mut role, auth_role::NAME, name);
         for permission in &granted {
-            put_bytes(&mut role, 2, &permission.to_bytes());
+            put_bytes(&mut role, auth_role::PERMISSIONS, &permission.to_bytes());
         }
         buckets.set(ROLES_BUCKET, name, Some(role));
         self.roles.insert(name.to_vec(), granted);
@@ -349,29 +359,32 @@ impl Auth {
 
 impl User {
     fn read(user: ProtoMessage<'_>) -> User {
-        let options = user.repeated(4).last();
+        let options = user.repeated(auth_user::OPTIONS).last().map(ProtoMessage);
         User {
-            password: user.bytes(2).to_vec(),
-            roles: user.repeated(3).map(<[u8]>::to_vec).collect(),
-            no_password: options.map(|options| ProtoMessage(options).number(1) != 0),
+            password: user.bytes(auth_user::PASSWORD).to_vec(),
+            roles: user
+                .repeated(auth_user::ROLES)
+                .map(<[u8]>::to_vec)
+                .collect(),
+            no_password: options.map(|options| options.number(user_options::NO_PASSWORD) != 0),
         }
     }
 
     fn to_bytes(&self, name: &[u8]) -> Vec<u8> {
         let mut user = Vec::new();
-        put_bytes(&mut user, 1, name);
+        put_bytes(&mut user, auth_user::NAME, name);
         if !self.password.is_empty() {
-            put_bytes(&mut user, 2, &self.password);
+            put_bytes(&mut user, auth_user::PASSWORD, &self.password);
         }
         for role in &self.roles {
-            put_bytes(&mut user, 3, role);
+            put_bytes(&mut user, auth_user::ROLES, role);
         }
         if let Some(no_password) = self.no_password {
             let mut options = Vec::new();
             if no_password {
-                put_number(&mut options, 1, 1);
+                put_number(&mut options, user_options::NO_PASSWORD, 1);
             }
-            put_bytes(&mut user, 4, &options);
+            put_bytes(&mut user, auth_user::OPTIONS, &options);
         }
         user
     }
@@ -379,11 +392,11 @@ impl User {
     /// Sets the password from a request. Since 3.5 a request holds the hash, in base64. In 3.4 it
     /// holds the plaintext, and each member hashes it with a salt of its own. The salt here derives
     /// from the unique request ID, so that each replay of a WAL yields the same database.
-    fn set_password(&mut self, plaintext: &[u8], hash: &[u8], request: u64) -> Option<()> {
+    fn set_password(&mut self, plaintext: &[u8], hash: &[u8], request_id: u64) -> Option<()> {
         self.password = if self.no_password == Some(true) {
             Vec::new()
         } else if hash.is_empty() && !plaintext.is_empty() {
-            let digest: [u8; 32] = Sha256::digest(request.to_be_bytes()).into();
+            let digest: [u8; 32] = Sha256::digest(request_id.to_be_bytes()).into();
             bcrypt_hash(plaintext, *digest.first_chunk()?).into_bytes()
         } else {
             STANDARD.decode(hash).ok()?
@@ -406,21 +419,22 @@ fn bcrypt_hash(password: &[u8], salt: [u8; 16]) -> String {
 impl Permission {
     fn read(permission: ProtoMessage<'_>) -> Permission {
         Permission {
-            kind: permission.number(1),
-            key: permission.bytes(2).to_vec(),
-            end: permission.bytes(3).to_vec(),
+            kind: permission.number(auth_permission::TYPE),
+            key: permission.bytes(auth_permission::KEY).to_vec(),
+            end: permission.bytes(auth_permission::RANGE_END).to_vec(),
         }
     }
 
     fn to_bytes(&self) -> Vec<u8> {
         let mut permission = Vec::new();
         if self.kind != READ {
-            put_number(&mut permission, 1, self.kind);
+            put_number(&mut permission, auth_permission::TYPE, self.kind);
         }
-        for (field, bytes) in [(2, &self.key), (3, &self.end)] {
-            if !bytes.is_empty() {
-                put_bytes(&mut permission, field, bytes);
-            }
+        if !self.key.is_empty() {
+            put_bytes(&mut permission, auth_permission::KEY, &self.key);
+        }
+        if !self.end.is_empty() {
+            put_bytes(&mut permission, auth_permission::RANGE_END, &self.end);
         }
         permission
     }

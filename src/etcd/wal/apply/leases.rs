@@ -1,8 +1,9 @@
-//! Bucket `lease` during a replay. A value is Lease {1 ID, 2 TTL, 3 remaining TTL}.
+//! Bucket `lease` during a replay. A value is a `leasepb.Lease`.
 
 use crate::bolt::Snapshot;
 use crate::codec::protobuf::{Fields, put_number};
 use crate::etcd::buckets::LEASE_BUCKET;
+use crate::etcd::proto::lease::{ID, REMAINING_TTL, TTL};
 use crate::etcd::wal::buckets::Buckets;
 
 /// etcd's shortest TTL in seconds, with the default election timeout.
@@ -22,8 +23,8 @@ pub fn is_valid_grant(id: i64, ttl: i64) -> bool {
 /// Encodes the lease that a grant creates.
 pub fn encode_lease(id: i64, ttl: i64) -> Vec<u8> {
     let mut lease = Vec::new();
-    put_number(&mut lease, 1, id.cast_unsigned());
-    put_number(&mut lease, 2, ttl.max(MIN_TTL).cast_unsigned());
+    put_number(&mut lease, ID, id.cast_unsigned());
+    put_number(&mut lease, TTL, ttl.max(MIN_TTL).cast_unsigned());
     lease
 }
 
@@ -31,12 +32,12 @@ pub fn encode_lease(id: i64, ttl: i64) -> Vec<u8> {
 pub fn with_remaining_ttl(stored: &[u8], remaining: i64) -> Vec<u8> {
     let mut lease: Vec<u8> = Fields::new(stored)
         .flatten()
-        .filter(|f| f.number != 3)
+        .filter(|field| field.number != REMAINING_TTL)
         .flat_map(|field| field.raw)
         .copied()
         .collect();
     if remaining != 0 {
-        put_number(&mut lease, 3, remaining.cast_unsigned());
+        put_number(&mut lease, REMAINING_TTL, remaining.cast_unsigned());
     }
     lease
 }

@@ -4,19 +4,16 @@
 //! alarms need none when they are applied.
 
 use crate::codec::protobuf::{Fields, WireError};
+use crate::etcd::proto::raft_request::{
+    AUTH_ENABLE, DELETE_RANGE, HEADER, ID, LEASE_REVOKE, PUT, ROLE_REVOKE_PERMISSION, TXN,
+};
+use crate::etcd::proto::{
+    compare, delete_request, put_request, range_request, request_header, request_op,
+    revoke_request, txn_request,
+};
 use crate::etcd::wal::request::{KeyRange, ProtoMessage};
 
-// Fields of `InternalRaftRequest`.
-const ID: u32 = 1;
-const PUT: u32 = 4;
-const DELETE_RANGE: u32 = 5;
-const TXN: u32 = 6;
-const LEASE_REVOKE: u32 = 9;
-const HEADER: u32 = 100;
-const FIRST_AUTH: u32 = 1000;
-const LAST_AUTH: u32 = 1204;
-
-/// The sender of a request: RequestHeader {1 ID, 2 user name, 3 auth revision}.
+/// The sender of a request, from its `RequestHeader`.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Caller<'a> {
     pub request_id: u64,
@@ -31,9 +28,9 @@ impl<'a> Caller<'a> {
     pub fn read(data: &'a [u8]) -> Caller<'a> {
         let header = ProtoMessage(ProtoMessage(data).bytes(HEADER));
         Caller {
-            request_id: header.number(1),
-            user: header.bytes(2),
-            auth_revision: header.number(3),
+            request_id: header.number(request_header::ID),
+            user: header.bytes(request_header::USERNAME),
+            auth_revision: header.number(request_header::AUTH_REVISION),
         }
     }
 
@@ -90,39 +87,42 @@ pub fn required_access(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, Wir
         DELETE_RANGE => require_delete(ProtoMessage(field.bytes()?), &mut needs),
         TXN => require_txn(field.bytes()?, scope, &mut needs)?,
         LEASE_REVOKE => {
-            let lease = ProtoMessage(field.bytes()?).number(1);
+            let lease = ProtoMessage(field.bytes()?).number(revoke_request::ID);
             needs.push(Access::LeaseKeys(lease.cast_signed()));
         }
-        FIRST_AUTH..=LAST_AUTH => needs.push(Access::Admin),
+        // All requests on authentication, users and roles.
+        AUTH_ENABLE..=ROLE_REVOKE_PERMISSION => needs.push(Access::Admin),
         _ => {}
     }
     Ok(needs)
 }
 
-/// Adds the permission for the key of a PutRequest {1 key}.
+/// Adds the permission for the key of a `PutRequest`.
 fn require_put<'a>(put: ProtoMessage<'a>, needs: &mut Vec<Access<'a>>) {
-    needs.push(Access::Write(KeyRange::one(put.bytes(1))));
+    needs.push(Access::Write(KeyRange::one(put.bytes(put_request::KEY))));
 }
 
-/// Adds the permissions for the options of a PutRequest {1 key, 3 lease, 4 prev_kv}.
+/// Adds the permissions for the options of a `PutRequest`.
 fn require_put_options<'a>(put: ProtoMessage<'a>, needs: &mut Vec<Access<'a>>) {
-    if put.number(3) != 0 {
-        needs.push(Access::LeaseKeys(put.number(3).cast_signed()));
+    let lease = put.number(put_request::LEASE);
+    if lease != 0 {
+        needs.push(Access::LeaseKeys(lease.cast_signed()));
     }
-    if put.number(4) != 0 {
-        needs.push(Access::Read(KeyRange::one(put.bytes(1))));
+    if put.number(put_request::PREV_KV) != 0 {
+        needs.push(Access::Read(KeyRange::one(put.bytes(put_request::KEY))));
     }
 }
 
-/// Adds the permissions for a DeleteRangeRequest {1 key, 2 range_end, 3 prev_kv}.
+/// Adds the permissions for a `DeleteRangeRequest`.
 fn require_delete<'a>(delete: ProtoMessage<'a>, needs: &mut Vec<Access<'a>>) {
-    needs.push(Access::Write(delete.key_range(1, 2)));
-    if delete.number(3) != 0 {
-        needs.push(Access::Read(delete.key_range(1, 2)));
+    let range = delete.key_range(delete_request::KEY, delete_request::RANGE_END);
+    needs.push(Access::Write(range));
+    if delete.number(delete_request::PREV_KV) != 0 {
+        needs.push(Access::Read(range));
     }
 }
 
-/// Adds the permissions for a TxnRequest {1 comparisons, 2 success, 3 failure}.
+/// Adds the permissions for a `TxnRequest`.
 fn require_txn<'a>(
     data: &'a [u8],
     scope: Scope,
@@ -131,15 +131,21 @@ fn require_txn<'a>(
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            1 => needs.push(Access::Read(ProtoMessage(field.bytes()?).key_range(3, 64))),
-            2 | 3 => require_operation(field.bytes()?, scope, needs)?,
+            txn_request::COMPARE => {
+                let condition = ProtoMessage(field.bytes()?);
+                let range = condition.key_range(compare::KEY, compare::RANGE_END);
+                needs.push(Access::Read(range));
+            }
+            txn_request::SUCCESS | txn_request::FAILURE => {
+                require_operation(field.bytes()?, scope, needs)?
+            }
             _ => {}
         }
     }
     Ok(())
 }
 
-/// Adds the permissions for a RequestOp {1 range, 2 put, 3 delete, 4 transaction}.
+/// Adds the permissions for a `RequestOp`.
 fn require_operation<'a>(
     data: &'a [u8],
     scope: Scope,
@@ -148,18 +154,21 @@ fn require_operation<'a>(
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            1 if scope.reads == Reads::Checked => {
-                needs.push(Access::Read(ProtoMessage(field.bytes()?).key_range(1, 2)));
+            request_op::RANGE if scope.reads == Reads::Checked => {
+                let request = ProtoMessage(field.bytes()?);
+                let range = request.key_range(range_request::KEY, range_request::RANGE_END);
+                needs.push(Access::Read(range));
             }
-            2 => {
+            request_op::PUT => {
                 let request = ProtoMessage(field.bytes()?);
                 require_put(request, needs);
                 if scope.whole_transaction {
                     require_put_options(request, needs);
                 }
             }
-            3 => require_delete(ProtoMessage(field.bytes()?), needs),
-            4 if scope.whole_transaction => {
+            request_op::DELETE_RANGE => require_delete(ProtoMessage(field.bytes()?), needs),
+            request_op::TXN if scope.whole_transaction => {
+                // A member drops only the reads at the top level.
                 let reads = Reads::Checked;
                 require_txn(field.bytes()?, Scope { reads, ..scope }, needs)?;
             }

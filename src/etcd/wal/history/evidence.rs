@@ -6,6 +6,7 @@ use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, LEASE_BUCKET, bucket};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::record::{KeyValue, Record};
+use crate::etcd::proto::{raft_request, request_header};
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::{IndexRange, Wal};
@@ -23,8 +24,6 @@ const STALE_SERIES: usize = 3;
 
 /// A request ID is less than this far above the lease ID that etcd has generated for the request.
 const MAX_ID_DISTANCE: i64 = 1 << 16;
-/// The field of the header in `etcdserverpb.InternalRaftRequest`.
-const HEADER: u32 = 100;
 
 /// The contents of a compacted database.
 pub struct CompactedDatabase<'a> {
@@ -454,7 +453,8 @@ pub fn revision_guard<'a>(txn: &Txn<'a>) -> Option<(&'a [u8], i64)> {
 /// Returns true if etcd chose the ID that a LeaseGrant request grants, so that the lease is new.
 /// etcd takes the lease ID and then the request ID from the same counter.
 pub fn is_generated_lease(encoded: &[u8], lease: i64) -> bool {
-    let request_id = ProtoMessage(ProtoMessage(encoded).bytes(HEADER)).number(1);
+    let header = ProtoMessage(encoded).bytes(raft_request::HEADER);
+    let request_id = ProtoMessage(header).number(request_header::ID);
     // etcd clears the sign bit of a generated lease ID.
     let distance = (request_id.cast_signed() & i64::MAX).wrapping_sub(lease);
     (1..MAX_ID_DISTANCE).contains(&distance)

@@ -1,7 +1,8 @@
-//! The snapshot records of a WAL: `walpb.Snapshot {1 index, 2 term, 3 conf_state}`.
+//! The snapshot records of a WAL: `walpb.Snapshot`.
 
 use super::{SnapshotRecord, Wal};
 use crate::codec::protobuf::Fields;
+use crate::etcd::proto::{conf_state, wal_snapshot};
 use crate::etcd::wal::snap::field;
 
 impl SnapshotRecord {
@@ -32,12 +33,12 @@ impl Wal<'_> {
     /// learners in it. Returns `None` if the record has none, as with etcd 3.4.
     pub fn members_at_snapshot(&self, index: u64) -> Option<(u64, Vec<u64>)> {
         let record = self.snapshot_up_to(index)?;
-        let conf_state = field(self.data_at(&record.location)?, 3)?.bytes().ok()?;
+        let snapshot = self.data_at(&record.location)?;
+        let members = field(snapshot, wal_snapshot::CONF_STATE)?.bytes().ok()?;
         let mut ids = Vec::new();
-        // `raftpb.ConfState {1 voters, 2 learners, 3 outgoing voters, 4 next learners}`
-        for field in Fields::new(conf_state) {
+        for field in Fields::new(members) {
             let field = field.ok()?;
-            if field.number <= 4 {
+            if (conf_state::VOTERS..=conf_state::LEARNERS_NEXT).contains(&field.number) {
                 ids.push(field.varint().ok()?);
             }
         }

@@ -5,12 +5,16 @@ use super::{
     Request, Txn,
 };
 use crate::codec::protobuf::{Field, Fields, Payload, WireError};
+use crate::etcd::proto::{
+    checkpoint_request, compare, delete_request, lease_checkpoint, put_request, raft_request,
+    range_request, request_op, txn_request, v2_request, version_request,
+};
 use crate::etcd::wal::entry::parse_varint_fields;
 
 /// The deepest Txn nesting that is parsed. Real clients nest one or two levels.
 const MAX_DEPTH: usize = 64;
 
-// The actions of an `AlarmRequest` {1 action, 2 member ID, 3 alarm type}.
+// The actions of an `AlarmRequest`.
 const ALARM_ACTIVATE: u64 = 1;
 const ALARM_DEACTIVATE: u64 = 2;
 
@@ -37,9 +41,8 @@ impl<'a> Request<'a> {
         for field in Fields::new(data) {
             let field = field?;
             match field.number {
-                // The request ID and the header.
-                1 | 100 => {}
-                2 => {
+                raft_request::ID | raft_request::HEADER => {}
+                raft_request::V2 => {
                     let inner = field.bytes()?;
                     return Ok(parse_v2(inner).unwrap_or(Request::Nothing));
                 }
@@ -51,12 +54,12 @@ impl<'a> Request<'a> {
 
     /// Returns true if the data of a raft entry is a request to the v2 store, with any method.
     pub fn is_v2(data: &[u8]) -> bool {
-        parse_v2(data).is_some() || parse_v2(ProtoMessage(data).bytes(2)).is_some()
+        parse_v2(data).is_some() || parse_v2(ProtoMessage(data).bytes(raft_request::V2)).is_some()
     }
 }
 
-/// Parses a v2 `etcdserverpb.Request` {2 method, 3 path, 4 value}. etcd 3.4 and 3.5 write it
-/// without the `InternalRaftRequest` around it.
+/// Parses a v2 `etcdserverpb.Request`. etcd 3.4 and 3.5 write it without the `InternalRaftRequest`
+/// around it.
 fn parse_v2(data: &[u8]) -> Option<Request<'_>> {
     let mut method: &[u8] = &[];
     let mut path: &[u8] = &[];
@@ -64,9 +67,9 @@ fn parse_v2(data: &[u8]) -> Option<Request<'_>> {
     for field in Fields::new(data) {
         let field = field.ok()?;
         match field.number {
-            2 => method = field.bytes().ok()?,
-            3 => path = field.bytes().ok()?,
-            4 => value = field.bytes().ok()?,
+            v2_request::METHOD => method = field.bytes().ok()?,
+            v2_request::PATH => path = field.bytes().ok()?,
+            v2_request::VALUE => value = field.bytes().ok()?,
             _ => {}
         }
     }
@@ -79,22 +82,22 @@ fn parse_v2(data: &[u8]) -> Option<Request<'_>> {
 
 fn parse_request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
     Ok(match field.number {
-        4 => Request::Put(parse_put(field.bytes()?)?),
-        5 => Request::Delete(parse_delete_range(field.bytes()?)?),
-        6 => Request::Transaction(parse_txn(field.bytes()?, MAX_DEPTH)?),
-        7 => {
+        raft_request::PUT => Request::Put(parse_put(field.bytes()?)?),
+        raft_request::DELETE_RANGE => Request::Delete(parse_delete_range(field.bytes()?)?),
+        raft_request::TXN => Request::Transaction(parse_txn(field.bytes()?, MAX_DEPTH)?),
+        raft_request::COMPACTION => {
             let [revision] = parse_varint_fields(field.bytes()?)?;
             Request::Compact(revision.cast_signed())
         }
-        8 => {
+        raft_request::LEASE_GRANT => {
             let [ttl, id] = parse_varint_fields(field.bytes()?)?.map(u64::cast_signed);
             Request::Grant { id, ttl }
         }
-        9 => {
+        raft_request::LEASE_REVOKE => {
             let [id] = parse_varint_fields(field.bytes()?)?;
             Request::Revoke(id.cast_signed())
         }
-        10 => match parse_varint_fields(field.bytes()?)? {
+        raft_request::ALARM => match parse_varint_fields(field.bytes()?)? {
             [ALARM_ACTIVATE, member, kind] if kind != 0 => Request::Alarm {
                 on: true,
                 member,
@@ -107,37 +110,51 @@ fn parse_request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
             },
             _ => Request::Nothing,
         },
-        11 => {
-            let checkpoints = ProtoMessage::checked(field.bytes()?)?
-                .repeated(1)
-                .map(ProtoMessage);
-            let pair = |checkpoint: ProtoMessage<'_>| {
-                (
-                    checkpoint.number(1).cast_signed(),
-                    checkpoint.number(2).cast_signed(),
-                )
-            };
-            Request::Checkpoint(checkpoints.map(pair).collect())
-        }
-        // Range, Authenticate, queries of users and roles, downgrades.
-        3 | 1012 | 1013 | 1102 | 1106 | 1107 | 1202 | 1302 | 9900 => Request::Nothing,
-        1000 | 1011 | 1100..=1105 | 1200..=1204 => Request::Auth(AuthChange {
-            field: field.number,
-            message: ProtoMessage::checked(field.bytes()?)?.0,
-        }),
-        1300 => {
-            let version = Fields::new(field.bytes()?)
-                .next()
-                .transpose()?
-                .filter(|field| field.number == 1);
-            Request::ClusterVersion(match version {
-                Some(version) => version.bytes()?,
-                None => &[],
+        raft_request::LEASE_CHECKPOINT => Request::Checkpoint(parse_checkpoints(field.bytes()?)?),
+        raft_request::RANGE
+        | raft_request::AUTHENTICATE
+        | raft_request::AUTH_STATUS
+        | raft_request::USER_GET
+        | raft_request::USER_LIST
+        | raft_request::ROLE_LIST
+        | raft_request::ROLE_GET
+        | raft_request::DOWNGRADE_INFO_SET
+        | raft_request::DOWNGRADE_VERSION_TEST => Request::Nothing,
+        // The arm above has taken the queries out of these ranges.
+        raft_request::AUTH_ENABLE
+        | raft_request::AUTH_DISABLE
+        | raft_request::USER_ADD..=raft_request::USER_REVOKE_ROLE
+        | raft_request::ROLE_ADD..=raft_request::ROLE_REVOKE_PERMISSION => {
+            Request::Auth(AuthChange {
+                field: field.number,
+                message: ProtoMessage::checked(field.bytes()?)?.0,
             })
         }
-        1301 => Request::Member(field.bytes()?),
+        raft_request::CLUSTER_VERSION_SET => {
+            Request::ClusterVersion(parse_cluster_version(field.bytes()?)?)
+        }
+        raft_request::CLUSTER_MEMBER_ATTR_SET => Request::Member(field.bytes()?),
         other => Request::Other(other),
     })
+}
+
+/// Parses a `LeaseCheckpointRequest` into pairs of lease ID and remaining TTL.
+fn parse_checkpoints(data: &[u8]) -> Result<Vec<(i64, i64)>, WireError> {
+    let mut checkpoints = Vec::new();
+    for checkpoint in ProtoMessage::checked(data)?.repeated(checkpoint_request::CHECKPOINTS) {
+        let id = ProtoMessage(checkpoint).number(lease_checkpoint::ID);
+        let remaining = ProtoMessage(checkpoint).number(lease_checkpoint::REMAINING_TTL);
+        checkpoints.push((id.cast_signed(), remaining.cast_signed()));
+    }
+    Ok(checkpoints)
+}
+
+fn parse_cluster_version(data: &[u8]) -> Result<&[u8], WireError> {
+    match Fields::new(data).next() {
+        Some(Ok(field)) if field.number == version_request::VERSION => field.bytes(),
+        Some(Ok(_)) | None => Ok(&[]),
+        Some(Err(error)) => Err(error),
+    }
 }
 
 fn parse_put(data: &[u8]) -> Result<Put<'_>, WireError> {
@@ -145,25 +162,24 @@ fn parse_put(data: &[u8]) -> Result<Put<'_>, WireError> {
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            1 => put.key = field.bytes()?,
-            2 => put.value = field.bytes()?,
-            3 => put.lease = field.signed()?,
-            5 => put.ignore_value = field.varint()? != 0,
-            6 => put.ignore_lease = field.varint()? != 0,
+            put_request::KEY => put.key = field.bytes()?,
+            put_request::VALUE => put.value = field.bytes()?,
+            put_request::LEASE => put.lease = field.signed()?,
+            put_request::IGNORE_VALUE => put.ignore_value = field.varint()? != 0,
+            put_request::IGNORE_LEASE => put.ignore_lease = field.varint()? != 0,
             _ => {}
         }
     }
     Ok(put)
 }
 
-/// Parses a `DeleteRangeRequest` {1 key, 2 range_end}.
 fn parse_delete_range(data: &[u8]) -> Result<KeyRange<'_>, WireError> {
     let mut range = KeyRange::default();
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            1 => range.key = field.bytes()?,
-            2 => range.end = field.bytes()?,
+            delete_request::KEY => range.key = field.bytes()?,
+            delete_request::RANGE_END => range.end = field.bytes()?,
             _ => {}
         }
     }
@@ -176,30 +192,36 @@ fn parse_txn(data: &[u8], depth: usize) -> Result<Txn<'_>, RequestError> {
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            1 => transaction.comparisons.push(parse_compare(field.bytes()?)?),
-            2 => transaction
-                .success
-                .extend(parse_operation(field.bytes()?, depth)?),
-            3 => transaction
-                .failure
-                .extend(parse_operation(field.bytes()?, depth)?),
+            txn_request::COMPARE => transaction.comparisons.push(parse_compare(field.bytes()?)?),
+            txn_request::SUCCESS => {
+                if let Some(operation) = parse_operation(field.bytes()?, depth)? {
+                    transaction.success.push(operation);
+                }
+            }
+            txn_request::FAILURE => {
+                if let Some(operation) = parse_operation(field.bytes()?, depth)? {
+                    transaction.failure.push(operation);
+                }
+            }
             _ => {}
         }
     }
     Ok(transaction)
 }
 
+/// Parses a `RequestOp`. Its fields are a `oneof`, so the last one counts.
 fn parse_operation(data: &[u8], depth: usize) -> Result<Option<Operation<'_>>, RequestError> {
     let mut last = None;
     for field in Fields::new(data) {
         let field = field?;
-        match field.number {
-            1 => last = Some(Operation::Read(parse_range_revision(field.bytes()?)?)),
-            2 => last = Some(Operation::Put(parse_put(field.bytes()?)?)),
-            3 => last = Some(Operation::Delete(parse_delete_range(field.bytes()?)?)),
-            4 => last = Some(Operation::Transaction(parse_txn(field.bytes()?, depth)?)),
-            _ => {}
-        }
+        let operation = match field.number {
+            request_op::RANGE => Operation::Read(parse_range_revision(field.bytes()?)?),
+            request_op::PUT => Operation::Put(parse_put(field.bytes()?)?),
+            request_op::DELETE_RANGE => Operation::Delete(parse_delete_range(field.bytes()?)?),
+            request_op::TXN => Operation::Transaction(parse_txn(field.bytes()?, depth)?),
+            _ => continue,
+        };
+        last = Some(operation);
     }
     Ok(last)
 }
@@ -208,7 +230,7 @@ fn parse_range_revision(data: &[u8]) -> Result<i64, WireError> {
     let mut revision = 0;
     for field in Fields::new(data) {
         let field = field?;
-        if field.number == 4 {
+        if field.number == range_request::REVISION {
             revision = field.signed()?;
         }
     }
@@ -223,11 +245,11 @@ fn parse_compare(data: &[u8]) -> Result<Compare<'_>, WireError> {
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            1 => result = field.varint()?,
-            2 => target = field.varint()?,
-            3 => keys.key = field.bytes()?,
-            4..=8 => operand = Some(field),
-            64 => keys.end = field.bytes()?,
+            compare::RESULT => result = field.varint()?,
+            compare::TARGET => target = field.varint()?,
+            compare::KEY => keys.key = field.bytes()?,
+            compare::VERSION..=compare::LEASE => operand = Some(field),
+            compare::RANGE_END => keys.end = field.bytes()?,
             _ => {}
         }
     }
@@ -237,12 +259,16 @@ fn parse_compare(data: &[u8]) -> Result<Compare<'_>, WireError> {
         Some(Payload::Varint(number)) => number.cast_signed(),
         _ => 0,
     };
+    // The numbers are the values of the enums `CompareTarget` and `CompareResult`.
     let with = match target {
-        0 => CompareTarget::Version(number(4)),
-        1 => CompareTarget::Created(number(5)),
-        2 => CompareTarget::Modified(number(6)),
-        3 => CompareTarget::Value(operand_in(7).map_or(Ok(&[][..]), Field::bytes)?),
-        _ => CompareTarget::Lease(number(8)),
+        0 => CompareTarget::Version(number(compare::VERSION)),
+        1 => CompareTarget::Created(number(compare::CREATE_REVISION)),
+        2 => CompareTarget::Modified(number(compare::MOD_REVISION)),
+        3 => match operand_in(compare::VALUE) {
+            Some(field) => CompareTarget::Value(field.bytes()?),
+            None => CompareTarget::Value(&[]),
+        },
+        _ => CompareTarget::Lease(number(compare::LEASE)),
     };
     let operator = match result {
         0 => CompareOperator::Equal,
