@@ -109,10 +109,10 @@ pub fn needs_server_side(manifest: &Node) -> bool {
     // kubectl and controllers add.
     const MAX_ANNOTATIONS: usize = 255 * 1024;
     let mut text = String::new();
-    let annotations = manifest.at(&["metadata", "annotations"]);
-    for node in annotations.into_iter().chain([manifest]) {
-        json::write(&mut text, node);
+    if let Some(annotations) = manifest.at(&["metadata", "annotations"]) {
+        json::write(&mut text, annotations);
     }
+    json::write(&mut text, manifest);
     text.len() > MAX_ANNOTATIONS
 }
 
@@ -129,6 +129,7 @@ pub fn to_manifest(object: Node, served: Option<&[&str]>) -> Result<Node, NotApp
     let stored = object.text_at(&["apiVersion"]).to_owned();
     let (group, version) = split_api_version(&stored);
     let mut versions: Vec<&str> = match served {
+        Some(served) if served.contains(&version) => vec![version],
         Some(served) => served.to_vec(),
         None => object
             .items_at(&["metadata", "managedFields"])
@@ -139,9 +140,6 @@ pub fn to_manifest(object: Node, served: Option<&[&str]>) -> Result<Node, NotApp
             .chain([version])
             .collect(),
     };
-    if served.is_some_and(|served| served.contains(&version)) {
-        versions = vec![version];
-    }
     if built_in_kind(&object) == "CustomResourceDefinition" {
         versions.push("v1");
     }
@@ -211,7 +209,11 @@ fn strip_spec(kind: &str, spec: &mut Node) {
         }
         _ => {}
     }
-    // Templates have their own metadata, with a creationTimestamp that is never set.
+    strip_templates(spec);
+}
+
+/// Removes the creationTimestamp, which is never set, from the templates in `spec` at any depth.
+fn strip_templates(spec: &mut Node) {
     for template in ["template", "jobTemplate"] {
         if let Some(template) = spec.get_mut(template) {
             if let Some(metadata) = template.get_mut("metadata") {
@@ -219,7 +221,7 @@ fn strip_spec(kind: &str, spec: &mut Node) {
             }
             drop_if_empty(template, "metadata");
             if let Some(inner) = template.get_mut("spec") {
-                strip_spec("", inner);
+                strip_templates(inner);
             }
         }
     }

@@ -132,12 +132,13 @@ impl Table<'_> {
     fn format(self, layout: Layout) -> String {
         let has_namespace =
             !layout.omits_namespace && self.rows.iter().any(|(key, _)| key.namespace.is_some());
-        let head = has_namespace
-            .then_some("NAMESPACE")
-            .into_iter()
-            .chain(["NAME"])
-            .chain(headers(&self.kind));
-        let mut rows: Vec<Vec<String>> = vec![head.map(str::to_owned).collect()];
+        let mut header = vec!["NAME"];
+        if has_namespace {
+            header.insert(0, "NAMESPACE");
+        }
+        header.extend(headers(&self.kind));
+
+        let mut rows: Vec<Vec<String>> = vec![header.into_iter().map(str::to_owned).collect()];
         for (key, cells) in self.rows {
             let (plural, group) = key.plural_and_group();
             let name = if layout.qualifies_names {
@@ -145,10 +146,15 @@ impl Table<'_> {
             } else {
                 key.name.to_owned()
             };
-            let namespace = has_namespace.then(|| key.namespace.unwrap_or("-").to_owned());
-            let cells = cells.unwrap_or_else(|| vec!["(cannot be read)".to_owned()]);
-            let row = namespace.into_iter().chain([name]).chain(cells);
-            rows.push(row.map(|text| line(&text).into_owned()).collect());
+            let mut row = vec![name];
+            if has_namespace {
+                row.insert(0, key.namespace.unwrap_or("-").to_owned());
+            }
+            match cells {
+                Some(cells) => row.extend(cells),
+                None => row.push("(cannot be read)".to_owned()),
+            }
+            rows.push(row.iter().map(|text| line(text).into_owned()).collect());
         }
         left_aligned(&rows)
     }
@@ -156,12 +162,10 @@ impl Table<'_> {
 
 /// Returns the headers that follow NAME for a result of [`built_in_kind`]. The last one is AGE.
 fn headers(kind: &str) -> Vec<&'static str> {
-    let own = COLUMNS
-        .iter()
-        .find(|(known, ..)| *known == kind)
-        .into_iter()
-        .flat_map(|(_, own, _)| own.split(' '));
-    own.chain(["AGE"]).collect()
+    match COLUMNS.iter().find(|(known, ..)| *known == kind) {
+        Some((_, headers, _)) => headers.split(' ').chain(["AGE"]).collect(),
+        None => vec!["AGE"],
+    }
 }
 
 /// Returns the cells of an object, one for each of its [`headers`].

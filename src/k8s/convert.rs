@@ -18,20 +18,23 @@ pub fn convert(schema: &Schema, object: &Node, api_version: &str) -> Option<Node
         return Some(converted);
     }
     if (kind, from) == ("CustomResourceDefinition", "apiextensions.k8s.io/v1beta1") {
-        return (api_version == "apiextensions.k8s.io/v1").then(|| {
-            upgrade_definition(&mut converted);
-            converted
-        });
+        if api_version != "apiextensions.k8s.io/v1" {
+            return None;
+        }
+        upgrade_definition(&mut converted);
+        return Some(converted);
     }
-    if (kind, from) == ("EndpointSlice", "discovery.k8s.io/v1beta1")
-        && let Some(endpoints) = converted.get_mut("endpoints")
-        && let Value::List(endpoints) = &mut endpoints.value
-    {
-        endpoints.iter_mut().for_each(upgrade_endpoint);
+    if (kind, from) == ("EndpointSlice", "discovery.k8s.io/v1beta1") {
+        converted
+            .items_mut("endpoints")
+            .iter_mut()
+            .for_each(upgrade_endpoint);
     }
     if let Some(id) = schema.kind(api_version, kind) {
-        let names = &["apiVersion", "kind"];
-        let encoded = Encoder { schema }.encode_message(id, &converted, &FieldPath::Object, names);
+        // The encoder rejects a field that this version lacks.
+        let ignored = &["apiVersion", "kind"];
+        let encoded =
+            Encoder { schema }.encode_message(id, &converted, &FieldPath::Object, ignored);
         return encoded.is_ok().then_some(converted);
     }
     // Without a conversion webhook, the versions of a custom resource differ only in apiVersion.
@@ -59,59 +62,75 @@ fn upgrade_endpoint(endpoint: &mut Node) {
     }
 }
 
-/// Converts a CustomResourceDefinition from v1beta1 to v1, where each version repeats the shared
-/// settings.
+/// Converts a CustomResourceDefinition from v1beta1 to v1.
 fn upgrade_definition(object: &mut Node) {
     let Some(spec) = object.get_mut("spec") else {
         return;
     };
-    let version = spec.take("version");
-    if spec.items_at(&["versions"]).is_empty()
-        && let Some(version) = version
-    {
-        let mut only = Node::new(Value::Map(Vec::new()));
-        only.set("name", version);
-        only.set("served", Node::new(Value::Bool(true)));
-        only.set("storage", Node::new(Value::Bool(true)));
-        spec.set("versions", Node::new(Value::List(vec![only])));
-    }
-    let common = [
-        ("schema", spec.take("validation")),
-        ("subresources", spec.take("subresources")),
-        (
-            "additionalPrinterColumns",
-            spec.take("additionalPrinterColumns"),
-        ),
-        ("selectableFields", spec.take("selectableFields")),
-    ];
-    if let Some(Value::List(versions)) = spec.get_mut("versions").map(|node| &mut node.value) {
-        for version in versions {
-            for (name, node) in &common {
-                if let (None, Some(node)) = (version.get(name), node) {
-                    version.set(name, node.clone());
-                }
-            }
-            let columns = version.get_mut("additionalPrinterColumns");
-            if let Some(Value::List(columns)) = columns.map(|node| &mut node.value) {
-                for column in columns {
-                    if let Some(path) = column.take("JSONPath") {
-                        column.set("jsonPath", path);
-                    }
-                }
-            }
-        }
+    upgrade_single_version(spec);
+    move_shared_settings(spec);
+    for version in spec.items_mut("versions") {
+        upgrade_printer_columns(version);
     }
     if let Some(conversion) = spec.get_mut("conversion") {
-        let mut webhook = Node::new(Value::Map(Vec::new()));
-        let reviews = conversion.take("conversionReviewVersions");
-        if let Some(client) = conversion.take("webhookClientConfig") {
-            webhook.set("clientConfig", client);
-            if let Some(reviews) = reviews {
-                webhook.set("conversionReviewVersions", reviews);
+        upgrade_webhook(conversion);
+    }
+}
+
+/// Removes `spec.version`, which becomes the only entry of `spec.versions` if that list is empty.
+fn upgrade_single_version(spec: &mut Node) {
+    let Some(name) = spec.take("version") else {
+        return;
+    };
+    if spec.items_at(&["versions"]).is_empty() {
+        let mut version = Node::new(Value::Map(Vec::new()));
+        version.set("name", name);
+        version.set("served", Node::new(Value::Bool(true)));
+        version.set("storage", Node::new(Value::Bool(true)));
+        spec.set("versions", Node::new(Value::List(vec![version])));
+    }
+}
+
+/// Moves the settings that all versions share into each version that lacks its own.
+fn move_shared_settings(spec: &mut Node) {
+    for (old_name, new_name) in [
+        ("validation", "schema"),
+        ("subresources", "subresources"),
+        ("additionalPrinterColumns", "additionalPrinterColumns"),
+        ("selectableFields", "selectableFields"),
+    ] {
+        let Some(setting) = spec.take(old_name) else {
+            continue;
+        };
+        for version in spec.items_mut("versions") {
+            if version.get(new_name).is_none() {
+                version.set(new_name, setting.clone());
             }
-            conversion.set("webhook", webhook);
         }
     }
+}
+
+fn upgrade_printer_columns(version: &mut Node) {
+    for column in version.items_mut("additionalPrinterColumns") {
+        if let Some(path) = column.take("JSONPath") {
+            column.set("jsonPath", path);
+        }
+    }
+}
+
+/// Moves the webhook settings of `spec.conversion` into its member `webhook`.
+fn upgrade_webhook(conversion: &mut Node) {
+    // v1 has no place for the review versions without a webhook, so they are removed in any case.
+    let review_versions = conversion.take("conversionReviewVersions");
+    let Some(client_config) = conversion.take("webhookClientConfig") else {
+        return;
+    };
+    let mut webhook = Node::new(Value::Map(Vec::new()));
+    webhook.set("clientConfig", client_config);
+    if let Some(review_versions) = review_versions {
+        webhook.set("conversionReviewVersions", review_versions);
+    }
+    conversion.set("webhook", webhook);
 }
 
 /// Splits an apiVersion into group and version.
@@ -131,12 +150,17 @@ pub fn join_api_version(group: &str, version: &str) -> String {
 /// Returns the priority of a version: `v1` > `v1beta2` > `v1beta1` > `v2alpha1`. The tuple
 /// holds the stability, the major and the minor version, and is meant to be compared.
 pub fn version_priority(version: &str) -> (u8, u32, u32) {
+    const ALPHA: u8 = 0;
+    const BETA: u8 = 1;
+    const STABLE: u8 = 2;
+
     let number = |text: &str| text.parse().unwrap_or(0);
     let rest = version.strip_prefix('v').unwrap_or(version);
-    for (stage, word) in [(1, "beta"), (0, "alpha")] {
-        if let Some((major, minor)) = rest.split_once(word) {
-            return (stage, number(major), number(minor));
-        }
+    if let Some((major, minor)) = rest.split_once("beta") {
+        (BETA, number(major), number(minor))
+    } else if let Some((major, minor)) = rest.split_once("alpha") {
+        (ALPHA, number(major), number(minor))
+    } else {
+        (STABLE, number(rest), 0)
     }
-    (2, number(rest), 0)
 }

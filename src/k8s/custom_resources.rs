@@ -23,12 +23,8 @@ pub fn read(stored: &[u8]) -> Option<Node> {
         }
         json::read(text).ok()?
     };
-    let is_named = |name| {
-        node.get(name)
-            .and_then(Node::as_text)
-            .is_some_and(|text| !text.is_empty())
-    };
-    (is_named("apiVersion") && is_named("kind")).then_some(node)
+    let has_text = |name| !node.text_at(&[name]).is_empty();
+    (has_text("apiVersion") && has_text("kind")).then_some(node)
 }
 
 /// Encodes an object as CBOR if the `previous` value is CBOR, and otherwise as JSON. Members
@@ -42,7 +38,9 @@ pub fn encode(
     previous: Option<&[u8]>,
 ) -> Result<Vec<u8>, ValidationError> {
     let mut node = scalar::resolve(node, &FieldPath::Object)?;
-    if let Some((id, metadata)) = metadata_type(schema).zip(node.get("metadata")) {
+    if let Some(id) = metadata_type(schema)
+        && let Some(metadata) = node.get("metadata")
+    {
         let place = FieldPath::Field(&FieldPath::Object, "metadata");
         let checked = Encoder { schema }.encode_message(id, metadata, &place, &[]);
         // The server prunes unknown metadata fields of a custom resource.
@@ -70,8 +68,10 @@ pub fn encode(
 
 /// Returns the message type `ObjectMeta`.
 pub fn metadata_type(schema: &Schema) -> Option<MessageId> {
-    let config = schema.message(schema.kind("v1", "ConfigMap")?)?;
-    let field = config
+    // Every kind has the same metadata; ConfigMap is an arbitrary choice.
+    let config_map = schema.kind("v1", "ConfigMap")?;
+    let field = schema
+        .message(config_map)?
         .fields
         .iter()
         .find(|field| field.name == "metadata")?;

@@ -53,6 +53,7 @@ pub fn without_mark(marked: &[u8], earlier: Option<&[u8]>) -> Option<Vec<u8>> {
             }
         }
     }
+
     let metadata = node.get_mut("metadata")?;
     metadata.remove(&["deletionTimestamp", "deletionGracePeriodSeconds"]);
     if finalizers.is_empty() {
@@ -60,6 +61,7 @@ pub fn without_mark(marked: &[u8], earlier: Option<&[u8]>) -> Option<Vec<u8>> {
     } else {
         metadata.set("finalizers", list(finalizers));
     }
+
     match (node.text_at(&["apiVersion"]), node.text_at(&["kind"])) {
         ("v1", "Namespace") => {
             let finalizers = list(vec![Node::text("kubernetes")]);

@@ -67,8 +67,7 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
         return Ok(Saved::AsWritten); // a copy of a stored value
     }
     let schema = Schema::get();
-    let previous = stored.and_then(|stored| Some((stored, object::read(stored)?)));
-    let Some((stored, before)) = previous else {
+    let (Some(stored), Some(before)) = (stored, stored.and_then(object::read)) else {
         // No object is stored here. Only content with apiVersion and kind becomes one.
         let node = text_encoding::decode(content).and_then(|text| read(&text));
         return match node {
@@ -78,6 +77,7 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
             _ => Ok(Saved::AsWritten),
         };
     };
+
     let text = text_encoding::decode(content)?;
     // Saving the shown text is not a change, even if the stored object is invalid.
     let form = if is_json(&text) {
@@ -88,6 +88,7 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
     if write(&before, form) == text.as_bytes() {
         return Ok(Saved::Same);
     }
+
     let after = object::encode(schema, &read(&text)?, Some(stored))?;
     let is_same = if stored.starts_with(MAGIC) {
         // Compare two results of our encoder: the server may encode the same object differently.

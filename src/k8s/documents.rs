@@ -34,26 +34,30 @@ fn parse(text: &str) -> Result<Vec<Node>, ValidationError> {
 
 /// Adds `node`, or the items of a list, to `objects`. The parsers limit the depth of the recursion.
 fn flatten(mut node: Node, objects: &mut Vec<Node>) {
-    let kind = node.text_at(&["kind"]).strip_suffix("List");
     // A custom resource whose kind ends in `List` has a name; a list has none.
     let is_list = node.get("items").is_some() && node.text_at(&["metadata", "name"]).is_empty();
-    let Some(kind) = kind.filter(|_| is_list).map(Node::text) else {
-        objects.push(node);
-        return;
+    let item_kind = match node.text_at(&["kind"]).strip_suffix("List") {
+        Some(item_kind) if is_list => Node::text(item_kind),
+        _ => {
+            objects.push(node);
+            return;
+        }
     };
+
     let api_version = Node::text(node.text_at(&["apiVersion"]));
     let items = match node.take("items") {
         Some(Node {
             value: Value::List(items),
             ..
         }) => items,
-        other => Vec::from_iter(other.filter(|other| !super::scalar::is_null(other))),
+        Some(item) if !super::scalar::is_null(&item) => vec![item],
+        _ => Vec::new(),
     };
     for mut item in items {
         // The server omits both fields from the items of a list such as `PodList`.
-        if kind.as_text() != Some("") {
+        if item_kind.as_text() != Some("") {
             item.set_missing(&["apiVersion"], &api_version);
-            item.set_missing(&["kind"], &kind);
+            item.set_missing(&["kind"], &item_kind);
         }
         flatten(item, objects);
     }

@@ -1,6 +1,7 @@
 //! The serializations of an object: protobuf and CBOR as stored, JSON and YAML as edited.
 
 pub mod cbor;
+pub(super) mod field_numbers;
 pub mod json;
 pub mod protobuf_decode;
 pub mod protobuf_encode;

@@ -20,13 +20,15 @@ pub fn has_manual_selector(job: &Node) -> bool {
 
 /// Returns true if the selector has no other terms than those that a server generates.
 fn is_selector_generated(job: &Node) -> bool {
-    let mut labels = job
+    let labels = job
         .at(&["spec", "selector", "matchLabels"])
         .and_then(Node::members)
-        .unwrap_or_default()
-        .iter();
+        .unwrap_or_default();
     let expressions = job.items_at(&["spec", "selector", "matchExpressions"]);
-    labels.all(|label| UID_LABELS.contains(&&*label.name)) && expressions.is_empty()
+    labels
+        .iter()
+        .all(|label| UID_LABELS.contains(&&*label.name))
+        && expressions.is_empty()
 }
 
 /// Returns true if the Job has a selector, and the pod labels for its own UID and name.
@@ -35,6 +37,11 @@ pub fn has_generated_labels(job: &Node) -> bool {
     label(LEGACY_UID_LABEL) == Some(job.text_at(&["metadata", "uid"]))
         && label(LEGACY_NAME_LABEL) == Some(job.text_at(&["metadata", "name"]))
         && job.at(&["spec", "selector"]).is_some()
+}
+
+fn has_pod_label(job: &Node, key: &str) -> bool {
+    job.at(&POD_LABELS)
+        .is_some_and(|labels| labels.get(key).is_some())
 }
 
 /// Gives a Job the selector and pod labels of `old`, the Job that it replaces, or generates them.
@@ -46,20 +53,18 @@ pub fn set_selector(job: &mut Node, old: Option<&Node>) {
     let old = old.filter(|old| has_generated_labels(old));
     let uid = Node::text(job.text_at(&["metadata", "uid"]));
     let name = Node::text(job.text_at(&["metadata", "name"]));
-    let labels = UID_LABELS.map(|label| (label, &uid)).into_iter();
-    for (label, value) in labels.chain(NAME_LABELS.map(|label| (label, &name))) {
-        let has_label = |job: &Node| {
-            job.at(&POD_LABELS)
-                .and_then(|labels| labels.get(label))
-                .is_some()
-        };
-        if let Some(labels) = job.map_at(&POD_LABELS) {
-            labels.remove(&[label]);
-            if old.is_none_or(has_label) {
-                labels.set(label, value.clone());
+
+    if let Some(labels) = job.map_at(&POD_LABELS) {
+        for (keys, value) in [(UID_LABELS, &uid), (NAME_LABELS, &name)] {
+            for key in keys {
+                labels.remove(&[key]);
+                if old.is_none_or(|old| has_pod_label(old, key)) {
+                    labels.set(key, value.clone());
+                }
             }
         }
     }
+
     let map = |name: &str, node| Node::new(Value::Map(vec![MapMember::new(name, node)]));
     let selector = old
         .and_then(|old| old.at(&["spec", "selector"]).cloned())

@@ -89,13 +89,14 @@ impl Node {
     /// Returns the map at `path`, and creates the maps on the way that are missing or null. Returns
     /// `None` if another value is in the way.
     pub fn map_at(&mut self, path: &[&str]) -> Option<&mut Node> {
-        let found = path.iter().try_fold(self, |node, name| {
+        let mut node = self;
+        for name in path {
             if node.get(name).is_none_or(|node| node.value == Value::Null) {
                 node.set(name, Node::new(Value::Map(Vec::new())));
             }
-            node.get_mut(name)
-        });
-        found.filter(|node| node.members().is_some())
+            node = node.get_mut(name)?;
+        }
+        matches!(node.value, Value::Map(_)).then_some(node)
     }
 
     /// Sets the member at `path` if it is missing or null.
@@ -142,6 +143,14 @@ impl Node {
                 ..
             }) => items,
             _ => &[],
+        }
+    }
+
+    /// Returns the items of the list `name` in a map, or an empty slice if there is no list.
+    pub fn items_mut(&mut self, name: &str) -> &mut [Node] {
+        match self.get_mut(name).map(|list| &mut list.value) {
+            Some(Value::List(items)) => items,
+            _ => &mut [],
         }
     }
 

@@ -7,6 +7,7 @@
 //!
 //! The last two fields are stored even though they are empty.
 
+use super::format::field_numbers::METADATA;
 use super::format::protobuf_decode::{DecodeError, Decoder};
 use super::format::protobuf_encode::Encoder;
 use super::node::{MapMember, Node, Value};
@@ -21,6 +22,16 @@ pub const MAGIC: &[u8] = b"k8s\0";
 /// The prefix of every value that kube-apiserver has encrypted.
 pub const ENCRYPTED: &[u8] = b"k8s:enc:";
 
+// The field numbers of `runtime.Unknown`.
+const TYPE_META: u32 = 1;
+const MESSAGE: u32 = 2;
+const CONTENT_ENCODING: u32 = 3;
+const CONTENT_TYPE: u32 = 4;
+
+// The field numbers of `TypeMeta`.
+const API_VERSION: u32 = 1;
+const KIND: u32 = 2;
+
 /// The content of a `runtime.Unknown`.
 pub struct Envelope<'a> {
     /// The apiVersion.
@@ -31,18 +42,38 @@ pub struct Envelope<'a> {
     pub message: &'a [u8],
 }
 
+impl Envelope<'_> {
+    fn encode(&self) -> Vec<u8> {
+        let mut type_meta = Vec::new();
+        put_bytes(&mut type_meta, API_VERSION, self.api_version.as_bytes());
+        put_bytes(&mut type_meta, KIND, self.kind.as_bytes());
+
+        let mut out = MAGIC.to_vec();
+        put_bytes(&mut out, TYPE_META, &type_meta);
+        put_bytes(&mut out, MESSAGE, self.message);
+        put_bytes(&mut out, CONTENT_ENCODING, b"");
+        put_bytes(&mut out, CONTENT_TYPE, b"");
+        out
+    }
+}
+
 /// Returns the kind of a stored protobuf object and its encoded `ObjectMeta`, without decoding it.
 pub fn metadata(stored: &[u8]) -> Option<(&str, &[u8])> {
     let envelope = open(stored).ok()?;
-    let mut found = None;
+    let mut metadata = None;
     for field in Fields::new(envelope.message) {
         let field = field.ok()?;
-        // The metadata is field 1 of every kind. Protobuf would merge a second occurrence into it.
-        if field.number == 1 && found.replace(field.bytes().ok()?).is_some() {
+        if field.number != METADATA {
+            continue;
+        }
+        // Protobuf would merge a second occurrence into the first.
+        if metadata.is_some() {
             return None;
         }
+        let bytes = field.bytes().ok()?;
+        metadata = Some(bytes);
     }
-    Some((envelope.kind, found?))
+    metadata.map(|metadata| (envelope.kind, metadata))
 }
 
 /// Reads the envelope of a stored protobuf.
@@ -66,19 +97,19 @@ pub fn open(stored: &[u8]) -> Result<Envelope<'_>, DecodeError> {
         numbers.push(field.number);
         let bytes = field.bytes()?;
         match field.number {
-            1 => {
+            TYPE_META => {
                 for field in Fields::new(bytes) {
                     let field = field?;
                     match field.number {
-                        1 => envelope.api_version = as_text(field.bytes()?)?,
-                        2 => envelope.kind = as_text(field.bytes()?)?,
+                        API_VERSION => envelope.api_version = as_text(field.bytes()?)?,
+                        KIND => envelope.kind = as_text(field.bytes()?)?,
                         _ => return Err(DecodeError::Uncertain("its TypeMeta has unknown fields")),
                     }
                 }
             }
-            2 => envelope.message = bytes,
-            3 | 4 if bytes.is_empty() => {}
-            3 | 4 => {
+            MESSAGE => envelope.message = bytes,
+            CONTENT_ENCODING | CONTENT_TYPE if bytes.is_empty() => {}
+            CONTENT_ENCODING | CONTENT_TYPE => {
                 return Err(DecodeError::Uncertain(
                     "it has a contentEncoding or contentType",
                 ));
@@ -87,7 +118,7 @@ pub fn open(stored: &[u8]) -> Result<Envelope<'_>, DecodeError> {
         }
     }
     match numbers[..] {
-        [1, 2, 3, 4] => Ok(envelope),
+        [TYPE_META, MESSAGE, CONTENT_ENCODING, CONTENT_TYPE] => Ok(envelope),
         _ => Err(DecodeError::Uncertain("its envelope is incomplete")),
     }
 }
@@ -164,11 +195,11 @@ pub fn encode(
         return Err(scalar::type_error("an object", node, &object));
     }
     let text_member = |name| {
-        let found = node
+        let member = node
             .get(name)
             .filter(|node| !scalar::is_null(node))
             .ok_or_else(|| object.refuse(node.line, Reason::NoKind))?;
-        scalar::text(found, &FieldPath::Field(&object, name)).map(|text| (text, found.line))
+        scalar::text(member, &FieldPath::Field(&object, name)).map(|text| (text, member.line))
     };
     let (api_version, _) = text_member("apiVersion")?;
     let (kind, line) = text_member("kind")?;
@@ -183,9 +214,12 @@ pub fn encode(
         let is = format!("{kind} of {api_version}");
         return Err(object.refuse(line, Reason::OtherKind { was, is }));
     }
-    let is_custom = previous.is_some_and(|previous| !previous.starts_with(MAGIC));
-    let Some(id) = schema.kind(api_version, kind).filter(|_| !is_custom) else {
-        if previous.is_some() && !is_custom {
+
+    if previous.is_some_and(|previous| !previous.starts_with(MAGIC)) {
+        return custom_resources::encode(schema, node, previous);
+    }
+    let Some(id) = schema.kind(api_version, kind) else {
+        if previous.is_some() {
             let wanted = "a version that boltfs knows of this kind";
             let found = format!("{kind} of {api_version}");
             return Err(object.refuse(line, Reason::Wanted { wanted, found }));
@@ -193,15 +227,12 @@ pub fn encode(
         return custom_resources::encode(schema, node, previous);
     };
     let message = Encoder { schema }.encode_message(id, node, &object, &["apiVersion", "kind"])?;
-    let mut type_meta = Vec::new();
-    put_bytes(&mut type_meta, 1, api_version.as_bytes());
-    put_bytes(&mut type_meta, 2, kind.as_bytes());
-    let mut out = MAGIC.to_vec();
-    put_bytes(&mut out, 1, &type_meta);
-    put_bytes(&mut out, 2, &message);
-    put_bytes(&mut out, 3, b"");
-    put_bytes(&mut out, 4, b"");
-    Ok(out)
+    let envelope = Envelope {
+        api_version,
+        kind,
+        message: &message,
+    };
+    Ok(envelope.encode())
 }
 
 /// Returns the apiVersion and the kind of a stored object.
@@ -210,6 +241,7 @@ pub fn kind_of(stored: &[u8]) -> Option<(String, String)> {
         return Some((envelope.api_version.to_owned(), envelope.kind.to_owned()));
     }
     let node = custom_resources::read(stored)?;
-    let text_member = |name| Some(node.get(name)?.as_text()?.to_owned());
-    Some((text_member("apiVersion")?, text_member("kind")?))
+    let api_version = node.get("apiVersion")?.as_text()?;
+    let kind = node.get("kind")?.as_text()?;
+    Some((api_version.to_owned(), kind.to_owned()))
 }

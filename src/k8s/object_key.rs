@@ -131,11 +131,14 @@ impl Roots {
 
     /// Returns the prefix of the cluster that `key` is in.
     pub fn cluster_of(&self, key: &[u8]) -> Option<&str> {
-        let mut slashes = (0..key.len()).rev().filter(|&at| key[at] == b'/');
-        let find = |prefix| self.0.binary_search_by_key(&prefix, String::as_bytes).ok();
         // The longest prefix wins.
-        let index = slashes.find_map(|at| find(&key[..=at]))?;
-        Some(&self.0[index])
+        for slash in (0..key.len()).rev().filter(|&at| key[at] == b'/') {
+            let prefix = &key[..=slash];
+            if let Ok(index) = self.0.binary_search_by_key(&prefix, String::as_bytes) {
+                return Some(&self.0[index]);
+            }
+        }
+        None
     }
 
     /// Splits a key like [`ObjectKey::split`], below the prefix of its cluster.

@@ -108,31 +108,43 @@ impl<'k> KeyParts<'k> {
     /// Returns `None` if the key does not name an object.
     pub fn of(key: &'k [u8], identity: &Identity<'_>) -> Option<KeyParts<'k>> {
         let text = std::str::from_utf8(key).ok()?;
-        let custom = || {
-            let directory = format!("/{}/", group_of(identity.api_version));
-            if directory == "//" {
-                return None;
-            }
-            let start = text.find(&directory)?;
-            let (_plural, rest) = text.get(start + directory.len()..)?.split_once('/')?;
-            let (namespace, name) = rest.split_once('/').unwrap_or(("", rest));
-            let root = text.get(..=start)?;
-            (!name.contains('/')).then_some(KeyParts {
-                root,
-                namespace,
-                name,
-            })
-        };
-        let plain = || {
-            let key = ObjectKey::of(key).filter(|key| !INTERNAL.contains(&key.directory))?;
-            Some(KeyParts {
-                root: key.root,
-                namespace: key.namespace.unwrap_or_default(),
-                name: key.name,
-            })
-        };
-        let built_in = Location::built_in(identity).and_then(|location| location.split(text));
-        built_in.or_else(custom).or_else(plain)
+        Location::built_in(identity)
+            .and_then(|location| location.split(text))
+            .or_else(|| KeyParts::split_at_group(text, group_of(identity.api_version)))
+            .or_else(|| KeyParts::split_at_first_segment(key))
+    }
+
+    /// Splits the key of a custom resource: `ROOT/GROUP/PLURAL/[NAMESPACE/]NAME`.
+    fn split_at_group(key: &'k str, group: &str) -> Option<KeyParts<'k>> {
+        if group.is_empty() {
+            return None;
+        }
+        let directory = format!("/{group}/");
+        let start = key.find(&directory)?;
+        let (_plural, rest) = key.get(start + directory.len()..)?.split_once('/')?;
+        let (namespace, name) = rest.split_once('/').unwrap_or(("", rest));
+        let root = key.get(..=start)?;
+        if name.contains('/') {
+            return None;
+        }
+        Some(KeyParts {
+            root,
+            namespace,
+            name,
+        })
+    }
+
+    /// Splits a key whose first segment is taken for the cluster's prefix.
+    fn split_at_first_segment(key: &'k [u8]) -> Option<KeyParts<'k>> {
+        let key = ObjectKey::of(key)?;
+        if INTERNAL.contains(&key.directory) {
+            return None;
+        }
+        Some(KeyParts {
+            root: key.root,
+            namespace: key.namespace.unwrap_or_default(),
+            name: key.name,
+        })
     }
 }
 
@@ -242,12 +254,17 @@ fn intended_key(below: &str, root: &str, identity: &Identity<'_>, location: &Loc
         .strip_prefix(&format!("{}/", location.directory))
         .or_else(|| below.split_once('/').map(|(_, rest)| rest));
     let mut segments = inside.unwrap_or(below).rsplit('/');
-    let mut or_segment = |field: &str, placeholder: &str| match (field, segments.next()) {
-        ("", segment) => segment.unwrap_or(placeholder).to_owned(),
-        (field, _) => field.to_owned(),
+    let name_in_key = segments.next().unwrap_or("NAME");
+    let namespace_in_key = segments.next().unwrap_or("NAMESPACE");
+    let name = match identity.name {
+        "" => name_in_key,
+        name => name,
     };
-    let name = or_segment(identity.name, "NAME");
-    location.key(root, &or_segment(identity.namespace, "NAMESPACE"), &name)
+    let namespace = match identity.namespace {
+        "" => namespace_in_key,
+        namespace => namespace,
+    };
+    location.key(root, namespace, name)
 }
 
 /// Checks the key of a resource whose directory is unknown, such as one of an aggregated API.

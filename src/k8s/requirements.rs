@@ -131,13 +131,20 @@ pub fn has_requirements(kind: &str) -> bool {
 /// replaces: a fault that `before` already has does not count, so that such an object can still be
 /// edited.
 pub fn check(object: &Node, before: Option<&Node>) -> Option<Unmet> {
-    let known = before.map(unmet_conditions).unwrap_or_default();
-    let new = unmet_conditions(object)
-        .into_iter()
-        .find(|new| !known.contains(new));
+    let already_unmet = before.map(unmet_conditions).unwrap_or_default();
+    for unmet in unmet_conditions(object) {
+        if !already_unmet.contains(&unmet) {
+            return Some(unmet);
+        }
+    }
+
+    // An object with another UID is a new one, so none of its fields has changed.
+    let before = before?;
     let uid = ["metadata", "uid"];
-    let before = before.filter(|before| before.text_at(&uid) == object.text_at(&uid));
-    new.or_else(|| changed_immutable(object, before?).map(Unmet::Immutable))
+    if before.text_at(&uid) != object.text_at(&uid) {
+        return None;
+    }
+    changed_immutable(object, before).map(Unmet::Immutable)
 }
 
 /// Checks that kube-apiserver could update the stored `value` at `key`. If `before`, the value that
@@ -264,6 +271,7 @@ fn check_workload(object: &Node, kind: &str, spec: &str, unmet: &mut Vec<Unmet>)
             unmet.push(invalid(field, "must not be negative"));
         }
     }
+
     let restart = format!("{spec}.restartPolicy");
     let policy = nonempty_at(object, &restart).and_then(Node::as_text);
     match (kind, policy) {
@@ -272,6 +280,7 @@ fn check_workload(object: &Node, kind: &str, spec: &str, unmet: &mut Vec<Unmet>)
         (_, None | Some("Always")) => {}
         _ => unmet.push(invalid(&restart, "must be Always")),
     }
+
     if kind == "Job" && job::has_manual_selector(object) {
         require(object, "spec.selector", unmet);
     } else if kind == "Job" && !job::has_generated_labels(object) {
@@ -281,6 +290,7 @@ fn check_workload(object: &Node, kind: &str, spec: &str, unmet: &mut Vec<Unmet>)
             None => Unmet::Unassigned("spec.selector".to_owned()),
         });
     }
+
     let labels = nonempty_at(object, "spec.template.metadata.labels");
     let is_match = match (kind, nonempty_at(object, "spec.selector")) {
         // The selector of a ReplicationController is a plain map, and defaults to the labels.
@@ -330,24 +340,30 @@ fn has_labels(labels: Option<&Node>, wanted: Option<&Node>) -> bool {
 
 /// Returns true if a `LabelSelector` is valid and matches `labels`.
 fn selector_matches(selector: &Node, labels: Option<&Node>) -> bool {
-    let mut expressions = selector.items_at(&["matchExpressions"]).iter();
     has_labels(labels, selector.get("matchLabels"))
-        && expressions.all(|expression| {
-            let actual = label(labels, expression.text_at(&["key"]));
-            let mut values = expression.items_at(&["values"]).iter();
-            let is_listed = actual.is_some() && values.any(|value| value.as_text() == actual);
-            match expression.text_at(&["operator"]) {
-                "In" => is_listed,
-                "NotIn" => !is_listed,
-                "Exists" => actual.is_some(),
-                "DoesNotExist" => actual.is_none(),
-                _ => false,
-            }
-        })
+        && selector
+            .items_at(&["matchExpressions"])
+            .iter()
+            .all(|expression| expression_matches(expression, labels))
+}
+
+fn expression_matches(expression: &Node, labels: Option<&Node>) -> bool {
+    let actual = label(labels, expression.text_at(&["key"]));
+    let values = expression.items_at(&["values"]);
+    let is_listed = actual.is_some() && values.iter().any(|value| value.as_text() == actual);
+    match expression.text_at(&["operator"]) {
+        "In" => is_listed,
+        "NotIn" => !is_listed,
+        "Exists" => actual.is_some(),
+        "DoesNotExist" => actual.is_none(),
+        _ => false,
+    }
 }
 
 fn check_service(object: &Node, unmet: &mut Vec<Unmet>) {
-    unmet.extend(service::unallocated(object).map(Unmet::Unassigned));
+    if let Some(field) = service::unallocated(object) {
+        unmet.push(Unmet::Unassigned(field));
+    }
     let address = service::cluster_ip(object);
     if !service::needs_cluster_ip(object) {
         require(object, "spec.externalName", unmet);

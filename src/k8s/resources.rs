@@ -69,7 +69,7 @@ const DIRECTORIES: [(&str, &str); 8] = [
 /// The lines of both tables, split into their four columns.
 static ROWS: LazyLock<Vec<[&str; 4]>> = LazyLock::new(|| {
     let lines = GENERATED.lines().chain(OTHERS.lines());
-    let columns = |line: &'static str| Vec::from_iter(line.split(' ')).try_into().ok();
+    let columns = |line: &'static str| line.split(' ').collect::<Vec<_>>().try_into().ok();
     lines.filter_map(columns).collect()
 });
 
@@ -140,10 +140,14 @@ pub fn directory_of(api_version: &str, kind: &str) -> String {
     }
     let group = group_of(api_version);
     let name = kind.to_lowercase();
-    let plural = match name.strip_suffix('y') {
-        Some(start) if !start.ends_with(['a', 'e', 'o', 'u']) => format!("{start}ies"),
-        _ if name.ends_with(['s', 'x', 'z']) || name.ends_with("ch") => format!("{name}es"),
-        _ => format!("{name}s"),
+    let plural = if let Some(stem) = name.strip_suffix('y')
+        && !stem.ends_with(['a', 'e', 'o', 'u'])
+    {
+        format!("{stem}ies")
+    } else if name.ends_with(['s', 'x', 'z']) || name.ends_with("ch") {
+        format!("{name}es")
+    } else {
+        format!("{name}s")
     };
     format!("{group}/{plural}")
 }

@@ -159,6 +159,7 @@ impl Schema {
     /// Parses a schema. Returns `None` if a line is invalid.
     pub fn parse(text: &str) -> Option<Schema> {
         let mut schema = Schema::default();
+        // A field can name a message that is declared later, so all messages are numbered first.
         let mut names = HashMap::new();
         for line in text.lines() {
             if let Some(rest) = line.strip_prefix("M ") {
@@ -166,6 +167,7 @@ impl Schema {
                 names.insert(rest.split(' ').next()?, next);
             }
         }
+
         for line in text.lines() {
             let words: Vec<&str> = line.split(' ').collect();
             match words[..] {
@@ -187,6 +189,7 @@ impl Schema {
                 _ => return None,
             }
         }
+
         for message in &mut schema.messages {
             message.by_number = (0..message.fields.len()).collect();
             let fields = &message.fields;

@@ -51,6 +51,7 @@ pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, sibling: Option<&
     {
         return Finished::Removed;
     }
+
     let node = complete_object(&written, old.as_ref(), &parts, || new_uid(key, value));
     // Use the encoding of the other objects, JSON or CBOR: every server version reads those.
     let encoding_model = before
@@ -59,6 +60,8 @@ pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, sibling: Option<&
     if node == written && encoding_model.is_none() {
         return Finished::AsWritten;
     }
+
+    // An object that ends up unchanged keeps its stored bytes.
     let schema = Schema::get();
     let old = before.zip(old.as_ref());
     let finished = if value.starts_with(MAGIC) {
@@ -107,6 +110,7 @@ fn complete_object(
     // An earlier object of the same name, or one from another cluster.
     let is_copy = !is_manifest && old.is_some_and(|old| uid(old) != uid(written));
     let old = old.filter(|old| !(is_copy && must_be_recreated(written, old)));
+
     // The creation time of its original would let a copy pass for a restored Service, which may
     // share an address: see `is_from_manifest`.
     let is_new_service = kind == "Service" && is_manifest && old.is_none();
@@ -119,6 +123,7 @@ fn complete_object(
         Some(old) if is_manifest => replaced::inherit(&mut node, old),
         Some(_) => {}
     }
+
     // kubectl prints objects with a resourceVersion and without managedFields. Only an edit of the
     // stored object, which has no resourceVersion, removes them on purpose.
     let is_from_kubectl = !written.text_at(&["metadata", "resourceVersion"]).is_empty();
@@ -127,6 +132,7 @@ fn complete_object(
     {
         replaced::keep_managed_fields(&mut node, old);
     }
+
     match (kind, old) {
         ("Job", _) => job::set_selector(&mut node, old),
         ("Secret", _) => merge_string_data(&mut node),
@@ -159,8 +165,10 @@ fn must_be_recreated(copy: &Node, old: &Node) -> bool {
 
 /// Moves the `stringData` of a Secret, which the server never stores, to its `data`.
 fn merge_string_data(secret: &mut Node) {
-    let plaintexts = secret.take("stringData");
-    for member in plaintexts.iter().filter_map(Node::members).flatten() {
+    let Some(plaintexts) = secret.take("stringData") else {
+        return;
+    };
+    for member in plaintexts.members().unwrap_or_default() {
         if let (Some(text), Some(data)) = (member.node.as_text(), secret.map_at(&["data"])) {
             data.set(&member.name, Node::text(BASE64.encode(text)));
         }
@@ -199,8 +207,8 @@ fn is_complete(value: &[u8], before: &[u8]) -> bool {
         resource.is_none_or(Resource::is_namespaced)
     };
 
-    // These kinds also have fields outside of their metadata that the server changes.
     (kind, metadata) == previous
+        // These kinds also have fields outside of their metadata that the server changes.
         && !matches!(kind, "Job" | "Namespace" | "Secret" | "Service")
         && is_set(NAME)
         && is_set(UID)
@@ -210,17 +218,20 @@ fn is_complete(value: &[u8], before: &[u8]) -> bool {
         && !is_set(RESOURCE_VERSION)
 }
 
+/// Returns a field of `metadata`, unless it is missing or null.
+fn metadata_field<'n>(object: &'n Node, name: &str) -> Option<&'n Node> {
+    object
+        .at(&["metadata", name])
+        .filter(|node| !scalar::is_null(node))
+}
+
 /// Sets the metadata that the server controls, regardless of what the client wrote.
 fn set_metadata(node: &mut Node, key: &KeyParts<'_>, old: Option<&Node>, uid: impl Fn() -> String) {
     let resource = Identity::of(node).resource();
     let Some(metadata) = node.map_at(&["metadata"]) else {
         return;
     };
-    let previous = |name| {
-        old?.get("metadata")?
-            .get(name)
-            .filter(|node| !scalar::is_null(node))
-    };
+    let previous = |name| old.and_then(|old| metadata_field(old, name));
     set_missing(metadata, "name", Some(&Node::text(key.name)));
     if resource.is_some_and(|resource| !resource.is_namespaced()) {
         metadata.remove(&["namespace"]);
@@ -247,14 +258,9 @@ fn set_metadata(node: &mut Node, key: &KeyParts<'_>, old: Option<&Node>, uid: im
 /// such as a pod, still waits for its containers. Only an edit of the object itself, with its
 /// UID, removes finalizers.
 fn has_lost_last_finalizer(old: &Node, now: &Node) -> bool {
-    let metadata = |name| {
-        old.get("metadata")?
-            .get(name)
-            .filter(|node| !scalar::is_null(node))
-    };
-    let grace = metadata("deletionGracePeriodSeconds");
+    let grace = metadata_field(old, "deletionGracePeriodSeconds");
     let has_grace = grace.is_some_and(|grace| grace.value != Value::Number("0".to_owned()));
-    metadata("deletionTimestamp").is_some()
+    metadata_field(old, "deletionTimestamp").is_some()
         && uid(now) == uid(old)
         && !has_grace
         && finalizer_count(old) > 0

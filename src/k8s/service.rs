@@ -134,6 +134,7 @@ pub fn keep_allocations(service: &mut Node, old: &Node) {
         dropped.push("externalTrafficPolicy");
     }
     let keeps_ports = may_have_node_ports(service);
+
     let (Some(spec), Some(old_spec)) = (service.get_mut("spec"), old.get("spec")) else {
         return;
     };
@@ -143,12 +144,12 @@ pub fn keep_allocations(service: &mut Node, old: &Node) {
             spec.set(name, value.clone());
         }
     }
-    if let Some(Value::List(ports)) = spec.get_mut("ports").map(|ports| &mut ports.value) {
-        if drops_ports {
-            ports.iter_mut().for_each(|port| port.remove(&["nodePort"]));
-        } else if keeps_ports {
-            keep_node_ports(ports, old_spec.items_at(&["ports"]));
-        }
+
+    let ports = spec.items_mut("ports");
+    if drops_ports {
+        ports.iter_mut().for_each(|port| port.remove(&["nodePort"]));
+    } else if keeps_ports {
+        keep_node_ports(ports, old_spec.items_at(&["ports"]));
     }
 }
 

@@ -5,6 +5,7 @@
 
 use super::custom_resources;
 use super::format::cbor;
+use super::format::field_numbers::{CONTENT, MAP_KEY, MAP_VALUE, METADATA};
 use super::format::protobuf_decode::DecodeError;
 use super::object::{self, ENCRYPTED, MAGIC};
 use super::schema::{Cardinality, FieldType, MessageId, Schema, WellKnownType};
@@ -82,11 +83,13 @@ fn contains(bytes: &[u8], word: &[u8]) -> bool {
     bytes.windows(word.len()).any(|part| part == word)
 }
 
-/// Verifies a message of a kind that is not in the schema. Field 1 of every kind is its metadata.
+/// Verifies the metadata of a kind that is not in the schema, and the framing of its other fields.
 fn verify_unknown_kind(schema: &Schema, message: &[u8]) -> Result<()> {
     for field in Fields::new(message) {
         let field = field?;
-        if let (1, Some(id)) = (field.number, custom_resources::metadata_type(schema)) {
+        if field.number == METADATA
+            && let Some(id) = custom_resources::metadata_type(schema)
+        {
             verify_message(schema, id, field.bytes()?, 0)?;
         }
     }
@@ -112,8 +115,8 @@ fn verify_message(schema: &Schema, id: MessageId, bytes: &[u8], depth: usize) ->
         for part in Fields::new(stored.bytes()?) {
             let part = part?;
             match part.number {
-                1 => verify_value(schema, FieldType::Text, 1, part.payload, depth)?,
-                2 => verify_value(schema, field.kind, 2, part.payload, depth)?,
+                MAP_KEY => verify_value(schema, FieldType::Text, MAP_KEY, part.payload, depth)?,
+                MAP_VALUE => verify_value(schema, field.kind, MAP_VALUE, part.payload, depth)?,
                 _ => {}
             }
         }
@@ -138,14 +141,22 @@ fn verify_value(
         (FieldType::Special(special), Payload::Bytes(bytes)) => {
             for field in Fields::new(bytes) {
                 let field = field?;
-                let is_quantity_text = special == WellKnownType::Quantity && field.number == 1;
-                let text = || std::str::from_utf8(field.bytes().ok()?).ok();
-                if is_quantity_text && !text().is_some_and(is_quantity) {
+                if special == WellKnownType::Quantity
+                    && field.number == CONTENT
+                    && !is_quantity_text(field.payload)
+                {
                     return Err(Unreadable::Quantity);
                 }
             }
             Ok(())
         }
         _ => Err(WireError::Type(number).into()),
+    }
+}
+
+fn is_quantity_text(payload: Payload<'_>) -> bool {
+    match payload {
+        Payload::Bytes(bytes) => std::str::from_utf8(bytes).is_ok_and(is_quantity),
+        _ => false,
     }
 }

@@ -57,10 +57,12 @@ pub fn read_time(text: &str, precision: Precision) -> Option<(i64, i64)> {
     let (clock, fraction) = clock.split_once('.').unwrap_or((clock, "0"));
     let [year, month, day] = parse_numbers(date, '-', [4, 2, 2])?;
     let [hour, minute, second] = parse_numbers(clock, ':', [2, 2, 2])?;
-    let [nanos] = match fraction {
-        "" => return None,
-        digits => parse_numbers(&format!("{digits:0<9}"), '.', [9])?,
-    };
+    if fraction.is_empty() {
+        return None;
+    }
+    // Padded to nine digits, the fraction is a number of nanoseconds.
+    let [nanos] = parse_numbers(&format!("{fraction:0<9}"), '.', [9])?;
+
     let to_i8 = |number: i64| i8::try_from(number).ok();
     let date = Date::new(i16::try_from(year).ok()?, to_i8(month)?, to_i8(day)?).ok()?;
     let clock = Time::new(to_i8(hour)?, to_i8(minute)?, to_i8(second)?, 0).ok()?;
@@ -79,7 +81,8 @@ fn split_zone(clock: &str) -> Option<(&str, i64)> {
     if let Some(clock) = clock.strip_suffix('Z') {
         return Some((clock, 0));
     }
-    let (clock, zone) = clock.split_at_checked(clock.len().checked_sub(6)?)?;
+    let zone_start = clock.len().checked_sub("+01:00".len())?;
+    let (clock, zone) = clock.split_at_checked(zone_start)?;
     let sign = match zone.get(..1)? {
         "+" => 1,
         "-" => -1,
@@ -161,8 +164,8 @@ pub fn read_duration(text: &str) -> Option<i64> {
     const UNITS: [(&str, i128); 8] = [
         ("ns", 1),
         ("us", 1_000),
-        ("µs", 1_000),
-        ("μs", 1_000),
+        ("µs", 1_000), // U+00B5, the micro sign
+        ("μs", 1_000), // U+03BC, the Greek letter
         ("ms", 1_000_000),
         ("s", 1_000_000_000),
         ("m", 60_000_000_000),
@@ -175,6 +178,7 @@ pub fn read_duration(text: &str) -> Option<i64> {
         let (name, unit) = UNITS.iter().find(|(name, _)| after.starts_with(name))?;
         rest = after.get(name.len()..)?;
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        // An i64 has at most 19 digits.
         if (whole.is_empty() && fraction.is_empty()) || whole.len() > 19 || fraction.contains('.') {
             return None;
         }

@@ -156,9 +156,11 @@ pub fn or_none(text: String) -> String {
 
 /// Lists one field of each container in the pod template of a workload.
 pub fn containers(row: &Row<'_>, field: &str) -> String {
-    let of_job = row.items("spec.jobTemplate.spec.template.spec.containers");
-    let all = row.items("spec.template.spec.containers").chain(of_job);
-    join(all.map(|container| container.text(field)), ",")
+    let in_job_template = row.items("spec.jobTemplate.spec.template.spec.containers");
+    let containers = row
+        .items("spec.template.spec.containers")
+        .chain(in_job_template);
+    join(containers.map(|container| container.text(field)), ",")
 }
 
 pub fn name(row: &Row<'_>) -> String {
@@ -185,14 +187,15 @@ pub fn job_status(row: &Row<'_>) -> String {
             .copied()
             .find(|condition| row.has_condition(condition))
     };
-    let status = first_true(&["Complete", "Failed"])
-        .or(row.is_terminating().then_some("Terminating"))
-        .or(first_true(&[
-            "Suspended",
-            "FailureTarget",
-            "SuccessCriteriaMet",
-        ]));
-    status.unwrap_or("Running").to_owned()
+    if let Some(outcome) = first_true(&["Complete", "Failed"]) {
+        return outcome.to_owned();
+    }
+    if row.is_terminating() {
+        return "Terminating".to_owned();
+    }
+    first_true(&["Suspended", "FailureTarget", "SuccessCriteriaMet"])
+        .unwrap_or("Running")
+        .to_owned()
 }
 
 pub fn job_completions(row: &Row<'_>) -> String {
@@ -230,10 +233,14 @@ pub fn external_ips(row: &Row<'_>) -> String {
     let external = row.texts("spec.externalIPs");
     match &*row.text("spec.type") {
         "ExternalName" => row.text("spec.externalName"),
-        "LoadBalancer" => match [load_balancers(row), external].concat() {
-            addresses if addresses.is_empty() => "<pending>".to_owned(),
-            addresses => addresses.join(","),
-        },
+        "LoadBalancer" => {
+            let addresses = [load_balancers(row), external].concat();
+            if addresses.is_empty() {
+                "<pending>".to_owned()
+            } else {
+                addresses.join(",")
+            }
+        }
         _ => or_none(external.join(",")),
     }
 }
@@ -273,13 +280,19 @@ pub fn endpoints(row: &Row<'_>) -> String {
             .iter()
             .flat_map(|port| ips.iter().map(move |ip| (ip, port)))
             .take(MAX_LISTED - listed.len());
-        listed.extend(pairs.map(|(ip, port)| match (ip, &**port) {
-            (ip, "") => ip.clone(),
-            (ip, port) if ip.contains(':') => format!("[{ip}]:{port}"),
-            (ip, port) => format!("{ip}:{port}"),
-        }));
+        listed.extend(pairs.map(|(ip, port)| join_host_port(ip, port)));
     }
     abbreviate(&listed, count)
+}
+
+fn join_host_port(ip: &str, port: &str) -> String {
+    if port.is_empty() {
+        ip.to_owned()
+    } else if ip.contains(':') {
+        format!("[{ip}]:{port}")
+    } else {
+        format!("{ip}:{port}")
+    }
 }
 
 pub fn ingress_hosts(row: &Row<'_>) -> String {
@@ -399,8 +412,11 @@ pub fn api_service_availability(row: &Row<'_>) -> String {
     let Some(condition) = row.find_by_type("status.conditions", "Available") else {
         return "Unknown".to_owned();
     };
-    match (condition.text("status"), condition.text("reason")) {
-        (status, reason) if status == "True" || reason.is_empty() => status,
-        (status, reason) => format!("{status} ({reason})"),
+    let status = condition.text("status");
+    let reason = condition.text("reason");
+    if status == "True" || reason.is_empty() {
+        status
+    } else {
+        format!("{status} ({reason})")
     }
 }

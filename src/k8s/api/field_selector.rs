@@ -127,11 +127,14 @@ fn unescape(value: &str) -> Option<String> {
     let mut chars = value.chars();
     let mut plain = String::new();
     while let Some(c) = chars.next() {
-        plain.push(match c {
-            '\\' => chars.next().filter(|c| ['\\', ',', '='].contains(c))?,
+        match c {
+            '\\' => match chars.next() {
+                Some(escaped @ ('\\' | ',' | '=')) => plain.push(escaped),
+                _ => return None,
+            },
             '=' => return None,
-            c => c,
-        });
+            c => plain.push(c),
+        }
     }
     Some(plain)
 }
@@ -140,8 +143,11 @@ fn unescape(value: &str) -> Option<String> {
 fn zero_value(schema: &Schema, mut message: MessageId, path: &str) -> Option<&'static str> {
     let mut names = path.split('.');
     loop {
-        let field =
-            find_field(schema, message, names.next()?).filter(|f| f.shape == Cardinality::One)?;
+        let name = names.next()?;
+        let field = find_field(schema, message, name)?;
+        if field.shape != Cardinality::One {
+            return None;
+        }
         let zero = match field.kind {
             FieldType::Message(inner) => {
                 message = inner;

@@ -94,15 +94,22 @@ impl Step {
         if let Some(name) = unquote(text) {
             return Some(Step::Member(name.replace('\\', "")));
         }
-        let bound = |text: &str| match text {
-            "" => Some(None),
-            text => text.parse().ok().map(Some),
-        };
-        match text.split_once(':') {
-            Some((from, to)) => Some(Step::Slice(bound(from)?.unwrap_or(0), bound(to)?)),
-            None if text == "*" => Some(Step::All),
-            None => text.parse().ok().map(Step::Item),
+        if text == "*" {
+            return Some(Step::All);
         }
+        let Some((from, to)) = text.split_once(':') else {
+            return text.parse().ok().map(Step::Item);
+        };
+        let from = if from.is_empty() {
+            0
+        } else {
+            from.parse().ok()?
+        };
+        if to.is_empty() {
+            return Some(Step::Slice(from, None));
+        }
+        let to = to.parse().ok()?;
+        Some(Step::Slice(from, Some(to)))
     }
 
     fn parse_filter(text: &str) -> Option<Step> {

@@ -141,9 +141,11 @@ impl Parser<'_> {
 
     /// Consumes `token` if it comes next, and returns true if it did.
     fn consume(&mut self, token: &str) -> bool {
-        let rest = self.rest.strip_prefix(token);
-        self.rest = rest.map_or(self.rest, str::trim_start);
-        rest.is_some()
+        let Some(rest) = self.rest.strip_prefix(token) else {
+            return false;
+        };
+        self.rest = rest.trim_start();
+        true
     }
 
     fn expected(&self, expected: &'static str) -> LabelSelectorError {

@@ -43,10 +43,7 @@ fn complete_service(spec: &mut Node) {
     };
     set_default(spec, "type", "ClusterIP");
     set_default(spec, "sessionAffinity", "None");
-    let Some(Value::List(ports)) = spec.get_mut("ports").map(|ports| &mut ports.value) else {
-        return;
-    };
-    for port in ports {
+    for port in spec.items_mut("ports") {
         set_default(port, "protocol", "TCP");
         let is_unset = port
             .get("targetPort")

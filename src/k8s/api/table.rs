@@ -91,12 +91,13 @@ fn printer_cell(column_type: &str, value: &Node, now: Timestamp) -> Option<Json>
         }
         ("integer", _) => {
             let number = number(value)?;
-            let truncated = || Some(number.as_f64()? as i64);
+            let truncated = || number.as_f64().map(|float| float as i64);
             number.as_i64().or_else(truncated).map(Json::from)
         }
         ("number", _) => number(value).map(Json::Number),
         ("boolean", Value::Bool(value)) => Some((*value).into()),
         ("date", Value::Text(time)) => Some(match time.parse::<Timestamp>() {
+            // A time less than two seconds ahead is clock skew, and counts as now.
             Ok(parsed) if parsed.duration_since(now).as_secs() < 2 => age(time, now).into(),
             _ => "<invalid>".into(),
         }),

@@ -187,8 +187,8 @@ where
         msg: plaintext,
         aad: etcd_key,
     };
-    let ciphertext = cipher.encrypt(Nonce::from_slice(nonce), payload);
-    Some([nonce, &ciphertext.ok()?].concat())
+    let ciphertext = cipher.encrypt(Nonce::from_slice(nonce), payload).ok()?;
+    Some([nonce, &ciphertext].concat())
 }
 
 fn decrypt_cbc_unverified<C>(secret: &[u8], data: &[u8]) -> Option<Vec<u8>>
@@ -210,9 +210,8 @@ where
     let (nonce, ciphertext) = data.split_at_checked(GCM_NONCE_LEN)?;
     // Counter block 1 is reserved for the tag.
     let block = [nonce, &[0, 0, 0, 2]].concat();
-    let mut plaintext = ciphertext
-        .get(..ciphertext.len().checked_sub(TAG_LEN)?)?
-        .to_vec();
+    let len = ciphertext.len().checked_sub(TAG_LEN)?;
+    let mut plaintext = ciphertext.get(..len)?.to_vec();
     let mut stream = ctr::Ctr32BE::<C>::new_from_slices(secret, &block).ok()?;
     stream.try_apply_keystream(&mut plaintext).ok()?;
     Some(plaintext)

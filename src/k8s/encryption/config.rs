@@ -79,7 +79,7 @@ impl EncryptionKeys {
         }
         let mut keys = EncryptionKeys::default();
         let mut syntax_error = None;
-        let mut is_found = false;
+        let mut has_configuration = false;
         for (line, document) in split_documents(&text) {
             let node = match read_object(document) {
                 Ok(node) => node,
@@ -89,11 +89,12 @@ impl EncryptionKeys {
                     continue;
                 }
             };
-            let found = read_entries(&node).map_err(|e| with_file_line(e, line))?;
-            is_found |= found.is_some();
-            keys.add(EncryptionKeys::new(found.unwrap_or_default()));
+            if let Some(entries) = read_entries(&node).map_err(|e| with_file_line(e, line))? {
+                has_configuration = true;
+                keys.add(EncryptionKeys::new(entries));
+            }
         }
-        if !is_found {
+        if !has_configuration {
             return Err(syntax_error.unwrap_or(KeyFileError::Other));
         }
         Ok(keys)
@@ -169,34 +170,33 @@ fn read_entries(document: &Node) -> Result<Option<Vec<ResourceConfig>>> {
         }
         _ => {}
     }
-    let providers = ["cluster", "secrets"]
-        .into_iter()
-        .filter_map(|name| document.get(name))
-        .map(talos_providers)
-        .collect::<Result<Vec<_>>>()?
-        .concat();
-    Ok((!providers.is_empty()).then(|| {
-        let resources = vec!["secrets".to_owned()];
-        vec![ResourceConfig {
-            resources,
-            providers,
-        }]
-    }))
+
+    let mut providers = Vec::new();
+    for name in ["cluster", "secrets"] {
+        if let Some(secrets) = document.get(name) {
+            providers.extend(talos_providers(secrets)?);
+        }
+    }
+    if providers.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(vec![ResourceConfig {
+        resources: vec!["secrets".to_owned()],
+        providers,
+    }]))
 }
 
 /// Returns the providers that Talos configures for its secrets, with its key names and order.
 fn talos_providers(secrets: &Node) -> Result<Vec<ProviderConfig>> {
     let mut providers = Vec::new();
-    for (provider, secret, name) in [
+    for (provider, field, name) in [
         (Provider::SecretBox, "secretboxEncryptionSecret", "key2"),
         (Provider::AesCbc, "aescbcEncryptionSecret", "key1"),
     ] {
-        let found = secrets
-            .members()
-            .unwrap_or_default()
-            .iter()
-            .filter(|member| member.name.eq_ignore_ascii_case(secret));
-        for member in found.filter(|member| member.node.as_text() != Some("")) {
+        for member in secrets.members().unwrap_or_default() {
+            if !member.name.eq_ignore_ascii_case(field) || member.node.as_text() == Some("") {
+                continue;
+            }
             let name = name.to_owned();
             let secret = read_secret(provider, &member.node)?;
             providers.push(ProviderConfig::Key(EncryptionKey {
@@ -214,10 +214,12 @@ fn talos_providers(secrets: &Node) -> Result<Vec<ProviderConfig>> {
 
 /// Returns the items of the list `name`, or an empty slice if the member is missing.
 fn items<'n>(node: &'n Node, name: &str) -> Result<&'n [Node]> {
-    match node.get(name).map(|list| (list, &list.value)) {
-        None => Ok(&[]),
-        Some((_, Value::List(items))) => Ok(items),
-        Some((list, _)) => invalid(list, format!("{name} must be a list")),
+    let Some(list) = node.get(name) else {
+        return Ok(&[]);
+    };
+    match &list.value {
+        Value::List(items) => Ok(items),
+        _ => invalid(list, format!("{name} must be a list")),
     }
 }
 
@@ -250,12 +252,11 @@ fn read_configuration(node: &Node) -> Result<Vec<ResourceConfig>> {
 fn add_provider(name: &str, node: &Node, providers: &mut Vec<ProviderConfig>) -> Result<()> {
     let provider = Provider::ALL.into_iter().find(|known| known.name() == name);
     let Some(provider) = provider else {
-        let plugin = node.get("name").and_then(Node::as_text).unwrap_or_default();
-        providers.push(match name {
-            "identity" => ProviderConfig::Identity,
-            "kms" => ProviderConfig::Plugin(plugin.to_owned()),
+        match name {
+            "identity" => providers.push(ProviderConfig::Identity),
+            "kms" => providers.push(ProviderConfig::Plugin(node.text_at(&["name"]).to_owned())),
             _ => return invalid(node, format!("there is no provider {name:?}")),
-        });
+        }
         return Ok(());
     };
     for key in items(node, "keys")? {

@@ -89,6 +89,7 @@ impl EncryptionKeys {
     /// # Errors
     /// As [`decrypt`](Self::decrypt).
     pub fn decrypt_anywhere<'a>(&self, stored: &'a [u8]) -> Result<Cow<'a, [u8]>, DecryptError> {
+        // aesgcm authenticates the etcd key. It fails for this placeholder, and names the real one.
         match self.decrypt(b"/registry/-/-", stored) {
             Err(DecryptError::Elsewhere(key)) => self.decrypt(key.as_bytes(), stored),
             result => result,
@@ -118,6 +119,8 @@ impl EncryptionKeys {
                 candidate = Some((key, data, has_right_secret));
             }
         }
+
+        // No key has worked. Find the most specific reason.
         let Some((key, data, has_right_secret)) = candidate else {
             return Err(encrypted.missing_key_error(&self.keys));
         };
@@ -160,7 +163,9 @@ impl EncryptionKeys {
             None => self.key_for_new(etcd_key, plaintext)?,
         };
         // Copied ciphertext is not encrypted a second time.
-        let key = key.filter(|_| !plaintext.starts_with(ENCRYPTED));
+        if plaintext.starts_with(ENCRYPTED) {
+            return Ok(Cow::Borrowed(plaintext));
+        }
         let encrypted = key.and_then(|key| {
             let data = cipher::encrypt(key.provider, &key.secret, etcd_key, plaintext)?;
             let provider = key.provider.name().as_bytes();
@@ -218,6 +223,7 @@ impl<'a> EncryptedValue<'a> {
             (Some(provider), Some(rest)) => Ok(EncryptedValue { provider, rest }),
             (Some(_), None) if VERSION.starts_with(after) => Err(DecryptError::Cut),
             (Some(_), None) => {
+                // Report the unknown version with the name, as in `aescbc:v2`.
                 let end = after.iter().skip(1).position(|&byte| byte == b':');
                 let version = end.and_then(|end| after.get(..end + 1)).unwrap_or(after);
                 Err(DecryptError::Provider(format_name(

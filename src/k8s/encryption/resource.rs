@@ -17,7 +17,11 @@ pub(super) fn find_entry<'a>(
     let (name, group) = split_key(etcd_key, plaintext)?.plural_and_group();
     let group = match group {
         Some(group) => group.to_owned(),
-        None => group_of(&text_member(&apply_form::read(plaintext)?, "apiVersion")?).to_owned(),
+        None => {
+            let object = apply_form::read(plaintext)?;
+            let api_version = text_member(&object, "apiVersion")?;
+            group_of(&api_version).to_owned()
+        }
     };
     // The most specific match wins, regardless of the order in the file.
     let patterns = [

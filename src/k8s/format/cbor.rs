@@ -73,9 +73,13 @@ impl<'a> Reader<'a> {
             self.is_representable = false;
             return self.skip_item().map(|()| Value::Null);
         }
-        Some(match self.read_header()? {
+        let value = match self.read_header()? {
             Header::Positive(number) => Value::Number(i64::try_from(number).ok()?.to_string()),
-            Header::Negative(number) => Value::Number((!i64::try_from(number).ok()?).to_string()),
+            // CBOR stores a negative number as its bitwise complement.
+            Header::Negative(complement) => {
+                let complement = i64::try_from(complement).ok()?;
+                Value::Number((!complement).to_string())
+            }
             Header::Float(number) if number.is_finite() => Value::Number(format_float(number)),
             Header::Simple(simple::NULL) => Value::Null,
             Header::Simple(simple::TRUE) => Value::Bool(true),
@@ -95,7 +99,8 @@ impl<'a> Reader<'a> {
                 self.read_value(depth + 1)?
             }
             _ => return None,
-        })
+        };
+        Some(value)
     }
 
     fn read_members(&mut self, len: usize, depth: usize) -> Option<Vec<MapMember>> {

@@ -6,6 +6,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
+use super::field_numbers::{CONTENT, MAP_KEY, MAP_VALUE, MAX_WELL_KNOWN, int_or_string};
 use super::json::{self, MAX_DEPTH};
 use crate::codec::protobuf::{self, Fields, Payload, WireError};
 use crate::k8s::node::{MapMember, Node, Value};
@@ -167,8 +168,8 @@ impl Decoder<'_> {
             for part in Fields::new(expect_bytes(value)?) {
                 let part = part?;
                 match part.number {
-                    1 => name = decode_text(part.payload)?,
-                    2 => node = Some(self.decode_value(field.kind, part.payload, depth)?),
+                    MAP_KEY => name = decode_text(part.payload)?,
+                    MAP_VALUE => node = Some(self.decode_value(field.kind, part.payload, depth)?),
                     _ => {
                         return Err(DecodeError::Uncertain("a map has unknown fields"));
                     }
@@ -191,7 +192,7 @@ impl Decoder<'_> {
 
     /// Returns the zero value of a field that is not stored.
     fn zero_value(&self, kind: FieldType, depth: usize) -> Result<Node> {
-        Ok(Node::new(match kind {
+        let value = match kind {
             FieldType::Text => Value::Text(String::new()),
             FieldType::Bool => Value::Bool(false),
             FieldType::Int(_)
@@ -201,12 +202,13 @@ impl Decoder<'_> {
             FieldType::Special(WellKnownType::Duration) => Value::Text("0s".to_owned()),
             FieldType::Bytes | FieldType::Special(_) => Value::Null,
             FieldType::Message(id) => return self.decode_message(id, &[], depth + 1),
-        }))
+        };
+        Ok(Node::new(value))
     }
 
     /// Decodes a single value.
     fn decode_value(&self, kind: FieldType, payload: Payload<'_>, depth: usize) -> Result<Node> {
-        Ok(Node::new(match kind {
+        let value = match kind {
             FieldType::Text => Value::Text(decode_text(payload)?),
             FieldType::Bytes => Value::Text(BASE64.encode(expect_bytes(payload)?)),
             FieldType::Bool => match expect_varint(payload)? {
@@ -226,7 +228,8 @@ impl Decoder<'_> {
             FieldType::Message(id) => {
                 return self.decode_message(id, expect_bytes(payload)?, depth + 1);
             }
-        }))
+        };
+        Ok(Node::new(value))
     }
 }
 
@@ -310,96 +313,109 @@ fn format_double(payload: Payload<'_>) -> Result<String> {
     })
 }
 
-/// Decodes a type whose JSON does not follow from its fields.
-fn decode_well_known(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
-    let uncertain = |what| Err(DecodeError::Uncertain(what));
-    // No well-known type has a field number above 3.
-    let mut numbers = [0_u64; 4];
-    let mut texts = [None; 4];
-    for field in Fields::new(bytes) {
-        let field = field?;
-        let number = field.number as usize;
-        match field.payload {
-            Payload::Varint(value) => match numbers.get_mut(number) {
-                Some(slot) => *slot = value,
-                None => return uncertain("a well-known type has unknown fields"),
-            },
-            Payload::Bytes(value) => match texts.get_mut(number) {
-                Some(slot) => *slot = Some(value),
-                None => return uncertain("a well-known type has unknown fields"),
-            },
-            _ => return uncertain("a well-known type has unknown fields"),
-        }
-    }
-    // Indexed by field number. A time has seconds (1) and nanoseconds (2); a duration, nanoseconds
-    // (1); an IntOrString, its type (1), integer (2) and string (3); the others, their text (1).
-    let [_, first, second, _] = numbers;
-    let [_, content, _, last] = texts;
-    // Every stored field must be written again when the value is encoded.
-    let written = count_shown_fields(special, first, second, content, last);
-    let value = match special {
-        WellKnownType::Time | WellKnownType::MicroTime if bytes.is_empty() => Value::Null,
-        WellKnownType::Time | WellKnownType::MicroTime => {
-            let precision = Precision::of(special);
-            match write_time(first.cast_signed(), second.cast_signed(), precision) {
-                Some(time) => Value::Text(time),
-                None => return uncertain("RFC 3339 cannot represent a time"),
-            }
-        }
-        WellKnownType::Duration => Value::Text(write_duration(first.cast_signed())),
-        WellKnownType::Quantity => {
-            Value::Text(decode_text(Payload::Bytes(content.unwrap_or(b"0")))?)
-        }
-        WellKnownType::IntOrString if first == 0 => {
-            Value::Number(format_int(second, IntType::I32)?)
-        }
-        WellKnownType::IntOrString => {
-            Value::Text(decode_text(Payload::Bytes(last.unwrap_or_default()))?)
-        }
-        WellKnownType::Json => match content {
-            None => Value::Null,
-            Some(content) => {
-                let json = std::str::from_utf8(content)
-                    .ok()
-                    .and_then(|json| json::read(json).ok());
-                match json {
-                    Some(mut node) if node.value != Value::Null => {
-                        json::sort(&mut node);
-                        node.value
-                    }
-                    _ => return uncertain("embedded JSON is invalid"),
+/// The fields of a well-known type. A missing number is 0.
+#[derive(Default)]
+struct WellKnownFields<'a> {
+    /// The seconds of a time, the nanoseconds of a duration, or the type of an IntOrString.
+    first_number: u64,
+    /// The nanoseconds of a time, or the integer of an IntOrString.
+    second_number: u64,
+    /// The text of a quantity, or embedded JSON.
+    content: Option<&'a [u8]>,
+    /// The string of an IntOrString.
+    string: Option<&'a [u8]>,
+}
+
+impl<'a> WellKnownFields<'a> {
+    fn read(bytes: &'a [u8]) -> Result<WellKnownFields<'a>> {
+        let mut fields = WellKnownFields::default();
+        for field in Fields::new(bytes) {
+            let field = field?;
+            match (field.number, field.payload) {
+                (1, Payload::Varint(number)) => fields.first_number = number,
+                (2, Payload::Varint(number)) => fields.second_number = number,
+                (CONTENT, Payload::Bytes(content)) => fields.content = Some(content),
+                (int_or_string::STRING, Payload::Bytes(string)) => fields.string = Some(string),
+                // `decode_well_known` rejects these unless they are zero.
+                (..=MAX_WELL_KNOWN, Payload::Varint(_) | Payload::Bytes(_)) => {}
+                _ => {
+                    return Err(DecodeError::Uncertain(
+                        "a well-known type has unknown fields",
+                    ));
                 }
             }
-        },
-    };
-    match special {
-        WellKnownType::IntOrString if first > 1 => uncertain("an IntOrString has an unknown type"),
-        // Zero fields may be omitted and the order is free, but no other field may be set.
-        _ if written < count_nonzero_fields(bytes) => {
-            uncertain("a well-known type has unexpected fields")
         }
-        _ => Ok(value),
+        Ok(fields)
+    }
+
+    /// Counts the non-zero fields that the text form of `special` represents.
+    fn count_shown(&self, special: WellKnownType) -> usize {
+        let count_text =
+            |text: Option<&[u8]>| usize::from(text.is_some_and(|text| !text.is_empty()));
+        let first = usize::from(self.first_number != 0);
+        let second = usize::from(self.second_number != 0);
+        match special {
+            WellKnownType::Time | WellKnownType::MicroTime => first + second,
+            WellKnownType::Duration => first,
+            WellKnownType::Quantity | WellKnownType::Json => count_text(self.content),
+            WellKnownType::IntOrString if self.first_number == int_or_string::TYPE_INT => second,
+            WellKnownType::IntOrString => first + count_text(self.string),
+        }
     }
 }
 
-/// Counts the non-zero fields of a well-known type that its text form represents.
-fn count_shown_fields(
-    special: WellKnownType,
-    first: u64,
-    second: u64,
-    content: Option<&[u8]>,
-    last: Option<&[u8]>,
-) -> usize {
-    let full = |bytes: Option<&[u8]>| usize::from(bytes.is_some_and(|bytes| !bytes.is_empty()));
-    match special {
+/// Decodes a type whose JSON does not follow from its fields.
+fn decode_well_known(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
+    let fields = WellKnownFields::read(bytes)?;
+    let value = match special {
+        WellKnownType::Time | WellKnownType::MicroTime if bytes.is_empty() => Value::Null,
         WellKnownType::Time | WellKnownType::MicroTime => {
-            usize::from(first != 0) + usize::from(second != 0)
+            let seconds = fields.first_number.cast_signed();
+            let nanos = fields.second_number.cast_signed();
+            let time = write_time(seconds, nanos, Precision::of(special))
+                .ok_or(DecodeError::Uncertain("RFC 3339 cannot represent a time"))?;
+            Value::Text(time)
         }
-        WellKnownType::Duration => usize::from(first != 0),
-        WellKnownType::Quantity | WellKnownType::Json => full(content),
-        WellKnownType::IntOrString if first == 0 => usize::from(second != 0),
-        WellKnownType::IntOrString => 1 + full(last),
+        WellKnownType::Duration => Value::Text(write_duration(fields.first_number.cast_signed())),
+        WellKnownType::Quantity => {
+            Value::Text(decode_text(Payload::Bytes(fields.content.unwrap_or(b"0")))?)
+        }
+        WellKnownType::IntOrString => decode_int_or_string(&fields)?,
+        WellKnownType::Json => match fields.content {
+            Some(content) => decode_embedded_json(content)?,
+            None => Value::Null,
+        },
+    };
+    // The value must show every stored field, or that field would be lost when it is encoded again.
+    // Zero fields may be omitted, and the order is free.
+    if fields.count_shown(special) < count_nonzero_fields(bytes) {
+        return Err(DecodeError::Uncertain(
+            "a well-known type has unexpected fields",
+        ));
     }
+    Ok(value)
+}
+
+fn decode_int_or_string(fields: &WellKnownFields<'_>) -> Result<Value> {
+    if fields.first_number == int_or_string::TYPE_INT {
+        return format_int(fields.second_number, IntType::I32).map(Value::Number);
+    }
+    let text = decode_text(Payload::Bytes(fields.string.unwrap_or_default()))?;
+    if fields.first_number != int_or_string::TYPE_STRING {
+        return Err(DecodeError::Uncertain("an IntOrString has an unknown type"));
+    }
+    Ok(Value::Text(text))
+}
+
+fn decode_embedded_json(content: &[u8]) -> Result<Value> {
+    if let Ok(text) = std::str::from_utf8(content)
+        && let Ok(mut node) = json::read(text)
+        && node.value != Value::Null
+    {
+        json::sort(&mut node);
+        return Ok(node.value);
+    }
+    Err(DecodeError::Uncertain("embedded JSON is invalid"))
 }
 
 /// Counts the non-zero fields of a message.

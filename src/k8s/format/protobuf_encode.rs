@@ -6,6 +6,9 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
+use super::field_numbers::{
+    CONTENT, DURATION_NANOS, MAP_KEY, MAP_VALUE, TIME_NANOS, TIME_SECONDS, int_or_string,
+};
 use super::json;
 use super::protobuf_decode::UNKNOWN;
 use crate::codec::protobuf::{Fields, put_bytes, put_double, put_number};
@@ -188,8 +191,10 @@ impl Encoder<'_> {
         node: &Node,
         path: &FieldPath<'_>,
     ) -> Result<()> {
+        if scalar::is_null(node) {
+            return Ok(());
+        }
         match (&node.value, field.shape) {
-            _ if scalar::is_null(node) => Ok(()),
             (Value::List(items), Cardinality::List) => {
                 for (index, item) in items.iter().enumerate() {
                     let below = FieldPath::Item(path, index);
@@ -203,9 +208,9 @@ impl Encoder<'_> {
                 for member in sorted {
                     let below = FieldPath::Field(path, &member.name);
                     let mut entry = Vec::new();
-                    put_bytes(&mut entry, 1, member.name.as_bytes());
+                    put_bytes(&mut entry, MAP_KEY, member.name.as_bytes());
                     if !scalar::is_null(&member.node) {
-                        self.put_value(&mut entry, 2, field.kind, &member.node, &below)?;
+                        self.put_value(&mut entry, MAP_VALUE, field.kind, &member.node, &below)?;
                     }
                     put_bytes(out, field.number, &entry);
                 }
@@ -254,8 +259,9 @@ fn decode_base64(node: &Node, path: &FieldPath<'_>) -> Result<Vec<u8>> {
     };
     // Like Go, ignore line breaks.
     let text: String = text.chars().filter(|c| !matches!(c, '\n' | '\r')).collect();
-    let bytes = BASE64.decode(text);
-    bytes.map_err(|_| type_error(EXPECTED, node, path))
+    BASE64
+        .decode(text)
+        .map_err(|_| type_error(EXPECTED, node, path))
 }
 
 fn encode_well_known(special: WellKnownType, node: &Node, path: &FieldPath<'_>) -> Result<Vec<u8>> {
@@ -265,43 +271,47 @@ fn encode_well_known(special: WellKnownType, node: &Node, path: &FieldPath<'_>) 
             let precision = Precision::of(special);
             let time = node.as_text().and_then(|text| read_time(text, precision));
             let Some((seconds, nanos)) = time else {
-                let what = match precision {
+                let expected = match precision {
                     Precision::Microseconds => "a time such as 2006-01-02T15:04:05.000000Z",
                     Precision::Seconds => "a time such as 2006-01-02T15:04:05Z",
                 };
-                return Err(type_error(what, node, path));
+                return Err(type_error(expected, node, path));
             };
-            put_number(&mut out, 1, seconds.cast_unsigned());
-            put_number(&mut out, 2, nanos.cast_unsigned());
+            put_number(&mut out, TIME_SECONDS, seconds.cast_unsigned());
+            put_number(&mut out, TIME_NANOS, nanos.cast_unsigned());
         }
         WellKnownType::Duration => {
             let Some(nanos) = node.as_text().and_then(read_duration) else {
                 return Err(type_error("a duration such as 1h30m0s", node, path));
             };
-            put_number(&mut out, 1, nanos.cast_unsigned());
+            put_number(&mut out, DURATION_NANOS, nanos.cast_unsigned());
         }
         WellKnownType::Quantity => match &node.value {
             Value::Text(text) | Value::Plain(text) | Value::Number(text) if is_quantity(text) => {
-                put_bytes(&mut out, 1, text.as_bytes());
+                put_bytes(&mut out, CONTENT, text.as_bytes());
             }
             _ => return Err(type_error("a quantity such as 2, 100m or 1Gi", node, path)),
         },
         WellKnownType::IntOrString => {
             let (kind, number, text) = if scalar::is_number(node) {
-                (0, scalar::int(node, path, IntType::I32)?, "")
+                (
+                    int_or_string::TYPE_INT,
+                    scalar::int(node, path, IntType::I32)?,
+                    "",
+                )
             } else {
-                (1, 0, scalar::text(node, path)?)
+                (int_or_string::TYPE_STRING, 0, scalar::text(node, path)?)
             };
-            put_number(&mut out, 1, kind);
-            put_number(&mut out, 2, number);
-            put_bytes(&mut out, 3, text.as_bytes());
+            put_number(&mut out, int_or_string::TYPE, kind);
+            put_number(&mut out, int_or_string::INT, number);
+            put_bytes(&mut out, int_or_string::STRING, text.as_bytes());
         }
         WellKnownType::Json => {
             let mut node = scalar::resolve(node, path)?;
             json::sort(&mut node);
             let mut json = String::new();
             json::write(&mut json, &node);
-            put_bytes(&mut out, 1, json.as_bytes());
+            put_bytes(&mut out, CONTENT, json.as_bytes());
         }
     }
     Ok(out)

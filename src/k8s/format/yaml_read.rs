@@ -259,17 +259,16 @@ impl<'a> Reader<'a> {
 /// Reads a map key. Kubernetes' reader resolves a number or boolean and then converts it to a
 /// string, so `0644:` would become `420`.
 fn read_key(name: &str, style: ScalarStyle) -> Result<String, Reason> {
-    match (style, Plain::of(name)) {
-        (ScalarStyle::Plain { .. }, _) if is_in_curly_quotes(name) => {
-            Err(Reason::CurlyQuotes(name.to_owned()))
-        }
-        (ScalarStyle::Plain { .. }, Plain::Null | Plain::Bool(_)) => {
-            Err(Reason::Quotes(name.to_owned()))
-        }
-        (ScalarStyle::Plain { .. }, Plain::Number) if !super::json::is_number(name) => {
-            Err(Reason::Quotes(name.to_owned()))
-        }
-        _ => Ok(name.to_owned()),
+    if !matches!(style, ScalarStyle::Plain { .. }) {
+        return Ok(name.to_owned());
+    }
+    if is_in_curly_quotes(name) {
+        return Err(Reason::CurlyQuotes(name.to_owned()));
+    }
+    match Plain::of(name) {
+        Plain::Text => Ok(name.to_owned()),
+        Plain::Number if super::json::is_number(name) => Ok(name.to_owned()),
+        Plain::Null | Plain::Bool(_) | Plain::Number => Err(Reason::Quotes(name.to_owned())),
     }
 }
 

@@ -116,7 +116,6 @@ fn try_write_block(out: &mut String, text: &str, depth: usize) -> bool {
         return false;
     }
     let is_plain = |c: char| c == '\n' || is_printable(c);
-
     if !text.contains('\n') || !text.chars().all(is_plain) {
         return false;
     }
@@ -125,10 +124,13 @@ fn try_write_block(out: &mut String, text: &str, depth: usize) -> bool {
     if lines.trim_end_matches('\n').is_empty() {
         return false;
     }
+
     out.push('|');
+    // The indentation indicator is needed if the first line does not show the indentation.
     if text.starts_with([' ', '\n']) {
         out.push('2');
     }
+    // The chomping indicator: `-` for no final line break, `+` for several.
     match text.strip_suffix('\n') {
         None => out.push('-'),
         Some(rest) if rest.ends_with('\n') => out.push('+'),

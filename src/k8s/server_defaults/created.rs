@@ -45,9 +45,11 @@ pub fn complete(object: &mut Node, is_manifest: bool) {
 
 /// Adds the storage version of a CustomResourceDefinition to `status.storedVersions`.
 pub fn add_stored_version(definition: &mut Node) {
-    let mut versions = definition.items_at(&["spec", "versions"]).iter();
     let is_true = |node: &Node| node.value == Value::Bool(true);
-    let storage = versions.find(|version| version.get("storage").is_some_and(is_true));
+    let storage = definition
+        .items_at(&["spec", "versions"])
+        .iter()
+        .find(|version| version.get("storage").is_some_and(is_true));
     let name = match storage {
         Some(version) => version.text_at(&["name"]),
         None => definition.text_at(&["spec", "version"]),

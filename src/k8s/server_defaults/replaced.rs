@@ -95,10 +95,8 @@ pub fn advance_generation(manifest: &mut Node, old: &Node) {
     let before = desired_state(old);
     if let Some(Value::Number(generation)) =
         old.at(&["metadata", "generation"]).map(|node| &node.value)
-        && let Some(next) = generation
-            .parse::<i64>()
-            .ok()
-            .and_then(|generation| generation.checked_add(1))
+        && let Ok(generation) = generation.parse::<i64>()
+        && let Some(next) = generation.checked_add(1)
         && !is_same(&now, &before)
         && let Some(metadata) = manifest.get_mut("metadata")
     {
